@@ -94,6 +94,8 @@ export class Gossip {
   readonly quorums: Quorums;
   /** Holds the voter list, and says whether this node reaches a majority. */
   readonly voterTable: VoterTable;
+  /** Says which members answer right now. */
+  readonly reach: Pick<Peers, 'silent' | 'answeringMajorityIn'>;
   readonly otherClusters: OtherClusters;
   /** The number of free child slots on this node and on each member. */
   readonly rooms: RoomTable;
@@ -164,6 +166,7 @@ export class Gossip {
     this.#ports = ports;
     this.#peers = peers;
     this.members = members;
+    this.reach = peers;
     this.otherClusters = members.otherClusters;
     this.#membership = new Membership(ports, peers, options);
     const { rooms, operations } = this.#membership;

@@ -23,15 +23,18 @@ export class TreeManager {
   readonly substrate: Substrate;
   readonly transient: Transient;
   readonly #gossip: Gossip;
+  readonly #enclave: string;
 
   constructor(ports: TreePorts, self: Self, options: TreeOptions, gossip: Gossip, seeds: SeedList) {
     this.#gossip = gossip;
+    this.#enclave = self.enclave;
     this.substrate = new Substrate(ports, self, options, gossip);
     this.transient = new Transient(ports, self, options, gossip, seeds);
     gossip.writes.subscribe((put) => this.substrate.sendDown(put));
     gossip.members.subscribe((event) => this.substrate.memberChanged(event));
     this.#checkMajorityOnceSettled();
     gossip.voterTable.changes.subscribe(() => this.substrate.checkMajority());
+    gossip.reach.silent.changes.subscribe(() => this.substrate.checkMajority());
     gossip.belonging.attachment = () => {
       if (this.role === 'substrate') return undefined;
       const { parent, objection } = this.transient.status;
@@ -40,7 +43,7 @@ export class TreeManager {
       return {
         isAttached: parent !== undefined,
         objection,
-        isCutOff: this.isCutOff,
+        isCutOff: this.transient.isCutOff,
         parentAt,
         checkers: this.transient.checkers,
       };
@@ -58,7 +61,8 @@ export class TreeManager {
    * so clients should prefer another node.
    */
   get isCutOff(): boolean {
-    return this.role === 'substrate' ? this.#gossip.voterTable.isMinority : this.transient.isCutOff;
+    if (this.role === 'transient') return this.transient.isCutOff || this.transient.isStranded;
+    return this.#gossip.reach.answeringMajorityIn(this.#enclave) === 'lost';
   }
 
   /**

@@ -47,6 +47,20 @@ class CutOff(unittest.TestCase):
             self.assertEqual([client.get("py-nothing") for _ in range(5)], [None] * 5)
         self.assertEqual(asked, ["/readyz"])
 
+    def test_moves_a_call_that_the_node_holds(self):
+        connect(URLS[1]).put("py-held", "x")
+        over = threading.Event()
+
+        def respond(*_):
+            over.wait()
+            return 503, {}, ""
+
+        with served(stand_in(respond, lambda: (200, {"X-REPRAM-Cut-Off": "true"}, ""))) as stuck:
+            self.addCleanup(over.set)
+            # The test would time out before the call does.
+            self.assertEqual(connect([stuck, URLS[1]], timeout=600).get("py-held", quorum=True), "x")
+            over.set()
+
     def test_renews_a_claim_on_another_node_if_its_node_gets_no_majority(self):
         majority, over = connect(URLS[1]), threading.Event()
 

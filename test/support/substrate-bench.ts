@@ -26,12 +26,11 @@ interface Proxied {
 /** The methods of one gossip component that the substrate calls. */
 type Calls<Part extends keyof Gossip, Names extends keyof Gossip[Part]> = Pick<Gossip[Part], Names>;
 
-function voterTableOf(cluster: Pick<FakeCluster, 'list'>): Calls<'voterTable', 'list' | 'majorityIn' | 'decidesFor'> {
+function voterTableOf(cluster: Pick<FakeCluster, 'list'>): Calls<'voterTable', 'list' | 'decidesFor'> {
   return {
     get list() {
       return cluster.list;
     },
-    majorityIn: () => 'held',
     decidesFor: (enclave) => enclave === SELF.enclave && cluster.list !== undefined,
   };
 }
@@ -70,6 +69,7 @@ export class FakeCluster {
       mayForward: () => true,
     } satisfies Calls<'volunteers', 'ofAttached' | 'hasRoomFor' | 'takesPut' | 'mayForward'>,
     voterTable: voterTableOf(this),
+    reach: { answeringMajorityIn: () => 'held' } satisfies Calls<'reach', 'answeringMajorityIn'>,
     conditional: { knowsRepeats: true } satisfies Calls<'conditional', 'knowsRepeats'>,
     quorums: { replicas: 1 } satisfies Calls<'quorums', 'replicas'>,
     belonging: { doubt: undefined } satisfies Calls<'belonging', 'doubt'>,

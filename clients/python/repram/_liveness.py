@@ -32,8 +32,8 @@ _LINGER = 3
 class Unresponsive(TimeUp):
     """The reason that calls end on a silent node."""
 
-    def __init__(self, has_other: bool):
-        super().__init__(f"the node has been unresponsive for {LEAVE if has_other else FAIL} s")
+    def __init__(self, has_other: bool, message: str = ""):
+        super().__init__(message or f"the node has been unresponsive for {LEAVE if has_other else FAIL} s")
         self.has_other = has_other
 
 
@@ -44,6 +44,7 @@ class Cluster(Protocol):
 
     def responds(self, url: str, limits: Limits, needs_new_connection: bool) -> bool: ...
     def move(self, silent: str, responding: str) -> None: ...
+    def move_to_majority(self, cut_off: str) -> bool: ...
 
 
 class Liveness:
@@ -61,12 +62,14 @@ class Liveness:
         self._cluster = weakref.ref(cluster)
         self._ping = _PING if cluster.can_fail_over else _PING_ALONE
         self.heard_at = -inf
-        self._left_at = self._failed_at = -inf
+        self._left_at = self._failed_at = self._left_for_majority_at = -inf
+        self._is_cut_off = False
         # The running inquiry by process id, because a forked child has none of its parent's threads.
         self._inquiries: Dict[int, object] = {}
         self._started_at = self._needed_at = -inf
 
-    def heard(self) -> None:
+    def heard(self, is_cut_off: bool = False) -> None:
+        self._is_cut_off = is_cut_off
         self.heard_at = now()
 
     @property
@@ -86,6 +89,8 @@ class Liveness:
         """
         if self._left_at > max(began, self.heard_at) and not stays:
             raise Unresponsive(has_other=True)
+        if self._left_for_majority_at > began and waited > held and not stays:
+            raise Unresponsive(has_other=True, message="the node is cut off from its cluster")
         if self._failed_at > max(began + FAIL, self.heard_at):
             raise Unresponsive(has_other=False)
         if waited < POLL and not self._inquiries:
@@ -126,6 +131,9 @@ class Liveness:
                 if url != self._url:
                     responding.append(url)
                 news.set()
+                # A node that is cut off responds, but holds every call that needs a quorum until it times out.
+                if url == self._url and is_overdue and self._is_cut_off and cluster.move_to_majority(url):
+                    self._left_for_majority_at = now()
 
         needed_at, end = self._needed_at, clock.now() + _LINGER
         while self.heard_at == heard_at and clock.now() < end and not cluster.is_closed:

@@ -167,6 +167,14 @@ class Nodes:
             self._prefer(responding)
         self.avoid(silent)
 
+    def move_to_majority(self, cut_off: str) -> bool:
+        """Moves new calls to a node that reaches a majority. Blocks, and returns false if there is none."""
+        better = run_blocking(self.better_than(cut_off, Limits()))
+        if better is not None:
+            self.avoid(cut_off)
+            self._prefer(better)
+        return better is not None
+
     def close(self) -> None:
         self.is_closed = True
         self.connections.end()
@@ -346,7 +354,7 @@ class Nodes:
                     self.identities.heard(url, Answer(response.status, {}))
             return
         self.has_answered = True
-        self.liveness[url].heard()
+        self.liveness[url].heard(response.is_cut_off)
         if "x-repram-time" in response.headers or (call.path == _HEALTH and response.status == 200):
             self.identities.heard(url, response)
         if call.path not in (_HEALTH, "/readyz"):

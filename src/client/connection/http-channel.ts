@@ -102,17 +102,23 @@ export class HttpChannel {
 
   #askWatched(attempt: Attempt, signal: AbortSignal, end: (reason: Error) => void): Promise<ClientAnswer | Error> {
     const [{ call, stays }, liveness] = [attempt, this.#liveness];
-    const droppedMs =
-      (isChange(call) || call.value?.isQuorum) && liveness.wasHeardWithin(STALE_MS) ? QUORUM_MS : LEAVE_MS;
+    const droppedMs = this.#droppedMsOf(call);
     const onDropped = this.#mayDrop(attempt) ? () => end(new Error('the connection was dropped')) : undefined;
     const endWatch = liveness.watch({ waitsMs: waitMsOf(call), stays, droppedMs, onSilence: end, onDropped });
     return this.#send(attempt, signal).finally(endWatch);
   }
 
-  /** A first request has no old connection to suspect. A large upload may only be slow, and would start over. */
+  /** A first request gets more time, because it has no old connection to suspect, and the line may be slow. */
+  #droppedMsOf(call: NodeRequest): number {
+    const needsQuorum = isChange(call) || call.value?.isQuorum;
+    if (this.#liveness.responses === 0) return needsQuorum ? QUORUM_MS : DROPPED_MS;
+    return needsQuorum && this.#liveness.wasHeardWithin(STALE_MS) ? QUORUM_MS : LEAVE_MS;
+  }
+
+  /** A large upload may only be slow, and would start over. */
   #mayDrop({ call, mayDrop, requestId }: Attempt): boolean {
     const isRepeatable = requestId !== undefined || isOnQueue(call) || !risksDoubt(call);
-    return mayDrop && isRepeatable && this.#liveness.responses > 0 && (call.body?.length ?? 0) <= MAX_BODY_BYTES;
+    return mayDrop && isRepeatable && (call.body?.length ?? 0) <= MAX_BODY_BYTES;
   }
 
   async #send(attempt: Attempt, signal: AbortSignal): Promise<ClientAnswer | Error> {
@@ -151,7 +157,7 @@ export class HttpChannel {
   /** Returns false for a proxy's report that it can't reach the node. */
   #hear(reply: ReplyHead, path: string): boolean {
     if (reply.status >= 500 && !isFromNode(reply)) return false;
-    this.#liveness.heard();
+    this.#liveness.heard(reply.headers.has(CUT_OFF_HEADER));
     const clusterMs = whole(reply.headers.get(CLUSTER_TIME_HEADER) ?? '');
     if (clusterMs !== undefined) this.#parts.deadlines.heard(clusterMs);
     this.#isTimed ||= clusterMs !== undefined;

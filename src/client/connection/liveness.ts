@@ -32,8 +32,8 @@ export class Unresponsive extends TimeUp {
   /** False if no other node can take the call. */
   readonly hasOther: boolean;
 
-  constructor(hasOther: boolean) {
-    super(`the node has been unresponsive for ${secondsText(hasOther ? LEAVE_MS : FAIL_MS)}`);
+  constructor(hasOther: boolean, message?: string) {
+    super(message ?? `the node has been unresponsive for ${secondsText(hasOther ? LEAVE_MS : FAIL_MS)}`);
     this.hasOther = hasOther;
   }
 }
@@ -63,6 +63,8 @@ export type Reach = 'one' | 'known' | 'all';
 export interface Failover {
   /** Checks the other nodes. Resolves with a function that moves new calls to the first that responds. */
   findOther(reach: Reach, signal: AbortSignal): Promise<(() => void) | undefined>;
+  /** Moves new calls to a node that reaches a majority. Resolves with false if there is none. */
+  moveToMajority(): Promise<boolean>;
 }
 
 /**
@@ -76,6 +78,7 @@ export class Liveness {
   readonly #monitor: Monitor = new Monitor(this);
   #heardMs = Number.NEGATIVE_INFINITY;
   #responses = 0;
+  #saidCutOff = false;
 
   /** @param checkHealth rejects unless the node responds */
   constructor(checkHealth: (reach: Reach, signal: AbortSignal) => Promise<unknown>, failover: Failover | undefined) {
@@ -88,9 +91,15 @@ export class Liveness {
     return this.#responses;
   }
 
-  heard(): void {
+  /** @param isCutOff whether the response says that the node reaches no majority */
+  heard(isCutOff = false): void {
+    this.#saidCutOff = isCutOff;
     this.#heardMs = performance.now();
     this.#responses++;
+  }
+
+  get isCutOff(): boolean {
+    return this.#saidCutOff && this.wasHeardWithin(LEAVE_MS);
   }
 
   get quietMs(): number {
@@ -202,7 +211,9 @@ class Monitor {
 
   #tick(ms: number): void {
     if (this.#responses !== this.#node.responses) this.#reset();
-    if (this.#ageCalls(ms) || this.#isSuspected) {
+    const isDue = this.#ageCalls(ms);
+    if (isDue && this.#node.isCutOff) void this.#leaveForMajority();
+    if (isDue || this.#isSuspected) {
       this.#silentMs = Math.max(this.#silentMs, 0);
       this.#nextCheckMs = Math.max(this.#nextCheckMs, CHECK_MS);
     }
@@ -258,6 +269,12 @@ class Monitor {
     // On a slow line, this node's answer may need twice as long as the other's, because it needs a new connection.
     this.#move ??= { run: move, atMs: Math.max(LEAVE_MS, 2 * this.#silentMs - sinceMs) };
     this.#leaveIfDue();
+  }
+
+  /** A node that is cut off passes its health checks, but holds every call that needs a quorum until it times out. */
+  async #leaveForMajority(): Promise<void> {
+    if (await this.#node.failover?.moveToMajority())
+      this.#endCalls(new Unresponsive(true, 'the node is cut off from its cluster'));
   }
 
   #leaveIfDue(): void {

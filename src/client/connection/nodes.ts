@@ -54,6 +54,7 @@ export class Nodes {
       new Link(url, parts, {
         avoid: () => this.avoid(url),
         findOther: (reach, signal) => this.#findOther(url, reach, signal),
+        moveToMajority: () => this.#moveToMajority(url),
       });
     this.#links = new Map(this.#urls.map((url) => [url, linkTo(url)]));
     this.cluster = new OwnCluster([...this.#links.values()], warn);
@@ -114,6 +115,14 @@ export class Nodes {
       // Other calls may already have moved to a node that works.
       if (!this.linkTo(this.#urls[0] as string).liveness.wasHeardWithin(LEAVE_MS)) this.#prefer(found);
     };
+  }
+
+  async #moveToMajority(url: string): Promise<boolean> {
+    const better = await this.betterThan(url, undefined);
+    if (better === undefined) return false;
+    this.avoid(url);
+    this.#prefer(better);
+    return true;
   }
 
   async #responds(link: Link, reach: Reach, signal: AbortSignal): Promise<boolean> {

@@ -234,8 +234,8 @@ export class Session {
   #ping(): void {
     if (this.#isPinging || !this.#isOpen) return;
     this.#isPinging = true;
-    const body = this.#deadline;
-    this.#send(PING_ID, body === false ? OLD_PING : { operation: OPERATIONS.DEADLINE, key: '', body });
+    const [body, canFailOver] = [this.#deadline, this.#owner.liveness.failover !== undefined];
+    this.#send(PING_ID, body === false ? OLD_PING : { operation: OPERATIONS.DEADLINE, key: '', body, canFailOver });
   }
 
   #send(id: number, call: SessionCall): void {
@@ -260,6 +260,7 @@ export class Session {
     this.#owner.liveness.heard();
     this.#forgetWatch();
     const take = (id: number, answer: SessionAnswer) => {
+      if (answer.isCutOff) this.#owner.liveness.heard(true);
       if (answer.status === TIME_STATUS || answer.status === LATE_STATUS) this.#owner.toldTime(answer.createdMs);
       if (answer.status === TIME_STATUS) {
         this.#knowsIds = answer.size === 1;

@@ -1,3 +1,4 @@
+import type { Majority } from '../basics/majority.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { Composer } from './composer.js';
 import { Identity } from './identity.js';
@@ -7,9 +8,10 @@ import type { Roots } from './roots.js';
 import type { Self } from './self.js';
 import { Sender } from './sender.js';
 import { Serving } from './serving.js';
+import { SilentPeers } from './silent-peers.js';
 import { Stalls } from './stalls.js';
 import { VolunteerFilter } from './volunteer-filter.js';
-import { VoterTable } from './voter-table.js';
+import { type Counted, VoterTable } from './voter-table.js';
 
 /**
  * Bundles what most gossip components need: this node's identity, the member table, the voter list, and the objects
@@ -25,6 +27,7 @@ export class Peers {
   readonly composer: Composer;
   readonly sender: Sender;
   readonly stalls: Stalls;
+  readonly silent: SilentPeers;
 
   constructor(ports: Omit<GossipPorts, 'store'>, self: Self, gate?: JoinGate, roots?: Roots) {
     this.self = self;
@@ -35,6 +38,15 @@ export class Peers {
     this.filter = new VolunteerFilter(ports, self, this.members);
     this.composer = new Composer(ports.clock, self);
     this.stalls = new Stalls(ports);
-    this.sender = new Sender(ports, this.members, this.stalls, this.filter);
+    this.silent = new SilentPeers(ports);
+    this.sender = new Sender(ports, this.members, this.stalls, this.silent, this.filter);
+  }
+
+  /** Like `VoterTable.majorityIn`, but silent members don't count. It is quicker and less sure, so use it for advice. */
+  answeringMajorityIn(enclave: string): Majority {
+    const { voters, silent } = this;
+    if (!silent.mayHaveAny) return voters.majorityIn(enclave);
+    const unlessSilent = (node: Counted): Counted => (typeof node === 'object' && silent.has(node) ? undefined : node);
+    return voters.majorityOf(voters.nodesIn(enclave).map(unlessSilent));
   }
 }

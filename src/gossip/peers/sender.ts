@@ -9,6 +9,7 @@ import type { SendOutcome } from '../ports/transport.js';
 import type { Message } from '../wire/message.js';
 import { isGone, type Member } from './member.js';
 import type { MemberTable } from './member-table.js';
+import type { SilentPeers } from './silent-peers.js';
 import { hasStalled, type Stalls } from './stalls.js';
 import type { VolunteerFilter } from './volunteer-filter.js';
 
@@ -100,15 +101,23 @@ export class Sender {
   readonly #ports: Omit<GossipPorts, 'store'>;
   readonly #members: MemberTable;
   readonly #stalls: Stalls;
+  readonly #silent: SilentPeers;
   readonly #filter: VolunteerFilter;
   readonly #sent: MessageCounters;
   readonly #retries: RetryBudget;
   readonly #counters;
 
-  constructor(ports: Omit<GossipPorts, 'store'>, members: MemberTable, stalls: Stalls, filter: VolunteerFilter) {
+  constructor(
+    ports: Omit<GossipPorts, 'store'>,
+    members: MemberTable,
+    stalls: Stalls,
+    silent: SilentPeers,
+    filter: VolunteerFilter,
+  ) {
     this.#filter = filter;
     this.#ports = ports;
     this.#stalls = stalls;
+    this.#silent = silent;
     this.#retries = new RetryBudget(budgetsOf(ports).peerQueue);
     this.replies = new EventQueue(ports.log, 'replies');
     this.#sent = countMessages(ports.metrics, 'repram_messages_sent_total', 'Gossip messages sent, by type.');
@@ -165,9 +174,10 @@ export class Sender {
   async once(member: Member, message: Message, timeoutMs: number): Promise<SendOutcome> {
     const { address } = member;
     this.#sent[message.type].inc();
-    const probedMs = message.type === 'PING' ? this.#ports.clock.monotonicMs() : undefined;
+    const sentMs = this.#ports.clock.monotonicMs();
     const outcome = this.#filter.outcome(address, await this.#ports.transport.send(address, message, timeoutMs));
-    if (probedMs !== undefined) this.#stalls.probed(member.id, this.#ports.clock.monotonicMs() - probedMs, timeoutMs);
+    this.#silent.record(member, outcome, sentMs, timeoutMs);
+    if (message.type === 'PING') this.#stalls.probed(member.id, this.#ports.clock.monotonicMs() - sentMs, timeoutMs);
     // Clock skew must not make a member look dead, so a `stale` response to a PING counts as a sign of life. Other
     // messages don't name their receiver, so the response could come from any process at that address.
     const isThere = outcome.kind === 'stale' && message.type === 'PING';

@@ -106,12 +106,14 @@ export class ReplicaClient {
     timeoutMs: number,
   ): Promise<ReplicaOutcome<Op>> {
     const { address } = member;
-    const { self, members, filter } = this.#peers;
+    const { self, members, filter, silent } = this.#peers;
     const { id: from, instance, enclave, cluster } = self;
     const asker = cluster === undefined ? { from, instance, enclave } : { from, instance, enclave, cluster };
     // Votes are a hot path, and V8 builds a new hidden class for each object that is spread and then extended.
     const request: ReplicaRequest<Op> = Object.assign(asker, question, this.#ports.clock.sent());
+    const sentMs = this.#ports.clock.monotonicMs();
     const outcome = filter.answer(member, await this.#ports.transport.ask<Op>(address, request, timeoutMs));
+    silent.record(member, outcome, sentMs, timeoutMs);
     if (outcome.kind !== 'ok') return outcome;
     const { answer } = outcome;
     if (answer.from !== member.id) return { kind: 'misdirected' };

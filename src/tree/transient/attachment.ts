@@ -135,6 +135,11 @@ export class Attachment implements ParentListener, SearchListener {
     return this.#parent !== undefined && this.#isParentCutOff;
   }
 
+  /** True if the parent is quiet, and no other node has accepted this one within `HANDOVER_MS`. */
+  get isStranded(): boolean {
+    return this.#watch.isQuiet && this.#handover === undefined;
+  }
+
   /** Set while a lost or quiet parent is likely to be replaced in a moment. Resolves within `HANDOVER_MS`. */
   get handover(): Promise<void> | undefined {
     return this.#handover?.over;

@@ -140,6 +140,11 @@ export class Transient implements Uplink, AttachmentListener {
     return this.#attachment.parent === undefined || this.#attachment.isParentCutOff;
   }
 
+  /** See `Attachment.isStranded`. */
+  get isStranded(): boolean {
+    return this.#attachment.isStranded;
+  }
+
   /** The last parent's `--max-ttl`, or `Infinity`. It still applies while detached, because writes wait for a parent. */
   get parentMaxTtlSeconds(): number {
     return this.#parentMaxTtlSeconds;

@@ -1,5 +1,6 @@
 // Deliberate bugs that let a call act after it has returned, or miss what an earlier call did.
 
+import { SilentPeers } from '../../../src/gossip/peers/silent-peers.js';
 import { Decider } from '../../../src/gossip/voting/deciding/decider.js';
 import { Receipts } from '../../../src/gossip/voting/deciding/receipts.js';
 import type { CallOf } from '../../../src/jobs/calls.js';
@@ -28,6 +29,12 @@ const skipSurvey = both(
 );
 
 export const PROGRAMS: readonly Mutation[] = [
+  {
+    name: 'a-cut-off-node-keeps-its-clients',
+    caughtBy: "a minority's failure makes no call throw",
+    scenario: 'minority',
+    plant: method(SilentPeers, 'record', () => undefined),
+  },
   {
     name: 'a-decision-loses-the-receipts',
     caughtBy: MODELS.counters,

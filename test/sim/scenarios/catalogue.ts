@@ -18,7 +18,7 @@ import { OPEN_TRAPS, openNetwork, openNetworkDay } from './open-network/open-net
 import { HALVES, isolationOfOne, totalIsolation } from './partitions.js';
 import { fullVoters } from './programs/full-voters.js';
 import { OWN_NODE } from './programs/own-node.js';
-import { programs } from './programs/programs.js';
+import { minority, programs } from './programs/programs.js';
 import { PROGRAM_TRAPS } from './programs/traps.js';
 import { fastRestart, lastCopies, lateJoiner, lossAfterLeaving, readyRestart } from './refills.js';
 import { removedForADay } from './removals.js';
@@ -119,7 +119,7 @@ export const DRAWN: readonly Scenario[] = [
   openNetwork,
 ]
   .map((scenario) => withCheckUp(scenario))
-  .concat(lostMachines, programs, unequal, lyingVolunteer, addresses);
+  .concat(lostMachines, programs, minority, unequal, lyingVolunteer, addresses);
 
 /** Scenarios that take up to half a minute. The soak runs them; run them yourself if you change what they cover. */
 const SLOW: readonly Scenario[] = [

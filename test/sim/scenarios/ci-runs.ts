@@ -45,6 +45,7 @@ const REGRESSIONS: readonly (Run & { readonly protects: string })[] = [
   { scenario: 'rough', seed: 13, protects: 'the quorum of a restarted node that has reached only a few voters' },
   { scenario: 'unequal', seed: 87, protects: 'reads on a member that its peers cannot reach' },
   { scenario: 'lying-volunteer', seed: 11, protects: "a sync response with another node's id at the liar's address" },
+  { scenario: 'minority', seed: 21, protects: "a new client's first connection that is dropped" },
 ];
 
 /** Every scenario with seed 1, then the regressions. */
@@ -60,6 +61,7 @@ export const LAST_SEEDS: Readonly<Record<string, readonly [usual: number, full: 
   anything: [20, 100],
   unequal: [30, 100],
   programs: [10, 50],
+  minority: [5, 40],
   jobs: [3, 10],
   'claims-moves': [5, 20],
   'claims-halves': [5, 20],

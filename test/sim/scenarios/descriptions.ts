@@ -21,7 +21,7 @@ that value doesn't fit into its storage.
   {
     scenarios: ['lost-machines'],
     text: `
-Every random scenario except "programs", "unequal", "addresses" and "lying-volunteer" ends with this check-up by an
+Every random scenario except "programs", "minority", "unequal", "addresses" and "lying-volunteer" ends with this check-up by an
 operator who knows only what "status" says, and restarts no dead node. Every 10 s:
 
 1. Up to three nodes that say "healthy" must each serve a write with 201, a quorum read, a claim, an increment, an
@@ -43,7 +43,7 @@ Calls must work within 5 s of readiness after a graceful restart with data direc
 `,
   },
   {
-    scenarios: ['programs'],
+    scenarios: ['programs', 'minority'],
     text: `
 Three programs use the real JavaScript client and its three stores, through the real routes for HTTP and sessions.
 The cluster has three or five nodes, and sometimes an attached node. Clients have one or several URLs, often start
@@ -51,8 +51,10 @@ afresh, and may have a wrong clock. Their links delay, drop, reset and deliver l
 get cut off.
 
 In the first half of a run, clients have three URLs or more, and one node fails at a time. No call may throw then,
-and the stores count each hit once. In the second half, faults overlap, and connections are also dropped without a
-trace.
+and the stores count each hit once. In the second half, faults overlap.
+
+"minority" always has an attached node, which may be one program's only URL. Its second half drops the packets of as
+many members as may fail, and no call may throw then either.
 
 The results for each value, claim, counter, task id and session must fit one sequential order. No attempt of a call
 may take effect after the call has returned a result. The model allows this much:

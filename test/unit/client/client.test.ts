@@ -62,11 +62,11 @@ test('fails after ten seconds if the only node hangs', async () => {
 });
 
 test('gives a slow but healthy node its share of the timeout', async () => {
-  const call = connect(['a', 'b'], { timeout: 20 }).put('k', 'v');
+  const call = connect(['a', 'b'], { timeout: 10 }).put('k', 'v');
   answerWith((call) => (call.path === '/v1/health' || call.host === 'b:8080' ? found('x', 201) : hang(call)));
-  await vi.advanceTimersByTimeAsync(10_000);
+  await vi.advanceTimersByTimeAsync(5000);
   await call;
-  expect(dataCalls()).toEqual(['a 0', 'b 10000']);
+  expect(dataCalls()).toEqual(['a 0', 'b 5000']);
 });
 
 test('retries a call whose connection was closed by a node restart', async () => {

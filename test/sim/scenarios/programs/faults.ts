@@ -1,4 +1,4 @@
-import type { Rng } from '../../../../src/gossip/ports/ports.js';
+import { type Rng, sample } from '../../../../src/gossip/ports/ports.js';
 import type { LinkFault } from '../../world/client-links.js';
 import type { Seat, SimCluster } from '../cluster.js';
 import { recovered } from '../jobs/jobs.js';
@@ -96,17 +96,37 @@ function alone(fault: Fault): Fault {
   };
 }
 
-/**
- * Each of these affects one node, and is over when it returns. `drop` isn't among them, because it leaves dead connections
- * to a node that responds.
- */
+/** A firewall drops the packets of as many members as may fail. Clients and attached nodes may still reach them. */
+export const dropMinority: Fault = async ({ cluster, programs, victim, rng }) => {
+  const { world, seats } = cluster;
+  const members = seats.filter(({ node }) => !node?.isTransient);
+  const others = members.filter((seat) => seat !== victim);
+  const minority = [victim, ...sample(rng, others, Math.ceil(members.length / 2) - 2)];
+  const machines = minority.map((seat) => cluster.machine(seat));
+  const rest = (chance(rng, 0.5) ? seats : members)
+    .map((seat) => cluster.machine(seat))
+    .filter((machine) => !machines.includes(machine));
+  const [ms, cutOffPrograms] = [between(rng, 500, 15_000), chance(rng, 0.5) ? programs : []];
+  const ids = minority.map(({ id }) => id);
+  world.note('fault', `${ids} are cut off from peers and ${cutOffPrograms.length} programs for ${ms.toFixed(0)} ms`);
+  const paths = machines.flatMap((one) => rest.flatMap((other) => [[one, other] as const, [other, one] as const]));
+  for (const path of paths) world.network.setLink(...path, { path: 'silent' });
+  for (const { links } of cutOffPrograms)
+    for (const machine of machines)
+      links.faults.set(machine, { direction: 'requests', delayMs: () => Number.POSITIVE_INFINITY });
+  await world.run(ms);
+  for (const path of paths) world.network.setLink(...path, undefined);
+  for (const { links } of programs) links.faults.clear();
+};
+
+/** Each of these affects one node, and is over when it returns. */
 export const SINGLE_FAULTS: readonly Fault[] = [
   freeze,
   stallCoordinator,
   crash,
   restart,
   cutOff,
-  ...[deliverLate, reset].map(alone),
+  ...[deliverLate, reset, drop].map(alone),
 ];
 
 export const FAULTS: readonly Fault[] = [freeze, stallCoordinator, deliverLate, delay, drop, reset, crash, cutOff];

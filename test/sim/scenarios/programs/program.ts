@@ -19,8 +19,10 @@ export class Program {
   client: Repram;
   readonly #cluster: SimCluster;
   readonly wall = { offsetMs: 0 };
-  /** While set, new clients know at least three members, and no call may throw. */
+  /** While set, new clients know at least three nodes, and no call may throw. */
   expectsSuccess = false;
+  /** If set, new clients know only this node, like a program with its own attached node. */
+  onlySeat: Seat | undefined;
   #values = 0;
 
   constructor(cluster: SimCluster, name: string) {
@@ -57,7 +59,8 @@ export class Program {
   }
 
   #anySeats(): readonly Seat[] {
-    const seats = this.#cluster.seats.filter((seat) => !this.expectsSuccess || seat.config.inbound !== 'false');
+    if (this.onlySeat) return [this.onlySeat];
+    const { seats } = this.#cluster;
     const first = wholeBetween(this.rng, 0, seats.length - 1);
     return [...seats.slice(first), ...seats.slice(0, first)].slice(
       0,

@@ -6,7 +6,7 @@ import { between, chance, pick, wholeBetween } from '../random.js';
 import type { Scenario } from '../scenario.js';
 import { lock } from './claims.js';
 import { counter, rateLimit } from './counters.js';
-import { FAULTS, SINGLE_FAULTS, type Stage } from './faults.js';
+import { dropMinority, FAULTS, SINGLE_FAULTS, type Stage } from './faults.js';
 import { Program } from './program.js';
 import { session } from './sessions.js';
 import type { Subject } from './subject.js';
@@ -34,9 +34,16 @@ export const FIRST_LIST_MS = 1100;
 const QUIET_MS = 7000;
 const CALLS_END_MS = 120_000;
 
-async function startCluster(world: World, rng: Rng): Promise<SimCluster> {
+interface Setup {
+  readonly cluster: SimCluster;
+  readonly programs: readonly [Program, ...Program[]];
+  readonly subjects: readonly Subject[];
+  readonly rng: Rng;
+}
+
+async function startCluster(world: World, rng: Rng, attachedChance: number): Promise<SimCluster> {
   const cluster = await running(new SimCluster(world, { haveDisks: true }), chance(rng, 0.65) ? 3 : 5);
-  if (chance(rng, 0.4)) cluster.addTransients(1);
+  if (chance(rng, attachedChance)) cluster.addTransients(1);
   await cluster.startAll();
   await recovered(cluster);
   await world.run(FIRST_LIST_MS);
@@ -73,10 +80,7 @@ export async function finish(world: World, work: Promise<unknown>): Promise<void
 
 /** Lets the programs work during a series of faults, and waits for their last calls. */
 async function useDuring(
-  cluster: SimCluster,
-  programs: readonly Program[],
-  subjects: readonly Subject[],
-  rng: Rng,
+  { cluster, programs, subjects, rng }: Setup,
   fault: (stage: Stage) => Promise<void> | undefined,
 ): Promise<void> {
   const { world } = cluster;
@@ -84,39 +88,58 @@ async function useDuring(
   // The first program makes two calls at a time.
   const callers = [...programs.slice(0, 1), ...programs];
   const work = Promise.all(callers.map((each) => use(each, subjects, () => isOver))).catch(failOn(world));
+  const victims = cluster.seats.filter((seat) => programs.every(({ onlySeat }) => onlySeat !== seat));
   for (const endMs = world.elapsedMs + FAULTS_MS; world.elapsedMs < endMs; ) {
-    await fault({ cluster, programs, victim: pick(rng, cluster.seats) as Seat, rng });
+    await fault({ cluster, programs, victim: pick(rng, victims) as Seat, rng });
     await world.run(between(rng, 0, 1000));
   }
   isOver = true;
   await finish(world, work);
 }
 
-async function play(world: World): Promise<void> {
+async function setUp(world: World, attachedChance: number): Promise<Setup> {
   // The oracle knows only the writes of its own clients. Here, the model checks what programs see instead.
   world.resetObservers();
   const rng = world.fork('programs');
-  const cluster = await startCluster(world, rng);
+  const cluster = await startCluster(world, rng, attachedChance);
   const subjects = Array.from({ length: wholeBetween(rng, 1, 4) }, (_, index) => {
     const kind = pick(rng, KINDS) as Kind;
     return kind(`${kind.name}${index}`);
   });
-  const [first, ...others] = ['p1', 'p2', 'p3'].map((name) => new Program(cluster, name)) as [Program, ...Program[]];
-  const programs = [first, ...others];
+  const programs = ['p1', 'p2', 'p3'].map((name) => new Program(cluster, name)) as [Program, ...Program[]];
+  return { cluster, programs, subjects, rng };
+}
+
+function reconnect({ programs }: Setup, expectsSuccess: boolean): void {
   for (const program of programs) {
-    program.expectsSuccess = true;
+    program.expectsSuccess = expectsSuccess;
     program.client = program.connect();
   }
-  await useDuring(cluster, programs, subjects, rng, async (stage) => {
-    await pick(rng, SINGLE_FAULTS)?.(stage);
-    await recovered(cluster);
+}
+
+async function failOneByOne(setup: Setup, faults: typeof FAULTS): Promise<void> {
+  reconnect(setup, true);
+  await useDuring(setup, async (stage) => {
+    await pick(setup.rng, faults)?.(stage);
+    await recovered(setup.cluster);
   });
-  for (const program of programs) {
-    program.expectsSuccess = false;
-    program.client = program.connect();
-  }
-  await useDuring(cluster, programs, subjects, rng, (stage) => pick(rng, FAULTS)?.(stage));
-  await conclude(cluster, first, subjects);
+}
+
+async function play(world: World): Promise<void> {
+  const setup = await setUp(world, 0.4);
+  await failOneByOne(setup, SINGLE_FAULTS);
+  reconnect(setup, false);
+  await useDuring(setup, (stage) => pick(setup.rng, FAULTS)?.(stage));
+  await conclude(setup.cluster, setup.programs[0], setup.subjects);
+}
+
+async function playMinority(world: World): Promise<void> {
+  const setup = await setUp(world, 1);
+  const [first] = setup.programs;
+  if (chance(setup.rng, 0.6)) first.onlySeat = setup.cluster.seats.find(({ node }) => node?.isTransient);
+  await failOneByOne(setup, SINGLE_FAULTS);
+  await failOneByOne(setup, [dropMinority]);
+  await conclude(setup.cluster, first, setup.subjects);
 }
 
 /** Waits for late requests, reads everything once more, and checks the histories. */
@@ -136,4 +159,11 @@ export const programs: Scenario = {
   summary: 'the JavaScript client and its stores on bad links and failing nodes, checked against a sequential model',
   isUnrestricted: true,
   play,
+};
+
+export const minority: Scenario = {
+  name: 'minority',
+  summary: 'no call throws while a minority fails or its packets are dropped, even through an attached node',
+  isUnrestricted: true,
+  play: playMinority,
 };

@@ -43,6 +43,25 @@ describe('if its node is cut off, a client', () => {
     expect(requests()).toEqual(['c GET /v1/data/k']);
   });
 
+  test('moves a call that the node holds, but only if another node is better', async () => {
+    const holds: Script = (call) => (call.path === '/v1/health' ? cutOff(call) : hang(call));
+    nodesAre({ a: holds, b: cutOff, c: well });
+    const results: unknown[] = [];
+    const abort = new AbortController();
+    for (const urls of [['a', 'b', 'c'], ['a', 'b'], ['a']])
+      connect(urls)
+        .get('k', { quorum: true, signal: abort.signal })
+        .then(
+          (value) => results.push(value),
+          (error) => results.push(error),
+        );
+    await vi.advanceTimersByTimeAsync(700);
+    expect(results).toEqual(['c']);
+    await vi.advanceTimersByTimeAsync(4000);
+    expect(results).toEqual(['c']);
+    abort.abort();
+  });
+
   test('sends a conditional write only once', async () => {
     nodesAre({ a: cutOff, b: well });
     await connect(['a', 'b']).create('k', 'v');

@@ -35,6 +35,13 @@ test('a read also gets past dead connections that other code has opened', async 
   expect(await call).toBe('x');
 });
 
+test('a first request is resent if only its own connection is dropped', async () => {
+  answerWith((call) => (asked.length === 1 ? hang(call) : new Response('x')));
+  const call = connect('a').get('k');
+  await vi.advanceTimersByTimeAsync(2500);
+  expect(await call).toBe('x');
+});
+
 test('a write gets time for its quorum, and is aborted before it is resent', async () => {
   const call = (await afterDrop(0)).put('k', 'x');
   await vi.advanceTimersByTimeAsync(6000);
