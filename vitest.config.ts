@@ -32,6 +32,8 @@ const HANGS_MS = 120_000;
 /** For tests that simulate or install programs synchronously, and so may block the event loop for minutes. */
 const BLOCKING = { env: { MAX_BLOCKED_MS: String(8 * HANGS_MS) } };
 
+const EXTRA_PACKAGES = { globalSetup: ['test/support/extra-packages.ts'] };
+
 /** Slow contract tests. They run with the cluster tests, to keep a plain `npm test` short. */
 const SLOW_CONTRACT = 'test/contract/slow/**/*.test.ts';
 
@@ -70,9 +72,19 @@ export default defineConfig({
       project('contract', { ...TIMED, exclude: [SLOW_CONTRACT] }),
       // The remaining projects aren't part of a plain `npm test`. These two take too long.
       project('sim', { ...COMPUTING, ...NATIVE_IMPORTS, ...BLOCKING, exclude: SIM_SAMPLE }),
-      project('cluster', { ...CROWDED, include: [...['cluster', 'interop'].map(filesIn), SLOW_CONTRACT] }),
+      project('cluster', {
+        ...CROWDED,
+        ...EXTRA_PACKAGES,
+        include: [...['cluster', 'interop'].map(filesIn), SLOW_CONTRACT],
+      }),
       // Needs system programs. Its tests install packages and restart whole clusters, so they get more time.
-      project('deploy', { ...TIMED, ...BLOCKING, testTimeout: 3 * HANGS_MS, hookTimeout: 3 * HANGS_MS }),
+      project('deploy', {
+        ...TIMED,
+        ...BLOCKING,
+        ...EXTRA_PACKAGES,
+        testTimeout: 3 * HANGS_MS,
+        hookTimeout: 3 * HANGS_MS,
+      }),
       // Needs Wine.
       project('windows', { ...TIMED, ...BLOCKING }),
     ],

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { ControlPlane, retry } from './lib/control-plane.mjs';
 import { ROOT } from './lib/prepare.mjs';
 
-/** @typedef {import('kubernetes-models/v1').IPod} Pod */
+/** @typedef {Record<string, any>} Pod a pod, as kubectl prints it */
 
 const MANIFESTS = join(ROOT, 'deploy', 'kubernetes');
 const MACHINES = ['m1', 'm2', 'm3'];

@@ -1,6 +1,6 @@
 // Checks the code in the current folder against lib/layers.mjs. Biome checks import cycles and the core's globals.
 import { readdirSync, readFileSync } from 'node:fs';
-import { posix, sep } from 'node:path';
+import { posix } from 'node:path';
 import { parseSync, Visitor } from 'rolldown/utils';
 import { FLOORS, LAYERS } from './lib/layers.mjs';
 
@@ -75,9 +75,19 @@ function violationsIn(file) {
   return violations;
 }
 
+/**
+ * @param {string} folder
+ * @returns {string[]}
+ */
+function filesIn(folder) {
+  return readdirSync(folder, { withFileTypes: true })
+    .filter(({ name }) => name !== 'node_modules')
+    .flatMap((entry) => (entry.isDirectory() ? filesIn(`${folder}/${entry.name}`) : `${folder}/${entry.name}`));
+}
+
 const roots = new Set(Object.keys(LAYERS).map((layer) => layer.split('/')[0]));
 const violations = [...roots]
-  .flatMap((root) => readdirSync(root, { recursive: true }).map((name) => `${root}/${name.replaceAll(sep, '/')}`))
+  .flatMap(filesIn)
   .filter((file) => /\.[cm]?[jt]s$/.test(file))
   .flatMap(violationsIn);
 if (violations.length > 0) {

@@ -13,18 +13,25 @@ export const COMPILER = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc');
 const NPM = process.env.npm_execpath;
 
 /**
- * Installs the packages in the lock file if they are out of date. Does nothing if node_modules is a symlink, because
- * npm would empty the linked folder.
+ * Installs the packages in a folder's lock file if they are out of date. Does nothing if node_modules is a symlink,
+ * because npm would empty the linked folder.
+ *
+ * @param {string} folder relative to the repository root
  */
-export function install() {
-  if (lstatSync(join(ROOT, 'node_modules'), { throwIfNoEntry: false })?.isSymbolicLink()) return;
-  const installed = join(ROOT, 'node_modules', '.package-lock.json');
-  if (modifiedMs(installed) >= modifiedMs(join(ROOT, 'package-lock.json'))) return;
-  process.stderr.write('installing packages …\n');
+export function install(folder = '.') {
+  const cwd = join(ROOT, folder);
+  if (isLink(join(cwd, 'node_modules'))) return;
+  const installed = join(cwd, 'node_modules', '.package-lock.json');
+  if (modifiedMs(installed) >= modifiedMs(join(cwd, 'package-lock.json'))) return;
+  process.stderr.write(folder === '.' ? 'installing packages …\n' : `installing packages for ${folder} …\n`);
   // Override inherited npm options. Flags such as `--global` in an outer `npm install` aren't meant for this install.
-  const args = ['ci', '--no-global', '--include=dev'];
-  if (NPM?.endsWith('.js')) run(process.execPath, [NPM, ...args]);
-  else run('npm', args, { shell: process.platform === 'win32' });
+  const args = ['ci', '--no-global', '--include=dev', '--no-audit', '--no-fund'];
+  if (NPM?.endsWith('.js')) run(process.execPath, [NPM, ...args], { cwd });
+  else run('npm', args, { cwd, shell: process.platform === 'win32' });
+}
+
+function isLink(path) {
+  return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true;
 }
 
 /** The inputs of the build. The lock file counts too, because dependencies are bundled into the CLI. */
@@ -36,6 +43,7 @@ const SOURCES = [
   'package.json',
   'scripts/build.mjs',
   'scripts/lib/bundle.mjs',
+  'scripts/lib/compile.mjs',
   'scripts/lib/self-contained.mjs',
   'scripts/lib/web-page.mjs',
 ];
@@ -82,5 +90,6 @@ export function modifiedMs(path) {
 export function newestMs(path) {
   if (!existsSync(path)) return 0;
   if (!statSync(path).isDirectory()) return modifiedMs(path);
-  return Math.max(modifiedMs(path), ...readdirSync(path).map((name) => newestMs(join(path, name))));
+  const names = readdirSync(path).filter((name) => name !== 'node_modules');
+  return Math.max(modifiedMs(path), ...names.map((name) => newestMs(join(path, name))));
 }

@@ -6,7 +6,7 @@ import { BadUsage, ClaimLost, connect } from '../../src/client/node.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { metric } from '../contract/support/ask.js';
 import { forgetfulProxy } from '../contract/support/forgetful-proxy.js';
-import { callOften, callsBySession } from '../contract/support/session-calls.js';
+import { callOften } from '../contract/support/session-calls.js';
 import { startTestNode } from '../contract/support/test-node.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -75,17 +75,6 @@ test('a claim keeps its program alive only while its signal has a listener', asy
     await lost;
     console.log(signal.reason.name);`);
   expect(output).toBe('ClaimLost\n');
-});
-
-const JEST_CONFIG = JSON.stringify({ roots: [USER_TESTS], transform: {}, watchman: false });
-
-test.each([
-  ['Jest', ['node_modules/jest/bin/jest.js', '--runInBand', '--config', JEST_CONFIG]],
-  ['Vitest', ['node_modules/vitest/vitest.mjs', 'run', '--root', USER_TESTS]],
-])('a test with fake timers uses a session, passes and exits under %s', async (_, args) => {
-  const before = await callsBySession(node.port);
-  expect(await run(...args)).toMatch(/Tests:? +2 passed/);
-  expect(await callsBySession(node.port)).toBeGreaterThan(before);
 });
 
 test('an embedded node works under the fake timers of node:test, and lets its program exit', async () => {

@@ -1,4 +1,4 @@
-// A test as a user would write it. `client-in-programs.test.ts` runs it under Jest and under Vitest.
+// A test as a user would write it. `test-runners.test.ts` runs it under Jest and under Vitest.
 const runner = globalThis.vi ?? jest;
 runner.useFakeTimers();
 

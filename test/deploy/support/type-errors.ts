@@ -3,6 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 const COMPILER = 'node_modules/typescript/bin/tsc';
+/** Inside test/deploy, so that the compiler finds that folder's packages. */
+const OUTPUT = 'test/deploy/build';
 const OPTIONS = '--ignoreConfig --noEmit --strict --skipLibCheck --target es2023 --module nodenext --types node';
 
 /**
@@ -10,8 +12,8 @@ const OPTIONS = '--ignoreConfig --noEmit --strict --skipLibCheck --target es2023
  * compiler's output. Unlike the validators in such packages, the compiler catches unknown fields.
  */
 export function typeErrors(type: string, value: unknown): string {
-  mkdirSync('build', { recursive: true });
-  const folder = mkdtempSync(join('build', 'typed-'));
+  mkdirSync(OUTPUT, { recursive: true });
+  const folder = mkdtempSync(join(OUTPUT, 'typed-'));
   try {
     const file = join(folder, 'value.ts');
     writeFileSync(file, `export const value: ${type} = ${JSON.stringify(value, undefined, 1)};\n`);

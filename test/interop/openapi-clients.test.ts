@@ -5,12 +5,14 @@ import { promisify } from 'node:util';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { generateSource } from 'oazapfts';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import type { RunningNode } from '../../../src/node/node.js';
-import { ask, json } from '../support/ask.js';
-import { startTestNode } from '../support/test-node.js';
+import type { RunningNode } from '../../src/node/node.js';
+import { ask, json } from '../contract/support/ask.js';
+import { startTestNode } from '../contract/support/test-node.js';
 
 const run = promisify(execFile);
 const COMPILER = 'node_modules/typescript/bin/tsc';
+/** Inside test/interop, so that the generated client can resolve its runtime package. */
+const OUTPUT = 'test/interop/build';
 const OPTIONS = '--ignoreConfig --noEmit --strict --skipLibCheck --target es2023 --module nodenext --types node';
 
 /** A program that uses the generated client. */
@@ -40,9 +42,8 @@ test('the description is valid OpenAPI 3.1', async () => {
 });
 
 test('a generated client writes a value and reads it back', async () => {
-  await mkdir('build', { recursive: true });
-  // The folder must be inside the project, so that the client can resolve its runtime package.
-  const folder = resolve(await mkdtemp(join('build', 'openapi-')));
+  await mkdir(OUTPUT, { recursive: true });
+  const folder = resolve(await mkdtemp(join(OUTPUT, 'openapi-')));
   onTestFinished(() => rm(folder, { recursive: true }));
   const program = join(folder, 'program.ts');
   await writeFile(join(folder, 'client.ts'), await generateSource(await description()));
