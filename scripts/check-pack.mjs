@@ -1,5 +1,6 @@
 // Smoke-tests the package. Installs it into three empty folders (from its tarball, its folder and its last commit),
 // then uses npx to run a three-node cluster with one node from each install. Also checks a global install.
+// With --quick, it installs only the tarball, and runs all three nodes from that install.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -13,11 +14,12 @@ import { build, install, ROOT } from './lib/prepare.mjs';
 const READY_WITHIN_MS = 60_000;
 
 const args = process.argv.slice(2);
-if (args.length > 0) {
+const isQuick = args.includes('--quick');
+if (args.some((arg) => arg !== '--quick')) {
   const asksForHelp = args.length === 1 && ['-h', '--help'].includes(args[0]);
   const stream = asksForHelp ? process.stdout : process.stderr;
   stream.write(
-    'Usage: npm run check:pack\nPack the package, install it in a temporary folder and run it. Takes no options.\n',
+    'Usage: npm run check:pack -- [--quick]\nInstall the package in every way, and run it. --quick installs only the tarball.\n',
   );
   process.exit(asksForHelp ? 0 : 2);
 }
@@ -34,12 +36,13 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => p
 
 const packed = await step(['pack', '--silent', '--pack-destination', folder], ROOT);
 const tarball = packed.trim().split('\n').at(-1);
-const packages = { tarball: join(folder, tarball), folder: ROOT, git: `git+${pathToFileURL(ROOT)}` };
+const others = isQuick ? {} : { folder: ROOT, git: `git+${pathToFileURL(ROOT)}` };
+const packages = { tarball: join(folder, tarball), ...others };
 const homes = await Promise.all(Object.entries(packages).map(([name, spec]) => installed(spec, join(folder, name))));
-await checkGlobalInstall(join(folder, 'global'));
+if (!isQuick) await checkGlobalInstall(join(folder, 'global'));
 
 const ports = [await freePort(), await freePort(), await freePort()];
-for (const [i, port] of ports.entries()) nodes.push(startNode(port, homes[i]));
+for (const [i, port] of ports.entries()) nodes.push(startNode(port, homes[i % homes.length]));
 await untilClusterIsReady();
 const url = (port) => `http://127.0.0.1:${port}/v1/data/packed`;
 const put = await fetch(url(ports[0]), { method: 'PUT', body: 'from the tarball' });
@@ -51,7 +54,7 @@ await checkAdapters(homes[0]);
 for (const node of nodes) killGroup(node, 'SIGTERM');
 await Promise.all(nodes.filter(isRunning).map((node) => once(node, 'exit')));
 process.stdout.write(
-  `installed from ${Object.keys(packages).join(', ')}: a cluster with one node from each install works\n`,
+  `installed from ${Object.keys(packages).join(', ')}: a cluster with nodes from each install works\n`,
 );
 process.exit(0);
 
