@@ -299,7 +299,8 @@ export class Network {
     const queuedMs = this.#queues.add(from, to, bytes, bytesPerSecond, this.#clock.monotonicMs());
     if (queuedMs === undefined) return this.#observer.lost?.(exchange, what);
     this.#inTransit++;
-    this.#clock.setTimer(queuedMs + drawDelayMs(this.#rng, delay), () => {
+    const busyMs = from.listener?.process.busyMs ?? 0;
+    this.#clock.setTimer(busyMs + queuedMs + drawDelayMs(this.#rng, delay), () => {
       this.#inTransit--;
       arrive();
     });

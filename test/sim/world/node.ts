@@ -46,6 +46,7 @@ import { SimDialer, type SimLinks } from './sim-link.js';
 
 /** Time to write a small file to disk. */
 const WRITE_MS = 3;
+const HUNG_POLL_MS = 100;
 
 /** A node's data directory, which survives restarts. */
 export class SimDisk {
@@ -53,6 +54,9 @@ export class SimDisk {
   text = '';
   /** If set, writes fail with this error, as on a full disk. Deletions still succeed. */
   fault: string | undefined;
+
+  /** While set, writes of votes and of the cluster's record neither finish nor fail. */
+  isHung = false;
 
   /** Time from when a file is on disk until the writer learns that. A crash can fall in between. */
   syncMs = 0;
@@ -83,6 +87,7 @@ export class SimDisk {
 
   async #write(clock: Clock, store: () => void): Promise<string | undefined> {
     await clock.sleep(WRITE_MS);
+    while (this.isHung) await clock.sleep(HUNG_POLL_MS);
     if (this.fault !== undefined) return this.fault;
     store();
     if (this.syncMs > 0) await clock.sleep(this.syncMs);

@@ -8,7 +8,7 @@ interface DeferredCallback {
 
 /**
  * The event loop of a simulated process. All of the process's code runs through `timer` or `input`. Callbacks are
- * deferred while the process is stalled, and dropped after it has exited.
+ * deferred while the process is stalled or busy, and dropped after it has exited.
  */
 export class SimProcess {
   /** Callbacks to run on exit, one per open link. */
@@ -21,6 +21,9 @@ export class SimProcess {
   /** Callbacks that became due during the current stall. */
   #dueTimers: DeferredCallback[] = [];
   #dueInputs: DeferredCallback[] = [];
+  #busyUntilMs = 0;
+  /** Callbacks that wait for the CPU, oldest first. */
+  readonly #backlog: (() => void)[] = [];
 
   constructor(clock: VirtualClock, onRun: (process: SimProcess) => void) {
     this.#clock = clock;
@@ -40,14 +43,27 @@ export class SimProcess {
     return this.#state === 'ended';
   }
 
+  /** CPU time that the process has spent, but that hasn't passed in the world yet. */
+  get busyMs(): number {
+    return Math.max(0, this.#busyUntilMs - this.#clock.monotonicMs());
+  }
+
+  /**
+   * Charges CPU time to the running callback. The process's clock advances at once, so its code can keep a time budget.
+   * Its other callbacks and its messages to peers wait until the time has passed.
+   */
+  spend(ms: number): void {
+    this.#busyUntilMs = this.#clock.monotonicMs() + this.busyMs + ms;
+  }
+
   /** Runs a timer callback. */
   timer(run: () => void): void {
-    this.#enter(run, this.#dueTimers);
+    this.#whenFree(() => this.#enter(run, this.#dueTimers));
   }
 
   /** Runs an I/O callback, such as for a request, a response or a closed connection. */
   input(run: () => void): void {
-    this.#enter(run, this.#dueInputs);
+    this.#whenFree(() => this.#enter(run, this.#dueInputs));
   }
 
   /**
@@ -87,6 +103,20 @@ export class SimProcess {
     this.onEnd.clear();
   }
 
+  #whenFree(run: () => void): void {
+    if (this.#backlog.length === 0 && this.busyMs === 0) run();
+    else if (this.#backlog.push(run) === 1) this.#drainBacklog();
+  }
+
+  /** Runs one callback per step, because its promise continuations may spend time too. */
+  #drainBacklog(): void {
+    this.#clock.setTimer(this.busyMs, () => {
+      const run = this.busyMs === 0 ? this.#backlog.shift() : undefined;
+      if (this.#backlog.length > 0) this.#drainBacklog();
+      run?.();
+    });
+  }
+
   #enter(run: () => void, waiting: DeferredCallback[]): void {
     if (this.#state === 'ended') return;
     if (this.#state === 'stalled') {
@@ -117,11 +147,11 @@ export class ProcessClock implements Clock {
 
   /** Returns whole milliseconds, like a real wall clock. */
   nowMs(): number {
-    return Math.floor(this.#world.nowMs() + this.#wall.offsetMs);
+    return Math.floor(this.#world.nowMs() + this.#wall.offsetMs + this.#process.busyMs);
   }
 
   monotonicMs(): number {
-    return this.#world.monotonicMs();
+    return this.#world.monotonicMs() + this.#process.busyMs;
   }
 
   setTimer(ms: number, fn: () => void): Timer {
@@ -129,7 +159,7 @@ export class ProcessClock implements Clock {
     const fire = (): void => {
       if (!cancelled) fn();
     };
-    const timer = this.#world.setTimer(ms, () => this.#process.timer(fire));
+    const timer = this.#world.setTimer(ms + this.#process.busyMs, () => this.#process.timer(fire));
     return {
       cancel: () => {
         cancelled = true;
