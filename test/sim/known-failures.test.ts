@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { judged, judgedByInvariant, UNEXPECTED_PASS } from './cli/expectation.js';
 import { lostOutcome } from './cli/outcome.js';
+import { allOf, INVARIANTS } from './oracle/invariant.js';
 import { CATALOGUE } from './scenarios/catalogue.js';
 import { ciRuns } from './scenarios/ci-runs.js';
 import { KNOWN_FAILURES } from './scenarios/known-failures.js';
@@ -34,6 +35,14 @@ test('random seeds are excused only for a listed invariant of their scenario', (
     'other',
     'listed',
   ]);
+});
+
+test('a run that violates several invariants is excused only if all are listed', () => {
+  const { latency, noErrors, fairLock } = INVARIANTS;
+  const known = [{ ...KNOWN[0], invariant: allOf(latency, noErrors) }];
+  const played = [allOf(noErrors, latency), latency, allOf(latency, fairLock)].map((name) => outcome('mixed', 4, name));
+  expect(played.map((each) => judged(each, known).failure === undefined)).toEqual([true, false, false]);
+  expect(played.map((each) => judgedByInvariant(each, known).failure === undefined)).toEqual([true, true, false]);
 });
 
 const runs = [...ciRuns('usual'), ...ciRuns('full')];

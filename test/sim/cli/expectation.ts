@@ -1,3 +1,4 @@
+import { namesIn } from '../oracle/invariant.js';
 import { KNOWN_FAILURES, type KnownFailure } from '../scenarios/known-failures.js';
 import type { Job, RunResult } from './outcome.js';
 
@@ -18,11 +19,13 @@ export function judged(outcome: RunResult, known = KNOWN_FAILURES): RunResult {
   return outcome.failure.invariant === listed.invariant ? excused(outcome, listed.fault) : outcome;
 }
 
-/** Like `judged`, for random seeds, which no list can name. Any seed may violate an invariant that is listed. */
+/** Like `judged`, for random seeds, which no list can name. Any seed may violate the invariants that are listed. */
 export function judgedByInvariant(outcome: RunResult, known = KNOWN_FAILURES): RunResult {
   const { scenario, failure } = outcome;
-  const listed = known.find((each) => each.scenario === scenario && each.invariant === failure?.invariant);
-  return listed === undefined ? outcome : excused(outcome, listed.invariant);
+  if (failure === undefined) return outcome;
+  const listed = known.filter((each) => each.scenario === scenario).flatMap(({ invariant }) => namesIn(invariant));
+  const isListed = namesIn(failure.invariant).every((name) => listed.includes(name));
+  return isListed ? excused(outcome, failure.invariant) : outcome;
 }
 
 function excused(outcome: RunResult, name: string): RunResult {

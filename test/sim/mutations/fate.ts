@@ -1,4 +1,5 @@
 import { knownFailureOf } from '../cli/expectation.js';
+import { namesIn } from '../oracle/invariant.js';
 import { CATALOGUE } from '../scenarios/catalogue.js';
 import { runScenario } from '../scenarios/scenario.js';
 import type { Violation } from '../world/observer.js';
@@ -39,7 +40,7 @@ async function search(
   try {
     for (const seed of seeds) {
       last = await play(scenario, seed);
-      if (last?.invariant === caughtBy) return { seed, last };
+      if (last !== undefined && namesIn(last.invariant).includes(caughtBy)) return { seed, last };
     }
     return { last };
   } finally {

@@ -36,6 +36,7 @@ import { OPERATIONS } from './operations.js';
 import type { Mutation } from './patch.js';
 import { both, getter, method, type Plant } from './patch.js';
 import { PROGRAMS } from './programs.js';
+import { SLOWNESS } from './slowness.js';
 import { UNEQUAL } from './unequal.js';
 import { VOLUNTEERS } from './volunteers.js';
 import { VOTERS } from './voters.js';
@@ -448,6 +449,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...VOTERS,
   ...JOBS,
   ...PROGRAMS,
+  ...SLOWNESS,
   ...MEMBERS,
   ...TRAFFIC,
   ...TREE,

@@ -62,9 +62,31 @@ export const INVARIANTS = {
   valuesAfterMoves: 'nodes that changed addresses hold every confirmed value',
   explicitAddress: 'an explicit address never changes',
   steadyRoles: 'no node flaps between member and attached node',
+  latency: "a slow node doesn't slow the others' calls",
+  noErrors: 'slowness makes no call throw',
+  fairCounter: 'a shared counter serves every region',
+  fairLock: 'a lock serves every region in turn',
+  copyRate: 'a copy fills the line',
+  responsiveCopy: 'a copying node stays responsive',
+  stallsAreNamed: 'status names a stalling node',
+  noFalseAlarm: 'distance alone is no fault',
+  safeNext: '"next" counts only voters that could vote now',
+  steadyCoordinator: "the coordinator doesn't flap",
 } as const;
 
 export type InvariantName = (typeof INVARIANTS)[keyof typeof INVARIANTS];
+
+const SEPARATOR = ' + ';
+
+/** Names the failure of a run that has violated several invariants. */
+export function allOf(...names: readonly InvariantName[]): string {
+  return names.toSorted().join(SEPARATOR);
+}
+
+/** The reverse of `allOf`. */
+export function namesIn(invariant: string): readonly string[] {
+  return invariant.split(SEPARATOR);
+}
 
 /** An entry that was offered to a repram-node store, along with the ledger's previous copy of that key. */
 export interface OfferedEntry {

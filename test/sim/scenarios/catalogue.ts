@@ -24,6 +24,7 @@ import { fastRestart, lastCopies, lateJoiner, lossAfterLeaving, readyRestart } f
 import { removedForADay } from './removals.js';
 import { rootLists } from './root-lists.js';
 import type { Scenario } from './scenario.js';
+import { SLOW_NODES } from './slow/slow.js';
 import { GOODBYES, loneSurvivor, removedAlive, SUCCESSORS, TALK } from './traps/departures.js';
 import { leaseAcrossRestart } from './traps/leases.js';
 import { missedWrites, quorumReads, REPLICAS } from './traps/replicas.js';
@@ -119,7 +120,7 @@ export const DRAWN: readonly Scenario[] = [
   openNetwork,
 ]
   .map((scenario) => withCheckUp(scenario))
-  .concat(lostMachines, programs, minority, unequal, lyingVolunteer, addresses);
+  .concat(lostMachines, programs, minority, unequal, lyingVolunteer, addresses, SLOW_NODES);
 
 /** Scenarios that take up to half a minute. The soak runs them; run them yourself if you change what they cover. */
 const SLOW: readonly Scenario[] = [

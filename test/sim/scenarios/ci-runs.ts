@@ -75,6 +75,17 @@ export const LAST_SEEDS: Readonly<Record<string, readonly [usual: number, full: 
   'open-network': [1, 5],
   'lying-volunteer': [3, 12],
   addresses: [3, 40],
+  'slow-link': [2, 3],
+  'slow-process': [1, 3],
+  'slow-control': [1, 2],
+  'slow-disk': [1, 3],
+  'slow-disk-idle': [1, 3],
+  'slow-disk-control': [1, 2],
+  'slow-regions': [1, 3],
+  'slow-regions-control': [1, 2],
+  'slow-copy-link': [1, 3],
+  'slow-copy-cpu': [1, 3],
+  'slow-copy-control': [1, 2],
 };
 
 /** Returns the runs of one level. The full level has only the runs that the usual level lacks. */

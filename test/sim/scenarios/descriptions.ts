@@ -1,3 +1,5 @@
+import { SLOW_NODES } from './slow/slow.js';
+
 interface Description {
   readonly scenarios: readonly string[];
   readonly text: string;
@@ -234,6 +236,29 @@ only the oracle's invariants that hold for any number of clusters.
     text: `
 The seed also chooses the load. In short bursts, clients keep one node busy, so that it batches, delays and queues
 its work. Some bursts have large values, which fill the small stores that some seeds of "claims-halves" have.
+`,
+  },
+  {
+    scenarios: SLOW_NODES.map(({ name }) => name),
+    text: `
+Odd seeds have three nodes, and even seeds five. Nodes have data directories and use the defaults, except that TTLs
+may be as short as a second. Each node has one program with the JavaScript client. With seeds 1, 2, 5, 6 and so on,
+the slow node is the first voter. Otherwise it is any voter.
+
+- One slow node: From 5 s after the change, the others' median for each kind of call is at most twice the healthy
+  median, plus 10 ms. Both medians are those of the program that waits longest.
+- One slow node, or regions: No timed call throws. After 5 s, a queue changes its coordinator at most twice.
+- Regions: Each program's p90 on a shared counter is at most ten of the longest round trips, plus 100 ms. No program
+  gets a lock more than twice as often as another.
+- Distance: "status" says healthy, and "next" agrees to a restart.
+- Bursts, or a hung disk: After 20 s, "status" on the other nodes says degraded, and names the node.
+- A hung disk on one of three nodes: After 20 s, "next" refuses a restart.
+- A copy: It takes at most twice the time that a line of 5 MiB/s and the CPU need, plus four round trips. The node
+  answers /livez within 500 ms. Only storing a copied value costs CPU time.
+
+Except in "slow-disk-idle", further calls go through all nodes, including the slow one. They may throw, but the oracle
+and the sequential model check their results. A safety violation ends the run at once. The promises above are reported
+at the end, joined by " + ". The scenarios that end in "-control" have no slow node, and must always pass.
 `,
   },
   {
