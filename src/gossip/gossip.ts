@@ -16,6 +16,7 @@ import type { Roots } from './peers/roots.js';
 import { isForeign, refute, type Self, selfInfo } from './peers/self.js';
 import { countMessages, type MessageCounters, SEND_TIMEOUT_MS } from './peers/sender.js';
 import type { Serving } from './peers/serving.js';
+import type { SilentPeers } from './peers/silent-peers.js';
 import { finalTombstone, tombstoneFor } from './peers/tombstones.js';
 import { speakerOf, type VolunteerFilter } from './peers/volunteer-filter.js';
 import type { VoterTable } from './peers/voter-table.js';
@@ -94,8 +95,8 @@ export class Gossip {
   readonly quorums: Quorums;
   /** Holds the voter list, and says whether this node reaches a majority. */
   readonly voterTable: VoterTable;
-  /** Says which members answer right now. */
-  readonly reach: Pick<Peers, 'silent' | 'answeringMajorityIn'>;
+  /** Tracks the members to which requests have just timed out. */
+  readonly silent: SilentPeers;
   readonly otherClusters: OtherClusters;
   /** The number of free child slots on this node and on each member. */
   readonly rooms: RoomTable;
@@ -166,7 +167,7 @@ export class Gossip {
     this.#ports = ports;
     this.#peers = peers;
     this.members = members;
-    this.reach = peers;
+    this.silent = peers.silent;
     this.otherClusters = members.otherClusters;
     this.#membership = new Membership(ports, peers, options);
     const { rooms, operations } = this.#membership;

@@ -56,6 +56,8 @@ export interface FrameExtension {
    * parent confirms that it does.
    */
   readonly majority?: true;
+  /** In a hello, how long ago the child's parent reported being cut off. */
+  readonly cutOffMs?: number;
   /** In a welcome on an open network: the child must set its cluster time back to `sentMs` if it is ahead. */
   readonly isTimeBinding?: true;
   /** In a welcome, the parent's `--max-ttl`. Earlier releases don't send it. */

@@ -34,7 +34,7 @@ export class TreeManager {
     gossip.members.subscribe((event) => this.substrate.memberChanged(event));
     this.#checkMajorityOnceSettled();
     gossip.voterTable.changes.subscribe(() => this.substrate.checkMajority());
-    gossip.reach.silent.changes.subscribe(() => this.substrate.checkMajority());
+    gossip.silent.changes.subscribe(() => this.substrate.checkMajority());
     gossip.belonging.attachment = () => {
       if (this.role === 'substrate') return undefined;
       const { parent, objection } = this.transient.status;
@@ -62,7 +62,7 @@ export class TreeManager {
    */
   get isCutOff(): boolean {
     if (this.role === 'transient') return this.transient.isCutOff || this.transient.isStranded;
-    return this.#gossip.reach.answeringMajorityIn(this.#enclave) === 'lost';
+    return this.#gossip.silent.majorityIn(this.#enclave) === 'lost';
   }
 
   /**

@@ -55,7 +55,8 @@ class CutOff(unittest.TestCase):
             over.wait()
             return 503, {}, ""
 
-        with served(stand_in(respond, lambda: (200, {"X-REPRAM-Cut-Off": "true"}, ""))) as stuck:
+        headers = {"X-REPRAM-Cut-Off": "true", "X-REPRAM-Repeats": "true"}
+        with served(stand_in(respond, lambda: (200, headers, ""))) as stuck:
             self.addCleanup(over.set)
             # The test would time out before the call does.
             self.assertEqual(connect([stuck, URLS[1]], timeout=600).get("py-held", quorum=True), "x")

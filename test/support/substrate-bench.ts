@@ -69,7 +69,7 @@ export class FakeCluster {
       mayForward: () => true,
     } satisfies Calls<'volunteers', 'ofAttached' | 'hasRoomFor' | 'takesPut' | 'mayForward'>,
     voterTable: voterTableOf(this),
-    reach: { answeringMajorityIn: () => 'held' } satisfies Calls<'reach', 'answeringMajorityIn'>,
+    silent: { majorityIn: () => 'held' } satisfies Calls<'silent', 'majorityIn'>,
     conditional: { knowsRepeats: true } satisfies Calls<'conditional', 'knowsRepeats'>,
     quorums: { replicas: 1 } satisfies Calls<'quorums', 'replicas'>,
     belonging: { doubt: undefined } satisfies Calls<'belonging', 'doubt'>,

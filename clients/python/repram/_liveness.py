@@ -132,7 +132,7 @@ class Liveness:
                     responding.append(url)
                 news.set()
                 # A node that is cut off responds, but holds every call that needs a quorum until it times out.
-                if url == self._url and is_overdue and self._is_cut_off and cluster.move_to_majority(url):
+                if url == self._url and self._is_cut_off and cluster.move_to_majority(url):
                     self._left_for_majority_at = now()
 
         needed_at, end = self._needed_at, clock.now() + _LINGER

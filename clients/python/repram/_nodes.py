@@ -169,6 +169,9 @@ class Nodes:
 
     def move_to_majority(self, cut_off: str) -> bool:
         """Moves new calls to a node that reaches a majority. Blocks, and returns false if there is none."""
+        # Without request ids, the open changes couldn't be repeated.
+        if self.identities.of[cut_off].repeats != "yes":
+            return False
         better = run_blocking(self.better_than(cut_off, Limits()))
         if better is not None:
             self.avoid(cut_off)

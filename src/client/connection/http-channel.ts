@@ -108,17 +108,17 @@ export class HttpChannel {
     return this.#send(attempt, signal).finally(endWatch);
   }
 
-  /** A first request gets more time, because it has no old connection to suspect, and the line may be slow. */
+  /** A first request gets longer than one on an idle connection, because the line may simply be slow. */
   #droppedMsOf(call: NodeRequest): number {
-    const needsQuorum = isChange(call) || call.value?.isQuorum;
-    if (this.#liveness.responses === 0) return needsQuorum ? QUORUM_MS : DROPPED_MS;
-    return needsQuorum && this.#liveness.wasHeardWithin(STALE_MS) ? QUORUM_MS : LEAVE_MS;
+    if (this.#liveness.responses === 0) return needsQuorum(call) ? QUORUM_MS : DROPPED_MS;
+    return needsQuorum(call) && this.#liveness.wasHeardWithin(STALE_MS) ? QUORUM_MS : LEAVE_MS;
   }
 
-  /** A large upload may only be slow, and would start over. */
+  /** A large upload or a first download may only be slow, and would start over. */
   #mayDrop({ call, mayDrop, requestId }: Attempt): boolean {
     const isRepeatable = requestId !== undefined || isOnQueue(call) || !risksDoubt(call);
-    return mayDrop && isRepeatable && (call.body?.length ?? 0) <= MAX_BODY_BYTES;
+    const isFirstDownload = this.#liveness.responses === 0 && call.path !== HEALTH_PATH && !needsQuorum(call);
+    return mayDrop && isRepeatable && !isFirstDownload && (call.body?.length ?? 0) <= MAX_BODY_BYTES;
   }
 
   async #send(attempt: Attempt, signal: AbortSignal): Promise<ClientAnswer | Error> {
@@ -224,6 +224,10 @@ export class HttpChannel {
       });
     return streamEvents<T>(open, signal, limit, (response, body) => refusal(this.#url, response, body));
   }
+}
+
+function needsQuorum(call: NodeRequest): boolean {
+  return isChange(call) || call.value?.isQuorum === true;
 }
 
 function answerIn(url: string, call: NodeRequest, response: HttpReply): ClientAnswer | Error {

@@ -273,7 +273,7 @@ class Monitor {
 
   /** A node that is cut off passes its health checks, but holds every call that needs a quorum until it times out. */
   async #leaveForMajority(): Promise<void> {
-    if (await this.#node.failover?.moveToMajority())
+    if ((await this.#node.failover?.moveToMajority()) && this.#node.isCutOff)
       this.#endCalls(new Unresponsive(true, 'the node is cut off from its cluster'));
   }
 

@@ -118,6 +118,8 @@ export class Nodes {
   }
 
   async #moveToMajority(url: string): Promise<boolean> {
+    // Without request ids, the open changes couldn't be repeated.
+    if (this.linkTo(url).report.repeats !== 'yes') return false;
     const better = await this.betterThan(url, undefined);
     if (better === undefined) return false;
     this.avoid(url);

@@ -88,6 +88,7 @@ export class Membership {
     // Subscribe after the detector, which probes a member as soon as it changes. That probe then goes out before the
     // update about the member is queued, and doesn't carry it.
     members.subscribe((event) => this.updateSender.memberChanged(event));
+    peers.silent.doubts.subscribe((id) => this.detector.hint(id));
     peers.filter.rumours.subscribe((id) => this.detector.hint(id));
     this.operations = new OperationBook(ports);
     this.presence = new PresenceCheck(ports.clock, timing, peers, this.#indirect);

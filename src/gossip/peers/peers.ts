@@ -1,4 +1,3 @@
-import type { Majority } from '../basics/majority.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { Composer } from './composer.js';
 import { Identity } from './identity.js';
@@ -11,7 +10,7 @@ import { Serving } from './serving.js';
 import { SilentPeers } from './silent-peers.js';
 import { Stalls } from './stalls.js';
 import { VolunteerFilter } from './volunteer-filter.js';
-import { type Counted, VoterTable } from './voter-table.js';
+import { VoterTable } from './voter-table.js';
 
 /**
  * Bundles what most gossip components need: this node's identity, the member table, the voter list, and the objects
@@ -38,15 +37,7 @@ export class Peers {
     this.filter = new VolunteerFilter(ports, self, this.members);
     this.composer = new Composer(ports.clock, self);
     this.stalls = new Stalls(ports);
-    this.silent = new SilentPeers(ports);
+    this.silent = new SilentPeers(ports, self.enclave, this.voters);
     this.sender = new Sender(ports, this.members, this.stalls, this.silent, this.filter);
-  }
-
-  /** Like `VoterTable.majorityIn`, but silent members don't count. It is quicker and less sure, so use it for advice. */
-  answeringMajorityIn(enclave: string): Majority {
-    const { voters, silent } = this;
-    if (!silent.mayHaveAny) return voters.majorityIn(enclave);
-    const unlessSilent = (node: Counted): Counted => (typeof node === 'object' && silent.has(node) ? undefined : node);
-    return voters.majorityOf(voters.nodesIn(enclave).map(unlessSilent));
   }
 }

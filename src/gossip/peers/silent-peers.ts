@@ -1,11 +1,13 @@
+import { holdsForMajority, type Majority } from '../basics/majority.js';
 import { EventQueue } from '../ports/event-queue.js';
 import type { Clock, Ports } from '../ports/ports.js';
 import type { ReplicaOutcome, SendOutcome } from '../ports/transport.js';
 import type { Member } from './member.js';
+import type { Counted, VoterTable } from './voter-table.js';
 
 /** A shorter timeout says too little about the peer. */
 const MIN_TIMEOUT_MS = 1000;
-/** By this time the failure detector has taken over. In a large cluster, we may not ask the peer again for minutes. */
+/** How long a timeout counts. In a large cluster, this node may not ask the member again for minutes. */
 export const SILENCE_LASTS_MS = 10_000;
 
 /**
@@ -17,20 +19,43 @@ export const SILENCE_LASTS_MS = 10_000;
 export class SilentPeers {
   /** Fires when a member goes silent, or answers again. */
   readonly changes: EventQueue<void>;
+  /** Emits the id of a member that should be probed. */
+  readonly doubts: EventQueue<string>;
   readonly #clock: Clock;
-  /** Monotonic times. The entries go with their members. */
+  readonly #enclave: string;
+  readonly #voters: VoterTable;
+  /** Monotonic times. Entries are garbage-collected with their members. */
   readonly #answeredMs = new WeakMap<Member, number>();
   readonly #timedOutMs = new WeakMap<Member, number>();
   #lastTimeoutMs: number | undefined;
 
-  constructor({ clock, log }: Pick<Ports, 'clock' | 'log'>) {
+  constructor({ clock, log }: Pick<Ports, 'clock' | 'log'>, enclave: string, voters: VoterTable) {
+    this.#enclave = enclave;
+    this.#voters = voters;
+    this.doubts = new EventQueue(log, 'doubts about peers');
     this.#clock = clock;
     this.changes = new EventQueue(log, 'silent peers');
   }
 
-  /** A quick check for hot paths. If it is false, no member is silent. */
-  get mayHaveAny(): boolean {
-    return this.#isRecent(this.#lastTimeoutMs);
+  /** Like `VoterTable.majorityIn`, but silent members don't count. */
+  majorityIn(enclave: string): Majority {
+    if (!this.#isRecent(this.#lastTimeoutMs)) return this.#voters.majorityIn(enclave);
+    const unlessSilent = (node: Counted): Counted => (typeof node === 'object' && this.has(node) ? undefined : node);
+    return this.#voters.majorityOf(this.#voters.nodesIn(enclave).map(unlessSilent));
+  }
+
+  /**
+   * Returns whether a majority has answered this node since a partition that another node noticed `agoMs` ago. If not,
+   * it asks for probes, so that a later call can tell.
+   */
+  checkMajority(agoMs: number): boolean {
+    const sinceMs = this.#clock.monotonicMs() - agoMs - MIN_TIMEOUT_MS;
+    const nodes = this.#voters.nodesIn(this.#enclave);
+    const hasAnswered = (node: Counted): boolean =>
+      node === 'self' || (!!node && this.#hasAnsweredSince(node, sinceMs));
+    if (holdsForMajority(nodes, hasAnswered)) return true;
+    for (const node of nodes) if (typeof node === 'object' && !hasAnswered(node)) this.doubts.add(node.id);
+    return false;
   }
 
   has(member: Member): boolean {
@@ -47,11 +72,15 @@ export class SilentPeers {
     if (kind !== 'timeout' || timeoutMs < MIN_TIMEOUT_MS) return;
     // If the timeout fired late, this process was paused, and the answer may be waiting in the socket.
     const wasPaused = nowMs - sentMs > 1.25 * timeoutMs;
-    if (wasPaused || (this.#answeredMs.get(member) ?? Number.NEGATIVE_INFINITY) > sentMs) return;
+    if (wasPaused || this.#hasAnsweredSince(member, sentMs)) return;
     const isNew = !this.has(member);
     this.#timedOutMs.set(member, nowMs);
     this.#lastTimeoutMs = nowMs;
     if (isNew) this.changes.add();
+  }
+
+  #hasAnsweredSince(member: Member, sinceMs: number): boolean {
+    return (this.#answeredMs.get(member) ?? Number.NEGATIVE_INFINITY) > sinceMs;
   }
 
   #isRecent(atMs: number | undefined): boolean {

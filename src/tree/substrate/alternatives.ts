@@ -13,14 +13,14 @@ export function memberCandidates({ members, rooms }: Gossip): readonly Candidate
 }
 
 /** A node that can't find its cluster, such as after a restart behind a partition, has no majority. */
-export function majorityFor({ reach, belonging }: Gossip, enclave: string): Majority {
-  return belonging.doubt === undefined ? reach.answeringMajorityIn(enclave) : 'lost';
+export function majorityFor({ silent, belonging }: Gossip, enclave: string): Majority {
+  return belonging.doubt === undefined ? silent.majorityIn(enclave) : 'lost';
 }
 
 /** Picks replicas that this node can't reach. If it is cut off, that is where a child may find the majority. */
-export function chooseUnreached(rng: Rng, { members, reach }: Gossip, enclave: string): readonly Candidate[] {
+export function chooseUnreached(rng: Rng, { members, silent }: Gossip, enclave: string): readonly Candidate[] {
   const unreached = [...members.all()].filter(
-    (member) => member.enclave === enclave && member.verified && (member.state !== 'alive' || reach.silent.has(member)),
+    (member) => member.enclave === enclave && member.verified && (member.state !== 'alive' || silent.has(member)),
   );
   return sample(rng, unreached, MAX_ALTERNATIVES).map((member) => candidateOf(memberInfo(member)));
 }

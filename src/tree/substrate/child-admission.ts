@@ -156,7 +156,7 @@ export class ChildAdmission {
       return instance !== undefined && instance === extension?.instance ? 'still-member' : 'id-taken';
     }
     if (this.#children.isClosed) return 'draining';
-    if (extension?.majority && !this.isInMajority(enclave)) return 'no-majority';
+    if (extension?.majority && !this.#provesMajority(enclave, extension.cutOffMs)) return 'no-majority';
     return this.#placeFor(id, enclave, extension);
   }
 
@@ -166,6 +166,11 @@ export class ChildAdmission {
    */
   isInMajority(enclave: string): boolean {
     return enclave === this.#self.enclave && majorityFor(this.#gossip, enclave) === 'held';
+  }
+
+  /** The partition that cut the child's parent off may have cut this node off too, so only later answers count. */
+  #provesMajority(enclave: string, cutOffMs: number | undefined): boolean {
+    return this.isInMajority(enclave) && (cutOffMs === undefined || this.#gossip.silent.checkMajority(cutOffMs));
   }
 
   /**

@@ -30,6 +30,8 @@ export const LEAST_CAP_MS = 1000;
 export const MINORITY_CAP_MS = 8000;
 /** The children of a parent that is cut off spread their first search over this many milliseconds. */
 export const SPREAD_MS = 500;
+/** A candidate may refuse the first search only because it has yet to check its majority. */
+const WARN_AFTER_MS = 2000;
 /** An attachment that lasts less than this many milliseconds counts as failed. */
 export const BRIEF_MS = 1000;
 /** The next search is delayed after more than this many brief attachments in a row. */
@@ -157,6 +159,11 @@ export class Attachment implements ParentListener, SearchListener {
 
   get mayStay(): boolean {
     return this.#departure !== undefined && isOptional(this.#departure.cause);
+  }
+
+  get cutOffMs(): number | undefined {
+    if (this.#departure?.cause !== 'minority') return undefined;
+    return Math.floor(this.#ports.clock.monotonicMs() - this.#departure.sinceMs);
   }
 
   /** A move to a node without a majority gains nothing, unless it leads back to this node's enclave. */
@@ -361,7 +368,7 @@ export class Attachment implements ParentListener, SearchListener {
   }
 
   #warnOnce(): void {
-    if (this.#hasWarned) return;
+    if (this.#hasWarned || (this.cutOffMs ?? 0) < WARN_AFTER_MS) return;
     this.#hasWarned = true;
     this.#ports.log.warn(
       'the parent is cut off from the majority, and no node with a majority accepts this node; staying and retrying, so values may be out of date',

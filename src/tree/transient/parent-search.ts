@@ -131,6 +131,8 @@ interface SearchRound {
 export interface SearchListener {
   /** True if this node can keep its current parent, and is only looking for a better one. */
   readonly mayStay: boolean;
+  /** If this node searches because its parent is cut off, how long ago the parent said so. */
+  readonly cutOffMs: number | undefined;
   /** Whether a candidate isn't worth dialling. */
   skips(target: ParentTarget): boolean;
   /** Whether to accept a candidate that has no majority, if no other candidate accepts this node. */
@@ -436,6 +438,7 @@ export class ParentSearch {
         ...(cluster !== undefined && { cluster }),
         ...(this.#isRedirected && { isRedirected: true }),
         ...(!this.#round?.lastResorts.has(formatSeed(target.address)) && { majority: true }),
+        ...(this.#listener.cutOffMs !== undefined && { cutOffMs: this.#listener.cutOffMs }),
       },
     };
   }

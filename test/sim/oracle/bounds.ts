@@ -21,7 +21,7 @@ import { readFrame, readMessage } from './wire.js';
 /** The failure detector has separate limits for probes to verified and unverified members. */
 const MAX_PROBES = 2 * MAX_PROBES_IN_FLIGHT;
 
-/** These aren't imported, so that a change of the node can't move the bound. */
+/** These aren't imported, so that changing the node's constants can't loosen this check. */
 const MAX_VOTES_ABOVE_CAP = 1024;
 const SMALLEST_VOTE_BYTES = 640;
 

@@ -43,12 +43,16 @@ describe('if its node is cut off, a client', () => {
     expect(requests()).toEqual(['c GET /v1/data/k']);
   });
 
-  test('moves a call that the node holds, but only if another node is better', async () => {
-    const holds: Script = (call) => (call.path === '/v1/health' ? cutOff(call) : hang(call));
-    nodesAre({ a: holds, b: cutOff, c: well });
+  test('moves a call that the node holds, but only if it knows request ids and another node is better', async () => {
+    const headers = { 'x-repram-cut-off': 'true', 'x-repram-repeats': 'true' };
+    const holds =
+      (health: Script): Script =>
+      (call) =>
+        call.path === '/v1/health' ? health(call) : hang(call);
+    nodesAre({ a: holds(() => new Response('', { headers })), o: holds(cutOff), b: cutOff, c: well });
     const results: unknown[] = [];
     const abort = new AbortController();
-    for (const urls of [['a', 'b', 'c'], ['a', 'b'], ['a']])
+    for (const urls of [['a', 'b', 'c'], ['a', 'b'], ['a'], ['o', 'c']])
       connect(urls)
         .get('k', { quorum: true, signal: abort.signal })
         .then(

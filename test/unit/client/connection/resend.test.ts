@@ -35,10 +35,19 @@ test('a read also gets past dead connections that other code has opened', async 
   expect(await call).toBe('x');
 });
 
-test('a first request is resent if only its own connection is dropped', async () => {
+test('a slow first read does not start over', async () => {
+  answerWith((call) => (call.path === '/v1/health' ? new Response('') : hang(call)));
+  const call = connect('a', { timeout: 9 })
+    .get('k')
+    .catch(() => 'timed out');
+  await vi.advanceTimersByTimeAsync(9100);
+  expect([await call, asked.filter(({ path }) => path !== '/v1/health').length]).toEqual(['timed out', 1]);
+});
+
+test('a first quorum read is resent if only its own connection is dropped', async () => {
   answerWith((call) => (asked.length === 1 ? hang(call) : new Response('x')));
-  const call = connect('a').get('k');
-  await vi.advanceTimersByTimeAsync(2500);
+  const call = connect('a').get('k', { quorum: true });
+  await vi.advanceTimersByTimeAsync(6500);
   expect(await call).toBe('x');
 });
 

@@ -10,7 +10,7 @@ function after(steps, laterMs = 0) {
     silent.record(member, { kind }, sentMs, timeoutMs);
   }
   nowMs += laterMs;
-  return silent.mayHaveAny && silent.has(member);
+  return silent.has(member);
 }
 
 const TIMEOUT = [1000, 'timeout', 0, 1000];
@@ -26,4 +26,16 @@ test.each([
   ['this process was paused', [[3000, 'timeout', 0, 1000]]],
 ])('a member is not silent if %s', (_, steps) => {
   expect(after(steps)).toBe(false);
+});
+
+test('only answers since a partition prove a majority, and the other voters get a probe', async () => {
+  let nowMs = 0;
+  const [b, c, probed] = [{ id: 'b' }, { id: 'c' }, []];
+  const silent = new SilentPeers({ clock: { monotonicMs: () => nowMs } }, 'default', { nodesIn: () => ['self', b, c] });
+  silent.doubts.subscribe((id) => probed.push(id));
+  silent.record(b, { kind: 'ok' }, 0, 1000);
+  nowMs = 1500;
+  expect([silent.checkMajority(100), silent.checkMajority(600)]).toEqual([false, true]);
+  await Promise.resolve();
+  expect(probed).toEqual(['b', 'c']);
 });
