@@ -44,6 +44,19 @@ test.each(['stops', 'dies'])('no volunteer takes the seat of a root that %s', as
   expect(site.votersOf(1)).toBe('n1 n2 n3');
 });
 
+test('an idle volunteer finds the new voters after all the previous roots are gone', async () => {
+  const site = await network([1, 2, 3], [4, 5, 6, 7]);
+  site.publish(5, 6, 7);
+  for (const machines of [[4], [5, 6, 7], [1, 2, 3]]) {
+    await site.result(Promise.all(machines.map((machine) => site.node(machine).omega?.refresh())));
+    await site.run(20);
+  }
+  await site.vanish(1, 2, 3);
+  await site.run(20);
+  expect(site.votersOf(4)).toBe('n5 n6 n7');
+  expect(await site.calls(site.node(4))).toEqual(ALL_WORK);
+});
+
 test('running roots hand their votes to the roots of a newer list', async () => {
   const site = await network([1, 2, 3], [4]);
   site.publish(1, 5, 6);

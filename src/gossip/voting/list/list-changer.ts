@@ -70,6 +70,8 @@ export class ListChanger {
       if (member.enclave !== peers.self.enclave || !CHANGES.has(kind)) return;
       // The list may have changed while this node or the member was cut off.
       if (kind === 'returned' || (kind === 'verified' && !voters.isSettled)) doubt();
+      // A root that hands over its vote can't announce the next list, so an idle volunteer may have missed that list.
+      if (peers.members.isNonVoting && voters.list !== undefined && !peers.voters.hasVoters) doubt();
       this.#handle({ kind: 'members-changed' });
     });
   }
