@@ -45,7 +45,7 @@ export const FLOORS = [
   'ports',
   'peers',
   'membership',
-  'belonging',
+  'formation',
   'replication',
   'voting',
   'topology',

@@ -1,5 +1,5 @@
 import type { HostPort } from './basics/address.js';
-import type { BelongingStart } from './belonging/belonging.js';
+import type { FormationStart } from './formation/formation.js';
 import { Gossip, type GossipOptions } from './gossip.js';
 import type { Self } from './peers/self.js';
 import type { GossipPorts } from './ports/gossip-ports.js';
@@ -13,7 +13,7 @@ interface Options extends Omit<GossipOptions, 'invited'> {
 }
 
 /** Builds the gossip layer, and shares the use of join tokens with the other members. */
-export function buildGossip(ports: GossipPorts, self: Self, options: Options, start: BelongingStart): Gossip {
+export function buildGossip(ports: GossipPorts, self: Self, options: Options, start: FormationStart): Gossip {
   const { tokens, requiresToken, peers } = options;
   // Members from the cluster file need no join token. After a full cluster restart the member table is empty, so they
   // would otherwise be rejected as unknown.

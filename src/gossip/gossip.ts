@@ -1,6 +1,6 @@
 import { type HostPort, sameHostPort } from './basics/address.js';
-import { AddressWatch } from './belonging/address-watch.js';
-import { Belonging, type BelongingStart } from './belonging/belonging.js';
+import { AddressWatch } from './formation/address-watch.js';
+import { Formation, type FormationStart } from './formation/formation.js';
 import { Membership, type MembershipOptions } from './membership/membership.js';
 import { Notices } from './membership/notices.js';
 import type { OperationBook } from './membership/operation-book.js';
@@ -138,7 +138,7 @@ export class Gossip {
    * Emits every local or remote write that is stored on arrival. Also emits remote writes that didn't fit in the store.
    */
   readonly writes: EventQueue<PutMessage>;
-  readonly belonging: Belonging;
+  readonly formation: Formation;
   /** Keeps running while this node is attached. */
   readonly addressWatch: AddressWatch;
   readonly serving: Serving;
@@ -160,7 +160,7 @@ export class Gossip {
   readonly #spreader: Spreader;
   readonly #received: MessageCounters;
 
-  constructor(ports: GossipPorts, self: Self, options: GossipOptions, start?: BelongingStart) {
+  constructor(ports: GossipPorts, self: Self, options: GossipOptions, start?: FormationStart) {
     const { invited } = options;
     const peers = new Peers(ports, self, invited && new JoinGate(ports, invited.exempt), options.roots);
     const { members } = peers;
@@ -177,10 +177,10 @@ export class Gossip {
     this.notices = new Notices(ports.rng, peers, operations, this.#membership.updateSender);
     this.presence = this.#membership.presence;
     this.#sync = new TopologySync(ports, peers, this.#membership, options.syncIntervalMs);
-    const belonging = new Belonging(ports, peers, options, start);
-    this.belonging = belonging;
-    this.joiner = new Joiner(ports, peers, belonging);
-    this.joinAdmission = new JoinAdmission(ports, peers, belonging, invited?.tokens);
+    const formation = new Formation(ports, peers, options, start);
+    this.formation = formation;
+    this.joiner = new Joiner(ports, peers, formation);
+    this.joinAdmission = new JoinAdmission(ports, peers, formation, invited?.tokens);
 
     // A write timeout of 0 means that writes don't wait for a quorum, but reads and proxied writes still do.
     const timeoutMs = options.writeTimeoutMs || SEND_TIMEOUT_MS;
@@ -193,8 +193,8 @@ export class Gossip {
     const client = new ReplicaClient(ports, peers, applier, options.timing);
     this.replicaClient = client;
     const hints = new HintedHandoff(ports, peers);
-    this.repair = new Repair(ports, peers, local, client, hints, options.replication, belonging);
-    const voting = new Voting(ports, peers, client, belonging, this.repair, {
+    this.repair = new Repair(ports, peers, local, client, hints, options.replication, formation);
+    const voting = new Voting(ports, peers, client, formation, this.repair, {
       timeoutMs,
       maxSeconds: options.ttl.maxSeconds,
       tagOf: options.tagOf,
@@ -211,7 +211,7 @@ export class Gossip {
       client,
       quorums: this.quorums,
       repair: this.repair,
-      belonging,
+      formation,
       voters: voting.changer,
       uplink: () => this.uplink,
       isUnreachable: () => this.addressWatch.isUnreachable,
@@ -230,7 +230,7 @@ export class Gossip {
     this.voterTable = peers.voters;
 
     const context = { peers, quorums: this.quorums };
-    this.reader = new QuorumReader(ports, timeoutMs, context, client, applier, voting, belonging, this.repair);
+    this.reader = new QuorumReader(ports, timeoutMs, context, client, applier, voting, formation, this.repair);
     this.receiver = new Receiver(ports, peers, applier, voting.voters);
     this.older = new OlderNodes(ports, peers, this.receiver, this.repair, hints, timeoutMs);
     this.#spreader = new Spreader(ports, peers, this.repair, this.older, this.quorums, timeoutMs);
@@ -241,18 +241,18 @@ export class Gossip {
       applier,
       this.repair,
       this.#spreader,
-      belonging,
+      formation,
       this.conditional,
     );
     this.proxyWriter = new ProxyWriter(ports, context, applier, this.#spreader, this.older, timeoutMs);
 
     this.addressWatch = new AddressWatch(ports, peers, {
-      belonging,
-      reachability: belonging.reachability,
-      check: belonging.addressCheck,
+      formation,
+      reachability: formation.reachability,
+      check: formation.addressCheck,
       addresses: start?.addresses,
       periodMs: options.timing.periodMs,
-      giveUpSeat: (signal, isWanted) => this.voters.giveUpSeat(signal, isWanted),
+      giveUpVote: (signal, isWanted) => this.voters.giveUpVote(signal, isWanted),
       onUnreachable: () => this.repair.shortfall.open(),
     });
 
@@ -263,8 +263,8 @@ export class Gossip {
     members.subscribe((event) => this.#memberChanged(event));
     this.serving.removals.subscribe((tombstone) => this.#removed(tombstone));
     this.#membership.reunion.splits.subscribe(() => this.repair.merged());
-    belonging.addressCheck.moves.subscribe(() => this.become({}));
-    belonging.actions.subscribe((action) => {
+    formation.addressCheck.moves.subscribe(() => this.become({}));
+    formation.actions.subscribe((action) => {
       if (action === 'announce') this.become({});
       if (action === 'catch-up') this.repair.catchUpAgain();
       if (action === 'compare') this.repair.merged();
@@ -281,7 +281,7 @@ export class Gossip {
     this.older.start();
     this.repair.start();
     this.voters.start();
-    this.belonging.start();
+    this.formation.start();
     this.addressWatch.start();
   }
 
@@ -310,7 +310,7 @@ export class Gossip {
   async resign(uplink: Uplink): Promise<void> {
     if (!this.lookups.isSure) this.repair.shortfall.open();
     // A member may have joined without a join request, because a root called it first.
-    if (this.members.roots.isOpen && this.belonging.isSettled && this.members.live().length > 0)
+    if (this.members.roots.isOpen && this.formation.isSettled && this.members.live().length > 0)
       this.#ports.clock.metRoots();
     this.#goThrough(uplink);
     this.#quit();
@@ -392,7 +392,7 @@ export class Gossip {
    */
   receive(message: Message, address = ''): Receipt {
     if (message.from !== this.#peers.self.id && !this.isMisdirected(message))
-      this.belonging.reachability.heard(message);
+      this.formation.reachability.heard(message);
     const { filter } = this;
     if (this.uplink !== undefined || filter.trusts(filter.claimIn(message))) return this.#receive(message);
     const filtered = filter.message(message);
@@ -407,7 +407,7 @@ export class Gossip {
    */
   receiveDialBack(message: Message): Receipt | undefined {
     if (message.type !== 'PING' || message.nodeInfo !== undefined) return undefined;
-    const { reachability, addressCheck } = this.belonging;
+    const { reachability, addressCheck } = this.formation;
     // The dial-back of an earlier release looks like an older node's probe, which an attached node must fail.
     const isEarlier = message.dialed === undefined;
     if (this.uplink === undefined ? isEarlier : !addressCheck.isRunning) return undefined;
@@ -456,7 +456,7 @@ export class Gossip {
    */
   #receiveOther(message: Message, speaker: NodeInfo): Receipt {
     const expects = message.type === 'PING' ? message.to : undefined;
-    const close = this.belonging.called(speaker, { isSeed: false, expects, seedDigests: [] });
+    const close = this.formation.called(speaker, { isSeed: false, expects, seedDigests: [] });
     if (close === undefined) return this.#receiveForeign(message, speaker);
     const receipt = this.#dispatch(message);
     close();
@@ -530,7 +530,7 @@ export class Gossip {
     const { log } = this.#ports;
     this.#spreader.stop();
     this.#sync.stop();
-    this.belonging.stop();
+    this.formation.stop();
     this.addressWatch.stop();
     log.warn('this node was removed from the cluster; handing off values that no other node has', { by });
     void this.repair.giveAll().then((isDone) => {
@@ -551,7 +551,7 @@ export class Gossip {
     this.older.stop();
     this.repair.stop();
     this.voters.stop();
-    this.belonging.stop();
+    this.formation.stop();
   }
 
   #memberChanged({ member, previous, kind }: MemberEvent): void {

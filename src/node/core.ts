@@ -1,5 +1,5 @@
-import type { ClusterFile } from '../gossip/belonging/memory.js';
 import { buildGossip } from '../gossip/build.js';
+import type { ClusterFile } from '../gossip/formation/memory.js';
 import { PROFILES, tuned } from '../gossip/membership/timing.js';
 import { Roots } from '../gossip/peers/roots.js';
 import type { Self } from '../gossip/peers/self.js';
@@ -177,7 +177,7 @@ function buildDataPlane(
     search,
     seeds,
     tree,
-    belonging: gossip.belonging,
+    formation: gossip.formation,
     askedTokens: {
       client: (config.clientToken ?? config.clientTokensFile) !== undefined,
       admin: config.adminToken !== undefined,

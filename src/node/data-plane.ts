@@ -1,4 +1,4 @@
-import type { Belonging } from '../gossip/belonging/belonging.js';
+import type { Formation } from '../gossip/formation/formation.js';
 import type { Gossip } from '../gossip/gossip.js';
 import type { Self } from '../gossip/peers/self.js';
 import type { Serving } from '../gossip/peers/serving.js';
@@ -33,7 +33,7 @@ export interface DataPlane {
   readonly search: SeedSearch;
   readonly tree: TreeManager;
   readonly seeds: Seeds;
-  readonly belonging: Belonging;
+  readonly formation: Formation;
   readonly askedTokens: AskedTokens;
   readonly rejectedFiles: () => readonly RejectedFile[];
 }

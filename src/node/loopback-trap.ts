@@ -1,6 +1,6 @@
 import { formatHostPort } from '../gossip/basics/address.js';
-import type { ConfiguredSeeds } from '../gossip/belonging/seed-book.js';
-import type { StartFacts } from '../gossip/belonging/start-rule.js';
+import type { ConfiguredSeeds } from '../gossip/formation/seed-book.js';
+import type { StartFacts } from '../gossip/formation/start-rule.js';
 import type { Ports } from '../gossip/ports/ports.js';
 import { SeedNames } from '../omega/seed-names.js';
 import { isAddressGiven, isLoopback, isLoopbackOrWildcard } from './config/checks.js';

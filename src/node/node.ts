@@ -243,7 +243,7 @@ function assemble(
   const omega: Omega | undefined = createOmega?.(config, self, ports, { http: createHttpGet(proxy) });
   const dialTls = tls?.mode === 'allow' ? undefined : peerTls;
   const dialer = new WsDialer(links, attemptMs, dialTls, proxy);
-  const proxyCheck: ProxyCheck = new ProxyCheck(ports, dialer, () => core.belonging.reachability);
+  const proxyCheck: ProxyCheck = new ProxyCheck(ports, dialer, () => core.formation.reachability);
   const dial: DialPeer = (address, onLost) =>
     proxyCheck.watch(address, dialPeer(address, onLost, attemptMs, dialTls, budgets.peerQueue));
   const { seedDomains = [] } = config;
@@ -323,7 +323,7 @@ function assemble(
   const OwnSocket = ownSocket(router.sessions);
   const acceptor = new WsAcceptor(ports, links, router.admission, {
     get started() {
-      return core.gossip.belonging.released;
+      return core.gossip.formation.released;
     },
     get mayAccept() {
       return core.tree.mayAccept;
@@ -436,7 +436,7 @@ function run(config: NodeConfig, node: NodeParts, { tokensPollMs }: Replaced): R
   log.info('node started', { url, enclave: self.enclave, network: config.network, peers: config.peers.length });
   const firstRefresh = omega?.start();
   const isTransient = config.inbound === 'false';
-  if (config.network === 'public' && !isTransient && !node.belonging.hasSeeds)
+  if (config.network === 'public' && !isTransient && !node.formation.hasSeeds)
     log.info('no seeds or root list are configured, so this node joins nothing; to join a cluster, set --peers HOST');
   const joinThroughSeeds = async (): Promise<void> => {
     await firstRefresh;

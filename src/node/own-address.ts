@@ -1,6 +1,6 @@
 import { isIP } from 'node:net';
 import { formatHostPort, type HostPort } from '../gossip/basics/address.js';
-import type { ConfiguredSeeds } from '../gossip/belonging/seed-book.js';
+import type { ConfiguredSeeds } from '../gossip/formation/seed-book.js';
 import type { OwnAddresses } from '../gossip/ports/own-addresses.js';
 import { hasRootListSource, hasSeeds, isAddressGiven, isLoopbackOrWildcard, isWildcard } from './config/checks.js';
 import type { NodeConfig } from './config/node-config.js';

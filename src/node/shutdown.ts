@@ -54,7 +54,7 @@ export interface Drainable {
   readonly jobs?: Stoppable;
   readonly seeds: Stoppable;
   readonly autoRemoval: Stoppable;
-  readonly gossip: Pick<Gossip, 'belonging' | 'serving' | 'stop' | 'leave' | 'members' | 'repair' | 'voters'>;
+  readonly gossip: Pick<Gossip, 'formation' | 'serving' | 'stop' | 'leave' | 'members' | 'repair' | 'voters'>;
   readonly server: { close(): Promise<void>; destroy(): void };
   readonly transport: { close(): void };
   readonly store: Stoppable;
@@ -137,7 +137,7 @@ export async function drainAndStop(
     const told = await gossip.leave();
     steps.end('goodbye', { state: 'done', detail: `acknowledged by ${counted(told, 'member')}` });
     router.muxes.close();
-    await Promise.all([server.close(), gossip.belonging.saved, gossip.voters.saveForRestart()]);
+    await Promise.all([server.close(), gossip.formation.saved, gossip.voters.saveForRestart()]);
     return 'drained';
   };
   const timeout = clock.sleep(timeoutMs, over.signal).then(() => 'cut off' as const);

@@ -21,17 +21,17 @@ export function buildDiscovery(
   seeds: Seeds,
 ): Discovery {
   const watch = seeds.roots && new RootWatch(self, gossip, seeds.roots);
-  gossip.belonging.addressCheck.moves.subscribe(() => watch?.announce());
+  gossip.formation.addressCheck.moves.subscribe(() => watch?.announce());
   // Subscribe before the search does, so that this node's first join request says whether it is a root.
   seeds.subscribe(() => watch?.announce());
-  const { book } = gossip.belonging;
+  const { book } = gossip.formation;
   if (seeds.roots?.isPublic) {
     book.subscribe(() => {
       if (book.isReferredToRoots(seeds.current())) seeds.roots?.useAsSeeds();
     });
   }
   const search = new SeedSearch(ports, options, gossip, seeds, watch && (() => watch.refreshIfDoubtful()));
-  gossip.belonging.actions.subscribe((action) => {
+  gossip.formation.actions.subscribe((action) => {
     if (action === 'attach') search.stop();
     // Deferred, so that the tree has changed the role before the first join request.
     if (action === 'rejoin') queueMicrotask(() => search.resume());

@@ -1,5 +1,5 @@
 import type { Seed } from '../gossip/basics/address.js';
-import type { Belonging } from '../gossip/belonging/belonging.js';
+import type { Formation } from '../gossip/formation/formation.js';
 import type { MemberTable } from '../gossip/peers/member-table.js';
 import { counters, type Ports, shuffled } from '../gossip/ports/ports.js';
 import { Ticker } from '../gossip/ports/timers.js';
@@ -16,7 +16,7 @@ interface RecoveryOptions {
 interface GossipView {
   readonly members: Pick<MemberTable, 'live'>;
   readonly joiner: Pick<Joiner, 'join'>;
-  readonly belonging: Pick<Belonging, 'look' | 'hasSeeds' | 'places'>;
+  readonly formation: Pick<Formation, 'look' | 'hasSeeds' | 'places'>;
 }
 
 /** How a recovery cycle ended: the node found peers again, or it was stopped. */
@@ -105,7 +105,7 @@ export class IsolationRecovery {
   check(): Promise<void> {
     const isAlone = this.#gossip.members.live().length === 0;
     if (!isAlone) this.#endCycle('recovered');
-    else if (this.#isRunning && this.#gossip.belonging.hasSeeds) this.#beginCycle();
+    else if (this.#isRunning && this.#gossip.formation.hasSeeds) this.#beginCycle();
     return this.#cycle?.over ?? Promise.resolve();
   }
 
@@ -117,7 +117,7 @@ export class IsolationRecovery {
     const cycle = this.#cycle;
     if (cycle === undefined) return Promise.resolve();
     this.#seeds.refreshNow();
-    const seeds = shuffled(this.#ports.rng, this.#gossip.belonging.places);
+    const seeds = shuffled(this.#ports.rng, this.#gossip.formation.places);
     const round = new AbortController();
     this.#rounds.add(round);
     const { signal } = round;
@@ -141,7 +141,7 @@ export class IsolationRecovery {
       this.#ports.log.info('not admitted by any seed yet; serving alone and retrying');
     }
     cycle.hasFailed = true;
-    this.#gossip.belonging.look();
+    this.#gossip.formation.look();
   }
 
   #beginCycle(): void {

@@ -42,7 +42,7 @@ export class RootWatch {
 }
 
 /** Whether this node or one of its live members runs at a root's address. */
-function isRunningAt({ belonging }: Pick<Gossip, 'belonging'>, root: HostPort): boolean {
-  const state = belonging.book.stateOf(root);
+function isRunningAt({ formation }: Pick<Gossip, 'formation'>, root: HostPort): boolean {
+  const state = formation.book.stateOf(root);
   return state === 'itself' || state === 'met';
 }

@@ -1,5 +1,5 @@
 import { formatSeed, type Seed } from '../gossip/basics/address.js';
-import type { Belonging } from '../gossip/belonging/belonging.js';
+import type { Formation } from '../gossip/formation/formation.js';
 import type { MemberTable } from '../gossip/peers/member-table.js';
 import type { Ports } from '../gossip/ports/ports.js';
 import { backoffMs, within } from '../gossip/ports/timers.js';
@@ -18,7 +18,7 @@ export interface SeedSearchOptions {
 interface GossipView {
   readonly members: Pick<MemberTable, 'live' | 'subscribe'>;
   readonly joiner: Pick<Joiner, 'join'>;
-  readonly belonging: Pick<Belonging, 'look' | 'isSettled' | 'hasSeeds' | 'places' | 'book'>;
+  readonly formation: Pick<Formation, 'look' | 'isSettled' | 'hasSeeds' | 'places' | 'book'>;
 }
 
 /** Maximum initial delay between rounds, in milliseconds. It doubles from there. */
@@ -65,7 +65,7 @@ export class SeedSearch {
     this.#recovery = new IsolationRecovery(ports, { intervalMs: options.intervalMs, onTick }, gossip, seeds);
     this.#recovery.subscribe(() => this.#interrupt());
     seeds.subscribe(() => {
-      gossip.belonging.book.endRests();
+      gossip.formation.book.endRests();
       this.#interrupt();
     });
     gossip.members.subscribe(({ kind }) => {
@@ -119,20 +119,20 @@ export class SeedSearch {
    */
   async #askEach(unmet: readonly Seed[]): Promise<void> {
     const idle = unmet.filter((seed) => !this.#asking.has(formatSeed(seed)));
-    if (idle.length === 0) return this.#gossip.belonging.look();
+    if (idle.length === 0) return this.#gossip.formation.look();
     const round = new AbortController();
     this.#rounds.add(round);
     const { signal } = round;
     const asked = Promise.all(idle.map((seed) => this.#askOne(seed, signal))).then(() => {
       this.#rounds.delete(round);
-      if (!signal.aborted) this.#gossip.belonging.look();
+      if (!signal.aborted) this.#gossip.formation.look();
     });
     await within(this.#ports.clock, asked, NEXT_SEED_MS);
   }
 
   /** The addresses to contact, leaving out those that belong to a live member. */
   get #unmet(): readonly Seed[] {
-    const { places, book } = this.#gossip.belonging;
+    const { places, book } = this.#gossip.formation;
     book.keepOnly(places);
     return book.unmet(places);
   }
@@ -152,7 +152,7 @@ export class SeedSearch {
     const { clock, rng } = this.#ports;
     const { isIsolated, isNewlyIsolated } = this.#recovery;
     const longestMs = isIsolated ? LONGEST_PAUSE_ALONE_MS : LONGEST_PAUSE_MS;
-    const isShort = isIsolated ? isNewlyIsolated : !this.#gossip.belonging.isSettled;
+    const isShort = isIsolated ? isNewlyIsolated : !this.#gossip.formation.isSettled;
     const capMs = Math.min(longestMs, this.#options.intervalMs);
     this.#wake = new AbortController();
     if (isMet && !isShort && !isIsolated) {

@@ -1,5 +1,5 @@
 import { distinctHostPorts, formatHostPort, type HostPort, type Seed } from '../gossip/basics/address.js';
-import type { ConfiguredSeeds, SeedGroup } from '../gossip/belonging/seed-book.js';
+import type { ConfiguredSeeds, SeedGroup } from '../gossip/formation/seed-book.js';
 import type { Clock } from '../gossip/ports/ports.js';
 import type { VerifiedRootList } from './root-list.js';
 import { type ResolveName, SeedNames } from './seed-names.js';

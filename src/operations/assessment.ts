@@ -4,7 +4,7 @@ import type { Gossip } from '../gossip/gossip.js';
 import { type Member, type MemberState, supports } from '../gossip/peers/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
 import type { Counted } from '../gossip/peers/voter-table.js';
-import type { VotersReport } from '../gossip/voting/list/seat-status.js';
+import type { VotersReport } from '../gossip/voting/list/voter-status.js';
 import { BEGIN_ADVICE, type Blocked, blockedText } from '../gossip/voting/memory/blocks.js';
 import type { RejectedFile } from './rejected-files.js';
 
@@ -60,7 +60,7 @@ export interface NodeFacts {
   readonly zone?: string | undefined;
   readonly state: MemberState;
   /** Set if the node's copies don't count towards a quorum. A learner still counts towards the enclave's size. */
-  readonly standing?: 'unverified' | 'learner' | 'non-voting';
+  readonly uncounted?: 'unverified' | 'learner' | 'non-voting';
   readonly isVoter?: true;
   /** Set on a root of a public network. The other nodes of such a network are volunteers. */
   readonly isRoot?: true;
@@ -108,12 +108,12 @@ export interface EnclaveCount {
   readonly quorum: number;
 }
 
-export function standingOf(member: Member): Pick<NodeFacts, 'standing' | 'isRoot' | 'isOlder'> {
+export function quorumFactsOf(member: Member): Pick<NodeFacts, 'uncounted' | 'isRoot' | 'isOlder'> {
   const { verified, extension, isNonVoting } = member;
   const asReplica = verified ? extension?.learner && 'learner' : 'unverified';
-  const standing = isNonVoting ? 'non-voting' : asReplica;
+  const uncounted = isNonVoting ? 'non-voting' : asReplica;
   return {
-    ...(standing && { standing }),
+    ...(uncounted && { uncounted }),
     ...(member.isRoot && { isRoot: true }),
     ...(!supports(member, 'replicaRequests') && { isOlder: true }),
   };
@@ -199,8 +199,8 @@ export function relevantNodes<Facts extends NodeFacts>(nodes: readonly Facts[], 
  */
 export function withoutBystanders<Facts extends NodeFacts>(nodes: readonly Facts[]): readonly Facts[] {
   const self = nodes.find(({ isSelf }) => isSelf);
-  const isBystander = ({ standing, enclave }: NodeFacts): boolean =>
-    standing === 'non-voting' || (self?.isRoot === true && enclave !== self.enclave);
+  const isBystander = ({ uncounted, enclave }: NodeFacts): boolean =>
+    uncounted === 'non-voting' || (self?.isRoot === true && enclave !== self.enclave);
   return nodes.filter((node) => node.isSelf || node.isRoot || !isBystander(node));
 }
 
@@ -226,10 +226,10 @@ function withoutDeparted<Facts extends NodeFacts>(nodes: readonly Facts[], repli
 /** Says what would be lost if the assessing node stopped gracefully now. Returns `undefined` if stopping is harmless. */
 export function stopWarning(nodes: readonly NodeFacts[], replication: number): string | undefined {
   const self = nodes.find(({ isSelf }) => isSelf);
-  if (self === undefined || self.state !== 'alive' || self.standing !== undefined) return undefined;
+  if (self === undefined || self.state !== 'alive' || self.uncounted !== undefined) return undefined;
   const peers = nodes.filter(({ isSelf, enclave }) => !isSelf && enclave === self.enclave);
-  const others = peers.filter(({ standing }) => standing !== 'non-voting');
-  if (!others.some(isUp) && peers.some(({ state, standing }) => state === 'alive' && standing === 'non-voting'))
+  const others = peers.filter(({ uncounted }) => uncounted !== 'non-voting');
+  if (!others.some(isUp) && peers.some(({ state, uncounted }) => state === 'alive' && uncounted === 'non-voting'))
     return 'no other root in its enclave is up, so only volunteers will have its values';
   const after = afterStop(self, others);
   const [left] = enclavesOf(after, replication);
@@ -259,7 +259,7 @@ function afterStop(self: NodeFacts, others: readonly NodeFacts[]): readonly Node
  */
 export function enclavesOf(nodes: readonly NodeFacts[], replication: number): readonly EnclaveCount[] {
   const isListed = (node: NodeFacts) =>
-    isReplica(node) || node.isVoter || (node.isSelf && node.standing === 'non-voting');
+    isReplica(node) || node.isVoter || (node.isSelf && node.uncounted === 'non-voting');
   const names = new Set(nodes.filter(isListed).map(({ enclave }) => enclave));
   return [...names].map((name) => {
     const voters = votersForWrites(nodes, name);
@@ -314,19 +314,19 @@ function reportsIn(nodes: readonly NodeFacts[], enclave: string): readonly Omit<
   return nodes.flatMap((node) => (node.enclave === enclave && isUp(node) && node.answer?.voters) || []);
 }
 
-/** Whether the node runs and has a seat, but can't vote. A wait for old claims is reported separately. */
+/** Whether the node runs and has a vote, but can't vote. A wait for old claims is reported separately. */
 function isUnable({ id, state, answer }: NodeFacts): boolean {
   const { voters, blocked } = answer ?? {};
   return state === 'alive' && voters?.canVote === false && voters.running.includes(id) && blocked === undefined;
 }
 
-export function isReplica({ state, standing, isSelf }: NodeFacts): boolean {
-  if (standing === 'unverified' || standing === 'non-voting') return false;
+export function isReplica({ state, uncounted, isSelf }: NodeFacts): boolean {
+  if (uncounted === 'unverified' || uncounted === 'non-voting') return false;
   return !(state === 'left' || (state === 'removed' && !isSelf));
 }
 
-export function isUp({ state, standing }: NodeFacts): boolean {
-  return state === 'alive' && standing === undefined;
+export function isUp({ state, uncounted }: NodeFacts): boolean {
+  return state === 'alive' && uncounted === undefined;
 }
 
 function ownProblem({ id, state, answer }: NodeFacts): Assessment | undefined {
@@ -427,7 +427,7 @@ function failingCalls(
   { name, live, replicas }: EnclaveCount,
   replication: number,
 ): string {
-  const able = nodes.map((node): NodeFacts => (isUnable(node) ? { ...node, standing: 'learner' } : node));
+  const able = nodes.map((node): NodeFacts => (isUnable(node) ? { ...node, uncounted: 'learner' } : node));
   const canLock = !lacksVoters(able, name);
   const canRead = votersForWrites(nodes, name)
     ? canLock
@@ -466,7 +466,7 @@ function adviceOnStorage(nodes: readonly NodeFacts[]): string | undefined {
 /** Whether the assessing node is a volunteer, and only a root can do something about `node`. */
 function isUpToRoots(node: NodeFacts, self: NodeFacts | undefined): boolean {
   if (self === undefined || self.isRoot) return false;
-  return node.isRoot === true || (self.standing === 'non-voting' && node.enclave === self.enclave);
+  return node.isRoot === true || (self.uncounted === 'non-voting' && node.enclave === self.enclave);
 }
 
 /** A volunteer that is offline sees the roots as dead, so it must never advise removing them. */
@@ -476,7 +476,7 @@ function adviceOnRoots(nodes: readonly NodeFacts[]): string | undefined {
   if (theirs.length === 0) return undefined;
   if (!theirs.some(({ isRoot, state }) => isRoot && state === 'alive'))
     return "this node can't reach the roots; if its network works, it needs no action and will catch up when they answer";
-  const isAmiss = theirs.some(isMissing) || (self?.standing === 'non-voting' && adviceOnStrayVoters(nodes));
+  const isAmiss = theirs.some(isMissing) || (self?.uncounted === 'non-voting' && adviceOnStrayVoters(nodes));
   if (!isAmiss) return undefined;
   const own = nodes.filter((node) => isMissing(node) && !theirs.includes(node)).map(({ id }) => id);
   const rest = own.length === 0 ? 'this node needs no action' : `only restart or remove ${listed(own)}`;
@@ -504,7 +504,7 @@ function adviceOnMissing(nodes: readonly NodeFacts[]): string | undefined {
 function needsForce(nodes: readonly NodeFacts[]): boolean {
   const counted = nodes.filter((node) => isMissing(node) && (isReplica(node) || node.isVoter));
   return [...new Set(counted.map(({ enclave }) => enclave))].some((name) => {
-    const replicas = nodes.filter((node) => node.enclave === name && isReplica(node) && node.standing === undefined);
+    const replicas = nodes.filter((node) => node.enclave === name && isReplica(node) && node.uncounted === undefined);
     return lacksVoters(nodes, name) || !(rulesIn(nodes, name)?.isMixed === false || holdsForMajority(replicas, isUp));
   });
 }

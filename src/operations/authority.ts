@@ -42,5 +42,5 @@ export function mustConfirm(members: MemberTable, member: Member, target: Member
   const { roots } = members;
   const { id, address, enclave } = member;
   if (isVolunteer(members) && member.isRoot) return enclave === target?.enclave;
-  return roots.trusts(address) || roots.seatOf(id) !== undefined;
+  return roots.trusts(address) || roots.voterWithId(id) !== undefined;
 }

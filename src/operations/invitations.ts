@@ -61,7 +61,7 @@ export interface InvitationParts {
   readonly rng: Rng;
   readonly self: Self;
   readonly tokens: JoinTokens;
-  readonly gossip: Pick<Gossip, 'members' | 'joiner' | 'belonging' | 'serving'>;
+  readonly gossip: Pick<Gossip, 'members' | 'joiner' | 'formation' | 'serving'>;
   readonly seeds: Pick<Seeds, 'invite'>;
   readonly tree: Pick<TreeManager, 'role'>;
 }
@@ -131,7 +131,7 @@ export class Invitations {
 
   async #join(token: string, named: readonly HostPort[]): Promise<JoinAnswer> {
     const { clock, gossip, seeds, tree } = this.#node;
-    const { joiner, belonging, members } = gossip;
+    const { joiner, formation, members } = gossip;
     const former = joiner.token;
     joiner.token = token;
     const timeout = new AbortController();
@@ -141,10 +141,10 @@ export class Invitations {
       return tree.role === 'substrate' ? { kind: 'joined', members: members.live().length } : { kind: 'attached' };
     }
     timeout.abort();
-    const refusal = named.map((seed) => belonging.book.refusalOf(seed)).find((known) => known !== undefined);
-    const odd = named.map((seed) => belonging.book.oddAnswerOf(seed)).find((known) => known !== undefined);
+    const refusal = named.map((seed) => formation.book.refusalOf(seed)).find((known) => known !== undefined);
+    const odd = named.map((seed) => formation.book.oddAnswerOf(seed)).find((known) => known !== undefined);
     joiner.token = former;
-    belonging.book.keepOnly(belonging.places);
+    formation.book.keepOnly(formation.places);
     if (refusal !== undefined) return { kind: 'refused', detail: `a member rejected this node: ${refusal.detail}` };
     if (odd !== undefined) return { kind: 'no-answer', detail: `an address listed in the token ${odd}` };
     return { kind: 'no-answer', detail: 'none of the members listed in the token answered' };

@@ -15,7 +15,7 @@ export type MergeAnswer =
 interface MergeParts {
   readonly clock: Clock;
   readonly self: Self;
-  readonly gossip: Pick<Gossip, 'joiner' | 'belonging' | 'serving' | 'members' | 'voters'>;
+  readonly gossip: Pick<Gossip, 'joiner' | 'formation' | 'serving' | 'members' | 'voters'>;
 }
 
 /**
@@ -23,8 +23,8 @@ interface MergeParts {
  * Cluster names, secrets and join tokens still apply. Never rejects.
  */
 export async function mergeWith({ clock, self, gossip }: MergeParts, address: HostPort): Promise<MergeAnswer> {
-  const { joiner, belonging, serving, members } = gossip;
-  if (serving.refusal !== undefined || belonging.attachment() !== undefined) {
+  const { joiner, formation, serving, members } = gossip;
+  if (serving.refusal !== undefined || formation.attachment() !== undefined) {
     return { kind: 'cannot-merge', detail: 'This node is not a cluster member; send the request to another node' };
   }
   if (isVolunteer(members)) return { kind: 'needs-root' };
@@ -42,7 +42,7 @@ export async function mergeWith({ clock, self, gossip }: MergeParts, address: Ho
     return { kind, hasOneList: await inTime((signal) => gossip.voters.unite(signal)) };
   }
   const name = formatHostPort(address);
-  const finding = belonging.book.findingOf(address);
+  const finding = formation.book.findingOf(address);
   switch (finding?.state) {
     case 'itself':
       return { kind: 'cannot-merge', detail: `${name} is this node; specify a node in the other cluster` };
@@ -54,7 +54,7 @@ export async function mergeWith({ clock, self, gossip }: MergeParts, address: Ho
         detail: `${name} and this node could not admit each other; check --address and --join-policy`,
       };
     default: {
-      const odd = belonging.book.oddAnswerOf(address);
+      const odd = formation.book.oddAnswerOf(address);
       return { kind: 'no-answer', detail: odd ? `${name} ${odd}` : `No cluster member answered at ${name}` };
     }
   }

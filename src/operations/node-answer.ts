@@ -1,5 +1,5 @@
 import type { HostPort } from '../gossip/basics/address.js';
-import type { VotersReport } from '../gossip/voting/list/seat-status.js';
+import type { VotersReport } from '../gossip/voting/list/voter-status.js';
 import type { NodeInfo } from '../gossip/wire/message.js';
 import type { Problems } from './assessment.js';
 

@@ -16,7 +16,7 @@ import { addressOf, newMember } from '../gossip/peers/transitions.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Log } from '../gossip/ports/ports.js';
 import type { NodeInfo, Operation, OperationStep } from '../gossip/wire/message.js';
-import { type NodeFacts, standingOf, withVoters } from './assessment.js';
+import { type NodeFacts, quorumFactsOf, withVoters } from './assessment.js';
 import { isRoot, isVolunteer, mayRemove } from './authority.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { MIGRATION } from './migration/record.js';
@@ -337,7 +337,7 @@ export class ClusterOperations implements Operations {
       enclave,
       state,
       strikes,
-      ...standingOf(member),
+      ...quorumFactsOf(member),
       ...(member.extension?.zone && { zone: member.extension.zone }),
       ...(!supports(member, 'lists') && { isEarlier: true }),
       ...(member.extension && { incarnation: member.extension.incarnation }),
@@ -364,8 +364,8 @@ export function ownFacts(
     enclave,
     state,
     ...(zone && { zone }),
-    ...(learner && { standing: 'learner' }),
-    ...(members.isNonVoting && uplink === undefined && { standing: 'non-voting' }),
+    ...(learner && { uncounted: 'learner' }),
+    ...(members.isNonVoting && uplink === undefined && { uncounted: 'non-voting' }),
     ...(members.roots.includesSelf && { isRoot: true }),
   };
 }

@@ -1,5 +1,5 @@
 import { formatHostPort, sameHostPort } from '../gossip/basics/address.js';
-import { RETURN_MS } from '../gossip/belonging/belonging.js';
+import { RETURN_MS } from '../gossip/formation/formation.js';
 import type { Operation } from '../gossip/wire/message.js';
 import { votersFor } from '../gossip/wire/voter-list.js';
 import { assess, relevantNodes } from './assessment.js';
@@ -118,7 +118,7 @@ function votersObjection({ id, enclave, answer }: NodeReport, here: readonly Nod
   const reporting = here.filter((node) => node.enclave === enclave && node.answer?.voters !== undefined);
   const votes = ({ answer: other }: NodeReport): boolean => other?.voters?.list === list && other.voters.canVote;
   const learning = reporting.find((node) => running.includes(node.id) && !votes(node));
-  const spares = reporting.filter((node) => !running.includes(node.id) && node.standing !== 'non-voting');
+  const spares = reporting.filter((node) => !running.includes(node.id) && node.uncounted !== 'non-voting');
   // A new voter is needed if a voter's process has exited, or if the voter list still has to grow.
   const isMixed = here.some((node) => node.enclave === enclave && node.isEarlier);
   const hasVacancy = running.length < Math.max(seats, votersFor(running.length + spares.length, isMixed));

@@ -34,7 +34,7 @@ export function zoneReport(facts: readonly NodeFacts[]): ZoneReport | undefined 
   if (self?.rules === undefined || self.state === 'removed') return undefined;
   const { rules, enclave } = self;
   const nodes = facts.filter(
-    (node) => node.enclave === enclave && (node.isVoter || (isReplica(node) && node.standing === undefined)),
+    (node) => node.enclave === enclave && (node.isVoter || (isReplica(node) && node.uncounted === undefined)),
   );
   if (nodes.every(({ zone }) => zone === undefined)) return withoutZones(nodes.filter(isUp).length, rules);
   const list = byZone(nodes);
@@ -114,7 +114,7 @@ function additions(zones: readonly ZoneNodes[], rules: ListRules): readonly stri
 /** @param sizes the number of running nodes in each zone */
 function survivesOnceSpread(sizes: readonly number[], { seats, isMixed }: ListRules): boolean {
   const voters = votersFor(sum(sizes), isMixed);
-  // A dead voter keeps its seat if no node can replace it.
+  // A dead voter keeps its vote if no node can replace it.
   const margin = voters - majorityOf(sum(sizes) < seats ? seats : voters);
   return sum(sizes.map((size) => Math.min(size, margin))) >= voters;
 }

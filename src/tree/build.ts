@@ -15,7 +15,7 @@ export function buildTree(
   const codecs = { json: createFrameCodec('json', ports.signer), cbor: createFrameCodec('cbor', ports.signer) };
   const tree = new TreeManager({ ...ports, codecs }, self, options, gossip, seeds);
   seeds.subscribe(() => tree.seedsChanged());
-  gossip.belonging.actions.subscribe((action) => {
+  gossip.formation.actions.subscribe((action) => {
     if (action === 'attach') tree.becomeTransient();
     if (action === 'rejoin') tree.becomeSubstrate();
   });

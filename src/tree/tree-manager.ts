@@ -35,7 +35,7 @@ export class TreeManager {
     this.#checkMajorityOnceSettled();
     gossip.voterTable.changes.subscribe(() => this.substrate.checkMajority());
     gossip.silent.changes.subscribe(() => this.substrate.checkMajority());
-    gossip.belonging.attachment = () => {
+    gossip.formation.attachment = () => {
       if (this.role === 'substrate') return undefined;
       const { parent, objection } = this.transient.status;
       const listed = parent?.ours ? this.transient.members.find(({ id }) => id === parent.id) : undefined;
@@ -72,7 +72,7 @@ export class TreeManager {
   becomeTransient(): void {
     if (this.role === 'transient') return;
     this.transient.start();
-    this.#gossip.belonging.undialable();
+    this.#gossip.formation.undialable();
     void this.#releaseChildren(MOVE_MS);
     void this.#gossip.resign(this.transient);
   }
@@ -108,8 +108,8 @@ export class TreeManager {
    * would wrongly treat its own copy of a child's write as a quorum.
    */
   get mayAccept(): boolean {
-    const { belonging, volunteers } = this.#gossip;
-    return this.role === 'substrate' && !belonging.isHolding && !volunteers.isCatchingUp && this.substrate.mayAccept;
+    const { formation, volunteers } = this.#gossip;
+    return this.role === 'substrate' && !formation.isHolding && !volunteers.isCatchingUp && this.substrate.mayAccept;
   }
 
   /** Takes ownership of an inbound link. */
@@ -143,7 +143,7 @@ export class TreeManager {
   }
 
   #checkMajorityOnceSettled(): void {
-    void this.#gossip.belonging.settled.then(() => this.substrate.checkMajority());
+    void this.#gossip.formation.settled.then(() => this.substrate.checkMajority());
   }
 
   #announceRoom(): void {

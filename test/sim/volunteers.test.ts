@@ -103,7 +103,7 @@ test('a volunteer waits for a root instead of starting a cluster of its own', as
   const site = new OpenSite();
   site.publish(...ROOTS);
   await site.join([4]);
-  expect(site.node(4).core.belonging.doubt).toMatch(/^no root is answering/);
+  expect(site.node(4).core.formation.doubt).toMatch(/^no root is answering/);
   expect(await site.put(site.node(4), 'early')).toBe(202);
   await site.join([1]);
   await site.run(20);

@@ -1,5 +1,5 @@
 import type { HostPort } from '../../src/gossip/basics/address.js';
-import type { BelongingStart } from '../../src/gossip/belonging/belonging.js';
+import type { FormationStart } from '../../src/gossip/formation/formation.js';
 import { Gossip, type GossipOptions } from '../../src/gossip/gossip.js';
 import { PROFILES } from '../../src/gossip/membership/timing.js';
 import type { Member, MemberEventKind } from '../../src/gossip/peers/member.js';
@@ -83,7 +83,7 @@ interface BenchOptions {
   readonly budgets?: Budgets;
   readonly cluster?: string;
   /** The seeds and other settings that the node uses to find its cluster. By default there are none. */
-  readonly start?: BelongingStart;
+  readonly start?: FormationStart;
   /** For tests that need the clock before the bench exists. */
   readonly clock?: VirtualClock;
 }

@@ -72,7 +72,7 @@ export class FakeCluster {
     silent: { majorityIn: () => 'held' } satisfies Calls<'silent', 'majorityIn'>,
     conditional: { knowsRepeats: true } satisfies Calls<'conditional', 'knowsRepeats'>,
     quorums: { replicas: 1 } satisfies Calls<'quorums', 'replicas'>,
-    belonging: { doubt: undefined } satisfies Calls<'belonging', 'doubt'>,
+    formation: { doubt: undefined } satisfies Calls<'formation', 'doubt'>,
     rooms: {
       of: (id) => (this.members.some((member) => member.id === id) ? this.rooms.get(id) : undefined),
     } satisfies Calls<'rooms', 'of'>,

@@ -1,6 +1,6 @@
 import { formatHostPort, type HostPort, parseHostPort } from '../../src/gossip/basics/address.js';
 import type { Entry } from '../../src/gossip/basics/entry.js';
-import type { Belonging } from '../../src/gossip/belonging/belonging.js';
+import type { Formation } from '../../src/gossip/formation/formation.js';
 import type { Gossip } from '../../src/gossip/gossip.js';
 import { NO_IDENTITY } from '../../src/gossip/peers/identity.js';
 import type { Self } from '../../src/gossip/peers/self.js';
@@ -258,11 +258,11 @@ export class TransientBench {
       codecs: { json: fakeFrameCodec, cbor: fakeFrameCodec },
       age: { admitsFrom: () => this.isTimely, admitsData: () => true, met: () => undefined },
     };
-    const belonging: Pick<Belonging, 'remembered' | 'attached'> = { remembered: [], attached: () => undefined };
+    const formation: Pick<Formation, 'remembered' | 'attached'> = { remembered: [], attached: () => undefined };
     const shortfall = new Shortfall(ports);
-    const gossip: Pick<Gossip, 'receive' | 'applier' | 'belonging' | 'repair'> = {
+    const gossip: Pick<Gossip, 'receive' | 'applier' | 'formation' | 'repair'> = {
       repair: { stalls: new Stalls(ports), shortfall } as Gossip['repair'],
-      belonging: belonging as Belonging,
+      formation: formation as Formation,
       receive: (message) => {
         if (message.type === 'PUT') this.received.push(message);
         return { kind: 'ok' };

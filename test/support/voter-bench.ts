@@ -6,7 +6,7 @@ import type { ClaimsFile, ClaimsRecord } from '../../src/gossip/voting/memory/cl
 import type { JournalWrite } from '../../src/gossip/voting/memory/saved-keys.js';
 import type { NodeExtension, NodeInfo } from '../../src/gossip/wire/message.js';
 import type { Era, Voter, VoterList } from '../../src/gossip/wire/voter-list.js';
-import { meet } from './belonging.js';
+import { meet } from './formation.js';
 import { infoOf, SELF } from './gossip-bench.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from './ports.js';
 import { ScriptedTransport } from './scripted-transport.js';

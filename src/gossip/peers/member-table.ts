@@ -187,8 +187,8 @@ export class MemberTable {
   }
 
   /** Called when the voter list has changed. */
-  setSeats(voters: readonly Voter[]): void {
-    this.roots.setSeats(voters);
+  setVoters(voters: readonly Voter[]): void {
+    this.roots.setVoters(voters);
     this.#reviewRoots();
   }
 
@@ -209,11 +209,11 @@ export class MemberTable {
 
   /** If the id belongs to a root, returns that root's address. It does so even if the root is down. */
   rootAddressOf(id: string): HostPort | undefined {
-    const seat = this.roots.isOpen ? this.roots.seatOf(id) : undefined;
+    const voter = this.roots.isOpen ? this.roots.voterWithId(id) : undefined;
     const own = this.#members.get(id)?.address;
     if (own !== undefined && this.roots.guards(own)) return own;
-    const seated = seat && parseHostPort(seat.address);
-    return seated && this.roots.guards(seated) ? seated : undefined;
+    const listed = voter && parseHostPort(voter.address);
+    return listed && this.roots.guards(listed) ? listed : undefined;
   }
 
   /** Whether a node uses a root's id at an address that isn't a root's. */

@@ -18,7 +18,7 @@ type Located = Pick<Member, 'address' | 'enclave'>;
  * Says who has authority on an open network, which is a public network with a signed root list. A root is the node at an
  * address on this node's own list, and every other member is a volunteer. Without a list, all members are equal.
  *
- * The roots **run** an enclave if three of them belong to it. Its volunteers are then **non-voting**: they get no seat
+ * The roots **run** an enclave if three of them belong to it. Its volunteers are then **non-voting**: they get no vote
  * and don't count for any quorum. Only `MemberTable` calls the methods that change this object.
  */
 export class Roots {
@@ -30,7 +30,7 @@ export class Roots {
   readonly #isRequired: () => boolean;
   #listed: ReadonlySet<string> = new Set();
   /** The voters of this node's enclave. */
-  #seats: readonly Voter[] = [];
+  #voters: readonly Voter[] = [];
   /** The enclaves that the roots run. `any` means that this node knows no root's enclave yet. */
   #enclaves: readonly string[] | 'any' = [];
 
@@ -74,9 +74,9 @@ export class Roots {
     return this.#enclaves === 'any' || this.#enclaves.includes(enclave);
   }
 
-  /** A volunteer that still has a seat from earlier counts until the voters have dropped it. */
+  /** A volunteer that still has a vote from earlier counts until the voters have dropped it. */
   isNonVoting({ address, enclave }: Located): boolean {
-    return this.run(enclave) && !this.has(address) && !(enclave === this.#self.enclave && this.#isSeat(address));
+    return this.run(enclave) && !this.has(address) && !(enclave === this.#self.enclave && this.#hasVoterAt(address));
   }
 
   /** Whether the node counts when this node looks for its cluster. A root ignores other enclaves' volunteers. */
@@ -87,17 +87,17 @@ export class Roots {
 
   /** Whether a node must prove that it runs at this address. That applies to roots and to their fellow voters. */
   guards(address: HostPort): boolean {
-    return this.isOpen && (this.has(address) || (this.run(this.#self.enclave) && this.#isSeat(address)));
+    return this.isOpen && (this.has(address) || (this.run(this.#self.enclave) && this.#hasVoterAt(address)));
   }
 
   /** Returns the voter with this id. */
-  seatOf(id: string): Voter | undefined {
-    return this.#seats.find((voter) => voter.id === id);
+  voterWithId(id: string): Voter | undefined {
+    return this.#voters.find((voter) => voter.id === id);
   }
 
   /** Whether a process is on the voter list. */
-  isSeated(instance: string): boolean {
-    return this.#seats.some((voter) => voter.instance === instance);
+  isVoter(instance: string): boolean {
+    return this.#voters.some((voter) => voter.instance === instance);
   }
 
   setList(list: RootList): void {
@@ -111,8 +111,8 @@ export class Roots {
     if (this.#list !== undefined) this.changes.add();
   }
 
-  setSeats(voters: readonly Voter[]): void {
-    this.#seats = voters;
+  setVoters(voters: readonly Voter[]): void {
+    this.#voters = voters;
   }
 
   /**
@@ -125,8 +125,8 @@ export class Roots {
     const homes = [...known.values()].filter((enclave) => enclave !== undefined);
     const isRun = (enclave: string): boolean =>
       homes.filter((home) => home === enclave).length + unmet >= MIN_TOLERANT_VOTERS &&
-      !this.#seatsVolunteers(enclave, members);
-    const isUnknown = known.size === 0 && this.#seats.length === 0 && unmet >= MIN_TOLERANT_VOTERS;
+      !this.#listsVolunteers(enclave, members);
+    const isUnknown = known.size === 0 && this.#voters.length === 0 && unmet >= MIN_TOLERANT_VOTERS;
     const enclaves = isUnknown && this.isOpen ? 'any' : [...new Set(homes)].filter(isRun).sort();
     if (JSON.stringify(enclaves) !== JSON.stringify(this.#enclaves)) this.changes.add();
     this.#enclaves = enclaves;
@@ -136,7 +136,7 @@ export class Roots {
   #knownRoots(members: readonly Member[]): ReadonlyMap<string, string | undefined> {
     const { enclave } = this.#self;
     const known = new Map<string, string | undefined>();
-    for (const { address } of this.#seats) if (this.#listed.has(address)) known.set(address, enclave);
+    for (const { address } of this.#voters) if (this.#listed.has(address)) known.set(address, enclave);
     const roots = members.filter((member) => this.has(member.address) && (member.protocol > 0 || member.verified));
     for (const root of roots.sort((a, b) => a.arrival - b.arrival))
       known.set(formatHostPort(root.address), root.protocol > 0 ? root.enclave : undefined);
@@ -144,10 +144,10 @@ export class Roots {
   }
 
   /**
-   * Whether a root of an earlier release would give seats to volunteers, which it does beside any node of 0.4 or before.
+   * Whether a root of an earlier release would give votes to volunteers, which it does beside any node of 0.4 or before.
    * The other roots must then do the same, or they would undo each other's changes.
    */
-  #seatsVolunteers(enclave: string, members: readonly Member[]): boolean {
+  #listsVolunteers(enclave: string, members: readonly Member[]): boolean {
     const running = [this.#self, ...members.filter(isLive)].filter(
       (node) => node.enclave === enclave && hasFeature(node.protocol, 'replicaRequests'),
     );
@@ -157,8 +157,8 @@ export class Roots {
     );
   }
 
-  #isSeat(address: HostPort): boolean {
+  #hasVoterAt(address: HostPort): boolean {
     const name = formatHostPort(address);
-    return this.#seats.some((voter) => voter.address === name);
+    return this.#voters.some((voter) => voter.address === name);
   }
 }

@@ -10,7 +10,7 @@ export interface Self {
   readonly enclave: string;
   /** The configured cluster name. A node without one accepts any cluster name. */
   readonly cluster?: string;
-  /** The identity of this node's cluster. Only `Identity` and `Belonging` may change it. */
+  /** The identity of this node's cluster. Only `Identity` and `Formation` may change it. */
   identity: ClusterIdentity;
   /** Never decreases. Only `raiseAbove` and `refute` may change it. */
   incarnation: number;
@@ -32,10 +32,10 @@ export interface Self {
   rootListS?: number | undefined;
   /** See `NodeExtension.maxTtlSeconds`. */
   maxTtlSeconds?: number | undefined;
-  /** A copy of `Belonging`'s state, for sending to peers. Local code should query `Belonging` instead. */
+  /** A copy of `Formation`'s state, for sending to peers. Local code should query `Formation` instead. */
   seeking?: true | undefined;
   returning?: true | undefined;
-  /** This node is still starting, and a seed has said that a running node has its id. Only `Belonging` may set it. */
+  /** This node is still starting, and a seed has said that a running node has its id. Only `Formation` may set it. */
   isIdTaken?: boolean;
   /**
    * How often this node has raised its incarnation in a conflict, keyed by the other instance. Holds at most

@@ -152,7 +152,7 @@ export class VolunteerFilter {
     if (member === undefined || member.isNonVoting) return plain;
     const { roots } = this.#members;
     const isOwn =
-      witness && (!roots.isSeated(witness.instance) || roots.seatOf(ack.from)?.instance === witness.instance);
+      witness && (!roots.isVoter(witness.instance) || roots.voterWithId(ack.from)?.instance === witness.instance);
     return {
       ...plain,
       ...(isOwn && { witness }),

@@ -61,7 +61,7 @@ export class VoterTable {
 
   set(list: VoterList): void {
     this.#list = list;
-    this.#members.setSeats(list.voters);
+    this.#members.setVoters(list.voters);
     this.#witness = { instance: this.#self.instance, list: { era: list.era, number: list.number } };
     this.changes.add();
   }
@@ -96,7 +96,7 @@ export class VoterTable {
   /** Like `witness`, for a node of another enclave, which doesn't know the list. */
   get witnessForOutsiders(): Witness {
     const { voters = [] } = this.#list ?? {};
-    return isIn(voters, this.#self) ? { ...this.#witness, seats: voters.length } : this.#witness;
+    return isIn(voters, this.#self) ? { ...this.#witness, listSize: voters.length } : this.#witness;
   }
 
   /** Whether the enclave has older nodes or earlier releases, which don't count writes by the list. */
@@ -184,10 +184,10 @@ export class VoterTable {
   }
 
   /**
-   * Whether the node at this address may get a seat. If the voters were seated by a newer root list than this node has,
-   * it must not undo that, so it only keeps the seats that they gave out.
+   * Whether the node at this address may get a vote. If the voters were picked under a newer root list than this node has,
+   * it must not undo that, so it only keeps the votes that they gave out.
    */
-  maySeat(address: string): boolean {
+  isEligible(address: string): boolean {
     const { roots } = this.#members;
     if (this.#newerRootListS !== undefined)
       return (this.#list ? electorsOf(this.#list) : []).some((voter) => voter.address === address);
@@ -196,7 +196,7 @@ export class VoterTable {
   }
 
   /**
-   * For a node without a root list, the ids of the voters that got their seats as roots. It only helps `status`, because
+   * For a node without a root list, the ids of the voters that got their votes as roots. It only helps `status`, because
    * such a node gives nobody authority.
    */
   get rootsByList(): readonly string[] {
@@ -221,7 +221,7 @@ export class VoterTable {
     return address === voter.address ? voter : { ...voter, address, incarnation: process.incarnation };
   }
 
-  /** Returns the voter for the next list. A root's row names the root list that gives it its seat. */
+  /** Returns the voter for the next list. A root's row names the root list that gives it its vote. */
   marked(former: Voter): Voter {
     const voter = this.#located(former);
     const { roots } = this.#members;
@@ -230,7 +230,7 @@ export class VoterTable {
     return rootListS === undefined ? voter : { ...voter, rootListS };
   }
 
-  /** Set if every voter was seated by a root list that is newer than this node's, and a running voter has such a list. */
+  /** Set if every voter was picked under a root list that is newer than this node's, and a running voter has such a list. */
   get #newerRootListS(): number | undefined {
     const { voters = [] } = this.#list ?? {};
     const ownS = this.#members.roots.list?.expiresS ?? 0;

@@ -2,7 +2,7 @@ import type { Entry } from '../basics/entry.js';
 import { majorityOf } from '../basics/majority.js';
 import { compareKeys } from '../basics/text.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
-import type { Belonging } from '../belonging/belonging.js';
+import type { Formation } from '../formation/formation.js';
 import { type Member, supports } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import type { Counted } from '../peers/voter-table.js';
@@ -46,7 +46,7 @@ const OVERLOADED: Unsure = { kind: 'unsure', why: 'too many reads are waiting fo
 export interface LookupParts {
   readonly client: ReplicaClient;
   readonly repair: Pick<Repair, 'hasCaughtUp' | 'shortfall'>;
-  readonly belonging: Pick<Belonging, 'isSettled'>;
+  readonly formation: Pick<Formation, 'isSettled'>;
   readonly voters: {
     readonly awaitsMajority: boolean;
     readonly isJoining: boolean;
@@ -224,9 +224,9 @@ export class Lookups {
     take: (answer: ReplicaReply<Op>) => boolean,
   ): Promise<boolean> {
     const { clock } = this.#ports;
-    const { belonging, voters } = this.#parts;
+    const { formation, voters } = this.#parts;
     const endMs = clock.monotonicMs() + LOOKUP_MS;
-    let haveAllAnswered = belonging.isSettled && !voters.awaitsMajority;
+    let haveAllAnswered = formation.isSettled && !voters.awaitsMajority;
     const covers = [voters.cover];
     for (const member of this.#askingOrder()) {
       if (clock.monotonicMs() >= endMs) return false;
@@ -241,11 +241,11 @@ export class Lookups {
   /** Whether the running nodes together have every confirmed value. `covers` are from the voters among them. */
   #needsNoOthers(covers: readonly Cover[]): boolean {
     const { members, voters } = this.#peers;
-    const seats = (this.#parts.quorums.readsAskVoters && voters.list?.voters) || [];
+    const listed = (this.#parts.quorums.readsAskVoters && voters.list?.voters) || [];
     // A voter that this process has never reached isn't a dead replica.
     const isMissing = (node: Counted): boolean => node === undefined || (node !== 'self' && node.state === 'dead');
-    if (!members.hasDeadReplica && !voters.nodesOf(seats).some(isMissing)) return true;
-    return seats.length > 0 && haveAllValues(covers, majorityOf(seats.length), seats.length);
+    if (!members.hasDeadReplica && !voters.nodesOf(listed).some(isMissing)) return true;
+    return listed.length > 0 && haveAllValues(covers, majorityOf(listed.length), listed.length);
   }
 
   async #ask<Op extends 'read' | 'keys'>(

@@ -1,7 +1,7 @@
 import type { Entry } from '../basics/entry.js';
 import { majorityOf } from '../basics/majority.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
-import type { Belonging } from '../belonging/belonging.js';
+import type { Formation } from '../formation/formation.js';
 import { countsForQuorum, isLive, type Member, supports } from '../peers/member.js';
 import type { MemberTable } from '../peers/member-table.js';
 import type { Peers } from '../peers/peers.js';
@@ -60,7 +60,7 @@ export interface ReadVoting {
   readonly voters: { readonly mayRead: boolean; readonly cover: Cover | undefined; readonly mayUseList: boolean };
 }
 
-type Arrival = Pick<Belonging, 'arrival' | 'mayBeAlone' | 'isSettled' | 'settled'>;
+type Arrival = Pick<Formation, 'arrival' | 'mayBeAlone' | 'isSettled' | 'settled'>;
 
 /** The state of one read in progress. */
 interface ReadRound {
@@ -96,14 +96,14 @@ export class QuorumReader {
   readonly #client: ReplicaClient;
   readonly #applier: Applier;
   readonly #voting: ReadVoting;
-  readonly #belonging: Arrival;
+  readonly #formation: Arrival;
   readonly #progress: Pick<Repair, 'hasCaughtUp'>;
   readonly #outcomes;
   readonly #counters;
   #uplink: Uplink | undefined;
   #pending = 0;
 
-  /** @param belonging delays reads on a starting node, so that the node doesn't mistake itself for the only replica */
+  /** @param formation delays reads on a starting node, so that the node doesn't mistake itself for the only replica */
   constructor(
     ports: GossipPorts,
     timeoutMs: number,
@@ -111,7 +111,7 @@ export class QuorumReader {
     client: ReplicaClient,
     applier: Applier,
     voting: ReadVoting,
-    belonging: Arrival,
+    formation: Arrival,
     progress: Pick<Repair, 'hasCaughtUp'>,
   ) {
     this.#progress = progress;
@@ -123,7 +123,7 @@ export class QuorumReader {
     this.#client = client;
     this.#applier = applier;
     this.#voting = voting;
-    this.#belonging = belonging;
+    this.#formation = formation;
     const { metrics } = ports;
     this.#outcomes = countersBy(metrics, {
       name: 'repram_quorum_reads_total',
@@ -152,7 +152,7 @@ export class QuorumReader {
   async #read(key: string): Promise<ReadOutcome> {
     if (this.#pending >= MAX_PENDING_READS) return { kind: 'overloaded' };
     this.#pending++;
-    await this.#belonging.arrival(this.#timeoutMs);
+    await this.#formation.arrival(this.#timeoutMs);
     const uplink = this.#uplink;
     const outcome = uplink === undefined ? await this.#askAll(key) : await this.#askUplink(uplink, key);
     this.#pending--;
@@ -160,7 +160,7 @@ export class QuorumReader {
   }
 
   async #askAll(key: string): Promise<ReadOutcome> {
-    const { isSettled, mayBeAlone, settled } = this.#belonging;
+    const { isSettled, mayBeAlone, settled } = this.#formation;
     // A node without seeds waits briefly to be contacted, because it may be a restarted member of a cluster.
     if (!isSettled && mayBeAlone) await within(this.#ports.clock, settled, this.#timeoutMs);
     if (this.#peers.voters.list === undefined && (await this.#voting.changer.search()) === 'unknown') return NO_LIST;
@@ -280,7 +280,7 @@ export class QuorumReader {
     const [{ replication }, timeoutMs] = [this.#quorums, this.#timeoutMs];
     const peers = members.enclavePeers();
     const others = readQuorumSize(members.replicaCount(), replication) - members.ownCopies;
-    const needed = members.ownCopies + (this.#belonging.mayBeAlone ? others : Math.max(1, others));
+    const needed = members.ownCopies + (this.#formation.mayBeAlone ? others : Math.max(1, others));
     const askable = peers.filter((member) => countsForQuorum(member) && supports(member, 'replicaRequests'));
     const reading = new ReadTally(this.#ports.store.lastVersion(key), members.ownCopies, this.#progress.hasCaughtUp);
     if (needed === members.ownCopies) return this.#conclude(key, reading);

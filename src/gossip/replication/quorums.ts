@@ -59,7 +59,7 @@ export class Quorums {
 
   /** Whether a write to another enclave needs a majority of its voters, who then name their list in their ACKs. */
   needsVotersOf(enclave: string): boolean {
-    return this.#allSupport(enclave, 'seats');
+    return this.#allSupport(enclave, 'listSizes');
   }
 
   /**

@@ -1,5 +1,5 @@
 import { sameHostPort } from '../basics/address.js';
-import type { Belonging } from '../belonging/belonging.js';
+import type { Formation } from '../formation/formation.js';
 import { wordToRemoved } from '../membership/word-to-removed.js';
 import { incarnationOf, isLive, type Member, memberInfo } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
@@ -46,13 +46,13 @@ const UNKNOWN_INSTANCE = 'unknown';
 export class JoinAdmission {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
-  readonly #belonging: Belonging;
+  readonly #formation: Formation;
   readonly #tokens: JoinTokens | undefined;
   readonly #dialBacks: DialBacks;
 
   /** @param tokens only set if unknown nodes need a join token */
-  constructor(ports: GossipPorts, peers: Peers, belonging: Belonging, tokens?: JoinTokens) {
-    this.#belonging = belonging;
+  constructor(ports: GossipPorts, peers: Peers, formation: Formation, tokens?: JoinTokens) {
+    this.#formation = formation;
     this.#ports = ports;
     this.#peers = peers;
     this.#tokens = tokens;
@@ -89,7 +89,7 @@ export class JoinAdmission {
     if (request.nodeId === self.id) return this.#receive(request);
     const reachedAt = await this.#dialBacks.check(infoOf(request), request.check ?? [], seen);
     if (reachedAt === undefined) return { kind: 'busy' };
-    const peers = this.#belonging.attachment() === undefined ? [selfInfo(self)] : [];
+    const peers = this.#formation.attachment() === undefined ? [selfInfo(self)] : [];
     return { kind: 'welcome', answer: { peers, reachable: reachedAt.length > 0, reachedAt } };
   }
 
@@ -101,10 +101,10 @@ export class JoinAdmission {
     const { self, members } = this.#peers;
     const joiner = infoOf(request);
     const links = request.links ?? NO_LINKS;
-    const close = this.#belonging.called(joiner, links);
+    const close = this.#formation.called(joiner, links);
     if (close !== undefined) return Promise.resolve(this.#admit(request)).finally(close);
     const peers = [...sample(this.#ports.rng, members.live(), MAX_SAMPLED).map(memberInfo), selfInfo(self)];
-    return { kind: 'welcome', answer: { peers, other: this.#belonging.describeTo(joiner, links) } };
+    return { kind: 'welcome', answer: { peers, other: this.#formation.describeTo(joiner, links) } };
   }
 
   #admit(request: BootstrapRequest): JoinDecision | Promise<JoinDecision> {
@@ -114,7 +114,7 @@ export class JoinAdmission {
     // The joiner would take this node for the member whose id it has. If it expects another node at this address,
     // the seeds may be about to say that this node's id is taken.
     const isUnexpected = (request.links?.expects ?? self.id) !== self.id;
-    if (self.isIdTaken || (isUnexpected && this.#belonging.isHolding)) return { kind: 'busy' };
+    if (self.isIdTaken || (isUnexpected && this.#formation.isHolding)) return { kind: 'busy' };
     if (!request.wantsReach && this.#namesakeOf(joiner) === undefined) return this.#receive(request);
     if (this.#hasAnswered(joiner)) return withReach(this.#receive(request));
     return this.#dialBacks.run(1, () => this.#receiveAfterLook(request)) ?? { kind: 'busy' };

@@ -1,7 +1,7 @@
 import { formatSeed, type Seed, sameHostPort, seedIsAt } from '../basics/address.js';
-import type { Belonging } from '../belonging/belonging.js';
-import { DIAL_AGAIN_MS } from '../belonging/reachability.js';
-import type { SeedFinding, SeedRefusal } from '../belonging/seed-book.js';
+import type { Formation } from '../formation/formation.js';
+import { DIAL_AGAIN_MS } from '../formation/reachability.js';
+import type { SeedFinding, SeedRefusal } from '../formation/seed-book.js';
 import type { Peers } from '../peers/peers.js';
 import { DUPLICATE_ID_WARNING, raiseAbove, selfBootstrapRequest, UNIQUE_IDS } from '../peers/self.js';
 import { SEND_TIMEOUT_MS } from '../peers/sender.js';
@@ -53,7 +53,7 @@ interface JoinAttempt {
 
 /**
  * The requesting side of a join (`JoinAdmission` is the other side). A seed only admits nodes that share its cluster
- * identity. Any other node gets the seed's identity in reply. If `Belonging` decides to join that cluster, the joiner
+ * identity. Any other node gets the seed's identity in reply. If `Formation` decides to join that cluster, the joiner
  * retries with the seed's identity.
  */
 export class Joiner {
@@ -61,16 +61,16 @@ export class Joiner {
   token: string | undefined;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
-  readonly #belonging: Belonging;
+  readonly #formation: Formation;
   /** The join in progress. Concurrent calls share it until this node knows whether it is reachable. */
   #doubtful: Promise<boolean> | undefined;
   /** The last node id that was logged as existing in both clusters. */
   #twinId: string | undefined;
 
-  constructor(ports: GossipPorts, peers: Peers, belonging: Belonging) {
+  constructor(ports: GossipPorts, peers: Peers, formation: Formation) {
     this.#ports = ports;
     this.#peers = peers;
-    this.#belonging = belonging;
+    this.#formation = formation;
   }
 
   /**
@@ -81,7 +81,7 @@ export class Joiner {
    * attempt during that time.
    */
   join(seeds: readonly Seed[], options: JoinOptions = {}): Promise<boolean> {
-    if (!this.#belonging.reachability.isOpen || options.isOrdered) return this.#ask(seeds, options);
+    if (!this.#formation.reachability.isOpen || options.isOrdered) return this.#ask(seeds, options);
     this.#doubtful ??= this.#ask(seeds, options).finally(() => {
       this.#doubtful = undefined;
     });
@@ -114,11 +114,11 @@ export class Joiner {
     const { cluster, members } = outcome;
     const joins =
       attempt.isOrdered ||
-      this.#belonging.joinsCluster(seed, cluster, members) ||
+      this.#formation.joinsCluster(seed, cluster, members) ||
       (await this.#isWantedByAnother(seed, cluster, members, attempt));
     const close = joins && !this.#sharesIds(seed, members) ? this.#peers.identity.open(cluster.identity) : undefined;
     if (close === undefined) {
-      this.#belonging.sawOther(cluster.identity, { host: seed.ip ?? seed.host, port: seed.port });
+      this.#formation.sawOther(cluster.identity, { host: seed.ip ?? seed.host, port: seed.port });
       return false;
     }
     try {
@@ -168,9 +168,9 @@ export class Joiner {
         // A volunteer can't keep the roots apart.
         return members.roots.trusts(node.address) && members.roots.trusts(addressOf(info));
       });
-    if (twin === undefined || !this.#belonging.isSettled) return false;
+    if (twin === undefined || !this.#formation.isSettled) return false;
     const detail = `both clusters have a node with the id ${twin.id}; ${UNIQUE_IDS}`;
-    this.#belonging.book.note(seed, { state: 'closed', refusal: { cause: 'id-taken', detail } });
+    this.#formation.book.note(seed, { state: 'closed', refusal: { cause: 'id-taken', detail } });
     if (this.#twinId !== twin.id)
       this.#ports.log.warn(`cannot merge with another cluster: ${detail}`, { seed: formatSeed(seed) });
     this.#twinId = twin.id;
@@ -187,13 +187,13 @@ export class Joiner {
     members: readonly NodeInfo[],
     { signal }: JoinAttempt,
   ): Promise<boolean> {
-    if (!this.#belonging.isSettled || !this.#belonging.isSeed(seed)) return false;
+    if (!this.#formation.isSettled || !this.#formation.isSeed(seed)) return false;
     // Skip nodes that have no cluster identity, because they would admit this node instead of just answering.
     const able = members.filter((info) => info.extension?.identity?.id === identity.id);
     const others = able.map(addressOf).filter((address) => !seedIsAt(seed, address));
     const [other] = sample(this.#ports.rng, others, 1);
     if (other === undefined) return false;
-    const request = { ...selfBootstrapRequest(this.#peers.self), links: this.#belonging.linksTo(other) };
+    const request = { ...selfBootstrapRequest(this.#peers.self), links: this.#formation.linksTo(other) };
     const outcome = await this.#ports.transport.bootstrap(other, request, NEXT_SEED_BUSY_MS, signal);
     return outcome.kind === 'other-cluster' && outcome.cluster.identity.id === identity.id && outcome.cluster.wantsYou;
   }
@@ -203,7 +203,7 @@ export class Joiner {
    * and must attach to a member instead.
    */
   #conclude(seed: Seed, outcome: BootstrapOutcome, { signal }: JoinAttempt): boolean {
-    const { book, reachability } = this.#belonging;
+    const { book, reachability } = this.#formation;
     if (reachability.isUndialable) return true;
     if (outcome.kind === 'joined') return this.#joined(seed, outcome.answer);
     if (signal?.aborted) return false;
@@ -220,7 +220,7 @@ export class Joiner {
 
   #joined(seed: Seed, { peers, reachable, atMs, isTimeBinding }: BootstrapAnswer): boolean {
     const { clock, log } = this.#ports;
-    const { book, reachability } = this.#belonging;
+    const { book, reachability } = this.#formation;
     if (reachable === false) {
       book.note(seed, { state: 'met' });
       log.warn('a seed could not connect back to this node; check --address and the firewall', {
@@ -236,7 +236,7 @@ export class Joiner {
     if (!isBelieved) return false;
     // A member lists itself last.
     const answerer = reachable === undefined && atMs === undefined ? undefined : peers.at(-1)?.extension;
-    if (answerer !== undefined && !answerer.seeking) this.#belonging.metCluster();
+    if (answerer !== undefined && !answerer.seeking) this.#formation.metCluster();
     if (atMs !== undefined && isTimeBinding && this.#isNewVolunteer) {
       const restamp = clock.setBack(atMs, this.#peers.self);
       if (restamp !== undefined) this.#ports.store.restamp(restamp);
@@ -251,7 +251,7 @@ export class Joiner {
   /** Whether this node isn't a root, and has proposed nothing in the cluster that it is joining. */
   get #isNewVolunteer(): boolean {
     const { self, members, identity } = this.#peers;
-    return !members.roots.includesSelf && (!this.#belonging.isSettled || identity.offered.id !== self.identity.id);
+    return !members.roots.includesSelf && (!this.#formation.isSettled || identity.offered.id !== self.identity.id);
   }
 
   /**
@@ -259,7 +259,7 @@ export class Joiner {
    * is clear whether this node is reachable.
    */
   async #askUntilDialled(seed: Seed, attempt: JoinAttempt): Promise<BootstrapOutcome> {
-    const { reachability, addressCheck } = this.#belonging;
+    const { reachability, addressCheck } = this.#formation;
     for (;;) {
       const wasOpen = reachability.isOpen;
       const outcome = await this.#request(seed, attempt);
@@ -287,10 +287,10 @@ export class Joiner {
       const { token } = this;
       const request: BootstrapRequest = {
         ...selfBootstrapRequest({ ...self, identity: identity.offered }),
-        links: this.#belonging.linksTo(seed),
+        links: this.#formation.linksTo(seed),
         dialed: { host: seed.ip ?? seed.host, port: seed.port },
         ...(token !== undefined && { token }),
-        ...(this.#belonging.reachability.isOpen && { wantsReach: true }),
+        ...(this.#formation.reachability.isOpen && { wantsReach: true }),
       };
       const patience = { answerMs: BUSY_ANSWER_MS, onTaken };
       return this.#ports.transport.bootstrap(seed, request, SEND_TIMEOUT_MS, attempt.signal, patience);

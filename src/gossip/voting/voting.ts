@@ -1,5 +1,5 @@
 import type { Entry } from '../basics/entry.js';
-import type { Belonging } from '../belonging/belonging.js';
+import type { Formation } from '../formation/formation.js';
 import type { Peers } from '../peers/peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Repair } from '../replication/repair/repair.js';
@@ -45,7 +45,7 @@ export class Voting {
     ports: GossipPorts,
     peers: Peers,
     client: ReplicaClient,
-    belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore' | 'isFirstRun'>,
+    formation: Pick<Formation, 'isSettled' | 'settled' | 'isSameAsBefore' | 'isFirstRun'>,
     repair: Source & Pick<Repair, 'unheld'>,
     options: VotingOptions,
   ) {
@@ -56,11 +56,11 @@ export class Voting {
       client,
       this.registers,
       new ClaimsMemory(ports, options.claimsFile, peers.self.instance, options.hashOf),
-      belonging,
+      formation,
       repair,
       options.hashOf,
     );
-    this.changer = new ListChanger(ports, peers, client, this.voters, belonging.isFirstRun);
+    this.changer = new ListChanger(ports, peers, client, this.voters, formation.isFirstRun);
     this.polls = new Polls(ports.clock, peers, this.voters);
     const { table } = this.registers;
     table.mayForgetData = () => this.polls.forgetsData;

@@ -28,7 +28,7 @@ const SINCE = {
   /** Helps to lower the list's TTL limit. */
   lowerLimits: 6,
   /** Names its list when it acknowledges a write from another enclave. */
-  seats: 6,
+  listSizes: 6,
   /** Decides in one round, with the steps `offer` and `commit`. */
   offers: 6,
   /** Coordinates counters and queues for other nodes. */

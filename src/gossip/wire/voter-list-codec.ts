@@ -68,16 +68,16 @@ function readVoter(row: unknown): Voter | undefined {
     : undefined;
 }
 
-export function witnessRow({ instance, list, seats }: Witness): readonly unknown[] {
-  return list === undefined ? [instance] : [instance, eraRow(list.era), list.number, ...(seats ? [seats] : [])];
+export function witnessRow({ instance, list, listSize }: Witness): readonly unknown[] {
+  return list === undefined ? [instance] : [instance, eraRow(list.era), list.number, ...(listSize ? [listSize] : [])];
 }
 
 export function readWitness(row: unknown): Witness | undefined {
-  const [instance, eraOf, number, seats] = Array.isArray(row) ? row : [];
+  const [instance, eraOf, number, listSize] = Array.isArray(row) ? row : [];
   if (!isName(instance, MAX_INSTANCE_BYTES)) return undefined;
   if (eraOf === undefined) return { instance, list: undefined };
   const era = readEra(eraOf);
   return era !== undefined && isCount(number, Number.MAX_SAFE_INTEGER)
-    ? { instance, list: { era, number }, ...(isCount(seats, MAX_LISTED_VOTERS) && { seats }) }
+    ? { instance, list: { era, number }, ...(isCount(listSize, MAX_LISTED_VOTERS) && { listSize }) }
     : undefined;
 }

@@ -89,14 +89,15 @@ export interface Witness {
   readonly instance: string;
   readonly list: ListName | undefined;
   /** The size of that list, if the process is on it. Only nodes of other enclaves get this. */
-  readonly seats?: number;
+  readonly listSize?: number;
 }
 
 /** Whether the witnesses include a majority of one list. */
 export function areMostVoters(witnesses: readonly Witness[]): boolean {
-  const voters = witnesses.flatMap(({ list, seats }) => (list && seats ? [{ list, seats }] : []));
+  const voters = witnesses.flatMap(({ list, listSize }) => (list && listSize ? [{ list, listSize }] : []));
   return voters.some(
-    ({ list, seats }) => voters.filter((other) => compareLists(other.list, list) === 0).length >= majorityOf(seats),
+    ({ list, listSize }) =>
+      voters.filter((other) => compareLists(other.list, list) === 0).length >= majorityOf(listSize),
   );
 }
 
@@ -172,13 +173,12 @@ export function readCover(value: unknown): Cover | undefined {
  * Whether a group of voters has every confirmed value. An earlier release names no cover, and counts as a `share`.
  *
  * @param needed the size of a quorum
- * @param seats the size of the list
  */
-export function haveAllValues(covers: readonly (Cover | undefined)[], needed: number, seats: number): boolean {
+export function haveAllValues(covers: readonly (Cover | undefined)[], needed: number, listSize: number): boolean {
   if (covers.length < needed) return false;
   const lacking = covers.filter((each) => each === 'lacking').length;
   // If no voter has room for everything, the whole list has what is left.
-  return covers.includes('whole') || covers.length - lacking >= needed || lacking === seats;
+  return covers.includes('whole') || covers.length - lacking >= needed || lacking === listSize;
 }
 
 /** In an enclave of up to this many nodes, every node is a voter. */

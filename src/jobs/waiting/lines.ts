@@ -27,7 +27,7 @@ export interface Spot {
   waitAgain(): void;
 }
 
-interface Standing {
+interface Queued {
   readonly waiter: Waiter;
   readonly serial: number;
 }
@@ -87,12 +87,12 @@ class Line {
   readonly #parts: LineParts;
   readonly #name: string;
   readonly #onEmpty: () => void;
-  readonly #standing = new BTree<Standing, undefined>(
+  readonly #queue = new BTree<Queued, undefined>(
     undefined,
     (a, b) => a.waiter.sinceMs - b.waiter.sinceMs || a.serial - b.serial,
   );
   /** The waiters that have their turn, with the monotonic time of their call. */
-  readonly #called = new Map<Standing, number>();
+  readonly #called = new Map<Queued, number>();
   readonly #others = new Map<string, OtherNode>();
   #supply: (() => Supply) | undefined;
   #serials = 0;
@@ -109,7 +109,7 @@ class Line {
   }
 
   get hasWaiters(): boolean {
-    return this.#standing.size > 0 || this.hasOtherNodes;
+    return this.#queue.size > 0 || this.hasOtherNodes;
   }
 
   get hasOtherNodes(): boolean {
@@ -117,15 +117,15 @@ class Line {
   }
 
   join(supply: () => Supply, waiter: Waiter): Spot {
-    const standing = { waiter, serial: this.#serials++ };
+    const queued = { waiter, serial: this.#serials++ };
     this.#supply = supply;
-    this.#standing.set(standing, undefined);
+    this.#queue.set(queued, undefined);
     this.changed();
     return {
-      waitAgain: () => this.#called.delete(standing) && this.changed(),
+      waitAgain: () => this.#called.delete(queued) && this.changed(),
       leave: () => {
-        this.#called.delete(standing);
-        if (this.#standing.delete(standing)) this.changed();
+        this.#called.delete(queued);
+        if (this.#queue.delete(queued)) this.changed();
       },
     };
   }
@@ -155,10 +155,10 @@ class Line {
     this.#isReviewDue = false;
     this.#timer?.cancel();
     const { clock } = this.#parts;
-    const supply = this.#standing.size > 0 ? this.#supply?.() : undefined;
+    const supply = this.#queue.size > 0 ? this.#supply?.() : undefined;
     const serveMs = this.#serve(supply?.count ?? 0);
     const publishMs = this.#publish();
-    if (this.#standing.size === 0 && this.#place === undefined) {
+    if (this.#queue.size === 0 && this.#place === undefined) {
       if (!this.hasOtherNodes) this.#onEmpty();
       return;
     }
@@ -170,10 +170,10 @@ class Line {
   #serve(count: number): number {
     const { clock, instance, patienceMs } = this.#parts;
     const [nowMs, others] = [clock.monotonicMs(), [...this.#others.values()]];
-    for (const standing of this.#standing.keys()) {
+    for (const queued of this.#queue.keys()) {
       if (this.#called.size >= count) break;
-      if (this.#called.has(standing)) continue;
-      const own = { by: instance, sinceMs: standing.waiter.sinceMs };
+      if (this.#called.has(queued)) continue;
+      const own = { by: instance, sinceMs: queued.waiter.sinceMs };
       const ahead = others.filter((other) => byArrival(other, own) < 0);
       if (this.#called.size + ahead.length >= count) {
         const first = ahead.reduce((a, b) => (byArrival(a, b) < 0 ? a : b));
@@ -182,7 +182,7 @@ class Line {
         this.#others.delete(first.by);
         return this.#serve(count);
       }
-      if (standing.waiter.call()) this.#called.set(standing, nowMs);
+      if (queued.waiter.call()) this.#called.set(queued, nowMs);
     }
     for (const other of others) other.awaitedMs = undefined;
     return CHECK_MS;
@@ -191,7 +191,7 @@ class Line {
   /** Returns the time until it must look again. */
   #publish(): number {
     const { clock, places, instance: by } = this.#parts;
-    const sinceMs = this.#standing.minKey()?.waiter.sinceMs;
+    const sinceMs = this.#queue.minKey()?.waiter.sinceMs;
     const nowMs = clock.monotonicMs();
     if (nowMs >= this.#publishDueMs(sinceMs)) {
       [this.#place, this.#publishedMs] = [sinceMs, nowMs];

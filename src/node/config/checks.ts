@@ -178,7 +178,7 @@ function loopbackAdvice(config: NodeConfig): string {
   );
 }
 
-const SEAT = ['group', 'groupSize', 'logicalId'] as const;
+const SLOT_OPTIONS = ['group', 'groupSize', 'logicalId'] as const;
 const PROVISIONERS = ['healCommand', 'healUrl'] as const;
 
 /** Finds conflicts between the manager options. Options in `faulty` failed to parse, but still count as set. */
@@ -188,10 +188,10 @@ export function groupProblems(
   faulty: ReadonlySet<SettingName> = new Set(),
 ): readonly string[] {
   const placeOf = (field: ShownField): string => nameOf(field, origins);
-  const given = SEAT.filter((field) => config[field] !== undefined || faulty.has(field));
+  const given = SLOT_OPTIONS.filter((field) => config[field] !== undefined || faulty.has(field));
   // A node with a data directory may omit the logical id. Such a node is a spare, and gets its id through a migration.
   const isSpare = config.dataDir !== undefined && given.length === 2 && !given.includes('logicalId');
-  const missing = isSpare ? [] : SEAT.filter((field) => !given.includes(field)).map((field) => OPTIONS[field]);
+  const missing = isSpare ? [] : SLOT_OPTIONS.filter((field) => !given.includes(field)).map((field) => OPTIONS[field]);
   const [first] = given;
   const [provisioner, second] = PROVISIONERS.filter((field) => config[field] !== undefined);
   const { groupSize = Number.POSITIVE_INFINITY, logicalId = 0 } = config;
@@ -215,7 +215,7 @@ export function groupProblems(
     problems.push(`${placeOf(provisioner)} and ${placeOf(second)} both set the provisioner; use only one`);
   }
   if (provisioner !== undefined && first === undefined) {
-    const names = SEAT.map((field) => flagOf(OPTIONS[field]));
+    const names = SLOT_OPTIONS.map((field) => flagOf(OPTIONS[field]));
     problems.push(`${placeOf(provisioner)} requires this node to be in a manager group; set ${names.join(', ')}`);
   }
   return problems;

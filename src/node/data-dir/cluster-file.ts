@@ -1,6 +1,6 @@
 import { formatHostPort, parseHostPort } from '../../gossip/basics/address.js';
-import type { ClusterRecord } from '../../gossip/belonging/memory.js';
-import type { RosterEntry } from '../../gossip/belonging/roster.js';
+import type { ClusterRecord } from '../../gossip/formation/memory.js';
+import type { RosterEntry } from '../../gossip/formation/roster.js';
 import { MAX_MEMBERS } from '../../gossip/peers/member-table.js';
 import { FieldReader, isJsonObject, parseJsonText } from '../../gossip/wire/fields.js';
 import { readIdentity } from '../../gossip/wire/node-info.js';

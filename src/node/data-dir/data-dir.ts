@@ -4,7 +4,7 @@ import { access, constants, readdir, readFile, rename, stat, unlink } from 'node
 import { uptime } from 'node:os';
 import { dirname, join, resolve, sep } from 'node:path';
 import { RepramError } from '../../gossip/basics/error.js';
-import type { ClusterFile, ClusterRecord } from '../../gossip/belonging/memory.js';
+import type { ClusterFile, ClusterRecord } from '../../gossip/formation/memory.js';
 import type { ClaimsFile, ClaimsRecord, Clocks } from '../../gossip/voting/memory/claims-memory.js';
 import { type FileRead, faultText, unwritable } from '../../omega/ports.js';
 import {

@@ -38,7 +38,7 @@ export function isMissed(deadline: Deadline | undefined, clock: ClusterClock): b
 
 /** Returns the cluster's id, or an empty string if it is missing or unsafe in a header. A peer may have chosen it. */
 export function clusterIdOf({ gossip }: Pick<Core, 'gossip'>): string {
-  const id = gossip.belonging.clusterId;
+  const id = gossip.formation.clusterId;
   return /^[\w-]+$/.test(id) ? id : '';
 }
 

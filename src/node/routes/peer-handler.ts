@@ -172,7 +172,7 @@ export class PeerHandler {
   /** A node that attached because it was unreachable still answers address checks, in case no member is left. */
   #answerAsAttached(path: PeerPath, body: Uint8Array, origin: PeerOrigin): LaterReply {
     const { gossip } = this.#core;
-    const { reachability, addressCheck } = gossip.belonging;
+    const { reachability, addressCheck } = gossip.formation;
     if (path === REPLICA_PATH) return ATTACHED_ONLY;
     if (path === MESSAGE_PATH) {
       const message = addressCheck.isRunning ? decodedOrError(body) : '';
@@ -188,7 +188,7 @@ export class PeerHandler {
   #decodeJoin(body: Uint8Array): BootstrapRequestResult {
     const decoded = decodeBootstrapRequest(body);
     if (decoded.ok && decoded.request.dialed)
-      this.#core.gossip.belonging.addressCheck.dialledAt(decoded.request.dialed);
+      this.#core.gossip.formation.addressCheck.dialledAt(decoded.request.dialed);
     return decoded;
   }
 
@@ -325,7 +325,7 @@ export class PeerHandler {
     const { members, status } = this.#core.tree.transient;
     const peers = members.map((member) => ({ ...member, port: 0 }));
     if (request.nodeId === status.parent?.id) {
-      if (request.links?.isSeed) this.#core.gossip.belonging.book.noteListed();
+      if (request.links?.isSeed) this.#core.gossip.formation.book.noteListed();
       return PARENT_REQUEST;
     }
     if (isDialable(request) || peers.length === 0) return ATTACHED_ONLY;

@@ -10,7 +10,7 @@ export interface AttachedSeeds {
 }
 
 /** A member learns this from its seeds' answers, and an attached node from its parent's requests. */
-export function attachedSeedsOf({ seeds, transport, belonging: { book }, tree }: DataPlane): AttachedSeeds | undefined {
+export function attachedSeedsOf({ seeds, transport, formation: { book }, tree }: DataPlane): AttachedSeeds | undefined {
   if (tree.role === 'transient') {
     const detail = `this node is listed as a seed, but has attached instead of joining. ${fixFor('it')}`;
     return book.isListed ? { detail, seeds: [] } : undefined;

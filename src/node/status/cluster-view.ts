@@ -3,7 +3,7 @@ import {
   type Assessment,
   assess,
   type NodeFacts,
-  standingOf,
+  quorumFactsOf,
   withoutBystanders,
   withVoters,
 } from '../../operations/assessment.js';
@@ -68,7 +68,7 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
       enclave,
       zone: member.extension?.zone,
       state,
-      ...standingOf(member),
+      ...quorumFactsOf(member),
       answer: survey.answerOf(id),
     };
   });

@@ -1,6 +1,6 @@
 import { formatHostPort } from '../../gossip/basics/address.js';
 import { listed } from '../../gossip/basics/text.js';
-import { sightingText } from '../../gossip/belonging/sightings.js';
+import { sightingText } from '../../gossip/formation/sightings.js';
 import type { CatchUpState, RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
 import type { ListChanger } from '../../gossip/voting/list/list-changer.js';
 import { BRANCHES } from '../../gossip/wire/key-space.js';
@@ -33,7 +33,7 @@ export interface ReadinessReport {
 export function readinessOf(core: DataPlane): ReadinessReport {
   const own = ownChecks(core);
   const awaitsMajority =
-    core.tree.role === 'substrate' && core.belonging.isSettled && core.gossip.voters.awaitsMajority;
+    core.tree.role === 'substrate' && core.formation.isSettled && core.gossip.voters.awaitsMajority;
   return reportOf(awaitsMajority ? [...own, NO_MAJORITY] : own);
 }
 
@@ -88,8 +88,8 @@ function memberCheck({ serving: { removal }, gossip: { repair } }: DataPlane): R
 /**
  * This check never fails. Finding another cluster at a seed's address must not take a healthy cluster out of service.
  */
-function clusterCheck({ self, belonging }: DataPlane): ReadinessCheck {
-  const others = belonging.otherClusters.map((sighting) => `${sightingText(sighting)}; the clusters are kept separate`);
+function clusterCheck({ self, formation }: DataPlane): ReadinessCheck {
+  const others = formation.otherClusters.map((sighting) => `${sightingText(sighting)}; the clusters are kept separate`);
   return { name: 'cluster', ok: true, detail: [self.identity.id || 'none yet', ...others].join('; ') };
 }
 
@@ -98,12 +98,12 @@ function clusterCheck({ self, belonging }: DataPlane): ReadinessCheck {
  * the next node restarts with the same problem.
  */
 function peersCheck(core: DataPlane): ReadinessCheck {
-  const { gossip, belonging, tree } = core;
+  const { gossip, formation, tree } = core;
   const live = `${gossip.members.live().length} live`;
-  const report = belonging.alone;
+  const report = formation.alone;
   const why = report === undefined ? '' : `; this node is alone: ${report.detail}`;
-  if (tree.role === 'transient') return { name: 'peers', ok: belonging.isSettled, detail: live + why };
-  const { doubt } = belonging;
+  if (tree.role === 'transient') return { name: 'peers', ok: formation.isSettled, detail: live + why };
+  const { doubt } = formation;
   if (doubt !== undefined) {
     const reasons = [live, attachedSeedsOf(core)?.detail, doubt].filter((reason) => reason !== undefined);
     return { name: 'peers', ok: false, detail: reasons.join('; ') };
@@ -123,7 +123,7 @@ function peersCheck(core: DataPlane): ReadinessCheck {
 function treeCheck({
   self,
   hasOwnAddress,
-  belonging,
+  formation,
   tree: { role, substrate, transient },
 }: DataPlane): ReadinessCheck {
   if (role === 'substrate') return { name: 'tree', ok: true, detail: `member, ${substrate.children.length} attached` };
@@ -131,7 +131,7 @@ function treeCheck({
   if (hasOwnAddress) {
     const address = formatHostPort(self.address);
     const detail =
-      belonging.reachability.obstacle === 'outbound'
+      formation.reachability.obstacle === 'outbound'
         ? 'this node cannot dial the addresses that the members advertise: correct their --address, or restart it with --inbound false'
         : `no other node can reach this node at ${address}: restart it with the correct --address, or with --inbound false`;
     return { name: 'tree', ok: false, detail };

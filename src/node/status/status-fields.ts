@@ -171,7 +171,7 @@ export const STATUS_FIELDS = {
     description: 'Why the node has no peer to replicate to.',
     schema: ({ object, texts }) => object(texts('cause', 'detail')),
     value: ({ core }) => {
-      const { alone } = core.belonging;
+      const { alone } = core.formation;
       return alone && { cause: alone.cause, detail: alone.detail };
     },
   }),
@@ -185,7 +185,7 @@ export const STATUS_FIELDS = {
   belonging: field({
     description: 'Whether the node has found its cluster and can reach a majority of it.',
     schema: ({ text }) => text,
-    value: ({ core }) => core.belonging.state,
+    value: ({ core }) => core.formation.state,
   }),
   /** Omitted once the node is ready. */
   waiting: field({

@@ -1,5 +1,5 @@
 import { formatSeed, type Seed } from '../../gossip/basics/address.js';
-import { DIAL_AGAIN_MS, type Reachability } from '../../gossip/belonging/reachability.js';
+import { DIAL_AGAIN_MS, type Reachability } from '../../gossip/formation/reachability.js';
 import type { Ports } from '../../gossip/ports/ports.js';
 import { within } from '../../gossip/ports/timers.js';
 import { DIAL_TIMEOUT_MS } from '../../tree/transient/parent-search.js';

@@ -46,7 +46,7 @@ export interface GroupNow {
 export class ClusterGroups implements Groups {
   readonly #parts: GroupsParts;
   /** Each group's set of live slots, and when it last changed. Bounded by the number of groups. */
-  readonly #standing = new Map<string, { readonly live: string; readonly sinceMs: number }>();
+  readonly #lineups = new Map<string, { readonly live: string; readonly sinceMs: number }>();
 
   #hasMetOthers = false;
 
@@ -98,7 +98,7 @@ export class ClusterGroups implements Groups {
     const live = managers.filter(isLiveManager);
     const sizes = new Set(live.map(({ heldSlot }) => heldSlot.size));
     if (sizes.size === 0) {
-      this.#standing.delete(name);
+      this.#lineups.delete(name);
       return undefined;
     }
     const [size] = sizes;
@@ -139,12 +139,12 @@ export class ClusterGroups implements Groups {
   /** Returns when this node last saw the set of live slots change. */
   #sinceMs(name: string, slots: readonly number[]): number {
     const live = slots.join();
-    const known = this.#standing.get(name);
+    const known = this.#lineups.get(name);
     if (known?.live === live) return known.sinceMs;
     const sinceMs = this.#parts.clock.monotonicMs();
     const names = this.#names();
-    for (const other of this.#standing.keys()) if (!names.includes(other)) this.#standing.delete(other);
-    this.#standing.set(name, { live, sinceMs });
+    for (const other of this.#lineups.keys()) if (!names.includes(other)) this.#lineups.delete(other);
+    this.#lineups.set(name, { live, sinceMs });
     return sinceMs;
   }
 

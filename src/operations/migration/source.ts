@@ -6,8 +6,8 @@ import type { MigrationNode, MigrationRecord } from './record.js';
 
 /** How long the source redirects clients to the target before it leaves. */
 export const GRACE_MS = 6000;
-/** Delay between attempts to hand on the seat of a voter. */
-const SEAT_AGAIN_MS = 1000;
+/** Delay between attempts to hand on the vote of a voter. */
+const VOTE_AGAIN_MS = 1000;
 
 /**
  * The source's side of a migration. At the target's request, it releases its manager slot and then leaves, persisting
@@ -123,10 +123,10 @@ export class MigrationSource {
     const endMs = clock.monotonicMs() + abortAfterMs;
     const { signal } = new AbortController();
     for (let attempts = 0; !gossip.serving.isDraining && clock.monotonicMs() < endMs; attempts++) {
-      if (await gossip.voters.giveUpSeat(signal, () => true)) break;
+      if (await gossip.voters.giveUpVote(signal, () => true)) break;
       if (attempts === 0)
         log.warn('this node was replaced, but keeps running until the other voters can do without it');
-      await clock.sleep(SEAT_AGAIN_MS);
+      await clock.sleep(VOTE_AGAIN_MS);
     }
     await memory.forget();
     stop(`replaced by ${this.target.id}`);

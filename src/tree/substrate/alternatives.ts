@@ -13,8 +13,8 @@ export function memberCandidates({ members, rooms }: Gossip): readonly Candidate
 }
 
 /** A node that can't find its cluster, such as after a restart behind a partition, has no majority. */
-export function majorityFor({ silent, belonging }: Gossip, enclave: string): Majority {
-  return belonging.doubt === undefined ? silent.majorityIn(enclave) : 'lost';
+export function majorityFor({ silent, formation }: Gossip, enclave: string): Majority {
+  return formation.doubt === undefined ? silent.majorityIn(enclave) : 'lost';
 }
 
 /** Picks replicas that this node can't reach. If it is cut off, that is where a child may find the majority. */

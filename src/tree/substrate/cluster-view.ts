@@ -112,12 +112,12 @@ export class ClusterView {
    * Otherwise the child would treat this node's ACK as a quorum.
    */
   #replicasIn(enclave: string): number {
-    const { members, voterTable, quorums, belonging } = this.#gossip;
+    const { members, voterTable, quorums, formation } = this.#gossip;
     const known = voterTable.decidesFor(enclave)
       ? Math.max(quorums.replicas, voterTable.list?.voters.length ?? 0)
       : members.replicaCount(enclave);
     const isAlone = known === 1 && enclave === this.#self.enclave && members.otherReplicas === 0;
-    return isAlone && !belonging.mayBeAlone ? 2 : known;
+    return isAlone && !formation.mayBeAlone ? 2 : known;
   }
 
   #isCutOff(enclave: string): boolean {

@@ -1,4 +1,4 @@
-import type { RosterEntry } from '../../gossip/belonging/roster.js';
+import type { RosterEntry } from '../../gossip/formation/roster.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { Timer } from '../../gossip/ports/ports.js';
 import { fullJitterMs } from '../../gossip/ports/timers.js';

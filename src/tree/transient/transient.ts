@@ -218,7 +218,7 @@ export class Transient implements Uplink, AttachmentListener {
     if (this.#isUsed) return;
     this.#isUsed = true;
     this.#sweeper.start();
-    this.#attachment.start(this.#gossip.belonging.acquaintances);
+    this.#attachment.start(this.#gossip.formation.acquaintances);
   }
 
   seedsChanged(): void {
@@ -481,7 +481,7 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   #remember(identity?: ClusterIdentity): void {
-    this.#gossip.belonging.attached(identity, () =>
+    this.#gossip.formation.attached(identity, () =>
       this.members.map(({ id, address, httpPort, enclave }) => ({
         id,
         address: { host: address, port: httpPort },

@@ -8,7 +8,7 @@ import { shortfalls } from './shortfalls.js';
 import { deadlines, lines, linkBatches, outcomesOfChildren } from './transients.js';
 import { authority, listsOfVoters, lowerLimits, rootVoters, scopes } from './voter-lists.js';
 import { blockedData, blockedKeys, holds, idleData, offers, receipts } from './votes.js';
-import { batches, listsInWrites, remarks, replicaRequests, seats } from './writes.js';
+import { batches, listSizes, listsInWrites, remarks, replicaRequests } from './writes.js';
 
 /**
  * The versions come from "Protocol versions" in docs/wire.md. Released nodes rely on them, so they never change.
@@ -24,7 +24,7 @@ const TABLE: Record<Feature, { readonly since: number; readonly cases: readonly 
   blockedKeys: { since: 5, cases: blockedKeys },
   scopes: { since: 6, cases: scopes },
   lowerLimits: { since: 6, cases: lowerLimits },
-  seats: { since: 6, cases: seats },
+  listSizes: { since: 6, cases: listSizes },
   offers: { since: 6, cases: offers },
   jobs: { since: 6, cases: jobs },
   holds: { since: 7, cases: holds },

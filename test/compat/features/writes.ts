@@ -108,7 +108,7 @@ export const listsInWrites: Case[] = [
   },
 ];
 
-export const seats: Case[] = [
+export const listSizes: Case[] = [
   {
     name: 'names its list in an ACK to another enclave',
     async observe(version) {

@@ -1,5 +1,5 @@
 import { vi } from 'vitest';
-import { Belonging } from '../../../src/gossip/belonging/belonging.js';
+import { Formation } from '../../../src/gossip/formation/formation.js';
 import { TreeManager } from '../../../src/tree/tree-manager.js';
 import { startTestNode } from './test-node.js';
 
@@ -14,7 +14,7 @@ export async function startDivided() {
   await Promise.all(nodes.map((node) => node.caughtUp));
   await nodes[1].client.create('first-decision', 'x');
   // Both sides of a partition name the same cluster. Otherwise clients wouldn't move.
-  const clusterId = vi.spyOn(Belonging.prototype, 'clusterId', 'get').mockReturnValue('divided');
+  const clusterId = vi.spyOn(Formation.prototype, 'clusterId', 'get').mockReturnValue('divided');
   const isCutOff = vi.spyOn(TreeManager.prototype, 'isCutOff', 'get');
   // A node's `TreeManager` isn't exposed, so see which one a request to the first node consults.
   await (await fetch(`${nodes[0].url}/v1/health`)).text();

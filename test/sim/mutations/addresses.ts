@@ -1,8 +1,8 @@
 // Deliberate bugs in how a node confirms and corrects its address.
 
-import { AddressCheck } from '../../../src/gossip/belonging/address-check.js';
-import { Comeback } from '../../../src/gossip/belonging/comeback.js';
-import { Reachability } from '../../../src/gossip/belonging/reachability.js';
+import { AddressCheck } from '../../../src/gossip/formation/address-check.js';
+import { Comeback } from '../../../src/gossip/formation/comeback.js';
+import { Reachability } from '../../../src/gossip/formation/reachability.js';
 import { QuorumReader } from '../../../src/gossip/replication/quorum-reader.js';
 import { Applier } from '../../../src/gossip/replication/writes/receiver.js';
 import { INVARIANTS } from '../oracle/invariant.js';

@@ -1,8 +1,8 @@
 // Deliberate bugs. The patched classes are imported from `src`, so renaming one breaks this file at compile time.
 
 import type { Entry } from '../../../src/gossip/basics/entry.js';
-import { Belonging } from '../../../src/gossip/belonging/belonging.js';
-import { SeedBook } from '../../../src/gossip/belonging/seed-book.js';
+import { Formation } from '../../../src/gossip/formation/formation.js';
+import { SeedBook } from '../../../src/gossip/formation/seed-book.js';
 import { FailureDetector } from '../../../src/gossip/membership/failure-detector.js';
 import type { Member } from '../../../src/gossip/peers/member.js';
 import { MemberTable } from '../../../src/gossip/peers/member-table.js';
@@ -163,10 +163,10 @@ const WRITES: readonly Mutation[] = [
     caughtBy: CHECKS.early,
     scenario: 'early-write',
     plant: both(
-      getter(Belonging, 'isHolding', () => false),
+      getter(Formation, 'isHolding', () => false),
       both(
-        getter(Belonging, 'mayBeAlone', () => true),
-        method(Belonging, 'arrival', () => undefined),
+        getter(Formation, 'mayBeAlone', () => true),
+        method(Formation, 'arrival', () => undefined),
       ),
     ),
   },

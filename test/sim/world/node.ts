@@ -1,5 +1,5 @@
 import type { HostPort } from '../../../src/gossip/basics/address.js';
-import type { ClusterFile, ClusterRecord } from '../../../src/gossip/belonging/memory.js';
+import type { ClusterFile, ClusterRecord } from '../../../src/gossip/formation/memory.js';
 import { memberInfo } from '../../../src/gossip/peers/member.js';
 import type { Self } from '../../../src/gossip/peers/self.js';
 import type { Clock, Rng } from '../../../src/gossip/ports/ports.js';
@@ -367,8 +367,8 @@ export class SimNode implements SimHost {
 
   /** Runs the operator's `begin` command. Returns false if the node wasn't waiting for anything. */
   begin(): boolean {
-    const { belonging, voters } = this.core.gossip;
-    return [belonging.begin(), voters.beginNow()].includes(true);
+    const { formation, voters } = this.core.gossip;
+    return [formation.begin(), voters.beginNow()].includes(true);
   }
 
   async shutDown(): Promise<void> {

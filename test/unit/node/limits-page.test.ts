@@ -20,7 +20,7 @@ import {
   MAX_UPDATES,
   MAX_VALUE_BYTES,
 } from '../../../src/gossip/basics/limits.js';
-import { MAX_CLUSTERS } from '../../../src/gossip/belonging/sightings.js';
+import { MAX_CLUSTERS } from '../../../src/gossip/formation/sightings.js';
 import { MAX_PROBES_IN_FLIGHT } from '../../../src/gossip/membership/failure-detector.js';
 import { MAX_INDIRECT_PROBES } from '../../../src/gossip/membership/indirect-probes.js';
 import { MAX_OPERATIONS, MAX_TOKEN_TTL_MS } from '../../../src/gossip/membership/operation-book.js';

@@ -17,7 +17,7 @@ function isolatedNode() {
   const recovery = new IsolationRecovery(
     { clock, rng: new SeededRng(1), log: new RecordingLog(), metrics: new ReadableMetrics() },
     { intervalMs: 30_000, onTick: () => void ticksMs.push(clock.monotonicMs()) },
-    { members: { live: () => peers }, joiner: { join }, belonging: { hasSeeds: true, places, look: () => undefined } },
+    { members: { live: () => peers }, joiner: { join }, formation: { hasSeeds: true, places, look: () => undefined } },
     new Seeds(places, []),
   );
   recovery.subscribe((event) => void events.push(event.kind === 'ended' ? event.outcome : event.kind));

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { HostPort } from '../../../src/gossip/basics/address.js';
-import type { SeedBook } from '../../../src/gossip/belonging/seed-book.js';
+import type { SeedBook } from '../../../src/gossip/formation/seed-book.js';
 import type { Member, MemberEvent } from '../../../src/gossip/peers/member.js';
 import { type JoinOptions, NEXT_SEED_MS } from '../../../src/gossip/topology/joiner.js';
 import {
@@ -56,7 +56,7 @@ function searchAmong(seeds: Seeds, intervalMs: number = INTERVAL_MS): SeedSearch
   };
   const book: Partial<SeedBook> = { unmet: () => unmet, endRests: () => void restsEnded++, keepOnly: () => undefined };
   looks = 0;
-  const belonging = {
+  const formation = {
     book: book as SeedBook,
     hasSeeds: seeds.areConfigured,
     get places() {
@@ -68,7 +68,7 @@ function searchAmong(seeds: Seeds, intervalMs: number = INTERVAL_MS): SeedSearch
     look: () => void looks++,
   };
   const ports = { clock, rng: new SeededRng(1), log: new RecordingLog(), metrics };
-  return new SeedSearch(ports, { intervalMs }, { members, joiner: { join }, belonging }, seeds);
+  return new SeedSearch(ports, { intervalMs }, { members, joiner: { join }, formation }, seeds);
 }
 
 async function join(seeds: readonly HostPort[], { signal, onAsked }: JoinOptions = {}): Promise<boolean> {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { RETURN_MS } from '../../../src/gossip/belonging/belonging.js';
+import { RETURN_MS } from '../../../src/gossip/formation/formation.js';
 import * as rollout from '../../../src/operations/rollout.js';
 
 const nextNode = (nodes, operations) => rollout.nextNode(nodes, operations, 3);

@@ -11,7 +11,7 @@ const SELF = { isSelf: true, rules: { seats: 3, writesNeedVoters: true, isMixed:
 const DEAD = { state: 'dead' } as const;
 
 const root = (id: string, parts = {}) => report(id, { isRoot: true, isVoter: true, answer: ANSWER, ...parts });
-const volunteer = (id: string, parts = {}) => report(id, { standing: 'non-voting', answer: ANSWER, ...parts });
+const volunteer = (id: string, parts = {}) => report(id, { uncounted: 'non-voting', answer: ANSWER, ...parts });
 const onRoot = (...others: NodeReport[]) => [root('r1', SELF), root('r2'), root('r3'), ...others];
 const onVolunteer = (...roots: object[]) => [
   volunteer('v1', SELF),

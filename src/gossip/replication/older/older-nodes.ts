@@ -118,7 +118,7 @@ export class OlderNodes {
   #ackFor(origin: Member, message: PutMessage): AckMessage {
     const { composer, voters } = this.#peers;
     const ack = composer.ack(message);
-    return supports(origin, 'seats') ? { ...ack, witness: voters.witnessForOutsiders } : ack;
+    return supports(origin, 'listSizes') ? { ...ack, witness: voters.witnessForOutsiders } : ack;
   }
 
   /** Handles the ACK of a single write. Unverified members aren't replicas, so their ACKs don't count. */

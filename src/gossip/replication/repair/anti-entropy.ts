@@ -1,4 +1,4 @@
-import type { Belonging } from '../../belonging/belonging.js';
+import type { Formation } from '../../formation/formation.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { countersBy, type Log, type Timer } from '../../ports/ports.js';
@@ -30,7 +30,7 @@ export const LEFT_ALONE_MS = 60_000;
 /** A starting node stops waiting for its remaining partners after this long without progress. */
 export const GIVE_UP_MS = 30_000;
 
-type Settling = Pick<Belonging, 'isSettled' | 'settled'>;
+type Settling = Pick<Formation, 'isSettled' | 'settled'>;
 
 /** What a finished session says about the values that this node lacks. */
 export type Comparison = Pick<AntiEntropySession, 'unheld' | 'partnerMayLack' | 'copiedUpToMs'>;
@@ -132,12 +132,12 @@ export class AntiEntropy {
     ports: Omit<GossipPorts, 'store' | 'transport'>,
     local: LocalReplica,
     partners: Partners,
-    belonging?: Settling,
+    formation?: Settling,
   ) {
     this.#ports = ports;
     this.#local = local;
     this.#partners = partners;
-    this.#catchUp = new CatchUp(ports, partners, belonging);
+    this.#catchUp = new CatchUp(ports, partners, formation);
     this.#outcomes = countersBy(ports.metrics, {
       name: 'repram_repair_sessions_total',
       help: 'Anti-entropy sessions with other replicas, by outcome.',
@@ -326,7 +326,7 @@ class CatchUp {
   readonly #startedMs: number;
   #end: () => void = () => undefined;
   #isActive = true;
-  readonly #belonging: Settling | undefined;
+  readonly #formation: Settling | undefined;
   #isOver = false;
   #progressedMs: number;
   /** Number of entries transferred in finished sessions. */
@@ -334,17 +334,17 @@ class CatchUp {
   #hasCompared = false;
 
   /**
-   * @param belonging delays the end of catch-up until the node has searched for its cluster and knows whether it is
+   * @param formation delays the end of catch-up until the node has searched for its cluster and knows whether it is
    * alone
    */
-  constructor(ports: Pick<GossipPorts, 'clock' | 'log'>, partners: Partners, belonging: Settling | undefined) {
+  constructor(ports: Pick<GossipPorts, 'clock' | 'log'>, partners: Partners, formation: Settling | undefined) {
     this.#clock = ports.clock;
     this.#log = ports.log;
     this.#partners = partners;
     this.#startedMs = ports.clock.monotonicMs();
     this.#progressedMs = this.#startedMs;
-    this.#belonging = belonging;
-    void belonging?.settled.then(() => {
+    this.#formation = formation;
+    void formation?.settled.then(() => {
       this.#progressedMs = this.#clock.monotonicMs();
     });
     this.over = new Promise((resolve) => {
@@ -390,7 +390,7 @@ class CatchUp {
     if (members > 0 && !this.#hasCompared && this.#partners.mustTell) return { kind: 'comparing', members };
     const givesUpMs = Math.max(this.#progressedMs, progressedMs) + GIVE_UP_MS - this.#clock.monotonicMs();
     if (members > 0 && givesUpMs > 0) return { kind: 'comparing', members, givesUpMs };
-    if (this.#belonging?.isSettled === false || (left.length === 0 && !this.#isActive)) return { kind: 'looking' };
+    if (this.#formation?.isSettled === false || (left.length === 0 && !this.#isActive)) return { kind: 'looking' };
     this.#isOver = true;
     this.#end();
     this.#tell(left);

@@ -1,5 +1,5 @@
 import type { Version } from '../../basics/version.js';
-import type { Belonging } from '../../belonging/belonging.js';
+import type { Formation } from '../../formation/formation.js';
 import {
   incarnationOf,
   isAnotherProcess,
@@ -90,7 +90,7 @@ export class Repair {
     client: ReplicaClient,
     hints: HintedHandoff,
     replication: number,
-    belonging: Pick<Belonging, 'isSettled' | 'settled'>,
+    formation: Pick<Formation, 'isSettled' | 'settled'>,
   ) {
     this.#ports = ports;
     this.#peers = peers;
@@ -101,7 +101,7 @@ export class Repair {
     this.#client = client;
     this.#replication = replication;
     this.#partners = new MemberPartners(ports, peers, client, local.shortfall);
-    this.#antiEntropy = new AntiEntropy(ports, local, this.#partners, belonging);
+    this.#antiEntropy = new AntiEntropy(ports, local, this.#partners, formation);
     this.#hints = hints;
     ports.metrics.gauge(
       'repram_repair_ranges_left',

@@ -2,7 +2,7 @@ import type { Entry } from '../../basics/entry.js';
 import { faultOf } from '../../basics/error.js';
 import { textBytes } from '../../basics/text.js';
 import { compareVersions } from '../../basics/version.js';
-import type { Belonging } from '../../belonging/belonging.js';
+import type { Formation } from '../../formation/formation.js';
 import { countsForQuorum, type Member, type MemberEvent, supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import { forwards } from '../../peers/quorum.js';
@@ -79,7 +79,7 @@ export class Writer {
   readonly #applier: Applier;
   readonly #repair: Repair;
   readonly #spreader: Spreader;
-  readonly #belonging: Pick<Belonging, 'arrival' | 'mayBeAlone'>;
+  readonly #formation: Pick<Formation, 'arrival' | 'mayBeAlone'>;
   readonly #decisions: { readonly lineage: Lineage };
   /** The writes that are waiting for a quorum. Bounded by `MAX_PENDING_WRITES`. */
   readonly #pending: Deadlines<SentWrite>;
@@ -95,7 +95,7 @@ export class Writer {
   readonly #outcomes;
   readonly #counters;
 
-  /** @param belonging decides whether this node's own copy may count as a quorum */
+  /** @param formation decides whether this node's own copy may count as a quorum */
   constructor(
     ports: Pick<GossipPorts, 'clock' | 'log' | 'metrics' | 'budgets'>,
     options: WriterOptions,
@@ -103,7 +103,7 @@ export class Writer {
     applier: Applier,
     repair: Repair,
     spreader: Spreader,
-    belonging: Pick<Belonging, 'arrival' | 'mayBeAlone'>,
+    formation: Pick<Formation, 'arrival' | 'mayBeAlone'>,
     decisions: { readonly lineage: Lineage },
   ) {
     const { peers } = context;
@@ -116,7 +116,7 @@ export class Writer {
     this.#applier = applier;
     this.#repair = repair;
     this.#spreader = spreader;
-    this.#belonging = belonging;
+    this.#formation = formation;
     this.#values = new PendingValues(ports);
     this.#pending = new Deadlines(ports.clock, options.writeTimeoutMs, ({ waiter }) => waiter.settle(false));
     this.#outcomes = countersBy(ports.metrics, {
@@ -215,7 +215,7 @@ export class Writer {
         void this.#confirm(value, entry, remark, done);
       else done(outcome, entry);
     };
-    const arrival = this.#belonging.arrival(this.#options.writeTimeoutMs);
+    const arrival = this.#formation.arrival(this.#options.writeTimeoutMs);
     if (arrival === undefined) return this.#write(value, onAttempt);
     this.#held++;
     void arrival.then(() => {
@@ -248,12 +248,12 @@ export class Writer {
    */
   async #confirm(value: Value, entry: Entry, remark: Remark, done: OnWritten): Promise<void> {
     const deadlineMs = entry.createdMs + this.#options.writeTimeoutMs;
-    const standing = this.#repeatIfLost(value, entry, remark, deadlineMs);
+    const repeating = this.#repeatIfLost(value, entry, remark, deadlineMs);
     this.#held++;
-    const confirmed = await within(this.#clock, standing, deadlineMs - this.#clock.nowMs());
+    const confirmed = await within(this.#clock, repeating, deadlineMs - this.#clock.nowMs());
     if (confirmed === 'late') done('late', undefined);
     else done(confirmed === undefined ? 'pending' : 'quorum', confirmed ?? entry);
-    await standing;
+    await repeating;
     this.#held--;
   }
 
@@ -354,7 +354,7 @@ export class Writer {
     const { isReached } = waiter;
     if (isReached || !waiter.isPossible) {
       this.#spreader.begin({ message });
-      return onSettled(isReached && this.#belonging.mayBeAlone);
+      return onSettled(isReached && this.#formation.mayBeAlone);
     }
     const write = { message, waiter };
     const deadline = this.#pending.add(write);

@@ -25,7 +25,7 @@ type Results = readonly StepResult[] | undefined;
 const MAX_REPLY_RECEIPTS_CHARS = 1024 * 1024;
 
 /** The part of `ListAdopter` that says what this node may vote on. */
-interface Standing {
+interface VoterRights {
   readonly mayRead: boolean;
   readonly rightToVote: RightToVote;
   readonly ttlLimit: TtlLimit;
@@ -44,14 +44,14 @@ export class Acceptor {
   readonly #peers: Peers;
   readonly #registers: Registers;
   readonly #memory: ClaimsMemory;
-  readonly #standing: Standing;
+  readonly #voter: VoterRights;
 
-  constructor(clock: ClusterClock, peers: Peers, registers: Registers, memory: ClaimsMemory, standing: Standing) {
+  constructor(clock: ClusterClock, peers: Peers, registers: Registers, memory: ClaimsMemory, voter: VoterRights) {
     this.#clock = clock;
     this.#peers = peers;
     this.#registers = registers;
     this.#memory = memory;
-    this.#standing = standing;
+    this.#voter = voter;
     registers.table.onForgotten = (key) => memory.release({ key });
   }
 
@@ -65,13 +65,13 @@ export class Acceptor {
 
   /** Calls `Registers.vouch`, and starts saving the value's expiry so that the disk write overlaps the round trip. */
   vouch(step: VoteStep): boolean {
-    if (!this.#standing.mayRead || this.#objectionTo(step) !== undefined || !this.#registers.vouch(step)) return false;
+    if (!this.#voter.mayRead || this.#objectionTo(step) !== undefined || !this.#registers.vouch(step)) return false;
     this.#memory.covers([step]);
     return true;
   }
 
   isSaved(step: VoteStep): boolean {
-    return this.#standing.mayRead && this.#memory.covers(this.#toSave([step]));
+    return this.#voter.mayRead && this.#memory.covers(this.#toSave([step]));
   }
 
   /** Records a decision that this node has proposed. */
@@ -101,7 +101,7 @@ export class Acceptor {
   }
 
   readonly #reply = (results: Results): ReplicaReply<'vote'> => {
-    const { waitMs, cover = 'lacking' } = this.#standing.rightToVote;
+    const { waitMs, cover = 'lacking' } = this.#voter.rightToVote;
     // A wait without results would block every key, although this voter may only be changing its list.
     if (results === undefined) return { op: 'vote' };
     return waitMs > 0 ? { op: 'vote', results, cover, waitMs } : { op: 'vote', results, cover };
@@ -109,7 +109,7 @@ export class Acceptor {
 
   /** An earlier release trusts every answer. So it gets none that may lack a value or a claim. */
   readonly #replyToEarlier = (own: Results, proposer?: Member): ReplicaReply<'vote'> => {
-    const { waitMs, cover } = this.#standing.rightToVote;
+    const { waitMs, cover } = this.#voter.rightToVote;
     if (own === undefined || waitMs > 0) return { op: 'vote', ...(waitMs > 0 && { waitMs }) };
     if (cover === 'lacking' && own.some(({ kind }) => kind === 'told')) return { op: 'vote' };
     const results = own.map(
@@ -124,7 +124,7 @@ export class Acceptor {
 
   /** Returns a promise if the values' expiry times have to be saved first. */
   #vote(steps: readonly VoteStep[], transitMs: number): Results | Promise<Results> {
-    if (!this.#standing.mayRead) return undefined;
+    if (!this.#voter.mayRead) return undefined;
     if (this.#memory.covers(this.#toSave(steps))) return this.#take(steps, transitMs);
     return this.#memory.isFailing ? undefined : this.#voteOnceSaved(steps, transitMs);
   }
@@ -142,7 +142,7 @@ export class Acceptor {
     const late = { aborted: false };
     await within(this.#clock, this.#memory.cover(this.#toSave(steps), late), VOTE_TIMEOUT_MS);
     late.aborted = true;
-    const mayVote = voters.list === list && this.#standing.mayRead;
+    const mayVote = voters.list === list && this.#voter.mayRead;
     if (mayVote && this.#memory.covers(this.#toSave(steps))) return this.#take(steps, transitMs);
     this.#release(steps);
     return undefined;
@@ -154,7 +154,7 @@ export class Acceptor {
       const objection = this.#objectionTo(step);
       if (step.kind === 'offer') return this.#registers.take(step, !objection);
       const result = objection ?? this.#registers.take(step);
-      const waitMs = result.kind === 'told' ? this.#standing.rightToVote.waitMsOf(step.key) : 0;
+      const waitMs = result.kind === 'told' ? this.#voter.rightToVote.waitMsOf(step.key) : 0;
       return waitMs > 0 ? { ...result, waitMs } : result;
     });
     this.#release(steps);
@@ -173,7 +173,7 @@ export class Acceptor {
 
   #objectionTo(step: VoteStep): StepResult | undefined {
     const { kind, key, ballot, decided } = step;
-    const { rightToVote, ttlLimit } = this.#standing;
+    const { rightToVote, ttlLimit } = this.#voter;
     const isHeld = holdLeftMs(decided, this.#clock.nowMs()) > 0;
     // A blocked voter still answers and accepts. The proposer knows from the answer that it must not grant a claim.
     const waitMs = kind === 'offer' || (kind === 'prepare' && isHeld) ? rightToVote.waitMsOf(key) : 0;

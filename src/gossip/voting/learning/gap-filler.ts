@@ -8,7 +8,7 @@ import { isIn, type Voter } from '../../wire/voter-list.js';
 import { Blocks } from '../memory/blocks.js';
 import type { DecisionCopier } from './decision-copier.js';
 import { missingIn, withVotesOf } from './gaps.js';
-import { coverOf, type Known, type Term } from './standing.js';
+import { coverOf, type Known, type Term } from './progress.js';
 import { blocksFrom, judgeValues, type Reach, type Teacher } from './teachers.js';
 
 /**

@@ -6,25 +6,25 @@ import { BEGIN_ADVICE, type Blocked, Blocks, blockedText, type KeyHash, LOSS_TEX
 import type { ClaimsMemory } from '../memory/claims-memory.js';
 import type { DecisionCopier } from './decision-copier.js';
 import { GapFiller, type GapFillerParts } from './gap-filler.js';
-import { Rivals } from './rivals.js';
 import {
   blocksOf,
   coverOf,
   isLearning,
   type Known,
   knownBefore,
+  type ListEntry,
   NEW_NODE,
-  nextStanding,
+  nextProgress,
+  type ProgressEvent,
   phaseOf,
-  type Seat,
-  type StandingEvent,
   type Term,
   termOf,
   worstCaseUnder,
-} from './standing.js';
+} from './progress.js';
+import { Rivals } from './rivals.js';
 
 /**
- * Says whether this node may vote, answer quorum reads or teach a new voter. The rules are in `standing.ts`. This class
+ * Says whether this node may vote, answer quorum reads or teach a new voter. The rules are in `progress.ts`. This class
  * passes them the events, and runs their effects.
  */
 export class RightToVote {
@@ -39,7 +39,7 @@ export class RightToVote {
   readonly #memory: ClaimsMemory;
   readonly #parts: GapFillerParts;
   readonly #hashOf: KeyHash;
-  #standing = NEW_NODE;
+  #progress = NEW_NODE;
   /** Caches `blocksOf`, which every vote needs. */
   #blocks = Blocks.NONE;
   #learning: { readonly filler: GapFiller; readonly stop: AbortController } | undefined;
@@ -74,12 +74,12 @@ export class RightToVote {
   }
 
   get isLearning(): boolean {
-    return isLearning(this.#standing);
+    return isLearning(this.#progress);
   }
 
   /** Whether this node is a voter and has copied the values that were written under earlier lists. */
   get hasValues(): boolean {
-    return phaseOf(this.#standing) === 'voting';
+    return phaseOf(this.#progress) === 'voting';
   }
 
   /** How many of those values it has. `undefined` unless `hasValues` is true. */
@@ -136,25 +136,25 @@ export class RightToVote {
     return { seconds: Math.ceil(longestWaitMs / 1000), keys: this.#blocks.countAfter(this.#ports.clock.monotonicMs()) };
   }
 
-  /** See `Standing.votingSinceMs`. */
+  /** See `Progress.votingSinceMs`. */
   get votingSinceMs(): number {
-    return this.#standing.votingSinceMs;
+    return this.#progress.votingSinceMs;
   }
 
-  /** See `Standing.rivalBlocks`. */
+  /** See `Progress.rivalBlocks`. */
   get rivalBlocks(): Blocks {
-    return this.#standing.rivalBlocks;
+    return this.#progress.rivalBlocks;
   }
 
   /** The current term, if the list names this process. */
   get #term(): Term | undefined {
-    return this.#standing.seat === 'own' ? termOf(this.#standing) : undefined;
+    return this.#progress.entry === 'own' ? termOf(this.#progress) : undefined;
   }
 
   start(): void {
     if (!this.#running.signal.aborted) return;
     this.#running = new AbortController();
-    if (termOf(this.#standing)?.isLearning || this.#term !== undefined) this.#learn();
+    if (termOf(this.#progress)?.isLearning || this.#term !== undefined) this.#learn();
   }
 
   stop(): void {
@@ -164,7 +164,7 @@ export class RightToVote {
 
   /** Takes over the terms of the previous process. */
   restore(list: VoterList): void {
-    this.#handle({ kind: 'restored', list, seat: this.#seatIn(list.voters), scopes: this.#memory.formerScopes });
+    this.#handle({ kind: 'restored', list, entry: this.#entryIn(list.voters), scopes: this.#memory.formerScopes });
   }
 
   /**
@@ -174,7 +174,7 @@ export class RightToVote {
    */
   follow(list: VoterList, isRival: boolean): void {
     this.#learning?.stop.abort();
-    this.#handle({ kind: 'listed', list, seat: this.#seatIn(list.voters), isRival });
+    this.#handle({ kind: 'listed', list, entry: this.#entryIn(list.voters), isRival });
   }
 
   /** Learns from the voters of a list that lost to the current one. This node doesn't vote until it has. */
@@ -197,16 +197,16 @@ export class RightToVote {
    * @param knowsScopes false if the learner runs an earlier release, which treats every answer as a `share`
    */
   lessonFor(list: VoterList, knowsScopes: boolean): Known | undefined {
-    if (this.#standing.merges > 0) return undefined;
+    if (this.#progress.merges > 0) return undefined;
     const known = this.#knownBefore(list);
     if (known === undefined || (known.scope === 'votes' && !knowsScopes))
       return { blocks: worstCaseUnder(list, this.#ports.clock.monotonicMs()).guess, cover: known?.cover };
     return { ...known, blocks: known.blocks.or(this.rivalBlocks) };
   }
 
-  #handle(event: StandingEvent): void {
+  #handle(event: ProgressEvent): void {
     const { clock } = this.#ports;
-    const { standing, effects } = nextStanding(this.#standing, event, {
+    const { progress, effects } = nextProgress(this.#progress, event, {
       monotonicMs: clock.monotonicMs(),
       clusterMs: clock.clusterMs(),
       instance: this.#peers.self.instance,
@@ -214,13 +214,13 @@ export class RightToVote {
       hasExited: this.#parts.hasExited,
     });
     const awaitedBefore = this.awaited.join();
-    this.#standing = standing;
+    this.#progress = progress;
     const voters = this.awaited.join();
     if (voters !== '' && voters !== awaitedBefore)
       this.#ports.log.warn('waiting for unreachable voters that may have the only copy of some values', { voters });
     const cover = coverOf(this.#term);
     if (cover !== undefined || this.#term === undefined) this.isLacking = cover === 'lacking';
-    if (event.kind !== 'learned' || effects.length > 0) this.#blocks = blocksOf(standing);
+    if (event.kind !== 'learned' || effects.length > 0) this.#blocks = blocksOf(progress);
     for (const effect of effects) {
       if (effect === 'learn') this.#learn();
       else if (effect === 'save') this.#save();
@@ -228,13 +228,13 @@ export class RightToVote {
     }
   }
 
-  #seatIn(voters: readonly Voter[]): Seat {
+  #entryIn(voters: readonly Voter[]): ListEntry {
     if (isIn(voters, this.#peers.self)) return 'own';
     return voters.some((voter) => this.#memory.isOwn(voter)) ? 'inherited' : 'none';
   }
 
   #learn(): void {
-    const term = termOf(this.#standing);
+    const term = termOf(this.#progress);
     if (term === undefined || this.#running.signal.aborted) return;
     const stop = new AbortController();
     const filler = new GapFiller(this.#parts, term, this.#knownBefore(term.list), stop.signal);
@@ -244,10 +244,10 @@ export class RightToVote {
   }
 
   #knownBefore(list: VoterList): Known | undefined {
-    const known = knownBefore(this.#standing, list);
+    const known = knownBefore(this.#progress, list);
     if (known !== undefined) return known;
     // This node has missed the previous list, but it still knows what it has voted for.
-    const knowsVotes = this.#seatIn(list.former) !== 'none' && !isLater(this.#peers.voters.list, list);
+    const knowsVotes = this.#entryIn(list.former) !== 'none' && !isLater(this.#peers.voters.list, list);
     return knowsVotes ? { blocks: this.#memory.formerBlocks, scope: 'votes', cover: undefined } : undefined;
   }
 
@@ -273,13 +273,13 @@ export class RightToVote {
   #save(): void {
     const { list } = this.#peers.voters;
     if (list === undefined) return;
-    const term = termOf(this.#standing);
+    const term = termOf(this.#progress);
     const hasLearned = term?.scope === 'all';
     // If all nodes crash before the voters have learned, this node must be able to teach them after its restart.
     const previous =
       hasLearned || list.former.length === 0
         ? undefined
-        : this.#standing.terms.find((each) => follows(each.list, list));
+        : this.#progress.terms.find((each) => follows(each.list, list));
     const blocks = [term?.blocks, previous?.blocks, this.rivalBlocks].filter((each) => each !== undefined);
     const isWhole = hasLearned && term === this.#term && !this.isLearning;
     this.#memory.knows(list, blocks, isWhole, { current: term?.scope, previous: previous?.scope });

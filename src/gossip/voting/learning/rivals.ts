@@ -4,7 +4,7 @@ import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { GIVE_UP_MS } from '../../replication/repair/anti-entropy.js';
 import { isIn, type Voter, type VoterList } from '../../wire/voter-list.js';
 import type { DecisionCopier } from './decision-copier.js';
-import type { StandingEvent } from './standing.js';
+import type { ProgressEvent } from './progress.js';
 
 /** Delay before asking a rival's voter again. */
 const AGAIN_MS = 100;
@@ -30,7 +30,7 @@ export class Rivals {
   readonly #peers: Peers;
   readonly #copier: DecisionCopier;
   readonly #hasExited: (voter: Voter) => boolean;
-  readonly #report: (event: StandingEvent) => void;
+  readonly #report: (event: ProgressEvent) => void;
   /** The rival voters that this node has tried to learn from, oldest first. Bounded by `MAX_MERGES`. */
   readonly #merges = new Map<string, Merge>();
   /** Copies values from one voter at a time, so that no value arrives twice. Decisions are copied in parallel. */
@@ -41,7 +41,7 @@ export class Rivals {
     peers: Peers,
     copier: DecisionCopier,
     hasExited: (voter: Voter) => boolean,
-    report: (event: StandingEvent) => void,
+    report: (event: ProgressEvent) => void,
   ) {
     this.#hasExited = hasExited;
     this.#ports = ports;

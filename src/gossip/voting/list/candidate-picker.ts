@@ -9,7 +9,7 @@ import type { ReplicaClient } from '../../replication/replica-client.js';
 import type { ReplicaReply } from '../../wire/requests.js';
 import { electorsOf, isIn, MAX_VOTERS, type Voter, type VoterList, voterOf, votersFor } from '../../wire/voter-list.js';
 import type { ListAdopter } from './list-adopter.js';
-import { improving, nextSeating, type Roll, type Seating, spread, type ZoneOf } from './next-list.js';
+import { type Electors, improving, nextElectors, type Roll, spread, type ZoneOf } from './next-list.js';
 
 /**
  * Timeout for asking a node whether it is ready or stopping. A stalled node delays a change of the list by this much.
@@ -17,13 +17,13 @@ import { improving, nextSeating, type Roll, type Seating, spread, type ZoneOf } 
 const READY_MS = 500;
 /** How long a node must have been ready before it replaces a running voter. */
 const STEADY_MS = 10_000;
-/** How long a dead voter keeps its seat if no node can take it. That is enough for most reboots. */
+/** How long a dead voter keeps its vote if no node can take it. That is enough for most reboots. */
 export const DROP_AFTER_MS: number = 3 * 60 * 1000;
 
 /** The voters that a list should have. */
 export interface Wanted {
   /** `undefined` if the list should stay as it is. */
-  readonly seating: Seating | undefined;
+  readonly electors: Electors | undefined;
   /** Whether another node may soon be ready to become a voter. */
   readonly isLater: boolean;
   /** Time until a dead voter may be dropped, or Infinity. */
@@ -35,9 +35,9 @@ export interface Wanted {
  * - `away`: it isn't, or can't be reached. It still counts until it is replaced or dropped.
  * - `out`: it has left, was removed or is being replaced.
  */
-type Standing = 'stays' | 'away' | 'out';
+type Attendance = 'stays' | 'away' | 'out';
 
-/** Finds out which nodes could be voters. `nextSeating` picks among them, and `ListChanger` proposes the change. */
+/** Finds out which nodes could be voters. `nextElectors` picks among them, and `ListChanger` proposes the change. */
 export class CandidatePicker {
   readonly #clock: Clock;
   readonly #peers: Peers;
@@ -64,9 +64,10 @@ export class CandidatePicker {
 
   async wanted(list: VoterList): Promise<Wanted> {
     const table = this.#peers.voters;
-    const standings = await Promise.all(list.voters.map((voter) => this.#standingOf(voter, list)));
+    const attendances = await Promise.all(list.voters.map((voter) => this.#attendanceOf(voter, list)));
     const { voters } = list;
-    const those = (standing: Standing): readonly Voter[] => voters.filter((_, at) => standings[at] === standing);
+    const those = (attendance: Attendance): readonly Voter[] =>
+      voters.filter((_, at) => attendances[at] === attendance);
     const staying = those('stays');
     const most = votersFor(MAX_VOTERS, table.isMixed);
     const isFull = this.#eligible(staying).length >= most;
@@ -80,7 +81,7 @@ export class CandidatePicker {
     const { overdue, dueMs } = this.#overdueOf(those('away'));
     const roll = {
       overdue,
-      maySeat: ({ address }: Voter) => table.maySeat(address),
+      isEligible: ({ address }: Voter) => table.isEligible(address),
       steady,
       zoneOf: this.#zoneOf,
       staying,
@@ -97,18 +98,18 @@ export class CandidatePicker {
       ? this.#maySpread(staying)
       : this.#eligible(able).length < most &&
         this.#mayJoin().some((id) => !isLeaving(id) && !able.some((v) => v.id === id));
-    const seating = nextSeating(list, roll);
-    if (seating !== undefined && (await this.#losesValues(seating, roll, list)))
-      return { seating: undefined, isLater: true, dueMs };
-    const isDeferred = seating === undefined && joining.length > 0 && !table.isMixed;
-    return { seating, isLater: isLater || isDeferred, dueMs };
+    const electors = nextElectors(list, roll);
+    if (electors !== undefined && (await this.#losesValues(electors, roll, list)))
+      return { electors: undefined, isLater: true, dueMs };
+    const isDeferred = electors === undefined && joining.length > 0 && !table.isMixed;
+    return { electors, isLater: isLater || isDeferred, dueMs };
   }
 
   /**
    * Whether the change drops an unreachable voter that may have values that the others had no room for. The others
    * would then take those keys for absent.
    */
-  async #losesValues({ voters }: Seating, { away, staying }: Roll, list: VoterList): Promise<boolean> {
+  async #losesValues({ voters }: Electors, { away, staying }: Roll, list: VoterList): Promise<boolean> {
     if (away.every((voter) => isIn(voters, voter) || this.#voters.isGoneForGood(voter))) return false;
     const replies = await Promise.all(staying.map((voter) => this.#askCandidate(voter, list)));
     const covers = replies.map((reply) => reply?.cover);
@@ -121,8 +122,8 @@ export class CandidatePicker {
     const own = voterOf(self, self);
     if (table.isMixed) return [table.marked(own)];
     const isOther = ({ instance }: Voter): boolean => instance !== self.instance;
-    const seated = [own, ...voters.filter((voter) => isOther(voter) && this.#voters.isRunning(voter))];
-    return [...seated, ...this.#candidates(voters, seated)].slice(0, MAX_VOTERS).map((voter) => table.marked(voter));
+    const chosen = [own, ...voters.filter((voter) => isOther(voter) && this.#voters.isRunning(voter))];
+    return [...chosen, ...this.#candidates(voters, chosen)].slice(0, MAX_VOTERS).map((voter) => table.marked(voter));
   }
 
   /** Returns the voters that no longer count even without a majority, because an operator or the healer said so. */
@@ -150,7 +151,7 @@ export class CandidatePicker {
     return rank < 0 ? undefined : rank;
   }
 
-  async #standingOf(voter: Voter, list: VoterList): Promise<Standing> {
+  async #attendanceOf(voter: Voter, list: VoterList): Promise<Attendance> {
     const { self, members, voters } = this.#peers;
     const node = voters.nodeOf(voter, list.voters);
     if (node === 'self') {
@@ -185,9 +186,9 @@ export class CandidatePicker {
     };
   }
 
-  /** Returns the nodes that may get a new seat. */
+  /** Returns the nodes that may get a new vote. */
   #eligible(nodes: readonly Voter[]): readonly Voter[] {
-    return nodes.filter(({ address }) => this.#peers.voters.maySeat(address));
+    return nodes.filter(({ address }) => this.#peers.voters.isEligible(address));
   }
 
   get #departed(): readonly Voter[] {
@@ -234,9 +235,9 @@ export class CandidatePicker {
   /**
    * Returns the nodes that are worth asking: first those in a voter's place, then the longest-running of each zone.
    *
-   * @param isFull true if a node could get a seat only by improving the spread
+   * @param isFull true if a node could get a vote only by improving the spread
    */
-  #candidates(voters: readonly Voter[], seated: readonly Voter[], isFull = false): readonly Voter[] {
+  #candidates(voters: readonly Voter[], chosen: readonly Voter[], isFull = false): readonly Voter[] {
     const { self, members } = this.#peers;
     const placed = voters.map((voter) => this.#idAt(voter, voters));
     const isFit = (member: Member): boolean =>
@@ -252,25 +253,25 @@ export class CandidatePicker {
       voters.some((voter) => voter.instance === instance || (voter.id === id && !this.#voters.isGoneForGood(voter)));
     const order = ({ id }: Voter): number => Number(this.#silent.has(id));
     const free = able
-      .filter((voter) => !isListed(voter) && !isIn(seated, voter))
+      .filter((voter) => !isListed(voter) && !isIn(chosen, voter))
       .sort((a, b) => order(a) - order(b) || a.incarnation - b.incarnation);
-    const useful = isFull ? improving(seated, free, this.#zoneOf) : free;
+    const useful = isFull ? improving(chosen, free, this.#zoneOf) : free;
     const returned = useful.filter(({ id }) => placed.includes(id));
     const newcomers = this.#eligible(useful).filter(({ id }) => !placed.includes(id));
-    return [...returned, ...spread([...seated, ...returned], newcomers, this.#zoneOf)].slice(0, MAX_VOTERS);
+    return [...returned, ...spread([...chosen, ...returned], newcomers, this.#zoneOf)].slice(0, MAX_VOTERS);
   }
 
   /** A verified member without voting support can't become a voter until it restarts. */
   #mayJoin(): readonly string[] {
     const { self, members } = this.#peers;
-    const maySeat = ({ address }: Pick<Member, 'address'>): boolean =>
-      this.#peers.voters.maySeat(formatHostPort(address));
+    const isEligible = ({ address }: Pick<Member, 'address'>): boolean =>
+      this.#peers.voters.isEligible(formatHostPort(address));
     const others = members
       .enclavePeers()
-      .filter(maySeat)
+      .filter(isEligible)
       .filter((member) => supports(member, 'replicaRequests') || !member.verified)
       .filter(({ id, extension }) => !this.#silent.has(id) && extension?.learner === undefined);
-    const isOut = this.#voters.isLeaving || members.ownCopies === 0 || !maySeat(self);
+    const isOut = this.#voters.isLeaving || members.ownCopies === 0 || !isEligible(self);
     return others.map(({ id }) => id).concat(isOut ? [] : [self.id]);
   }
 

@@ -87,11 +87,11 @@ export class Leaving {
     // The new voters may still need to learn from this node.
     if (!table.nodesOf(list.voters).includes('self')) return this.#haveLearned(list);
     return this.#proposer.whileChanging(async () => {
-      const { seating, isLater } = await this.#picker.wanted(list);
+      const { electors, isLater } = await this.#picker.wanted(list);
       if (this.#voters.list !== list) return false;
-      if (seating === undefined) return isLate || !(isLater || isLearning);
-      if (isEarly && !keepsMajorities(list, seating)) return false;
-      await this.#proposer.change(list, seating, true);
+      if (electors === undefined) return isLate || !(isLater || isLearning);
+      if (isEarly && !keepsMajorities(list, electors)) return false;
+      await this.#proposer.change(list, electors, true);
       return this.#voters.list === list && (isLate || (this.#voters.memory.isFailing && list.voters.length <= 2));
     });
   }

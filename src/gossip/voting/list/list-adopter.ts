@@ -1,7 +1,7 @@
 import { formatHostPort } from '../../basics/address.js';
 import { holdsForMajority } from '../../basics/majority.js';
 import type { Version } from '../../basics/version.js';
-import type { Belonging } from '../../belonging/belonging.js';
+import type { Formation } from '../../formation/formation.js';
 import { isGone, isLive, supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import { type Counted, isUp } from '../../peers/voter-table.js';
@@ -28,9 +28,9 @@ import { Acceptor } from '../deciding/acceptor.js';
 import { TtlLimit } from '../deciding/ttl-limit.js';
 import type { VotersView } from '../deciding/voter-links.js';
 import { DecisionCopier, pageOfBlocks, type Source } from '../learning/decision-copier.js';
+import type { Known } from '../learning/progress.js';
 import { RightToVote } from '../learning/right-to-vote.js';
 import { TWO_LISTS_WARNING } from '../learning/rivals.js';
-import type { Known } from '../learning/standing.js';
 import type { Blocked, KeyHash } from '../memory/blocks.js';
 import type { ClaimsMemory, FormerVoter } from '../memory/claims-memory.js';
 import type { Registers } from '../memory/registers.js';
@@ -40,10 +40,10 @@ import { type ElectorView, Succession } from './succession.js';
 const AGAIN = { baseMs: 50, capMs: 1000 } as const;
 
 /**
- * A node that has lost its seat waits this long before it takes another node's. In a partial partition, the voters
- * disagree on who is dead, and would otherwise swap the same seats without a pause.
+ * A node that has lost its vote waits this long before it takes another node's. In a partial partition, the voters
+ * disagree on who is dead, and would otherwise swap the same votes without a pause.
  */
-const UNSEATED_MS = 10_000;
+const DROPPED_MS = 10_000;
 
 /**
  * Adopts the voter lists that this node hears of, and says whether it may vote. `Acceptor` casts the votes.
@@ -72,10 +72,10 @@ export class ListAdopter implements VotersView, ElectorView {
   readonly #peers: Peers;
   readonly #client: ReplicaClient;
   readonly #registers: Registers;
-  readonly #belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>;
+  readonly #formation: Pick<Formation, 'isSettled' | 'settled' | 'isSameAsBefore'>;
   readonly #repair: Pick<Repair, 'hasCaughtUp' | 'unheld'>;
   /** Monotonic time at which this process last gave up a list that it was on. */
-  #seatedMs = Number.NEGATIVE_INFINITY;
+  #listedMs = Number.NEGATIVE_INFINITY;
   /** Instances that other nodes report as permanently gone. Holds only current and previous voters. */
   readonly #gone = new Set<string>();
   /** The instances of the current voters that are stopping. */
@@ -97,12 +97,12 @@ export class ListAdopter implements VotersView, ElectorView {
     client: ReplicaClient,
     registers: Registers,
     memory: ClaimsMemory,
-    belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>,
+    formation: Pick<Formation, 'isSettled' | 'settled' | 'isSameAsBefore'>,
     repair: Source & Pick<Repair, 'unheld'>,
     hashOf: KeyHash,
   ) {
     this.#repair = repair;
-    this.#belonging = belonging;
+    this.#formation = formation;
     this.#ports = ports;
     this.#peers = peers;
     this.#client = client;
@@ -161,11 +161,11 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /** Whether this node has found its cluster. Until then, it proposes no list. */
   get isSettled(): boolean {
-    return this.#belonging.isSettled;
+    return this.#formation.isSettled;
   }
 
   get settled(): Promise<void> {
-    return this.#belonging.settled;
+    return this.#formation.settled;
   }
 
   get isLearning(): boolean {
@@ -296,7 +296,7 @@ export class ListAdopter implements VotersView, ElectorView {
 
   #setList(list: VoterList): void {
     const before = this.list?.voters ?? [];
-    if (isIn(before, this.#peers.self)) this.#seatedMs = this.#ports.clock.monotonicMs();
+    if (isIn(before, this.#peers.self)) this.#listedMs = this.#ports.clock.monotonicMs();
     this.#peers.voters.set(list);
     this.#peers.voters.listedMs = this.#ports.clock.version('').ms;
     // The message that brought the list also advanced the clock to the old list's last ballots. Advance it once more,
@@ -467,14 +467,14 @@ export class ListAdopter implements VotersView, ElectorView {
     const own = voters[this.#peers.voters.nodesOf(voters).indexOf('self')];
     if (own === undefined && this.#missesMost(voters)) return false;
     if (own === undefined && voters.length === MAX_VOTERS) {
-      const hasRested = this.#ports.clock.monotonicMs() - this.#seatedMs >= UNSEATED_MS;
+      const hasRested = this.#ports.clock.monotonicMs() - this.#listedMs >= DROPPED_MS;
       return hasValues && hasRested && this.memory.checkDisk();
     }
     // At another address, a node that is still starting may turn out to be a second node with the voter's id.
     return hasValues || (own !== undefined && (this.isSettled || own.address === this.#address));
   }
 
-  /** Whether this node can't reach most of the voters that still count. It then couldn't use a seat. */
+  /** Whether this node can't reach most of the voters that still count. It then couldn't use a vote. */
   #missesMost(voters: readonly Voter[]): boolean {
     const table = this.#peers.voters;
     const nodes = table.nodesOf(voters.filter((voter) => !table.isWrittenOff(voter)));
@@ -483,7 +483,7 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /** Resumes with the saved list, once it is clear that this node is in the same cluster and enclave as before. */
   #restore(): void {
-    if (this.list !== undefined || !this.#belonging.isSameAsBefore) return;
+    if (this.list !== undefined || !this.#formation.isSameAsBefore) return;
     const { list, promised, instances = [], gone = [] } = this.memory.restore();
     this.#peers.voters.descendFrom(instances);
     this.succession.restore(promised);

@@ -16,7 +16,7 @@ import type { ListAdopter } from './list-adopter.js';
 import { ListProposer, type Plan } from './list-proposer.js';
 import { ListSearch } from './list-search.js';
 import { FIRST_REVIEW, nextReview, type ReviewEvent } from './review.js';
-import { SeatStatus, type VotersReport } from './seat-status.js';
+import { VoterStatus, type VotersReport } from './voter-status.js';
 
 /** Member events that may require a new voter list. */
 const CHANGES: ReadonlySet<MemberEvent['kind']> = new Set([
@@ -43,7 +43,7 @@ export class ListChanger {
   readonly #first: FirstList;
   readonly #proposer: ListProposer;
   readonly #leaving: Leaving;
-  readonly #status: SeatStatus;
+  readonly #status: VoterStatus;
   #review = FIRST_REVIEW;
   #timer: Timer | undefined;
   #isStopped = true;
@@ -58,7 +58,7 @@ export class ListChanger {
     this.#first = new FirstList(ports, peers, voters, picker, search, isFirstRun);
     this.#proposer = new ListProposer(ports, peers, voters, picker, search, this.#first);
     this.#leaving = new Leaving(ports, peers, voters, picker, search, this.#proposer);
-    this.#status = new SeatStatus(ports, peers, voters, search);
+    this.#status = new VoterStatus(ports, peers, voters, search);
     const doubt = (): void => this.#handle({ kind: 'doubted' });
     peers.voters.changes.subscribe(() => this.#handle({ kind: 'listed' }));
     peers.voters.doubts.subscribe((member) => (member === undefined ? doubt() : void search.askOnce(member)));
@@ -99,7 +99,7 @@ export class ListChanger {
     return this.#voters.areThere;
   }
 
-  /** See `SeatStatus` for this getter and the next three. */
+  /** See `VoterStatus` for this getter and the next three. */
   get isJoining(): boolean {
     return this.#status.isJoining;
   }
@@ -194,7 +194,7 @@ export class ListChanger {
    * Like `leave`, for a node that goes on running. It stays and returns false if the other voters can't do without it, or
    * if `isWanted` has turned false in the meantime.
    */
-  async giveUpSeat(signal: AbortSignal, isWanted: () => boolean): Promise<boolean> {
+  async giveUpVote(signal: AbortSignal, isWanted: () => boolean): Promise<boolean> {
     const { self, voters, serving } = this.#peers;
     await this.leave(signal, 0);
     const nodes = voters.nodesOf(this.list?.voters ?? []);

@@ -71,14 +71,14 @@ export class ListProposer {
   async #plan(list: VoterList, rank: number): Promise<Plan> {
     const { voters: table } = this.#peers;
     const { ttlLimit, succession, rightToVote } = this.#voters;
-    const { seating, isLater, dueMs } = await this.#picker.wanted(list);
+    const { electors, isLater, dueMs } = await this.#picker.wanted(list);
     if (this.#voters.list !== list) return { kind: 'retry' };
     const mayLower = rank === 0 && list.longestSeconds > FIRST_LONGEST_S && table.allSupport('lowerLimits');
     const limits = { longestSeconds: ttlLimit.wanted(mayLower), leaseSeconds: ttlLimit.wantedForLeases };
     const isUnfinished = succession.isClosed || ttlLimit.isPromised || rightToVote.hasLateVotes;
     const hasLimits = limits.longestSeconds === list.longestSeconds && limits.leaseSeconds === leaseLimitOf(list);
-    if (seating !== undefined || !hasLimits || table.hasOldAddresses || isUnfinished)
-      return { kind: 'change', rank, before: list, change: { ...limits, ...seating } };
+    if (electors !== undefined || !hasLimits || table.hasOldAddresses || isUnfinished)
+      return { kind: 'change', rank, before: list, change: { ...limits, ...electors } };
     return isLater ? { kind: 'retry' } : { kind: 'later', ms: mayLower ? UNUSED_MS / 2 : dueMs };
   }
 

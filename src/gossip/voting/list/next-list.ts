@@ -11,7 +11,7 @@ import {
 } from '../../wire/voter-list.js';
 
 /** Who is on a list. */
-export type Seating = Pick<VoterList, 'voters' | 'tieBreaker'>;
+export type Electors = Pick<VoterList, 'voters' | 'tieBreaker'>;
 
 /** Returns a node's zone. The nodes without a zone count as one more zone. */
 export type ZoneOf = (voter: Voter) => string | undefined;
@@ -36,23 +36,23 @@ export interface Roll {
   /** Whether the enclave has older nodes or 0.1 nodes. */
   readonly isMixed: boolean;
   /** False for a volunteer in an enclave that the roots run. */
-  readonly maySeat: (voter: Voter) => boolean;
+  readonly isEligible: (voter: Voter) => boolean;
 }
 
 /**
  * Picks the next list, or returns `undefined` if the list should stay. Every node that is ready votes, up to the limit.
- * The seats are spread over the zones. Safety doesn't depend on this choice.
+ * The votes are spread over the zones. Safety doesn't depend on this choice.
  *
  * A list of even size survives no more failures than the next smaller one. So it drops a voter that is away, or else
  * keeps a departed voter as its tie-breaker. Either way, every group that was a majority before still is one.
  */
-export function nextSeating(list: Seating, everybody: Roll): Seating | undefined {
+export function nextElectors(list: Electors, everybody: Roll): Electors | undefined {
   const roll = withoutOverdue(withoutVolunteers(list, everybody));
   const { staying, away, joining, writtenOff, isMixed, zoneOf } = roll;
   const newcomers = without(joining, away);
-  const seated = [...staying, ...without(joining, newcomers)];
-  const able = [...seated];
-  for (const node of spread(seated, newcomers, zoneOf)) if (!mustWait(node, able, list, roll)) able.push(node);
+  const chosen = [...staying, ...without(joining, newcomers)];
+  const able = [...chosen];
+  for (const node of spread(chosen, newcomers, zoneOf)) if (!mustWait(node, able, list, roll)) able.push(node);
   const all = [...able, ...without(away, joining)];
   const voters = all.slice(
     0,
@@ -66,13 +66,13 @@ export function nextSeating(list: Seating, everybody: Roll): Seating | undefined
 }
 
 /** Leaves out the volunteers, as soon as enough roots are ready to take over. */
-function withoutVolunteers(list: Seating, roll: Roll): Roll {
-  const { maySeat } = roll;
-  const [staying, joining] = [roll.staying.filter(maySeat), roll.joining.filter(maySeat)];
-  const volunteers = [...electorsOf(list), ...roll.departed].filter((voter) => !maySeat(voter));
+function withoutVolunteers(list: Electors, roll: Roll): Roll {
+  const { isEligible } = roll;
+  const [staying, joining] = [roll.staying.filter(isEligible), roll.joining.filter(isEligible)];
+  const volunteers = [...electorsOf(list), ...roll.departed].filter((voter) => !isEligible(voter));
   const writtenOff = [...roll.writtenOff, ...volunteers];
   if (staying.length + joining.length < majorityOf(MIN_TOLERANT_VOTERS)) return { ...roll, writtenOff };
-  return { ...roll, staying, joining, away: roll.away.filter(maySeat), writtenOff };
+  return { ...roll, staying, joining, away: roll.away.filter(isEligible), writtenOff };
 }
 
 /** Drops the overdue voters while most voters run. The list stays large enough to survive a failure once they return. */
@@ -84,13 +84,14 @@ function withoutOverdue(roll: Roll): Roll {
 }
 
 /**
- * Whether the node must wait because its seat would give its zone the majority. The voter that had the seat may only be
+ * Whether the node must wait because its vote would give its zone the majority. The voter that had the vote may only be
  * restarting.
  */
-function mustWait(node: Voter, seated: readonly Voter[], list: Seating, { steady, zoneOf }: Roll): boolean {
+function mustWait(node: Voter, chosen: readonly Voter[], list: Electors, { steady, zoneOf }: Roll): boolean {
   const [electors, most] = [electorsOf(list), majorityOf(MAX_VOTERS)];
-  const isSpread = electors.length === MAX_VOTERS && electors.every((each) => seatsOf(each, electors, zoneOf) < most);
-  return isSpread && seatsOf(node, seated, zoneOf) + 1 >= most && !isIn(steady, node);
+  const isSpread =
+    electors.length === MAX_VOTERS && electors.every((each) => votersInZoneOf(each, electors, zoneOf) < most);
+  return isSpread && votersInZoneOf(node, chosen, zoneOf) + 1 >= most && !isIn(steady, node);
 }
 
 /**
@@ -99,7 +100,7 @@ function mustWait(node: Voter, seated: readonly Voter[], list: Seating, { steady
  * @param able the number of running nodes that can vote
  * @param kept the number of current voters that haven't left, including dead ones
  */
-function sizeAfter({ voters }: Seating, able: number, kept: number): number {
+function sizeAfter({ voters }: Electors, able: number, kept: number): number {
   if (able >= kept) return able;
   if (able >= majorityOf(kept)) return kept % 2 === 0 ? kept - 1 : kept;
   // If voters go, the running ones must remain a majority. Otherwise the list could never change again.
@@ -107,38 +108,38 @@ function sizeAfter({ voters }: Seating, able: number, kept: number): number {
 }
 
 /** Replaces one voter of the fullest zone, if that improves the spread. The first voters stay longest. */
-function swapped(voters: readonly Voter[], { steady, zoneOf }: Roll): Seating | undefined {
+function swapped(voters: readonly Voter[], { steady, zoneOf }: Roll): Electors | undefined {
   const [better] = spread(voters, improving(voters, steady, zoneOf), zoneOf);
-  const seats = voters.map((voter) => seatsOf(voter, voters, zoneOf));
-  return better && { voters: [...voters.toSpliced(seats.lastIndexOf(Math.max(...seats)), 1), better] };
+  const counts = voters.map((voter) => votersInZoneOf(voter, voters, zoneOf));
+  return better && { voters: [...voters.toSpliced(counts.lastIndexOf(Math.max(...counts)), 1), better] };
 }
 
 /**
- * Returns the candidates whose zone has at least two seats fewer than the fullest. Any other swap would gain nothing.
+ * Returns the candidates whose zone has at least two votes fewer than the fullest. Any other swap would gain nothing.
  */
 export function improving(voters: readonly Voter[], candidates: readonly Voter[], zoneOf: ZoneOf): readonly Voter[] {
-  const most = Math.max(...voters.map((voter) => seatsOf(voter, voters, zoneOf)));
-  return candidates.filter((candidate) => seatsOf(candidate, voters, zoneOf) <= most - 2);
+  const most = Math.max(...voters.map((voter) => votersInZoneOf(voter, voters, zoneOf)));
+  return candidates.filter((candidate) => votersInZoneOf(candidate, voters, zoneOf) <= most - 2);
 }
 
-/** Picks up to `MAX_VOTERS` candidates, each from the zone with the fewest seats so far. Ties keep their order. */
-export function spread(seated: readonly Voter[], candidates: readonly Voter[], zoneOf: ZoneOf): readonly Voter[] {
-  const [all, left] = [[...seated], [...candidates]];
-  while (left.length > 0 && all.length < seated.length + MAX_VOTERS) {
-    const seats = left.map((candidate) => seatsOf(candidate, all, zoneOf));
-    all.push(...left.splice(seats.indexOf(Math.min(...seats)), 1));
+/** Picks up to `MAX_VOTERS` candidates, each from the zone with the fewest votes so far. Ties keep their order. */
+export function spread(chosen: readonly Voter[], candidates: readonly Voter[], zoneOf: ZoneOf): readonly Voter[] {
+  const [all, left] = [[...chosen], [...candidates]];
+  while (left.length > 0 && all.length < chosen.length + MAX_VOTERS) {
+    const counts = left.map((candidate) => votersInZoneOf(candidate, all, zoneOf));
+    all.push(...left.splice(counts.indexOf(Math.min(...counts)), 1));
   }
-  return all.slice(seated.length);
+  return all.slice(chosen.length);
 }
 
 /** Returns the number of voters in the node's zone. */
-function seatsOf(node: Voter, voters: readonly Voter[], zoneOf: ZoneOf): number {
+function votersInZoneOf(node: Voter, voters: readonly Voter[], zoneOf: ZoneOf): number {
   const zone = zoneOf(node);
   return voters.filter((voter) => zoneOf(voter) === zone).length;
 }
 
 /** Whether every group of nodes that can elect a list before the change can still do so afterwards. */
-export function keepsMajorities(before: Seating, next: Seating): boolean {
+export function keepsMajorities(before: Electors, next: Electors): boolean {
   const [old, electors] = [electorsOf(before), electorsOf(next)];
   return majorityOf(old.length) - without(old, electors).length >= majorityOf(electors.length);
 }

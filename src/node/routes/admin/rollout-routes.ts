@@ -45,9 +45,9 @@ export class RolloutRoutes {
 
   async begin(req: IncomingMessage, res: ServerResponse): Promise<void> {
     if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
-    const { belonging, voters, members, uplink } = this.#core.gossip;
+    const { formation, voters, members, uplink } = this.#core.gossip;
     if (members.isNonVoting && uplink === undefined) return this.#relay.pass(req, res);
-    const hasBegun = [belonging.begin(), voters.beginNow()].includes(true);
+    const hasBegun = [formation.begin(), voters.beginNow()].includes(true);
     replyJson(req, res, 200, { status: hasBegun ? 'begun' : 'in_a_cluster' });
   }
 

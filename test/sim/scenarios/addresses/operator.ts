@@ -13,7 +13,7 @@ export async function beginIfSeedsAreGone({ world, way, haveDisks, computers }: 
   const { node, seeds } = computers[0] as Computer;
   const gone = seeds.filter(({ host }) => !computers.some(({ ip, reach }) => ip === host && reach === 'dialable'));
   const areMostGone = way === 'seed' && gone.length > 0 && 2 * gone.length >= seeds.length;
-  if (!areMostGone || haveDisks || node.core.belonging.isSettled) return;
+  if (!areMostGone || haveDisks || node.core.formation.isSettled) return;
   await world.run(PATIENCE_MS);
   if ((await statusOf(world, node)).command !== 'begin') return;
   world.note('fault', 'an operator runs "begin"', node.id);

@@ -199,7 +199,7 @@ export class Inventions {
 
   witness(): Witness {
     const { era, number } = this.one(this.trueList, this.trueList, this.list());
-    return { instance: this.root().self.instance, list: { era, number }, ...this.maybe({ seats: 1 }) };
+    return { instance: this.root().self.instance, list: { era, number }, ...this.maybe({ listSize: 1 }) };
   }
 
   ownKey(): string {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { evict, meet } from '../../../support/belonging.js';
+import { evict, meet } from '../../../support/formation.js';
 import { infoOf, SELF } from '../../../support/gossip-bench.js';
 import { currentInfoOf, ERA, listOf, VoterBench, voterNamed } from '../../../support/voter-bench.js';
 

@@ -60,7 +60,7 @@ class Bench {
     const parts = {
       client: { ask },
       repair: { hasCaughtUp, shortfall: this.shortfall },
-      belonging: { isSettled },
+      formation: { isSettled },
       voters: { awaitsMajority: setup.awaitsMajority, cover: setup.cover },
       quorums: { readsAskVoters: true },
       uplink: () => setup.parent,

@@ -8,8 +8,8 @@ import { Polls } from '../../../../src/gossip/voting/deciding/polls.js';
 import { ListAdopter } from '../../../../src/gossip/voting/list/list-adopter.js';
 import { PROTOCOL } from '../../../../src/gossip/wire/protocol.js';
 import type { ReplicaReply, ReplicaRequest } from '../../../../src/gossip/wire/requests.js';
-import { evict, FakeSeeds } from '../../../support/belonging.js';
 import { entry } from '../../../support/entries.js';
+import { evict, FakeSeeds } from '../../../support/formation.js';
 import { GossipBench, infoOf } from '../../../support/gossip-bench.js';
 import { currentInfoOf, ERA, listOf } from '../../../support/voter-bench.js';
 
@@ -388,7 +388,7 @@ describe.each([PROTOCOL, 1])('QuorumReader without a voter list, among members o
     answers.set('a', { entry: made(1000, 'newest') });
     await bench.clock.run(99);
     await joined('a', 'b');
-    bench.gossip.belonging.look();
+    bench.gossip.formation.look();
     await bench.clock.run(0);
     expect((await outcome).kind).toBe('found');
   });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { Quorums, type ReplicationOptions } from '../../../../src/gossip/replication/quorums.js';
-import { evict, meet } from '../../../support/belonging.js';
+import { evict, meet } from '../../../support/formation.js';
 import { currentInfoOf, listOf, VoterBench } from '../../../support/voter-bench.js';
 
 const BY_VOTERS = { writes: true, reads: true };

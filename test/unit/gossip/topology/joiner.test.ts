@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { HostPort } from '../../../../src/gossip/basics/address.js';
-import { DIAL_AGAIN_MS, LEAST_DOUBT_MS, type Reachability } from '../../../../src/gossip/belonging/reachability.js';
+import { DIAL_AGAIN_MS, LEAST_DOUBT_MS, type Reachability } from '../../../../src/gossip/formation/reachability.js';
 import { selfInfo } from '../../../../src/gossip/peers/self.js';
 import type { BootstrapOutcome, Transport } from '../../../../src/gossip/ports/transport.js';
 import { ALIAS_REST_MS, NEXT_SEED_MS } from '../../../../src/gossip/topology/joiner.js';
-import { FakeSeeds } from '../../../support/belonging.js';
+import { FakeSeeds } from '../../../support/formation.js';
 import { GossipBench, infoOf, SELF } from '../../../support/gossip-bench.js';
 
 describe('Joiner', () => {
@@ -130,8 +130,8 @@ describe('Joiner', () => {
   ])('maps the rejection %s to the cause %s', async (reason, cause) => {
     seedsAnswer({ 'a.test': { kind: 'turned-away', reason } });
     await bench.gossip.joiner.join([seed('a')]);
-    expect(bench.gossip.belonging.book.refusalOf(seed('a'))).toMatchObject({ cause });
-    expect(bench.gossip.belonging.book.refusalOf(seed('b'))).toBeUndefined();
+    expect(bench.gossip.formation.book.refusalOf(seed('a'))).toMatchObject({ cause });
+    expect(bench.gossip.formation.book.refusalOf(seed('b'))).toBeUndefined();
   });
 
   it.each([{ kind: 'turned-away', reason: '"Invalid signature"' }, { kind: 'id-taken' }] as const)(
@@ -153,11 +153,11 @@ describe('Joiner', () => {
   it('forgets former seeds and their rejections', async () => {
     seedsAnswer({ 'a.test': { kind: 'id-taken' }, 'b.test': { kind: 'self' } });
     await bench.gossip.joiner.join([seed('a'), seed('b')]);
-    bench.gossip.belonging.book.keepOnly([seed('a')]);
-    expect(bench.gossip.belonging.book.unmet([seed('b')])).toEqual([seed('b')]);
-    expect(bench.gossip.belonging.book.isTurnedAway).toBe(true);
-    bench.gossip.belonging.book.keepOnly([]);
-    expect(bench.gossip.belonging.book.isTurnedAway).toBe(false);
+    bench.gossip.formation.book.keepOnly([seed('a')]);
+    expect(bench.gossip.formation.book.unmet([seed('b')])).toEqual([seed('b')]);
+    expect(bench.gossip.formation.book.isTurnedAway).toBe(true);
+    bench.gossip.formation.book.keepOnly([]);
+    expect(bench.gossip.formation.book.isTurnedAway).toBe(false);
   });
 
   it("raises its incarnation and retries once if a seed blames it for a predecessor's goodbye", async () => {
@@ -196,28 +196,28 @@ describe('Joiner', () => {
     seedsAnswer({ 'all.test': { kind: 'joined', answer: { peers: [infoOf('a'), infoOf('b')] } } });
     await bench.gossip.joiner.join([seed('all')]);
     await bench.clock.run(ALIAS_REST_MS - 1);
-    expect(bench.gossip.belonging.book.unmet([seed('all')])).toEqual([]);
+    expect(bench.gossip.formation.book.unmet([seed('all')])).toEqual([]);
     await bench.clock.run(1);
-    expect(bench.gossip.belonging.book.unmet([seed('all')])).toEqual([seed('all')]);
+    expect(bench.gossip.formation.book.unmet([seed('all')])).toEqual([seed('all')]);
     await bench.gossip.joiner.join([seed('all')]);
-    bench.gossip.belonging.book.endRests();
-    expect(bench.gossip.belonging.book.unmet([seed('all')])).toEqual([seed('all')]);
+    bench.gossip.formation.book.endRests();
+    expect(bench.gossip.formation.book.unmet([seed('all')])).toEqual([seed('all')]);
   });
 
   it('backs off from a seed that resolved to this node, but retries later because it may be an alias for several nodes', async () => {
     seedsAnswer({ 'all.test': { kind: 'self' } });
     await bench.gossip.joiner.join([seed('all')]);
     await bench.clock.run(ALIAS_REST_MS - 1);
-    expect(bench.gossip.belonging.book.unmet([seed('all')])).toEqual([]);
+    expect(bench.gossip.formation.book.unmet([seed('all')])).toEqual([]);
     await bench.clock.run(1);
-    expect(bench.gossip.belonging.book.unmet([seed('all')])).toEqual([seed('all')]);
+    expect(bench.gossip.formation.book.unmet([seed('all')])).toEqual([seed('all')]);
   });
 
   it('counts a seed as met if it answered, hosts a member, or is this node', async () => {
     seedsAnswer({ 'a.test': { kind: 'joined', answer: { peers: [infoOf('b')] } }, 'me.test': { kind: 'self' } });
     const seeds = ['me', 'a', 'b', 'c'].map(seed);
     await bench.gossip.joiner.join(seeds);
-    expect(bench.gossip.belonging.book.unmet([...seeds, SELF.address])).toEqual([seed('c')]);
+    expect(bench.gossip.formation.book.unmet([...seeds, SELF.address])).toEqual([seed('c')]);
     expect(bench.log.messages('warn')).toEqual([]);
   });
 
@@ -225,7 +225,7 @@ describe('Joiner', () => {
     let check: Reachability;
     beforeEach(() => {
       bench = new GossipBench({ start: { seeds: new FakeSeeds(), checksReachability: true } });
-      check = bench.gossip.belonging.reachability;
+      check = bench.gossip.formation.reachability;
     });
     const found = () => (check.isOpen ? 'nothing yet' : check.isUndialable ? 'unreachable' : 'reachable');
     const answer = (reachable?: boolean): BootstrapOutcome => ({

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { MAX_ID_BYTES } from '../../../../src/gossip/basics/limits.js';
-import type { ClusterRecord } from '../../../../src/gossip/belonging/memory.js';
+import type { ClusterRecord } from '../../../../src/gossip/formation/memory.js';
 import { MAX_MEMBERS } from '../../../../src/gossip/peers/member-table.js';
 import {
   clusterFileText,

@@ -7,8 +7,8 @@ import {
   QUIET_PERIOD_MS,
 } from '../../../../../src/gossip/replication/repair/anti-entropy.js';
 import { MET_MS } from '../../../../../src/gossip/replication/repair/repair.js';
-import { FakeSeeds } from '../../../../support/belonging.js';
 import { entry } from '../../../../support/entries.js';
+import { FakeSeeds } from '../../../../support/formation.js';
 import { answerOf, GossipBench, infoOf } from '../../../../support/gossip-bench.js';
 import { Replica } from '../../../../support/replica.js';
 import { VirtualClock } from '../../../../support/virtual-clock.js';
@@ -100,7 +100,7 @@ describe('a joining node', () => {
     bench.gossip.repair.start();
     await bench.clock.run(LEFT_ALONE_MS);
     expect(catchUp().kind).toBe('looking');
-    bench.gossip.belonging.begin();
+    bench.gossip.formation.begin();
     await bench.clock.run(0);
     expect(catchUp().kind).toBe('over');
   });

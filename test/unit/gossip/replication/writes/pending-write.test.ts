@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { Quorums, type ReplicationOptions } from '../../../../../src/gossip/replication/quorums.js';
 import { PendingWrite } from '../../../../../src/gossip/replication/writes/pending-write.js';
 import type { Witness } from '../../../../../src/gossip/wire/voter-list.js';
-import { evict, meet } from '../../../../support/belonging.js';
+import { evict, meet } from '../../../../support/formation.js';
 import { currentInfoOf, ERA, listOf, VoterBench } from '../../../../support/voter-bench.js';
 
 interface Setting extends Partial<ReplicationOptions> {

@@ -6,7 +6,7 @@ import type { SendOutcome } from '../../../../../src/gossip/ports/transport.js';
 import { MAX_PENDING_WRITES, type WriteOutcome } from '../../../../../src/gossip/replication/writes/writer.js';
 import type { PutMessage } from '../../../../../src/gossip/wire/message.js';
 import { PROTOCOL } from '../../../../../src/gossip/wire/protocol.js';
-import { FakeSeeds, meet } from '../../../../support/belonging.js';
+import { FakeSeeds, meet } from '../../../../support/formation.js';
 import { answerOf, GossipBench, infoOf } from '../../../../support/gossip-bench.js';
 import { longestKey, MIB } from '../../../../support/retained.js';
 import { settle } from '../../../../support/virtual-clock.js';
@@ -64,7 +64,7 @@ describe('Writer', () => {
     await bench.clock.run(99);
     expect([held.outcome, bench.store.get('k')]).toEqual([undefined, undefined]);
     await meet(bench.gossip.members, infoOf('a'));
-    bench.gossip.belonging.look();
+    bench.gossip.formation.look();
     await bench.clock.run(0);
     expect([held.outcome, putHosts()]).toEqual(['quorum', ['a.test']]);
     expect(await bench.gossip.writer.write('next', bytes(), 600)).toBe('quorum');

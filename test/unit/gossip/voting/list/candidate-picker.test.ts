@@ -25,7 +25,7 @@ function choosing(peers, { isLeaving = false, protocol = PROTOCOL } = {}) {
   });
   const members = {
     roots: new Roots(new RecordingLog(), self),
-    setSeats: () => undefined,
+    setVoters: () => undefined,
     ownCopies: 1,
     revision: 0,
     tombstones: new Map(),

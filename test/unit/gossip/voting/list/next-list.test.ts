@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { keepsMajorities, nextSeating } from '../../../../../src/gossip/voting/list/next-list.js';
+import { keepsMajorities, nextElectors } from '../../../../../src/gossip/voting/list/next-list.js';
 import { PROPERTY_EFFORT } from '../../../../support/effort.js';
 import { voterNamed } from '../../../../support/voter-bench.js';
 
@@ -22,10 +22,10 @@ function next(text, { out = '', away = '', joining = '', removed = '', departed 
     writtenOff: named(removed),
     overdue: [],
     isMixed: false,
-    maySeat: () => true,
+    isEligible: () => true,
   };
   const { voters, tieBreaker } =
-    nextSeating(list, { ...roll, departed: named(departed), steady: [], zoneOf: () => undefined }) ?? list;
+    nextElectors(list, { ...roll, departed: named(departed), steady: [], zoneOf: () => undefined }) ?? list;
   return voters.map(({ id }) => id).join('') + (tieBreaker ? `+${tieBreaker.id}` : '');
 }
 
@@ -64,13 +64,13 @@ test.each([
 const zoneOf = ({ id }) => id[0];
 const inZones = (zones) => [...zones].map((zone, at) => voterNamed(zone + at));
 const seatsIn = (voters, zone) => voters.filter((voter) => zoneOf(voter) === zone).length;
-const QUIET = { away: [], departed: [], writtenOff: [], overdue: [], isMixed: false, maySeat: () => true, zoneOf };
+const QUIET = { away: [], departed: [], writtenOff: [], overdue: [], isMixed: false, isEligible: () => true, zoneOf };
 
 test('a free seat goes to the emptiest zone, but a running voter gives way only to a steady node', () => {
   const nodes = inZones('aaaabbbabc');
   const [voters, joining] = [nodes.slice(0, 7), nodes.slice(7)];
   const zonesAfter = (roll) =>
-    nextSeating({ voters }, { ...QUIET, joining, steady: [], ...roll })
+    nextElectors({ voters }, { ...QUIET, joining, steady: [], ...roll })
       ?.voters.map(zoneOf)
       .join('');
   expect(zonesAfter({ staying: voters.slice(0, 6), away: voters.slice(6) })).toBe('aaaabbc');
@@ -85,7 +85,7 @@ test('single swaps reach the best spread, end there, and never give another zone
     const nodes = inZones(names);
     let voters = nodes.slice(0, 7);
     const free = () => nodes.filter((node) => !voters.includes(node));
-    const step = () => nextSeating({ voters }, { ...QUIET, staying: voters, joining: free(), steady: free() });
+    const step = () => nextElectors({ voters }, { ...QUIET, staying: voters, joining: free(), steady: free() });
     for (let swaps = 0; swaps < 6 && step() !== undefined; swaps++) {
       const after = step().voters;
       expect([after.length, after.filter((voter) => voters.includes(voter)).length]).toEqual([7, 6]);

@@ -2,7 +2,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { Succession } from '../../../../../src/gossip/voting/list/succession.js';
 import { ClaimsMemory, type ClaimsRecord } from '../../../../../src/gossip/voting/memory/claims-memory.js';
 import { claimsFileText, readClaimsFile } from '../../../../../src/node/data-dir/claims-file.js';
-import { evict } from '../../../../support/belonging.js';
+import { evict } from '../../../../support/formation.js';
 import { GossipBench } from '../../../../support/gossip-bench.js';
 import { currentInfoOf, ERA, FakeClaimsFile, listOf, VoterBench } from '../../../../support/voter-bench.js';
 

@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { Roster } from '../../../../src/gossip/belonging/roster.js';
+import { Roster } from '../../../../src/gossip/formation/roster.js';
 import { DEAD_MEMORY_MS, MemberTable } from '../../../../src/gossip/peers/member-table.js';
 import { tombstoneFor } from '../../../../src/gossip/peers/tombstones.js';
 import { newMember } from '../../../../src/gossip/peers/transitions.js';
 import { VoterTable } from '../../../../src/gossip/peers/voter-table.js';
-import { entryOf, evict, meet, seedOf } from '../../../support/belonging.js';
+import { entryOf, evict, meet, seedOf } from '../../../support/formation.js';
 import { infoOf, SELF } from '../../../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';

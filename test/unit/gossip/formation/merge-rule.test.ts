@@ -5,12 +5,12 @@ import {
   joinsCluster,
   linksTo,
   type MergeFacts,
-} from '../../../../src/gossip/belonging/merge-rule.js';
-import { SeedBook, type SeedFinding } from '../../../../src/gossip/belonging/seed-book.js';
-import { BELONGING_STATES, type BelongingState } from '../../../../src/gossip/belonging/state.js';
+} from '../../../../src/gossip/formation/merge-rule.js';
+import { SeedBook, type SeedFinding } from '../../../../src/gossip/formation/seed-book.js';
+import { FORMATION_STATES, type FormationState } from '../../../../src/gossip/formation/state.js';
 import { MemberTable } from '../../../../src/gossip/peers/member-table.js';
 import type { JoinerLinks, NodeInfo, OtherCluster } from '../../../../src/gossip/wire/message.js';
-import { FakeSeeds, foundOther, meet, otherCluster, seedOf } from '../../../support/belonging.js';
+import { FakeSeeds, foundOther, meet, otherCluster, seedOf } from '../../../support/formation.js';
 import { IDENTITY, infoOf, SELF } from '../../../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
@@ -26,7 +26,7 @@ interface Situation extends Partial<Pick<MergeFacts, 'hasAsked' | 'hasListened' 
   readonly holdsValues?: boolean;
 }
 
-function factsOf(state: BelongingState, situation: Situation = {}): MergeFacts {
+function factsOf(state: FormationState, situation: Situation = {}): MergeFacts {
   const { id = 'self', seeds: found = {}, remembers = false, hasAsked = true, hasListened = true } = situation;
   const clock = new VirtualClock();
   const self = { ...SELF, id, address: seedOf(id), identity: IDENTITY };
@@ -70,7 +70,7 @@ describe('joinsCluster', () => {
     ['does not join a cluster that wants it but contains none of its seeds', { seeds: NOT_A_SEED }, WANTS, false],
   ];
 
-  const TABLE: Readonly<Record<BelongingState, readonly Row[]>> = {
+  const TABLE: Readonly<Record<FormationState, readonly Row[]>> = {
     seeking: [
       ['joins the only cluster found among its seeds', { seeds: ONE_SEED }, STRANGER, true],
       ['does not join a cluster that contains none of its seeds', { seeds: NOT_A_SEED }, WANTS, false],
@@ -138,7 +138,7 @@ describe('joinsCluster', () => {
     transient: working,
   };
 
-  describe.each(BELONGING_STATES)('a node in state %s', (state) => {
+  describe.each(FORMATION_STATES)('a node in state %s', (state) => {
     it("joins a seed's cluster that is also configured to join it", () => {
       const facts = factsOf(state, { seeds: ONE_SEED, hasListened: false, isSeparate: true });
       expect(joinsCluster(facts, seedOf('a'), WANTS)).toBe(true);
@@ -172,11 +172,11 @@ describe('joinsCaller', () => {
   const REPLACES_A_SEED: JoinerLinks = { ...AS_A_SEED, expects: 'previous' };
 
   it('accepts only while the node is seeking or provisional', () => {
-    const willing = BELONGING_STATES.filter((state) => joinsCaller(factsOf(state), EXPECTS_IT) !== 'no');
+    const willing = FORMATION_STATES.filter((state) => joinsCaller(factsOf(state), EXPECTS_IT) !== 'no');
     expect(willing).toEqual(['seeking', 'provisional']);
   });
 
-  it.each<[string, string, BelongingState, Situation, JoinerLinks]>([
+  it.each<[string, string, FormationState, Situation, JoinerLinks]>([
     ['yes', 'the caller expects its id', 'provisional', { holdsValues: true }, EXPECTS_IT],
     ['no', 'the caller expects another id', 'seeking', {}, { ...EXPECTS_IT, expects: 'previous' }],
     ['no', 'it remembers a cluster', 'provisional', { remembers: true }, EXPECTS_IT],

@@ -2,14 +2,14 @@ import { describe, expect, test } from 'vitest';
 import {
   blocksOf,
   knownBefore,
+  type ListEntry,
   NEW_NODE,
-  nextStanding,
+  nextProgress,
+  type Progress,
+  type ProgressEvent,
   phaseOf,
-  type Seat,
-  type Standing,
-  type StandingEvent,
   type Term,
-} from '../../../../../src/gossip/voting/learning/standing.js';
+} from '../../../../../src/gossip/voting/learning/progress.js';
 import { Blocks } from '../../../../../src/gossip/voting/memory/blocks.js';
 import type { VoterList } from '../../../../../src/gossip/wire/voter-list.js';
 import { ERA, listOf, voterNamed } from '../../../../support/voter-bench.js';
@@ -32,42 +32,42 @@ function term(parts: Partial<Term> = {}): Term {
   return { list: list(1, '', 'abc'), ...past, scope: 'all', cover: 'whole', isLearning: false, ...parts };
 }
 
-const seated = (seat: Seat, ...terms: Term[]): Standing => ({ ...NEW_NODE, seat, terms });
-const voter = (parts: Partial<Term> = {}): Standing => seated('own', term(parts));
+const seated = (entry: ListEntry, ...terms: Term[]): Progress => ({ ...NEW_NODE, entry, terms });
+const voter = (parts: Partial<Term> = {}): Progress => seated('own', term(parts));
 const UNTAUGHT = { scope: 'votes', cover: undefined, isLearning: true } as const;
 const VOTER = voter();
 const LEARNER = voter(UNTAUGHT);
 const LACKING = voter({ cover: 'lacking' });
 
-const listed = (next: VoterList, seat: Seat = 'own', isRival = false): StandingEvent => ({
+const listed = (next: VoterList, entry: ListEntry = 'own', isRival = false): ProgressEvent => ({
   kind: 'listed',
   list: next,
-  seat,
+  entry,
   isRival,
 });
-const to = (voters: string, seat?: Seat): StandingEvent => listed(list(2, 'abc', voters), seat);
-const learned = (parts: Partial<Term>): StandingEvent => ({ kind: 'learned', term: term(parts) });
-const restored = (seat: Seat, scopes = {}): StandingEvent => ({
+const to = (voters: string, entry?: ListEntry): ProgressEvent => listed(list(2, 'abc', voters), entry);
+const learned = (parts: Partial<Term>): ProgressEvent => ({ kind: 'learned', term: term(parts) });
+const restored = (entry: ListEntry, scopes = {}): ProgressEvent => ({
   kind: 'restored',
   list: list(2, 'abc', 'abd'),
-  seat,
+  entry,
   scopes,
 });
-const stateAfter = (standing: Standing, event: StandingEvent): Standing => nextStanding(standing, event, NOW).standing;
+const stateAfter = (progress: Progress, event: ProgressEvent): Progress => nextProgress(progress, event, NOW).progress;
 
 /** Returns `phase scope cover/keptCover`, with a dash for a missing cover. */
-function summaryOf(standing: Standing): string {
-  const [phase, [latest]] = [phaseOf(standing), standing.terms];
+function summaryOf(progress: Progress): string {
+  const [phase, [latest]] = [phaseOf(progress), progress.terms];
   return phase === 'outside' ? phase : `${phase} ${latest?.scope} ${latest?.cover ?? '-'}/${latest?.keptCover ?? '-'}`;
 }
 
 describe('transitions', () => {
   // biome-ignore format: one row per case
-  test.each<[string, Standing, StandingEvent, string, string]>([
+  test.each<[string, Progress, ProgressEvent, string, string]>([
     // case, state, event, next state, effects
-    ['a new node gets a seat', NEW_NODE, to('abd'), 'learning votes -/-', 'learn save'],
-    ['a new node gets no seat', NEW_NODE, to('bcd', 'none'), 'outside', 'save'],
-    ['a voter loses its seat', VOTER, to('bcd', 'none'), 'outside', 'save'],
+    ['a new node gets a entry', NEW_NODE, to('abd'), 'learning votes -/-', 'learn save'],
+    ['a new node gets no entry', NEW_NODE, to('bcd', 'none'), 'outside', 'save'],
+    ['a voter loses its entry', VOTER, to('bcd', 'none'), 'outside', 'save'],
     ['three voters become four', VOTER, to('abcd'), 'voting share share/share', 'learn save'],
     ['another voter is replaced', VOTER, to('abd'), 'voting share share/share', 'learn save'],
     ['three voters become two', VOTER, to('ab'), 'voting votes -/share', 'learn save'],
@@ -78,13 +78,13 @@ describe('transitions', () => {
     ['a voter with only the decisions stays', voter({ cover: undefined }), to('abd'), 'learning share -/-', 'learn save'],
     ['a voter has missed a list', VOTER, listed(list(3, 'abc', 'abc')), 'learning votes -/-', 'learn save'],
     ['a list has no predecessor', VOTER, listed(list(2, '', 'abc')), 'learning votes -/-', 'learn save'],
-    ['a restarted node gets a seat', seated('inherited', term()), to('abc'), 'learning share -/-', 'learn save'],
-    ['the previous process stays listed', seated('inherited', term()), to('abd', 'inherited'), 'standing-in share -/-', 'save'],
-    ['the previous process stays as one of two', seated('inherited', term()), to('ab', 'inherited'), 'standing-in votes -/-', 'learn save'],
-    ['a restart after learning', NEW_NODE, restored('inherited', { current: 'all' }), 'standing-in all -/-', ''],
-    ['a restart while learning', NEW_NODE, restored('inherited', { current: 'votes' }), 'standing-in votes -/-', 'learn'],
-    ['a restart without saved scopes', NEW_NODE, restored('inherited'), 'standing-in share -/-', ''],
-    ['a restart without a seat', NEW_NODE, restored('none', { current: 'votes' }), 'outside', ''],
+    ['a restarted node gets a entry', seated('inherited', term()), to('abc'), 'learning share -/-', 'learn save'],
+    ['the previous process stays listed', seated('inherited', term()), to('abd', 'inherited'), 'restarted share -/-', 'save'],
+    ['the previous process stays as one of two', seated('inherited', term()), to('ab', 'inherited'), 'restarted votes -/-', 'learn save'],
+    ['a restart after learning', NEW_NODE, restored('inherited', { current: 'all' }), 'restarted all -/-', ''],
+    ['a restart while learning', NEW_NODE, restored('inherited', { current: 'votes' }), 'restarted votes -/-', 'learn'],
+    ['a restart without saved scopes', NEW_NODE, restored('inherited'), 'restarted share -/-', ''],
+    ['a restart without a entry', NEW_NODE, restored('none', { current: 'votes' }), 'outside', ''],
     ['nothing new is learned', LEARNER, learned(UNTAUGHT), 'learning votes -/-', ''],
     ['only the values are learned', LEARNER, learned({ ...UNTAUGHT, cover: 'whole' }), 'voting votes whole/-', ''],
     ['only the decisions are learned', LEARNER, learned({ ...UNTAUGHT, scope: 'all' }), 'learning all -/-', 'save'],
@@ -98,8 +98,8 @@ describe('transitions', () => {
     ['the last rival is done', { ...VOTER, merges: 1 }, { kind: 'rival-done' }, 'voting all whole/-', 'save announce'],
     ['the last rival is done while learning', { ...LEARNER, merges: 1 }, { kind: 'rival-done' }, 'learning votes -/-', 'save'],
   ])('%s', (_, before, event, summary, effects) => {
-    const next = nextStanding(before, event, NOW);
-    expect([summaryOf(next.standing), next.effects.join(' ')]).toEqual([summary, effects]);
+    const next = nextProgress(before, event, NOW);
+    expect([summaryOf(next.progress), next.effects.join(' ')]).toEqual([summary, effects]);
   });
 });
 
@@ -110,14 +110,14 @@ describe('blocks', () => {
   const RIVAL = list(5, 'xy', 'xya', { era: { ...ERA, by: 'x' } });
 
   // biome-ignore format: one row per case
-  test.each<[string, Standing, StandingEvent, number]>([
+  test.each<[string, Progress, ProgressEvent, number]>([
     // case, state, event, the second at which the block ends
     ['a learner assumes the worst', NEW_NODE, to('abd'), 160],
     ['the worst case follows the TTL limit', NEW_NODE, listed(list(2, 'abc', 'abd', { longestSeconds: 600 })), 700],
     ['a voter that keeps voting keeps its block', BLOCKED, to('ab'), 120],
     ['a voter that must learn first assumes the worst', BLOCKED, to('a'), 160],
     ['learned blocks replace the worst case', LEARNER, learned({ blocks: until(110) }), 110],
-    ['a node without a seat blocks nothing', BLOCKED, to('bcd', 'none'), -Infinity],
+    ['a node without a entry blocks nothing', BLOCKED, to('bcd', 'none'), -Infinity],
     ['a rival adds its block', BLOCKED, { kind: 'rival-taught', blocks: until(900) }, 900],
     ['a rival shortens no block', MERGED, { kind: 'rival-taught', blocks: until(110) }, 900],
     ["a rival's block outlasts the list", MERGED, to('abd'), 900],
@@ -129,7 +129,7 @@ describe('blocks', () => {
   });
 
   // biome-ignore format: one row per case
-  test.each<[string, Standing, StandingEvent, number]>([
+  test.each<[string, Progress, ProgressEvent, number]>([
     ['a learner waits for the TTL limit', NEW_NODE, listed(list(2, 'abc', 'abd', { longestSeconds: 600 })), 700],
     ['a learner waits for a shorter lease limit', NEW_NODE, listed(list(2, 'abc', 'abd', { longestSeconds: 600, leaseSeconds: 60 })), 160],
     ['a voter with a share waits no longer than before', VOTER, to('abd'), 150],
@@ -139,8 +139,8 @@ describe('blocks', () => {
   });
 });
 
-test.each<[string, Standing, StandingEvent, boolean]>([
-  ['after it gets a seat', NEW_NODE, to('abd'), true],
+test.each<[string, Progress, ProgressEvent, boolean]>([
+  ['after it gets a entry', NEW_NODE, to('abd'), true],
   ['if it must learn first', VOTER, to('a'), true],
   ['after a merge', { ...VOTER, merges: 1 }, { kind: 'rival-done' }, true],
   ['if it keeps voting', VOTER, to('ab'), false],
@@ -149,12 +149,12 @@ test.each<[string, Standing, StandingEvent, boolean]>([
   expect(stateAfter(before, event).votingSinceMs).toBe(mayHave ? NOW.clusterMs : -Infinity);
 });
 
-test.each<[string, Standing, StandingEvent, number[]]>([
+test.each<[string, Progress, ProgressEvent, number[]]>([
   ['a new list drops the oldest', stateAfter(VOTER, to('abd')), listed(list(3, 'abd', 'abd')), [3, 2]],
-  ['a list without a seat adds none', VOTER, to('bcd', 'none'), [1]],
+  ['a list without a entry adds none', VOTER, to('bcd', 'none'), [1]],
   ['learning keeps the earlier one', stateAfter(VOTER, to('abd')), learned({ list: list(2, 'abc', 'abd') }), [2, 1]],
   ['a restart restores both', NEW_NODE, restored('inherited', { current: 'votes', previous: 'all' }), [2, 1]],
-  ['a restart without a seat restores the earlier one', NEW_NODE, restored('none', { previous: 'all' }), [1]],
+  ['a restart without a entry restores the earlier one', NEW_NODE, restored('none', { previous: 'all' }), [1]],
 ])('terms: %s', (_, before, event, numbers) => {
   expect(stateAfter(before, event).terms.map((each) => each.list.number)).toEqual(numbers);
 });
@@ -163,7 +163,7 @@ describe('gaps', () => {
   const gaps = { blocks: Blocks.NONE, isPassedOn: false, open: [{ missing: [...'xy'].map(voterNamed), spare: 1 }] };
 
   // biome-ignore format: one row per case
-  test.each<[string, Standing, string, string | undefined]>([
+  test.each<[string, Progress, string, string | undefined]>([
     // case, state, exited voters, the voters that could fill each gap
     ['a voter that knew everything lacks only the last list', VOTER, '', 'bc'],
     ['a learner tracks none', LEARNER, '', undefined],
@@ -173,8 +173,8 @@ describe('gaps', () => {
     ['a gap ends with its block', voter({ blocks: until(100), gaps }), '', 'bc'],
     ['a gap ends if nobody can fill it', voter({ blocks: until(120), gaps }), 'xy', 'bc'],
   ])('%s', (_, before, exited, expected) => {
-    const { standing } = nextStanding(before, to('abd'), { ...NOW, hasExited: ({ id }) => exited.includes(id) });
-    const next = standing.terms[0]?.gaps;
+    const { progress } = nextProgress(before, to('abd'), { ...NOW, hasExited: ({ id }) => exited.includes(id) });
+    const next = progress.terms[0]?.gaps;
     const open = next?.open.map(({ missing }) => missing.map(({ id }) => id).join('')).join(' ');
     expect(next?.isPassedOn ? `${open} passed on` : open).toBe(expected);
   });

@@ -19,10 +19,10 @@ import { type ConfiguredSeeds, SeedBook } from './seed-book.js';
 import { type ClusterSighting, Sightings } from './sightings.js';
 import { judgeStart, type StartFacts, type StartVerdict, seedAgainstId } from './start-rule.js';
 import {
-  type BelongingAction,
-  type BelongingEvent,
-  type BelongingState,
-  belongingTransition,
+  type FormationAction,
+  type FormationEvent,
+  type FormationState,
+  formationTransition,
   isSettled,
 } from './state.js';
 
@@ -48,7 +48,7 @@ const MAX_FORMER = 16;
 const LOGGED_CAUSES: ReadonlySet<AloneCause> = new Set(['enclave', 'itself', 'bad-answer']);
 
 /** The settings that a starting node needs to find its cluster. */
-export interface BelongingStart {
+export interface FormationStart {
   readonly seeds: ConfiguredSeeds;
   readonly network?: string;
   /** Whether the operator set `--node-id`. */
@@ -63,7 +63,7 @@ export interface BelongingStart {
   readonly loopbackTrap?: StartFacts['loopbackTrap'];
 }
 
-interface BelongingOptions {
+interface FormationOptions {
   readonly replication: number;
 }
 
@@ -84,12 +84,12 @@ const NO_SEEDS: ConfiguredSeeds = {
  * starting node has found its cluster or may start a new one, and `joinsCluster` decides whether to join a different
  * cluster. Their results drive the state machine in `state.ts`.
  */
-export class Belonging {
+export class Formation {
   /**
    * Emits the state machine's actions, plus `announce` when this node's description changes, and `compare` when two
    * clusters have merged and must exchange their values.
    */
-  readonly actions: EventQueue<Exclude<BelongingAction, 'settle'> | 'announce' | 'compare'>;
+  readonly actions: EventQueue<Exclude<FormationAction, 'settle'> | 'announce' | 'compare'>;
   readonly book: SeedBook;
   readonly reachability: Reachability;
   readonly addressCheck: AddressCheck;
@@ -116,7 +116,7 @@ export class Belonging {
   #cutOff: readonly RosterEntry[] = [];
   /** An address at which to look for the cluster for a while, after this node has moved or has left its parent. */
   #lead: { readonly address: HostPort; readonly untilMs: number } | undefined;
-  #state: BelongingState;
+  #state: FormationState;
   #settled: Promise<void>;
   #released: Promise<void>;
   #isHolding: boolean;
@@ -131,7 +131,7 @@ export class Belonging {
   #onMetEnclave: () => void = () => undefined;
 
   /** @param start if omitted, the node starts in the `member` state */
-  constructor(ports: GossipPorts, peers: Peers, options: BelongingOptions, start?: BelongingStart) {
+  constructor(ports: GossipPorts, peers: Peers, options: FormationOptions, start?: FormationStart) {
     const { clock, log, metrics } = ports;
     const { self, members, identity } = peers;
     this.#ports = ports;
@@ -151,7 +151,7 @@ export class Belonging {
     this.#counters = counters(metrics, {
       repram_cluster_merges_total: 'Number of times this node has joined another cluster.',
     });
-    this.actions = new EventQueue(log, 'belonging');
+    this.actions = new EventQueue(log, 'formation');
     this.book = new SeedBook(clock, self, members, (id) => this.#cutOff.some((entry) => entry.id === id));
     this.reachability = new Reachability(ports, peers, {
       isChecked: start?.checksReachability === true,
@@ -188,7 +188,7 @@ export class Belonging {
     this.#ticker.stop();
   }
 
-  get state(): BelongingState {
+  get state(): FormationState {
     return this.#state;
   }
 
@@ -405,9 +405,9 @@ export class Belonging {
     if (id !== '' && ours !== '' && id !== ours) this.#sightings.saw(id, address, ours, this.#state === 'member');
   }
 
-  #handle(event: BelongingEvent): void {
-    const { to, action } = belongingTransition(this.#state, event);
-    if (to !== this.#state) this.#ports.log.debug(`belonging: ${to}`, { event });
+  #handle(event: FormationEvent): void {
+    const { to, action } = formationTransition(this.#state, event);
+    if (to !== this.#state) this.#ports.log.debug(`formation: ${to}`, { event });
     if (to !== this.#state) this.#wasProvisional = this.#state === 'provisional' && event === 'undialable';
     this.#state = to;
     if (action === 'settle') this.#settle();

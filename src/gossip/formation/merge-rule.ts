@@ -6,11 +6,11 @@ import type { Self } from '../peers/self.js';
 import { addressOf } from '../peers/transitions.js';
 import type { JoinerLinks, NodeInfo, OtherCluster } from '../wire/message.js';
 import type { ConfiguredSeeds, SeedBook } from './seed-book.js';
-import type { BelongingState } from './state.js';
+import type { FormationState } from './state.js';
 
 /** The inputs for deciding whether to join a cluster with a different identity. */
 export interface MergeFacts {
-  readonly state: BelongingState;
+  readonly state: FormationState;
   readonly self: Self;
   readonly members: Pick<MemberTable, 'live' | 'get' | 'all'>;
   readonly seeds: Pick<ConfiguredSeeds, 'current' | 'bySource' | 'areComplete'>;
@@ -53,7 +53,7 @@ export function joinsCluster(
   // A node that remembers its cluster won't switch because of a single seed IP address, which may have been reassigned.
   // A single DNS name is enough, because names are kept up to date.
   const isLikely = isKnown || (2 * there > all && (there > 1 || !isIp(seed.host)));
-  const byState: Readonly<Record<BelongingState, () => boolean>> = {
+  const byState: Readonly<Record<FormationState, () => boolean>> = {
     seeking: () => isSeed && (other.knowsYou || 2 * there > all || isOnlyChoice(facts, other)),
     returning: () => facts.hasListened && isLikely,
     provisional: () => (facts.remembered === undefined ? isSeed : isLikely),

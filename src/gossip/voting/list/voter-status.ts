@@ -17,7 +17,7 @@ export interface VotersReport {
 }
 
 /** Says what this node still waits for before it counts as a voter. Readiness and `status` report that. */
-export class SeatStatus {
+export class VoterStatus {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #voters: ListAdopter;
@@ -42,7 +42,7 @@ export class SeatStatus {
     const { list } = this.#voters;
     if (this.#hasJoined || voters.isMixed || members.ownCopies === 0) return false;
     if (list === undefined) return this.#isListDue;
-    const isJoining = this.#awaitsSeatOn(list);
+    const isJoining = this.#awaitsVoteOn(list);
     this.#hasJoined = !isJoining && this.#voters.isSettled && !this.awaitsMajority;
     return isJoining && voters.hasVoters;
   }
@@ -55,18 +55,18 @@ export class SeatStatus {
 
   /** Called at each review of the list. */
   noteMajority(list: VoterList): void {
-    this.#hasHadMajority ||= this.#hasMajority && !this.#awaitsSeatOn(list);
+    this.#hasHadMajority ||= this.#hasMajority && !this.#awaitsVoteOn(list);
   }
 
   get #hasMajority(): boolean {
     return this.#peers.voters.majorityIn(this.#peers.self.enclave) === 'held';
   }
 
-  #awaitsSeatOn(list: VoterList): boolean {
+  #awaitsVoteOn(list: VoterList): boolean {
     const { self, voters } = this.#peers;
     if (isIn(list.voters, self)) return this.#voters.isLearning;
-    if (!voters.maySeat(formatHostPort(self.address))) return false;
-    const taken = list.voters.filter(({ address }) => voters.maySeat(address));
+    if (!voters.isEligible(formatHostPort(self.address))) return false;
+    const taken = list.voters.filter(({ address }) => voters.isEligible(address));
     return taken.length < MAX_VOTERS || voters.nodesOf(list.voters).includes('self');
   }
 

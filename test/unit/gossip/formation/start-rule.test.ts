@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { LISTEN_MS } from '../../../../src/gossip/belonging/belonging.js';
-import type { ClusterRecord } from '../../../../src/gossip/belonging/memory.js';
-import type { SeedFinding } from '../../../../src/gossip/belonging/seed-book.js';
+import { LISTEN_MS } from '../../../../src/gossip/formation/formation.js';
+import type { ClusterRecord } from '../../../../src/gossip/formation/memory.js';
+import type { SeedFinding } from '../../../../src/gossip/formation/seed-book.js';
 import type { NodeInfo } from '../../../../src/gossip/wire/message.js';
 import {
   entryOf,
@@ -12,7 +12,7 @@ import {
   meet,
   otherCluster,
   seedOf,
-} from '../../../support/belonging.js';
+} from '../../../support/formation.js';
 import { GossipBench, IDENTITY, infoOf } from '../../../support/gossip-bench.js';
 
 /** What is known about each seed. `undefined` means that the seed hasn't answered yet. */
@@ -42,20 +42,20 @@ function seedsAre(known: SeedFindings): void {
   seeds.list = Object.keys(known).map(seedOf);
   for (const [id, found] of Object.entries(known)) {
     if (found !== undefined)
-      bench.gossip.belonging.book.note(seedOf(id), typeof found === 'string' ? { state: found } : found);
+      bench.gossip.formation.book.note(seedOf(id), typeof found === 'string' ? { state: found } : found);
   }
 }
 
 function meets(...infos: readonly NodeInfo[]): Promise<void> {
-  bench.gossip.belonging.reachability.reached(undefined);
+  bench.gossip.formation.reachability.reached(undefined);
   return meet(bench.gossip.members, ...infos);
 }
-const doubt = (): string | undefined => bench.gossip.belonging.doubt;
+const doubt = (): string | undefined => bench.gossip.formation.doubt;
 const started = (): string[] => bench.log.messages('info').filter((line) => line.startsWith('starting a'));
 
 function settles(): boolean {
-  bench.gossip.belonging.look();
-  return bench.gossip.belonging.isSettled;
+  bench.gossip.formation.look();
+  return bench.gossip.formation.isSettled;
 }
 
 async function everSettles(): Promise<boolean> {
@@ -66,10 +66,10 @@ async function everSettles(): Promise<boolean> {
 describe('a node that a cluster has admitted', () => {
   test('starts no cluster if no member answers, unless the operator says so', async () => {
     seedsAre({ a: 'met', b: 'vacant' });
-    bench.gossip.belonging.metCluster();
+    bench.gossip.formation.metCluster();
     expect(await everSettles()).toBe(false);
     expect(doubt()).toMatch(/^a cluster has admitted this node.*"repram-node begin"/);
-    expect([bench.gossip.belonging.begin(), started()]).toEqual([true, ['starting a cluster']]);
+    expect([bench.gossip.formation.begin(), started()]).toEqual([true, ['starting a cluster']]);
   });
 });
 
@@ -78,14 +78,14 @@ describe('a node that remembers no cluster', () => {
     seedsAre({ a: 'met', b: 'met' });
     await meet(bench.gossip.members, newcomer('a'), newcomer('b'));
     expect(settles()).toBe(false);
-    bench.gossip.belonging.reachability.reached('a.test');
+    bench.gossip.formation.reachability.reached('a.test');
     expect([settles(), started()]).toEqual([true, ['starting a cluster']]);
   });
   test('becomes a member when it meets a settled node of its enclave, even if another seed is unresponsive', async () => {
     seedsAre({ a: 'met', b: 'silent' });
     await meets(member('a'));
     expect(doubt()).toBeUndefined();
-    expect([settles(), bench.gossip.belonging.state]).toEqual([true, 'member']);
+    expect([settles(), bench.gossip.formation.state]).toEqual([true, 'member']);
     expect([started(), bench.log.messages('warn')]).toEqual([[], []]);
   });
 
@@ -113,7 +113,7 @@ describe('a node that remembers no cluster', () => {
     await bench.clock.run(LISTEN_MS - 1);
     expect(settles()).toBe(false);
     await bench.clock.run(1);
-    expect([settles(), bench.gossip.belonging.state]).toEqual([true, 'provisional']);
+    expect([settles(), bench.gossip.formation.state]).toEqual([true, 'provisional']);
     expect(bench.log.messages('info')).toEqual(['starting a cluster']);
   });
 
@@ -217,8 +217,8 @@ describe('a node that remembers no cluster', () => {
 
   test("starts a cluster at an operator's request, and only once", () => {
     seedsAre({ a: 'silent' });
-    const { belonging } = bench.gossip;
-    const results = [belonging.begin(), belonging.isSettled, belonging.doubt, belonging.begin()];
+    const { formation } = bench.gossip;
+    const results = [formation.begin(), formation.isSettled, formation.doubt, formation.begin()];
     expect(results).toEqual([true, true, undefined, false]);
   });
 });
@@ -229,9 +229,9 @@ describe('a node that remembers its cluster', () => {
 
   test('contacts its former members, and waits for them even if their ports are closed', async () => {
     remembers('a', 'b', 'c', 'd');
-    for (const id of 'abcd') bench.gossip.belonging.book.note(seedOf(id), { state: 'vacant' });
-    expect(bench.gossip.belonging.places).toEqual([...'abcd'].map(seedOf));
-    expect([await everSettles(), bench.gossip.belonging.state]).toEqual([false, 'returning']);
+    for (const id of 'abcd') bench.gossip.formation.book.note(seedOf(id), { state: 'vacant' });
+    expect(bench.gossip.formation.places).toEqual([...'abcd'].map(seedOf));
+    expect([await everSettles(), bench.gossip.formation.state]).toEqual([false, 'returning']);
     expect(doubt()).toBe(
       'waiting for members of cluster c1 saved in --data-dir: a at a.test:8080, b at b.test:8080, ' +
         'c at c.test:8080 and 1 more. If they are gone for good, run "repram-node begin" on this node',

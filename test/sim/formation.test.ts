@@ -450,7 +450,7 @@ describe('a node with a data directory', () => {
     const fresh = await site.startAll('n', [4, 5], () => ({ seeds: [1] }));
     expect([first, ...fresh].map(isReady)).toEqual([false, false, false]);
     expect(checks(fresh[0])).toContain('n1 is waiting for its former members');
-    first.core.belonging.begin();
+    first.core.formation.begin();
     first.core.gossip.voters.beginNow();
     await site.run(3);
     expect([first, ...fresh].map(isReady)).toEqual([true, true, true]);
@@ -479,7 +479,7 @@ describe('a node with a data directory', () => {
     await site.startAll('n', ALL, () => ({ seeds: ALL }));
     const start = async (enclave) => (await site.startAll('solo', [4], () => ({ ...withDisks(ALL)(4), enclave })))[0];
     const first = await start('mine');
-    first.core.belonging.begin();
+    first.core.formation.begin();
     await site.run(1);
     await site.stop(first);
     const misspelt = await start('mien');
@@ -829,7 +829,7 @@ describe('recovery from isolation needs no operator', () => {
     publish(1);
     site.cut(ALL);
     const nodes = await site.startAll('n', [1, 2, 3, 4, 5, 6], optionsOf);
-    for (const node of nodes) node.core.belonging.begin();
+    for (const node of nodes) node.core.formation.begin();
     await site.run(5);
     await site.put(nodes[0], 'left');
     await site.put(nodes[5], 'right');

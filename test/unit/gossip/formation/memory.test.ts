@@ -1,8 +1,8 @@
 import { beforeEach, expect, it } from 'vitest';
-import { ClusterMemory } from '../../../../src/gossip/belonging/memory.js';
+import { ClusterMemory } from '../../../../src/gossip/formation/memory.js';
 import { NO_IDENTITY } from '../../../../src/gossip/peers/identity.js';
 import type { Self } from '../../../../src/gossip/peers/self.js';
-import { entryOf, FakeClusterFile, FakeSeeds, meet } from '../../../support/belonging.js';
+import { entryOf, FakeClusterFile, FakeSeeds, meet } from '../../../support/formation.js';
 import { GossipBench, IDENTITY, infoOf, SELF } from '../../../support/gossip-bench.js';
 import { RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
@@ -55,7 +55,7 @@ it('warns once about an unwritable disk, and retries after each round until the 
   const rounds = async (count: number): Promise<number> => {
     const before = file.writes.length;
     for (let round = 0; round < count; round++) {
-      bench.gossip.belonging.look();
+      bench.gossip.formation.look();
       await bench.clock.run(0);
     }
     return file.writes.length - before;

@@ -1,7 +1,7 @@
 import type { HostPort, Seed } from '../../src/gossip/basics/address.js';
-import type { ClusterFile, ClusterRecord } from '../../src/gossip/belonging/memory.js';
-import type { RosterEntry } from '../../src/gossip/belonging/roster.js';
-import type { ConfiguredSeeds, SeedFinding, SeedRefusal } from '../../src/gossip/belonging/seed-book.js';
+import type { ClusterFile, ClusterRecord } from '../../src/gossip/formation/memory.js';
+import type { RosterEntry } from '../../src/gossip/formation/roster.js';
+import type { ConfiguredSeeds, SeedFinding, SeedRefusal } from '../../src/gossip/formation/seed-book.js';
 import type { MemberTable } from '../../src/gossip/peers/member-table.js';
 import type { NodeInfo, OtherCluster } from '../../src/gossip/wire/message.js';
 

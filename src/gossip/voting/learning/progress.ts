@@ -43,11 +43,11 @@ export interface Term extends Known {
 }
 
 /** Whether a list names this process, only an earlier process with its data directory, or neither. */
-export type Seat = 'own' | 'inherited' | 'none';
+export type ListEntry = 'own' | 'inherited' | 'none';
 
-export interface Standing {
-  readonly seat: Seat;
-  /** The last two terms, the latest first. If the node has a seat, the first is its term under the current list. */
+export interface Progress {
+  readonly entry: ListEntry;
+  /** The last two terms, the latest first. If the list names the node, the first is its term under the current list. */
   readonly terms: readonly Term[];
   /** Number of rival voters that the node has yet to learn from. */
   readonly merges: number;
@@ -57,8 +57,8 @@ export interface Standing {
   readonly votingSinceMs: number;
 }
 
-export const NEW_NODE: Standing = {
-  seat: 'none',
+export const NEW_NODE: Progress = {
+  entry: 'none',
   terms: [],
   merges: 0,
   rivalBlocks: Blocks.NONE,
@@ -67,12 +67,12 @@ export const NEW_NODE: Standing = {
 
 /**
  * - `outside`: the node isn't on the list.
- * - `standing-in`: the list names its previous process. It only teaches, and votes on the next list.
+ * - `restarted`: the list names its previous process. It only teaches, and votes on the next list.
  * - `learning`: it is a new voter that doesn't have the values yet.
  * - `merging`: it is learning from the voters of a rival list.
  * - `voting`: it votes and answers quorum reads. Keys may still be blocked for claims.
  */
-export type Phase = 'outside' | 'standing-in' | 'learning' | 'merging' | 'voting';
+export type Phase = 'outside' | 'restarted' | 'learning' | 'merging' | 'voting';
 
 /**
  * - `restored`: the node has resumed with the list in its data directory.
@@ -80,9 +80,9 @@ export type Phase = 'outside' | 'standing-in' | 'learning' | 'merging' | 'voting
  * - `learned`: `GapFiller` has updated the current term.
  * - `rival-met`, `rival-taught`, `rival-done`: the steps of learning from one voter of a rival list.
  */
-export type StandingEvent =
-  | { readonly kind: 'restored'; readonly list: VoterList; readonly seat: Seat; readonly scopes: Scopes }
-  | { readonly kind: 'listed'; readonly list: VoterList; readonly seat: Seat; readonly isRival: boolean }
+export type ProgressEvent =
+  | { readonly kind: 'restored'; readonly list: VoterList; readonly entry: ListEntry; readonly scopes: Scopes }
+  | { readonly kind: 'listed'; readonly list: VoterList; readonly entry: ListEntry; readonly isRival: boolean }
   | { readonly kind: 'learned'; readonly term: Term }
   | { readonly kind: 'rival-met' | 'rival-done' }
   | { readonly kind: 'rival-taught'; readonly blocks: Blocks };
@@ -92,7 +92,7 @@ export type StandingEvent =
  * - `save`: write the list and the blocks to the data directory.
  * - `announce`: learning has ended, so review the list and log any block.
  */
-export type StandingEffect = 'learn' | 'save' | 'announce';
+export type ProgressEffect = 'learn' | 'save' | 'announce';
 
 /** The facts that a transition reads besides its event. */
 export interface Situation {
@@ -106,74 +106,74 @@ export interface Situation {
 }
 
 export interface Transition {
-  readonly standing: Standing;
-  readonly effects: readonly StandingEffect[];
+  readonly progress: Progress;
+  readonly effects: readonly ProgressEffect[];
 }
 
-export function nextStanding(standing: Standing, event: StandingEvent, now: Situation): Transition {
+export function nextProgress(progress: Progress, event: ProgressEvent, now: Situation): Transition {
   switch (event.kind) {
     case 'restored':
-      return restored(standing, event, now);
+      return restored(progress, event, now);
     case 'listed':
-      return listed(standing, event, now);
+      return listed(progress, event, now);
     case 'learned':
-      return learned(standing, event.term);
+      return learned(progress, event.term);
     case 'rival-met':
-      return { standing: { ...standing, merges: standing.merges + 1 }, effects: [] };
+      return { progress: { ...progress, merges: progress.merges + 1 }, effects: [] };
     case 'rival-taught':
-      return { standing: { ...standing, rivalBlocks: standing.rivalBlocks.or(event.blocks) }, effects: [] };
+      return { progress: { ...progress, rivalBlocks: progress.rivalBlocks.or(event.blocks) }, effects: [] };
     case 'rival-done':
-      return progressed({ ...standing, merges: standing.merges - 1, votingSinceMs: now.clusterMs });
+      return progressed({ ...progress, merges: progress.merges - 1, votingSinceMs: now.clusterMs });
   }
 }
 
 /** The previous process's values are gone, and its record says when its decisions expire. */
 function restored(
-  standing: Standing,
-  { list, seat, scopes: { current = 'share', previous } }: StandingEvent & { readonly kind: 'restored' },
+  progress: Progress,
+  { list, entry, scopes: { current = 'share', previous } }: ProgressEvent & { readonly kind: 'restored' },
   now: Situation,
 ): Transition {
   const saved = { ...worstCaseUnder(list, now.monotonicMs), blocks: now.formerBlocks, cover: undefined };
   const before = { ...list, number: list.number - 1, voters: list.former };
   const term: Term = { ...saved, list, scope: current, isLearning: current === 'votes' };
   const terms = [
-    ...(seat === 'none' ? [] : [term]),
+    ...(entry === 'none' ? [] : [term]),
     ...(previous === undefined ? [] : [{ ...saved, list: before, scope: previous, isLearning: false }]),
   ];
-  return { standing: { ...standing, seat, terms }, effects: seat !== 'none' && term.isLearning ? ['learn'] : [] };
+  return { progress: { ...progress, entry, terms }, effects: entry !== 'none' && term.isLearning ? ['learn'] : [] };
 }
 
 function listed(
-  standing: Standing,
-  { list, seat, isRival }: StandingEvent & { readonly kind: 'listed' },
+  progress: Progress,
+  { list, entry, isRival }: ProgressEvent & { readonly kind: 'listed' },
   now: Situation,
 ): Transition {
   const isBegun = list.former.length === 0 && list.era.losses > 0;
   // A wait for old claims carries over from a rival list.
-  const carried = isRival ? standing.terms.find(({ isLearning }) => !isLearning)?.blocks : undefined;
-  const rivalBlocks = (isBegun ? Blocks.NONE : standing.rivalBlocks).or(carried ?? Blocks.NONE);
-  if (seat === 'none') return { standing: { ...standing, seat, rivalBlocks }, effects: ['save'] };
-  const term = termUnder(standing, list, seat, now);
-  const votingSinceMs = seat === 'own' && term.keptCover === undefined ? now.clusterMs : standing.votingSinceMs;
+  const carried = isRival ? progress.terms.find(({ isLearning }) => !isLearning)?.blocks : undefined;
+  const rivalBlocks = (isBegun ? Blocks.NONE : progress.rivalBlocks).or(carried ?? Blocks.NONE);
+  if (entry === 'none') return { progress: { ...progress, entry, rivalBlocks }, effects: ['save'] };
+  const term = termUnder(progress, list, entry, now);
+  const votingSinceMs = entry === 'own' && term.keptCover === undefined ? now.clusterMs : progress.votingSinceMs;
   return {
-    standing: { ...standing, seat, terms: [term, ...standing.terms.slice(0, 1)], rivalBlocks, votingSinceMs },
+    progress: { ...progress, entry, terms: [term, ...progress.terms.slice(0, 1)], rivalBlocks, votingSinceMs },
     effects: term.isLearning ? ['learn', 'save'] : ['save'],
   };
 }
 
-function termUnder(standing: Standing, list: VoterList, seat: Seat, now: Situation): Term {
-  const [last] = standing.terms;
+function termUnder(progress: Progress, list: VoterList, entry: ListEntry, now: Situation): Term {
+  const [last] = progress.terms;
   const before = last !== undefined && list.former.length > 0 && follows(last.list, list) ? last : undefined;
   const knowsPast = before !== undefined && before.scope !== 'votes';
   const hasShare = knowsPast && keptUnder(byNode(before.list), byNode(list)) === 'all';
-  const own = seat === 'own' && standing.seat === 'own' ? before : undefined;
+  const own = entry === 'own' && progress.entry === 'own' ? before : undefined;
   return {
     list,
     ...worstCaseUnder(list, now.monotonicMs),
     ...keptFrom(knowsPast ? own : undefined, list),
     blocks: before?.blocks ?? now.formerBlocks,
     scope: hasShare ? 'share' : 'votes',
-    isLearning: seat === 'own' || !hasShare,
+    isLearning: entry === 'own' || !hasShare,
     gaps: own && gapsAfter(own, now),
   };
 }
@@ -200,24 +200,24 @@ function gapsAfter({ list, gaps, scope, blocks, isLearning }: Term, now: Situati
   return withVotesOf(withList(earlier, list.voters), now.instance);
 }
 
-function learned(standing: Standing, term: Term): Transition {
-  const [before, ...earlier] = standing.terms;
-  const next = { ...standing, terms: [term, ...earlier] };
+function learned(progress: Progress, term: Term): Transition {
+  const [before, ...earlier] = progress.terms;
+  const next = { ...progress, terms: [term, ...earlier] };
   const isSame = term.blocks === before?.blocks && term.scope === before.scope && term.isLearning === before.isLearning;
-  return isSame ? { standing: next, effects: [] } : progressed(next);
+  return isSame ? { progress: next, effects: [] } : progressed(next);
 }
 
-function progressed(standing: Standing): Transition {
-  return { standing, effects: isLearning(standing) ? ['save'] : ['save', 'announce'] };
+function progressed(progress: Progress): Transition {
+  return { progress, effects: isLearning(progress) ? ['save'] : ['save', 'announce'] };
 }
 
 /** Returns the term under the current list. */
-export function termOf({ seat, terms }: Standing): Term | undefined {
-  return seat === 'none' ? undefined : terms[0];
+export function termOf({ entry, terms }: Progress): Term | undefined {
+  return entry === 'none' ? undefined : terms[0];
 }
 
-export function isLearning(standing: Standing): boolean {
-  return termOf(standing)?.isLearning === true || standing.merges > 0;
+export function isLearning(progress: Progress): boolean {
+  return termOf(progress)?.isLearning === true || progress.merges > 0;
 }
 
 /** The cover that the node votes with, or `undefined` if it can't vote yet. */
@@ -225,25 +225,25 @@ export function coverOf(term: Term | undefined): Cover | undefined {
   return term?.cover ?? term?.keptCover;
 }
 
-export function phaseOf(standing: Standing): Phase {
-  const term = termOf(standing);
+export function phaseOf(progress: Progress): Phase {
+  const term = termOf(progress);
   if (term === undefined) return 'outside';
-  if (standing.seat === 'inherited') return 'standing-in';
-  if (standing.merges > 0) return 'merging';
+  if (progress.entry === 'inherited') return 'restarted';
+  if (progress.merges > 0) return 'merging';
   return coverOf(term) ? 'voting' : 'learning';
 }
 
 /** Returns the keys on which the node must grant no claim. */
-export function blocksOf(standing: Standing): Blocks {
-  const term = standing.seat === 'own' ? termOf(standing) : undefined;
+export function blocksOf(progress: Progress): Blocks {
+  const term = progress.entry === 'own' ? termOf(progress) : undefined;
   const own = term?.keptCover || term?.scope === 'all' ? term.blocks : term?.guess;
-  return (own ?? Blocks.NONE).or(standing.rivalBlocks);
+  return (own ?? Blocks.NONE).or(progress.rivalBlocks);
 }
 
 const BEST_FIRST: readonly Cover[] = ['whole', 'share', 'lacking'];
 
 /** Combines the node's terms under the list before `list` and under later lists. */
-export function knownBefore({ terms }: Standing, list: VoterList): Known | undefined {
+export function knownBefore({ terms }: Progress, list: VoterList): Known | undefined {
   const isRecent = ({ list: other, scope }: Term): boolean =>
     follows(other, list) ||
     (compareEras(other.era, list.era) === 0 && other.number >= list.number && scope !== 'votes');

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Comeback } from '../../../../src/gossip/belonging/comeback.js';
+import { Comeback } from '../../../../src/gossip/formation/comeback.js';
 
 /** Returns the seconds in `[from, until)` at which a check is due. */
 function checks(comeback: Comeback, from: number, until: number, isCutOff = false): number[] {

@@ -1,16 +1,16 @@
 import { expect, test } from 'vitest';
 import {
-  BELONGING_EVENTS,
-  BELONGING_STATES,
-  type BelongingState,
-  belongingTransition,
+  FORMATION_EVENTS,
+  FORMATION_STATES,
+  type FormationState,
+  formationTransition,
   isSettled,
-} from '../../../../src/gossip/belonging/state.js';
+} from '../../../../src/gossip/formation/state.js';
 
 const STARTING = { arrived: 'member, settle', started: 'provisional, settle', undialable: 'unattached, attach' };
 
 /** The expected next state and action for each event. Events without an effect are left out. */
-const EFFECTS: Readonly<Record<BelongingState, Readonly<Record<string, string>>>> = {
+const EFFECTS: Readonly<Record<FormationState, Readonly<Record<string, string>>>> = {
   seeking: { ...STARTING, recalled: 'returning' },
   returning: STARTING,
   provisional: {
@@ -30,18 +30,18 @@ const EFFECTS: Readonly<Record<BelongingState, Readonly<Record<string, string>>>
   transient: { dialable: 'seeking, rejoin' },
 };
 
-const TRANSITIONS = BELONGING_STATES.flatMap((from) =>
-  BELONGING_EVENTS.map((event) => ({ from, event, ...belongingTransition(from, event) })),
+const TRANSITIONS = FORMATION_STATES.flatMap((from) =>
+  FORMATION_EVENTS.map((event) => ({ from, event, ...formationTransition(from, event) })),
 );
 
-test.each(BELONGING_STATES)('%s reacts to the listed events and ignores the rest', (state) => {
+test.each(FORMATION_STATES)('%s reacts to the listed events and ignores the rest', (state) => {
   const effects = TRANSITIONS.filter(({ from, to, action }) => from === state && (to !== from || action !== undefined));
   const found = effects.map(({ event, to, action }) => [event, action === undefined ? to : `${to}, ${action}`]);
   expect(Object.fromEntries(found)).toEqual(EFFECTS[state]);
 });
 
 test('a node is unsettled only while it looks for its cluster or its first parent', () => {
-  expect(BELONGING_STATES.filter((state) => !isSettled(state))).toEqual(['seeking', 'returning', 'unattached']);
+  expect(FORMATION_STATES.filter((state) => !isSettled(state))).toEqual(['seeking', 'returning', 'unattached']);
 });
 
 test('a settled node becomes unsettled only if it was attached and can now be a member', () => {

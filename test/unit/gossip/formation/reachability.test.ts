@@ -6,7 +6,7 @@ import {
   OLD_ADDRESS_MS,
   Reachability,
   YOUNG_MS,
-} from '../../../../src/gossip/belonging/reachability.js';
+} from '../../../../src/gossip/formation/reachability.js';
 import { Peers } from '../../../../src/gossip/peers/peers.js';
 import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import { SELF } from '../../../support/gossip-bench.js';

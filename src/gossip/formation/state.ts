@@ -9,7 +9,7 @@
  * - `unattached`: it accepts no inbound connections and hasn't had a parent yet.
  * - `transient`: it accepts no inbound connections. From here on, the tree keeps it attached.
  */
-export const BELONGING_STATES = [
+export const FORMATION_STATES = [
   'seeking',
   'returning',
   'provisional',
@@ -18,7 +18,7 @@ export const BELONGING_STATES = [
   'unattached',
   'transient',
 ] as const;
-export type BelongingState = (typeof BELONGING_STATES)[number];
+export type FormationState = (typeof FORMATION_STATES)[number];
 
 /**
  * - `recalled`: the node's seeds have changed and lead to no cluster, so it falls back on its data directory.
@@ -32,7 +32,7 @@ export type BelongingState = (typeof BELONGING_STATES)[number];
  * - `dialable`: a later check has shown that they can.
  * - `attached`: a parent accepted it.
  */
-export const BELONGING_EVENTS = [
+export const FORMATION_EVENTS = [
   'recalled',
   'arrived',
   'started',
@@ -45,7 +45,7 @@ export const BELONGING_EVENTS = [
   'dialable',
   'attached',
 ] as const;
-export type BelongingEvent = (typeof BELONGING_EVENTS)[number];
+export type FormationEvent = (typeof FORMATION_EVENTS)[number];
 
 /**
  * - `settle`: announce that this node has found its cluster, and release the writes that were held back.
@@ -53,27 +53,27 @@ export type BelongingEvent = (typeof BELONGING_EVENTS)[number];
  * - `attach`: stop being a member and look for a parent.
  * - `rejoin`: leave the parent and look for the cluster as a member.
  */
-export type BelongingAction = 'settle' | 'catch-up' | 'attach' | 'rejoin';
+export type FormationAction = 'settle' | 'catch-up' | 'attach' | 'rejoin';
 
-export interface BelongingTransition {
-  readonly to: BelongingState;
-  readonly action?: BelongingAction;
+export interface FormationTransition {
+  readonly to: FormationState;
+  readonly action?: FormationAction;
 }
 
 /** The transitions out of one state. Unlisted events are ignored. */
-type BelongingTransitions = Readonly<Partial<Record<BelongingEvent, BelongingTransition>>>;
+type FormationTransitions = Readonly<Partial<Record<FormationEvent, FormationTransition>>>;
 
-const STARTING: BelongingTransitions = {
+const STARTING: FormationTransitions = {
   arrived: { to: 'member', action: 'settle' },
   started: { to: 'provisional', action: 'settle' },
   undialable: { to: 'unattached', action: 'attach' },
 };
 
-const TO_TRANSIENT: BelongingTransition = { to: 'transient', action: 'attach' };
+const TO_TRANSIENT: FormationTransition = { to: 'transient', action: 'attach' };
 
-const REJOIN: BelongingTransition = { to: 'seeking', action: 'rejoin' };
+const REJOIN: FormationTransition = { to: 'seeking', action: 'rejoin' };
 
-const TABLE: Readonly<Record<BelongingState, BelongingTransitions>> = {
+const TABLE: Readonly<Record<FormationState, FormationTransitions>> = {
   seeking: { ...STARTING, recalled: { to: 'returning' } },
   returning: STARTING,
   provisional: {
@@ -97,11 +97,11 @@ const TABLE: Readonly<Record<BelongingState, BelongingTransitions>> = {
   transient: { dialable: REJOIN },
 };
 
-export function belongingTransition(state: BelongingState, event: BelongingEvent): BelongingTransition {
+export function formationTransition(state: FormationState, event: FormationEvent): FormationTransition {
   return TABLE[state][event] ?? { to: state };
 }
 
 /** Whether a node in this state has found its cluster. The node isn't ready until it has. */
-export function isSettled(state: BelongingState): boolean {
+export function isSettled(state: FormationState): boolean {
   return state !== 'seeking' && state !== 'returning' && state !== 'unattached';
 }

@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Seed } from '../../../../src/gossip/basics/address.js';
-import type { SeedBook } from '../../../../src/gossip/belonging/seed-book.js';
+import type { SeedBook } from '../../../../src/gossip/formation/seed-book.js';
 import type { BootstrapOutcome } from '../../../../src/gossip/ports/transport.js';
-import { evict, foundClosed, meet, otherCluster, seedOf } from '../../../support/belonging.js';
+import { evict, foundClosed, meet, otherCluster, seedOf } from '../../../support/formation.js';
 import { GossipBench, infoOf, SELF } from '../../../support/gossip-bench.js';
 
 const [A, B] = [seedOf('a'), seedOf('b')];
@@ -14,7 +14,7 @@ beforeEach(() => {
   bench = new GossipBench();
   // An answer to a probe would bring an evicted member back.
   bench.transport.onSend = () => new Promise(() => undefined);
-  book = bench.gossip.belonging.book;
+  book = bench.gossip.formation.book;
 });
 
 afterEach(() => bench.gossip.stop());

@@ -4,8 +4,8 @@ import {
   SILENT_PERIODS,
   UNREACHABLE_PERIODS,
   UNREACHED_WARNING,
-} from '../../../../src/gossip/belonging/address-watch.js';
-import { FakeSeeds } from '../../../support/belonging.js';
+} from '../../../../src/gossip/formation/address-watch.js';
+import { FakeSeeds } from '../../../support/formation.js';
 import { answerOf, GossipBench, infoOf, SELF } from '../../../support/gossip-bench.js';
 
 let bench: GossipBench;
@@ -47,7 +47,7 @@ async function open({ isFixed = false, isEarlier = false, seen }: Setting = {}):
     return { kind: 'joined', answer };
   };
   await bench.verify(...Object.keys(reach).map((id) => infoOf(id, { incarnation: 5 })));
-  bench.gossip.belonging.look();
+  bench.gossip.formation.look();
   bench.gossip.start();
   await run(1);
 }
@@ -117,8 +117,8 @@ describe('a member that chooses its address', () => {
 
   test('tries an address at which a joiner has dialled it, if the port is its own', async () => {
     await open();
-    bench.gossip.belonging.addressCheck.dialledAt({ host: 'mapped.test', port: 9000 });
-    bench.gossip.belonging.addressCheck.dialledAt({ host: 'published.test', port: 8080 });
+    bench.gossip.formation.addressCheck.dialledAt({ host: 'mapped.test', port: 9000 });
+    bench.gossip.formation.addressCheck.dialledAt({ host: 'published.test', port: 8080 });
     allReach('mapped.test', 'published.test');
     await run(NOTICED_S);
     expect(SELF.address.host).toBe('published.test');
@@ -149,9 +149,9 @@ describe('a member that chooses its address', () => {
     await run(NOTICED_S);
     expect(problem()).toMatch(/cannot reach this node at self\.test:8080 or any other/);
     await run(UNREACHABLE_PERIODS - NOTICED_S);
-    expect(bench.gossip.belonging.state).toBe('member');
+    expect(bench.gossip.formation.state).toBe('member');
     await run(3 * NOTICED_S);
-    expect(bench.gossip.belonging.state).toBe('transient');
+    expect(bench.gossip.formation.state).toBe('transient');
     expect(bench.log.messages('warn').filter((line) => line === UNREACHED_WARNING)).toHaveLength(1);
   });
 
@@ -164,14 +164,14 @@ describe('a member that chooses its address', () => {
     allReach();
     await run(UNREACHABLE_PERIODS + 3 * NOTICED_S);
     expect(bench.gossip.voters.leave).toHaveBeenCalledOnce();
-    expect([bench.gossip.belonging.state, problem()]).toEqual(['member', undefined]);
+    expect([bench.gossip.formation.state, problem()]).toEqual(['member', undefined]);
   });
 
   test('stays a member if it is only cut off', async () => {
     await open();
     reach = {};
     await run(3 * UNREACHABLE_PERIODS);
-    expect([bench.gossip.belonging.state, problem()]).toEqual(['member', undefined]);
+    expect([bench.gossip.formation.state, problem()]).toEqual(['member', undefined]);
   });
 });
 
@@ -180,7 +180,7 @@ describe('a member with a fixed address', () => {
     await open({ isFixed: true, seen: 'public.test' });
     allReach('public.test');
     await run(3 * UNREACHABLE_PERIODS);
-    expect([SELF.address.host, bench.gossip.belonging.state]).toEqual(['self.test', 'member']);
+    expect([SELF.address.host, bench.gossip.formation.state]).toEqual(['self.test', 'member']);
     expect(problem()).toMatch(/self\.test:8080.*--address \(public\.test works\)/);
     allReach('self.test');
     await run(1);

@@ -7,8 +7,8 @@ import type { Timer } from '../ports/ports.js';
 import { ceilingMs, Ticker } from '../ports/timers.js';
 import { isIn } from '../wire/voter-list.js';
 import type { AddressCheck } from './address-check.js';
-import type { Belonging } from './belonging.js';
 import { Comeback } from './comeback.js';
+import type { Formation } from './formation.js';
 import type { Reachability } from './reachability.js';
 
 /** The following times are in probe periods. A member gets a PING every second period. */
@@ -34,8 +34,8 @@ interface Failure {
 }
 
 export interface AddressWatchParts {
-  readonly belonging: Pick<
-    Belonging,
+  readonly formation: Pick<
+    Formation,
     'actions' | 'isSettled' | 'isOnTrial' | 'hasMetCluster' | 'attachment' | 'dialable'
   >;
   readonly reachability: Reachability;
@@ -43,8 +43,8 @@ export interface AddressWatchParts {
   /** `undefined` if the address is fixed. */
   readonly addresses: OwnAddresses | undefined;
   readonly periodMs: number;
-  /** Gives this node's seat away. Resolves with false if the voters need it, or if `isWanted` has turned false. */
-  readonly giveUpSeat: (signal: AbortSignal, isWanted: () => boolean) => Promise<boolean>;
+  /** Gives this node's vote away. Resolves with false if the voters need it, or if `isWanted` has turned false. */
+  readonly giveUpVote: (signal: AbortSignal, isWanted: () => boolean) => Promise<boolean>;
   /** Called after each failed check of this member's address, and when the outage ends. */
   readonly onUnreachable: () => void;
 }
@@ -92,7 +92,7 @@ export class AddressWatch {
     peers.members.subscribe(({ kind, member }) => {
       if (kind === 'verified' && this.#isUnprovenFor(member)) this.#lookSoon();
     });
-    parts.belonging.actions.subscribe((action) => {
+    parts.formation.actions.subscribe((action) => {
       if (action === 'attach') this.#comeback.attached(ports.clock.monotonicMs(), this.#hasBeenMember);
     });
   }
@@ -148,8 +148,8 @@ export class AddressWatch {
 
   async #look(): Promise<void> {
     if (this.#isLooking || this.#peers.serving.isDraining) return;
-    const { reachability, belonging } = this.#parts;
-    const isAttached = belonging.attachment() !== undefined;
+    const { reachability, formation } = this.#parts;
+    const isAttached = formation.attachment() !== undefined;
     if (isAttached && !reachability.isUndialable) return this.stop();
     this.#isLooking = true;
     this.#readInterfaces();
@@ -174,10 +174,10 @@ export class AddressWatch {
   }
 
   async #lookAsMember(): Promise<void> {
-    const { belonging, reachability, check, periodMs } = this.#parts;
+    const { formation, reachability, check, periodMs } = this.#parts;
     const { signal } = this.#running;
     const nowMs = this.#ports.clock.monotonicMs();
-    this.#hasBeenMember ||= belonging.isSettled && !reachability.isOpen;
+    this.#hasBeenMember ||= formation.isSettled && !reachability.isOpen;
     if (this.#hasFailedToDial(nowMs)) return reachability.giveUp('outbound');
     if (!this.#isInDoubt(nowMs) || nowMs < this.#nextCheckMs) return;
     const result = await check.ask(this.#nextPeers(), signal);
@@ -195,7 +195,7 @@ export class AddressWatch {
   }
 
   async #failed(askedMs: number, works: string | undefined, signal: AbortSignal): Promise<void> {
-    const { reachability, check, periodMs, giveUpSeat } = this.#parts;
+    const { reachability, check, periodMs, giveUpVote } = this.#parts;
     const known = this.#currentFailure;
     const sinceMs = known?.sinceMs ?? askedMs;
     this.#failure = { sinceMs, works };
@@ -204,24 +204,24 @@ export class AddressWatch {
       this.#ports.log.warn(UNREACHED_WARNING, { address: formatHostPort(this.#peers.self.address) });
     const mayAttach = reachability.isChecked && check.mayMove && askedMs - sinceMs >= UNREACHABLE_PERIODS * periodMs;
     const isStillFailing = (): boolean => this.#currentFailure !== undefined && !signal.aborted;
-    if (mayAttach && (await giveUpSeat(signal, isStillFailing))) reachability.giveUp('inbound');
+    if (mayAttach && (await giveUpVote(signal, isStillFailing))) reachability.giveUp('inbound');
   }
 
   async #lookAsAttached(): Promise<void> {
-    const { belonging, check } = this.#parts;
+    const { formation, check } = this.#parts;
     const { signal } = this.#running;
-    const { isCutOff = true, parentAt, checkers = [] } = belonging.attachment() ?? {};
+    const { isCutOff = true, parentAt, checkers = [] } = formation.attachment() ?? {};
     if (!this.#comeback.isDue(this.#ports.clock.monotonicMs(), isCutOff)) return;
     // The parent may run an earlier release, which can't tell this node its public address.
     const [other] = this.#inTurn(checkers.filter((address) => this.#peers.members.roots.trusts(address)));
     const peers = [parentAt, isCutOff ? undefined : other, ...check.judges].filter((peer) => peer !== undefined);
     const result = await check.ask(distinctHostPorts(peers), signal);
     // If only attached nodes answer, they may start a first cluster together, but not a second one.
-    if (result.kind !== 'confirmed' || (belonging.hasMetCluster && !result.byMember)) return;
+    if (result.kind !== 'confirmed' || (formation.hasMetCluster && !result.byMember)) return;
     if (this.#peers.serving.isDraining) return;
     this.#hasBeenMember = true;
     this.#undialableMs = undefined;
-    belonging.dialable(parentAt);
+    formation.dialable(parentAt);
   }
 
   #isInDoubt(nowMs: number): boolean {
@@ -237,11 +237,11 @@ export class AddressWatch {
     return !this.#parts.reachability.wasReachedFromElsewhere && this.#mayAsk(member) && this.#isElsewhere(member);
   }
 
-  /** Whether this node has no seat, and for a while has been unable to dial most of the members that contact it. */
+  /** Whether this node has no vote, and for a while has been unable to dial most of the members that contact it. */
   #hasFailedToDial(nowMs: number): boolean {
     const { self, members, voters } = this.#peers;
-    const { belonging, reachability, periodMs } = this.#parts;
-    const isNewcomer = belonging.isOnTrial || (voters.list !== undefined && !isIn(voters.list.voters, self));
+    const { formation, reachability, periodMs } = this.#parts;
+    const isNewcomer = formation.isOnTrial || (voters.list !== undefined && !isIn(voters.list.voters, self));
     const counts = (member: Member): boolean =>
       supports(member, 'membership') && !member.extension.seeking && members.roots.decides(member);
     const all = isNewcomer && reachability.isChecked ? [...members.all()].filter(counts) : [];

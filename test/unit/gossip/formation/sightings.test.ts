@@ -1,6 +1,6 @@
 import { beforeEach, expect, it } from 'vitest';
-import { Sightings } from '../../../../src/gossip/belonging/sightings.js';
-import { seedOf } from '../../../support/belonging.js';
+import { Sightings } from '../../../../src/gossip/formation/sightings.js';
+import { seedOf } from '../../../support/formation.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
