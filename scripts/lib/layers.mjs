@@ -43,10 +43,12 @@ export const FLOORS = [
   'basics',
   'wire',
   'ports',
+  'state',
   'peers',
   'membership',
   'formation',
   'replication',
   'voting',
+  'calls',
   'topology',
 ];

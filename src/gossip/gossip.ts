@@ -1,4 +1,7 @@
 import { type HostPort, sameHostPort } from './basics/address.js';
+import { AttachedBackend } from './calls/attached-backend.js';
+import { Calls } from './calls/calls.js';
+import { MemberBackend } from './calls/member-backend.js';
 import { AddressWatch } from './formation/address-watch.js';
 import { Formation, type FormationStart } from './formation/formation.js';
 import { Membership, type MembershipOptions } from './membership/membership.js';
@@ -15,7 +18,6 @@ import { Peers } from './peers/peers.js';
 import type { Roots } from './peers/roots.js';
 import { isForeign, refute, type Self, selfInfo } from './peers/self.js';
 import { countMessages, type MessageCounters, SEND_TIMEOUT_MS } from './peers/sender.js';
-import type { Serving } from './peers/serving.js';
 import type { SilentPeers } from './peers/silent-peers.js';
 import { finalTombstone, tombstoneFor } from './peers/tombstones.js';
 import { speakerOf, type VolunteerFilter } from './peers/volunteer-filter.js';
@@ -23,7 +25,7 @@ import type { VoterTable } from './peers/voter-table.js';
 import type { EventQueue } from './ports/event-queue.js';
 import type { GossipPorts } from './ports/gossip-ports.js';
 import type { Uplink } from './ports/uplink.js';
-import { Lookups } from './replication/lookups.js';
+import { MemberLookups } from './replication/member-lookups.js';
 import { HintedHandoff } from './replication/older/hinted-handoff.js';
 import { OlderNodes } from './replication/older/older-nodes.js';
 import { QuorumReader } from './replication/quorum-reader.js';
@@ -38,6 +40,7 @@ import { ProxyWriter } from './replication/writes/proxy-writer.js';
 import { Applier, Receiver } from './replication/writes/receiver.js';
 import { Spreader } from './replication/writes/spreader.js';
 import { Writer, type WriterOptions } from './replication/writes/writer.js';
+import type { OwnState } from './state/own-state.js';
 import { JoinAdmission } from './topology/join-admission.js';
 import type { JoinTokens } from './topology/join-tokens.js';
 import { Joiner } from './topology/joiner.js';
@@ -103,15 +106,14 @@ export class Gossip {
   /** On an open network, these two keep volunteers and attached nodes from doing more than a client could. */
   readonly filter: VolunteerFilter;
   readonly volunteers: VolunteerRequests;
-  /** Writes values, and waits for the quorum. */
-  readonly writer: Writer;
-  /** Performs conditional writes and deletes. */
-  readonly conditional: ConditionalWriter;
+  /** Writes, reads, looks up and decides values, in either role. */
+  readonly calls: Calls;
+  /** Stores and spreads entries that are already decided. */
+  readonly writer: Pick<Writer, 'keep' | 'rush' | 'verdictAfter'>;
+  /** Lets a coordinator change counters and tasks. */
+  readonly conditional: Pick<ConditionalWriter, 'update' | 'finishVotes'>;
   /** Maintains the voter list. */
   readonly voters: ListChanger;
-  readonly reader: QuorumReader;
-  /** Answers plain reads while this node may lack values. */
-  readonly lookups: Lookups;
   readonly ttl: TtlLimits;
   /** Forwards the writes of attached nodes to the cluster. */
   readonly proxyWriter: ProxyWriter;
@@ -124,8 +126,6 @@ export class Gossip {
   readonly polls: Pick<Voting['polls'], 'hurryCommits'>;
   /** Sends requests to other replicas. */
   readonly replicaClient: ReplicaClient;
-  /** Set while this node is attached instead of being a member. */
-  uplink: Uplink | undefined;
   /** Keeps replicas in sync. */
   readonly repair: Repair;
   /** Sends this node's join requests. */
@@ -141,7 +141,7 @@ export class Gossip {
   readonly formation: Formation;
   /** Keeps running while this node is attached. */
   readonly addressWatch: AddressWatch;
-  readonly serving: Serving;
+  readonly state: OwnState;
   /** The operations that operators have requested. */
   readonly operations: OperationBook;
   /** Notifies members of operations and removals. */
@@ -158,6 +158,8 @@ export class Gossip {
   readonly #sync: TopologySync;
   readonly #applier: Applier;
   readonly #spreader: Spreader;
+  readonly #writer: Writer;
+  readonly #asMember: MemberBackend;
   readonly #received: MessageCounters;
 
   constructor(ports: GossipPorts, self: Self, options: GossipOptions, start?: FormationStart) {
@@ -172,7 +174,7 @@ export class Gossip {
     this.#membership = new Membership(ports, peers, options);
     const { rooms, operations } = this.#membership;
     this.rooms = rooms;
-    this.serving = peers.serving;
+    this.state = peers.state;
     this.operations = operations;
     this.notices = new Notices(ports.rng, peers, operations, this.#membership.updateSender);
     this.presence = this.#membership.presence;
@@ -193,10 +195,9 @@ export class Gossip {
     const client = new ReplicaClient(ports, peers, applier, options.timing);
     this.replicaClient = client;
     const hints = new HintedHandoff(ports, peers);
-    this.repair = new Repair(ports, peers, local, client, hints, options.replication, formation);
+    this.repair = new Repair(ports, peers, local, client, hints, options.replication);
     const voting = new Voting(ports, peers, client, formation, this.repair, {
       timeoutMs,
-      maxSeconds: options.ttl.maxSeconds,
       tagOf: options.tagOf,
       hashOf: options.hashOf,
       claimsFile: options.claimsFile,
@@ -207,43 +208,22 @@ export class Gossip {
     this.filter = peers.filter;
     this.volunteers = new VolunteerRequests(ports, peers, this.repair, voting.changer, this.ttl);
     this.quorums = new Quorums(peers, options);
-    this.lookups = new Lookups(ports, peers, {
-      client,
-      quorums: this.quorums,
-      repair: this.repair,
-      formation,
-      voters: voting.changer,
-      uplink: () => this.uplink,
-      isUnreachable: () => this.addressWatch.isUnreachable,
-    });
-    this.replica = new ReplicaHandler(
-      ports,
-      peers,
-      applier,
-      local,
-      voting.voters,
-      this.repair,
-      this.volunteers,
-      this.lookups,
-    );
+    const lookups = new MemberLookups(ports, peers, { client, quorums: this.quorums, voters: voting.changer });
+    this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters, this.volunteers);
     this.replication = options.replication;
     this.voterTable = peers.voters;
 
     const context = { peers, quorums: this.quorums };
-    this.reader = new QuorumReader(ports, timeoutMs, context, client, applier, voting, formation, this.repair);
+    const reader = new QuorumReader(ports, timeoutMs, context, client, applier, voting, formation);
     this.receiver = new Receiver(ports, peers, applier, voting.voters);
     this.older = new OlderNodes(ports, peers, this.receiver, this.repair, hints, timeoutMs);
     this.#spreader = new Spreader(ports, peers, this.repair, this.older, this.quorums, timeoutMs);
-    this.writer = new Writer(
-      ports,
-      options,
-      context,
-      applier,
-      this.repair,
-      this.#spreader,
-      formation,
-      this.conditional,
-    );
+    const writer = new Writer(ports, options, context, applier, this.repair, this.#spreader, formation);
+    this.writer = writer;
+    this.#writer = writer;
+    const shared = { state: this.state, conditional: voting.writer };
+    this.#asMember = new MemberBackend({ ...shared, writer, reader, lookups });
+    this.calls = new Calls(ports, options, { ...shared, formation, shortfall: applier.shortfall }, this.#asMember);
     this.proxyWriter = new ProxyWriter(ports, context, applier, this.#spreader, this.older, timeoutMs);
 
     this.addressWatch = new AddressWatch(ports, peers, {
@@ -251,6 +231,7 @@ export class Gossip {
       reachability: formation.reachability,
       check: formation.addressCheck,
       addresses: start?.addresses,
+      hasOwnAddress: start?.hasOwnAddress === true,
       periodMs: options.timing.periodMs,
       giveUpVote: (signal, isWanted) => this.voters.giveUpVote(signal, isWanted),
       onUnreachable: () => this.repair.shortfall.open(),
@@ -258,15 +239,15 @@ export class Gossip {
 
     const help = 'Gossip messages received, by type.';
     this.#received = countMessages(ports.metrics, 'repram_messages_received_total', help);
-    voting.replicas = this.writer;
+    voting.replicas = writer;
+    operations.changes.subscribe(() => this.state.reconcilers.wake());
     peers.sender.replies.subscribe((reply) => this.#receiveReply(reply));
     members.subscribe((event) => this.#memberChanged(event));
-    this.serving.removals.subscribe((tombstone) => this.#removed(tombstone));
+    this.state.removals.subscribe((tombstone) => this.#removed(tombstone));
     this.#membership.reunion.splits.subscribe(() => this.repair.merged());
     formation.addressCheck.moves.subscribe(() => this.become({}));
     formation.actions.subscribe((action) => {
       if (action === 'announce') this.become({});
-      if (action === 'catch-up') this.repair.catchUpAgain();
       if (action === 'compare') this.repair.merged();
     });
     this.#listen();
@@ -308,19 +289,20 @@ export class Gossip {
    * members and then forgets them. Never rejects.
    */
   async resign(uplink: Uplink): Promise<void> {
-    if (!this.lookups.isSure) this.repair.shortfall.open();
+    // Only a comparison that starts from now on may close the shortfall.
+    if (this.state.now.hasMissedWrites) this.repair.shortfall.open();
     // A member may have joined without a join request, because a root called it first.
     if (this.members.roots.isOpen && this.formation.isSettled && this.members.live().length > 0)
       this.#ports.clock.metRoots();
-    this.#goThrough(uplink);
+    this.calls.backend = new AttachedBackend(this.#ports, uplink, this.#writer, this.#applier);
     this.#quit();
     await this.leave();
-    if (this.uplink !== undefined) for (const { id } of this.members.live()) this.members.leave(id);
+    if (this.state.now.role === 'attached') for (const { id } of this.members.live()) this.members.leave(id);
   }
 
   /** Undoes `resign`. This node keeps its values, and the higher incarnation outranks its goodbye. */
   rejoin(): void {
-    this.#goThrough(undefined);
+    this.calls.backend = this.#asMember;
     this.#peers.self.leaving = undefined;
     this.members.forgetAbsent();
     this.start();
@@ -328,18 +310,12 @@ export class Gossip {
     this.become({});
   }
 
-  #goThrough(uplink: Uplink | undefined): void {
-    this.uplink = uplink;
-    this.ttl.isAttached = uplink !== undefined;
-    this.writer.goThrough(uplink);
-    this.reader.goThrough(uplink);
-    this.conditional.goThrough(uplink);
-  }
-
   /** Changes this node's role and announces the change with a higher incarnation. */
   become(change: Pick<Self, 'heldSlot' | 'learner' | 'rootListS' | 'maxTtlSeconds'>): void {
     const { self } = this.#peers;
     Object.assign(self, change);
+    this.members.reportRole();
+    this.state.reconcilers.wake();
     refute(self, self.incarnation);
     this.#membership.updateSender.alive(selfInfo(self));
   }
@@ -394,7 +370,7 @@ export class Gossip {
     if (message.from !== this.#peers.self.id && !this.isMisdirected(message))
       this.formation.reachability.heard(message);
     const { filter } = this;
-    if (this.uplink !== undefined || filter.trusts(filter.claimIn(message))) return this.#receive(message);
+    if (this.state.now.role === 'attached' || filter.trusts(filter.claimIn(message))) return this.#receive(message);
     const filtered = filter.message(message);
     if (typeof filtered === 'string') return filtered === 'ignored' ? OK : { kind: filtered };
     if ((filtered.type === 'PUT' || filtered.type === 'PUTS') && this.volunteers.isBehind) return { kind: 'early' };
@@ -410,9 +386,10 @@ export class Gossip {
     const { reachability, addressCheck } = this.formation;
     // The dial-back of an earlier release looks like an older node's probe, which an attached node must fail.
     const isEarlier = message.dialed === undefined;
-    if (this.uplink === undefined ? isEarlier : !addressCheck.isRunning) return undefined;
+    const isMember = this.state.now.role === 'member';
+    if (isMember ? isEarlier : !addressCheck.isRunning) return undefined;
     if (this.isMisdirected(message)) return { kind: 'misdirected' };
-    if (this.uplink === undefined) reachability.heard(message);
+    if (isMember) reachability.heard(message);
     return isEarlier ? OK : { kind: 'ok', reply: this.#peers.composer.barePong(message.from) };
   }
 

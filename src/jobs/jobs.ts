@@ -1,11 +1,10 @@
-import type { Gossip } from '../gossip/gossip.js';
 import type { Self } from '../gossip/peers/self.js';
 import { SEND_TIMEOUT_MS } from '../gossip/peers/sender.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Ports } from '../gossip/ports/ports.js';
 import type { StoreObserver } from '../gossip/ports/store.js';
 import { within } from '../gossip/ports/timers.js';
-import { PendingValues } from '../gossip/replication/writes/writer.js';
+import { PendingValues } from '../gossip/replication/writes/pending-values.js';
 import type { JsonObject } from '../gossip/wire/fields.js';
 import type { ReplicaReply, ReplicaRequest } from '../gossip/wire/requests.js';
 import { VOTE_TIMEOUT_MS } from '../gossip/wire/votes.js';
@@ -29,6 +28,7 @@ import { REPLY_MS, SINGLE_REPLY_MS } from './forwarding/coordinator-link.js';
 import { Forwarding } from './forwarding/forwarding.js';
 import { Gate } from './forwarding/gate.js';
 import { Tickets } from './forwarding/tickets.js';
+import type { JobsGossip } from './gossip.js';
 import { Queues } from './queues/queues.js';
 import { type IndexedStore, TaskIndex } from './queues/task-index.js';
 import { TaskKeys } from './queues/task-keys.js';
@@ -87,7 +87,7 @@ export class Jobs {
   readonly #gates: Partial<Record<JobCall['kind'], Gate>>;
   #running = 0;
 
-  constructor(ports: JobsPorts, self: Self, gossip: Gossip, options: JobsOptions) {
+  constructor(ports: JobsPorts, self: Self, gossip: JobsGossip, options: JobsOptions) {
     const { writeTimeoutMs, maxTtlSeconds, pingTimeoutMs, hasChildren } = options;
     const timeoutMs = writeTimeoutMs || SEND_TIMEOUT_MS;
     this.#clock = ports.clock;

@@ -130,6 +130,7 @@ function buildDataPlane(
         isFixture && config.httpPort === 0 && config.peers.length + sources.length === 0 && !platform.clusterFile,
       file: platform.clusterFile,
       checksReachability: config.inbound === 'auto',
+      hasOwnAddress: config.inbound === 'auto' && config.address !== OPTIONS.address.fallback,
       addresses:
         localNetwork && ownAddresses(config, { seeds: async () => knownSeeds(seeds), isCertified }, localNetwork),
       loopbackTrap: localNetwork && loopbackTrap(ports, config, boundIp, seeds, localNetwork),
@@ -152,7 +153,6 @@ function buildDataPlane(
 
   return {
     self,
-    hasOwnAddress: config.inbound === 'auto' && config.address !== OPTIONS.address.fallback,
     keys,
     tokens,
     ageBound,
@@ -173,7 +173,7 @@ function buildDataPlane(
       pingTimeoutMs: timing.timeoutMs,
       hasChildren: () => tree.substrate.children.length > 0,
     }),
-    serving: gossip.serving,
+    state: gossip.state,
     search,
     seeds,
     tree,

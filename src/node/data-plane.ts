@@ -1,9 +1,9 @@
 import type { Formation } from '../gossip/formation/formation.js';
 import type { Gossip } from '../gossip/gossip.js';
 import type { Self } from '../gossip/peers/self.js';
-import type { Serving } from '../gossip/peers/serving.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { TtlRange } from '../gossip/replication/ttl-limits.js';
+import type { OwnState } from '../gossip/state/own-state.js';
 import type { JoinTokens } from '../gossip/topology/join-tokens.js';
 import type { Jobs } from '../jobs/jobs.js';
 import type { SeedSearch } from '../omega/seed-search.js';
@@ -18,8 +18,6 @@ import type { HttpTransport } from './transport/http-transport.js';
 /** The parts that store values and keep the node in its cluster. They don't depend on the control plane. */
 export interface DataPlane {
   readonly self: Self;
-  /** Whether the operator configured the address that other nodes should dial. */
-  readonly hasOwnAddress: boolean;
   readonly keys: ClusterKeys;
   readonly tokens: JoinTokens;
   readonly ageBound: AgeBound;
@@ -29,7 +27,7 @@ export interface DataPlane {
   readonly transport: HttpTransport;
   readonly gossip: Gossip;
   readonly jobs: Jobs;
-  readonly serving: Serving;
+  readonly state: OwnState;
   readonly search: SeedSearch;
   readonly tree: TreeManager;
   readonly seeds: Seeds;

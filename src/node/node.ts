@@ -3,8 +3,9 @@
 import { type ConnectOptions, connect, type Repram } from '../client/index.js';
 import { formatHostPort, type HostPort } from '../gossip/basics/address.js';
 import { RepramError } from '../gossip/basics/error.js';
-import type { Clock, Log, Timer } from '../gossip/ports/ports.js';
+import type { Clock, Log } from '../gossip/ports/ports.js';
 import { within } from '../gossip/ports/timers.js';
+import { whyNotReady } from '../gossip/state/node-state.js';
 import { BRANCHES } from '../gossip/wire/key-space.js';
 import { createFetch } from './api-client/fetch.js';
 import { hasSeeds } from './config/checks.js';
@@ -43,7 +44,6 @@ import { firstSeeds } from './seeds/first-seeds.js';
 import { JoinTokenSource } from './seeds/join-token-source.js';
 import { SeedDomains } from './seeds/seed-domains.js';
 import { drainAndStop, NodeStop } from './shutdown.js';
-import { readinessOf } from './status/readiness.js';
 import { PeerTls } from './tls/peer-tls.js';
 import { resolveName } from './transport/dialing.js';
 import { ForwardProxy } from './transport/forward-proxy.js';
@@ -377,7 +377,6 @@ function assemble(
     tls,
     client,
     ownClient,
-    isReady: (): boolean => readinessOf(core).ready,
   };
   return parts;
 }
@@ -456,7 +455,7 @@ function run(config: NodeConfig, node: NodeParts, { tokensPollMs }: Replaced): R
       return ready();
     },
     joined,
-    caughtUp: Promise.race([gossip.repair.caughtUp, tree.attached]),
+    caughtUp: Promise.race([gossip.state.until(({ hasCaughtUp }) => hasCaughtUp), tree.attached]),
     get yetToCatchUp() {
       const { status } = gossip.repair;
       return status.kind === 'catching-up' ? status.branchesLeft / BRANCHES : 0;
@@ -476,19 +475,10 @@ function run(config: NodeConfig, node: NodeParts, { tokensPollMs }: Replaced): R
   };
 }
 
-/** Readiness depends on many parts and on time, so we poll it. The interval grows to this many milliseconds. */
-const MAX_READY_POLL_MS = 100;
-
-function whenReady({ clock, isReady, stop }: NodeParts, refused: Promise<RepramError>): Promise<void> {
+function whenReady({ state, stop }: NodeParts, refused: Promise<RepramError>): Promise<void> {
   const ready = new Promise<void>((resolve, reject) => {
-    let timer: Timer | undefined;
-    const check = (ms: number): void => {
-      if (isReady()) resolve();
-      else timer = clock.setTimer(ms, () => check(Math.min(ms + 1, MAX_READY_POLL_MS)));
-    };
-    check(1);
+    void state.until((now) => whyNotReady(now).length === 0).then(resolve);
     void Promise.race([refused, stop.stopped]).then((error) => {
-      timer?.cancel();
       reject(error ?? new RepramError('REQUEST_FAILED', 'the node is not ready, because it has stopped'));
     });
   });

@@ -54,7 +54,7 @@ export interface Drainable {
   readonly jobs?: Stoppable;
   readonly seeds: Stoppable;
   readonly autoRemoval: Stoppable;
-  readonly gossip: Pick<Gossip, 'formation' | 'serving' | 'stop' | 'leave' | 'members' | 'repair' | 'voters'>;
+  readonly gossip: Pick<Gossip, 'formation' | 'state' | 'stop' | 'leave' | 'members' | 'repair' | 'voters'>;
   readonly server: { close(): Promise<void>; destroy(): void };
   readonly transport: { close(): void };
   readonly store: Stoppable;
@@ -91,28 +91,16 @@ export async function drainAndStop(
   const { clock, log, router, search, seeds, gossip, server, transport, store, standstill, tree } = node;
   log.info('draining', { timeoutMs });
   const steps = new StopSteps(log, onStep);
-  gossip.serving.drain();
+  gossip.state.apply({ kind: 'draining' });
   router.events.close();
   search.stop();
   seeds.stop();
   node.healer?.stop();
   node.autoRemoval.stop();
   steps.end('readiness', { state: 'done', detail: 'reporting not ready and rejecting clients' });
-  const isAttached = tree.role === 'transient';
-  const { members, repair } = gossip;
-  const hasGivenAll = repair.removalHandOver?.isDone === true;
-  const hadOthers = isAttached || members.otherReplicas > 0 || members.enclavePeers().length > 0;
   const over = new AbortController();
-  const handOver = repair.handOver();
+  const data = dataStepOf(node);
   let unshared: number | undefined;
-  const countLeft = (): number => {
-    if (hasGivenAll) return 0;
-    return isAttached ? tree.transient.leftBehind : (unshared ?? handOver.unshared);
-  };
-  const handedOver = (): StepEnd => {
-    if (hasGivenAll) return { state: 'skipped', detail: 'all data was handed over when the node was removed' };
-    return isAttached ? endOfUplink(countLeft()) : endOfHandOver(handOver, countLeft());
-  };
   const orderly = async (): Promise<'drained'> => {
     const shareMs = timeoutMs * SHARE_OF_WRITES;
     const written = router.data.writes.finished();
@@ -125,13 +113,13 @@ export async function drainAndStop(
       steps.end('writes', { state: 'failed', detail: 'timed out waiting for pending writes' });
       steps.end('children', childrenMoved());
     });
-    const given = isAttached || hasGivenAll ? settled : handOver.run(settled, over.signal);
+    const given = data.run(settled, over.signal);
     const replaced = leaveVoters(gossip, over.signal, timeoutMs * SHARE_OF_SIGNALS);
     await Promise.race([Promise.all([given, replaced]), clock.sleep(timeoutMs * SHARE_OF_DATA, over.signal)]);
     // Record the number of unshared values now. It would be wrong later, because other members may also leave and pass
     // our values on.
-    unshared = handOver.unshared;
-    steps.end('data', handedOver());
+    unshared = data.countLeft();
+    steps.end('data', data.end(unshared));
     tree.stop();
     gossip.stop();
     const told = await gossip.leave();
@@ -142,7 +130,7 @@ export async function drainAndStop(
   };
   const timeout = clock.sleep(timeoutMs, over.signal).then(() => 'cut off' as const);
   const ending = await Promise.race([orderly(), timeout]);
-  const values = countLeft();
+  const values = unshared ?? data.countLeft();
   if (values > 0) log.warn('shutdown: values may be lost because no other node is known to have them', { values });
   over.abort();
   steps.cutOff();
@@ -156,7 +144,35 @@ export async function drainAndStop(
   store.stop();
   standstill.stop();
   log.info('stopped', { ending });
-  return { values, hadOthers };
+  return { values, hadOthers: data.hadOthers };
+}
+
+/** How a stopping node passes its values on. */
+interface DataStep extends Pick<LeftBehind, 'hadOthers'> {
+  /** @param settled resolves when no more writes will arrive */
+  run(settled: Promise<unknown>, signal: AbortSignal): Promise<unknown>;
+  countLeft(): number;
+  end(left: number): StepEnd;
+}
+
+/** Also stops anti-entropy. */
+function dataStepOf({ tree, gossip: { members, repair } }: Drainable): DataStep {
+  const hasGivenAll = repair.removalHandOver?.isDone === true;
+  const handOver = repair.handOver();
+  const wait: DataStep['run'] = (settled) => settled;
+  if (tree.role === 'transient')
+    return { hadOthers: true, run: wait, countLeft: () => tree.transient.leftBehind, end: endOfUplink };
+  const hadOthers = members.otherReplicas > 0 || members.enclavePeers().length > 0;
+  if (hasGivenAll) {
+    const detail = 'all data was handed over when the node was removed';
+    return { hadOthers, run: wait, countLeft: () => 0, end: () => ({ state: 'skipped', detail }) };
+  }
+  return {
+    hadOthers,
+    run: (settled, signal) => handOver.run(settled, signal),
+    countLeft: () => handOver.unshared,
+    end: (left) => endOfHandOver(handOver, left),
+  };
 }
 
 /**
@@ -164,12 +180,12 @@ export async function drainAndStop(
  * own, so the wait also ends if the node learns of its removal.
  */
 async function leaveVoters(
-  { serving, voters }: Drainable['gossip'],
+  { state, voters }: Drainable['gossip'],
   signal: AbortSignal,
   spareMs: number,
 ): Promise<void> {
-  if (serving.removal !== undefined) return;
-  await Promise.race([voters.leave(signal, spareMs), new Promise((resolve) => serving.removals.subscribe(resolve))]);
+  if (state.now.removal !== undefined) return;
+  await Promise.race([voters.leave(signal, spareMs), new Promise((resolve) => state.removals.subscribe(resolve))]);
 }
 
 /** Starts tracking the current children. The returned function reports how many have moved to another parent. */

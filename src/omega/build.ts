@@ -1,6 +1,6 @@
-import type { Gossip } from '../gossip/gossip.js';
 import type { Self } from '../gossip/peers/self.js';
 import type { Ports } from '../gossip/ports/ports.js';
+import type { DiscoveryGossip } from './gossip.js';
 import { RootWatch } from './root-watch.js';
 import { SeedSearch, type SeedSearchOptions } from './seed-search.js';
 import { type Seeds, throttled } from './seeds.js';
@@ -17,7 +17,7 @@ export function buildDiscovery(
   ports: Ports,
   self: Self,
   options: SeedSearchOptions,
-  gossip: Gossip,
+  gossip: DiscoveryGossip,
   seeds: Seeds,
 ): Discovery {
   const watch = seeds.roots && new RootWatch(self, gossip, seeds.roots);
@@ -36,7 +36,7 @@ export function buildDiscovery(
     // Deferred, so that the tree has changed the role before the first join request.
     if (action === 'rejoin') queueMicrotask(() => search.resume());
   });
-  gossip.serving.removals.subscribe(() => {
+  gossip.state.removals.subscribe(() => {
     search.stop();
     seeds.stop();
   });

@@ -1,16 +1,16 @@
 import type { HostPort } from '../gossip/basics/address.js';
 import { holdsForMajority } from '../gossip/basics/majority.js';
-import type { Gossip } from '../gossip/gossip.js';
 import type { Self } from '../gossip/peers/self.js';
+import type { DiscoveryGossip } from './gossip.js';
 import type { RootSource } from './seeds.js';
 
 /** Keeps this node's root list and the members' view of the roots in step. */
 export class RootWatch {
   readonly #self: Self;
-  readonly #gossip: Gossip;
+  readonly #gossip: DiscoveryGossip;
   readonly #roots: RootSource;
 
-  constructor(self: Self, gossip: Gossip, roots: RootSource) {
+  constructor(self: Self, gossip: DiscoveryGossip, roots: RootSource) {
     this.#self = self;
     this.#gossip = gossip;
     this.#roots = roots;
@@ -42,7 +42,7 @@ export class RootWatch {
 }
 
 /** Whether this node or one of its live members runs at a root's address. */
-function isRunningAt({ formation }: Pick<Gossip, 'formation'>, root: HostPort): boolean {
+function isRunningAt({ formation }: Pick<DiscoveryGossip, 'formation'>, root: HostPort): boolean {
   const state = formation.book.stateOf(root);
   return state === 'itself' || state === 'met';
 }

@@ -1,11 +1,11 @@
 import { holdsForMajority, majorityOf } from '../gossip/basics/majority.js';
 import { listed } from '../gossip/basics/text.js';
-import type { Gossip } from '../gossip/gossip.js';
 import { type Member, type MemberState, supports } from '../gossip/peers/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
 import type { Counted } from '../gossip/peers/voter-table.js';
 import type { VotersReport } from '../gossip/voting/list/voter-status.js';
 import { BEGIN_ADVICE, type Blocked, blockedText } from '../gossip/voting/memory/blocks.js';
+import type { OperationsGossip } from './gossip.js';
 import type { RejectedFile } from './rejected-files.js';
 
 export const ASSESSMENT_STATES = ['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed'] as const;
@@ -125,7 +125,7 @@ export function quorumFactsOf(member: Member): Pick<NodeFacts, 'uncounted' | 'is
  */
 export function withVoters<Facts extends NodeFacts>(
   nodes: readonly Facts[],
-  { voterTable, quorums }: Pick<Gossip, 'voterTable' | 'quorums'>,
+  { voterTable, quorums }: Pick<OperationsGossip, 'voterTable' | 'quorums'>,
 ): readonly Facts[] {
   const self = nodes.find(({ isSelf }) => isSelf);
   const listed = voterTable.list?.voters;

@@ -1,15 +1,16 @@
 import { sameHostPort } from '../gossip/basics/address.js';
 import { holdsForMajority } from '../gossip/basics/majority.js';
-import type { Gossip } from '../gossip/gossip.js';
 import { lastSignMs, type Member } from '../gossip/peers/member.js';
 import type { Self } from '../gossip/peers/self.js';
 import { isAlive } from '../gossip/peers/voter-table.js';
 import type { Clock, Log } from '../gossip/ports/ports.js';
 import { Ticker } from '../gossip/ports/timers.js';
+import { whyNotServing } from '../gossip/state/node-state.js';
 import { electorsOf, type Voter } from '../gossip/wire/voter-list.js';
 import type { RootSource } from '../omega/seeds.js';
 import { isMissing } from './assessment.js';
 import { isVolunteer, mayRemove, needsRoot } from './authority.js';
+import type { OperationsGossip } from './gossip.js';
 import { lostMembers, type Operations } from './operations.js';
 
 const TICK_MS = 1000;
@@ -25,7 +26,7 @@ export interface AutoRemovalParts {
   readonly clock: Clock;
   readonly log: Log;
   readonly self: Self;
-  readonly gossip: Gossip;
+  readonly gossip: OperationsGossip;
   readonly operations: Pick<Operations, 'remove'>;
   readonly roots: RootSource | undefined;
   readonly removeDeadAfterMs: number | undefined;
@@ -71,8 +72,8 @@ export class AutoRemoval {
 
   #tick(): void {
     const { gossip, self, log, operations } = this.#parts;
-    if (gossip.serving.refusal !== undefined) return this.stop();
-    if (gossip.uplink !== undefined) return this.#reset();
+    if (whyNotServing(gossip.state.now) !== undefined) return this.stop();
+    if (gossip.state.now.role === 'attached') return this.#reset();
     const isLost = this.#isLostTooLong();
     const { members } = gossip;
     const isDue = (member: Member): boolean =>
@@ -108,7 +109,7 @@ export class AutoRemoval {
     if (removeDeadAfterMs === undefined) return false;
     const { voterTable, voters, members } = gossip;
     const nowMs = clock.monotonicMs();
-    const lacksVoters = voterTable.list === undefined ? voterTable.isMinority : !voterTable.hasVoters;
+    const lacksVoters = voterTable.list === undefined ? gossip.state.now.majority === 'lost' : !voterTable.hasVoters;
     if (!lacksVoters && voters.awaited.length === 0) this.#workedMs = nowMs;
     if (!members.enclavePeers().some(isAlive)) this.#aloneMs = nowMs;
     return (

@@ -1,4 +1,3 @@
-import type { Gossip } from '../gossip/gossip.js';
 import type { Self } from '../gossip/peers/self.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Ports } from '../gossip/ports/ports.js';
@@ -6,6 +5,7 @@ import type { JoinTokens } from '../gossip/topology/join-tokens.js';
 import type { Seeds } from '../omega/seeds.js';
 import type { TreeManager } from '../tree/tree-manager.js';
 import { AutoRemoval } from './auto-removal.js';
+import type { OperationsGossip } from './gossip.js';
 import { ClusterGroups, type Groups } from './healing/cluster-groups.js';
 import { Healer } from './healing/healer.js';
 import type { Provisioner } from './healing/provisioner.js';
@@ -33,7 +33,7 @@ interface Layers {
   readonly self: Self;
   readonly tokens: JoinTokens;
   readonly store: MigrationParts['store'];
-  readonly gossip: Gossip;
+  readonly gossip: OperationsGossip;
   readonly seeds: Seeds;
   readonly tree: TreeManager;
   /** Returns this node's own status, as `askNode` would. */

@@ -1,5 +1,4 @@
 import type { HostPort } from '../gossip/basics/address.js';
-import type { Gossip } from '../gossip/gossip.js';
 import { MAX_TOKEN_TTL_MS } from '../gossip/membership/operation-book.js';
 import { isAvailableFor } from '../gossip/peers/member.js';
 import type { Self } from '../gossip/peers/self.js';
@@ -9,6 +8,7 @@ import { within } from '../gossip/ports/timers.js';
 import { type JoinTokens, MAX_TOKEN_SEEDS, TOKEN_PROBLEMS } from '../gossip/topology/join-tokens.js';
 import type { Seeds } from '../omega/seeds.js';
 import type { TreeManager } from '../tree/tree-manager.js';
+import type { OperationsGossip } from './gossip.js';
 
 /** Default, minimum and maximum TTL of a join token. */
 const TOKEN_TTL: { readonly usualMs: number; readonly minMs: number; readonly maxMs: number } = {
@@ -61,7 +61,7 @@ export interface InvitationParts {
   readonly rng: Rng;
   readonly self: Self;
   readonly tokens: JoinTokens;
-  readonly gossip: Pick<Gossip, 'members' | 'joiner' | 'formation' | 'serving'>;
+  readonly gossip: Pick<OperationsGossip, 'members' | 'joiner' | 'formation' | 'state'>;
   readonly seeds: Pick<Seeds, 'invite'>;
   readonly tree: Pick<TreeManager, 'role'>;
 }
@@ -84,7 +84,7 @@ export class Invitations {
     if (!Number.isInteger(ttlMs) || ttlMs < minMs || ttlMs > maxMs) {
       return { kind: 'bad-ttl', detail: 'invalid join token TTL: expected 1 second to 7 days' };
     }
-    if (tree.role !== 'substrate' || gossip.serving.removal !== undefined) {
+    if (tree.role !== 'substrate' || gossip.state.now.removal !== undefined) {
       return { kind: 'no-member', detail: 'this node is not a cluster member; request the token from a member' };
     }
     const others = sample(
@@ -105,7 +105,7 @@ export class Invitations {
   /** Joins the cluster that issued the token. This node must not have members yet. It keeps its data. */
   async accept(text: string): Promise<JoinAnswer> {
     const { tokens, gossip, tree } = this.#node;
-    if (gossip.serving.removal !== undefined) {
+    if (gossip.state.now.removal !== undefined) {
       return { kind: 'cannot-join', detail: 'this node was removed from its cluster; restart it first' };
     }
     if (tree.role !== 'substrate') {

@@ -1,9 +1,10 @@
 import { formatHostPort, type HostPort } from '../gossip/basics/address.js';
-import type { Gossip } from '../gossip/gossip.js';
 import type { Self } from '../gossip/peers/self.js';
 import type { Clock } from '../gossip/ports/ports.js';
 import { within } from '../gossip/ports/timers.js';
+import { whyNotServing } from '../gossip/state/node-state.js';
 import { isVolunteer } from './authority.js';
+import type { OperationsGossip } from './gossip.js';
 
 const MERGE_TIMEOUT_MS = 8000;
 
@@ -15,7 +16,7 @@ export type MergeAnswer =
 interface MergeParts {
   readonly clock: Clock;
   readonly self: Self;
-  readonly gossip: Pick<Gossip, 'joiner' | 'formation' | 'serving' | 'members' | 'voters'>;
+  readonly gossip: Pick<OperationsGossip, 'joiner' | 'formation' | 'state' | 'members' | 'voters'>;
 }
 
 /**
@@ -23,8 +24,8 @@ interface MergeParts {
  * Cluster names, secrets and join tokens still apply. Never rejects.
  */
 export async function mergeWith({ clock, self, gossip }: MergeParts, address: HostPort): Promise<MergeAnswer> {
-  const { joiner, formation, serving, members } = gossip;
-  if (serving.refusal !== undefined || formation.attachment() !== undefined) {
+  const { joiner, formation, state, members } = gossip;
+  if (whyNotServing(state.now) !== undefined || state.now.role === 'attached') {
     return { kind: 'cannot-merge', detail: 'This node is not a cluster member; send the request to another node' };
   }
   if (isVolunteer(members)) return { kind: 'needs-root' };

@@ -1,11 +1,11 @@
 import { errorText } from '../gossip/basics/error.js';
 import { hashOfText } from '../gossip/basics/hash.js';
 import { MAX_OPERATION_DETAIL_BYTES, MAX_UPDATE_BYTES } from '../gossip/basics/limits.js';
-import type { Gossip } from '../gossip/gossip.js';
 import { isLive } from '../gossip/peers/member.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Operation, OperationState, OperationStep } from '../gossip/wire/message.js';
 import { updateBytes } from '../gossip/wire/update-codec.js';
+import type { OperationsGossip } from './gossip.js';
 import { MIGRATION } from './migration/record.js';
 
 export type StepResult = Pick<OperationStep, 'state' | 'detail'>;
@@ -34,7 +34,7 @@ const SLACK_BYTES = 32;
 export class OperationRunner {
   readonly #clock: ClusterClock;
   readonly #selfId: string;
-  readonly #gossip: Pick<Gossip, 'members' | 'operations' | 'notices'>;
+  readonly #gossip: Pick<OperationsGossip, 'members' | 'operations' | 'notices'>;
   /**
    * Ids of the operations that this node is running. Bounded by operator requests, each of which starts one operation.
    */
@@ -42,7 +42,11 @@ export class OperationRunner {
   /** Outcomes of the most recent operations that this node ran. Bounded by `MAX_ENDED`. */
   readonly #ended = new Map<string, Pick<Operation, 'steps' | 'state'>>();
 
-  constructor(clock: ClusterClock, selfId: string, gossip: Pick<Gossip, 'members' | 'operations' | 'notices'>) {
+  constructor(
+    clock: ClusterClock,
+    selfId: string,
+    gossip: Pick<OperationsGossip, 'members' | 'operations' | 'notices'>,
+  ) {
     this.#clock = clock;
     this.#selfId = selfId;
     this.#gossip = gossip;

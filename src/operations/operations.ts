@@ -1,6 +1,5 @@
 import { type HostPort, parseHostPort } from '../gossip/basics/address.js';
 import { majorityOf } from '../gossip/basics/majority.js';
-import type { Gossip } from '../gossip/gossip.js';
 import type { PresenceFinding } from '../gossip/membership/presence.js';
 import {
   isAnotherProcess,
@@ -18,6 +17,7 @@ import type { Log } from '../gossip/ports/ports.js';
 import type { NodeInfo, Operation, OperationStep } from '../gossip/wire/message.js';
 import { type NodeFacts, quorumFactsOf, withVoters } from './assessment.js';
 import { isRoot, isVolunteer, mayRemove } from './authority.js';
+import type { OperationsGossip } from './gossip.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { MIGRATION } from './migration/record.js';
 import type { AskNode, NodeAnswer } from './node-answer.js';
@@ -84,7 +84,7 @@ export interface OperationsParts {
   readonly clock: ClusterClock;
   readonly log: Log;
   readonly self: Self;
-  readonly gossip: Gossip;
+  readonly gossip: OperationsGossip;
   readonly runner: OperationRunner;
   readonly askNode: AskNode;
   /** Returns this node's own status, as `askNode` would. */
@@ -151,7 +151,7 @@ export class ClusterOperations implements Operations {
     const { force, isReplaced } = options;
     const { self, gossip } = this.#parts;
     if (id === self.id) return { kind: 'self' };
-    if (gossip.serving.removal !== undefined) return { kind: 'outside' };
+    if (gossip.state.now.removal !== undefined) return { kind: 'outside' };
     const { members } = gossip;
     if (members.get(id) !== undefined && !mayRemove(members, members.get(id))) return { kind: 'needs-root' };
     const known = gossip.operations.get(removalIdOf(id, options));
@@ -306,7 +306,7 @@ export class ClusterOperations implements Operations {
   #isHeirOf(former: Member): boolean {
     const { self, gossip } = this.#parts;
     const { members } = gossip;
-    if (gossip.serving.removal !== undefined) return false;
+    if (gossip.state.now.removal !== undefined) return false;
     const wasRoot = former.isRoot || former.extension?.rootListS !== undefined;
     if (wasRoot && isVolunteer(members)) return false;
     const isRival = (member: Member): boolean => !members.roots.isOpen || Boolean(member.isRoot) === isRoot(members);
@@ -354,18 +354,18 @@ function removalIdOf(target: string, { isAutomatic }: Pick<RemovalOptions, 'isAu
 
 export function ownFacts(
   self: Self,
-  { serving, members, uplink }: Pick<Gossip, 'serving' | 'members' | 'uplink'>,
+  { state: { now }, members }: Pick<OperationsGossip, 'state' | 'members'>,
 ): NodeFacts {
-  const { id, enclave, zone, learner } = self;
-  const state = serving.removal === undefined ? 'alive' : 'removed';
+  const { id, enclave, zone } = self;
+  const state = now.removal === undefined ? 'alive' : 'removed';
   return {
     id,
     isSelf: true,
     enclave,
     state,
     ...(zone && { zone }),
-    ...(learner && { uncounted: 'learner' }),
-    ...(members.isNonVoting && uplink === undefined && { uncounted: 'non-voting' }),
+    ...(now.isLearner && { uncounted: 'learner' }),
+    ...(now.isNonVoting && now.role === 'member' && { uncounted: 'non-voting' }),
     ...(members.roots.includesSelf && { isRoot: true }),
   };
 }
@@ -375,7 +375,7 @@ export function ownFacts(
  * started. They count towards the quorum, so they are marked dead and verified here too. A root believes only roots.
  */
 export function lostMembers(
-  { members, voterTable, voters: { awaited } }: Pick<Gossip, 'members' | 'voterTable' | 'voters'>,
+  { members, voterTable, voters: { awaited } }: Pick<OperationsGossip, 'members' | 'voterTable' | 'voters'>,
   self: Pick<Self, 'id' | 'enclave'>,
   reports: readonly { readonly address: HostPort; readonly answer?: NodeAnswer | undefined }[],
 ): readonly Member[] {

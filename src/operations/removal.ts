@@ -1,9 +1,9 @@
 import { listed } from '../gossip/basics/text.js';
-import type { Gossip } from '../gossip/gossip.js';
 import type { PresenceFinding } from '../gossip/membership/presence.js';
 import { type Member, supports } from '../gossip/peers/member.js';
 import type { Clock } from '../gossip/ports/ports.js';
 import { mustConfirm } from './authority.js';
+import type { OperationsGossip } from './gossip.js';
 import type { AskNode, NodeAnswer } from './node-answer.js';
 import type { RunnableStep, StepResult } from './operation-runner.js';
 
@@ -30,7 +30,7 @@ export interface RemovalOptions {
 
 export interface RemovalParts {
   readonly clock: Clock;
-  readonly gossip: Gossip;
+  readonly gossip: OperationsGossip;
   readonly askNode: AskNode;
   /** Takes over or closes the running operations of a node that is gone. Returns how many there were. */
   readonly endOperationsOf: (nodeId: string) => number;

@@ -1,7 +1,7 @@
-import type { Gossip } from '../gossip/gossip.js';
 import type { Self } from '../gossip/peers/self.js';
 import { createFrameCodec } from './messages/codecs.js';
 import type { SeedList, Signer, TreePorts } from './ports.js';
+import type { TreeGossip } from './tree-manager.js';
 import { TreeManager, type TreeOptions } from './tree-manager.js';
 
 /** Builds the tree, and subscribes it to new seeds and to the end of this node's membership. */
@@ -9,7 +9,7 @@ export function buildTree(
   ports: Omit<TreePorts, 'codecs'> & { readonly signer: Signer },
   self: Self,
   options: TreeOptions,
-  gossip: Gossip,
+  gossip: TreeGossip,
   seeds: SeedList & { subscribe(listener: () => void): void },
 ): TreeManager {
   const codecs = { json: createFrameCodec('json', ports.signer), cbor: createFrameCodec('cbor', ports.signer) };
@@ -19,6 +19,6 @@ export function buildTree(
     if (action === 'attach') tree.becomeTransient();
     if (action === 'rejoin') tree.becomeSubstrate();
   });
-  gossip.serving.removals.subscribe(() => tree.removed());
+  gossip.state.removals.subscribe(() => tree.removed());
   return tree;
 }

@@ -1,7 +1,9 @@
 import type { Gossip } from '../gossip/gossip.js';
 import type { Self } from '../gossip/peers/self.js';
 import { type ChildLink, CLOSE, type SeedList, type TreePorts } from './ports.js';
+import type { ParentGossip } from './substrate/gossip.js';
 import { Substrate, type SubstrateOptions } from './substrate/substrate.js';
+import type { ChildGossip } from './transient/gossip.js';
 import { Transient, type TransientOptions } from './transient/transient.js';
 
 /**
@@ -9,6 +11,8 @@ import { Transient, type TransientOptions } from './transient/transient.js';
  * substrate.
  */
 export type Role = 'substrate' | 'transient';
+
+export type TreeGossip = ParentGossip & ChildGossip & Pick<Gossip, 'writes' | 'resign' | 'rejoin'>;
 
 export type TreeOptions = SubstrateOptions & TransientOptions;
 
@@ -22,10 +26,10 @@ const MOVE_MS = 10_000;
 export class TreeManager {
   readonly substrate: Substrate;
   readonly transient: Transient;
-  readonly #gossip: Gossip;
+  readonly #gossip: TreeGossip;
   readonly #enclave: string;
 
-  constructor(ports: TreePorts, self: Self, options: TreeOptions, gossip: Gossip, seeds: SeedList) {
+  constructor(ports: TreePorts, self: Self, options: TreeOptions, gossip: TreeGossip, seeds: SeedList) {
     this.#gossip = gossip;
     this.#enclave = self.enclave;
     this.substrate = new Substrate(ports, self, options, gossip);
@@ -43,7 +47,6 @@ export class TreeManager {
       return {
         isAttached: parent !== undefined,
         objection,
-        isCutOff: this.transient.isCutOff,
         parentAt,
         checkers: this.transient.checkers,
       };
@@ -53,7 +56,7 @@ export class TreeManager {
   }
 
   get role(): Role {
-    return this.transient.isUsed ? 'transient' : 'substrate';
+    return this.#gossip.state.now.role === 'attached' ? 'transient' : 'substrate';
   }
 
   /**
@@ -61,7 +64,7 @@ export class TreeManager {
    * so clients should prefer another node.
    */
   get isCutOff(): boolean {
-    if (this.role === 'transient') return this.transient.isCutOff || this.transient.isStranded;
+    if (this.role === 'transient') return this.#gossip.state.now.majority === 'lost' || this.transient.isStranded;
     return this.#gossip.silent.majorityIn(this.#enclave) === 'lost';
   }
 
@@ -70,7 +73,7 @@ export class TreeManager {
    * departure to the members it has met.
    */
   becomeTransient(): void {
-    if (this.role === 'transient') return;
+    if (this.transient.isUsed) return;
     this.transient.start();
     this.#gossip.formation.undialable();
     void this.#releaseChildren(MOVE_MS);
@@ -79,7 +82,7 @@ export class TreeManager {
 
   /** Leaves the parent and becomes a member again. Repair spreads the writes that were still waiting in the outbox. */
   becomeSubstrate(): void {
-    if (this.role === 'substrate') return;
+    if (!this.transient.isUsed) return;
     this.transient.pause();
     this.substrate.acceptChildren();
     this.#announceRoom();
@@ -95,7 +98,7 @@ export class TreeManager {
   }
 
   seedsChanged(): void {
-    if (this.role === 'transient') this.transient.seedsChanged();
+    this.transient.seedsChanged();
   }
 
   /** Resolves when this node first attaches to a parent. */

@@ -28,13 +28,13 @@ test('after two machines are replaced, old and new nodes agree on the state unti
   const degraded = 'degraded: n2 and n3 are down; writes still work';
   for (const node of [a, newest]) {
     expect(await said(node)).toEqual([degraded, expect.stringContaining(degraded)]);
-    expect(await result(node.core.gossip.reader.read('k'))).toMatchObject({ kind: 'absent' });
+    expect(await result(node.core.gossip.calls.read('k'))).toMatchObject({ kind: 'absent' });
   }
 
   for (const { id } of [b, c]) await result(newest.core.operations.remove(id, { force: false }));
   for (const node of [a, newest]) {
     expect(await said(node)).toEqual(['healthy: all 3 nodes are up', 'all 3 nodes are ready']);
-    expect(await result(node.core.gossip.reader.read('k'))).toMatchObject({ kind: 'absent' });
+    expect(await result(node.core.gossip.calls.read('k'))).toMatchObject({ kind: 'absent' });
   }
 });
 

@@ -171,7 +171,7 @@ test('the log reports a changed voter list only if other nodes vote', async () =
   const count = (text) => info.mock.calls.filter(([message]) => message === text).length;
   const { number } = first.core.gossip.voterTable.list;
   const value = { bytes: new Uint8Array(1), ttlSeconds: 80_000 };
-  void first.core.gossip.conditional.make({ key: 'raises the TTL limit', condition: { ifNoneMatch: '*' }, value });
+  void first.core.gossip.calls.change({ key: 'raises the TTL limit', condition: { ifNoneMatch: '*' }, value });
   await site.run(5);
   expect(first.core.gossip.voterTable.list.number).toBeGreaterThan(number);
   expect(count('voter list changed')).toBe(0);

@@ -105,7 +105,7 @@ describe('a removal', () => {
     world.jumpClock(second, 2 * DAY_MS);
     const late = startOff(48, { seeds: [second.address] });
     await world.run(20 * SECOND_MS);
-    expect(removed.core.serving.removal).toBeDefined();
+    expect(removed.core.state.now.removal).toBeDefined();
     for (const { core, peers } of [by, second, third, late]) {
       expect(peers).not.toContain(removed.id);
       const leftMs = core.gossip.members.tombstones.get(removed.id)?.leftMs;

@@ -67,7 +67,7 @@ test('a client that is still waiting when the node attaches gets the version tha
   const site = await network(ROOTS, []);
   const { core } = await startOffline(site, { ...ATTACHED, writeTimeoutMs: 60_000 }, HOUR_MS);
   const written = new Promise((resolve) =>
-    core.gossip.writer.begin('key', Buffer.from('x'), 600, (outcome, entry) => resolve([outcome, entry?.version])),
+    core.gossip.calls.begin('key', Buffer.from('x'), 600, (outcome, entry) => resolve([outcome, entry?.version])),
   );
   await site.run(1);
   site.heal();

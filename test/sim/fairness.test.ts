@@ -3,8 +3,8 @@ import { PLACE_PREFIX } from '../../src/gossip/basics/reserved-keys.js';
 import { IF_ABSENT } from '../../src/gossip/wire/conditional-change.js';
 import { adding, cluster, counting, newId, queue, taking, taskIn, times } from './world/job-cluster.js';
 
-const claim = ({ core }, ttl = 30) => core.gossip.conditional.write('lock', Buffer.from('x'), ttl, IF_ABSENT);
-const release = async ({ core }) => core.jobs.turns.released((await core.gossip.conditional.delete('lock')).entry);
+const claim = ({ core }, ttl = 30) => core.gossip.calls.writeIf('lock', Buffer.from('x'), ttl, IF_ABSENT);
+const release = async ({ core }) => core.jobs.turns.released((await core.gossip.calls.delete('lock')).entry);
 const turnOn = ({ core }, waitedMs = 0) => core.jobs.turns.begin('lock', newId(), waitedMs).result;
 
 async function withChild(size) {
@@ -161,7 +161,7 @@ test('two competing voters do not wait for a frozen third', async () => {
   world.stall(voters[0], 5000);
   const sinceMs = world.elapsedMs;
   const write = async ({ core }) => {
-    for (let count = 0; count < 20; count++) await core.gossip.conditional.write('hot', Buffer.from('x'), 30, {});
+    for (let count = 0; count < 20; count++) await core.gossip.calls.writeIf('hot', Buffer.from('x'), 30, {});
   };
   await site.result(Promise.all(voters.slice(1).map(write)));
   expect(world.elapsedMs - sinceMs).toBeLessThan(500);

@@ -349,7 +349,7 @@ describe('a manual merge', () => {
     const a = await site.startAll('a', ALL, () => ({ seeds: ALL }));
     const b = await site.startAll('b', [4, 5, 6], () => ({ seeds: [4] }));
     const create = (node, key) =>
-      site.result(node.core.gossip.conditional.write(key, Buffer.from(node.id), 60, { ifNoneMatch: '*' }));
+      site.result(node.core.gossip.calls.writeIf(key, Buffer.from(node.id), 60, { ifNoneMatch: '*' }));
     for (const key of ALL) {
       await create(a[0], `a${key}`);
       await create(b[0], `b${key}`);

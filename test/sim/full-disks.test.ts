@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { ConditionalWriter } from '../../src/gossip/voting/conditional-writer.js';
+import type { Gossip } from '../../src/gossip/gossip.js';
 import { IF_ABSENT } from '../../src/gossip/wire/conditional-change.js';
 import { assess } from '../../src/operations/assessment.js';
 import { SimDisk, type SimNode } from './world/node.js';
@@ -36,18 +36,18 @@ function setFault(nodes: readonly SimNode[], fault: string | undefined): void {
   for (const { id } of nodes) (disks.get(id) as SimDisk).fault = fault;
 }
 
-async function ask<T>(node: SimNode, call: (writer: ConditionalWriter) => Promise<T>): Promise<T | undefined> {
+async function ask<T>(node: SimNode, call: (gossip: Gossip) => Promise<T>): Promise<T | undefined> {
   const answers: T[] = [];
-  node.process.input(() => void call(node.core.gossip.conditional).then((answer) => answers.push(answer)));
+  node.process.input(() => void call(node.core.gossip).then((answer) => answers.push(answer)));
   await world.runUntil(() => answers.length > 0, 30 * SECOND_MS);
   return answers[0];
 }
 
 const claim = (node: SimNode, key = 'lock', ttlSeconds = 50) =>
-  ask(node, (writer) => writer.write(key, Buffer.from(node.id), ttlSeconds, IF_ABSENT));
+  ask(node, ({ calls }) => calls.writeIf(key, Buffer.from(node.id), ttlSeconds, IF_ABSENT));
 
 const renewLost = (node: SimNode) =>
-  ask(node, (writer) => writer.write('lock', Buffer.from(node.id), 3600, { ifMatch: '*' }));
+  ask(node, ({ calls }) => calls.writeIf('lock', Buffer.from(node.id), 3600, { ifMatch: '*' }));
 
 describe.each([
   [1, 1],
@@ -105,11 +105,11 @@ test('claims can be read and released while all disks are full', async () => {
   setFault(nodes, FULL);
   expect(await claim(node, 'other')).toMatchObject({ kind: 'undecided' });
   expect(await claim(node, 'long')).toMatchObject({ kind: 'unmet' });
-  expect(await ask(node, (writer) => writer.recall('long'))).toMatchObject({ entry: { key: 'long' } });
-  expect(await ask(node, (writer) => writer.delete('long'))).toMatchObject({ kind: 'deleted' });
+  expect(await ask(node, ({ conditional }) => conditional.recall('long'))).toMatchObject({ entry: { key: 'long' } });
+  expect(await ask(node, ({ calls }) => calls.delete('long'))).toMatchObject({ kind: 'deleted' });
   // The voters still remember the expired claim, so reading it takes a vote.
   await world.run(5 * SECOND_MS);
-  expect(await ask(node, (writer) => writer.recall('short'))).toEqual({ version: expect.anything() });
+  expect(await ask(node, ({ conditional }) => conditional.recall('short'))).toEqual({ version: expect.anything() });
 });
 
 test('a new voter saves the expiry of the claims that it learns', async () => {

@@ -186,7 +186,7 @@ describe('a group that has lost managers', () => {
 describe('replaced managers', () => {
   const replicasOf = ({ live }) => live.map(({ core }) => core.gossip.members.replicaCount());
   const readOnQuorum = async (node, key) => {
-    const read = node.core.gossip.reader.read(key);
+    const read = node.core.gossip.calls.read(key);
     await world.run(SECOND_MS);
     return (await read).kind;
   };

@@ -50,7 +50,7 @@ describe.each([3, 5])('the order of tasks on %i nodes', (size) => {
     expect(await run(taking(), voters[0])).toMatchObject({ kind: 'undecided' });
     await run(adding('first', { ttlSeconds: 60 }), voters[1]);
     site.heal();
-    await world.runUntil(() => !voters[0].core.gossip.voterTable.isMinority, 30_000);
+    await world.runUntil(() => voters[0].core.state.now.majority !== 'lost', 30_000);
     await run(adding('second', { ttlSeconds: 60 }), voters[0]);
     expect((await take(voters[0])).id).toBe('first');
   });

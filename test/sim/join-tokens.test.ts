@@ -91,6 +91,6 @@ describe('a removed node that restarts', () => {
       ['n1', 'n3'],
       ['n1', 'n2'],
     ]);
-    expect(invited.core.serving.removal).toBeUndefined();
+    expect(invited.core.state.now.removal).toBeUndefined();
   });
 });

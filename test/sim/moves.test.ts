@@ -83,7 +83,7 @@ const CASES = [
 const leftOver = () =>
   world.nodes.flatMap(({ id, self, core }) => [
     ...(self.learner ? [`${id} is a learner`] : []),
-    ...(core.serving.successor ? [`${id} redirects clients`] : []),
+    ...(core.state.now.successor ? [`${id} redirects clients`] : []),
   ]);
 
 /**

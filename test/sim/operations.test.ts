@@ -148,7 +148,7 @@ describe('an unresponsive node', () => {
       world.stall(e, pauseMs);
       expect(await remove(a, e)).toMatchObject({ kind: 'accepted' });
       await world.run(10 * SECOND_MS);
-      expect([operationsOf(a), e.core.serving.removal]).toEqual([[['remove', e.id, 'failed']], undefined]);
+      expect([operationsOf(a), e.core.state.now.removal]).toEqual([[['remove', e.id, 'failed']], undefined]);
       expect(stepsOf(a)).toEqual([
         expect.stringMatching(/^(available|slow): .* use --force \(force=true in the API\) to remove it anyway$/),
       ]);
@@ -171,10 +171,10 @@ describe('an unresponsive node', () => {
 describe('a removal is refused', () => {
   test('for a node that answers, unless forced; after a forced removal, the node reports who removed it', async () => {
     expect(await remove(a, e)).toMatchObject({ kind: 'alive', detail: expect.stringContaining('available') });
-    expect(e.core.serving.removal).toBeUndefined();
+    expect(e.core.state.now.removal).toBeUndefined();
     expect(await remove(a, e, true)).toMatchObject({ kind: 'accepted' });
     await world.run(5 * SECOND_MS);
-    expect(e.core.serving.removal?.by).toBe(a.id);
+    expect(e.core.state.now.removal?.by).toBe(a.id);
     for (const node of [a, b, c, d]) expect(node.peers).not.toContain(e.id);
     expect(operationsOf(d)).toEqual([['remove', e.id, 'done']]);
     expect(await remove(e, a, true)).toEqual({ kind: 'outside' });

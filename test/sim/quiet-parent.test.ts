@@ -158,7 +158,7 @@ it('a parent that thaws drops a conditional write whose client set no deadline',
   const stage = await attached(1, 3);
   const { world, child, members } = stage;
   freeze(stage, 1);
-  const outcome = child.core.gossip.conditional.write('lock', Buffer.from('x'), 60, { ifNoneMatch: '*' });
+  const outcome = child.core.gossip.calls.writeIf('lock', Buffer.from('x'), 60, { ifNoneMatch: '*' });
   await finish(world, outcome);
   await world.run(2 * FROZEN_MS);
   expect([(await outcome).kind, members[0].core.store.get('lock')]).toEqual(['unknown', undefined]);

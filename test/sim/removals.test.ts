@@ -41,7 +41,7 @@ describe('a node that is removed while paused and refutes its death on waking', 
     const ahead = restart(c, aheadMs);
     await world.run(MINUTE_MS);
     await hangsAndIsRemoved(ahead, hangsMs);
-    expect([ahead.core.serving.removal?.id, a.peers, b.peers]).toEqual(['n3', ['n2'], ['n1']]);
+    expect([ahead.core.state.now.removal?.id, a.peers, b.peers]).toEqual(['n3', ['n2'], ['n1']]);
   });
 
   test('stays removed after an incarnation conflict with an earlier process whose clock was ahead', async () => {
@@ -50,7 +50,7 @@ describe('a node that is removed while paused and refutes its death on waking', 
     const present = restart(former, -24 * HOUR_MS);
     await world.run(HOUR_MS);
     await hangsAndIsRemoved(present, 30_000);
-    expect([present.core.serving.removal?.id, a.peers, b.peers]).toEqual(['n3', ['n2'], ['n1']]);
+    expect([present.core.state.now.removal?.id, a.peers, b.peers]).toEqual(['n3', ['n2'], ['n1']]);
   });
 });
 
@@ -82,7 +82,11 @@ describe('a removed node that is deliberately restarted', () => {
     await world.run(5 * MINUTE_MS);
     const again = restart(c, -20 * MINUTE_MS, old);
     await world.run(10 * MINUTE_MS);
-    expect([again.core.serving.removal, again.peers, late.peers]).toEqual([undefined, ['late', 'old'], ['n3', 'old']]);
+    expect([again.core.state.now.removal, again.peers, late.peers]).toEqual([
+      undefined,
+      ['late', 'old'],
+      ['n3', 'old'],
+    ]);
   });
 
   test('replaces the previous process even if that process wakes up later', async () => {
@@ -93,7 +97,7 @@ describe('a removed node that is deliberately restarted', () => {
     const again = world.startNode({ id: c.id, seeds: [a.address] });
     await world.run(3 * MINUTE_MS);
     expect([a, b].map((node) => node.core.gossip.members.get('n3')?.address)).toEqual([again.address, again.address]);
-    expect([again.core.serving.removal, c.core.serving.removal?.id]).toEqual([undefined, 'n3']);
+    expect([again.core.state.now.removal, c.core.state.now.removal?.id]).toEqual([undefined, 'n3']);
   });
 });
 

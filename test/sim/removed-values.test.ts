@@ -19,7 +19,7 @@ beforeEach(async () => {
 
 const machineOf = ({ machine }: SimNode) => machine;
 const held = (node: SimNode, prefix = 'k'): number => node.core.store.keys({ prefix: `${prefix}/` }).keys.length;
-const isTold = (node: SimNode): boolean => node.core.serving.removal !== undefined;
+const isTold = (node: SimNode): boolean => node.core.state.now.removal !== undefined;
 const mayRestart = (node: SimNode): boolean => node.core.gossip.repair.removalHandOver?.isDone === true;
 
 async function write(node: SimNode, prefix = 'k', ttlSeconds = 600): Promise<void> {

@@ -11,8 +11,8 @@ async function repeating(size = 3, configOf = undefined) {
   const { site, nodes, run } = parts;
   await site.run(12);
   const create = (node, id, key = 'k') =>
-    site.result(node.core.gossip.conditional.write(key, VALUE, 60, IF_ABSENT, undefined, readRequestId(id)));
-  const remove = (node, id) => site.result(node.core.gossip.conditional.delete('k', {}, undefined, readRequestId(id)));
+    site.result(node.core.gossip.calls.writeIf(key, VALUE, 60, IF_ABSENT, undefined, readRequestId(id)));
+  const remove = (node, id) => site.result(node.core.gossip.calls.delete('k', {}, undefined, readRequestId(id)));
   const count = async (node, id = undefined, step = {}) => {
     const outcome = await run(counting({ id, ...step }), node);
     return outcome.counts?.[0].refusal === REFUSALS.unsure ? 'unknown' : (outcome.counts?.[0].value ?? outcome.kind);
@@ -140,7 +140,7 @@ describe('a repeat never counts twice', () => {
     await count(nodes[0], first);
     const child = site.start('child', 9, { seeds: [1], config: { inbound: 'false' } });
     await site.run(3);
-    expect([nodes[0], child].map(({ core }) => core.gossip.conditional.knowsRepeats)).toEqual([false, false]);
+    expect([nodes[0], child].map(({ core }) => core.gossip.calls.backend.knowsRepeats)).toEqual([false, false]);
     expect([await count(nodes[2], repeat), await count(nodes[2])]).toEqual(['unknown', 2]);
   });
 });

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { whyNotServing } from '../../src/gossip/state/node-state.js';
 import { Site } from './world/site.js';
 
 async function cluster(size, { seeds = [1], secret, config } = {}) {
@@ -36,7 +37,7 @@ describe('removing nodes without force during a partition', () => {
     await site.run(10);
     site.heal();
     await site.run(30);
-    expect(nodes.map((node) => node.core.serving.refusal)).toEqual([
+    expect(nodes.map((node) => whyNotServing(node.core.state.now))).toEqual([
       'removed',
       'removed',
       undefined,
@@ -79,7 +80,7 @@ describe('two halves that have removed each other', () => {
     expect([site.clusters, site.holders('left'), site.holders('right')]).toEqual([[all], all, all]);
     for (const { core, metrics } of nodes) {
       expect([
-        core.serving.refusal,
+        whyNotServing(core.state.now),
         core.gossip.repair.isMerging,
         metrics.value('repram_cluster_splits_total'),
       ]).toEqual([undefined, true, 1]);

@@ -50,7 +50,7 @@ const put = (through: SimNode, key: string, text: string, ttlSeconds = 600) =>
   through.put(key, Buffer.from(text), ttlSeconds);
 
 const write = (through: SimNode, key: string, text: string, condition = { ifNoneMatch: '*' }) =>
-  through.core.gossip.conditional.write(key, Buffer.from(text), 50, condition);
+  through.core.gossip.calls.writeIf(key, Buffer.from(text), 50, condition);
 
 /** Returns the value, `absent` for a 404, or `unreached` for a 503. */
 async function read(through: SimNode, key: string): Promise<string> {
@@ -251,7 +251,7 @@ describe('a value that was replaced while an offline laptop had a copy', () => {
     expect(site.holders('deleted')).toBe('laptop n1 n2 n3');
     site.cut([9]);
     for (const key of ['overwritten', 'deleted']) await site.result(put(node(1), key, 'new', ttlSeconds));
-    await site.result(node(2).core.gossip.conditional.delete('deleted'));
+    await site.result(node(2).core.gossip.calls.delete('deleted'));
     for (const number of [1, 2, 3]) {
       await site.run(5);
       await restart(number);

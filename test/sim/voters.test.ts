@@ -23,7 +23,7 @@ async function answerOf(node: SimNode, ask: () => Promise<ChangeOutcome>): Promi
 }
 
 function create(node: SimNode, key: string, ttlSeconds = 10): Promise<ChangeOutcome> {
-  return answerOf(node, () => node.core.gossip.conditional.write(key, Buffer.from(node.id), ttlSeconds, IF_ABSENT));
+  return answerOf(node, () => node.core.gossip.calls.writeIf(key, Buffer.from(node.id), ttlSeconds, IF_ABSENT));
 }
 
 function start(count: number): SimNode[] {
@@ -41,7 +41,7 @@ async function raceMs(count: number, seed: number): Promise<number> {
   for (const node of nodes) {
     node.process.input(() => {
       for (let rival = 0; rival < 10; rival++) {
-        const answer = node.core.gossip.conditional.write('task', Buffer.from(node.id), 10, IF_ABSENT);
+        const answer = node.core.gossip.calls.writeIf('task', Buffer.from(node.id), 10, IF_ABSENT);
         void answer.then(({ kind }) => answers.push({ kind, ms: world.elapsedMs - startMs }));
       }
     });
@@ -84,9 +84,7 @@ test("a value's ETag matches regardless of when the value was written", async ()
   for (let i = 0; i < SECOND_MS && last.kind === 'written'; i++) {
     const condition = { ifMatch: entityTag(last.entry) };
     await world.run(1);
-    last = await answerOf(node, () =>
-      node.core.gossip.conditional.write('counter', Buffer.from(`${i}`), 10, condition),
-    );
+    last = await answerOf(node, () => node.core.gossip.calls.writeIf('counter', Buffer.from(`${i}`), 10, condition));
   }
   expect(last.kind).toBe('written');
 });

@@ -10,6 +10,7 @@ import type { Arrivals } from '../../src/gossip/replication/repair/arrivals.js';
 import { LocalReplica } from '../../src/gossip/replication/repair/local-replica.js';
 import { Shortfall } from '../../src/gossip/replication/repair/shortfall.js';
 import { RepairAnswers } from '../../src/gossip/replication/replica-handler.js';
+import { OwnState } from '../../src/gossip/state/own-state.js';
 import type { QuestionOf, ReplicaOp, ReplicaQuestion, ReplicaReply } from '../../src/gossip/wire/requests.js';
 import { MemoryStore } from '../../src/node/store/memory-store.js';
 import { entry } from './entries.js';
@@ -37,7 +38,10 @@ export class Replica {
     this.store = new MemoryStore({ clock, metrics, log: new RecordingLog() }, { maxBytes: options.maxBytes ?? 0 });
     const own = new ClusterClock(clock);
     const { repairBandwidth = UNLIMITED } = options;
-    const shortfall = new Shortfall({ clock: own, log: new RecordingLog(), store: this.store });
+    const shortfall = new Shortfall(
+      { clock: own, log: new RecordingLog(), store: this.store },
+      new OwnState(new RecordingLog()),
+    );
     const sink = { merge: this.merge, shortfall, copySeconds: TTL.maxSeconds };
     this.#local = new LocalReplica({ clock: own, metrics, store: this.store }, sink, { repairBandwidth });
     this.#answers = new RepairAnswers(own, this.#local);

@@ -70,7 +70,6 @@ export class FakeCluster {
     } satisfies Calls<'volunteers', 'ofAttached' | 'hasRoomFor' | 'takesPut' | 'mayForward'>,
     voterTable: voterTableOf(this),
     silent: { majorityIn: () => 'held' } satisfies Calls<'silent', 'majorityIn'>,
-    conditional: { knowsRepeats: true } satisfies Calls<'conditional', 'knowsRepeats'>,
     quorums: { replicas: 1 } satisfies Calls<'quorums', 'replicas'>,
     formation: { doubt: undefined } satisfies Calls<'formation', 'doubt'>,
     rooms: {
@@ -91,7 +90,10 @@ export class FakeCluster {
         return answer === undefined ? { kind: 'foreign' } : { kind: 'ok', answer };
       },
     } satisfies Calls<'replica', 'receiveOfAttached'>,
-    reader: { read: (key) => this.readOf(key) } satisfies Calls<'reader', 'read'>,
+    calls: { read: (key) => this.readOf(key), backend: { knowsRepeats: true } } satisfies Calls<
+      'calls',
+      'read' | 'backend'
+    >,
   } as unknown as Gossip;
 
   #live(): Member[] {

@@ -1,13 +1,13 @@
 import { formatHostPort, type HostPort, parseHostPort } from '../../src/gossip/basics/address.js';
 import type { Entry } from '../../src/gossip/basics/entry.js';
 import type { Formation } from '../../src/gossip/formation/formation.js';
-import type { Gossip } from '../../src/gossip/gossip.js';
 import { NO_IDENTITY } from '../../src/gossip/peers/identity.js';
 import type { Self } from '../../src/gossip/peers/self.js';
 import { Stalls } from '../../src/gossip/peers/stalls.js';
 import { ClusterClock } from '../../src/gossip/ports/cluster-clock.js';
 import type { UplinkWrite } from '../../src/gossip/ports/uplink.js';
 import { Shortfall } from '../../src/gossip/replication/repair/shortfall.js';
+import { OwnState } from '../../src/gossip/state/own-state.js';
 import type { NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
 import { PROTOCOL } from '../../src/gossip/wire/protocol.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../src/gossip/wire/replica-codec.js';
@@ -21,6 +21,7 @@ import {
   type WelcomeFrame,
 } from '../../src/tree/frame.js';
 import { CLOSE, type DialOutcome, type LinkCodec, type SeedList } from '../../src/tree/ports.js';
+import type { ChildGossip } from '../../src/tree/transient/gossip.js';
 import { Transient, type TransientChange, type TransientOptions } from '../../src/tree/transient/transient.js';
 import { entry } from './entries.js';
 import { decodeFrame, encodeFrame, fakeFrameCodec } from './fake-frame-codec.js';
@@ -237,6 +238,7 @@ export class TransientBench {
   readonly mergedExpired: ExpiredKey[] = [];
   readonly changes: TransientChange[] = [];
   readonly transient: Transient;
+  readonly ownState: OwnState = new OwnState(this.log);
   seeds: string[];
   /** The times at which the child refreshed its seeds. */
   readonly looks: number[] = [];
@@ -258,10 +260,16 @@ export class TransientBench {
       codecs: { json: fakeFrameCodec, cbor: fakeFrameCodec },
       age: { admitsFrom: () => this.isTimely, admitsData: () => true, met: () => undefined },
     };
-    const formation: Pick<Formation, 'remembered' | 'attached'> = { remembered: [], attached: () => undefined };
-    const shortfall = new Shortfall(ports);
-    const gossip: Pick<Gossip, 'receive' | 'applier' | 'formation' | 'repair'> = {
-      repair: { stalls: new Stalls(ports), shortfall } as Gossip['repair'],
+    const state = this.ownState;
+    state.apply({ kind: 'formation', event: 'undialable' });
+    const formation: Pick<Formation, 'remembered' | 'attached'> = {
+      remembered: [],
+      attached: () => state.apply({ kind: 'formation', event: 'attached' }),
+    };
+    const shortfall = new Shortfall(ports, state);
+    const gossip: ChildGossip = {
+      state,
+      repair: { stalls: new Stalls(ports), shortfall } as ChildGossip['repair'],
       formation: formation as Formation,
       receive: (message) => {
         if (message.type === 'PUT') this.received.push(message);
@@ -278,7 +286,7 @@ export class TransientBench {
       current: () => this.seeds.map((id) => parseHostPort(id) ?? addressOf(id)),
       refresh: () => void this.looks.push(this.clock.monotonicMs()),
     };
-    this.transient = new Transient(ports, CHILD, { ...OPTIONS, ...rest }, gossip as Gossip, seedList);
+    this.transient = new Transient(ports, CHILD, { ...OPTIONS, ...rest }, gossip, seedList);
     this.transient.subscribe((change) => void this.changes.push(change));
   }
 
@@ -292,6 +300,10 @@ export class TransientBench {
 
   get state(): string {
     return this.transient.status.state;
+  }
+
+  get isCutOff(): boolean {
+    return this.ownState.now.majority === 'lost';
   }
 
   get parentId(): string | undefined {

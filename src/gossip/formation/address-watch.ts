@@ -5,6 +5,7 @@ import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { OwnAddresses } from '../ports/own-addresses.js';
 import type { Timer } from '../ports/ports.js';
 import { ceilingMs, Ticker } from '../ports/timers.js';
+import type { NodeState } from '../state/node-state.js';
 import { isIn } from '../wire/voter-list.js';
 import type { AddressCheck } from './address-check.js';
 import { Comeback } from './comeback.js';
@@ -42,6 +43,8 @@ export interface AddressWatchParts {
   readonly check: AddressCheck;
   /** `undefined` if the address is fixed. */
   readonly addresses: OwnAddresses | undefined;
+  /** See `FormationStart.hasOwnAddress`. */
+  readonly hasOwnAddress: boolean;
   readonly periodMs: number;
   /** Gives this node's vote away. Resolves with false if the voters need it, or if `isWanted` has turned false. */
   readonly giveUpVote: (signal: AbortSignal, isWanted: () => boolean) => Promise<boolean>;
@@ -89,6 +92,7 @@ export class AddressWatch {
     this.#ticker = new Ticker(ports.clock, LOOK_PERIODS * parts.periodMs, () => void this.#look());
     this.#running.abort();
     parts.reachability.beforeReached = () => this.#endOutage();
+    peers.state.reconcilers.add(() => this.#report());
     peers.members.subscribe(({ kind, member }) => {
       if (kind === 'verified' && this.#isUnprovenFor(member)) this.#lookSoon();
     });
@@ -110,7 +114,7 @@ export class AddressWatch {
   }
 
   /** Whether peers can't reach this member, so that it receives none of their writes. */
-  get isUnreachable(): boolean {
+  get #isUnreachable(): boolean {
     const { reachability } = this.#parts;
     return reachability.isUnreached || (this.#currentFailure !== undefined && reachability.isAwaited);
   }
@@ -130,11 +134,24 @@ export class AddressWatch {
     return `peers cannot reach this node at ${address}: open its port, or correct --address${hint}`;
   }
 
+  #report(): void {
+    this.#peers.state.apply({ kind: 'address', address: this.#verdict });
+  }
+
+  /** Copies on attached nodes don't count, so a cluster whose `--address` is wrong everywhere would have no replicas. */
+  get #verdict(): NodeState['address'] {
+    if (this.#peers.state.now.role === 'attached') return this.#parts.hasOwnAddress ? 'broken' : 'works';
+    if (this.#isUnreachable) return 'unreachable';
+    return this.problem === undefined ? 'works' : 'broken';
+  }
+
   /** This member may have missed writes until now, even if it ran a repair during the outage. */
   #endOutage(): void {
+    const { state } = this.#peers;
+    if (state.now.address !== 'works') state.reconcilers.wake();
     // Every new member waits briefly for its first PING.
     const isLate = this.#ports.clock.monotonicMs() - this.#awaitedMs > 2 * LOOK_PERIODS * this.#parts.periodMs;
-    if (this.isUnreachable && (isLate || this.#currentFailure !== undefined)) this.#parts.onUnreachable();
+    if (this.#isUnreachable && (isLate || this.#currentFailure !== undefined)) this.#parts.onUnreachable();
   }
 
   /** The first node of a cluster has only guessed its address, and its first joiner is waiting to dial it. */
@@ -147,9 +164,9 @@ export class AddressWatch {
   }
 
   async #look(): Promise<void> {
-    if (this.#isLooking || this.#peers.serving.isDraining) return;
-    const { reachability, formation } = this.#parts;
-    const isAttached = formation.attachment() !== undefined;
+    if (this.#isLooking || this.#peers.state.now.isDraining) return;
+    const { reachability } = this.#parts;
+    const isAttached = this.#peers.state.now.role === 'attached';
     if (isAttached && !reachability.isUndialable) return this.stop();
     this.#isLooking = true;
     this.#readInterfaces();
@@ -169,6 +186,7 @@ export class AddressWatch {
     this.#mayGuess = !now.includes(host) && (before.includes(host) || this.#isLost || !reachability.wasReached);
     if (now.includes(host) || !before.includes(host)) return;
     this.#lostMs = nowMs;
+    this.#report();
     // A connection from an address that is gone stays silent until it times out.
     for (const member of this.#askable) if (this.#isElsewhere(member)) this.#ports.transport.forget(member.address);
   }
@@ -192,6 +210,7 @@ export class AddressWatch {
   async #guess(): Promise<void> {
     if (this.#mayGuess) await this.#parts.check.guess();
     if (this.#interfaces.includes(this.#peers.self.address.host)) this.#lostMs = Number.NEGATIVE_INFINITY;
+    this.#report();
   }
 
   async #failed(askedMs: number, works: string | undefined, signal: AbortSignal): Promise<void> {
@@ -199,6 +218,7 @@ export class AddressWatch {
     const known = this.#currentFailure;
     const sinceMs = known?.sinceMs ?? askedMs;
     this.#failure = { sinceMs, works };
+    this.#report();
     this.#parts.onUnreachable();
     if (known === undefined)
       this.#ports.log.warn(UNREACHED_WARNING, { address: formatHostPort(this.#peers.self.address) });
@@ -210,7 +230,8 @@ export class AddressWatch {
   async #lookAsAttached(): Promise<void> {
     const { formation, check } = this.#parts;
     const { signal } = this.#running;
-    const { isCutOff = true, parentAt, checkers = [] } = formation.attachment() ?? {};
+    const isCutOff = this.#peers.state.now.majority === 'lost';
+    const { parentAt, checkers = [] } = formation.attachment() ?? {};
     if (!this.#comeback.isDue(this.#ports.clock.monotonicMs(), isCutOff)) return;
     // The parent may run an earlier release, which can't tell this node its public address.
     const [other] = this.#inTurn(checkers.filter((address) => this.#peers.members.roots.trusts(address)));
@@ -218,7 +239,7 @@ export class AddressWatch {
     const result = await check.ask(distinctHostPorts(peers), signal);
     // If only attached nodes answer, they may start a first cluster together, but not a second one.
     if (result.kind !== 'confirmed' || (formation.hasMetCluster && !result.byMember)) return;
-    if (this.#peers.serving.isDraining) return;
+    if (this.#peers.state.now.isDraining) return;
     this.#hasBeenMember = true;
     this.#undialableMs = undefined;
     formation.dialable(parentAt);

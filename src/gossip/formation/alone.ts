@@ -33,8 +33,6 @@ export interface AloneReport {
 export interface Attachment {
   readonly isAttached: boolean;
   readonly objection?: string | undefined;
-  /** True if there is no parent, or the parent has no majority. */
-  readonly isCutOff?: boolean;
   /** The address that the parent advertises, if it runs repram-node. */
   readonly parentAt?: HostPort | undefined;
   /** The members that ran address checks when this node last attached. */

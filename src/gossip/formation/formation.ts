@@ -8,6 +8,7 @@ import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { OwnAddresses } from '../ports/own-addresses.js';
 import { counters } from '../ports/ports.js';
 import { Ticker, within } from '../ports/timers.js';
+import { type FormationEvent, type FormationState, formationTransition, isSettled } from '../state/formation-states.js';
 import type { ClusterIdentity, JoinerLinks, NodeExtension, NodeInfo, OtherCluster } from '../wire/message.js';
 import { AddressCheck } from './address-check.js';
 import { type AloneCause, type AloneReport, type Attachment, whyAlone } from './alone.js';
@@ -18,13 +19,6 @@ import { Roster, type RosterEntry } from './roster.js';
 import { type ConfiguredSeeds, SeedBook } from './seed-book.js';
 import { type ClusterSighting, Sightings } from './sightings.js';
 import { judgeStart, type StartFacts, type StartVerdict, seedAgainstId } from './start-rule.js';
-import {
-  type FormationAction,
-  type FormationEvent,
-  type FormationState,
-  formationTransition,
-  isSettled,
-} from './state.js';
 
 /**
  * How long a node that finds no cluster waits to be contacted. A running cluster retries its missing seeds every
@@ -58,6 +52,8 @@ export interface FormationStart {
   readonly file?: ClusterFile | undefined;
   /** Whether seeds are asked to dial this node back (`--inbound auto`). */
   readonly checksReachability?: boolean;
+  /** Whether the operator has set `--address` with `--inbound auto`, and so expects this node to be a member. */
+  readonly hasOwnAddress?: boolean;
   /** Set if the node chooses its own address. */
   readonly addresses?: OwnAddresses | undefined;
   readonly loopbackTrap?: StartFacts['loopbackTrap'];
@@ -77,19 +73,19 @@ const NO_SEEDS: ConfiguredSeeds = {
 };
 
 /**
- * Decides which cluster this node belongs to. The rest of the node queries this class.
+ * Decides which cluster this node belongs to.
  *
  * It collects evidence from the seeds' answers (`SeedBook`), the members (`Roster`), the data directory
  * (`ClusterMemory`) and dial-backs (`Reachability`). Two rules evaluate that evidence: `judgeStart` decides whether a
  * starting node has found its cluster or may start a new one, and `joinsCluster` decides whether to join a different
- * cluster. Their results drive the state machine in `state.ts`.
+ * cluster. Their results drive the state machine in `formation-states.ts`.
  */
 export class Formation {
   /**
-   * Emits the state machine's actions, plus `announce` when this node's description changes, and `compare` when two
+   * Emits the changes of role, plus `announce` when this node's description changes, and `compare` when two
    * clusters have merged and must exchange their values.
    */
-  readonly actions: EventQueue<Exclude<FormationAction, 'settle'> | 'announce' | 'compare'>;
+  readonly actions: EventQueue<'attach' | 'rejoin' | 'announce' | 'compare'>;
   readonly book: SeedBook;
   readonly reachability: Reachability;
   readonly addressCheck: AddressCheck;
@@ -116,7 +112,6 @@ export class Formation {
   #cutOff: readonly RosterEntry[] = [];
   /** An address at which to look for the cluster for a while, after this node has moved or has left its parent. */
   #lead: { readonly address: HostPort; readonly untilMs: number } | undefined;
-  #state: FormationState;
   #settled: Promise<void>;
   #released: Promise<void>;
   #isHolding: boolean;
@@ -164,7 +159,7 @@ export class Formation {
     this.#metEnclave = new Promise((resolve) => {
       this.#onMetEnclave = resolve;
     });
-    this.#state = start === undefined ? 'member' : 'seeking';
+    if (start === undefined) peers.state.apply({ kind: 'formation', event: 'arrived' });
     if (start === undefined) this.#onSettled();
     else self.seeking = true;
     this.#hadSeeds = this.hasSeeds;
@@ -186,10 +181,6 @@ export class Formation {
 
   stop(): void {
     this.#ticker.stop();
-  }
-
-  get state(): FormationState {
-    return this.#state;
   }
 
   get isSettled(): boolean {
@@ -409,9 +400,13 @@ export class Formation {
     const { to, action } = formationTransition(this.#state, event);
     if (to !== this.#state) this.#ports.log.debug(`formation: ${to}`, { event });
     if (to !== this.#state) this.#wasProvisional = this.#state === 'provisional' && event === 'undialable';
-    this.#state = to;
+    this.#peers.state.apply({ kind: 'formation', event });
     if (action === 'settle') this.#settle();
-    else if (action !== undefined) this.actions.add(action);
+    else if (action === 'attach' || action === 'rejoin') this.actions.add(action);
+  }
+
+  get #state(): FormationState {
+    return this.#peers.state.now.cluster;
   }
 
   #untilSettled(): Promise<void> {
@@ -575,7 +570,7 @@ export class Formation {
 
   /** Saves the cluster record, except during shutdown, when all other members may be leaving too. */
   #save(): void {
-    if (!this.isSettled || this.#state === 'transient' || this.#peers.serving.isDraining) return;
+    if (!this.isSettled || this.#state === 'transient' || this.#peers.state.now.isDraining) return;
     this.#memory.save(() => this.#roster.entries);
   }
 

@@ -2,12 +2,12 @@ import { incarnationOf, isGone, lastSignMs, type Member, memberInfo, supports } 
 import type { MemberTable } from '../peers/member-table.js';
 import type { Peers } from '../peers/peers.js';
 import { DUPLICATE_ID_WARNING, raiseAbove, refute, type Self, selfInfo } from '../peers/self.js';
-import type { Serving } from '../peers/serving.js';
 import { MAX_CLOCK_SKEW_MS } from '../peers/tombstones.js';
 import { compareIncarnations } from '../peers/transitions.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Log } from '../ports/ports.js';
+import type { OwnState } from '../state/own-state.js';
 import type {
   LeaveMessage,
   MembershipUpdate,
@@ -245,7 +245,7 @@ type Claim = Extract<MembershipUpdate, { readonly kind: 'suspect' | 'dead' }>;
 export class UpdateReceiver {
   readonly #clock: ClusterClock;
   readonly #self: Self;
-  readonly #serving: Serving;
+  readonly #state: OwnState;
   /**
    * A reported sign of life is only forwarded if it is at least this much newer than the known one. Reports contain an
    * age that excludes transit time, so each hop makes them look slightly newer. Without this margin, two members could
@@ -263,7 +263,7 @@ export class UpdateReceiver {
   constructor(
     ports: GossipPorts,
     timing: DetectorTiming,
-    { self, serving, members }: Peers,
+    { self, state, members }: Peers,
     watch: SuspicionWatch,
     detector: FailureDetector,
     sender: UpdateSender,
@@ -272,7 +272,7 @@ export class UpdateReceiver {
   ) {
     this.#reunion = reunion;
     this.#operations = operations;
-    this.#serving = serving;
+    this.#state = state;
     this.#clock = ports.clock;
     this.#self = self;
     this.#laterByMs = timing.timeoutMs;
@@ -414,7 +414,8 @@ export class UpdateReceiver {
   }
 
   #takeOwnRemoval(told: Tombstone): void {
-    if (!this.#members.tombstones.hasExpired(told) && this.#isMeant(told)) this.#serving.removed(told);
+    if (!this.#members.tombstones.hasExpired(told) && this.#isMeant(told))
+      this.#state.apply({ kind: 'removed', removal: told });
   }
 
   /**

@@ -51,14 +51,14 @@ export class Reunion {
    * so.
    */
   check(speaker: NodeInfo, updates: readonly MembershipUpdate[]): void {
-    const { self, members, serving } = this.#peers;
+    const { self, members, state } = this.#peers;
     const told = updates.filter((update): update is Removal => 'tombstone' in update);
     const ofSelf = told.find(({ tombstone }) => tombstone.id === self.id && tombstone.instance === self.instance);
     // The speaker has missed the reunion, so gossip about it again.
     if (ofSelf?.kind === 'removed' && members.tombstones.isLifted(ofSelf.tombstone))
       this.#updates.tell({ kind: 'restored', tombstone: ofSelf.tombstone });
     const ofSpeaker = members.tombstones.get(speaker.id);
-    if (ofSpeaker === undefined || !members.tombstones.bars(speaker) || serving.removal !== undefined) return;
+    if (ofSpeaker === undefined || !members.tombstones.bars(speaker) || state.now.removal !== undefined) return;
     if (ofSpeaker.isAutomatic) return void this.lift(ofSpeaker);
     const remover = ofSelf && members.get(ofSelf.tombstone.by);
     // If a member on this side of the partition removed both nodes, there is no split. The sender is only forwarding

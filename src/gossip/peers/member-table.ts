@@ -1,6 +1,8 @@
 import { type HostPort, parseHostPort, sameHostPort } from '../basics/address.js';
 import { EventQueue } from '../ports/event-queue.js';
 import type { Clock, Metrics, Ports } from '../ports/ports.js';
+import { ownCopyCounts } from '../state/node-state.js';
+import { OwnState } from '../state/own-state.js';
 import type { NodeInfo, Tombstone } from '../wire/message.js';
 import { isDialable } from '../wire/node-info.js';
 import { hasFeature } from '../wire/protocol.js';
@@ -10,6 +12,7 @@ import { Identity } from './identity.js';
 import type { JoinGate } from './join-gate.js';
 import {
   countsForQuorum,
+  incarnationOf,
   isGone,
   isLive,
   longestGone,
@@ -70,14 +73,13 @@ type MutableMember = { -readonly [Field in keyof Member]: Member[Field] };
 export class MemberTable {
   readonly tombstones: Tombstones;
   readonly roots: Roots;
-  /** Fires for each new tombstone, even if its node isn't in the table. */
-  readonly removals: EventQueue<void>;
   readonly otherClusters: OtherClusters;
   /** `undefined` if nodes of this cluster can join without a token. */
   readonly gate: JoinGate | undefined;
   readonly #clock: Clock;
   readonly #self: Self;
   readonly #identity: Identity;
+  readonly #state: OwnState;
   readonly #members = new Map<string, MutableMember>();
   /** Ids of the suspects that are overdue. An id is deleted when its member stops being a suspect. */
   readonly #overdue = new Set<string>();
@@ -93,7 +95,6 @@ export class MemberTable {
    * changes.
    */
   #isCrowded = false;
-  #isNonVoting = false;
   #arrivals = 0;
   #revision = 0;
 
@@ -103,18 +104,20 @@ export class MemberTable {
     gate?: JoinGate,
     identity: Identity = new Identity(ports.log, self),
     roots: Roots = new Roots(ports.log, self),
+    state: OwnState = new OwnState(ports.log),
   ) {
+    this.#state = state;
     this.roots = roots;
     this.#identity = identity;
     this.#clock = ports.clock;
     this.#events = new EventQueue(ports.log, 'members');
-    this.removals = new EventQueue(ports.log, 'removals');
     this.#self = self;
     this.gate = gate;
     this.otherClusters = new OtherClusters(ports.log, self);
     this.tombstones = new Tombstones(ports);
     this.#damping = new FlapDamping(ports.clock);
     this.#metrics = new MemberMetrics(ports.metrics, this);
+    this.reportRole();
   }
 
   /** Calls `listener` for every change, after the call that made the change has returned. */
@@ -178,7 +181,7 @@ export class MemberTable {
 
   /** Whether this node is a volunteer in an enclave that the roots run. */
   get isNonVoting(): boolean {
-    return this.#isNonVoting;
+    return this.#state.now.isNonVoting;
   }
 
   setRootList(list: RootList): void {
@@ -197,6 +200,12 @@ export class MemberTable {
     this.roots.selfMoved();
     this.#reviewRoots();
     this.#invalidate();
+  }
+
+  /** Call this when `Self.learner` has changed. */
+  reportRole(): void {
+    const isLearner = this.#self.learner === true;
+    this.#state.apply({ kind: 'role', isLearner, isNonVoting: this.roots.isNonVoting(this.#self) });
   }
 
   /** Deletes the members that are dead or have left. A node that was attached knows nothing current about them. */
@@ -223,7 +232,7 @@ export class MemberTable {
 
   /** The number of replicas in this node's enclave, apart from this node. */
   get otherReplicas(): number {
-    return this.replicaCount() - Number(!this.#isNonVoting);
+    return this.replicaCount() - Number(!this.isNonVoting);
   }
 
   /**
@@ -233,7 +242,7 @@ export class MemberTable {
    */
   replicaCount(enclave: string = this.#self.enclave): number {
     this.#verified ??= verifiedByEnclave(this.#members.values());
-    return (this.#verified.get(enclave) ?? 0) + Number(enclave === this.#self.enclave && !this.#isNonVoting);
+    return (this.#verified.get(enclave) ?? 0) + Number(enclave === this.#self.enclave && !this.isNonVoting);
   }
 
   /** Whether the member is alive, or a suspect that isn't overdue yet. */
@@ -248,7 +257,7 @@ export class MemberTable {
 
   /** 1 if this node's own copy counts towards a quorum, or else 0 (see `countsForQuorum`). */
   get ownCopies(): 0 | 1 {
-    return this.#self.learner || this.#isNonVoting ? 0 : 1;
+    return ownCopyCounts(this.#state.now) ? 1 : 0;
   }
 
   /**
@@ -410,11 +419,8 @@ export class MemberTable {
    */
   remove(tombstone: Tombstone): boolean {
     const isNew = this.tombstones.set(tombstone) === 'new';
-    if (isNew) {
-      // The node may be a voter that isn't in the table.
-      this.#revision++;
-      this.removals.add();
-    }
+    // The node may be a voter that isn't in the table.
+    if (isNew) this.#changed();
     const member = this.#members.get(tombstone.id);
     if (member === undefined || member.state === 'removed') return isNew;
     if (isNew && this.tombstones.bars(memberInfo(member))) this.#apply(member, removed());
@@ -424,7 +430,7 @@ export class MemberTable {
   /** Undoes a removal. The member counts as dead until it answers. Returns false if the removal was already undone. */
   restore(tombstone: Tombstone): boolean {
     if (!this.tombstones.lift(tombstone)) return false;
-    this.#revision++;
+    this.#changed();
     const member = this.#members.get(tombstone.id);
     if (member?.state === 'removed' && !this.tombstones.bars(memberInfo(member))) this.#apply(member, restored());
     return true;
@@ -534,13 +540,16 @@ export class MemberTable {
     const { fields, kind } = verdict;
     const previous = kind && { ...member };
     const entersState = fields.state !== undefined && fields.state !== member.state;
-    const { verified, enclave, protocol, address } = member;
+    const { verified, enclave, protocol, address, reachable } = member;
+    const incarnation = incarnationOf(member);
     const wasGone = isGone(member);
     const wasVoter = countsForQuorum(member);
     Object.assign(member, fields);
     this.#capProtocol(member);
-    if (entersState) member.sinceMs = this.#clock.monotonicMs();
-    if (entersState) this.#overdue.delete(member.id);
+    if (entersState) {
+      member.sinceMs = this.#clock.monotonicMs();
+      this.#overdue.delete(member.id);
+    }
     if (wasGone && !isGone(member)) member.memberSinceMs = member.sinceMs;
     // Every message updates a member, so invalidate the cached lists only if a field they depend on has changed.
     const isOfOtherKind = countsForQuorum(member) !== wasVoter || member.protocol !== protocol;
@@ -549,6 +558,8 @@ export class MemberTable {
       this.#classify(member);
       this.#invalidate();
     }
+    // A member raises its incarnation whenever it changes its description.
+    if (incarnationOf(member) !== incarnation || member.reachable !== reachable) this.#changed();
     if (kind === undefined || previous === undefined) return undefined;
     if (arrives(kind, previous, member)) member.arrival = ++this.#arrivals;
     this.#emit({ kind, member, previous });
@@ -571,7 +582,7 @@ export class MemberTable {
   #reviewRoots(): void {
     if (this.roots.list === undefined) return;
     this.roots.review([...this.#members.values()]);
-    this.#isNonVoting = this.roots.isNonVoting(this.#self);
+    this.reportRole();
     for (const member of this.#members.values()) {
       member.isRoot = this.roots.has(member.address);
       member.isNonVoting = this.roots.isNonVoting(member);
@@ -591,13 +602,18 @@ export class MemberTable {
     this.#live = undefined;
     this.#dead = undefined;
     this.#enclavePeers = undefined;
-    this.#revision++;
+    this.#changed();
     this.#verified = undefined;
     this.#isCrowded = false;
   }
 
-  #emit(event: MemberEvent): void {
+  #changed(): void {
     this.#revision++;
+    this.#state.reconcilers.wake();
+  }
+
+  #emit(event: MemberEvent): void {
+    this.#changed();
     if (event.kind === 'joined' || event.kind === 'returned') {
       this.#metrics.joins.inc();
       this.otherClusters.joined(event.member.extension?.cluster);

@@ -1,4 +1,5 @@
 import type { GossipPorts } from '../ports/gossip-ports.js';
+import { OwnState } from '../state/own-state.js';
 import { Composer } from './composer.js';
 import { Identity } from './identity.js';
 import type { JoinGate } from './join-gate.js';
@@ -6,20 +7,19 @@ import { MemberTable } from './member-table.js';
 import type { Roots } from './roots.js';
 import type { Self } from './self.js';
 import { Sender } from './sender.js';
-import { Serving } from './serving.js';
 import { SilentPeers } from './silent-peers.js';
 import { Stalls } from './stalls.js';
 import { VolunteerFilter } from './volunteer-filter.js';
 import { VoterTable } from './voter-table.js';
 
 /**
- * Bundles what most gossip components need: this node's identity, the member table, the voter list, and the objects
+ * Bundles what most gossip components need: this node's identity and state, the member table, the voter list, and the objects
  * that build and send messages.
  */
 export class Peers {
   readonly self: Self;
   readonly identity: Identity;
-  readonly serving: Serving;
+  readonly state: OwnState;
   readonly members: MemberTable;
   readonly voters: VoterTable;
   readonly filter: VolunteerFilter;
@@ -31,9 +31,10 @@ export class Peers {
   constructor(ports: Omit<GossipPorts, 'store'>, self: Self, gate?: JoinGate, roots?: Roots) {
     this.self = self;
     this.identity = new Identity(ports.log, self);
-    this.serving = new Serving(ports.log);
-    this.members = new MemberTable(ports, self, gate, this.identity, roots);
+    this.state = new OwnState(ports.log);
+    this.members = new MemberTable(ports, self, gate, this.identity, roots, this.state);
     this.voters = new VoterTable(ports.log, self, this.members);
+    this.voters.changes.subscribe(() => this.state.reconcilers.wake());
     this.filter = new VolunteerFilter(ports, self, this.members);
     this.composer = new Composer(ports.clock, self);
     this.stalls = new Stalls(ports);

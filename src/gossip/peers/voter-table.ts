@@ -14,6 +14,7 @@ export type Counted = 'self' | Member | undefined;
 /** What has been counted since the members or the list last changed. */
 interface Counts {
   readonly revision: number;
+  readonly ownCopies: number;
   readonly list: VoterList | undefined;
   readonly isMixed: boolean;
   /** By enclave. Bounded by the number of enclaves that callers ask about. */
@@ -268,11 +269,6 @@ export class VoterTable {
     return majority;
   }
 
-  /** True if this node is cut off from the majority of its enclave. */
-  get isMinority(): boolean {
-    return this.majorityIn(this.#self.enclave) === 'lost';
-  }
-
   majorityOf(nodes: readonly Counted[]): Majority {
     if (nodes.length === 0 || holdsForMajority(nodes, isAlive)) return 'held';
     const isExpected = (node: Counted): boolean => node === 'self' || (!!node && this.#members.isExpected(node));
@@ -280,12 +276,16 @@ export class VoterTable {
   }
 
   get #counted(): Counts {
-    const { revision } = this.#members;
-    if (this.#counts?.revision !== revision || this.#counts.list !== this.#list) {
+    const { revision, ownCopies } = this.#members;
+    if (
+      this.#counts?.revision !== revision ||
+      this.#counts.ownCopies !== ownCopies ||
+      this.#counts.list !== this.#list
+    ) {
       const isMixed = this.replicasIn(this.#self.enclave).some(
         (node) => typeof node === 'object' && !supports(node, 'lists'),
       );
-      this.#counts = { revision, list: this.#list, isMixed, majorities: new Map() };
+      this.#counts = { revision, ownCopies, list: this.#list, isMixed, majorities: new Map() };
     }
     return this.#counts;
   }

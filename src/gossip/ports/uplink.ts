@@ -29,10 +29,6 @@ export type UplinkJob = ReplicaReply<'job'> | 'detached' | 'unsupported' | 'outd
 export interface Uplink {
   /** Whether another write can be accepted. If not, the write isn't stored locally either. */
   readonly hasCapacity: boolean;
-  /** True while the parent is an older node or belongs to another enclave. It then can't be asked for values. */
-  readonly hasNobodyToAsk: boolean;
-  /** True while this node copies what it may have missed before it attached. */
-  readonly isBehindParent: boolean;
   /** Whether the parent and its whole enclave know request ids. */
   readonly knowsRepeats: boolean;
   /** Forwards a locally stored write to the cluster and waits for the quorum. Never rejects. */

@@ -8,27 +8,21 @@ import type { Peers } from '../peers/peers.js';
 import { forwards, readQuorumSize } from '../peers/quorum.js';
 import { isUp } from '../peers/voter-table.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import { counters, countersBy, shuffled } from '../ports/ports.js';
+import { counters, shuffled } from '../ports/ports.js';
 import { ceilingMs, within } from '../ports/timers.js';
-import type { Uplink } from '../ports/uplink.js';
 import type { ReplicaAnswer } from '../wire/requests.js';
 import { type Cover, compareLists, haveAllValues, isIn, type VoterList } from '../wire/voter-list.js';
 import type { Told } from '../wire/votes.js';
 import { confirmedCopy } from './confirmed-copy.js';
 import type { Quorums } from './quorums.js';
 import { ReadTally } from './read-tally.js';
-import type { Repair } from './repair/repair.js';
 import type { ReplicaClient } from './replica-client.js';
 import type { Applier } from './writes/receiver.js';
-
-/** Maximum number of concurrent quorum reads. */
-export const MAX_PENDING_READS = 1000;
 
 /** Delay before asking the voters again. They may be changing the list, or catching up. */
 const AGAIN = { baseMs: 5, capMs: 200 } as const;
 
 const NO_VOTERS = 'no majority of the voters is answering, or this node does not know the voters yet';
-const NO_PARENT = 'this node has no parent, or its parent cannot reach enough replicas';
 const DEAD_NODES = 'dead nodes count until they return or are removed; "repram-node status" says how';
 const LEARNING = 'too few voters are answering or have caught up';
 export const LACKING_VOTERS =
@@ -60,7 +54,7 @@ export interface ReadVoting {
   readonly voters: { readonly mayRead: boolean; readonly cover: Cover | undefined; readonly mayUseList: boolean };
 }
 
-type Arrival = Pick<Formation, 'arrival' | 'mayBeAlone' | 'isSettled' | 'settled'>;
+type Arrival = Pick<Formation, 'mayBeAlone' | 'isSettled' | 'settled'>;
 
 /** The state of one read in progress. */
 interface ReadRound {
@@ -97,11 +91,7 @@ export class QuorumReader {
   readonly #applier: Applier;
   readonly #voting: ReadVoting;
   readonly #formation: Arrival;
-  readonly #progress: Pick<Repair, 'hasCaughtUp'>;
-  readonly #outcomes;
   readonly #counters;
-  #uplink: Uplink | undefined;
-  #pending = 0;
 
   /** @param formation delays reads on a starting node, so that the node doesn't mistake itself for the only replica */
   constructor(
@@ -112,9 +102,7 @@ export class QuorumReader {
     applier: Applier,
     voting: ReadVoting,
     formation: Arrival,
-    progress: Pick<Repair, 'hasCaughtUp'>,
   ) {
-    this.#progress = progress;
     this.#ports = ports;
     this.#timeoutMs = timeoutMs;
     this.#peers = peers;
@@ -124,42 +112,13 @@ export class QuorumReader {
     this.#applier = applier;
     this.#voting = voting;
     this.#formation = formation;
-    const { metrics } = ports;
-    this.#outcomes = countersBy(metrics, {
-      name: 'repram_quorum_reads_total',
-      help: 'Quorum reads by clients, by outcome.',
-      label: 'outcome',
-      values: ['found', 'absent', 'unreached', 'overloaded'],
-    });
-    this.#counters = counters(metrics, {
+    this.#counters = counters(ports.metrics, {
       repram_read_repairs_total: 'Entries sent to replicas that a quorum read found to be stale.',
     });
-    metrics.gauge('repram_quorum_reads_pending', 'Quorum reads in progress.', () => this.#pending);
-  }
-
-  /** Routes all further quorum reads through the uplink. Called when this node changes its role. */
-  goThrough(uplink: Uplink | undefined): void {
-    this.#uplink = uplink;
   }
 
   /** Never rejects. */
   async read(key: string): Promise<ReadOutcome> {
-    const outcome = await this.#read(key);
-    this.#outcomes[outcome.kind].inc();
-    return outcome;
-  }
-
-  async #read(key: string): Promise<ReadOutcome> {
-    if (this.#pending >= MAX_PENDING_READS) return { kind: 'overloaded' };
-    this.#pending++;
-    await this.#formation.arrival(this.#timeoutMs);
-    const uplink = this.#uplink;
-    const outcome = uplink === undefined ? await this.#askAll(key) : await this.#askUplink(uplink, key);
-    this.#pending--;
-    return outcome;
-  }
-
-  async #askAll(key: string): Promise<ReadOutcome> {
     const { isSettled, mayBeAlone, settled } = this.#formation;
     // A node without seeds waits briefly to be contacted, because it may be a restarted member of a cluster.
     if (!isSettled && mayBeAlone) await within(this.#ports.clock, settled, this.#timeoutMs);
@@ -282,7 +241,11 @@ export class QuorumReader {
     const others = readQuorumSize(members.replicaCount(), replication) - members.ownCopies;
     const needed = members.ownCopies + (this.#formation.mayBeAlone ? others : Math.max(1, others));
     const askable = peers.filter((member) => countsForQuorum(member) && supports(member, 'replicaRequests'));
-    const reading = new ReadTally(this.#ports.store.lastVersion(key), members.ownCopies, this.#progress.hasCaughtUp);
+    const reading = new ReadTally(
+      this.#ports.store.lastVersion(key),
+      members.ownCopies,
+      this.#peers.state.now.hasCaughtUp,
+    );
     if (needed === members.ownCopies) return this.#conclude(key, reading);
     const available = askable.length + members.ownCopies;
     if (available < needed) return this.#tooFew(reading, needed, available);
@@ -302,22 +265,6 @@ export class QuorumReader {
       });
     });
     return failure ?? this.#conclude(key, reading);
-  }
-
-  /**
-   * Reads through the parent. The local copy wins if it is newer, because that write may not have reached the members
-   * yet.
-   */
-  async #askUplink(uplink: Uplink, key: string): Promise<ReadOutcome> {
-    const { store } = this.#ports;
-    const outcome = await uplink.read(key);
-    if (outcome.kind === 'unreached') return { ...outcome, why: NO_PARENT };
-    if (outcome.kind !== 'found' && outcome.kind !== 'absent') return outcome;
-    if (outcome.kind === 'found') this.#applier.merge(outcome.entry);
-    const [held, version] = [store.entry(key), versionIn(outcome)];
-    if (held && (version === undefined || compareVersions(held.version, version) > 0)) return outcomeOf(held);
-    // A parent running an earlier release returns a deletion as if it were a value.
-    return outcome.kind === 'found' ? outcomeOf(outcome.entry) : outcome;
   }
 
   /**
@@ -430,11 +377,11 @@ function combined(outcome: ReadOutcome, recalled: Recalled | 'undecided' | undef
 }
 
 /** Readers see a deleted key as absent. */
-function outcomeOf(entry: Entry): ConclusiveRead {
+export function outcomeOf(entry: Entry): ConclusiveRead {
   return isDeletion(entry.version) ? { kind: 'absent', version: entry.version } : { kind: 'found', entry };
 }
 
-function versionIn(outcome: ConclusiveRead): Version | undefined {
+export function versionIn(outcome: ConclusiveRead): Version | undefined {
   return outcome.kind === 'found' ? outcome.entry.version : outcome.version;
 }
 

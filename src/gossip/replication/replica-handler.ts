@@ -9,6 +9,7 @@ import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { counters, countersBy } from '../ports/ports.js';
 import type { Store } from '../ports/store.js';
+import { maySayAbsent } from '../state/node-state.js';
 import { sameDigest } from '../wire/key-space.js';
 import type {
   Delivery,
@@ -20,9 +21,8 @@ import type {
   ReplicaRequest,
 } from '../wire/requests.js';
 import type { Cover } from '../wire/voter-list.js';
-import type { Lookups } from './lookups.js';
+import { ownKeys } from './member-lookups.js';
 import { entryCost, type LocalReplica, livesUnder, MAX_PAGE_BYTES, walkLeaves } from './repair/local-replica.js';
-import type { Repair } from './repair/repair.js';
 import type { LaterReply, VolunteerRequests } from './volunteer-requests.js';
 import type { Applier } from './writes/receiver.js';
 
@@ -74,8 +74,6 @@ export class ReplicaHandler {
   readonly #voters: VoteAnswers;
   readonly #volunteers: VolunteerRequests;
   readonly #repair: RepairAnswers;
-  readonly #progress: Pick<Repair, 'hasCaughtUp'>;
-  readonly #lookups: Pick<Lookups, 'isSure' | 'ownKeys'>;
   readonly #asked;
   readonly #counters;
 
@@ -85,13 +83,9 @@ export class ReplicaHandler {
     applier: Applier,
     local: LocalReplica,
     voters: VoteAnswers,
-    progress: Pick<Repair, 'hasCaughtUp'>,
     volunteers: VolunteerRequests,
-    lookups: Pick<Lookups, 'isSure' | 'ownKeys'>,
   ) {
-    this.#lookups = lookups;
     this.#volunteers = volunteers;
-    this.#progress = progress;
     this.#clock = ports.clock;
     this.#store = ports.store;
     this.#peers = peers;
@@ -198,7 +192,7 @@ export class ReplicaHandler {
       ...this.#copyOf(question),
       replicas: members.replicaCount(),
       witness: voters.witness,
-      ...(!this.#progress.hasCaughtUp && { isCatchingUp: true }),
+      ...(!this.#peers.state.now.hasCaughtUp && { isCatchingUp: true }),
       ...(cover && { cover }),
       // An earlier release would trust a voter that lacks values.
       ...(cover && cover !== 'lacking' && { canRead: true }),
@@ -206,11 +200,11 @@ export class ReplicaHandler {
   }
 
   get #admission(): { readonly mayLack?: true } {
-    return this.#lookups.isSure ? {} : { mayLack: true };
+    return maySayAbsent(this.#peers.state.now) ? {} : { mayLack: true };
   }
 
   #keys(question: QuestionOf<'keys'>): ReplicaReply<'keys'> {
-    const { keys, nextCursor: cursor } = this.#lookups.ownKeys(question);
+    const { keys, nextCursor: cursor } = ownKeys(this.#store, question);
     const { cover } = this.#voters;
     return { op: 'keys', keys, ...(cursor !== undefined && { cursor }), ...(cover && { cover }), ...this.#admission };
   }

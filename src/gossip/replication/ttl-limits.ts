@@ -16,15 +16,15 @@ const USUAL_MAX_SECONDS = 86_400;
  * all copies and to the clients of volunteers.
  */
 export class TtlLimits implements TtlRange {
-  /** Set while this node is attached. It then knows no roots, and its parent applies their limit. */
-  isAttached = false;
   readonly minSeconds: number;
   readonly ownSeconds: number;
   readonly #members: Peers['members'];
+  readonly #state: Peers['state'];
   #roots: { readonly revision: number; readonly members: readonly Member[] } | undefined;
 
-  constructor({ members }: Pick<Peers, 'members'>, { minSeconds, maxSeconds }: TtlRange) {
+  constructor({ members, state }: Pick<Peers, 'members' | 'state'>, { minSeconds, maxSeconds }: TtlRange) {
     this.#members = members;
+    this.#state = state;
     this.minSeconds = minSeconds;
     this.ownSeconds = maxSeconds;
   }
@@ -42,7 +42,8 @@ export class TtlLimits implements TtlRange {
   /** Returns 0 if this node knows no root. `unannounced` stands for the limit of a root that names none. */
   #highestOfRoots(unannounced: number): number {
     const { roots, revision } = this.#members;
-    if (!roots.isOpen || this.isAttached) return Number.POSITIVE_INFINITY;
+    // An attached node knows no roots, and its parent applies their limit.
+    if (!roots.isOpen || this.#state.now.role === 'attached') return Number.POSITIVE_INFINITY;
     if (this.#roots?.revision !== revision)
       this.#roots = { revision, members: [...this.#members.all()].filter(({ isRoot }) => isRoot) };
     let seconds = roots.includesSelf ? this.ownSeconds : 0;

@@ -5,6 +5,7 @@ import type { Peers } from '../peers/peers.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Store } from '../ports/store.js';
+import { whyBehind } from '../state/node-state.js';
 import { latestInRequest } from '../wire/latest-time.js';
 import type { PutMessage } from '../wire/message.js';
 import type { ReplicaReply, ReplicaRequest } from '../wire/requests.js';
@@ -37,13 +38,13 @@ export class VolunteerRequests {
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #peers: Peers;
-  readonly #repair: Pick<Repair, 'hasCaughtUp' | 'hasAskedRootsFor'>;
+  readonly #repair: Pick<Repair, 'hasAskedRootsFor'>;
   readonly #raiser: LimitRaiser;
   readonly #ttl: TtlLimits;
   constructor(
     ports: Pick<GossipPorts, 'clock' | 'store'>,
     peers: Peers,
-    repair: Pick<Repair, 'hasCaughtUp' | 'hasAskedRootsFor'>,
+    repair: Pick<Repair, 'hasAskedRootsFor'>,
     raiser: LimitRaiser,
     ttl: TtlLimits,
   ) {
@@ -90,12 +91,12 @@ export class VolunteerRequests {
 
   /** True for a root that may lack earlier writes. It can't tell a new write from a shortened copy of those. */
   get isBehind(): boolean {
-    return this.isCatchingUp || (this.#runsEnclave && this.#peers.voters.isMinority);
+    return this.#runsEnclave && whyBehind(this.#peers.state.now) !== undefined;
   }
 
   /** True for a root that is still starting. It would drop an attached node's writes, so it accepts no such node. */
   get isCatchingUp(): boolean {
-    return this.#runsEnclave && !this.#repair.hasCaughtUp;
+    return this.#runsEnclave && !this.#peers.state.now.hasCaughtUp;
   }
 
   /** Whether this node is one of the roots that run its enclave. */

@@ -1,14 +1,9 @@
 import type { Entry } from '../basics/entry.js';
 import { isReservedKey } from '../basics/reserved-keys.js';
-import { textBytes } from '../basics/text.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 import { budgetsOf } from '../ports/budgets.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import { countersBy } from '../ports/ports.js';
-import type { Uplink } from '../ports/uplink.js';
 import { LACKING_VOTERS, type Recalled } from '../replication/quorum-reader.js';
-import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
-import { PendingValues } from '../replication/writes/writer.js';
 import {
   type ChangeOutcome,
   type Condition,
@@ -17,7 +12,7 @@ import {
   type NewValue,
   type PresentValue,
 } from '../wire/conditional-change.js';
-import { isRepeat, type RequestId } from '../wire/request-id.js';
+import { isRepeat } from '../wire/request-id.js';
 import { isLive } from '../wire/votes.js';
 import {
   CONCLUDE,
@@ -35,14 +30,9 @@ import type { ListChanger } from './list/list-changer.js';
 import { BEGIN_ADVICE, blockedText, waitText } from './memory/blocks.js';
 import type { RegisterTable } from './memory/register-table.js';
 
-/** Maximum number of concurrent conditional writes. */
-export const MAX_PENDING_CHANGES = 10_000;
-
 const UNSAVED = 'too few voters can write to their data directories; see their logs';
 
 export interface ConditionalOptions {
-  /** The maximum TTL. */
-  readonly maxSeconds: number;
   /** Returns a value's entity tag. The entry includes its bytes if the version alone isn't unique. */
   readonly tagOf: (entry: Entry) => string;
 }
@@ -73,8 +63,7 @@ interface Turn {
 
 /**
  * Handles conditional writes and deletes. If several of them expect the same state of a key, at most one succeeds. This
- * class checks the condition and queues the proposals for each key, and `Decider` runs the vote. A transient forwards
- * the change to its parent instead.
+ * class checks the condition and queues the proposals for each key, and `Decider` runs the vote.
  */
 export class ConditionalWriter {
   readonly #ports: Pick<GossipPorts, 'clock' | 'store'>;
@@ -82,21 +71,17 @@ export class ConditionalWriter {
   readonly #voters: Pick<ListAdopter, 'blocked' | 'waitMs' | 'waitMsOf'>;
   readonly #changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'cannotSave'>;
   readonly #decider: Decider;
-  readonly #outcomes;
   /** For each key, the result of this node's latest proposal. Bounded by `MAX_PENDING_CHANGES`. */
   readonly #turns = new Map<string, Promise<Turn>>();
   /** Counts the proposals, to tell whether one arrived before another started. */
   #arrivals = 0;
   /** The queued `CONCLUDE` proposal for each key. Bounded by `MAX_PENDING_WRITES`. */
   readonly #conclusions = new Map<string, Promise<ProposalResult>>();
-  readonly #values: PendingValues;
   readonly #registers: Pick<RegisterTable, 'unsharedBytes' | 'unsharedKeys'>;
   readonly #maxUnsharedBytes: number;
-  #pending = 0;
-  #uplink: Uplink | undefined;
 
   constructor(
-    ports: Pick<GossipPorts, 'clock' | 'store' | 'metrics' | 'budgets'>,
+    ports: Pick<GossipPorts, 'clock' | 'store' | 'budgets'>,
     options: ConditionalOptions,
     voters: Pick<ListAdopter, 'blocked' | 'waitMs' | 'waitMsOf'>,
     changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'cannotSave'>,
@@ -108,60 +93,8 @@ export class ConditionalWriter {
     this.#voters = voters;
     this.#changer = changer;
     this.#decider = decider;
-    this.#values = new PendingValues(ports);
     this.#registers = registers;
     this.#maxUnsharedBytes = budgetsOf(ports).writes;
-    this.#outcomes = countersBy(ports.metrics, {
-      name: 'repram_conditional_writes_total',
-      help: 'Conditional writes and deletes by clients, by outcome.',
-      label: 'outcome',
-      values: ['written', 'deleted', 'absent', 'unmet', 'undecided', 'unknown', 'full', 'overloaded', 'late'],
-    });
-  }
-
-  /**
-   * Writes a value if the condition holds. The caller must not modify `bytes` afterwards. Never rejects.
-   *
-   * @param ttlSeconds clamped between one second and this node's maximum TTL
-   */
-  write(
-    key: string,
-    bytes: Uint8Array,
-    ttlSeconds: NewValue['ttlSeconds'],
-    condition: Condition,
-    untilMs?: number,
-    requestId?: RequestId,
-  ): Promise<ChangeOutcome> {
-    const lifetime = ttlSeconds === KEEP_TTL ? ttlSeconds : Math.min(Math.max(1, ttlSeconds), this.#options.maxSeconds);
-    return this.make({ key, condition, value: { bytes, ttlSeconds: lifetime }, untilMs, requestId });
-  }
-
-  /** Deletes the value if the condition holds. Never rejects. */
-  delete(key: string, condition: Condition = {}, untilMs?: number, requestId?: RequestId): Promise<ChangeOutcome> {
-    return this.make({ key, condition, untilMs, requestId });
-  }
-
-  /** Applies a write or delete if its condition holds. */
-  async make(change: ConditionalChange): Promise<ChangeOutcome> {
-    const { key, condition, value } = change;
-    const valueBytes = value?.bytes.byteLength ?? 0;
-    const bytes =
-      textBytes(key) + textBytes(condition.ifMatch ?? '') + textBytes(condition.ifNoneMatch ?? '') + valueBytes;
-    // Voters keep a value until it reaches their store, even after its write has been answered or has timed out.
-    const isBehind = valueBytes > LARGE_VALUE_BYTES && this.#registers.unsharedBytes() > this.#maxUnsharedBytes;
-    if (isBehind || this.#pending >= MAX_PENDING_CHANGES || !this.#values.take(bytes, valueBytes)) {
-      this.#outcomes.overloaded.inc();
-      return { kind: 'overloaded' };
-    }
-    this.#pending++;
-    try {
-      const outcome = await (this.#uplink ? this.#askUplink(this.#uplink, change) : this.#decide(change));
-      this.#outcomes[outcome.kind].inc();
-      return outcome;
-    } finally {
-      this.#pending--;
-      this.#values.release(bytes);
-    }
   }
 
   /** Reads and replaces a value in one decision. Only for members. The caller limits concurrency. Never rejects. */
@@ -178,14 +111,14 @@ export class ConditionalWriter {
     return verdict.kind === 'changed' || verdict.kind === 'kept' ? verdict : this.#failureOf(key, verdict);
   }
 
-  /** Whether a repeated call gets its first result here. */
-  get knowsRepeats(): boolean {
-    return this.#uplink?.knowsRepeats ?? this.#decider.knowsReceipts;
+  /** A voter keeps a value until it reaches its store, even after its write has been answered or has timed out. */
+  get isBacklogged(): boolean {
+    return this.#registers.unsharedBytes() > this.#maxUnsharedBytes;
   }
 
-  /** Routes all further requests for the voters through the uplink. Called when this node changes its role. */
-  goThrough(uplink: Uplink | undefined): void {
-    this.#uplink = uplink;
+  /** Whether a repeated call gets its first result here. */
+  get knowsRepeats(): boolean {
+    return this.#decider.knowsReceipts;
   }
 
   /**
@@ -221,7 +154,6 @@ export class ConditionalWriter {
 
   /** See `Lineage`. Any conditional write in progress is either completed or aborted first. Never rejects. */
   async lineage(key: string): Promise<readonly Version[] | undefined> {
-    if (this.#uplink !== undefined) return this.#uplink.lineage(key);
     const voters = await this.#changer.search();
     if (voters !== 'found') return voters === 'none' ? [] : undefined;
     const verdict = await (this.#conclusions.get(key) ?? this.#conclude(key));
@@ -240,13 +172,8 @@ export class ConditionalWriter {
     return concluded;
   }
 
-  async #askUplink(uplink: Uplink, change: ConditionalChange): Promise<ChangeOutcome> {
-    const outcome = await uplink.change(change);
-    if ('entry' in outcome && !outcome.isReplay) this.#ports.store.put(outcome.entry);
-    return outcome;
-  }
-
-  async #decide({ key, condition, value, untilMs, requestId }: ConditionalChange): Promise<ChangeOutcome> {
+  /** Applies a write or delete if its condition holds. The caller limits concurrency. */
+  async decide({ key, condition, value, untilMs, requestId }: ConditionalChange): Promise<ChangeOutcome> {
     if (!this.#changer.areThere) return this.#noVoters();
     const held = this.#ports.store.get(key);
     const keepsExpiry = value?.ttlSeconds === KEEP_TTL;

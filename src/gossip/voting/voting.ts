@@ -2,9 +2,9 @@ import type { Entry } from '../basics/entry.js';
 import type { Formation } from '../formation/formation.js';
 import type { Peers } from '../peers/peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
-import { PendingValues, type Writer } from '../replication/writes/writer.js';
+import { PendingValues } from '../replication/writes/pending-values.js';
+import type { Writer } from '../replication/writes/writer.js';
 import { type ConditionalOptions, ConditionalWriter } from './conditional-writer.js';
 import { Decider, RECALL, type WonVote } from './deciding/decider.js';
 import { Polls } from './deciding/polls.js';
@@ -29,7 +29,9 @@ export interface VotingOptions extends ConditionalOptions {
  * Wires together the components that decide conditional writes. `ConditionalWriter` is the entry point, `Decider` and
  * `Registers` are the CASPaxos proposer and acceptor, and `ListAdopter` and `ListChanger` maintain the voter list.
  *
- * Read `docs/voting.md` first. `docs/glossary.md` defines this folder's terms, such as offer, block, lesson and rival.
+ * Each folder starts with an example: read `deciding/decider`, `memory/claims-memory`, `list/list-changer` and
+ * `learning/right-to-vote`, in that order. `docs/voting.md` has the rules.
+ * `docs/glossary.md` defines this folder's terms, such as offer, block, lesson and rival.
  */
 export class Voting {
   readonly registers: Registers;
@@ -45,8 +47,8 @@ export class Voting {
     ports: GossipPorts,
     peers: Peers,
     client: ReplicaClient,
-    formation: Pick<Formation, 'isSettled' | 'settled' | 'isSameAsBefore' | 'isFirstRun'>,
-    repair: Source & Pick<Repair, 'unheld'>,
+    formation: Pick<Formation, 'isSameAsBefore' | 'isFirstRun'>,
+    repair: Source,
     options: VotingOptions,
   ) {
     this.registers = new Registers(ports, options.timeoutMs, peers.self.instance);

@@ -1,15 +1,16 @@
 import { majorityOf } from '../../gossip/basics/majority.js';
 import { isReservedKey } from '../../gossip/basics/reserved-keys.js';
-import type { Gossip } from '../../gossip/gossip.js';
 import { isAvailableFor, type Member } from '../../gossip/peers/member.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Store } from '../../gossip/ports/store.js';
 import { within } from '../../gossip/ports/timers.js';
+import { whyBehind, whyNotServing } from '../../gossip/state/node-state.js';
 import type { HeldKey } from '../../gossip/wire/requests.js';
 import { type CallOf, FINISH_VOTES, featureFor, type JobCall, type JobOutcome, type QueueCall } from '../calls.js';
 import { Batches } from '../counters/batches.js';
 import { Counters } from '../counters/counters.js';
+import type { JobsGossip } from '../gossip.js';
 import type { Queues } from '../queues/queues.js';
 import { HEAD_BYTES } from '../queues/task.js';
 import type { TaskIndex } from '../queues/task-index.js';
@@ -50,7 +51,7 @@ export class Coordinator {
   readonly counters: Pick<Counters, 'isShared'>;
   readonly #clock: ClusterClock;
   readonly #self: Self;
-  readonly #gossip: Gossip;
+  readonly #gossip: JobsGossip;
   readonly #increments: Batches;
   readonly #index: TaskIndex;
   readonly #queues: Queues;
@@ -67,7 +68,7 @@ export class Coordinator {
   constructor(
     ports: { readonly clock: ClusterClock; readonly store: Store },
     self: Self,
-    gossip: Gossip,
+    gossip: JobsGossip,
     index: TaskIndex,
     queues: Queues,
   ) {
@@ -124,10 +125,11 @@ export class Coordinator {
   }
 
   #objectionTo({ kind }: JobCall): string | undefined {
-    const { serving, voterTable, repair } = this.#gossip;
-    if (serving.refusal !== undefined) return 'the node is leaving the cluster';
-    if (voterTable.isMinority) return 'no majority of the voters is answering';
-    return READS_INDEX.has(kind) && !repair.hasCaughtUp ? 'the node is still catching up' : undefined;
+    const state = this.#gossip.state.now;
+    if (whyNotServing(state) !== undefined) return 'the node is leaving the cluster';
+    const why = whyBehind(state);
+    if (why === 'no-majority') return 'no majority of the voters is answering';
+    return why === 'catching-up' && READS_INDEX.has(kind) ? 'the node is still catching up' : undefined;
   }
 
   /**

@@ -1,4 +1,3 @@
-import type { Gossip } from '../../gossip/gossip.js';
 import { type Member, supports } from '../../gossip/peers/member.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
@@ -16,6 +15,7 @@ import {
   probeOf,
   UNKNOWN,
 } from '../calls.js';
+import type { JobsGossip } from '../gossip.js';
 import { nameOfTask } from '../queues/task.js';
 import { decodeOutcomes } from './call-batch.js';
 import type { Coordinator } from './coordinator.js';
@@ -75,13 +75,13 @@ interface Journey {
  */
 export class Forwarding {
   readonly #ports: ForwardingPorts;
-  readonly #gossip: Gossip;
+  readonly #gossip: JobsGossip;
   readonly #coordinator: Coordinator;
   readonly #parts: LinkParts;
   readonly #ids: IncrementIds;
   readonly #links = new WeakMap<Member, CoordinatorLink>();
 
-  constructor(ports: ForwardingPorts, self: Self, gossip: Gossip, coordinator: Coordinator, timeoutMs: number) {
+  constructor(ports: ForwardingPorts, self: Self, gossip: JobsGossip, coordinator: Coordinator, timeoutMs: number) {
     this.#ports = ports;
     this.#gossip = gossip;
     this.#coordinator = coordinator;
@@ -101,7 +101,7 @@ export class Forwarding {
     // `clear` compares the voters' data first.
     const windowMs = call.kind === 'clear' ? LONG_WINDOW_MS : 0;
     const isRepeatable =
-      call.kind !== 'increment' || (this.#gossip.conditional.knowsRepeats && call.steps.every(({ id }) => id));
+      call.kind !== 'increment' || (this.#gossip.calls.backend.knowsRepeats && call.steps.every(({ id }) => id));
     const journey: Journey = {
       call,
       isRepeatable,
@@ -125,16 +125,16 @@ export class Forwarding {
   }
 
   #attempt(journey: Journey): Promise<JobOutcome> {
-    const { uplink } = this.#gossip;
-    if (uplink === undefined) return this.#askVoters(journey);
+    const { parent } = this.#gossip.calls.backend;
+    if (parent === undefined) return this.#askVoters(journey);
     this.#identify(journey);
-    return this.#withDeadline(journey, LONG_WINDOW_MS, (call) => this.#askParent(uplink, call));
+    return this.#withDeadline(journey, LONG_WINDOW_MS, (call) => this.#askParent(parent, call));
   }
 
   /** Makes an increment repeatable before it leaves this node. */
   #identify(journey: Journey): void {
     const { call, isRepeatable } = journey;
-    if (isRepeatable || call.kind !== 'increment' || !this.#gossip.conditional.knowsRepeats) return;
+    if (isRepeatable || call.kind !== 'increment' || !this.#gossip.calls.backend.knowsRepeats) return;
     journey.call = this.#ids.addTo(call);
     journey.isRepeatable = true;
   }
@@ -169,8 +169,8 @@ export class Forwarding {
     return outcome?.kind === 'ok' ? outcome : UNKNOWN;
   }
 
-  async #askParent(uplink: Uplink, call: JobCall): Promise<JobOutcome> {
-    const reply = await uplink.job({ op: 'job', call }, featureFor(call));
+  async #askParent(parent: Pick<Uplink, 'job'>, call: JobCall): Promise<JobOutcome> {
+    const reply = await parent.job({ op: 'job', call }, featureFor(call));
     if (reply === 'outdated' && call.kind === 'increment') return UNKNOWN;
     if (typeof reply === 'string') return WITHOUT_REPLY[reply];
     const [outcome] = decodeOutcomes(reply);

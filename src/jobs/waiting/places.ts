@@ -1,7 +1,6 @@
 import type { Entry } from '../../gossip/basics/entry.js';
 import { PLACE_PREFIX } from '../../gossip/basics/reserved-keys.js';
 import { isShareable } from '../../gossip/basics/version.js';
-import type { Gossip } from '../../gossip/gossip.js';
 import { forwards } from '../../gossip/peers/quorum.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
@@ -9,6 +8,7 @@ import type { Store, StoreObserver } from '../../gossip/ports/store.js';
 import { LARGE_VALUE_BYTES } from '../../gossip/replication/repair/arrivals.js';
 import { textOf } from '../../gossip/wire/fields.js';
 import type { Place } from '../calls.js';
+import type { JobsGossip } from '../gossip.js';
 import { markOf } from '../queues/receipts.js';
 
 /** As long as the longest wait. Only a dead node leaves its place behind. */
@@ -27,7 +27,7 @@ export class Places implements StoreObserver {
   onPlace: ((place: Place) => void) | undefined;
   readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
   readonly #self: Self;
-  readonly #gossip: Gossip;
+  readonly #gossip: JobsGossip;
   readonly #hasChildren: () => boolean;
   /** The other nodes' places, by key. Bounded by the waits that each node allows. */
   readonly #known = new Map<string, Place & { readonly origin: string }>();
@@ -37,7 +37,7 @@ export class Places implements StoreObserver {
   constructor(
     ports: { readonly clock: ClusterClock; readonly store: Store },
     self: Self,
-    gossip: Gossip,
+    gossip: JobsGossip,
     hasChildren: () => boolean,
   ) {
     this.#ports = ports;
@@ -52,8 +52,9 @@ export class Places implements StoreObserver {
    * @param source the attached node's address, if `Store.admitsFrom` applies to it
    */
   publish({ line, by, sinceMs }: Place, source?: string): void {
-    const { uplink, members, voterTable } = this.#gossip;
-    if (uplink) return void uplink.job({ op: 'job', call: { kind: 'place', line, by, sinceMs } }, 'lines');
+    const { calls, members, voterTable } = this.#gossip;
+    const { parent } = calls.backend;
+    if (parent) return void parent.job({ op: 'job', call: { kind: 'place', line, by, sinceMs } }, 'lines');
     // Releases before 0.3.0 would show the key to their clients.
     if (!voterTable.allReplicasSupport('jobs') || !(members.enclavePeers().length > 0 || this.#hasChildren())) return;
     const { clock, store } = this.#ports;
@@ -83,8 +84,7 @@ export class Places implements StoreObserver {
 
   /** Brings a claim's deletion at once to the members that have waiters. Voters get it with its commit. */
   rush(entry: Entry): void {
-    const { uplink, polls, writer, voterTable } = this.#gossip;
-    if (uplink) return;
+    const { polls, writer, voterTable } = this.#gossip;
     polls.hurryCommits();
     const isVoter = (id: string): boolean => voterTable.list?.voters.some((voter) => voter.id === id) ?? false;
     writer.rush(entry, (id) => this.#origins.has(id) && !isVoter(id), false);

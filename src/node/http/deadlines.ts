@@ -46,6 +46,6 @@ export function clusterIdOf({ gossip }: Pick<Core, 'gossip'>): string {
 export function timeHeaders(core: Pick<Core, 'clock' | 'gossip'>): readonly string[] {
   const [headers, id] = [[CLUSTER_TIME_HEADER, String(core.clock.clusterMs())], clusterIdOf(core)];
   if (id !== '') headers.push(CLUSTER_ID_HEADER, id);
-  if (core.gossip.conditional.knowsRepeats) headers.push(REPEATS_HEADER, 'true');
+  if (core.gossip.calls.backend.knowsRepeats) headers.push(REPEATS_HEADER, 'true');
   return headers;
 }

@@ -3,9 +3,9 @@ import { isIP, type Socket } from 'node:net';
 import { LRUCache } from 'lru-cache';
 import { normaliseHost } from '../../gossip/basics/address.js';
 import { ownedText } from '../../gossip/basics/text.js';
-import type { Serving } from '../../gossip/peers/serving.js';
 import type { Clock, Counter, Ports } from '../../gossip/ports/ports.js';
 import { fullBucket, type TokenBucket, type TokenLimit, takeToken } from '../../gossip/ports/timers.js';
+import type { OwnState } from '../../gossip/state/own-state.js';
 import { isLoopback } from '../config/checks.js';
 import { DEFAULT_RATE_LIMIT } from '../config/options.js';
 import { digestOf, shownToken } from './admin-access.js';
@@ -185,7 +185,7 @@ export interface PeerCertificates {
  * separate limits, and a draining node rejects all clients.
  */
 export class RequestAdmission {
-  readonly serving: Pick<Serving, 'isDraining'>;
+  readonly state: Pick<OwnState, 'now'>;
   readonly #limiters: Readonly<Record<Allowance, RateLimiter>>;
   readonly #peers: RateLimiter;
   readonly #trustProxy: boolean;
@@ -197,10 +197,10 @@ export class RequestAdmission {
   constructor(
     ports: Pick<Ports, 'clock' | 'metrics'>,
     options: AdmissionOptions,
-    serving: Pick<Serving, 'isDraining'>,
+    state: Pick<OwnState, 'now'>,
     certificates?: PeerCertificates,
   ) {
-    this.serving = serving;
+    this.state = state;
     this.#certificates = certificates;
     const { clock, metrics } = ports;
     this.#trustProxy = options.trustProxy;
@@ -225,7 +225,7 @@ export class RequestAdmission {
 
   /** Returns true if a client request is admitted. Otherwise sends the error response and returns false. */
   admitClient(req: IncomingMessage, res: ServerResponse, allowance: Allowance = 'clients'): boolean {
-    if (this.serving.isDraining) {
+    if (this.state.now.isDraining) {
       replyText(req, res, 503, 'Shutting down', ['Retry-After', '1', 'Connection', 'close']);
       return false;
     }

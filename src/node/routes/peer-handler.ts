@@ -260,7 +260,7 @@ export class PeerHandler {
     // reached the intended node. The reply reveals nothing secret.
     if (!ageBound.admits(message, arrivingMs))
       return gossip.isMisdirected(message) ? MISDIRECTED : staleAnswer(ageBound);
-    if (gossip.serving.isDraining && (message.type === 'PUT' || message.type === 'PUTS')) return DRAINING;
+    if (gossip.state.now.isDraining && (message.type === 'PUT' || message.type === 'PUTS')) return DRAINING;
     const receipt = gossip.receive(message, address);
     switch (receipt.kind) {
       case 'ok':
@@ -281,7 +281,7 @@ export class PeerHandler {
 
   #bootstrap(body: Uint8Array, signature: string | undefined, origin: PeerOrigin): LaterReply {
     const { gossip, keys } = this.#core;
-    if (gossip.serving.isDraining) return DRAINING;
+    if (gossip.state.now.isDraining) return DRAINING;
     if (!this.#admitsJoiners()) return NO_ROOT;
     const decoded = this.#decodeJoin(body);
     if (!decoded.ok) return this.#refuse(decoded.error);
@@ -348,8 +348,8 @@ export class PeerHandler {
   #ask(request: ReplicaRequest, address: string): LaterReply {
     const { gossip } = this.#core;
     if (request.op === 'give') {
-      if (gossip.serving.isDraining) return DRAINING;
-      if (gossip.serving.removal !== undefined) return PARTING;
+      if (gossip.state.now.isDraining) return DRAINING;
+      if (gossip.state.now.removal !== undefined) return PARTING;
     }
     const receipt = gossip.replica.receive(request, address);
     return receipt instanceof Promise ? receipt.then((late) => this.#replyTo(late)) : this.#replyTo(receipt);

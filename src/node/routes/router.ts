@@ -131,7 +131,7 @@ export class Router {
   /** Client routes other than `/v1/data`, by path. */
   readonly #routes: ReadonlyMap<string, ClientRoute>;
   readonly #isReady: () => boolean;
-  readonly #serving: Core['serving'];
+  readonly #state: Core['state'];
   readonly #tree: Core['tree'];
   readonly #access: ClientAccess;
   readonly #cluster: ClusterRoutes;
@@ -148,7 +148,7 @@ export class Router {
     this.#bodies = new BodyReader(ports, config);
     this.#unread = new UnreadAnswers(ports, config);
     core.store.onRelease((entry) => this.#unread.releasedByStore(entry));
-    this.admission = new RequestAdmission(ports, config, core.serving, ports.peerCertificates);
+    this.admission = new RequestAdmission(ports, config, core.state, ports.peerCertificates);
     const peers = new PeerHandler(ports.metrics, core, omega && (() => omega.admitsJoiners()));
     this.muxes = new MuxServer(ports, peers, this.admission, config);
     this.#peers = new PeerRoutes(peers, this.admission, this.#bodies, this.#unread);
@@ -157,7 +157,7 @@ export class Router {
     const keys = new KeyRoutes(ports.metrics, core, answers);
     const reads = new ReadRoutes(ports.metrics, core, this.#bodies, answers);
     this.#isReady = () => readinessOf(core).ready;
-    this.#serving = core.serving;
+    this.#state = core.state;
     this.#tree = core.tree;
     this.#access = new ClientAccess(ports.clientTokens, config);
     const mayNameQueues = (): boolean =>
@@ -294,7 +294,7 @@ export class Router {
 
   async #toClient(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
     const { path } = target;
-    const successor = isSharedPath(path) ? this.#serving.successor : undefined;
+    const successor = isSharedPath(path) ? this.#state.now.successor : undefined;
     // Redirect clients even during a drain, because the successor can serve them.
     const isAdmitted = successor
       ? this.admission.admitEvenIfDraining(req, res, 'clients')
@@ -303,7 +303,7 @@ export class Router {
     const scope = this.#access.admit(req, res, path);
     if (scope === undefined) return this.admission.countGuess(req, res, allowanceOf(path));
     if (successor !== undefined) return redirect(req, res, successor, target);
-    if (this.#serving.removal !== undefined && isSharedPath(path) && path !== EVENTS_PATH)
+    if (this.#state.now.removal !== undefined && isSharedPath(path) && path !== EVENTS_PATH)
       return replyRemoved(req, res);
     if (path.startsWith(DATA_PREFIX)) return this.data.handle(req, res, target, scope);
     if (isJobPath(path)) return this.#jobs.handle(req, res, target, scope);

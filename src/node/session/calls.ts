@@ -8,9 +8,10 @@ import {
 } from '../../client/session-format.js';
 import type { Entry } from '../../gossip/basics/entry.js';
 import { faultOf } from '../../gossip/basics/error.js';
+import type { Lookup } from '../../gossip/calls/lookups.js';
 import { counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
-import type { Lookup } from '../../gossip/replication/lookups.js';
 import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
+import { whyNotServing } from '../../gossip/state/node-state.js';
 import { type Condition, IF_FIRST_IN_LINE, IF_ABSENT as NOTHING_THERE } from '../../gossip/wire/conditional-change.js';
 import { readRequestId } from '../../gossip/wire/request-id.js';
 import type { Core } from '../core.js';
@@ -57,7 +58,7 @@ const NO_BODY = Buffer.alloc(0);
 const WATCH_QUERY = /^(\d{0,15})\n(.*)$/s;
 
 export interface CallParts {
-  readonly core: Pick<Core, 'store' | 'gossip' | 'serving' | 'tree' | 'ttl'>;
+  readonly core: Pick<Core, 'store' | 'gossip' | 'state' | 'tree' | 'ttl'>;
   readonly admission: Pick<RequestAdmission, 'admitCall' | 'countGuessOf' | 'retryAfterSeconds'>;
   readonly access: Pick<ClientAccess, 'refusalOf' | 'revision' | 'holderOf' | 'isNarrowed'>;
   readonly changes: Pick<ValueChanges, 'start'>;
@@ -114,15 +115,15 @@ export class SessionCalls {
     if (declared.kind === 'change') return this.#change(session, call, declared, key);
     if (call.operation === OPERATIONS.WAIT) return this.#wait(session, detached(call), declared, key);
     const { gossip } = this.#parts.core;
-    if (call.isQuorum) return this.#readElsewhere(session, detached(call), declared, gossip.reader.read(key));
+    if (call.isQuorum) return this.#readElsewhere(session, detached(call), declared, gossip.calls.read(key));
     this.#read(session, call, declared, key);
   }
 
   #read(session: Session, call: DecodedCall, declared: ReadCall, key: string): void {
     const { store, gossip } = this.#parts.core;
     const entry = store.get(key);
-    if (gossip.lookups.trusts(key, entry)) session.answer(call.operation, readAnswer(call, declared, entry));
-    else this.#readElsewhere(session, detached(call), declared, gossip.lookups.find(key));
+    if (gossip.calls.lookups.trusts(key, entry)) session.answer(call.operation, readAnswer(call, declared, entry));
+    else this.#readElsewhere(session, detached(call), declared, gossip.calls.lookups.find(key));
   }
 
   #invalid(call: DecodedCall, fault: string): CallAnswer {
@@ -148,7 +149,7 @@ export class SessionCalls {
     if (!deadline.ok) return session.refuse('invalid deadline: expected FROM-UNTIL');
     session.deadline = deadline.value;
     const { core } = this.#parts;
-    const cluster = { id: clusterIdOf(core), knowsRepeats: core.gossip.conditional.knowsRepeats };
+    const cluster = { id: clusterIdOf(core), knowsRepeats: core.gossip.calls.backend.knowsRepeats };
     session.answer(operation, { id, status: TIME_STATUS, cluster });
   }
 
@@ -162,7 +163,7 @@ export class SessionCalls {
   #refusalOf(session: Session, call: DecodedCall, declared: ValueCall | JobRoute | undefined): CallAnswer | undefined {
     const { admission, core } = this.#parts;
     const departure = this.#departureOf(call);
-    if (core.serving.refusal === 'draining') return departure;
+    if (whyNotServing(core.state.now) === 'draining') return departure;
     if (!admission.admitCall(session.address))
       return refuse(call, 429, 'Rate limit exceeded', admission.retryAfterSeconds);
     // An unknown operation never runs, so any valid token may learn that it is unknown.
@@ -175,9 +176,9 @@ export class SessionCalls {
 
   /** Returns the response that sends clients elsewhere if this node was replaced, is draining or was removed. */
   #departureOf(call: DecodedCall): CallAnswer | undefined {
-    const { serving } = this.#parts.core;
-    if (serving.refusal === 'moved') return { id: call.id, status: BY_HTTP };
-    const departure = departureOf(serving);
+    const { state } = this.#parts.core;
+    if (whyNotServing(state.now) === 'moved') return { id: call.id, status: BY_HTTP };
+    const departure = departureOf(state.now);
     return departure && unavailable(call, departure);
   }
 
@@ -275,7 +276,7 @@ export class SessionCalls {
     const answer = async (lacked: Entry | undefined): Promise<CallAnswer> =>
       lacked
         ? readAnswer(call, declared, valueIn(lacked))
-        : answerToRead(call, declared, await gossip.lookups.findCurrent(key));
+        : answerToRead(call, declared, await gossip.calls.lookups.findCurrent(key));
     this.#hold(session, call, declared, key, (ms, onGone) =>
       waits.hold({ key, address, isNews, canFailOver }, ms, onGone).then(answer),
     );

@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import { MAX_MESSAGE_BYTES, SESSION_PATH } from '../../client/session-format.js';
 import { type Budgets, budgetsOf } from '../../gossip/ports/budgets.js';
 import { counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
+import { whyNotServing } from '../../gossip/state/node-state.js';
 import { clientAddress, type RequestAdmission } from '../http/request-admission.js';
 import { awakeMs, setImmediate } from '../runtime/real-time.js';
 import { type Opened, WebSocketEndpoint } from '../transport/websocket-endpoint.js';
@@ -76,7 +77,7 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
       repram_session_faults_total: 'Sessions closed because of a protocol violation by the client.',
       repram_sessions_displaced_total: 'Sessions closed to free the memory of unread responses.',
     });
-    parts.core.serving.removals.subscribe(() => this.leave());
+    parts.core.state.removals.subscribe(() => this.leave());
     metrics.gauge('repram_sessions_open', 'Open client sessions.', () => this.#open.size);
   }
 
@@ -139,7 +140,7 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
 
   /** Whether clients should go to another node. */
   get #isLeaving(): boolean {
-    return this.#parts.core.serving.refusal !== undefined;
+    return whyNotServing(this.#parts.core.state.now) !== undefined;
   }
 
   protected get mayAccept(): boolean {

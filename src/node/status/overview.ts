@@ -59,8 +59,8 @@ export class ClusterOverview {
       other_clusters: core.formation.otherClusters.map(({ id, address }) => ({ id, address: formatHostPort(address) })),
       enclave: self.enclave,
       role,
-      parent: role === 'transient' ? (transient.status.parent?.id ?? null) : null,
-      ...(role === 'transient' && transient.status.isParentCutOff && { parent_cut_off: true }),
+      parent: transient.status.parent?.id ?? null,
+      ...(transient.status.isParentCutOff && { parent_cut_off: true }),
       uptime_ms: Math.round(core.clock.monotonicMs() - this.#startedMs),
       memory_bytes: process.memoryUsage.rss(),
       storage: storageOf(core.store),
@@ -88,7 +88,7 @@ export class ClusterOverview {
       pending: outcome('pending'),
       refused: outcome('full') + outcome('overloaded'),
       received: metrics.valueOf('repram_writes_received_total'),
-      waiting: core.tree.role === 'transient' ? core.tree.transient.status.outbox.writes : 0,
+      waiting: core.tree.transient.status.outbox.writes,
     };
   }
 
@@ -107,11 +107,11 @@ export class ClusterOverview {
       address: self.address.host,
       http_port: self.address.port,
       enclave: self.enclave,
-      state: core.serving.removal === undefined ? 'alive' : 'removed',
+      state: core.state.now.removal === undefined ? 'alive' : 'removed',
       last_heard_ms: 0,
       failed_probes: 0,
       self: true,
-      children: core.tree.role === 'substrate' ? core.tree.substrate.children.map(({ id }) => id) : [],
+      children: core.tree.substrate.children.map(({ id }) => id),
       keys: core.store.held.values,
       version: VERSION,
     };

@@ -1,7 +1,10 @@
 import { formatHostPort } from '../../gossip/basics/address.js';
 import { listed } from '../../gossip/basics/text.js';
 import { sightingText } from '../../gossip/formation/sightings.js';
-import type { CatchUpState, RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
+import type { RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
+import type { CatchUpWait } from '../../gossip/replication/repair/catch-up.js';
+import type { UnreadyReason } from '../../gossip/state/node-state.js';
+import { whyNotReady } from '../../gossip/state/node-state.js';
 import type { ListChanger } from '../../gossip/voting/list/list-changer.js';
 import { BRANCHES } from '../../gossip/wire/key-space.js';
 import type { Problems } from '../../operations/assessment.js';
@@ -26,16 +29,14 @@ export interface ReadinessReport {
   readonly failed: readonly string[];
 }
 
-/**
- * Reports whether the node should receive requests. A single failed check makes it not ready. Checks that always pass
- * are informational.
- */
+/** Puts the reasons of `whyNotReady` into words. Checks that always pass are informational. */
 export function readinessOf(core: DataPlane): ReadinessReport {
-  const own = ownChecks(core);
-  const awaitsMajority =
-    core.tree.role === 'substrate' && core.formation.isSettled && core.gossip.voters.awaitsMajority;
-  return reportOf(awaitsMajority ? [...own, NO_MAJORITY] : own);
+  const reasons = whyNotReady(core.state.now);
+  const own = ownChecks(core, reasons);
+  return reportOf(reasons.includes('no-majority') ? [...own, NO_MAJORITY] : own);
 }
+
+type Reasons = readonly UnreadyReason[];
 
 const NO_MAJORITY: ReadinessCheck = {
   name: 'quorum',
@@ -43,16 +44,22 @@ const NO_MAJORITY: ReadinessCheck = {
   detail: 'waiting for a majority of the voters; "repram-node status" says which are missing, and what to do',
 };
 
-function ownChecks(core: DataPlane): readonly ReadinessCheck[] {
-  return [servingCheck, memberCheck, clusterCheck, peersCheck, treeCheck, dataCheck].map((check) => check(core));
+function ownChecks(core: DataPlane, reasons: Reasons): readonly ReadinessCheck[] {
+  const checks = [servingCheck, memberCheck, clusterCheck, ...CHECKS_BY_ROLE[core.state.now.role]];
+  return checks.map((check) => check(core, reasons));
 }
+
+const CHECKS_BY_ROLE = {
+  member: [peersCheck, childrenCheck, dataCheck],
+  attached: [attachedPeersCheck, parentCheck, attachedDataCheck],
+} as const;
 
 /**
  * Says why the node itself is not ready, if it isn't. A missing majority is left out: the assessment reports it for
  * the whole cluster, and healing must not wait for it.
  */
 export function waitingOf(core: DataPlane): { readonly waiting?: string } {
-  const { failed } = reportOf(ownChecks(core));
+  const { failed } = reportOf(ownChecks(core, whyNotReady(core.state.now)));
   return failed.length === 0 ? {} : { waiting: failed.join('; ') };
 }
 
@@ -64,7 +71,8 @@ export function reportOf(checks: readonly ReadinessCheck[]): ReadinessReport {
   return { ready, summary, text: `${[...lines, summary].join('\n')}\n`, failed };
 }
 
-function servingCheck({ serving: { successor, isDraining } }: DataPlane): ReadinessCheck {
+function servingCheck({ state }: DataPlane): ReadinessCheck {
+  const { successor, isDraining } = state.now;
   if (successor !== undefined) {
     const detail = `replaced by ${formatHostPort(successor)}; clients are redirected there`;
     return { name: 'serving', ok: false, detail };
@@ -76,7 +84,8 @@ function servingCheck({ serving: { successor, isDraining } }: DataPlane): Readin
  * Fails if the node was removed from its cluster, because it then rejects clients. The detail says whether the node has
  * handed over its data and can be restarted.
  */
-function memberCheck({ serving: { removal }, gossip: { repair } }: DataPlane): ReadinessCheck {
+function memberCheck({ state, gossip: { repair } }: DataPlane): ReadinessCheck {
+  const { removal } = state.now;
   if (removal === undefined) return { name: 'member', ok: true, detail: 'not removed' };
   const { isDone = false, left = 0 } = repair.removalHandOver ?? {};
   const rest = isDone
@@ -97,38 +106,35 @@ function clusterCheck({ self, formation }: DataPlane): ReadinessCheck {
  * Fails if the node is unsure which cluster it belongs to, or if its peers can't reach it. This stops a rollout before
  * the next node restarts with the same problem.
  */
-function peersCheck(core: DataPlane): ReadinessCheck {
-  const { gossip, formation, tree } = core;
-  const live = `${gossip.members.live().length} live`;
-  const report = formation.alone;
-  const why = report === undefined ? '' : `; this node is alone: ${report.detail}`;
-  if (tree.role === 'transient') return { name: 'peers', ok: formation.isSettled, detail: live + why };
-  const { doubt } = formation;
-  if (doubt !== undefined) {
-    const reasons = [live, attachedSeedsOf(core)?.detail, doubt].filter((reason) => reason !== undefined);
-    return { name: 'peers', ok: false, detail: reasons.join('; ') };
-  }
-  const { problem } = gossip.addressWatch;
-  if (problem !== undefined) return { name: 'peers', ok: false, detail: `${live}; ${problem}` };
-  return { name: 'peers', ok: true, detail: live + why };
+function peersCheck(core: DataPlane, reasons: Reasons): ReadinessCheck {
+  const { gossip, formation } = core;
+  const doubt = reasons.includes('no-cluster') ? formation.doubt : undefined;
+  if (doubt !== undefined)
+    return { name: 'peers', ok: false, detail: peersLine(core, attachedSeedsOf(core)?.detail, doubt) };
+  const ok = !reasons.includes('bad-address');
+  return { name: 'peers', ok, detail: peersLine(core, ok ? aloneLine(core) : gossip.addressWatch.problem) };
 }
 
-/**
- * Checks the node's place in the tree. A transient passes even if its parent is missing or cut off, because it serves
- * its own data and queues writes until they reach a quorum.
- *
- * The check fails if the node became a transient only because its configured address is unreachable. Copies on a
- * transient don't count towards a quorum, so a cluster of such nodes would have no replicas.
- */
-function treeCheck({
-  self,
-  hasOwnAddress,
-  formation,
-  tree: { role, substrate, transient },
-}: DataPlane): ReadinessCheck {
-  if (role === 'substrate') return { name: 'tree', ok: true, detail: `member, ${substrate.children.length} attached` };
-  const { parent, state, isParentCutOff } = transient.status;
-  if (hasOwnAddress) {
+function attachedPeersCheck(core: DataPlane, reasons: Reasons): ReadinessCheck {
+  return { name: 'peers', ok: !reasons.includes('no-cluster'), detail: peersLine(core, aloneLine(core)) };
+}
+
+function peersLine({ gossip }: DataPlane, ...details: readonly (string | undefined)[]): string {
+  return [`${gossip.members.live().length} live`, ...details].filter((detail) => detail !== undefined).join('; ');
+}
+
+function aloneLine({ formation: { alone } }: DataPlane): string | undefined {
+  return alone && `this node is alone: ${alone.detail}`;
+}
+
+function childrenCheck({ tree }: DataPlane): ReadinessCheck {
+  return { name: 'tree', ok: true, detail: `member, ${tree.substrate.children.length} attached` };
+}
+
+/** Passes even if the parent is missing or cut off, because the node serves its own data and queues its writes. */
+function parentCheck({ self, formation, tree }: DataPlane, reasons: Reasons): ReadinessCheck {
+  const { parent, state, isParentCutOff } = tree.transient.status;
+  if (reasons.includes('bad-address')) {
     const address = formatHostPort(self.address);
     const detail =
       formation.reachability.obstacle === 'outbound'
@@ -141,25 +147,25 @@ function treeCheck({
   return { name: 'tree', ok: true, detail: `attached to ${parent.id}${trouble}` };
 }
 
-/**
- * A new node is not ready until it has caught up with its enclave, and counts as a voter if it is to be one. Members
- * that join later don't make it unready again.
- */
-function dataCheck({ gossip: { repair, voters }, tree: { role, transient } }: DataPlane): ReadinessCheck {
-  const { catchUp } = repair;
-  const isAttached = role === 'transient';
-  const ok = catchUp.kind === 'over' || (isAttached && transient.hasCaughtUp);
-  const line = repairLine(isAttached ? transient.status.repair : repair.status);
-  if (ok && !isAttached && repair.unheld > 0) {
-    const [values, verb] = repair.unheld === 1 ? ['value', 'does'] : ['values', 'do'];
-    const detail = `${repair.unheld} ${values} ${verb} not fit in storage: give the node more memory or raise --max-storage-mb`;
-    return { name: 'data', ok: false, detail };
+function dataCheck({ gossip: { repair, voters } }: DataPlane, reasons: Reasons): ReadinessCheck {
+  const failed = (detail: string): ReadinessCheck => ({ name: 'data', ok: false, detail });
+  const { catchUpWait: wait, unheld } = repair;
+  const line = repairLine(repair.status);
+  if (reasons.includes('catching-up'))
+    return failed(wait ? `${line}; ${leftLine(wait)}` : 'looking for the cluster that this node belongs to');
+  if (reasons.includes('no-room')) {
+    const values = unheld === 1 ? '1 value does' : `${unheld} values do`;
+    return failed(`${values} not fit in storage: give the node more memory or raise --max-storage-mb`);
   }
-  if (ok && !isAttached && voters.isJoining) return { name: 'data', ok: false, detail: joiningLine(line, voters) };
-  if (ok || (isAttached && transient.status.parent !== undefined)) return { name: 'data', ok, detail: line };
-  if (catchUp.kind === 'comparing') return { name: 'data', ok, detail: `${line}; ${leftLine(catchUp)}` };
-  const detail = isAttached ? 'looking for a node to attach to' : 'looking for the cluster that this node belongs to';
-  return { name: 'data', ok, detail };
+  return reasons.includes('becoming-voter')
+    ? failed(joiningLine(line, voters))
+    : { name: 'data', ok: true, detail: line };
+}
+
+function attachedDataCheck({ tree }: DataPlane, reasons: Reasons): ReadinessCheck {
+  const { parent, repair } = tree.transient.status;
+  const ok = !reasons.includes('catching-up');
+  return { name: 'data', ok, detail: ok || parent ? repairLine(repair) : 'looking for a node to attach to' };
 }
 
 function joiningLine(repair: string, { awaited, list }: Pick<ListChanger, 'awaited' | 'list'>): string {
@@ -177,7 +183,7 @@ function joiningLine(repair: string, { awaited, list }: Pick<ListChanger, 'await
   );
 }
 
-function leftLine({ members, givesUpMs }: CatchUpState & { readonly kind: 'comparing' }): string {
+function leftLine({ members, givesUpMs }: CatchUpWait): string {
   const left = `${members} ${members === 1 ? 'member' : 'members'} left`;
   return givesUpMs === undefined
     ? left

@@ -185,7 +185,7 @@ export const STATUS_FIELDS = {
   belonging: field({
     description: 'Whether the node has found its cluster and can reach a majority of it.',
     schema: ({ text }) => text,
-    value: ({ core }) => core.formation.state,
+    value: ({ core }) => core.state.now.cluster,
   }),
   /** Omitted once the node is ready. */
   waiting: field({

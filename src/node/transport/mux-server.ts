@@ -60,7 +60,7 @@ function reportProgress(ws: WebSocket, socket: Socket): void {
 export class MuxServer extends WebSocketEndpoint {
   readonly #log: Log;
   readonly #handler: Pick<PeerHandler, 'answer'>;
-  readonly #admission: Pick<RequestAdmission, 'refusalOfUpgrade' | 'refusalOfPeer' | 'serving'>;
+  readonly #admission: Pick<RequestAdmission, 'refusalOfUpgrade' | 'refusalOfPeer' | 'state'>;
   readonly #trustProxy: boolean;
   readonly #counters;
   /**
@@ -72,7 +72,7 @@ export class MuxServer extends WebSocketEndpoint {
   constructor(
     { log, metrics }: Pick<Ports, 'log' | 'metrics'>,
     handler: Pick<PeerHandler, 'answer'>,
-    admission: Pick<RequestAdmission, 'refusalOfUpgrade' | 'refusalOfPeer' | 'serving'>,
+    admission: Pick<RequestAdmission, 'refusalOfUpgrade' | 'refusalOfPeer' | 'state'>,
     options: { readonly trustProxy: boolean },
   ) {
     super(MUX_PATH, OPTIONS, admission, {
@@ -97,7 +97,7 @@ export class MuxServer extends WebSocketEndpoint {
   protected override readonly headerLines: readonly string[] = [`${MUX_HEADER}: ${MUX_WITH_CBOR}`];
 
   protected get mayAccept(): boolean {
-    return !this.#admission.serving.isDraining && (this.#open.size < MAX_MUXES || this.#unused !== undefined);
+    return !this.#admission.state.now.isDraining && (this.#open.size < MAX_MUXES || this.#unused !== undefined);
   }
 
   protected opened({ ws, req, socket }: Opened): void {

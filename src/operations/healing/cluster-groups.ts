@@ -1,9 +1,9 @@
 import { majorityOf } from '../../gossip/basics/majority.js';
-import type { Gossip } from '../../gossip/gossip.js';
 import { isLive, type MemberState } from '../../gossip/peers/member.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Operation } from '../../gossip/wire/message.js';
+import type { OperationsGossip } from '../gossip.js';
 import { type OperationRunner, operationIdOf } from '../operation-runner.js';
 import {
   bySeniority,
@@ -24,7 +24,7 @@ const RESUME = 'resume-healing';
 export interface GroupsParts {
   readonly clock: ClusterClock;
   readonly self: Self;
-  readonly gossip: Gossip;
+  readonly gossip: OperationsGossip;
   readonly runner: OperationRunner;
   readonly healAfterMs: number;
 }

@@ -1,5 +1,4 @@
 import { holdsForMajority, majorityOf } from '../../gossip/basics/majority.js';
-import type { Gossip } from '../../gossip/gossip.js';
 import type { Member } from '../../gossip/peers/member.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { type Counted, isAlive } from '../../gossip/peers/voter-table.js';
@@ -7,8 +6,8 @@ import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import { type Clock, type Log, type Rng, randomInt } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/ports/timers.js';
 import type { ConsentMessage, HeldSlot } from '../../gossip/wire/message.js';
-import type { TreeManager } from '../../tree/tree-manager.js';
 import { mayRemove } from '../authority.js';
+import type { OperationsGossip } from '../gossip.js';
 import type { AskNode } from '../node-answer.js';
 import type { RemovalAnswer } from '../operations.js';
 import { ASK_MS } from '../removal.js';
@@ -25,7 +24,6 @@ const CONSENT_MS = 2000;
 
 export interface HealerParts extends ProvisioningParts, FormerManagersParts {
   readonly rng: Rng;
-  readonly tree: Pick<TreeManager, 'role'>;
   /** Stops this node gracefully. */
   readonly stepDown: (why: string) => void;
 }
@@ -33,8 +31,9 @@ export interface HealerParts extends ProvisioningParts, FormerManagersParts {
 /**
  * Makes this node a manager. The node takes a slot in its group, and steps down if another node took that slot first.
  *
- * On every tick, the healer checks the plan from `ClusterGroups`. If it is this node's turn to start a missing manager,
- * the healer calls `Provisioning`. Some starts first need the consent of a majority.
+ * After every change, the healer checks the plan from `ClusterGroups`. It also does so on every tick, because the plan
+ * has deadlines. If it is this node's turn to start a missing manager, the healer calls `Provisioning`. Some starts
+ * first need the consent of a majority.
  */
 export class Healer {
   readonly #parts: HealerParts;
@@ -43,6 +42,7 @@ export class Healer {
   readonly #former: FormerManagers;
   readonly #consents: Consents;
   readonly #ticker: Ticker;
+  #isRunning = false;
   #isLooking = false;
   #isLeaving = false;
   #sizesAgree = true;
@@ -58,7 +58,8 @@ export class Healer {
     this.#provisioning = new Provisioning(parts, own);
     this.#former = new FormerManagers(parts);
     this.#consents = new Consents(parts.clock, parts.healAfterMs);
-    this.#ticker = new Ticker(parts.clock, TICK_MS, () => this.#tick());
+    this.#ticker = new Ticker(parts.clock, TICK_MS, () => this.#reconcile());
+    parts.gossip.state.reconcilers.add(() => this.#reconcile());
     parts.gossip.onConsent = (message) => this.#consentsTo(message);
     const { metrics } = parts;
     metrics.gauge('repram_group_size', "Target number of managers in this node's group.", () => own.size);
@@ -70,6 +71,7 @@ export class Healer {
     const { clock, gossip } = this.#parts;
     const { group, size, slot } = this.#own;
     if (slot === SPARE) gossip.become({ heldSlot: { group, size, slot, since: clock.clusterMs() } });
+    this.#isRunning = true;
     this.#ticker.start();
   }
 
@@ -84,6 +86,7 @@ export class Healer {
 
   #end(): void {
     this.#isLeaving = true;
+    this.#isRunning = false;
     this.#ticker.stop();
     this.#provisioning.stop();
   }
@@ -110,10 +113,10 @@ export class Healer {
     return this.#parts.groups.now(this.#own.group);
   }
 
-  #tick(): void {
-    const { tree, gossip } = this.#parts;
-    if (this.#own.slot === SPARE || this.#isLooking || tree.role !== 'substrate') return;
-    if (gossip.serving.removal !== undefined) return this.#wasRemoved(gossip.serving.removal.by);
+  #reconcile(): void {
+    const { role, removal } = this.#parts.gossip.state.now;
+    if (!this.#isRunning || this.#own.slot === SPARE || this.#isLooking || role !== 'member') return;
+    if (removal !== undefined) return this.#wasRemoved(removal.by);
     this.#isLooking = true;
     void this.#look().finally(() => {
       this.#isLooking = false;
@@ -290,7 +293,7 @@ export interface FormerManagersParts {
   readonly clock: ClusterClock;
   readonly log: Log;
   readonly self: Self;
-  readonly gossip: Gossip;
+  readonly gossip: OperationsGossip;
   readonly askNode: AskNode;
   readonly healAfterMs: number;
   /** Removes a node like an operator would, without force. */
@@ -343,7 +346,7 @@ class FormerManagers {
   }
 
   async #isReady({ address, member }: Manager): Promise<boolean> {
-    if (member === undefined) return this.#parts.gossip.repair.catchUp.kind === 'over';
+    if (member === undefined) return this.#parts.gossip.state.now.hasCaughtUp;
     const answer = await this.#parts.askNode(address, ASK_MS);
     return answer !== undefined && answer.waiting === undefined;
   }

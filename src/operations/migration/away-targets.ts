@@ -1,10 +1,10 @@
-import type { Gossip } from '../../gossip/gossip.js';
 import { isLive } from '../../gossip/peers/member.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Timer } from '../../gossip/ports/ports.js';
 import type { Operation } from '../../gossip/wire/message.js';
 import { mayMigrate } from '../authority.js';
+import type { OperationsGossip } from '../gossip.js';
 import type { OperationRunner } from '../operation-runner.js';
 import { MIGRATION } from './record.js';
 
@@ -23,7 +23,7 @@ const AWAY_TEXTS: readonly (string | undefined)[] = [
 interface AwayTargetsParts {
   readonly clock: ClusterClock;
   readonly self: Self;
-  readonly gossip: Gossip;
+  readonly gossip: OperationsGossip;
   readonly runner: OperationRunner;
   /** How long a migration's target may be down. */
   readonly abortAfterMs: number;
@@ -39,12 +39,7 @@ export class AwayTargets {
 
   constructor(parts: AwayTargetsParts) {
     this.#parts = parts;
-    parts.gossip.operations.changes.subscribe(({ kind }) => {
-      if (kind === MIGRATION) this.#look();
-    });
-    parts.gossip.members.subscribe(({ member }) => {
-      if (!isLive(member)) this.#look();
-    });
+    parts.gossip.state.reconcilers.add(() => this.#look());
   }
 
   #look(): void {

@@ -83,7 +83,7 @@ export class Migrations {
     this.#startedMs = parts.clock.monotonicMs();
     new AwayTargets(parts);
     parts.gossip.onMigration = (message) => this.#does(message);
-    parts.gossip.operations.changes.subscribe((operation) => this.#operationChanged(operation));
+    parts.gossip.state.reconcilers.add(() => this.#reconcile());
   }
 
   /** Returns all migrations, most recently changed first. */
@@ -315,14 +315,17 @@ export class Migrations {
     return this.#asTarget?.record.id === id && this.#asTarget.cancel();
   }
 
-  /** The source learns the migration's outcome from the operation, even if it was down at the time. */
-  #operationChanged(operation: Operation): void {
-    if (operation.state === 'failed' && operation.id === this.#asTarget?.record.id) this.#asTarget.wasGivenUp();
-    if (operation.kind !== MIGRATION || operation.state === 'running' || operation.target !== this.#parts.self.id)
-      return;
-    if (operation.state === 'done') return this.#wasReplaced(operation);
-    if (operation.id !== this.#asSource?.id || this.#asSource.isForward || this.#asSource.isOver) return;
-    this.#asSource.restore();
+  /** Both nodes learn a migration's outcome from its operation, even if they were down at the time. */
+  #reconcile(): void {
+    const { self } = this.#parts;
+    const [target, source] = [this.#asTarget, this.#asSource];
+    if (target && this.get(target.record.id)?.state === 'failed') target.wasGivenUp();
+    if (source && this.get(source.id)?.state === 'failed' && !source.isForward && !source.isOver) source.restore();
+    // A later migration may have brought this node back as its target.
+    const [latest] = this.all()
+      .filter(({ state, by, target: replaced }) => state === 'done' && [by, replaced].includes(self.id))
+      .sort((a, b) => b.beganMs - a.beganMs);
+    if (latest?.target === self.id) this.#wasReplaced(latest);
   }
 
   /**

@@ -1,7 +1,7 @@
-import type { Gossip } from '../../gossip/gossip.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Log, Metrics, Rng } from '../../gossip/ports/ports.js';
+import type { OperationsGossip } from '../gossip.js';
 import type { Healer } from '../healing/healer.js';
 import type { AskNode, NodeAnswer } from '../node-answer.js';
 import type { OperationRunner } from '../operation-runner.js';
@@ -13,7 +13,7 @@ export interface MigrationParts {
   readonly log: Log;
   readonly metrics: Metrics;
   readonly self: Self;
-  readonly gossip: Gossip;
+  readonly gossip: OperationsGossip;
   readonly store: { readonly held: { readonly values: number; readonly bytes: number } };
   readonly runner: OperationRunner;
   readonly healer: Healer | undefined;

@@ -108,7 +108,7 @@ export class MigrationSource {
     if (this.#record.phase !== 'Cutover') return this.#await();
     if (this.#isLeaving) return;
     this.#isLeaving = true;
-    gossip.serving.moved(this.target.address);
+    gossip.state.apply({ kind: 'moved', successor: this.target.address });
     const by = this.target.id;
     log.warn('this node was replaced and is stopping; it can rejoin after a restart', {
       by,
@@ -122,7 +122,7 @@ export class MigrationSource {
     const { gossip, clock, log, memory, stop, abortAfterMs } = this.#parts;
     const endMs = clock.monotonicMs() + abortAfterMs;
     const { signal } = new AbortController();
-    for (let attempts = 0; !gossip.serving.isDraining && clock.monotonicMs() < endMs; attempts++) {
+    for (let attempts = 0; !gossip.state.now.isDraining && clock.monotonicMs() < endMs; attempts++) {
       if (await gossip.voters.giveUpVote(signal, () => true)) break;
       if (attempts === 0)
         log.warn('this node was replaced, but keeps running until the other voters can do without it');

@@ -139,7 +139,7 @@ export class MigrationTarget {
    */
   async #addLearner(): Promise<StepResult> {
     const { gossip } = this.#parts;
-    if (!this.#isResumed && gossip.repair.catchUp.kind === 'over') {
+    if (!this.#isResumed && gossip.state.now.hasCaughtUp) {
       return { state: 'skipped', detail: "the new node already has the enclave's data" };
     }
     gossip.become({ learner: true });
@@ -157,12 +157,12 @@ export class MigrationTarget {
     const progress = new CatchUpProgress(clock, former, wanted);
     let toldMs = clock.monotonicMs();
     for (;;) {
-      const { catchUp, status } = gossip.repair;
+      const { status } = gossip.repair;
       if (this.#isCancelled) return CANCELLED;
       const isEqual = status.kind === 'equal' && clock.monotonicMs() - status.ageMs > sinceMs;
       // After a restart, wait for operation updates: the migration may have been cancelled while this node was down.
       const hasNews = !this.#isResumed || clock.monotonicMs() - sinceMs >= NEWS_MS;
-      if (hasNews && catchUp.kind === 'over' && (isEqual || status.kind === 'alone')) {
+      if (hasNews && gossip.state.now.hasCaughtUp && (isEqual || status.kind === 'alone')) {
         const held = `${store.held.values} keys, ${sizeText(store.held.bytes)}`;
         return { state: 'done', detail: isEqual ? `${held}, in sync with ${status.memberId}` : held };
       }
@@ -219,7 +219,7 @@ export class MigrationTarget {
   async #cutOver(tell: Tell): Promise<StepResult> {
     const { abortAfterMs, clock, gossip } = this.#parts;
     // After a restart, this node must first rejoin and catch up.
-    await gossip.repair.caughtUp;
+    await gossip.state.until(({ hasCaughtUp }) => hasCaughtUp);
     const beganMs = clock.monotonicMs();
     let told = '';
     for (;;) {

@@ -1,24 +1,24 @@
 import type { Majority } from '../../gossip/basics/majority.js';
-import type { Gossip } from '../../gossip/gossip.js';
 import { type Member, memberInfo } from '../../gossip/peers/member.js';
 import { type Rng, sample, shuffledByWeight } from '../../gossip/ports/ports.js';
 import { type Candidate, candidateOf, MAX_ALTERNATIVES } from '../frame.js';
+import type { ParentGossip } from './gossip.js';
 
 /** The room assumed for a member that hasn't announced its own. */
 const UNKNOWN_ROOM = 10;
 
 /** Returns the live members as candidate parents. */
-export function memberCandidates({ members, rooms }: Gossip): readonly Candidate[] {
+export function memberCandidates({ members, rooms }: ParentGossip): readonly Candidate[] {
   return members.live().map((member) => candidateOf(memberInfo(member), rooms.of(member.id)));
 }
 
 /** A node that can't find its cluster, such as after a restart behind a partition, has no majority. */
-export function majorityFor({ silent, formation }: Gossip, enclave: string): Majority {
+export function majorityFor({ silent, formation }: ParentGossip, enclave: string): Majority {
   return formation.doubt === undefined ? silent.majorityIn(enclave) : 'lost';
 }
 
 /** Picks replicas that this node can't reach. If it is cut off, that is where a child may find the majority. */
-export function chooseUnreached(rng: Rng, { members, silent }: Gossip, enclave: string): readonly Candidate[] {
+export function chooseUnreached(rng: Rng, { members, silent }: ParentGossip, enclave: string): readonly Candidate[] {
   const unreached = [...members.all()].filter(
     (member) => member.enclave === enclave && member.verified && (member.state !== 'alive' || silent.has(member)),
   );
@@ -71,11 +71,11 @@ interface Redirected {
  * Announcements are a few seconds old, so children redirected since the announcement are subtracted.
  */
 export class LoadBalancer {
-  readonly #gossip: Gossip;
+  readonly #gossip: ParentGossip;
   /** Keyed by member id. Bounded because `choose` removes members that are no longer live. */
   readonly #redirected = new Map<string, Redirected>();
 
-  constructor(gossip: Gossip) {
+  constructor(gossip: ParentGossip) {
     this.#gossip = gossip;
   }
 

@@ -1,4 +1,3 @@
-import type { Gossip } from '../../gossip/gossip.js';
 import { isForeign, type Self } from '../../gossip/peers/self.js';
 import type { Clock, Rng, Timer } from '../../gossip/ports/ports.js';
 import type { Candidate, HelloFrame } from '../frame.js';
@@ -7,6 +6,7 @@ import { chooseAlternatives, chooseUnreached, LoadBalancer, majorityFor, memberC
 import type { ChildSocket } from './child-socket.js';
 import type { AdmissionResult } from './child-state.js';
 import type { Children } from './children.js';
+import type { ParentGossip } from './gossip.js';
 
 /** How long a child's existing socket has to answer a ping when a new socket claims the same id, in milliseconds. */
 const CONTEST_MS = 2000;
@@ -104,7 +104,7 @@ export class ChildAdmission {
   readonly #rng: Rng;
   readonly #age: FrameAge;
   readonly #self: Self;
-  readonly #gossip: Gossip;
+  readonly #gossip: ParentGossip;
   readonly #children: Children;
   readonly #contests: IdContests;
   readonly #balancer: LoadBalancer;
@@ -112,7 +112,7 @@ export class ChildAdmission {
   constructor(
     { rng, age }: Pick<TreePorts, 'rng' | 'age'>,
     self: Self,
-    gossip: Gossip,
+    gossip: ParentGossip,
     children: Children,
     contests: IdContests,
   ) {
@@ -187,12 +187,12 @@ export class ChildAdmission {
 }
 
 /** Returns the age check for a child's frames. On an open network, a child can't move the cluster time. */
-export function childAge(age: FrameAge, { members }: Gossip): FrameAge {
+export function childAge(age: FrameAge, { members }: ParentGossip): FrameAge {
   return members.roots.isOpen ? age.ofVolunteers : age;
 }
 
 /** Returns true if the id belongs to a member that is alive and verified. */
-export function isAliveMember({ members }: Gossip, id: string): boolean {
+export function isAliveMember({ members }: ParentGossip, id: string): boolean {
   const member = members.get(id);
   return member?.state === 'alive' && member.verified;
 }

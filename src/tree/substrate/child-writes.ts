@@ -1,6 +1,5 @@
 import { ownedBytes } from '../../gossip/basics/entry.js';
 import { versionOf } from '../../gossip/basics/version.js';
-import type { Gossip } from '../../gossip/gossip.js';
 import type { Composer } from '../../gossip/peers/composer.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { type Clock, type Counter, countersBy, type Metrics } from '../../gossip/ports/ports.js';
@@ -17,6 +16,7 @@ import { childAge } from './child-admission.js';
 import type { ChildSocket } from './child-socket.js';
 import type { Children } from './children.js';
 import type { ClusterView } from './cluster-view.js';
+import type { ParentGossip } from './gossip.js';
 import { WriteRounds } from './write-rounds.js';
 
 /**
@@ -32,7 +32,7 @@ export class ChildWrites {
   readonly #clock: Clock;
   readonly #self: Self;
   readonly #age: FrameAge;
-  readonly #gossip: Gossip;
+  readonly #gossip: ParentGossip;
   readonly #children: Children;
   readonly #view: ClusterView;
   readonly #composer: Composer;
@@ -47,7 +47,7 @@ export class ChildWrites {
   constructor(
     ports: Pick<TreePorts, 'clock' | 'metrics' | 'age'>,
     self: Self,
-    gossip: Gossip,
+    gossip: ParentGossip,
     children: Children,
     view: ClusterView,
     composer: Composer,

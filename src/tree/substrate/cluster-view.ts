@@ -1,4 +1,3 @@
-import type { Gossip } from '../../gossip/gossip.js';
 import type { Composer } from '../../gossip/peers/composer.js';
 import { type MemberEvent, type MemberEventKind, memberInfo } from '../../gossip/peers/member.js';
 import { quorumSize } from '../../gossip/peers/quorum.js';
@@ -10,6 +9,7 @@ import { type Candidate, candidateOf, MAX_VIEW_MEMBERS, type TopologySyncFrame, 
 import { chooseUnreached, majorityFor, memberCandidates } from './alternatives.js';
 import type { ChildSocket } from './child-socket.js';
 import type { Children } from './children.js';
+import type { ParentGossip } from './gossip.js';
 
 /** How long membership updates are collected before they are sent, in milliseconds. */
 const BATCH_MS = 200;
@@ -33,7 +33,7 @@ export class ClusterView {
   readonly #clock: Clock;
   readonly #rng: Rng;
   readonly #self: Self;
-  readonly #gossip: Gossip;
+  readonly #gossip: ParentGossip;
   readonly #children: Children;
   readonly #composer: Composer;
   readonly #ticker: Ticker;
@@ -47,7 +47,7 @@ export class ClusterView {
   constructor(
     { clock, rng }: Pick<Ports, 'clock' | 'rng'>,
     self: Self,
-    gossip: Gossip,
+    gossip: ParentGossip,
     children: Children,
     composer: Composer,
   ) {
@@ -171,7 +171,7 @@ export class ClusterView {
       replicas: this.#replicasIn(enclave),
       members: [self, ...members],
       ...(this.#isCutOff(enclave) && { cutOffFrom: chooseUnreached(this.#rng, this.#gossip, enclave) }),
-      ...(!this.#gossip.conditional.knowsRepeats && { lacksRepeats: true }),
+      ...(!this.#gossip.calls.backend.knowsRepeats && { lacksRepeats: true }),
     };
   }
 }

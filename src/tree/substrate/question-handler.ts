@@ -1,4 +1,3 @@
-import type { Gossip } from '../../gossip/gossip.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import { counters, countersBy } from '../../gossip/ports/ports.js';
@@ -12,6 +11,7 @@ import type { FrameAge, TreePorts } from '../ports.js';
 import { childAge } from './child-admission.js';
 import { type ChildSocket, MAX_QUEUED_BYTES } from './child-socket.js';
 import type { Children } from './children.js';
+import type { ParentGossip } from './gossip.js';
 
 /** Maximum number of requests in flight per child. */
 export const MAX_QUESTIONS_UNDER_WAY = 64;
@@ -44,7 +44,7 @@ export class QuestionHandler {
   readonly #clock: ClusterClock;
   readonly #age: FrameAge;
   readonly #self: Self;
-  readonly #gossip: Gossip;
+  readonly #gossip: ParentGossip;
   readonly #children: Children;
   readonly #turns: Turns;
   /** Each child's last delayed read. They run in order, and count as requests in flight. */
@@ -53,7 +53,12 @@ export class QuestionHandler {
   readonly #counters;
   #waitingBytes = 0;
 
-  constructor(ports: Pick<TreePorts, 'clock' | 'metrics' | 'age'>, self: Self, gossip: Gossip, children: Children) {
+  constructor(
+    ports: Pick<TreePorts, 'clock' | 'metrics' | 'age'>,
+    self: Self,
+    gossip: ParentGossip,
+    children: Children,
+  ) {
     this.#clock = ports.clock;
     this.#age = ports.age;
     this.#self = self;
@@ -157,7 +162,7 @@ export class QuestionHandler {
 
   /** Returns false, without responding, if the value has to wait for the child's send buffer. */
   async #tryRead(child: ChildSocket, id: number, key: string): Promise<boolean> {
-    const outcome = await this.#gossip.reader.read(key);
+    const outcome = await this.#gossip.calls.read(key);
     const isLarge = outcome.kind === 'found' && outcome.entry.bytes.byteLength > SMALL_VALUE_BYTES;
     if (isLarge && child.bytesQueued > BUSY_BYTES) return false;
     this.#reply(child, id, this.#readAnswer(outcome));
@@ -175,7 +180,7 @@ export class QuestionHandler {
 
   async #keys(child: ChildSocket, id: number, { prefix, cursor, limit }: ReplicaRequest<'keys'>): Promise<void> {
     child.questionsUnderWay++;
-    const page = await this.#gossip.lookups.keys({ prefix, limit, ...(cursor !== undefined && { cursor }) });
+    const page = await this.#gossip.calls.lookups.keys({ prefix, limit, ...(cursor !== undefined && { cursor }) });
     child.questionsUnderWay--;
     if (page.kind === 'unsure') return this.#reply(child, id, { status: 'unreached', body: EMPTY });
     const reply = { op: 'keys', keys: page.keys, ...(page.nextCursor && { cursor: page.nextCursor }) } as const;
@@ -184,17 +189,17 @@ export class QuestionHandler {
 
   async #lineage(child: ChildSocket, id: number, key: string): Promise<void> {
     child.questionsUnderWay++;
-    const lineage = await this.#gossip.conditional.lineage(key);
+    const lineage = await this.#gossip.calls.backend.lineage(key);
     child.questionsUnderWay--;
     this.#reply(child, id, { status: 'ok', body: this.#encoded<'read'>({ op: 'read', ...(lineage && { lineage }) }) });
   }
 
   async #change(child: ChildSocket, id: number, change: ConditionalChange): Promise<void> {
     child.questionsUnderWay++;
-    const { conditional, volunteers } = this.#gossip;
+    const { calls, volunteers } = this.#gossip;
     const fits =
       change.value === undefined || volunteers.hasRoomFor(child.clientAddress, change.key, change.value.bytes);
-    const outcome = fits ? await conditional.make(change) : ({ kind: 'full' } as const);
+    const outcome = fits ? await calls.change(change) : ({ kind: 'full' } as const);
     child.questionsUnderWay--;
     this.#reply(child, id, { status: 'ok', body: this.#encoded<'change'>({ op: 'change', outcome }) });
   }

@@ -1,4 +1,3 @@
-import type { Gossip } from '../../gossip/gossip.js';
 import { Composer } from '../../gossip/peers/composer.js';
 import { type MemberEvent, memberInfo } from '../../gossip/peers/member.js';
 import { type Self, selfInfo } from '../../gossip/peers/self.js';
@@ -13,6 +12,7 @@ import { CHILD_EVENTS, type ChildEvent, type ChildState, childTransition } from 
 import { ChildWrites } from './child-writes.js';
 import { Children, ChildrenRelease } from './children.js';
 import { ClusterView } from './cluster-view.js';
+import type { ParentGossip } from './gossip.js';
 import { QuestionHandler } from './question-handler.js';
 
 /** Maximum number of unattached sockets, which are either waiting for a hello or still closing. */
@@ -43,7 +43,7 @@ export class Substrate implements ChildListener {
   readonly #ports: SubstratePorts;
   readonly #log: Log;
   readonly #self: Self;
-  readonly #gossip: Gossip;
+  readonly #gossip: ParentGossip;
   readonly #ttl: SubstrateOptions['ttl'];
   /** All sockets that are still connected. Bounded by the number of children plus `MAX_WAITING_SOCKETS`. */
   readonly #sockets = new Set<ChildSocket>();
@@ -60,7 +60,7 @@ export class Substrate implements ChildListener {
   readonly #counters: SubstrateCounters;
   #isStopped = false;
 
-  constructor(ports: SubstratePorts, self: Self, options: SubstrateOptions, gossip: Gossip) {
+  constructor(ports: SubstratePorts, self: Self, options: SubstrateOptions, gossip: ParentGossip) {
     const { clock, metrics } = ports;
     const children = new Children(metrics, options.maxChildren, budgetsOf(ports).children);
     this.#ports = ports;

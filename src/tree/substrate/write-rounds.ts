@@ -1,4 +1,3 @@
-import type { Gossip } from '../../gossip/gossip.js';
 import type { Composer } from '../../gossip/peers/composer.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { type Clock, counters, type Ports, type Timer } from '../../gossip/ports/ports.js';
@@ -7,6 +6,7 @@ import { inBatches } from '../messages/batches.js';
 import { isAliveMember } from './child-admission.js';
 import type { ChildSocket } from './child-socket.js';
 import type { Children } from './children.js';
+import type { ParentGossip } from './gossip.js';
 
 /** Sending runs for `TURN_MS`, then yields to other work for at least `PAUSE_MS`. */
 const TURN_MS = 1;
@@ -36,7 +36,7 @@ export class WriteRounds {
   readonly #clock: Clock;
   readonly #self: Self;
   readonly #composer: Composer;
-  readonly #gossip: Gossip;
+  readonly #gossip: ParentGossip;
   readonly #children: Children;
   readonly #counters;
   /**
@@ -51,7 +51,7 @@ export class WriteRounds {
   constructor(
     { clock, metrics }: Pick<Ports, 'clock' | 'metrics'>,
     self: Self,
-    gossip: Gossip,
+    gossip: ParentGossip,
     children: Children,
     composer: Composer,
   ) {

@@ -66,6 +66,8 @@ export interface AttachmentListener {
   /** @param durationMs the time since the previous parent was lost or sent a goodbye */
   attached(parent: Parent, welcome: WelcomeFrame, cause: DetachCause, durationMs: number): void;
   detached(parent: Parent, cause: DetachCause): void;
+  /** The parent has lost or regained its majority. */
+  cutOffChanged(): void;
   /** Called for frames from the current parent, and for writes and ACKs from a previous one. */
   heard(parent: Parent, frame: Frame): void;
 }
@@ -300,6 +302,7 @@ export class Attachment implements ParentListener, SearchListener {
     this.#candidates.setUnreached(cutOffFrom ?? []);
     if (isCutOff === this.#isParentCutOff) return;
     this.#isParentCutOff = isCutOff;
+    this.#listener.cutOffChanged();
     if (this.#departure !== undefined && !this.mayStay) return;
     if (isCutOff) this.#leaveMinority();
     else this.#stay();

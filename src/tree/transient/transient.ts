@@ -1,7 +1,6 @@
 import type { HostPort } from '../../gossip/basics/address.js';
 import type { Entry } from '../../gossip/basics/entry.js';
 import type { Version } from '../../gossip/basics/version.js';
-import type { Gossip } from '../../gossip/gossip.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { SEND_TIMEOUT_MS } from '../../gossip/peers/sender.js';
 import { addressOf } from '../../gossip/peers/transitions.js';
@@ -21,6 +20,7 @@ import type { AckedWrite, Candidate, Frame, WelcomeFrame } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
 import { Attachment, type AttachmentListener, type DetachCause, type TransientState } from './attachment.js';
 import { identityOf } from './cluster-check.js';
+import type { ChildGossip } from './gossip.js';
 import { Outbox, type OutboxOptions, QuorumView } from './outbox.js';
 import { OutboxSender } from './outbox-sender.js';
 import { isAskable, type LossCause, type Parent, type ParentInfo } from './parent.js';
@@ -81,7 +81,7 @@ export class Transient implements Uplink, AttachmentListener {
   readonly #ports: TreePorts;
   readonly #self: Self;
   readonly #options: TransientOptions;
-  readonly #gossip: Gossip;
+  readonly #gossip: ChildGossip;
   readonly #attachment: Attachment;
   readonly #quorum: QuorumView;
   readonly #outbox: Outbox;
@@ -98,10 +98,9 @@ export class Transient implements Uplink, AttachmentListener {
   #lacksRepeats = false;
   #probing: Promise<void> | undefined;
   #isUsed = false;
-  #hasCaughtUp = false;
   #leftBehind: number | undefined;
 
-  constructor(ports: TreePorts, self: Self, options: TransientOptions, gossip: Gossip, seeds: SeedList) {
+  constructor(ports: TreePorts, self: Self, options: TransientOptions, gossip: ChildGossip, seeds: SeedList) {
     this.#ports = ports;
     this.#self = self;
     this.#options = options;
@@ -117,6 +116,7 @@ export class Transient implements Uplink, AttachmentListener {
       this.#sender.send();
     });
     this.#attachment = new Attachment(ports, self, options.replication, seeds, this);
+    gossip.state.reconcilers.add(() => this.#report());
     this.#counters = counters(ports.metrics, {
       repram_tree_acks_ignored_total: 'ACKs ignored because their sender does not count towards a quorum.',
     });
@@ -135,11 +135,6 @@ export class Transient implements Uplink, AttachmentListener {
     return this.#isUsed;
   }
 
-  /** True while this node has no parent, or its parent reports that it can't reach a majority. */
-  get isCutOff(): boolean {
-    return this.#attachment.parent === undefined || this.#attachment.isParentCutOff;
-  }
-
   /** See `Attachment.isStranded`. */
   get isStranded(): boolean {
     return this.#attachment.isStranded;
@@ -150,33 +145,12 @@ export class Transient implements Uplink, AttachmentListener {
     return this.#parentMaxTtlSeconds;
   }
 
-  get hasNobodyToAsk(): boolean {
-    const parent = this.#attachment.parent?.info;
-    return parent !== undefined && !this.#isAskable(parent);
-  }
-
-  /**
-   * Whether to ask the parent about missing keys, because this node may have missed writes before it attached. False if
-   * that would only fail reads: a cut-off parent has no quorum, and an earlier release can't list keys.
-   */
-  get isBehindParent(): boolean {
-    return this.#repair.isBehind && !this.isCutOff && hasFeature(this.#parentProtocol, 'shortfalls');
-  }
-
   get knowsRepeats(): boolean {
     return hasFeature(this.#parentProtocol, 'receipts') && !this.#lacksRepeats;
   }
 
   get hasCapacity(): boolean {
     return this.#outbox.hasCapacity;
-  }
-
-  /**
-   * True once this node has caught up with its parent, or has attached to a parent that can't be queried. Never resets.
-   */
-  get hasCaughtUp(): boolean {
-    this.#hasCaughtUp ||= this.#repair.hasCaughtUp || this.hasNobodyToAsk;
-    return this.#hasCaughtUp;
   }
 
   get status(): TransientStatus {
@@ -218,6 +192,7 @@ export class Transient implements Uplink, AttachmentListener {
     if (this.#isUsed) return;
     this.#isUsed = true;
     this.#sweeper.start();
+    this.#repair.start();
     this.#attachment.start(this.#gossip.formation.acquaintances);
   }
 
@@ -259,6 +234,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#sender.flush();
     this.#outbox.clear();
     void this.#attachment.stop();
+    void this.#repair.stop();
   }
 
   write(message: PutMessage, entry: Entry, onRemark?: (remark: Remark) => void): Promise<UplinkWrite> {
@@ -425,6 +401,7 @@ export class Transient implements Uplink, AttachmentListener {
     if (cause === 'silent') this.#probeCoordinator();
     this.#sender.setParent(parent);
     this.#repair.setParent(this.#isAskable(info) ? parent : undefined);
+    this.#report();
     this.#emit({ kind: 'attached', parent: info, cause, durationMs });
   }
 
@@ -439,6 +416,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#outbox.revoke(info.id);
     this.#outbox.replicas = undefined;
     this.#ports.log.info('detached from the parent', { parent: info.id, cause });
+    this.#report();
     this.#emit({ kind: 'detached', parent: info, cause });
   }
 
@@ -471,6 +449,23 @@ export class Transient implements Uplink, AttachmentListener {
         break;
     }
     this.#outbox.replicas = this.#quorum.replicas;
+  }
+
+  cutOffChanged(): void {
+    this.#report();
+  }
+
+  #report(): void {
+    const { state } = this.#gossip;
+    const { parent, isParentCutOff } = this.#attachment;
+    const majority = parent === undefined || isParentCutOff ? 'lost' : 'held';
+    if (parent === undefined || this.#isAskable(parent.info)) {
+      // An earlier release can't list keys, so asking it would only fail reads.
+      const isAhead = this.#repair.isBehind && hasFeature(this.#parentProtocol, 'shortfalls');
+      return state.apply({ kind: 'parent', parent: isAhead ? 'ahead' : undefined, majority });
+    }
+    state.apply({ kind: 'parent', parent: 'unaskable', majority });
+    state.apply({ kind: 'caught-up' });
   }
 
   #setClockBack(ms: number): void {

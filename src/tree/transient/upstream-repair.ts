@@ -1,4 +1,3 @@
-import type { Gossip } from '../../gossip/gossip.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { Stalls } from '../../gossip/peers/stalls.js';
 import type { Clock } from '../../gossip/ports/ports.js';
@@ -11,11 +10,14 @@ import {
 } from '../../gossip/replication/repair/anti-entropy.js';
 import type { SessionOutcome } from '../../gossip/replication/repair/anti-entropy-session.js';
 import { LARGE_VALUE_BYTES } from '../../gossip/replication/repair/arrivals.js';
+import { CatchUp } from '../../gossip/replication/repair/catch-up.js';
 import { LocalReplica, type LocalReplicaOptions } from '../../gossip/replication/repair/local-replica.js';
 import type { Shortfall } from '../../gossip/replication/repair/shortfall.js';
+import type { OwnState } from '../../gossip/state/own-state.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply } from '../../gossip/wire/requests.js';
 import type { TreePorts } from '../ports.js';
+import type { ChildGossip } from './gossip.js';
 import type { Parent } from './parent.js';
 
 /**
@@ -37,22 +39,24 @@ export class UpstreamRepair {
   readonly #ports: TreePorts;
   readonly #self: Self;
   readonly #answerTimeoutMs: number;
-  readonly #gossip: Gossip;
+  readonly #gossip: ChildGossip;
   readonly #partner: ParentPartner;
   readonly #antiEntropy: AntiEntropy;
+  readonly #catchUp: CatchUp;
 
-  constructor(ports: TreePorts, self: Self, options: UpstreamRepairOptions, gossip: Gossip) {
+  constructor(ports: TreePorts, self: Self, options: UpstreamRepairOptions, gossip: ChildGossip) {
     this.#ports = ports;
     this.#self = self;
     this.#answerTimeoutMs = options.answerTimeoutMs;
     this.#gossip = gossip;
-    this.#partner = new ParentPartner(ports.clock, gossip.repair.stalls, gossip.repair.shortfall);
-    this.#antiEntropy = new AntiEntropy(ports, new LocalReplica(ports, gossip.applier, options), this.#partner);
-  }
-
-  /** True once this node has completed a sync with a parent, or has given up waiting for one. */
-  get hasCaughtUp(): boolean {
-    return this.#antiEntropy.catchUp.kind === 'over';
+    this.#partner = new ParentPartner(ports.clock, gossip.repair.stalls, gossip.repair.shortfall, gossip.state);
+    this.#catchUp = new CatchUp(ports, gossip.state, this.#partner);
+    this.#antiEntropy = new AntiEntropy(
+      ports,
+      new LocalReplica(ports, gossip.applier, options),
+      this.#partner,
+      this.#catchUp,
+    );
   }
 
   /** True from each attachment until this node has copied what the parent had at that time. */
@@ -62,6 +66,11 @@ export class UpstreamRepair {
 
   get status(): RepairStatus {
     return this.#antiEntropy.status;
+  }
+
+  /** Starts the time limit for finding a parent to catch up with. */
+  start(): void {
+    this.#catchUp.start();
   }
 
   /** Starts syncing with a new parent, or stops if there is none. */
@@ -76,11 +85,14 @@ export class UpstreamRepair {
         isParent: true,
       },
     );
+    // A node that loses its parent gets the full time to find the next one.
+    this.#catchUp.start();
     if (parent !== undefined) this.#antiEntropy.start();
   }
 
   /** Resolves when the current session has finished. */
   stop(): Promise<void> {
+    this.#catchUp.stop();
     return this.#antiEntropy.stop();
   }
 
@@ -113,12 +125,14 @@ class ParentPartner implements Partners {
   readonly #clock: Clock;
   readonly #stalls: Stalls;
   readonly #shortfall: Shortfall;
+  readonly #state: OwnState;
   #parent: Partner | undefined;
   #attachedMs = Number.NEGATIVE_INFINITY;
   #hasCompared = false;
   #isAhead = false;
 
-  constructor(clock: Clock, stalls: Stalls, shortfall: Shortfall) {
+  constructor(clock: Clock, stalls: Stalls, shortfall: Shortfall, state: OwnState) {
+    this.#state = state;
     this.#shortfall = shortfall;
     this.#clock = clock;
     this.#stalls = stalls;
@@ -157,7 +171,10 @@ class ParentPartner implements Partners {
     if (outcome === 'failed') return;
     if (partnerMayLack) this.#shortfall.open();
     else this.#shortfall.hasAllUpTo(copiedUpToMs);
-    if (copiedUpToMs >= this.#attachedMs) this.#isAhead = false;
+    if (this.#isAhead && copiedUpToMs >= this.#attachedMs) {
+      this.#isAhead = false;
+      this.#state.reconcilers.wake();
+    }
     this.#hasCompared = true;
     this.#stalls.succeeded(ANY_PARENT);
   }

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { SessionAnswer } from '../../../src/client/connection/session-frames.js';
 import { BY_HTTP, MAX_BODY_BYTES, OPERATIONS } from '../../../src/client/session-format.js';
-import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
+import { Calls } from '../../../src/gossip/calls/calls.js';
 import type { ChangeOutcome, Condition } from '../../../src/gossip/wire/conditional-change.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { entityTag } from '../../../src/node/store/entry-facts.js';
@@ -28,8 +28,8 @@ const change = (method: 'PUT' | 'DELETE', headers: readonly string[] = [], query
 
 /** Makes the voters return `outcome`, and records the calls. */
 function decide(outcome: ChangeOutcome) {
-  const write = vi.spyOn(ConditionalWriter.prototype, 'write').mockResolvedValue(outcome);
-  const remove = vi.spyOn(ConditionalWriter.prototype, 'delete').mockResolvedValue(outcome);
+  const write = vi.spyOn(Calls.prototype, 'writeIf').mockResolvedValue(outcome);
+  const remove = vi.spyOn(Calls.prototype, 'delete').mockResolvedValue(outcome);
   onTestFinished(() => {
     write.mockRestore();
     remove.mockRestore();

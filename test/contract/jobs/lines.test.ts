@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import type { SessionCall } from '../../../src/client/connection/session-frames.js';
 import { connect } from '../../../src/client/index.js';
 import { IF_ABSENT, OPERATIONS } from '../../../src/client/session-format.js';
+import { Calls } from '../../../src/gossip/calls/calls.js';
 import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
 import { ClaimTurns } from '../../../src/jobs/waiting/claim-turns.js';
 import { TOOLS } from '../../../src/node/mcp/tools.js';
@@ -129,7 +130,7 @@ describe("an agent's lock", () => {
   test.each(['signal', 'abandoned'])('is released if %s aborts during the write', async (name) => {
     const [key, cancel] = [randomUUID(), new AbortController()];
     const { make } = ConditionalWriter.prototype;
-    const spy = vi.spyOn(ConditionalWriter.prototype, 'make').mockImplementation(function (...args) {
+    const spy = vi.spyOn(Calls.prototype, 'change').mockImplementation(function (...args) {
       cancel.abort(new Error('cancelled'));
       return make.apply(this, args);
     });

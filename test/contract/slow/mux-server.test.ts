@@ -57,8 +57,8 @@ describe('the mux server', () => {
     const gate = {
       refusalOfUpgrade: (_req: IncomingMessage) => refuse.upgrade,
       refusalOfPeer: () => refuse.peer,
-      get serving() {
-        return { isDraining: draining };
+      get state() {
+        return { now: { isDraining: draining } };
       },
     };
     questions = [];

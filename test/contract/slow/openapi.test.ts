@@ -1,7 +1,7 @@
 import { createServer } from 'node:http';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Calls } from '../../../src/gossip/calls/calls.js';
 import { Writer } from '../../../src/gossip/replication/writes/writer.js';
-import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
 import type { ChangeOutcome } from '../../../src/gossip/wire/conditional-change.js';
 import { Jobs } from '../../../src/jobs/jobs.js';
 import { defaultConfig } from '../../../src/node/config/resolve.js';
@@ -115,11 +115,11 @@ describe('responses match the description for', () => {
 
   test('a write to a full store, and a write with an unknown outcome', async () => {
     const { port } = scripted;
-    answerWith(Writer.prototype, 'begin', (_key, _bytes, _ttl, onDone) => onDone('full'));
+    answerWith(Calls.prototype, 'begin', (_key, _bytes, _ttl, onDone) => onDone('full'));
     await api.call(port, 'putValue', 507);
     const unknown: ChangeOutcome = { kind: 'unknown' };
-    answerWith(ConditionalWriter.prototype, 'write', async () => unknown);
-    answerWith(ConditionalWriter.prototype, 'delete', async () => unknown);
+    answerWith(Calls.prototype, 'writeIf', async () => unknown);
+    answerWith(Calls.prototype, 'delete', async () => unknown);
     await api.call(port, 'putValue', 504, { with: { 'If-None-Match': '*' } });
     await api.call(port, 'deleteValue', 504);
   });
@@ -128,7 +128,7 @@ describe('responses match the description for', () => {
     const lonely = await startTestNode({ writeTimeoutMs: 1, replication: 3 });
     onTestFinished(() => lonely.stop());
     const begin = Writer.prototype.begin;
-    answerWith(Writer.prototype, 'begin', function (key, bytes, ttl, onDone) {
+    answerWith(Calls.prototype, 'begin', function (key, bytes, ttl, onDone) {
       begin.call(this, key, bytes, ttl, (_outcome, entry) => onDone('pending', entry));
     });
     await api.call(lonely.port, 'putValue', 202);

@@ -62,7 +62,7 @@ test('a node that a seed rejects is not ready, even if its other seeds are down'
 });
 
 test('`next` is not ok while the node is stopping or the cluster is merging', async () => {
-  const serving = { isDraining: false };
+  const now = { isDraining: false };
   const repair = { isMerging: false };
   const nodes = ['a', 'b'].map((id) => ({
     ...{ id, isSelf: id === 'a', address: { host: id, port: 1 }, enclave: 'default', state: 'alive', strikes: 0 },
@@ -70,7 +70,7 @@ test('`next` is not ok while the node is stopping or the cluster is merging', as
   }));
   const routes = new RolloutRoutes({
     self: { identity: { id: 'c1', epoch: 0 } },
-    gossip: { serving, repair, replication: 3 },
+    gossip: { state: { now }, repair, replication: 3 },
     operations: { nodes: async () => nodes, all: () => [] },
   });
   const server = createServer((req, res) => routes.next(req, res)).listen(0, '127.0.0.1');
@@ -79,7 +79,7 @@ test('`next` is not ok while the node is stopping or the cluster is merging', as
   expect(await next()).toMatchObject({ ok: true });
   repair.isMerging = true;
   expect(await next()).toMatchObject({ ok: false, detail: expect.stringContaining('have just merged') });
-  serving.isDraining = true;
+  now.isDraining = true;
   expect(await next()).toEqual({ ok: false, detail: 'the node you asked is shutting down', cluster_id: 'c1' });
   server.close();
 });

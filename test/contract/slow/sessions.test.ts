@@ -1,8 +1,7 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { SessionCall } from '../../../src/client/connection/session-frames.js';
 import { BY_HTTP, MAX_BODY_BYTES, MAX_MESSAGE_BYTES, OPERATIONS } from '../../../src/client/session-format.js';
-import { QuorumReader } from '../../../src/gossip/replication/quorum-reader.js';
-import { Writer } from '../../../src/gossip/replication/writes/writer.js';
+import { Calls } from '../../../src/gossip/calls/calls.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { MAX_CALLS } from '../../../src/node/session/session.js';
 import { ask, metric } from '../support/ask.js';
@@ -124,7 +123,7 @@ describe('a session', () => {
   });
 
   test('keeps only the values in memory, not their whole message, while writes wait for a quorum', async () => {
-    const begin = vi.spyOn(Writer.prototype, 'begin');
+    const begin = vi.spyOn(Calls.prototype, 'begin');
     onTestFinished(() => begin.mockRestore());
     const { ws, answers } = await openSession(node.port);
     const filler: SessionCall = { operation: GET, key: 'k', body: 'x'.repeat(MAX_BODY_BYTES) };
@@ -184,7 +183,7 @@ test('a session is dropped if unread quorum answers use too much memory', async 
 
 test('an internal error in one quorum read does not affect other calls', async () => {
   const node = await startTestNode();
-  const read = vi.spyOn(QuorumReader.prototype, 'read').mockRejectedValueOnce(new Error('no memory'));
+  const read = vi.spyOn(Calls.prototype, 'read').mockRejectedValueOnce(new Error('no memory'));
   onTestFinished(() => read.mockRestore());
   const { ws, answers } = await openSession(node.port);
   const call = { operation: GET, key: 'k', isQuorum: true };
@@ -232,7 +231,7 @@ test('a stopping node answers pending waits and watches with 503', async () => {
 
 test('a stopping node does not wait for writes that failed with an internal error', async () => {
   const node = await startTestNode({ drainTimeoutMs: 600_000 });
-  const begin = vi.spyOn(Writer.prototype, 'begin').mockImplementation(() => {
+  const begin = vi.spyOn(Calls.prototype, 'begin').mockImplementation(() => {
     throw new Error('no memory');
   });
   onTestFinished(() => begin.mockRestore());

@@ -54,7 +54,9 @@ export async function startScriptedNode(parts: Partial<NodeConfig> = {}, port = 
     const platform = { ...ports, dial: nobody, dialer: { dial: nobody }, askNode: nobody };
     const real = createCore(config, self, platform, { localHealth: false, sources: [] });
     // Gossip never starts, so the node would never finish catching up.
-    Object.defineProperty(real.gossip.lookups, 'isSure', { value: true });
+    real.state.apply({ kind: 'formation', event: 'arrived' });
+    real.state.apply({ kind: 'caught-up' });
+    real.state.apply({ kind: 'voters', majority: 'held', list: 'known', isVoteDue: false });
     const core = { ...real, operations, groups, migrations };
     const router = new Router({ ...ports, clientTokens }, config, self, core, new EventLog(ports));
     ({ gossip, store } = real);
@@ -70,9 +72,13 @@ export async function startScriptedNode(parts: Partial<NodeConfig> = {}, port = 
     operations,
     groups,
     migrations,
-    refuseClients: () => gossip?.serving.drain(),
-    moveTo: (successor) => gossip?.serving.moved(successor),
-    remove: () => gossip?.serving.removed({ id: 'a', incarnation: 1, removedAtMs: 0, expiresAtMs: 1, by: 'b' }),
+    refuseClients: () => gossip?.state.apply({ kind: 'draining' }),
+    moveTo: (successor) => gossip?.state.apply({ kind: 'moved', successor: successor }),
+    remove: () =>
+      gossip?.state.apply({
+        kind: 'removed',
+        removal: { id: 'a', incarnation: 1, removedAtMs: 0, expiresAtMs: 1, by: 'b' },
+      }),
     hold: (entry) => void store?.put(entry),
     stop: () => {
       store?.stop();

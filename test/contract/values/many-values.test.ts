@@ -1,9 +1,8 @@
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { connect, createSecret, NotEncrypted } from '../../../src/client/index.js';
-import { AntiEntropy } from '../../../src/gossip/replication/repair/anti-entropy.js';
-import { ListChanger } from '../../../src/gossip/voting/list/list-changer.js';
 import { TOOLS } from '../../../src/node/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
+import { overrideState } from '../../support/node-state.js';
 import { DescribedApi } from '../support/described-api.js';
 import { EventReader } from '../support/event-reader.js';
 import { TreeNodes } from '../support/tree-nodes.js';
@@ -60,12 +59,10 @@ test('members and transients read many keys', async () => {
 });
 
 test('a node that is catching up reports no key as missing while most voters are down', async () => {
-  const spy = vi.spyOn(AntiEntropy.prototype, 'catchUp', 'get').mockReturnValue({ kind: 'comparing', members: 1 });
-  onTestFinished(() => spy.mockRestore());
+  onTestFinished(overrideState({ hasCaughtUp: false }));
   // There is no other replica that could have the key.
   expect(await (await read(['none'])).json()).toMatchObject({ missing: ['none'] });
-  const down = vi.spyOn(ListChanger.prototype, 'awaitsMajority', 'get').mockReturnValue(true);
-  onTestFinished(() => down.mockRestore());
+  onTestFinished(overrideState({ hasCaughtUp: false, hasJoined: false, list: 'known', majority: 'lost' }));
   expect([(await read(KEYS)).status, (await read(['none'])).status]).toEqual([200, 503]);
 });
 

@@ -3,8 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { OPERATIONS } from '../../../src/client/session-format.js';
-import { Writer } from '../../../src/gossip/replication/writes/writer.js';
-import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
+import { Calls } from '../../../src/gossip/calls/calls.js';
 import { Jobs } from '../../../src/jobs/jobs.js';
 import { TaskIndex } from '../../../src/jobs/queues/task-index.js';
 import { defaultConfig } from '../../../src/node/config/resolve.js';
@@ -79,7 +78,7 @@ function pathsOf(call: ValueCall): (readonly [name: string, call: ValueCall, sen
 
 test.each(CALLS.flatMap(pathsOf))('%s needs its permission', async (_, { permission, statuses }, send) => {
   // A new node takes seconds to choose its voters.
-  const make = vi.spyOn(ConditionalWriter.prototype, 'make').mockResolvedValue({ kind: 'unmet' });
+  const make = vi.spyOn(Calls.prototype, 'change').mockResolvedValue({ kind: 'unmet' });
   onTestFinished(() => make.mockRestore());
   expect(await send(undefined)).toBe(401);
   expect(await send('token-of-nobody-here')).toBe(403);
@@ -135,7 +134,7 @@ test.each([
   ]),
   ...OTHER_ROUTES,
 ])('%s is counted once, by its outcome: %s', async (name, _, send) => {
-  vi.spyOn(ConditionalWriter.prototype, 'make').mockResolvedValue({ kind: 'unmet' });
+  vi.spyOn(Calls.prototype, 'change').mockResolvedValue({ kind: 'unmet' });
   vi.spyOn(Jobs.prototype, 'run').mockResolvedValue({ kind: 'full' });
   onTestFinished(() => void vi.restoreAllMocks());
   const statuses = [];
@@ -176,7 +175,7 @@ async function callTool(name: string, args: object, token: string): Promise<stri
 }
 
 test.each(Object.entries(TOOLS))('the MCP tool %s is counted through its calls', async (name, { schema }) => {
-  vi.spyOn(ConditionalWriter.prototype, 'make').mockResolvedValue({ kind: 'unmet' });
+  vi.spyOn(Calls.prototype, 'change').mockResolvedValue({ kind: 'unmet' });
   vi.spyOn(Jobs.prototype, 'run').mockResolvedValue({ kind: 'full' });
   onTestFinished(() => void vi.restoreAllMocks());
   const all = {
@@ -239,7 +238,7 @@ test('the OpenAPI description lists exactly the statuses of each call', () => {
 });
 
 test('a conditional write that fails with an internal error returns 500 on every path', async () => {
-  const make = vi.spyOn(ConditionalWriter.prototype, 'make').mockRejectedValue(new Error('no memory'));
+  const make = vi.spyOn(Calls.prototype, 'change').mockRejectedValue(new Error('no memory'));
   onTestFinished(() => make.mockRestore());
   const { put } = VALUE_CALLS;
   const paths = [
@@ -252,7 +251,7 @@ test('a conditional write that fails with an internal error returns 500 on every
 });
 
 test('a write that throws and then reaches its quorum is answered once', async () => {
-  const begin = vi.spyOn(Writer.prototype, 'begin').mockImplementation((_key, _bytes, _ttl, onDone) => {
+  const begin = vi.spyOn(Calls.prototype, 'begin').mockImplementation((_key, _bytes, _ttl, onDone) => {
     queueMicrotask(() => onDone('quorum', undefined));
     throw new Error('no memory');
   });

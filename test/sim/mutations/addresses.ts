@@ -1,9 +1,9 @@
 // Deliberate bugs in how a node confirms and corrects its address.
 
+import { Calls } from '../../../src/gossip/calls/calls.js';
 import { AddressCheck } from '../../../src/gossip/formation/address-check.js';
 import { Comeback } from '../../../src/gossip/formation/comeback.js';
 import { Reachability } from '../../../src/gossip/formation/reachability.js';
-import { QuorumReader } from '../../../src/gossip/replication/quorum-reader.js';
 import { Applier } from '../../../src/gossip/replication/writes/receiver.js';
 import { INVARIANTS } from '../oracle/invariant.js';
 import { SimNode } from '../world/node.js';
@@ -22,7 +22,7 @@ export const ADDRESSES: readonly Mutation[] = [
     name: 'quorum-reads-are-always-refused',
     caughtBy: INVARIANTS.callsAfterMoves,
     scenario,
-    plant: method(QuorumReader, 'read', () => Promise.resolve({ kind: 'overloaded' as const })),
+    plant: method(Calls, 'read', () => Promise.resolve({ kind: 'overloaded' as const })),
   },
   {
     name: 'a-node-never-gets-what-it-missed-while-moving',

@@ -1,6 +1,7 @@
 // Deliberate bugs. The patched classes are imported from `src`, so renaming one breaks this file at compile time.
 
 import type { Entry } from '../../../src/gossip/basics/entry.js';
+import { Calls } from '../../../src/gossip/calls/calls.js';
 import { Formation } from '../../../src/gossip/formation/formation.js';
 import { SeedBook } from '../../../src/gossip/formation/seed-book.js';
 import { FailureDetector } from '../../../src/gossip/membership/failure-detector.js';
@@ -10,12 +11,10 @@ import type { Self } from '../../../src/gossip/peers/self.js';
 import { Sender } from '../../../src/gossip/peers/sender.js';
 import { Tombstones } from '../../../src/gossip/peers/tombstones.js';
 import { ClusterClock } from '../../../src/gossip/ports/cluster-clock.js';
-import { QuorumReader } from '../../../src/gossip/replication/quorum-reader.js';
 import { Quorums } from '../../../src/gossip/replication/quorums.js';
 import { HandOver } from '../../../src/gossip/replication/repair/hand-over.js';
 import { Dedup } from '../../../src/gossip/replication/writes/dedup.js';
 import { Applier, Receiver } from '../../../src/gossip/replication/writes/receiver.js';
-import { Writer } from '../../../src/gossip/replication/writes/writer.js';
 import { Joiner } from '../../../src/gossip/topology/joiner.js';
 import { ClusterKeys } from '../../../src/node/envelope/authentication.js';
 import { MemoryStore } from '../../../src/node/store/memory-store.js';
@@ -113,7 +112,7 @@ const WRITES: readonly Mutation[] = [
     name: 'writes-are-answered-before-the-quorum',
     caughtBy: INVARIANTS.quorum,
     scenario: 'mixed',
-    plant: method(Writer, 'write', (_, write, ...args) => {
+    plant: method(Calls, 'write', (_, write, ...args) => {
       void write(...args);
       return Promise.resolve('quorum');
     }),
@@ -153,7 +152,7 @@ const WRITES: readonly Mutation[] = [
     name: 'a-write-without-quorum-is-never-answered',
     caughtBy: INVARIANTS.answers,
     scenario: 'mixed',
-    plant: method(Writer, 'write', async (_, write, ...args) => {
+    plant: method(Calls, 'write', async (_, write, ...args) => {
       const outcome = await write(...args);
       return outcome === 'pending' ? new Promise(() => undefined) : outcome;
     }),
@@ -174,7 +173,7 @@ const WRITES: readonly Mutation[] = [
     name: 'a-quorum-read-asks-nobody',
     caughtBy: CHECKS.quorumRead,
     scenario: 'quorum-reads',
-    plant: method(QuorumReader, 'read', () => Promise.resolve({ kind: 'absent' })),
+    plant: method(Calls, 'read', () => Promise.resolve({ kind: 'absent' })),
   },
   {
     name: 'writes-go-to-all-enclaves',

@@ -1,10 +1,10 @@
 // Deliberate bugs in what `status` says, and in how a network recovers.
 
+import { Calls } from '../../../src/gossip/calls/calls.js';
 import { Gossip } from '../../../src/gossip/gossip.js';
 import { MemberTable } from '../../../src/gossip/peers/member-table.js';
 import { Roots } from '../../../src/gossip/peers/roots.js';
 import { VoterTable } from '../../../src/gossip/peers/voter-table.js';
-import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
 import { ListChanger } from '../../../src/gossip/voting/list/list-changer.js';
 import { AutoRemoval } from '../../../src/operations/auto-removal.js';
 import { INVARIANTS } from '../oracle/invariant.js';
@@ -58,6 +58,6 @@ export const OPERATIONS: readonly Mutation[] = [
     name: 'a-claim-ignores-the-holder',
     caughtBy: INVARIANTS.oneHolder,
     scenario: 'open-network',
-    plant: method(ConditionalWriter, 'make', (_, make, change) => make({ ...change, condition: {} })),
+    plant: method(Calls, 'change', (_, make, change) => make({ ...change, condition: {} })),
   },
 ];

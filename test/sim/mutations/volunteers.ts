@@ -7,7 +7,7 @@ import { VolunteerRequests } from '../../../src/gossip/replication/volunteer-req
 import { PendingWrite } from '../../../src/gossip/replication/writes/pending-write.js';
 import { PassChecker } from '../../../src/node/envelope/passes.js';
 import { INVARIANTS } from '../oracle/invariant.js';
-import { getter, type Mutation, method } from './patch.js';
+import { both, getter, type Mutation, method } from './patch.js';
 
 const scenario = 'lying-volunteer';
 
@@ -54,7 +54,10 @@ export const VOLUNTEERS: readonly Mutation[] = [
     caughtBy: INVARIANTS.rootsKeepValues,
     scenario,
     seed: 8,
-    plant: getter(VolunteerRequests, 'isCatchingUp', () => false),
+    plant: both(
+      getter(VolunteerRequests, 'isCatchingUp', () => false),
+      getter(VolunteerRequests, 'isBehind', () => false),
+    ),
   },
   {
     name: 'the-first-answer-confirms-a-write',

@@ -1,20 +1,33 @@
 // Deliberate bugs in the voters, which decide conditional writes.
 import { compareVersions } from '../../../src/gossip/basics/version.js';
-import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
+import { Calls } from '../../../src/gossip/calls/calls.js';
+import { MemberTable } from '../../../src/gossip/peers/member-table.js';
+import { EventQueue } from '../../../src/gossip/ports/event-queue.js';
+import { OwnState } from '../../../src/gossip/state/own-state.js';
+import { Reconcilers } from '../../../src/gossip/state/reconcilers.js';
 import { Polls } from '../../../src/gossip/voting/deciding/polls.js';
 import { ListChanger } from '../../../src/gossip/voting/list/list-changer.js';
 import { Succession } from '../../../src/gossip/voting/list/succession.js';
 import { Blocks } from '../../../src/gossip/voting/memory/blocks.js';
 import { ClaimsMemory } from '../../../src/gossip/voting/memory/claims-memory.js';
 import { Registers } from '../../../src/gossip/voting/memory/registers.js';
+import type { Operation } from '../../../src/gossip/wire/message.js';
 import { ExpiredVersions } from '../../../src/node/store/expiry.js';
 import { Slots } from '../../../src/node/store/slots.js';
+import { MIGRATION } from '../../../src/operations/migration/record.js';
 import { INVARIANTS } from '../oracle/invariant.js';
 import { NEXT_IS_SAFE } from '../scenarios/careful-operator.js';
 import type { Mutation } from './patch.js';
 import { both, getter, method } from './patch.js';
 
 const caughtBy = INVARIANTS.registers;
+
+function withoutWaking<Result>(act: () => Result): Result {
+  const remedy = method(Reconcilers, 'wake', () => undefined)();
+  const result = act();
+  remedy();
+  return result;
+}
 
 export const VOTERS: readonly Mutation[] = [
   {
@@ -90,7 +103,7 @@ export const VOTERS: readonly Mutation[] = [
     name: 'claims-end-early',
     caughtBy,
     scenario: 'claims-quiet',
-    plant: method(ConditionalWriter, 'make', (_, make, change) => {
+    plant: method(Calls, 'change', (_, make, change) => {
       const { value } = change;
       return make({ ...change, value: value && { ...value, ttlSeconds: Math.ceil(Number(value.ttlSeconds) / 2) } });
     }),
@@ -127,12 +140,25 @@ export const VOTERS: readonly Mutation[] = [
     ),
   },
   {
+    name: 'a-changed-description-wakes-nobody',
+    caughtBy: INVARIANTS.reconciled,
+    scenario: 'dead-migration-source',
+    plant: both(
+      method(MemberTable, 'learn', (members, learn, info, evidence) =>
+        members.get(info.id) ? withoutWaking(() => learn(info, evidence)) : learn(info, evidence),
+      ),
+      method(EventQueue, 'add', (_, add, event) =>
+        (event as Operation | undefined)?.kind === MIGRATION ? undefined : add(event),
+      ),
+    ),
+  },
+  {
     name: 'next-ignores-the-voters',
     caughtBy: NEXT_IS_SAFE,
     scenario: 'stop-after-next',
     plant: both(
       getter(ListChanger, 'report', () => ({ list: '', seats: 0, running: [], canVote: false })),
-      getter(ListChanger, 'isJoining', () => false),
+      getter(OwnState, 'now', (_, now) => ({ ...now, isVoteDue: false })),
     ),
   },
 ];

@@ -27,6 +27,7 @@ export const INVARIANTS = {
   convergence: 'member tables converge',
   stability: 'converged member tables stay converged',
   idle: 'the message rate returns to idle',
+  reconciled: 'waking the reconcilers at rest changes nothing',
   evidence: 'a node evicts a member only after its own probe failed',
   repetition: 'a message is applied and forwarded only once',
   syncs: 'a peer gets at most one sync reply per interval',

@@ -7,6 +7,7 @@ import type { World } from '../world/world.js';
 import type { ClientsSeeOneOrder } from './history.js';
 import { INVARIANTS, type Invariant } from './invariant.js';
 import type { Cast, Ledger } from './ledger.js';
+import { checkReconciled } from './reconciled.js';
 import { checkReplicas, firstDifference } from './replicas.js';
 import type { Reattachment } from './tree.js';
 
@@ -351,6 +352,7 @@ export async function comeToRest(world: World, parts: RestParts, options: AtRest
   if (areEqual) checkReplicas(world, ledger);
   history.judge(replicas === 'complete');
   await world.run(0);
+  await checkReconciled(world);
   return report;
 }
 

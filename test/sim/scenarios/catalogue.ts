@@ -27,6 +27,7 @@ import type { Scenario } from './scenario.js';
 import { SLOW_NODES } from './slow/slow.js';
 import { GOODBYES, loneSurvivor, removedAlive, SUCCESSORS, TALK } from './traps/departures.js';
 import { leaseAcrossRestart } from './traps/leases.js';
+import { deadMigrationSource } from './traps/migrations.js';
 import { missedWrites, quorumReads, REPLICAS } from './traps/replicas.js';
 import { ACCUSATIONS, STRIKES } from './traps/suspicions.js';
 import { busyPeer, FULL_QUEUES, forwarding, fullOfWrites, idle, oneJoin } from './traps/traffic.js';
@@ -44,6 +45,7 @@ const TRAPS: readonly Scenario[] = [
   ...WRITERS,
   ...VOTES,
   leaseAcrossRestart,
+  deadMigrationSource,
   ...REPLICAS,
   ...STRIKES,
   ...GOODBYES,

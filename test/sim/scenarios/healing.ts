@@ -1,4 +1,5 @@
 import type { Rng } from '../../../src/gossip/ports/ports.js';
+import { checkReconciled } from '../oracle/reconciled.js';
 import type { SimHost } from '../world/host.js';
 import { SimManagers, slotOf } from '../world/managers.js';
 import { SimNode } from '../world/node.js';
@@ -46,7 +47,7 @@ function watchSeniority(world: World, managers: SimManagers): void {
     ended: (host) => {
       endedMs.set(host, world.elapsedMs);
       if (!(host instanceof SimNode) || host.config.group !== managers.name || !hasSteppedDown(host)) return;
-      const isSettled = host.core.serving.removal === undefined ? isEarlier : isAnother;
+      const isSettled = host.core.state.now.removal === undefined ? isEarlier : isAnother;
       if (world.everyHost.some((other) => isSettled(other, host))) return;
       world.violated('no manager steps down for a later holder of its slot', `${host.id} stepped down`);
     },
@@ -237,5 +238,6 @@ export const healing: Scenario = {
     const before = managers.starts.length;
     await world.run(SETTLED_MS);
     if (!managers.isComplete || managers.starts.length > before) world.violated('a complete group stays unchanged', '');
+    await checkReconciled(world);
   },
 };

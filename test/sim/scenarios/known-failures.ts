@@ -24,7 +24,13 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     scenario: 'slow-process',
     fault: 'a stalling process goes unnoticed',
     invariant: allOf(INVARIANTS.latency, INVARIANTS.stallsAreNamed, INVARIANTS.steadyCoordinator),
-    seeds: [1, 2],
+    seeds: [2],
+  },
+  {
+    scenario: 'slow-process',
+    fault: 'a stalling process goes unnoticed',
+    invariant: allOf(INVARIANTS.latency, INVARIANTS.stallsAreNamed),
+    seeds: [1],
   },
   {
     scenario: 'slow-process',

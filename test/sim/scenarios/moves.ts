@@ -139,7 +139,7 @@ function leftOver(movers: Movers): string | undefined {
       return `${id} still lists ${running.id} as running (${running.by} replacing ${running.target}): ${at?.name} ${at?.detail}`;
     }
     if (self.learner) return `${id} is a learner`;
-    if (core.serving.successor !== undefined) return `${id} redirects clients`;
+    if (core.state.now.successor !== undefined) return `${id} redirects clients`;
   }
   return undefined;
 }

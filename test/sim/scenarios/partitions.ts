@@ -81,6 +81,9 @@ function twoHalves(path: 'silent' | 'refused'): Scenario {
     summary: `6 nodes split in half for 5 minutes (${path}) with writes to both; they reunite in 15 s, are equal 10 s later, and newer writes win`,
     play: async (world, oracle) => {
       const cluster = await running(new SimCluster(world, { config: { replication: 3, isReplicationSet: true } }), 6);
+      // While the list has at most three voters, `--replication 3` still needs a majority of them.
+      const allVote = (): boolean => cluster.nodes.every(({ core }) => core.gossip.voters.report.running.length === 6);
+      await reached(world, 'all nodes vote', allVote, ONE_CLUSTER_MS);
       const [left, right] = [cluster.seats.slice(0, 3), cluster.seats.slice(3)];
       const machines = [left, right].map((half) => half.map((seat) => cluster.machine(seat)));
       world.network.partition(machines, path);

@@ -5,6 +5,7 @@ import type { Self } from '../../../src/gossip/peers/self.js';
 import type { Clock, Rng } from '../../../src/gossip/ports/ports.js';
 import type { ReadOutcome } from '../../../src/gossip/replication/quorum-reader.js';
 import type { WriteOutcome } from '../../../src/gossip/replication/writes/writer.js';
+import { awaitsFirstVote } from '../../../src/gossip/state/node-state.js';
 import {
   type ClaimsFile,
   type ClaimsRecord,
@@ -279,7 +280,7 @@ export class SimNode implements SimHost {
   }
 
   get isLeaving(): boolean {
-    return this.core.serving.isDraining;
+    return this.core.state.now.isDraining;
   }
 
   /**
@@ -287,7 +288,7 @@ export class SimNode implements SimHost {
    * clients here.
    */
   get refusesClients(): boolean {
-    const { isDraining, removal } = this.core.serving;
+    const { isDraining, removal } = this.core.state.now;
     return isDraining || removal !== undefined;
   }
 
@@ -297,8 +298,8 @@ export class SimNode implements SimHost {
 
   /** True if the node reports that it has caught up with its enclave. */
   get isReady(): boolean {
-    const { gossip, tree } = this.core;
-    return (gossip.repair.hasCaughtUp && !gossip.voters.isJoining) || tree.transient.hasCaughtUp;
+    const { now } = this.core.state;
+    return now.hasCaughtUp && !awaitsFirstVote(now);
   }
 
   /** For a voter, whether it has finished learning under its list. Asks the node as a peer would. */
@@ -343,7 +344,7 @@ export class SimNode implements SimHost {
     if (this.refusesClients) return 503;
     const ttl = grantTtl(TTL_RULES.plain, this.core.ttl, ttlSeconds, false);
     if (!ttl.ok) throw new Error(ttl.detail);
-    return this.#writes.during(async () => STATUS[await this.core.gossip.writer.write(key, bytes, ttl.value)]);
+    return this.#writes.during(async () => STATUS[await this.core.gossip.calls.write(key, bytes, ttl.value)]);
   }
 
   get(key: string): HeldValue | undefined {
@@ -353,11 +354,11 @@ export class SimNode implements SimHost {
   /** Performs a conditional write or a deletion. Returns `undefined` if the node is rejecting clients. */
   async change(change: ConditionalChange): Promise<ChangeOutcome | undefined> {
     if (this.refusesClients) return undefined;
-    return this.#writes.during(() => this.core.gossip.conditional.make(change));
+    return this.#writes.during(() => this.core.gossip.calls.change(change));
   }
 
   readOnQuorum(key: string): Promise<ReadOutcome> {
-    return this.core.gossip.reader.read(key);
+    return this.core.gossip.calls.read(key);
   }
 
   /** Removes a member, as an operator would. Returns `undefined` if the id is unknown. */

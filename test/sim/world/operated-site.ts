@@ -52,7 +52,7 @@ export class OperatedSite extends Site {
     };
     return {
       write: await this.put(node, key),
-      read: (await this.result(node.core.gossip.reader.read('unused'))).kind === 'absent',
+      read: (await this.result(node.core.gossip.calls.read('unused'))).kind === 'absent',
       lock: (await this.result(node.change(lock)))?.kind === 'written',
     };
   }

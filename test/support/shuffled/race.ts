@@ -108,7 +108,7 @@ export class Race {
     const node = this.#cluster.pick(kind === 'put' ? nodes.filter((each) => !behind.includes(each)) : nodes);
     const call = { key: this.#key, node: node.self.id, invokedMs: time.monotonicMs() };
     if (kind === 'read') {
-      const outcome = await node.gossip.reader.read(this.#key);
+      const outcome = await node.gossip.calls.read(this.#key);
       const found = outcome.kind === 'found' ? this.#see(outcome.entry) : undefined;
       if (found !== undefined || outcome.kind === 'absent')
         this.#history.push({ kind, ...call, completedMs: time.monotonicMs(), found });
@@ -124,7 +124,7 @@ export class Race {
     const value = { bytes, ttlSeconds: this.#plan.ttlSeconds, holdSeconds: this.#plan.holdSeconds };
     if (kind === 'update') return this.#update(node, value);
     if (kind === 'put') {
-      const outcome = await node.gossip.writer.write(this.#key, bytes, this.#plan.ttlSeconds);
+      const outcome = await node.gossip.calls.write(this.#key, bytes, this.#plan.ttlSeconds);
       return { needs: 'whatever', isPlain: true, outcome: outcome === 'quorum' ? 'done' : 'unknown' };
     }
     const seen = kind === 'create' ? undefined : node.store.get(this.#key);
@@ -134,7 +134,7 @@ export class Race {
   }
 
   async #make({ gossip }: ShuffledNode, needs: Needs, condition: Condition, value?: NewValue): Promise<Result> {
-    const answer = await gossip.conditional.make({ key: this.#key, condition, value });
+    const answer = await gossip.calls.change({ key: this.#key, condition, value });
     const call = { needs, ...(value === undefined && { value }) };
     if (answer.kind === 'written') this.#see(answer.entry);
     if ('entry' in answer) return { ...call, outcome: 'done', fence: answer.entry.version.ms };

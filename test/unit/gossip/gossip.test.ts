@@ -132,7 +132,7 @@ describe('Removal', () => {
 
     beforeEach(() => {
       removals = [];
-      bench.gossip.serving.removals.subscribe((tombstone) => void removals.push(tombstone));
+      bench.gossip.state.removals.subscribe((tombstone) => void removals.push(tombstone));
       bench.gossip.start();
     });
 
@@ -151,7 +151,7 @@ describe('Removal', () => {
       bench.transport.sent.length = 0;
       bench.gossip.receive(pingOf(ours('newcomer')));
       await bench.clock.run(120_000);
-      expect([removals, bench.gossip.serving.removal, bench.transport.sent]).toEqual([[tombstone], tombstone, []]);
+      expect([removals, bench.gossip.state.now.removal, bench.transport.sent]).toEqual([[tombstone], tombstone, []]);
       expect(bench.log.messages('error')).toHaveLength(1);
     });
 

@@ -20,6 +20,8 @@ import {
   MAX_UPDATES,
   MAX_VALUE_BYTES,
 } from '../../../src/gossip/basics/limits.js';
+import { MAX_PENDING_READS } from '../../../src/gossip/calls/calls.js';
+import { MAX_PENDING_LOOKUPS } from '../../../src/gossip/calls/lookups.js';
 import { MAX_CLUSTERS } from '../../../src/gossip/formation/sightings.js';
 import { MAX_PROBES_IN_FLIGHT } from '../../../src/gossip/membership/failure-detector.js';
 import { MAX_INDIRECT_PROBES } from '../../../src/gossip/membership/indirect-probes.js';
@@ -29,13 +31,11 @@ import { MAX_MEMBERS } from '../../../src/gossip/peers/member-table.js';
 import { MAX_WAITING_MESSAGES } from '../../../src/gossip/peers/sender.js';
 import { MAX_TOMBSTONES } from '../../../src/gossip/peers/tombstones.js';
 import { type Budgets, FULL_BUDGETS } from '../../../src/gossip/ports/budgets.js';
-import { MAX_PENDING_LOOKUPS } from '../../../src/gossip/replication/lookups.js';
 import {
   MAX_HINT_TEXT_BYTES,
   MAX_HINTS,
   RESEND_TO_OLDER_MS,
 } from '../../../src/gossip/replication/older/hinted-handoff.js';
-import { MAX_PENDING_READS } from '../../../src/gossip/replication/quorum-reader.js';
 import { MAX_SESSION_MS } from '../../../src/gossip/replication/repair/anti-entropy-session.js';
 import { MAX_PAGE_BYTES } from '../../../src/gossip/replication/repair/local-replica.js';
 import { DEDUP_WINDOW_MS } from '../../../src/gossip/replication/writes/dedup.js';

@@ -1,9 +1,8 @@
-import type { Formation } from '../../formation/formation.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import { countersBy, type Log, type Timer } from '../../ports/ports.js';
+import { countersBy, type Timer } from '../../ports/ports.js';
 import { BRANCHES } from '../../wire/key-space.js';
 import { AntiEntropySession, type AskReplica, type OneWay, type SessionOutcome } from './anti-entropy-session.js';
+import type { AwaitedPartners, CatchUp } from './catch-up.js';
 import type { LocalReplica } from './local-replica.js';
 
 /** Normal interval between sessions. `HURRIED_PERIOD_MS` applies while writes may be missing. */
@@ -20,17 +19,11 @@ const MAX_IN_A_ROW = 8;
  * or one clock is far ahead.
  */
 const MAX_FRUITLESS = 15;
-/** How often to check whether catch-up is done while there is no partner to sync with. */
-const LOOK_MS = 100;
 /**
  * How long members wait before they initiate a sync with a newly started node. The node catches up by itself, and would
  * otherwise receive all the data from every member.
  */
 export const LEFT_ALONE_MS = 60_000;
-/** A starting node stops waiting for its remaining partners after this long without progress. */
-export const GIVE_UP_MS = 30_000;
-
-type Settling = Pick<Formation, 'isSettled' | 'settled'>;
 
 /** What a finished session says about the values that this node lacks. */
 export type Comparison = Pick<AntiEntropySession, 'unheld' | 'partnerMayLack' | 'copiedUpToMs'>;
@@ -62,13 +55,9 @@ export interface Partner {
 export type RepairPhase = 'catching-up' | 'new' | 'settled';
 
 /** The replicas that this node can sync with: the members of its enclave, or its parent if it is a transient. */
-export interface Partners {
+export interface Partners extends AwaitedPartners {
   /** Whether there are any partners, even if none is available right now. */
   readonly exist: boolean;
-  /** Ids of the partners that this node must still sync with to catch up. */
-  awaited(): readonly string[];
-  /** If true, catch-up can't time out before at least one session has completed. */
-  readonly mustTell: boolean;
   /** Picks the next partner, preferring `again`. Returns `undefined` if none is available right now. */
   choose(phase: RepairPhase, again: string | undefined): Partner | undefined;
   /** Called after each session. */
@@ -87,19 +76,8 @@ export type RepairStatus =
   | { readonly kind: 'equal'; readonly memberId: string; readonly ageMs: number };
 
 /**
- * - `looking`: the node is still searching for other nodes through its seeds.
- * - `comparing`: the node has yet to sync with `members` members. Without progress, it stops waiting for them in
- *   `givesUpMs` milliseconds. If `givesUpMs` is absent, it waits indefinitely.
- * - `over`: as far as the node can tell, it has all of its enclave's data.
- */
-export type CatchUpState =
-  | { readonly kind: 'looking' | 'over' }
-  | { readonly kind: 'comparing'; readonly members: number; readonly givesUpMs?: number };
-
-/**
  * Schedules anti-entropy sessions, one at a time. `Partners` picks the peer, and `AntiEntropySession` does the
- * comparison and transfer. Sessions run more often after a start or a sign of missed writes. This class also tracks
- * whether the node has caught up since it started.
+ * comparison and transfer. Sessions run more often after a start or a sign of missed writes.
  */
 export class AntiEntropy {
   readonly #ports: Omit<GossipPorts, 'store' | 'transport'>;
@@ -115,7 +93,6 @@ export class AntiEntropy {
   #running: Promise<void> = Promise.resolve();
   #startedMs = 0;
   #hurriedMs = Number.NEGATIVE_INFINITY;
-  #hasCompared = false;
   /** Consecutive sessions that transferred something. `#failures` counts consecutive failed sessions. */
   #inARow = 0;
   #failures = 0;
@@ -132,12 +109,12 @@ export class AntiEntropy {
     ports: Omit<GossipPorts, 'store' | 'transport'>,
     local: LocalReplica,
     partners: Partners,
-    formation?: Settling,
+    catchUp: CatchUp,
   ) {
     this.#ports = ports;
     this.#local = local;
     this.#partners = partners;
-    this.#catchUp = new CatchUp(ports, partners, formation);
+    this.#catchUp = catchUp;
     this.#outcomes = countersBy(ports.metrics, {
       name: 'repram_repair_sessions_total',
       help: 'Anti-entropy sessions with other replicas, by outcome.',
@@ -153,7 +130,6 @@ export class AntiEntropy {
     this.#startedMs = this.#ports.clock.monotonicMs();
     this.#hurriedMs = this.#startedMs;
     this.#fruitless.clear();
-    this.#catchUp.start();
     this.#begin(undefined);
   }
 
@@ -161,25 +137,14 @@ export class AntiEntropy {
   stop(): Promise<void> {
     this.#stopping?.abort();
     this.#stopping = undefined;
-    this.#catchUp.stop();
     this.#disarm();
     return this.#running;
-  }
-
-  /** Catch-up progress since this node started. Once the state is `over`, only `catchUpAgain` can change it. */
-  get catchUp(): CatchUpState {
-    return this.#catchUp.check(this.#session?.progressedMs);
-  }
-
-  /** Resolves when this node has all of its enclave's data, as far as it can tell. */
-  get caughtUp(): Promise<void> {
-    return this.#catchUp.over;
   }
 
   get status(): RepairStatus {
     if (!this.#partners.exist) return { kind: 'alone' };
     if (this.phase !== 'settled') {
-      if (this.branchesLeft === 0 && this.#hasCompared) return { kind: 'comparing' };
+      if (this.branchesLeft === 0 && this.#catchUp.hasCompared) return { kind: 'comparing' };
       return { kind: 'catching-up', branchesLeft: this.branchesLeft || BRANCHES };
     }
     if (this.#last === undefined) return { kind: 'comparing' };
@@ -188,12 +153,12 @@ export class AntiEntropy {
   }
 
   get phase(): RepairPhase {
-    const { kind } = this.catchUp;
+    const { isOver, wait, hasCompared } = this.#catchUp;
     // Once a node has synced with all known partners, it follows the normal schedule, even if it is still looking for
     // its cluster.
-    if (kind === 'comparing' || (kind === 'looking' && !this.#hasCompared)) return 'catching-up';
+    if (wait !== undefined || (!isOver && !hasCompared)) return 'catching-up';
     // A node that found no partner within `LEFT_ALONE_MS` has nothing to catch up with.
-    return !this.#hasCompared && this.ageMs < LEFT_ALONE_MS ? 'new' : 'settled';
+    return !hasCompared && this.ageMs < LEFT_ALONE_MS ? 'new' : 'settled';
   }
 
   /** Number of key ranges that the current session has yet to compare. */
@@ -204,10 +169,6 @@ export class AntiEntropy {
   /** Time since `start`. */
   get ageMs(): number {
     return this.#ports.clock.monotonicMs() - this.#startedMs;
-  }
-
-  catchUpAgain(): void {
-    if (this.#catchUp.reopen()) this.compareWithin(0);
   }
 
   /**
@@ -260,18 +221,19 @@ export class AntiEntropy {
     const { phase } = this;
     this.#wasDrawn = again === undefined;
     const partner = this.#partners.choose(phase, again);
-    if (partner === undefined) return this.compareWithin(phase === 'catching-up' ? LOOK_MS : this.#periodMs());
+    if (partner === undefined) return this.compareWithin(this.#periodMs());
     const { ask, rush, isUploading, isParent } = partner;
     const isBulk = phase !== 'settled' && this.#local.allowsBulk;
     const options = { signal, isBulk, isUploading, isParent, ...(rush && { settlingMs: 0, only: rush.only }) };
     const session = new AntiEntropySession(this.#ports, this.#local, ask, options);
     this.#session = session;
+    this.#catchUp.sessionStarted(session);
     const outcome = await session.run();
     this.#session = undefined;
     // Check again whether to run a session, because `start` may have been called since the abort.
     if (signal.aborted) return this.#compare(undefined);
-    this.#catchUp.compared(session, outcome);
     this.#partners.compared(partner, outcome, session);
+    this.#catchUp.sessionEnded(session, outcome);
     this.#count(partner, outcome, session);
     this.#next(partner, outcome);
   }
@@ -281,7 +243,6 @@ export class AntiEntropy {
     this.#outcomes[outcome].inc();
     if (outcome === 'failed') log.info('repair: session failed; will retry', { peer: id, keys, reason });
     else log.debug(`repair: ${outcome}`, { peer: id, keys });
-    this.#hasCompared ||= outcome !== 'failed';
     // A one-way session doesn't detect differences in the other direction.
     if (outcome === 'equal' && rush?.only === undefined) this.#last = { memberId: id, atMs: clock.monotonicMs() };
     this.#inARow = outcome === 'repaired' ? this.#inARow + 1 : 0;
@@ -313,97 +274,5 @@ export class AntiEntropy {
   #retryMs(): number {
     const periodMs = this.#periodMs();
     return this.phase === 'settled' ? periodMs : Math.min(periodMs, AGAIN_MS * 2 ** Math.min(this.#failures, 10));
-  }
-}
-
-/** Tracks whether a newly started node has caught up, meaning that it has synced with every awaited partner. */
-class CatchUp {
-  /** Resolves when the node has caught up. */
-  readonly over: Promise<void>;
-  readonly #clock: ClusterClock;
-  readonly #log: Log;
-  readonly #partners: Partners;
-  readonly #startedMs: number;
-  #end: () => void = () => undefined;
-  #isActive = true;
-  readonly #formation: Settling | undefined;
-  #isOver = false;
-  #progressedMs: number;
-  /** Number of entries transferred in finished sessions. */
-  #keys = 0;
-  #hasCompared = false;
-
-  /**
-   * @param formation delays the end of catch-up until the node has searched for its cluster and knows whether it is
-   * alone
-   */
-  constructor(ports: Pick<GossipPorts, 'clock' | 'log'>, partners: Partners, formation: Settling | undefined) {
-    this.#clock = ports.clock;
-    this.#log = ports.log;
-    this.#partners = partners;
-    this.#startedMs = ports.clock.monotonicMs();
-    this.#progressedMs = this.#startedMs;
-    this.#formation = formation;
-    void formation?.settled.then(() => {
-      this.#progressedMs = this.#clock.monotonicMs();
-    });
-    this.over = new Promise((resolve) => {
-      this.#end = resolve;
-    });
-  }
-
-  start(): void {
-    this.#isActive = true;
-    this.#progressedMs = this.#clock.monotonicMs();
-  }
-
-  /** Suspends catch-up. Otherwise a stopped node would see no partners and wrongly conclude that it has caught up. */
-  stop(): void {
-    this.#isActive = false;
-    // A transient that loses its parent gets the full time to find the next one.
-    if (this.#partners.mustTell) this.#progressedMs = this.#clock.monotonicMs();
-  }
-
-  /** Restarts catch-up. Returns false if it is still in progress. */
-  reopen(): boolean {
-    if (!this.#isOver) return false;
-    this.#isOver = false;
-    this.#progressedMs = this.#clock.monotonicMs();
-    return true;
-  }
-
-  compared({ moved, progressedMs }: AntiEntropySession, outcome: SessionOutcome): void {
-    this.#keys += moved;
-    this.#progressedMs = Math.max(this.#progressedMs, outcome === 'failed' ? progressedMs : this.#clock.monotonicMs());
-    this.#hasCompared ||= outcome !== 'failed';
-  }
-
-  /**
-   * Returns the current state, and finishes catch-up if there is nothing left to wait for.
-   *
-   * @param progressedMs when the current session last made progress
-   */
-  check(progressedMs = Number.NEGATIVE_INFINITY): CatchUpState {
-    if (this.#isOver) return { kind: 'over' };
-    const left = this.#partners.awaited();
-    const members = left.length;
-    if (members > 0 && !this.#hasCompared && this.#partners.mustTell) return { kind: 'comparing', members };
-    const givesUpMs = Math.max(this.#progressedMs, progressedMs) + GIVE_UP_MS - this.#clock.monotonicMs();
-    if (members > 0 && givesUpMs > 0) return { kind: 'comparing', members, givesUpMs };
-    if (this.#formation?.isSettled === false || (left.length === 0 && !this.#isActive)) return { kind: 'looking' };
-    this.#isOver = true;
-    this.#end();
-    this.#tell(left);
-    return { kind: 'over' };
-  }
-
-  #tell(left: readonly string[]): void {
-    const seconds = Math.round((this.#clock.monotonicMs() - this.#startedMs) / 1000);
-    if (left.length > 0)
-      this.#log.warn('repair: timed out syncing with some members; continuing without their data', {
-        peers: left.join(),
-        seconds,
-      });
-    else if (this.#hasCompared) this.#log.info('repair: caught up', { keys: this.#keys, seconds });
   }
 }

@@ -1,5 +1,4 @@
 import type { Version } from '../../basics/version.js';
-import type { Formation } from '../../formation/formation.js';
 import {
   incarnationOf,
   isAnotherProcess,
@@ -18,11 +17,11 @@ import type { Stalls } from '../../peers/stalls.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { type Rng, randomInt } from '../../ports/ports.js';
+import type { OwnState } from '../../state/own-state.js';
 import type { HintedHandoff } from '../older/hinted-handoff.js';
 import type { ReplicaClient } from '../replica-client.js';
 import {
   AntiEntropy,
-  type CatchUpState,
   type Comparison,
   LEFT_ALONE_MS,
   type Partner,
@@ -38,6 +37,8 @@ import {
   type SessionOutcome,
 } from './anti-entropy-session.js';
 import type { Arrivals } from './arrivals.js';
+import type { CatchUpWait } from './catch-up.js';
+import { CatchUp } from './catch-up.js';
 import { HandOver, RemovalHandOver } from './hand-over.js';
 import type { LocalReplica } from './local-replica.js';
 import type { Shortfall } from './shortfall.js';
@@ -77,6 +78,7 @@ export class Repair {
   readonly #hints: HintedHandoff;
   readonly #partners: MemberPartners;
   readonly #antiEntropy: AntiEntropy;
+  readonly #catchUp: CatchUp;
   readonly #replication: number;
   #removalHandOver: RemovalHandOver | undefined;
   #isStopping = false;
@@ -90,7 +92,6 @@ export class Repair {
     client: ReplicaClient,
     hints: HintedHandoff,
     replication: number,
-    formation: Pick<Formation, 'isSettled' | 'settled'>,
   ) {
     this.#ports = ports;
     this.#peers = peers;
@@ -101,7 +102,8 @@ export class Repair {
     this.#client = client;
     this.#replication = replication;
     this.#partners = new MemberPartners(ports, peers, client, local.shortfall);
-    this.#antiEntropy = new AntiEntropy(ports, local, this.#partners, formation);
+    this.#catchUp = new CatchUp(ports, peers.state, this.#partners);
+    this.#antiEntropy = new AntiEntropy(ports, local, this.#partners, this.#catchUp);
     this.#hints = hints;
     ports.metrics.gauge(
       'repram_repair_ranges_left',
@@ -114,20 +116,16 @@ export class Repair {
       () => (this.status.kind === 'equal' ? this.status.ageMs / 1000 : -1),
     );
     peers.members.subscribe((event) => this.#memberChanged(event));
+    peers.state.reconcilers.add(() => this.#reconcile());
   }
 
   get status(): RepairStatus {
     return this.#antiEntropy.status;
   }
 
-  /** Catch-up progress since this node started. */
-  get catchUp(): CatchUpState {
-    return this.#antiEntropy.catchUp;
-  }
-
-  /** False while this node may still be missing writes that it acknowledged before it restarted. */
-  get hasCaughtUp(): boolean {
-    return this.catchUp.kind === 'over';
+  /** See `CatchUp.wait`. */
+  get catchUpWait(): CatchUpWait | undefined {
+    return this.#catchUp.wait;
   }
 
   /** True once the shutdown has ended anti-entropy, and with it any catch-up. */
@@ -140,20 +138,9 @@ export class Repair {
     return this.#partners.unheld;
   }
 
-  /** Resolves when this node has all of its enclave's data, as far as it can tell. */
-  get caughtUp(): Promise<void> {
-    return this.#antiEntropy.caughtUp;
-  }
-
-  /** Called when a node that was alone finds its enclave. The node isn't ready until it has that enclave's values. */
-  catchUpAgain(): void {
-    this.#antiEntropy.catchUpAgain();
-  }
-
   /** Called when an attached node becomes a member again. Its earlier sessions with the members no longer count. */
   rejoined(): void {
     this.#partners.forgetSessions();
-    this.catchUpAgain();
   }
 
   /** Whether two clusters, or two halves of one, have just merged and may still be exchanging values. */
@@ -204,7 +191,7 @@ export class Repair {
    * soon.
    */
   hasAskedRootsFor({ ms }: Version): boolean {
-    const hasAsked = !this.#peers.voters.isMinority && ms < this.#partners.comparedWithRootsMs;
+    const hasAsked = this.#peers.state.now.majority !== 'lost' && ms < this.#partners.comparedWithRootsMs;
     if (hasAsked) return true;
     this.#partners.awaitRoots(ms);
     this.#antiEntropy.hurry();
@@ -245,19 +232,29 @@ export class Repair {
   }
 
   #handOver(): HandOver {
+    this.#catchUp.stop();
     void this.#antiEntropy.stop();
     return new HandOver(this.#ports, this.#local, this.#peers, this.#client, this.#hints, this.#replication);
   }
 
   start(): void {
+    this.#catchUp.start();
     this.#antiEntropy.start();
   }
 
   stop(): void {
+    this.#catchUp.stop();
     this.#removalHandOver?.stop();
     void this.#antiEntropy.stop();
   }
 
+  /** A node that hasn't compared its data yet may have a new partner after any change. */
+  #reconcile(): void {
+    const { phase } = this.#antiEntropy;
+    if (phase !== 'settled') this.#antiEntropy.compareWithin(phase === 'new' ? SOON_MS : 0);
+  }
+
+  /** These events only speed up the regular sessions, which find every difference anyway. */
   #memberChanged(event: MemberEvent): void {
     const { kind, member } = event;
     if (!isLive(member)) this.stalls.forget(member.id);
@@ -266,14 +263,9 @@ export class Repair {
     this.#partners.memberChanged(event, ageMs < YOUNG_MS);
     if (kind === 'evicted' || isGone(member)) this.#antiEntropy.forget(member.id);
     if (ALARMING.has(kind)) this.#antiEntropy.hurry();
-    const isNew = this.#antiEntropy.phase !== 'settled';
-    if (kind === 'returned') this.#antiEntropy.compareWithin(this.#soonMs(isNew), member.id);
-    else if (kind === 'joined' && isNew) this.#antiEntropy.compareWithin(this.#soonMs(isNew));
-  }
-
-  #soonMs(isNew: boolean): number {
-    const spreadMs = isNew ? 0 : SPREAD_MS * this.#peers.members.enclavePeers().length;
-    return SOON_MS + this.#ports.rng.next() * spreadMs;
+    if (kind !== 'returned') return;
+    const spreadMs = SPREAD_MS * this.#peers.members.enclavePeers().length;
+    this.#antiEntropy.compareWithin(SOON_MS + this.#ports.rng.next() * spreadMs, member.id);
   }
 }
 
@@ -293,6 +285,7 @@ class MemberPartners implements Partners {
   readonly #clock: ClusterClock;
   readonly #rng: Rng;
   readonly #members: MemberTable;
+  readonly #state: OwnState;
   readonly #stalls: Stalls;
   readonly #client: ReplicaClient;
   /** When each new member may first be picked as a partner, keyed by member id. Bounded by the size of the enclave. */
@@ -316,7 +309,7 @@ class MemberPartners implements Partners {
 
   constructor(
     ports: Pick<GossipPorts, 'clock' | 'rng'>,
-    { members, stalls }: Peers,
+    { members, stalls, state }: Peers,
     client: ReplicaClient,
     shortfall: Shortfall,
   ) {
@@ -324,6 +317,7 @@ class MemberPartners implements Partners {
     this.#clock = ports.clock;
     this.#rng = ports.rng;
     this.#members = members;
+    this.#state = state;
     this.#stalls = stalls;
     this.#client = client;
   }
@@ -396,7 +390,7 @@ class MemberPartners implements Partners {
   ): void {
     if (outcome === 'failed') return;
     this.#copiedMs.set(id, copiedUpToMs);
-    if (this.#shortfall.isOpen)
+    if (this.#state.now.hasMissedWrites)
       this.#shortfall.hasAllUpTo(
         partnerMayLack || this.#members.get(id)?.isNonVoting ? this.#copiedFromAllMs : copiedUpToMs,
       );
@@ -405,6 +399,11 @@ class MemberPartners implements Partners {
     if (this.#through.size < FULL_FAN_OUT) this.#through.add(instance);
     this.#unheld.set(id, unheld);
     this.#hasHeldAll ||= this.unheld === 0 && this.awaited().length === 0;
+    this.#reportRoom();
+  }
+
+  #reportRoom(): void {
+    this.#state.apply({ kind: 'room', lacksRoom: this.unheld > 0 });
   }
 
   /** If every member may lack values, only all of them together have everything. */
@@ -426,6 +425,7 @@ class MemberPartners implements Partners {
     if (kind !== 'evicted' && !isGone(member)) return;
     this.#newcomers.delete(member.id);
     this.#unheld.delete(member.id);
+    this.#reportRoom();
     this.#copiedMs.delete(member.id);
     this.#comparedMs.delete(member.id);
   }

@@ -5,6 +5,7 @@ import { EventQueue } from '../../ports/event-queue.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Ports } from '../../ports/ports.js';
 import type { Store } from '../../ports/store.js';
+import type { OwnState } from '../../state/own-state.js';
 import type { KeyVersion } from '../../wire/requests.js';
 
 /** Maximum number of outdated keys to remember. Beyond that, reads get the older copy. */
@@ -18,25 +19,24 @@ export class Shortfall {
   /** Emits each new write that didn't fit, for the clients that wait for it. */
   readonly refusals: EventQueue<Entry>;
   readonly #clock: Ports['clock'];
+  readonly #state: OwnState;
   /** Monotonic time at which this node last missed a value. */
-  #missedMs: number | undefined;
+  #missedMs = Number.NEGATIVE_INFINITY;
 
   /** By key, the version that didn't fit although an older one is stored. Bounded by `MAX_OUTDATED`. */
   readonly #newer = new Map<string, Version>();
   readonly #store: Pick<Store, 'lastVersion'>;
 
-  constructor({ clock, log, store }: Pick<GossipPorts, 'clock' | 'log' | 'store'>) {
+  constructor({ clock, log, store }: Pick<GossipPorts, 'clock' | 'log' | 'store'>, state: OwnState) {
+    this.#state = state;
     this.#store = store;
     this.#clock = clock;
     this.refusals = new EventQueue(log, 'refused writes');
   }
 
-  get isOpen(): boolean {
-    return this.#missedMs !== undefined;
-  }
-
   open(): void {
     this.#missedMs = this.#clock.monotonicMs();
+    this.#state.apply({ kind: 'shortfall', hasMissedWrites: true });
   }
 
   /** Called if the newer version of a stored key doesn't fit. */
@@ -57,8 +57,8 @@ export class Shortfall {
 
   /** Called when this node has every value that was written up to this monotonic time. */
   hasAllUpTo(ms: number): void {
-    if (this.#missedMs === undefined || this.#missedMs > ms) return;
-    this.#missedMs = undefined;
+    if (this.#missedMs > ms) return;
+    this.#state.apply({ kind: 'shortfall', hasMissedWrites: false });
     this.#newer.clear();
   }
 }

@@ -43,7 +43,7 @@ export class Applier {
   readonly #counters;
 
   constructor(ports: Omit<GossipPorts, 'transport'>, peers: Peers, ttl: TtlLimits) {
-    this.shortfall = new Shortfall(ports);
+    this.shortfall = new Shortfall(ports, peers.state);
     this.#unversioned = new UnversionedWrites(ports, peers);
     this.dedup = new Dedup(ports);
     this.writes = new EventQueue(ports.log, 'writes');

@@ -1,22 +1,15 @@
 import type { Entry } from '../../basics/entry.js';
-import { faultOf } from '../../basics/error.js';
-import { textBytes } from '../../basics/text.js';
-import { compareVersions } from '../../basics/version.js';
 import type { Formation } from '../../formation/formation.js';
 import { countsForQuorum, type Member, type MemberEvent, supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import { forwards } from '../../peers/quorum.js';
 import { isUp } from '../../peers/voter-table.js';
-import { type Budgets, budgetsOf } from '../../ports/budgets.js';
 import type { ClusterClock, Restamp } from '../../ports/cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import { counters, countersBy, type Log } from '../../ports/ports.js';
 import { Deadlines, within } from '../../ports/timers.js';
-import type { Lineage, Uplink } from '../../ports/uplink.js';
 import type { PutMessage } from '../../wire/message.js';
-import { bothRemarks, type Remark } from '../../wire/remarks.js';
-import { MIN_FORMER, VOTE_TIMEOUT_MS } from '../../wire/votes.js';
-import { LARGE_VALUE_BYTES } from '../repair/arrivals.js';
+import type { Remark } from '../../wire/remarks.js';
+import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import type { Repair } from '../repair/repair.js';
 import type { OutgoingWrite } from './outgoing-write.js';
 import { PendingWrite, type WriteContext } from './pending-write.js';
@@ -51,14 +44,11 @@ export interface WriterOptions {
  */
 export type WriteOutcome = 'quorum' | 'pending' | 'full' | 'overloaded' | 'late';
 
-/** @param entry the stored entry, or `undefined` if nothing was written */
-export type OnWritten = (outcome: WriteOutcome, entry: Entry | undefined) => void;
-
 /** Receives the result of one write attempt. */
-type OnAttempt = (outcome: WriteOutcome, entry: Entry | undefined, remark?: Remark) => void;
+export type OnAttempt = (outcome: WriteOutcome, entry: Entry | undefined, remark?: Remark) => void;
 
 /** A client's write. */
-interface Value {
+export interface PlainValue {
   readonly key: string;
   readonly bytes: Uint8Array;
   readonly ttlSeconds: number;
@@ -66,69 +56,41 @@ interface Value {
 }
 
 /**
- * Coordinates clients' writes. It stores the value locally, passes it to `Spreader` (or the uplink, on a transient),
- * and counts ACKs from distinct members until there is a quorum. If an ACK has a `Remark`, it confirms that the write
- * wasn't lost before answering the client.
+ * Replicates a member's writes. It stores the value locally, passes it to `Spreader`, and counts ACKs from distinct
+ * members until there is a quorum.
  */
 export class Writer {
   readonly #clock: ClusterClock;
-  readonly #log: Log;
-  readonly #options: WriterOptions;
   readonly #peers: Peers;
   readonly #context: WriteContext;
   readonly #applier: Applier;
   readonly #repair: Repair;
   readonly #spreader: Spreader;
-  readonly #formation: Pick<Formation, 'arrival' | 'mayBeAlone'>;
-  readonly #decisions: { readonly lineage: Lineage };
+  readonly #formation: Pick<Formation, 'mayBeAlone'>;
   /** The writes that are waiting for a quorum. Bounded by `MAX_PENDING_WRITES`. */
   readonly #pending: Deadlines<SentWrite>;
-  readonly #values: PendingValues;
   #known: WritePeers | undefined;
-  /**
-   * Number of writes that are waiting for this node to find its peers, or are being checked for loss. Bounded by
-   * `MAX_PENDING_WRITES`.
-   */
-  #held = 0;
   #verdict: AckTally | undefined;
-  #uplink: Uplink | undefined;
-  readonly #outcomes;
-  readonly #counters;
 
   /** @param formation decides whether this node's own copy may count as a quorum */
   constructor(
-    ports: Pick<GossipPorts, 'clock' | 'log' | 'metrics' | 'budgets'>,
+    ports: Pick<GossipPorts, 'clock' | 'metrics'>,
     options: WriterOptions,
     context: WriteContext,
     applier: Applier,
     repair: Repair,
     spreader: Spreader,
-    formation: Pick<Formation, 'arrival' | 'mayBeAlone'>,
-    decisions: { readonly lineage: Lineage },
+    formation: Pick<Formation, 'mayBeAlone'>,
   ) {
     const { peers } = context;
     this.#context = context;
-    this.#decisions = decisions;
     this.#clock = ports.clock;
-    this.#log = ports.log;
-    this.#options = options;
     this.#peers = peers;
     this.#applier = applier;
     this.#repair = repair;
     this.#spreader = spreader;
     this.#formation = formation;
-    this.#values = new PendingValues(ports);
     this.#pending = new Deadlines(ports.clock, options.writeTimeoutMs, ({ waiter }) => waiter.settle(false));
-    this.#outcomes = countersBy(ports.metrics, {
-      name: 'repram_writes_total',
-      help: 'Client writes, by outcome.',
-      label: 'outcome',
-      values: ['quorum', 'pending', 'full', 'overloaded', 'late'],
-    });
-    this.#counters = counters(ports.metrics, {
-      repram_writes_rewritten_total:
-        'Writes repeated under a new version because a conditional write or a lagging clock would have discarded them.',
-    });
     ports.metrics.gauge('repram_writes_pending', 'Writes waiting for a quorum.', () => this.#pending.size);
     peers.members.subscribe((event) => this.#memberChanged(event));
     peers.voters.changes.subscribe(() => this.#listChanged());
@@ -139,9 +101,9 @@ export class Writer {
     return this.#verdict?.memberId === memberId ? this.#verdict : undefined;
   }
 
-  /** Routes all further writes through the uplink. Called when this node changes its role. */
-  goThrough(uplink: Uplink | undefined): void {
-    this.#uplink = uplink;
+  /** The number of writes that are waiting for a quorum. */
+  get pending(): number {
+    return this.#pending.size;
   }
 
   /** Stores a decision of the voters, and returns it as a write. */
@@ -169,61 +131,6 @@ export class Writer {
     return within(this.#clock, new Promise((resolve) => this.#replicate(message, resolve)), VOTE_TIMEOUT_MS);
   }
 
-  /** Promise version of `begin`, for callers off the hot path. Never rejects. */
-  write(key: string, bytes: Uint8Array, ttlSeconds: number): Promise<WriteOutcome> {
-    return new Promise((resolve) => this.begin(key, bytes, ttlSeconds, resolve));
-  }
-
-  /**
-   * Writes one value. The caller must not modify `bytes` afterwards. `bytes` may be a view of a larger buffer.
-   * `ttlSeconds` is cut to this node's maximum. The caller applies any minimum.
-   *
-   * @param onDone called once, possibly synchronously
-   * @param untilMs the write gets no version after this cluster time
-   */
-  begin(key: string, bytes: Uint8Array, ttlSeconds: number, onDone: OnWritten, untilMs?: number): void {
-    const totalBytes = textBytes(key) + bytes.byteLength;
-    const hasRoom = this.#values.take(totalBytes, bytes.byteLength);
-    let takenBytes = hasRoom ? totalBytes : 0;
-    const done: OnWritten = (outcome, entry) => {
-      this.#values.release(takenBytes);
-      takenBytes = 0;
-      this.#outcomes[outcome].inc();
-      try {
-        onDone(outcome, entry);
-      } catch (error) {
-        // Don't let one callback stop the other writes that are completing in the same loop.
-        this.#log.error('a write callback threw an error', faultOf(error));
-      }
-    };
-    if (!hasRoom) return done('overloaded', undefined);
-    try {
-      this.#begin({ key, bytes, ttlSeconds, untilMs }, done);
-    } catch (error) {
-      // A failed allocation must not use up the budget for good.
-      this.#values.release(takenBytes);
-      takenBytes = 0;
-      throw error;
-    }
-  }
-
-  #begin(value: Value, done: OnWritten): void {
-    if (this.#pending.size + this.#held >= MAX_PENDING_WRITES) return done('overloaded', undefined);
-    if (this.#uplink?.hasCapacity === false) return done('overloaded', undefined);
-    const onAttempt: OnAttempt = (outcome, entry, remark) => {
-      if (outcome === 'quorum' && entry !== undefined && remark !== undefined)
-        void this.#confirm(value, entry, remark, done);
-      else done(outcome, entry);
-    };
-    const arrival = this.#formation.arrival(this.#options.writeTimeoutMs);
-    if (arrival === undefined) return this.#write(value, onAttempt);
-    this.#held++;
-    void arrival.then(() => {
-      this.#held--;
-      this.#write(value, onAttempt);
-    });
-  }
-
   #memberChanged(event: MemberEvent): void {
     const waited = this.#pending.size;
     for (const write of this.#pending.items()) {
@@ -242,80 +149,30 @@ export class Writer {
     }
   }
 
-  /**
-   * Confirms that a write with a remark wasn't lost. The client gets `pending` if that takes longer than the write
-   * timeout.
-   */
-  async #confirm(value: Value, entry: Entry, remark: Remark, done: OnWritten): Promise<void> {
-    const deadlineMs = entry.createdMs + this.#options.writeTimeoutMs;
-    const repeating = this.#repeatIfLost(value, entry, remark, deadlineMs);
-    this.#held++;
-    const confirmed = await within(this.#clock, repeating, deadlineMs - this.#clock.nowMs());
-    if (confirmed === 'late') done('late', undefined);
-    else done(confirmed === undefined ? 'pending' : 'quorum', confirmed ?? entry);
-    await repeating;
-    this.#held--;
+  /** See `Backend.write`. */
+  write(value: PlainValue, done: OnAttempt): void {
+    if (this.#peers.members.isNonVoting && this.#writeToRoots(value, done)) return;
+    const stored = this.store(value);
+    if (typeof stored === 'string') return done(stored, undefined);
+    const { entry, message } = stored;
+    this.#replicate(message, (reached, remark) => done(reached ? 'quorum' : 'pending', entry, remark));
   }
 
-  /** Repeats the write if it was lost. Returns the entry that took effect, or `undefined` if the outcome is unknown. */
-  async #repeatIfLost(
-    value: Value,
-    entry: Entry,
-    remark: Remark,
-    deadlineMs: number,
-  ): Promise<Entry | 'late' | undefined> {
-    const fate = await fateOf(this.#clock, entry, remark, (key) => this.#decisions.lineage(key));
-    if (fate === 'stands') return entry;
-    if (fate === 'unknown' || this.#clock.nowMs() >= deadlineMs || this.#uplink?.hasCapacity === false)
-      return undefined;
-    this.#counters.repram_writes_rewritten_total.inc();
-    return new Promise((resolve) => {
-      this.#write(value, (outcome, next, nextRemark) => {
-        if (outcome === 'late') resolve(outcome);
-        else if (outcome !== 'quorum' || next === undefined) resolve(undefined);
-        else resolve(nextRemark === undefined ? next : this.#repeatIfLost(value, next, nextRemark, deadlineMs));
-      });
-    });
-  }
-
-  #write(value: Value, done: OnAttempt): void {
-    const { key, bytes, ttlSeconds, untilMs } = value;
-    const { self, composer, members } = this.#peers;
-    if (members.isNonVoting && this.#uplink === undefined && this.#writeToRoots(value, done)) return;
+  /** Stores a client's write under a new version, and returns it as a message too. */
+  store({ key, bytes, ttlSeconds, untilMs }: PlainValue): { entry: Entry; message: PutMessage } | 'late' | 'full' {
+    const { self, composer } = this.#peers;
     const entry = this.#applier.create(self.id, key, bytes, ttlSeconds, untilMs);
-    if (entry === 'late') return done(entry, undefined);
-    if (entry === undefined) return done('full', undefined);
-    // Copy the bytes, because the uplink keeps the write until a quorum is known to have it.
-    const data = this.#uplink === undefined ? bytes : new Uint8Array(bytes);
-    const message = composer.put(key, data, entry.ttlSeconds, entry.version);
+    if (entry === undefined || entry === 'late') return entry ?? 'full';
+    const message = composer.put(key, bytes, entry.ttlSeconds, entry.version);
     this.#applier.writes.add(message);
-    if (this.#uplink === undefined)
-      return this.#replicate(message, (reached, remark) => done(reached ? 'quorum' : 'pending', entry, remark));
-    let remarks: Remark | undefined;
-    const onRemark = (remark: Remark): void => {
-      remarks = bothRemarks(remarks, remark);
-    };
-    const { restamp } = this.#clock;
-    void this.#uplink
-      .write(message, entry, onRemark)
-      .then((outcome) => done(outcome, this.#corrected(entry, restamp), remarks));
-  }
-
-  /**
-   * Restamps the entry if the clock was set back while its write was waiting.
-   *
-   * @param before the clock's `restamp` when the entry was created
-   */
-  #corrected(entry: Entry, before: Restamp | undefined): Entry {
-    const { restamp } = this.#clock;
-    return restamp === undefined || restamp === before ? entry : { ...entry, version: restamp(entry.version) };
+    return { entry, message };
   }
 
   /**
    * Sends a non-voting volunteer's write to the roots first, and stores it unless they are full. Returns false if the
    * write must take the normal path, because the roots can't give it a quorum or this node is nearly full.
    */
-  #writeToRoots({ key, bytes, ttlSeconds, untilMs }: Value, done: OnAttempt): boolean {
+  #writeToRoots({ key, bytes, ttlSeconds, untilMs }: PlainValue, done: OnAttempt): boolean {
     const { self, composer, members, voters } = this.#peers;
     const roots = members.votingPeers().filter((member) => countsForQuorum(member) && supports(member, 'lists'));
     if (voters.isMixed || !voters.hasVoters || roots.length < this.#context.quorums.copies) return false;
@@ -328,7 +185,7 @@ export class Writer {
       this.#pending.delete(deadline);
       if (answers.isRefused) return done('full', undefined);
       // With a quorum, the roots have accepted the original version.
-      const kept = reached ? entry : this.#corrected(entry, restamp);
+      const kept = reached ? entry : restamped(this.#clock, entry, restamp);
       this.#spreader.announce(this.keep(kept), (id) => !ids.includes(id));
       done(reached ? 'quorum' : 'pending', kept, waiter.remark);
     };
@@ -385,61 +242,11 @@ interface WritePeers {
   readonly newcomers: readonly Member[];
 }
 
-/** Large values are admitted only up to this share of the budget, so that they can't block small writes. */
-const LARGE_SHARE = 3 / 4;
-
 /**
- * Limits the bytes of the client writes that haven't been answered yet. Such a write keeps its key, its value and an
- * encoded copy in memory, even if the key has been overwritten since.
+ * Corrects the entry's version if the clock was set back while its write was waiting.
+ *
+ * @param before the clock's `restamp` when the entry was created
  */
-export class PendingValues {
-  readonly #maxBytes: number;
-  #bytes = 0;
-
-  constructor(ports: { readonly budgets?: Budgets | undefined }) {
-    this.#maxBytes = budgetsOf(ports).writes;
-  }
-
-  /**
-   * Returns true if a write of this size fits. The caller must then call `release` once the write is answered.
-   *
-   * @param valueBytes the part of `bytes` that is the value
-   */
-  take(bytes: number, valueBytes: number = bytes): boolean {
-    const fits = this.#bytes + bytes <= this.#maxBytes * (valueBytes > LARGE_VALUE_BYTES ? LARGE_SHARE : 1);
-    if (fits) this.#bytes += bytes;
-    return fits;
-  }
-
-  release(bytes: number): void {
-    this.#bytes -= bytes;
-  }
-}
-
-/** Clock differences up to this size are ignored, because they may come from rounding to milliseconds. */
-const ROUNDING_MS = 2;
-
-/**
- * - `stands`: the write is correctly ordered.
- * - `lost`: the write must be repeated.
- * - `unknown`: the voters didn't answer, or their history no longer reaches back to the write.
- */
-type Fate = 'stands' | 'lost' | 'unknown';
-
-/**
- * Determines whether a write that was acknowledged with a remark was lost. Advances the clock past any version that
- * beat the write.
- */
-async function fateOf(clock: ClusterClock, entry: Entry, remark: Remark, lineageOf: Lineage): Promise<Fate> {
-  const { key, version, createdMs } = entry;
-  const wasBehind = remark.clusterMs > version.ms + (clock.nowMs() - createdMs) + ROUNDING_MS;
-  clock.follow({ ms: remark.clusterMs, logical: 0 });
-  const lineage = remark.isOvertaken || wasBehind ? await lineageOf(key) : [];
-  if (lineage === undefined) return 'unknown';
-  // A conditional write saw this write and replaced it. Repeating the write would bring the old value back.
-  if (lineage.some((each) => compareVersions(each, version) === 0)) return 'stands';
-  const later = lineage.filter((each) => compareVersions(each, version) > 0);
-  if (later[0] === undefined) return wasBehind ? 'lost' : 'stands';
-  clock.follow(later[0]);
-  return later.length === lineage.length && later.length > MIN_FORMER ? 'unknown' : 'lost';
+export function restamped({ restamp }: ClusterClock, entry: Entry, before: Restamp | undefined): Entry {
+  return restamp === undefined || restamp === before ? entry : { ...entry, version: restamp(entry.version) };
 }

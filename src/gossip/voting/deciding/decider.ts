@@ -1,3 +1,12 @@
+// This folder decides one key. Say A, B and C vote, and clients of A and C claim the same lock:
+//
+// 1. A asks all three to promise its ballot 5. A and B do, and say that the key is free.
+// 2. A asks them to accept "A holds it". A and B do. That is a majority, so A's client has the lock.
+// 3. C has heard none of this, and asks for promises to its ballot 6. Any majority includes A or B, so C learns
+//    "A holds it". Its condition fails, and its client gets 412.
+//
+// If C's request reaches B between steps 1 and 2, B and C refuse ballot 5. A then starts again with a higher ballot.
+
 import type { Entry } from '../../basics/entry.js';
 import {
   type ClockReading,

@@ -107,8 +107,8 @@ export class TtlLimit {
 
   /** Returns the limit that this voter's values and blocked keys need, up to the current limit. */
   #needed(): number {
-    const { hasValues, isLearning, longestWaitMs } = this.#rightToVote;
-    if (!hasValues || isLearning) return this.#seconds;
+    const { cover, isLearning, longestWaitMs } = this.#rightToVote;
+    if (cover === undefined || isLearning) return this.#seconds;
     let seconds = longestFor(Math.ceil(longestWaitMs / 1000));
     for (const register of this.#registers.current()) {
       if (seconds >= this.#seconds) break;

@@ -5,7 +5,7 @@ import { FULL_FAN_OUT } from '../../peers/quorum.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { sample } from '../../ports/ports.js';
 import { within } from '../../ports/timers.js';
-import { GIVE_UP_MS } from '../../replication/repair/anti-entropy.js';
+import { GIVE_UP_MS } from '../../replication/repair/catch-up.js';
 import type { CopyOutcome, Repair } from '../../replication/repair/repair.js';
 import type { ReplicaClient } from '../../replication/replica-client.js';
 import type { QuestionOf, ReplicaReply } from '../../wire/requests.js';
@@ -20,7 +20,7 @@ import type { Registers } from '../memory/registers.js';
 const LATE_MS = 2 * VOTE_TIMEOUT_MS;
 
 /** The part of `Repair` that a learner copies values with. */
-export type Source = Pick<Repair, 'hasCaughtUp' | 'isStopping' | 'takeFrom' | 'shortfall'>;
+export type Source = Pick<Repair, 'isStopping' | 'takeFrom' | 'shortfall'>;
 
 /** What a member said when it was asked for its past decisions. */
 export interface Lesson {
@@ -80,12 +80,12 @@ export class DecisionCopier {
    * never finishes its catch-up, but must still learn, or it couldn't vote for its replacement.
    */
   get mayCopyValues(): boolean {
-    return this.#repair.hasCaughtUp || this.isStopping;
+    return this.#peers.state.now.hasCaughtUp || this.isStopping;
   }
 
   /** Whether this node may lack values because it was full or unreachable. */
   get hasShortfall(): boolean {
-    return this.#repair.shortfall.isOpen;
+    return this.#peers.state.now.hasMissedWrites;
   }
 
   get isStopping(): boolean {

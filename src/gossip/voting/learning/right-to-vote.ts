@@ -1,3 +1,12 @@
+// This folder brings a new voter up to date. Say A, B and C vote, and only A and C have accepted a lock:
+//
+// 1. C restarts and forgets the lock. If it voted now, B and C would be a majority that grants the lock again.
+// 2. So under the next list, C is `learning`. `GapFiller` copies the decisions and values of the previous voters.
+// 3. B's answer isn't enough, because A and C's old process were a majority without B. A's answer has the lock.
+// 4. C has now heard from a member of every possible majority, so it is `voting`.
+//
+// If A has restarted too, no process remembers the lock. The voters then block its key until it must have expired.
+
 import { isReservedKey } from '../../basics/reserved-keys.js';
 import type { Peers } from '../../peers/peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
@@ -30,8 +39,6 @@ import { Rivals } from './rivals.js';
 export class RightToVote {
   /** Local time at which this voter last went on without the memory of most previous voters. */
   lostAtMs: number | undefined;
-  /** Whether this voter's last cover was `lacking`. Unlike `cover`, it also applies during a merge or a list change. */
-  isLacking = false;
   readonly rivals: Rivals;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
@@ -77,19 +84,14 @@ export class RightToVote {
     return isLearning(this.#progress);
   }
 
-  /** Whether this node is a voter and has copied the values that were written under earlier lists. */
-  get hasValues(): boolean {
-    return phaseOf(this.#progress) === 'voting';
-  }
-
-  /** How many of those values it has. `undefined` unless `hasValues` is true. */
+  /** How many of the values of earlier lists this voter has. `undefined` until it has copied them. */
   get cover(): Cover | undefined {
-    return this.hasValues ? coverOf(this.#term) : undefined;
+    return this.#peers.state.now.isVoter ? coverOf(this.#term) : undefined;
   }
 
   /** Whether this node has the earlier values and decisions. Individual keys may still be blocked. */
   get isComplete(): boolean {
-    return this.hasValues && this.#blocks.allMs <= this.#ports.clock.monotonicMs();
+    return this.#peers.state.now.isVoter && this.#blocks.allMs <= this.#ports.clock.monotonicMs();
   }
 
   /** Whether this voter itself has learned the decisions of all earlier lists, and has its share of their values. */
@@ -110,12 +112,12 @@ export class RightToVote {
 
   /** Time until the block on all keys ends. It is 0 while this voter is still copying the values. */
   get waitMs(): number {
-    return this.hasValues ? this.#leftUntil(this.#blocks.allMs) : 0;
+    return this.#peers.state.now.isVoter ? this.#leftUntil(this.#blocks.allMs) : 0;
   }
 
   /** Like `waitMs`, but includes the wait for single keys. */
   get longestWaitMs(): number {
-    return this.hasValues ? this.#leftUntil(this.#blocks.endMs) : 0;
+    return this.#peers.state.now.isVoter ? this.#leftUntil(this.#blocks.endMs) : 0;
   }
 
   /** How long somebody may still hold the key through a decision that this voter doesn't know. */
@@ -214,18 +216,27 @@ export class RightToVote {
       hasExited: this.#parts.hasExited,
     });
     const awaitedBefore = this.awaited.join();
+    if (isLearning(progress) !== this.isLearning) this.#peers.state.reconcilers.wake();
     this.#progress = progress;
     const voters = this.awaited.join();
     if (voters !== '' && voters !== awaitedBefore)
       this.#ports.log.warn('waiting for unreachable voters that may have the only copy of some values', { voters });
-    const cover = coverOf(this.#term);
-    if (cover !== undefined || this.#term === undefined) this.isLacking = cover === 'lacking';
+    this.#report();
     if (event.kind !== 'learned' || effects.length > 0) this.#blocks = blocksOf(progress);
     for (const effect of effects) {
       if (effect === 'learn') this.#learn();
       else if (effect === 'save') this.#save();
       else this.#announce();
     }
+  }
+
+  #report(): void {
+    const { state } = this.#peers;
+    const cover = coverOf(this.#term);
+    // While a voter learns under a new list, its last cover still applies.
+    const isUnknown = cover === undefined && this.#term !== undefined;
+    const lacksEarlierValues = isUnknown ? state.now.lacksEarlierValues : cover === 'lacking';
+    state.apply({ kind: 'progress', isVoter: phaseOf(this.#progress) === 'voting', lacksEarlierValues });
   }
 
   #entryIn(voters: readonly Voter[]): ListEntry {

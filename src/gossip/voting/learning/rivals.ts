@@ -1,7 +1,7 @@
 import { isLive, type Member } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import { GIVE_UP_MS } from '../../replication/repair/anti-entropy.js';
+import { GIVE_UP_MS } from '../../replication/repair/catch-up.js';
 import { isIn, type Voter, type VoterList } from '../../wire/voter-list.js';
 import type { DecisionCopier } from './decision-copier.js';
 import type { ProgressEvent } from './progress.js';

@@ -7,8 +7,9 @@ import type { Peers } from '../../peers/peers.js';
 import { type Counted, isUp } from '../../peers/voter-table.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { ceilingMs } from '../../ports/timers.js';
-import type { Repair } from '../../replication/repair/repair.js';
 import type { ReplicaClient } from '../../replication/replica-client.js';
+import { isSettled } from '../../state/formation-states.js';
+import { mayVote, whyNoFirstCopy } from '../../state/node-state.js';
 import type { Feature } from '../../wire/protocol.js';
 import type { QuestionOf, ReplicaAnswer, ReplicaReply, ReplicaRequest } from '../../wire/requests.js';
 import {
@@ -72,8 +73,7 @@ export class ListAdopter implements VotersView, ElectorView {
   readonly #peers: Peers;
   readonly #client: ReplicaClient;
   readonly #registers: Registers;
-  readonly #formation: Pick<Formation, 'isSettled' | 'settled' | 'isSameAsBefore'>;
-  readonly #repair: Pick<Repair, 'hasCaughtUp' | 'unheld'>;
+  readonly #formation: Pick<Formation, 'isSameAsBefore'>;
   /** Monotonic time at which this process last gave up a list that it was on. */
   #listedMs = Number.NEGATIVE_INFINITY;
   /** Instances that other nodes report as permanently gone. Holds only current and previous voters. */
@@ -97,11 +97,10 @@ export class ListAdopter implements VotersView, ElectorView {
     client: ReplicaClient,
     registers: Registers,
     memory: ClaimsMemory,
-    formation: Pick<Formation, 'isSettled' | 'settled' | 'isSameAsBefore'>,
-    repair: Source & Pick<Repair, 'unheld'>,
+    formation: Pick<Formation, 'isSameAsBefore'>,
+    repair: Source,
     hashOf: KeyHash,
   ) {
-    this.#repair = repair;
     this.#formation = formation;
     this.#ports = ports;
     this.#peers = peers;
@@ -161,11 +160,7 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /** Whether this node has found its cluster. Until then, it proposes no list. */
   get isSettled(): boolean {
-    return this.#formation.isSettled;
-  }
-
-  get settled(): Promise<void> {
-    return this.#formation.settled;
+    return isSettled(this.#peers.state.now.cluster);
   }
 
   get isLearning(): boolean {
@@ -191,7 +186,7 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /** Whether this node votes, and whether its answer counts for a quorum read. */
   get mayRead(): boolean {
-    return this.rightToVote.hasValues && !this.succession.isClosed;
+    return mayVote(this.#peers.state.now, this.succession.isClosed);
   }
 
   /** Set if `mayRead` is true. */
@@ -463,7 +458,7 @@ export class ListAdopter implements VotersView, ElectorView {
   #isReady({ voters }: VoterList): boolean {
     if (isIn(voters, this.#peers.self)) return !this.isLearning;
     if (this.isLeaving) return false;
-    const hasValues = this.isSettled && this.#repair.hasCaughtUp && this.#repair.unheld === 0;
+    const hasValues = whyNoFirstCopy(this.#peers.state.now) === undefined;
     const own = voters[this.#peers.voters.nodesOf(voters).indexOf('self')];
     if (own === undefined && this.#missesMost(voters)) return false;
     if (own === undefined && voters.length === MAX_VOTERS) {

@@ -1,5 +1,15 @@
+// This folder changes who votes. Say list 4 names A, B and C, and C restarts:
+//
+// 1. A sees a new process at C. That wakes its `ListChanger`, and `CandidatePicker` finds that list 4 names a process
+//    that has exited. B finds the same, but waits for its turn, because A comes first.
+// 2. `ListProposer` proposes list 5, with C's new process. `Succession` gets two of the three to save and accept it.
+//    Those two stop voting under list 4, so that list can decide nothing more.
+// 3. A announces list 5, and `ListAdopter` adopts it on each node. C learns the past decisions before it votes.
+// 4. The new list wakes the `ListChanger` again, which finds nothing to change.
+//
+// If A dies during step 2, B proposes instead. If it finds that A's list was accepted, it proposes that list.
+
 import { holdsForMajority } from '../../basics/majority.js';
-import type { MemberEvent } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import { isAlive } from '../../peers/voter-table.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
@@ -17,19 +27,6 @@ import { ListProposer, type Plan } from './list-proposer.js';
 import { ListSearch } from './list-search.js';
 import { FIRST_REVIEW, nextReview, type ReviewEvent } from './review.js';
 import { VoterStatus, type VotersReport } from './voter-status.js';
-
-/** Member events that may require a new voter list. */
-const CHANGES: ReadonlySet<MemberEvent['kind']> = new Set([
-  'joined',
-  'verified',
-  'returned',
-  'restarted',
-  'moved',
-  'cleared',
-  'refuted',
-  'evicted',
-  'left',
-]);
 
 /**
  * Keeps the enclave's voter list in step with the members, and is the entry point for everything outside this folder.
@@ -64,23 +61,19 @@ export class ListChanger {
     peers.voters.doubts.subscribe((member) => (member === undefined ? doubt() : void search.askOnce(member)));
     peers.identity.changes.subscribe(doubt);
     peers.members.roots.changes.subscribe(doubt);
-    // A removed voter may be missing from the member table, which then reports no event.
-    peers.members.removals.subscribe(() => this.#handle({ kind: 'members-changed' }));
     peers.members.subscribe(({ kind, member }) => {
-      if (member.enclave !== peers.self.enclave || !CHANGES.has(kind)) return;
+      if (member.enclave !== peers.self.enclave) return;
       // The list may have changed while this node or the member was cut off.
       if (kind === 'returned' || (kind === 'verified' && !voters.isSettled)) doubt();
-      // A root that hands over its vote can't announce the next list, so an idle volunteer may have missed that list.
-      if (peers.members.isNonVoting && voters.list !== undefined && !peers.voters.hasVoters) doubt();
-      this.#handle({ kind: 'members-changed' });
     });
+    peers.state.reconcilers.add(() => this.#reconcile());
   }
 
   start(): void {
     this.#isStopped = false;
     this.#first.start();
     this.#voters.start();
-    void this.#voters.settled.then(() => this.#handle({ kind: 'members-changed' }));
+    this.#status.update();
     this.#handle({ kind: 'started' });
   }
 
@@ -99,15 +92,7 @@ export class ListChanger {
     return this.#voters.areThere;
   }
 
-  /** See `VoterStatus` for this getter and the next three. */
-  get isJoining(): boolean {
-    return this.#status.isJoining;
-  }
-
-  get awaitsMajority(): boolean {
-    return this.#status.awaitsMajority;
-  }
-
+  /** See `VoterStatus`, also for `report`. */
   get awaited(): readonly string[] {
     return this.#status.awaited;
   }
@@ -119,10 +104,6 @@ export class ListChanger {
   /** Whether this node is a voter whose answers count for quorum reads. */
   get mayRead(): boolean {
     return this.#voters.mayRead;
-  }
-
-  get isLacking(): boolean {
-    return this.#voters.rightToVote.isLacking;
   }
 
   /** See `ListAdopter.cover`. */
@@ -182,7 +163,7 @@ export class ListChanger {
   replace(ids: readonly string[]): void {
     const isNew = ids.some((id) => !this.#peers.voters.replaced.includes(id));
     this.#peers.voters.replaced = ids;
-    if (isNew) this.#handle({ kind: 'members-changed' });
+    if (isNew) this.#peers.state.reconcilers.wake();
   }
 
   /** See `Leaving.leave`. */
@@ -195,14 +176,28 @@ export class ListChanger {
    * if `isWanted` has turned false in the meantime.
    */
   async giveUpVote(signal: AbortSignal, isWanted: () => boolean): Promise<boolean> {
-    const { self, voters, serving } = this.#peers;
+    const { self, voters, state } = this.#peers;
     await this.leave(signal, 0);
     const nodes = voters.nodesOf(this.list?.voters ?? []);
     const isSpare =
       !isIn(this.list?.voters ?? [], self) || holdsForMajority(nodes, (node) => node !== 'self' && isAlive(node));
     const goes = isSpare && isWanted();
-    this.#voters.isLeaving = goes || serving.isDraining;
+    this.#voters.isLeaving = goes || state.now.isDraining;
+    state.reconcilers.wake();
     return goes;
+  }
+
+  /** The monotonic time of the next review, or Infinity if only a change will cause one. */
+  get reviewDueMs(): number {
+    return this.#review.phase === 'resting' ? this.#review.dueMs : this.#ports.clock.monotonicMs();
+  }
+
+  #reconcile(): void {
+    const { list, hasVoters } = this.#peers.voters;
+    this.#status.update();
+    // The missing voters may have handed their votes on without telling this node.
+    if (list !== undefined && !hasVoters) this.#handle({ kind: 'doubted' });
+    this.#handle({ kind: 'changed' });
   }
 
   /** @param plan what to propose if this node's turn has come */
@@ -232,13 +227,14 @@ export class ListChanger {
   }
 
   async #plan(): Promise<Plan> {
+    // The wait for a first list has time limits, and the reviews repeat until there is a list.
+    this.#status.update();
     if (!this.#voters.isSettled) return { kind: 'done' };
     const ms = this.list === undefined ? await this.#first.look() : undefined;
     if (ms !== undefined) return { kind: 'later', ms };
     const { list, isLeaving } = this.#voters;
     if (isLeaving) return { kind: 'done' };
     if (list === undefined) return this.#first.propose();
-    this.#status.noteMajority(list);
     return this.#proposer.review(list);
   }
 

@@ -54,13 +54,13 @@ export type Finding =
 /**
  * - `started`, `stopped`: the node's gossip has started or stopped.
  * - `listed`: the node has adopted a list.
- * - `members-changed`: something has happened that may require a new list.
+ * - `changed`: the members or the node's own state have changed.
  * - `doubted`: another node may know a later list.
  * - `due`: the timer has fired.
  * - `reviewed`, `proposed`: the effect `review` or `propose` has ended.
  */
 export type ReviewEvent =
-  | { readonly kind: 'started' | 'stopped' | 'listed' | 'members-changed' | 'doubted' | 'proposed' }
+  | { readonly kind: 'started' | 'stopped' | 'listed' | 'changed' | 'doubted' | 'proposed' }
   | { readonly kind: 'due'; readonly hasList: boolean }
   | { readonly kind: 'reviewed'; readonly finding: Finding };
 
@@ -80,7 +80,7 @@ export function nextReview(review: Review, event: ReviewEvent, nowMs: number): R
       return { review: { ...review, dueMs: Number.POSITIVE_INFINITY }, effects: [] };
     case 'listed':
       return dueBy({ ...review, retries: 0, turnMs: undefined }, nowMs + SETTLED_MS);
-    case 'members-changed':
+    case 'changed':
       return dueBy({ ...review, retries: 0 }, nowMs + SETTLED_MS);
     case 'doubted':
       return dueBy({ ...review, isDoubtful: true }, nowMs + SETTLED_MS);

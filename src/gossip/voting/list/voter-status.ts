@@ -22,9 +22,6 @@ export class VoterStatus {
   readonly #peers: Peers;
   readonly #voters: ListAdopter;
   readonly #search: ListSearch;
-  #hasJoined = false;
-  /** Set once this node has been able to serve calls that need a majority. */
-  #hasHadMajority = false;
 
   constructor(ports: GossipPorts, peers: Peers, voters: ListAdopter, search: ListSearch) {
     this.#ports = ports;
@@ -33,33 +30,13 @@ export class VoterStatus {
     this.#search = search;
   }
 
-  /**
-   * Whether this node is about to become a voter for the first time, or is still learning. Until then, the cluster
-   * can't afford to stop another node.
-   */
-  get isJoining(): boolean {
-    const { members, voters } = this.#peers;
-    const { list } = this.#voters;
-    if (this.#hasJoined || voters.isMixed || members.ownCopies === 0) return false;
-    if (list === undefined) return this.#isListDue;
-    const isJoining = this.#awaitsVoteOn(list);
-    this.#hasJoined = !isJoining && this.#voters.isSettled && !this.awaitsMajority;
-    return isJoining && voters.hasVoters;
-  }
-
-  /** Whether this node has never been able to serve quorum calls, because most voters are missing. */
-  get awaitsMajority(): boolean {
-    const { list, isMixed } = this.#peers.voters;
-    return !this.#hasHadMajority && !this.#hasJoined && list !== undefined && !isMixed && !this.#hasMajority;
-  }
-
-  /** Called at each review of the list. */
-  noteMajority(list: VoterList): void {
-    this.#hasHadMajority ||= this.#hasMajority && !this.#awaitsVoteOn(list);
-  }
-
-  get #hasMajority(): boolean {
-    return this.#peers.voters.majorityIn(this.#peers.self.enclave) === 'held';
+  /** Brings the node's state up to date with the list and the members. */
+  update(): void {
+    const { self, state, voters } = this.#peers;
+    const { list, isMixed } = voters;
+    const isVoteDue = !isMixed && (list === undefined ? this.#isListDue : voters.hasVoters && this.#awaitsVoteOn(list));
+    const known = isMixed ? 'mixed' : 'known';
+    state.apply({ kind: 'voters', majority: voters.majorityIn(self.enclave), list: list ? known : 'none', isVoteDue });
   }
 
   #awaitsVoteOn(list: VoterList): boolean {

@@ -1,3 +1,13 @@
+// This folder holds what a voter must remember. Say A, B and C vote, and a client takes a lock for an hour:
+//
+// 1. Before A and B accept, `ClaimsMemory` saves the key's hash and the end of that hour in their data directories.
+//    The value itself is only in memory, in their `Registers`. C misses the vote.
+// 2. All three lose power. B and C return ten minutes later, with empty registers.
+// 3. B's files say that the key may be held for another 50 minutes. B passes that on to C as one of its `Blocks`.
+// 4. B and C refuse claims on that key until the hour is over, and grant claims on all other keys.
+//
+// Without data directories, nobody could tell which key was held. See `docs/voting.md` for what is blocked then.
+
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Clock, Log, Timer } from '../../ports/ports.js';
 import { Ticker } from '../../ports/timers.js';

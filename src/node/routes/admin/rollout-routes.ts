@@ -37,7 +37,7 @@ export class RolloutRoutes {
     const { self, gossip, operations } = this.#core;
     const nodes = await operations.nodes();
     const ofNodes = nextNode(nodes, operations.all(), gossip.replication);
-    const answer = gossip.serving.isDraining ? STOPPING : ofNodes.ok && gossip.repair.isMerging ? MERGING : ofNodes;
+    const answer = gossip.state.now.isDraining ? STOPPING : ofNodes.ok && gossip.repair.isMerging ? MERGING : ofNodes;
     // A transient's copies don't count towards a quorum, so stopping it can't break one.
     const warning = nodes[0]?.answer?.role === 'transient' ? undefined : stopWarning(nodes, gossip.replication);
     replyJson(req, res, 200, { ...answer, cluster_id: self.identity.id || undefined, stop_warning: warning });
@@ -45,8 +45,8 @@ export class RolloutRoutes {
 
   async begin(req: IncomingMessage, res: ServerResponse): Promise<void> {
     if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
-    const { formation, voters, members, uplink } = this.#core.gossip;
-    if (members.isNonVoting && uplink === undefined) return this.#relay.pass(req, res);
+    const { formation, voters, state } = this.#core.gossip;
+    if (state.now.isNonVoting && state.now.role === 'member') return this.#relay.pass(req, res);
     const hasBegun = [formation.begin(), voters.beginNow()].includes(true);
     replyJson(req, res, 200, { status: hasBegun ? 'begun' : 'in_a_cluster' });
   }

@@ -1,5 +1,5 @@
 import { OPERATIONS } from '../../../client/session-format.js';
-import type { OnWritten } from '../../../gossip/replication/writes/writer.js';
+import type { OnWritten } from '../../../gossip/calls/plain-writes.js';
 import {
   type ChangeOutcome,
   type Condition,
@@ -134,8 +134,8 @@ export const VALUE_CALLS = {
       const refusal = store.hasFairShare ? store.refusalOf(address, key, value.byteLength) : undefined;
       if (refusal !== undefined) return Promise.resolve(NO_ROOM[refusal]);
       if (condition !== undefined || ttl === KEEP_TTL)
-        return gossip.conditional.write(key, value, ttl, condition ?? {}, deadline?.untilMs, requestId);
-      gossip.writer.begin(key, value, ttl, onWritten, deadline?.untilMs);
+        return gossip.calls.writeIf(key, value, ttl, condition ?? {}, deadline?.untilMs, requestId);
+      gossip.calls.begin(key, value, ttl, onWritten, deadline?.untilMs);
       return undefined;
     },
   },
@@ -149,7 +149,7 @@ export const VALUE_CALLS = {
     takesValue: false,
     takesTtl: false,
     run: async ({ gossip, jobs }, key, _value, _ttl, condition, _onWritten, { deadline, requestId }) => {
-      const outcome = await gossip.conditional.delete(key, condition, deadline?.untilMs, requestId);
+      const outcome = await gossip.calls.delete(key, condition, deadline?.untilMs, requestId);
       if (outcome.kind === 'deleted') jobs.turns.released(outcome.entry);
       return outcome;
     },

@@ -1,7 +1,8 @@
 import { MAX_KEY_BYTES } from '../../../gossip/basics/limits.js';
-import type { Serving } from '../../../gossip/peers/serving.js';
-import type { Lookup } from '../../../gossip/replication/lookups.js';
+import type { Lookup } from '../../../gossip/calls/lookups.js';
 import type { ReadOutcome } from '../../../gossip/replication/quorum-reader.js';
+import type { NodeState } from '../../../gossip/state/node-state.js';
+import { whyNotServing } from '../../../gossip/state/node-state.js';
 import { type Condition, KEEP_TTL } from '../../../gossip/wire/conditional-change.js';
 import { REMOVED, REMOVED_FOR_S } from '../../http/replies.js';
 import { accept, type Parsed, refuse } from '../../text.js';
@@ -37,7 +38,8 @@ export function busy(text: string): Unavailable {
 }
 
 /** Returns why a draining or removed node rejects calls. A replaced node redirects them instead. */
-export function departureOf({ refusal }: Pick<Serving, 'refusal'>): Unavailable | undefined {
+export function departureOf(state: NodeState): Unavailable | undefined {
+  const refusal = whyNotServing(state);
   if (refusal === 'draining') return busy('Shutting down');
   return refusal === 'removed' ? { text: REMOVED, retryAfter: REMOVED_FOR_S } : undefined;
 }

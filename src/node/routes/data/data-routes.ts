@@ -16,10 +16,11 @@ import {
 } from '../../../client/http-api.js';
 import type { Entry } from '../../../gossip/basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../../gossip/basics/limits.js';
+import type { Lookup } from '../../../gossip/calls/lookups.js';
 import type { Log, Metrics } from '../../../gossip/ports/ports.js';
-import type { Lookup } from '../../../gossip/replication/lookups.js';
 import type { ReadOutcome } from '../../../gossip/replication/quorum-reader.js';
 import type { TtlRange } from '../../../gossip/replication/ttl-limits.js';
+import { whyNotServing } from '../../../gossip/state/node-state.js';
 import { type Condition, IF_FIRST_IN_LINE, KEEP_TTL } from '../../../gossip/wire/conditional-change.js';
 import { isClientKey } from '../../../gossip/wire/fields.js';
 import { readRequestId } from '../../../gossip/wire/request-id.js';
@@ -93,7 +94,7 @@ const KEY_IN_QUERY = [KEY_HEADER, 'query'] as const;
 
 const ABSENT: HttpReply = { status: 404, headers: codeHeader('no_value'), body: EMPTY };
 
-type DataCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'jobs' | 'serving' | 'tree' | 'ttl'>;
+type DataCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'jobs' | 'state' | 'tree' | 'ttl'>;
 
 /**
  * Serves `VALUE_CALLS` at `/v1/data/{key}`. This is the hot path, so it uses node:http directly. The fast lane shares
@@ -121,8 +122,8 @@ export class DataRoutes {
     this.waits = new Waits(
       { clock: core.clock, metrics },
       core.store,
-      { lookups: core.gossip.lookups, shortfall: core.gossip.repair.shortfall },
-      () => core.serving.refusal !== undefined,
+      { lookups: core.gossip.calls.lookups, shortfall: core.gossip.repair.shortfall },
+      () => whyNotServing(core.state.now) !== undefined,
       () => core.tree.isCutOff,
       () => core.tree.transient.watchParent(),
     );
@@ -208,15 +209,15 @@ export class DataRoutes {
       }
       return this.#readLater(req, res, key, seconds, target);
     }
-    if (consistency === 'quorum') return this.#answerWith(req, res, await this.#core.gossip.reader.read(key));
+    if (consistency === 'quorum') return this.#answerWith(req, res, await this.#core.gossip.calls.read(key));
     return this.#read(req, res, key);
   }
 
   #read(req: IncomingMessage, res: ServerResponse, key: string): void | Promise<void> {
     const { store, gossip } = this.#core;
     const entry = store.get(key);
-    if (gossip.lookups.trusts(key, entry)) return this.#answer(req, res, entry);
-    return gossip.lookups.find(key).then((outcome) => this.#answerWith(req, res, outcome));
+    if (gossip.calls.lookups.trusts(key, entry)) return this.#answer(req, res, entry);
+    return gossip.calls.lookups.find(key).then((outcome) => this.#answerWith(req, res, outcome));
   }
 
   #answerWith(req: IncomingMessage, res: ServerResponse, outcome: ReadOutcome | Lookup): void {
@@ -241,7 +242,7 @@ export class DataRoutes {
     seconds: number,
     target: RequestTarget,
   ): Promise<void> {
-    const { gossip, serving, tree } = this.#core;
+    const { gossip, state, tree } = this.#core;
     const failover = flagIn(target.query, 'failover');
     if (!failover.ok) return this.#refuse(req, res, failover.detail ?? 'Invalid failover');
     let lacked: Entry | undefined;
@@ -259,11 +260,11 @@ export class DataRoutes {
     }
     if (lacked !== undefined) return this.#answer(req, res, valueIn(lacked), false);
     if (!isNews(req, valueIn(this.waits.currentEntry(key)))) {
-      if (serving.successor !== undefined) return redirect(req, res, serving.successor, target);
-      const departure = departureOf(serving);
-      if (departure !== undefined) return replyUnavailable(req, res, departure, serving.isDraining ? CLOSE : []);
+      if (state.now.successor !== undefined) return redirect(req, res, state.now.successor, target);
+      const departure = departureOf(state.now);
+      if (departure !== undefined) return replyUnavailable(req, res, departure, state.now.isDraining ? CLOSE : []);
     }
-    return this.#answerWith(req, res, await gossip.lookups.findCurrent(key));
+    return this.#answerWith(req, res, await gossip.calls.lookups.findCurrent(key));
   }
 
   /**
@@ -311,7 +312,7 @@ export class DataRoutes {
       const body = await this.#bodies.read(req, MAX_VALUE_BYTES, 'clients');
       if (!body.ok) return replyToBadBody(req, res, body.reason, MAX_VALUE_BYTES);
       // The node may have been removed while the body was arriving. It is then already handing its data over.
-      if (this.#core.serving.removal !== undefined) return replyRemoved(req, res);
+      if (this.#core.state.now.removal !== undefined) return replyRemoved(req, res);
       value = body.bytes;
     }
     const { status, body, headers } = await new Promise<HttpReply>((resolve, reject) => {
@@ -421,7 +422,7 @@ const MAX_COPIED_BYTES = 16 * 1024;
 
 interface PlainRouteParts {
   readonly log: Log;
-  readonly core: Pick<Core, 'store' | 'serving' | 'gossip' | 'tree' | 'ttl'>;
+  readonly core: Pick<Core, 'store' | 'state' | 'gossip' | 'tree' | 'ttl'>;
   readonly admission: RequestAdmission;
   readonly access: ClientAccess;
   readonly data: DataRoutes;
@@ -445,7 +446,7 @@ export class PlainRoutes implements PlainHandler {
     const call = CALL_BY_METHOD.get(method);
     if (call === undefined || !fields.isUsual || !url.startsWith(DATA_PREFIX)) return false;
     const { core, access } = this.#parts;
-    if (core.serving.refusal !== undefined) return false;
+    if (whyNotServing(core.state.now) !== undefined) return false;
     const target = parseTarget(url);
     if (target === undefined) return false;
     const path = target.path.slice(DATA_PREFIX.length);
@@ -476,7 +477,7 @@ export class PlainRoutes implements PlainHandler {
   #read(call: ReadCall, key: string, socket: Socket, onAnswer: OnAnswer): boolean {
     const { core, admission, data, counts } = this.#parts;
     const entry = core.store.get(key);
-    if (!core.gossip.lookups.trusts(key, entry)) return false;
+    if (!core.gossip.calls.lookups.trusts(key, entry)) return false;
     const answer = data.answerTo(entry);
     if (answer.body.byteLength > MAX_COPIED_BYTES || !admission.admitsPlain(socket)) return false;
     counts.count(call, answer.status);

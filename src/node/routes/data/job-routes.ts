@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { RESERVED_PREFIX } from '../../../gossip/basics/reserved-keys.js';
 import type { Metrics } from '../../../gossip/ports/ports.js';
-
+import { whyNotServing } from '../../../gossip/state/node-state.js';
 import { type CallOf, type JobOutcome, LATE, MAX_TASK_BYTES } from '../../../jobs/calls.js';
 import type { TaskName } from '../../../jobs/queues/task.js';
 import type { Waiting } from '../../../jobs/waiting/outcomes.js';
@@ -47,7 +47,7 @@ interface TurnRequest {
   readonly waitedMs: number;
 }
 
-type JobCore = Pick<Core, 'clock' | 'gossip' | 'jobs' | 'serving' | 'store' | 'tree' | 'ttl'>;
+type JobCore = Pick<Core, 'clock' | 'gossip' | 'jobs' | 'state' | 'store' | 'tree' | 'ttl'>;
 type JobConfig = Pick<NodeConfig, 'trustProxy'>;
 
 const NO_BODY = 'This call takes no body: pass its parameters in the query string';
@@ -222,7 +222,7 @@ export class JobRoutes {
 
   /** Why this node may not have seen a new task or a release. */
   get #whyUnsure(): string | undefined {
-    if (this.#core.serving.refusal !== undefined) return 'the node is leaving the cluster';
+    if (whyNotServing(this.#core.state.now) !== undefined) return 'the node is leaving the cluster';
     return this.#core.tree.isCutOff ? 'the node is cut off from its cluster' : undefined;
   }
 }

@@ -58,7 +58,7 @@ export class ReadRoutes {
     const body = await this.#bodies.read(req, MAX_BODY_BYTES, 'clients');
     if (!body.ok) return replyToBadBody(req, res, body.reason, MAX_BODY_BYTES);
     // The node may have been removed while the body was arriving.
-    if (this.#core.serving.removal !== undefined) return replyRemoved(req, res);
+    if (this.#core.state.now.removal !== undefined) return replyRemoved(req, res);
     const keys = keysIn(body.bytes);
     if (!keys.ok) return this.#refuse(req, res, keys.detail);
     for (const key of keys.value) {
@@ -83,8 +83,8 @@ export class ReadRoutes {
       room -= size;
       items.push(inlineEntry(entry, maxBytes, clock));
     };
-    if (gossip.lookups.isSure) for (const key of keys) add(store.get(key));
-    else for await (const entry of entriesOf(gossip.lookups, keys)) add(entry);
+    if (gossip.calls.lookups.isSure) for (const key of keys) add(store.get(key));
+    else for await (const entry of entriesOf(gossip.calls.lookups, keys)) add(entry);
     const body = Buffer.from(JSON.stringify({ max_value_size: maxBytes, keys: items, missing }));
     const content = ['Content-Type', 'application/json', 'Content-Length', String(body.length)];
     res.writeHead(200, [...BASE_HEADERS, ...content, ...corsHeaders(req.headers.origin)]);

@@ -1,9 +1,9 @@
 import type { Entry } from '../../../gossip/basics/entry.js';
 import { isReservedKey } from '../../../gossip/basics/reserved-keys.js';
 import { textBytes } from '../../../gossip/basics/text.js';
+import type { Lookups } from '../../../gossip/calls/lookups.js';
 import { type Clock, counters, type Ports } from '../../../gossip/ports/ports.js';
 import { Ticker } from '../../../gossip/ports/timers.js';
-import type { Lookups } from '../../../gossip/replication/lookups.js';
 import type { Shortfall } from '../../../gossip/replication/repair/shortfall.js';
 import { queueMicrotask } from '../../runtime/real-time.js';
 import type { MemoryStore } from '../../store/memory-store.js';

@@ -84,7 +84,7 @@ export class WatchRoutes {
   constructor(
     ports: Pick<Ports, 'clock' | 'metrics' | 'budgets'>,
     nodeId: string,
-    { clock, store, serving, tree, gossip }: Pick<Core, 'clock' | 'store' | 'serving' | 'tree' | 'gossip'>,
+    { clock, store, state, tree, gossip }: Pick<Core, 'clock' | 'store' | 'state' | 'tree' | 'gossip'>,
     options: StreamOptions,
   ) {
     this.#nodeId = nodeId;
@@ -102,7 +102,7 @@ export class WatchRoutes {
     const names = { readers: 'key changes', metric: 'repram_watch_streams' };
     this.#streams = new EventStreams(ports, names, options, () => this.#endIfUnread());
     this.limitConnections(Number.POSITIVE_INFINITY);
-    serving.removals.subscribe(() => this.close());
+    state.removals.subscribe(() => this.close());
   }
 
   /** Limits streams to a quarter of the node's connections, leaving the rest for other requests. */

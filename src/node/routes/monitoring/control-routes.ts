@@ -64,7 +64,7 @@ export function controlRoutes(
   const { gossip, tree } = core;
   const startedMs = clock.monotonicMs();
   const health = (): object => {
-    const word = core.serving.removal === undefined ? 'healthy' : 'removed';
+    const word = core.state.now.removal === undefined ? 'healthy' : 'removed';
     return { status: word, node_id: nodeId, network, enclave };
   };
 

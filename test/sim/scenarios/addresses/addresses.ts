@@ -1,3 +1,4 @@
+import { checkReconciled } from '../../oracle/reconciled.js';
 import type { World } from '../../world/world.js';
 import { between, chance, pick, wholeBetween } from '../random.js';
 import type { Scenario } from '../scenario.js';
@@ -39,6 +40,7 @@ async function play(world: World): Promise<void> {
   users.stop();
   await verdict.allNodesHold(users.notes);
   await verdict.oneCluster();
+  await checkReconciled(world);
 }
 
 export const addresses: Scenario = {

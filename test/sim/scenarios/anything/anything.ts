@@ -1,4 +1,5 @@
 import { describeRegisterOperation } from '../../../support/history/register/operation.js';
+import { checkReconciled } from '../../oracle/reconciled.js';
 import type { World } from '../../world/world.js';
 import { reached } from '../cluster.js';
 import { between } from '../random.js';
@@ -92,6 +93,7 @@ async function play(world: World): Promise<void> {
   }
   if (outage !== undefined) world.violated(outage.invariant, `${outage.summary}\n\n${story}`);
   await world.run(0);
+  await checkReconciled(world);
 }
 
 export const anything: Scenario = {

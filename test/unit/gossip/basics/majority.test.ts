@@ -44,7 +44,7 @@ it.each([
   [['alive learner', 'dead', 'dead'], 'lost'],
 ])('a replica whose peers are %j reports its majority as %s', (others, majority) => {
   const { voters } = tablesOf(others);
-  expect([voters.majorityIn(SELF.enclave), voters.isMinority]).toEqual([majority, majority === 'lost']);
+  expect(voters.majorityIn(SELF.enclave)).toBe(majority);
 });
 
 it.each([
@@ -60,7 +60,7 @@ it.each([
 
 it('counts an overdue member again once it answers, and gives it time if it is suspected again', () => {
   const { members, voters } = tablesOf(['overdue']);
-  expect(voters.isMinority).toBe(true);
+  expect(voters.majorityIn(SELF.enclave)).toBe('lost');
   members.answered('n0');
   expect(voters.majorityIn(SELF.enclave)).toBe('held');
   members.probeFailed('n0', false);

@@ -149,9 +149,9 @@ describe('a member that chooses its address', () => {
     await run(NOTICED_S);
     expect(problem()).toMatch(/cannot reach this node at self\.test:8080 or any other/);
     await run(UNREACHABLE_PERIODS - NOTICED_S);
-    expect(bench.gossip.formation.state).toBe('member');
+    expect(bench.gossip.state.now.cluster).toBe('member');
     await run(3 * NOTICED_S);
-    expect(bench.gossip.formation.state).toBe('transient');
+    expect(bench.gossip.state.now.cluster).toBe('transient');
     expect(bench.log.messages('warn').filter((line) => line === UNREACHED_WARNING)).toHaveLength(1);
   });
 
@@ -164,14 +164,14 @@ describe('a member that chooses its address', () => {
     allReach();
     await run(UNREACHABLE_PERIODS + 3 * NOTICED_S);
     expect(bench.gossip.voters.leave).toHaveBeenCalledOnce();
-    expect([bench.gossip.formation.state, problem()]).toEqual(['member', undefined]);
+    expect([bench.gossip.state.now.cluster, problem()]).toEqual(['member', undefined]);
   });
 
   test('stays a member if it is only cut off', async () => {
     await open();
     reach = {};
     await run(3 * UNREACHABLE_PERIODS);
-    expect([bench.gossip.formation.state, problem()]).toEqual(['member', undefined]);
+    expect([bench.gossip.state.now.cluster, problem()]).toEqual(['member', undefined]);
   });
 });
 
@@ -180,7 +180,7 @@ describe('a member with a fixed address', () => {
     await open({ isFixed: true, seen: 'public.test' });
     allReach('public.test');
     await run(3 * UNREACHABLE_PERIODS);
-    expect([SELF.address.host, bench.gossip.formation.state]).toEqual(['self.test', 'member']);
+    expect([SELF.address.host, bench.gossip.state.now.cluster]).toEqual(['self.test', 'member']);
     expect(problem()).toMatch(/self\.test:8080.*--address \(public\.test works\)/);
     allReach('self.test');
     await run(1);
@@ -205,5 +205,5 @@ test('a member may lack values after an outage, even if it ran a repair during i
   shortfall.hasAllUpTo(bench.clock.monotonicMs());
   allReach('self.test');
   await run(1);
-  expect([problem(), shortfall.isOpen]).toEqual([undefined, true]);
+  expect([problem(), bench.gossip.state.now.hasMissedWrites]).toEqual([undefined, true]);
 });

@@ -85,7 +85,7 @@ describe('a node that remembers no cluster', () => {
     seedsAre({ a: 'met', b: 'silent' });
     await meets(member('a'));
     expect(doubt()).toBeUndefined();
-    expect([settles(), bench.gossip.formation.state]).toEqual([true, 'member']);
+    expect([settles(), bench.gossip.state.now.cluster]).toEqual([true, 'member']);
     expect([started(), bench.log.messages('warn')]).toEqual([[], []]);
   });
 
@@ -113,7 +113,7 @@ describe('a node that remembers no cluster', () => {
     await bench.clock.run(LISTEN_MS - 1);
     expect(settles()).toBe(false);
     await bench.clock.run(1);
-    expect([settles(), bench.gossip.formation.state]).toEqual([true, 'provisional']);
+    expect([settles(), bench.gossip.state.now.cluster]).toEqual([true, 'provisional']);
     expect(bench.log.messages('info')).toEqual(['starting a cluster']);
   });
 
@@ -231,7 +231,7 @@ describe('a node that remembers its cluster', () => {
     remembers('a', 'b', 'c', 'd');
     for (const id of 'abcd') bench.gossip.formation.book.note(seedOf(id), { state: 'vacant' });
     expect(bench.gossip.formation.places).toEqual([...'abcd'].map(seedOf));
-    expect([await everSettles(), bench.gossip.formation.state]).toEqual([false, 'returning']);
+    expect([await everSettles(), bench.gossip.state.now.cluster]).toEqual([false, 'returning']);
     expect(doubt()).toBe(
       'waiting for members of cluster c1 saved in --data-dir: a at a.test:8080, b at b.test:8080, ' +
         'c at c.test:8080 and 1 more. If they are gone for good, run "repram-node begin" on this node',

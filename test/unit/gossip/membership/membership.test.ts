@@ -177,7 +177,7 @@ describe('Membership', () => {
 
     introduce();
     await tellSomething();
-    void bench.gossip.reader.read('k');
+    void bench.gossip.calls.read('k');
     bench.gossip.members.probeFailed('taken', false);
     await bench.clock.run(5000);
     expect(new Set(told().map(({ type }) => type))).toEqual(new Set(['PING', 'SYNC']));

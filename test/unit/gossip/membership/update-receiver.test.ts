@@ -231,7 +231,7 @@ describe('UpdateReceiver', () => {
       ['applies at an earlier incarnation if it names this process', incarnation - 1, { instance: SELF.instance }, 1],
     ])('of this node %s', async (_name, barred, process, times) => {
       let removals = 0;
-      bench.gossip.serving.removals.subscribe(() => void removals++);
+      bench.gossip.state.removals.subscribe(() => void removals++);
       const tombstone = { ...tombstoneOf(SELF.id, barred), ...process };
       for (const teller of ['b', 'c']) tell(teller, { kind: 'removed', tombstone });
       await bench.clock.run(0);

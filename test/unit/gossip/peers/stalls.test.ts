@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { FORGOTTEN_AFTER_MS } from '../../../../src/gossip/peers/stalls.js';
 import type { ReplicaOutcome, SendOutcome } from '../../../../src/gossip/ports/transport.js';
-import { GIVE_UP_MS } from '../../../../src/gossip/replication/repair/anti-entropy.js';
+import { GIVE_UP_MS } from '../../../../src/gossip/replication/repair/catch-up.js';
 import { PROTOCOL } from '../../../../src/gossip/wire/protocol.js';
 import { answerOf, GossipBench, infoOf } from '../../../support/gossip-bench.js';
 import { Replica } from '../../../support/replica.js';
@@ -41,7 +41,7 @@ const warnings = () => bench.log.lines.filter(({ level, message }) => level === 
 async function run(seconds: number, bytes?: number): Promise<void> {
   for (let second = 0; second < seconds; second++) {
     bench.gossip.members.answered('a');
-    if (bytes !== undefined) void bench.gossip.writer.write('k', new Uint8Array(bytes), 600);
+    if (bytes !== undefined) void bench.gossip.calls.write('k', new Uint8Array(bytes), 600);
     await bench.clock.run(1000);
   }
 }
@@ -136,7 +136,7 @@ it('catch-up does not give up on a member while its values are arriving', async 
     to.host === 'slow.test' && theirs.asked.length === 0 ? { kind: 'refused' } : first(to, request);
   bench.gossip.repair.start();
   await run((2 * GIVE_UP_MS) / 1000);
-  expect(bench.gossip.repair.hasCaughtUp).toBe(false);
+  expect(bench.gossip.state.now.hasCaughtUp).toBe(false);
   await run((2 * GIVE_UP_MS) / 1000);
-  expect([bench.gossip.repair.hasCaughtUp, warnings()]).toEqual([true, []]);
+  expect([bench.gossip.state.now.hasCaughtUp, warnings()]).toEqual([true, []]);
 });

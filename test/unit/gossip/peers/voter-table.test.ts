@@ -34,13 +34,13 @@ describe('a majority', () => {
   test('includes voters that this node has never met', async () => {
     const { table, places } = await following('self a b c d', 'a');
     expect(places()).toEqual(['self', 'a', undefined, undefined, undefined]);
-    expect([table.isMinority, table.hasVoters]).toEqual([true, false]);
+    expect([table.majorityIn('default') === 'lost', table.hasVoters]).toEqual([true, false]);
   });
 
   test('leaves out members that are not on the list', async () => {
     const { members, table } = await following('self a b', 'a b x y z');
     await evict(members, 'a', 'b');
-    expect(table.isMinority).toBe(true);
+    expect(table.majorityIn('default') === 'lost').toBe(true);
   });
 
   test('is held however many members outside the list are dead', async () => {
@@ -52,9 +52,9 @@ describe('a majority', () => {
   test('includes voters that have left, until the list changes', async () => {
     const { members, table } = await following('self a b', 'a b');
     for (const id of ['a', 'b']) members.leave(id);
-    expect([table.isMinority, table.hasVoters]).toEqual([true, false]);
+    expect([table.majorityIn('default') === 'lost', table.hasVoters]).toEqual([true, false]);
     table.set(listOf('self', { number: 2 }));
-    expect([table.isMinority, table.hasVoters]).toEqual([false, true]);
+    expect([table.majorityIn('default') === 'lost', table.hasVoters]).toEqual([false, true]);
   });
 
   test('is doubtful while it depends on a suspect, and lost once the suspect is overdue', async () => {
@@ -68,16 +68,20 @@ describe('a majority', () => {
   test('of a large enclave needs only most voters', async () => {
     const { members, table } = await following('self a b c d e f', 'a b c d e f g h');
     await evict(members, 'a', 'b', 'c', 'g', 'h');
-    expect([table.hasVoters, table.isMinority]).toEqual([true, false]);
+    expect([table.hasVoters, table.majorityIn('default') === 'lost']).toEqual([true, false]);
     await evict(members, 'd');
-    expect([table.hasVoters, table.isMinority]).toEqual([false, true]);
+    expect([table.hasVoters, table.majorityIn('default') === 'lost']).toEqual([false, true]);
   });
 
   test('of another enclave is a majority of its replicas', async () => {
     const { members, table } = await following('self a', 'a');
     await meet(members, ...['x', 'y', 'z'].map((id) => ({ ...currentInfoOf(id), enclave: 'other' })));
     await evict(members, 'x', 'y');
-    expect([table.decidesFor('other'), table.majorityIn('other'), table.isMinority]).toEqual([false, 'lost', false]);
+    expect([table.decidesFor('other'), table.majorityIn('other'), table.majorityIn('default') === 'lost']).toEqual([
+      false,
+      'lost',
+      false,
+    ]);
   });
 });
 

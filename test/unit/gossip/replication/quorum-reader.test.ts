@@ -1,9 +1,10 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Entry } from '../../../../src/gossip/basics/entry.js';
 import { DELETED, type Version } from '../../../../src/gossip/basics/version.js';
+import { MAX_PENDING_READS } from '../../../../src/gossip/calls/calls.js';
 import { readQuorumSize } from '../../../../src/gossip/peers/quorum.js';
 import type { ReplicaOutcome } from '../../../../src/gossip/ports/transport.js';
-import { MAX_PENDING_READS, type ReadOutcome } from '../../../../src/gossip/replication/quorum-reader.js';
+import type { ReadOutcome } from '../../../../src/gossip/replication/quorum-reader.js';
 import { Polls } from '../../../../src/gossip/voting/deciding/polls.js';
 import { ListAdopter } from '../../../../src/gossip/voting/list/list-adopter.js';
 import { PROTOCOL } from '../../../../src/gossip/wire/protocol.js';
@@ -11,6 +12,7 @@ import type { ReplicaReply, ReplicaRequest } from '../../../../src/gossip/wire/r
 import { entry } from '../../../support/entries.js';
 import { evict, FakeSeeds } from '../../../support/formation.js';
 import { GossipBench, infoOf } from '../../../support/gossip-bench.js';
+import { overrideState } from '../../../support/node-state.js';
 import { currentInfoOf, ERA, listOf } from '../../../support/voter-bench.js';
 
 type Read = ReplicaReply<'read'>;
@@ -40,7 +42,7 @@ afterEach(() => {
 
 function open(options: ConstructorParameters<typeof GossipBench>[0] = {}): void {
   bench = new GossipBench(options);
-  vi.spyOn(bench.gossip.repair, 'hasCaughtUp', 'get').mockReturnValue(true);
+  overrideState({ hasCaughtUp: true });
   bench.transport.onAsk = (to, request) => outcomeOf(to.host.replace('.test', ''), request);
 }
 
@@ -79,7 +81,7 @@ function expired(version: Version, inMs: number): Omit<Read, 'op'> {
 }
 
 async function read(key = 'k'): Promise<ReadOutcome> {
-  const outcome = bench.gossip.reader.read(key);
+  const outcome = bench.gossip.calls.read(key);
   await bench.clock.run(0);
   return outcome;
 }
@@ -215,7 +217,7 @@ describe.each([
     ])('reads as absent on a node with a stale copy whose parent %s', async (_what, answer) => {
       bench.store.put(made(3000, 'old'));
       const uplink = { hasCapacity: true, write: vi.fn(), change: vi.fn(), read: () => Promise.resolve(answer()) };
-      bench.gossip.reader.goThrough(uplink);
+      void bench.gossip.resign(uplink);
       expect(await textRead()).toBe('absent');
       bench.store.put(made(500, 'newer'));
       expect(await textRead()).toBe('newer');
@@ -283,7 +285,7 @@ describe.each([PROTOCOL, 1])('QuorumReader without a voter list, among members o
     const { onAsk } = bench.transport;
     bench.transport.onAsk = (to, request, timeoutMs) =>
       request.op === 'read' ? timingOut(timeoutMs) : onAsk(to, request, timeoutMs);
-    const outcome = bench.gossip.reader.read('k');
+    const outcome = bench.gossip.calls.read('k');
     await bench.clock.run(5000);
     expect(await outcome).toMatchObject({ kind: 'unreached', answered: 1, needed: 2 });
   });
@@ -291,7 +293,7 @@ describe.each([PROTOCOL, 1])('QuorumReader without a voter list, among members o
   it('fails without reading if it knows no voters and cannot ask the members for them', async () => {
     await joined('a', 'b');
     bench.transport.onAsk = (_to, _request, timeoutMs) => timingOut(timeoutMs);
-    const outcome = bench.gossip.reader.read('k');
+    const outcome = bench.gossip.calls.read('k');
     await bench.clock.run(5000);
     expect([await outcome, asked()]).toMatchObject([VOTERS_UNKNOWN, []]);
   });
@@ -378,13 +380,13 @@ describe.each([PROTOCOL, 1])('QuorumReader without a voter list, among members o
   it('rejects a read if too many are pending', async () => {
     await joined('a', 'b');
     answers.set('a', 'silent').set('b', 'silent');
-    for (let i = 0; i < MAX_PENDING_READS; i++) void bench.gossip.reader.read(`k${i}`);
+    for (let i = 0; i < MAX_PENDING_READS; i++) void bench.gossip.calls.read(`k${i}`);
     expect(await read()).toEqual({ kind: 'overloaded' });
   });
 
   it('delays reads until the node has looked for its cluster', async () => {
     open({ start: { seeds: new FakeSeeds('a') } });
-    const outcome = bench.gossip.reader.read('k');
+    const outcome = bench.gossip.calls.read('k');
     answers.set('a', { entry: made(1000, 'newest') });
     await bench.clock.run(99);
     await joined('a', 'b');
@@ -396,7 +398,7 @@ describe.each([PROTOCOL, 1])('QuorumReader without a voter list, among members o
   it('fails instead of returning absent if the node has not found its cluster', async () => {
     const { clock } = bench;
     open({ clock, start: { seeds: new FakeSeeds('a') } });
-    const outcome = bench.gossip.reader.read('k');
+    const outcome = bench.gossip.calls.read('k');
     await clock.run(1000);
     expect(await outcome).toMatchObject(VOTERS_UNKNOWN);
   });
@@ -409,7 +411,7 @@ describe('a read among members of protocol 1, which ignores the voter list', () 
     bench.gossip.voterTable.set(listOf('a b c'));
     for (const id of ['c', 'd']) await evict(bench.gossip.members, id);
     const why = /^4 replicas must answer, but only 3 can; dead nodes count .*repram-node status/;
-    const outcome = bench.gossip.reader.read('k');
+    const outcome = bench.gossip.calls.read('k');
     await bench.clock.run(10_000);
     expect(await outcome).toMatchObject({ why: expect.stringMatching(why) });
   });
@@ -442,14 +444,14 @@ describe('a read under a voter list', () => {
     ['names no list', { canRead: true }],
   ])('does not count a voter that %s', async (_, answer) => {
     answers.set('c', answer);
-    const outcome = bench.gossip.reader.read('k');
+    const outcome = bench.gossip.calls.read('k');
     await bench.clock.run(6000);
     expect(await outcome).toMatchObject({ kind: 'unreached', answered: 2, needed: 3 });
   });
 
   it('asks again until a voter has finished learning', async () => {
     answers.set('c', { witness: vote('c').witness });
-    const outcome = bench.gossip.reader.read('k');
+    const outcome = bench.gossip.calls.read('k');
     await bench.clock.run(1000);
     answers.set('c', { ...vote('c'), entry: made(1000, 'newest') });
     await bench.clock.run(200);

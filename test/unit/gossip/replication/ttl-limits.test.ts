@@ -12,8 +12,10 @@ const volunteer = (maxTtlSeconds: number) => ({ isRoot: false, extension: { maxT
 function limitsOf(role: Role, others: readonly object[]) {
   const roots = { isOpen: role !== 'private', includesSelf: role === 'root' };
   const members = { roots, revision: 0, all: () => others };
-  const limits = new TtlLimits({ members } as unknown as Peers, { minSeconds: 1, maxSeconds: 600 });
-  limits.isAttached = role === 'attached';
+  const limits = new TtlLimits({ members, state: { now: { role } } } as unknown as Peers, {
+    minSeconds: 1,
+    maxSeconds: 600,
+  });
   return { limits, members };
 }
 

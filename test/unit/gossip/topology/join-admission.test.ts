@@ -94,10 +94,10 @@ describe('JoinAdmission', () => {
     bench.transport.onSend = () => ({ kind: 'refused' });
     bench.gossip.start();
     bench.gossip.joinAdmission.receive(request('joiner'));
-    expect(await bench.gossip.writer.write('k', new Uint8Array(1), 600)).toBe('quorum');
+    expect(await bench.gossip.calls.write('k', new Uint8Array(1), 600)).toBe('quorum');
     await bench.clock.run(3000);
     expect(bench.member('joiner').state).toBe('dead');
-    expect(await bench.gossip.writer.write('k', new Uint8Array(1), 600)).toBe('quorum');
+    expect(await bench.gossip.calls.write('k', new Uint8Array(1), 600)).toBe('quorum');
   });
 
   describe('with a dial-back request', () => {

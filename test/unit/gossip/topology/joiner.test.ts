@@ -137,7 +137,7 @@ describe('Joiner', () => {
   it.each([{ kind: 'turned-away', reason: '"Invalid signature"' }, { kind: 'id-taken' }] as const)(
     'does not count its own copy as a quorum while a seed rejects it: $kind',
     async (closed) => {
-      const write = () => bench.gossip.writer.write('k', Uint8Array.from([1]), 600);
+      const write = () => bench.gossip.calls.write('k', Uint8Array.from([1]), 600);
       expect(await write()).toBe('quorum');
       for (const open of [{ kind: 'joined', answer: { peers: [] } }, { kind: 'self' }] as const) {
         seedsAnswer({ 'a.test': closed });

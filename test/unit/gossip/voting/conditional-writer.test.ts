@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { ConditionalWriter } from '../../../../src/gossip/voting/conditional-writer.js';
 import { IF_ABSENT } from '../../../../src/gossip/wire/conditional-change.js';
-import { ReadableMetrics } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
 const TAKEN = { kind: 'kept', present: { tag: '"rival"' }, lineage: [] };
@@ -14,8 +13,8 @@ function writing() {
     decide: (_key, _proposal, isLikelyKept) => new Promise((end) => started.push({ isLikelyKept, end })),
   };
   const writer = new ConditionalWriter(
-    { clock, metrics: new ReadableMetrics(), store: { get: () => undefined } },
-    { maxSeconds: 60, tagOf: ({ tag }) => tag },
+    { clock, store: { get: () => undefined } },
+    { tagOf: ({ tag }) => tag },
     { list: { longestSeconds: 60 } },
     { search: async () => 'found', areThere: true },
     decider,
@@ -23,7 +22,9 @@ function writing() {
   );
   const outcomes = [];
   const write = (condition) =>
-    void writer.write('k', new Uint8Array(1), 60, condition).then(({ kind }) => outcomes.push(kind));
+    void writer
+      .decide({ key: 'k', value: { bytes: new Uint8Array(1), ttlSeconds: 60 }, condition })
+      .then(({ kind }) => outcomes.push(kind));
   const finish = (verdict) => {
     started.at(-1).end(verdict);
     return clock.run(1);

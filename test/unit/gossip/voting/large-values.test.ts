@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { MAX_VALUE_BYTES } from '../../../../src/gossip/basics/limits.js';
+import { Calls } from '../../../../src/gossip/calls/calls.js';
 import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import { ConditionalWriter } from '../../../../src/gossip/voting/conditional-writer.js';
 import { Decider } from '../../../../src/gossip/voting/deciding/decider.js';
@@ -28,12 +29,13 @@ function smallVoter() {
   const ports = { clock, metrics: new ReadableMetrics(), rng: new SeededRng(1), store, budgets: LEAST_BUDGETS };
   const registers = new Registers(ports);
   onTestFinished(() => registers.table.stop());
-  const writer = new ConditionalWriter(ports, { maxSeconds: 60 }, {}, {}, {}, registers.table);
+  const conditional = new ConditionalWriter(ports, {}, {}, {}, {}, registers.table);
+  const calls = new Calls(ports, { ttl: { maxSeconds: 60 } }, { conditional }, conditional);
   const untilMs = clock.nowMs() + 60_000;
   const decided = { version: VERSION, former: [], ttlSeconds: 60, expiresAtMs: untilMs, untilMs, bytes: LARGEST };
   const accept = (key) => registers.take({ kind: 'accept', key, ballot: VERSION, decided });
-  const write = async (bytes) => (await writer.write('k', bytes, 60, {})).kind;
-  return { time, ports, stored, registers, writer, accept, write };
+  const write = async (bytes) => (await calls.writeIf('k', bytes, 60, {})).kind;
+  return { time, ports, stored, registers, calls, accept, write };
 }
 
 test('a large message is encoded into a buffer of about its own size, which is not reused', () => {
@@ -67,10 +69,10 @@ test('accepted values that have not reached the store hold off large writes, but
 });
 
 test('a failed allocation does not use up the budget', async () => {
-  const { writer, write } = smallVoter();
-  writer.goThrough({ change: () => Promise.reject(new RangeError('Array buffer allocation failed')) });
+  const { calls, write } = smallVoter();
+  calls.backend = { decide: () => Promise.reject(new RangeError('Array buffer allocation failed')) };
   await expect(write(LARGEST)).rejects.toThrow(RangeError);
-  writer.goThrough({ change: async () => ({ kind: 'unknown' }) });
+  calls.backend = { decide: async () => ({ kind: 'unknown' }) };
   expect(await write(LARGEST)).toBe('unknown');
 });
 

@@ -9,7 +9,7 @@ import {
 } from '../../../../src/gossip/wire/node-info.js';
 import { decodeReplicaRequest, encodeReplicaRequest } from '../../../../src/gossip/wire/replica-codec.js';
 import { readUpdate, updateJson } from '../../../../src/gossip/wire/update-codec.js';
-import { otherCluster } from '../../../support/belonging.js';
+import { otherCluster } from '../../../support/formation.js';
 import { timeOf } from '../../../support/virtual-clock.js';
 
 const bytes = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));

@@ -19,7 +19,7 @@ const MANY = 21_000;
 function gateWith(given: Partial<AdmissionOptions> = {}) {
   const clock = new VirtualClock();
   const options = { ...defaultConfig(), ...given };
-  const gate = new RequestAdmission({ clock, metrics: new ReadableMetrics() }, options, { isDraining: false });
+  const gate = new RequestAdmission({ clock, metrics: new ReadableMetrics() }, options, { now: { isDraining: false } });
   return { gate, clock, options };
 }
 

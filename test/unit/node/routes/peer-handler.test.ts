@@ -153,7 +153,7 @@ describe('replica requests', () => {
   });
 
   test('get 503 while draining if they carry values, but reads are answered', () => {
-    bench.gossip.serving.drain();
+    bench.gossip.state.apply({ kind: 'draining' });
     expect(textOf(ask(handler(), REPLICA_PATH, giveOf(), undefined))).toEqual([503, 'Shutting down']);
     const sentMs = bench.clock.nowMs();
     const read = encodeReplicaRequest({
@@ -186,7 +186,7 @@ describe('while draining', () => {
     ['a write', MESSAGE_PATH, PUT],
     ['a join request', BOOTSTRAP_PATH, JOIN],
   ] as const)('%s gets 503', (_, path, body) => {
-    bench.gossip.serving.drain();
+    bench.gossip.state.apply({ kind: 'draining' });
     const answer = ask(handler(), path, body, undefined);
     expect(textOf(answer)).toEqual([503, 'Shutting down']);
     expect(answer.headers).toMatchObject({ 'retry-after': '1', connection: 'close' });
@@ -194,7 +194,7 @@ describe('while draining', () => {
   });
 
   test('other messages are still accepted, because pending writes need their acknowledgements', () => {
-    bench.gossip.serving.drain();
+    bench.gossip.state.apply({ kind: 'draining' });
     const ping = encodeMessage({ type: 'PING', from: 'peer', timestampS: 1, messageId: 'p', to: '' });
     expect(ask(handler(), MESSAGE_PATH, ping, undefined).status).toBe(200);
   });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { MAX_MESSAGE_BYTES, MAX_REPLICA_BYTES, MAX_VALUE_BYTES } from '../../../../src/gossip/basics/limits.js';
 import { FULL_BUDGETS } from '../../../../src/gossip/ports/budgets.js';
-import { PendingValues } from '../../../../src/gossip/replication/writes/writer.js';
+import { PendingValues } from '../../../../src/gossip/replication/writes/pending-values.js';
 import { BodyBudget, SMALL_BODY_BYTES } from '../../../../src/node/http/bodies.js';
 import { CHECK_MS, Collector, GROWTH_BYTES, processMemory } from '../../../../src/node/runtime/collector.js';
 import type { MemoryLimit } from '../../../../src/node/runtime/memory-limit.js';

@@ -25,9 +25,9 @@ describe('a transient whose parent is cut off', () => {
     const b = bench.at('b', { replicas: 3 });
     const { messageId } = bench.write();
     report([candidate('b')]);
-    expect([bench.transient.isCutOff, bench.state, bench.parentId]).toEqual([true, 'moving', 'a']);
+    expect([bench.isCutOff, bench.state, bench.parentId]).toEqual([true, 'moving', 'a']);
     await bench.clock.run(SPREAD_MS);
-    expect([bench.transient.isCutOff, bench.state, bench.parentId]).toEqual([false, 'attached', 'b']);
+    expect([bench.isCutOff, bench.state, bench.parentId]).toEqual([false, 'attached', 'b']);
     expect(bench.changes).toMatchObject([
       { kind: 'detached', cause: 'minority' },
       { kind: 'attached', cause: 'minority' },
@@ -53,7 +53,7 @@ describe('a transient whose parent is cut off', () => {
     report([candidate('b')]);
     await bench.clock.run(SPREAD_MS);
     report(undefined);
-    expect([bench.transient.isCutOff, bench.state, b.openLinks]).toEqual([false, 'attached', []]);
+    expect([bench.isCutOff, bench.state, b.openLinks]).toEqual([false, 'attached', []]);
     await bench.clock.run(60_000);
     expect([bench.parentId, b.links.length]).toEqual(['a', 1]);
   });
@@ -66,7 +66,7 @@ describe('a transient whose parent is cut off', () => {
     a.reach = 'refused';
     a.link.end();
     await bench.clock.run(2000);
-    expect([bench.parentId, bench.transient.isCutOff]).toEqual(['b', true]);
+    expect([bench.parentId, bench.isCutOff]).toEqual(['b', true]);
   });
 
   it('moves to a node that the parent reaches if that node confirms its majority', async () => {
@@ -82,7 +82,7 @@ describe('a transient whose parent is cut off', () => {
     a.members = [candidate('b', { enclave })];
     report([candidate('c')]);
     await bench.clock.run(60_000);
-    expect([bench.parentId, bench.transient.isCutOff, bench.changes]).toEqual(['a', true, []]);
+    expect([bench.parentId, bench.isCutOff, bench.changes]).toEqual(['a', true, []]);
     expect(b.links.length).toBeLessThan(30);
   });
 
@@ -130,7 +130,7 @@ describe('a new transient', () => {
     bench.at('a', { cutOffFrom: [candidate('b')] });
     await bench.start();
     await settle();
-    expect([bench.parentId, bench.transient.isCutOff]).toEqual(['a', true]);
+    expect([bench.parentId, bench.isCutOff]).toEqual(['a', true]);
   });
 
   it('moves to its own enclave even if that has no majority', async () => {
@@ -149,6 +149,6 @@ describe('a new transient', () => {
     bench.at('a', { isOurs, replicas: 3 });
     await bench.start();
     await bench.clock.run(60_000);
-    expect([bench.state, bench.transient.isCutOff, bench.changes.length]).toEqual(['attached', false, 1]);
+    expect([bench.state, bench.isCutOff, bench.changes.length]).toEqual(['attached', false, 1]);
   });
 });

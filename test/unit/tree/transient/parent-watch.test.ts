@@ -84,7 +84,7 @@ describe('an attached node whose parent goes quiet', () => {
     b.onHello = 'silent';
     bench.transient.watchParent();
     await bench.clock.run(1000);
-    expect([bench.state, bench.transient.isCutOff]).toEqual(['moving', false]);
+    expect([bench.state, bench.isCutOff]).toEqual(['moving', false]);
     respond();
     b.say(b.welcome());
     await bench.clock.run(250);

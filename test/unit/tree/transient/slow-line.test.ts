@@ -33,7 +33,7 @@ describe('an attached node on a slow line', () => {
   it('neither repeats a request nor counts as caught up while the response is arriving', async () => {
     await bench.start();
     await beBusy(300);
-    expect([a.got('ask').length, bench.transient.hasCaughtUp, warnings()]).toEqual([1, false, []]);
+    expect([a.got('ask').length, bench.ownState.now.hasCaughtUp, warnings()]).toEqual([1, false, []]);
   });
 
   it('does not resend a write that is still under way', async () => {
@@ -82,10 +82,10 @@ describe('an attached node whose path drops large packets', () => {
     await loseLinks(60);
     expect(a.links.length).toBeGreaterThan(3);
     expect([warnings().length, bench.metrics.value('repram_peers_stalled')]).toEqual([1, 1]);
-    expect(bench.transient.hasCaughtUp).toBe(false);
+    expect(bench.ownState.now.hasCaughtUp).toBe(false);
     a.replica = new Replica(bench.clock);
     await bench.clock.run(15_000);
-    expect([bench.metrics.value('repram_peers_stalled'), bench.transient.hasCaughtUp]).toEqual([0, true]);
+    expect([bench.metrics.value('repram_peers_stalled'), bench.ownState.now.hasCaughtUp]).toEqual([0, true]);
   });
 
   it('does not warn if large values arrive between the losses', async () => {
@@ -102,7 +102,7 @@ describe('an attached node whose path drops large packets', () => {
       a.replica = replica;
       await loseLinks(12);
     }
-    expect([a.links.length > 4, bench.transient.hasCaughtUp, warnings()]).toEqual([true, false, []]);
+    expect([a.links.length > 4, bench.ownState.now.hasCaughtUp, warnings()]).toEqual([true, false, []]);
   });
 
   it('does not warn if its parent is simply dead', async () => {

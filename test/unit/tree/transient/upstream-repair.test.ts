@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { GIVE_UP_MS, HURRY_MS } from '../../../../src/gossip/replication/repair/anti-entropy.js';
+import { HURRY_MS } from '../../../../src/gossip/replication/repair/anti-entropy.js';
+import { GIVE_UP_MS } from '../../../../src/gossip/replication/repair/catch-up.js';
 import { PROTOCOL } from '../../../../src/gossip/wire/protocol.js';
 import { encodeReplicaAnswer } from '../../../../src/gossip/wire/replica-codec.js';
 import type { ReplicaQuestion, ReplicaReply } from '../../../../src/gossip/wire/requests.js';
@@ -48,10 +49,10 @@ describe('UpstreamRepair', () => {
 
     it('asks about missing keys until it has caught up', async () => {
       const b = await moveTo(PROTOCOL);
-      expect(bench.transient.isBehindParent).toBe(true);
+      expect(bench.ownState.now.parent === 'ahead').toBe(true);
       b.replica = held;
       await bench.clock.run(30_000);
-      expect([bench.parentId, bench.replica.text('missed'), bench.transient.isBehindParent]).toEqual([
+      expect([bench.parentId, bench.replica.text('missed'), bench.ownState.now.parent === 'ahead']).toEqual([
         'b',
         'value',
         false,
@@ -62,22 +63,24 @@ describe('UpstreamRepair', () => {
       const b = await moveTo(PROTOCOL);
       a.reach = b.reach = 'refused';
       b.link.end();
-      expect(bench.transient.isBehindParent).toBe(false);
+      expect(bench.ownState.now.parent === 'ahead').toBe(false);
     });
 
     it('does not ask an earlier release, which cannot list keys', async () => {
       await moveTo(10);
-      expect(bench.transient.isBehindParent).toBe(false);
+      expect(bench.ownState.now.parent === 'ahead').toBe(false);
     });
   });
 
-  it('counts as caught up after 30 s without a parent', async () => {
-    a.reach = 'refused';
+  it('counts as caught up 30 s after it has lost its first parent', async () => {
+    a.replica = undefined;
     await bench.start();
+    a.reach = 'refused';
+    a.link.end();
     await bench.clock.run(GIVE_UP_MS - 1);
-    expect(bench.transient.hasCaughtUp).toBe(false);
+    expect(bench.ownState.now.hasCaughtUp).toBe(false);
     await bench.clock.run(1);
-    expect(bench.transient.hasCaughtUp).toBe(true);
+    expect(bench.ownState.now.hasCaughtUp).toBe(true);
   });
 
   it('learns the cluster time from answers before it sends any entries', async () => {

@@ -18,7 +18,7 @@ beforeEach(async () => {
 });
 
 async function write(key: string): Promise<void> {
-  void bench.gossip.writer.write(key, Uint8Array.of(1), 600);
+  void bench.gossip.calls.write(key, Uint8Array.of(1), 600);
   await bench.clock.run(0);
 }
 

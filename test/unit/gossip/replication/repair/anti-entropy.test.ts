@@ -1,11 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { ReplicaOutcome } from '../../../../../src/gossip/ports/transport.js';
-import {
-  GIVE_UP_MS,
-  HURRY_MS,
-  LEFT_ALONE_MS,
-  QUIET_PERIOD_MS,
-} from '../../../../../src/gossip/replication/repair/anti-entropy.js';
+import { HURRY_MS, LEFT_ALONE_MS, QUIET_PERIOD_MS } from '../../../../../src/gossip/replication/repair/anti-entropy.js';
+import { GIVE_UP_MS } from '../../../../../src/gossip/replication/repair/catch-up.js';
 import { MET_MS } from '../../../../../src/gossip/replication/repair/repair.js';
 import { entry } from '../../../../support/entries.js';
 import { FakeSeeds } from '../../../../support/formation.js';
@@ -55,7 +51,14 @@ const replica = (id: string): Replica => replicas.get(`${id}.test`) ?? new Repli
 const begun = (): readonly string[] =>
   bench.transport.questions.flatMap(({ to, request }) => (request.op === 'digest' ? to.host.replace('.test', '') : []));
 const status = () => bench.gossip.repair.status;
-const catchUp = () => bench.gossip.repair.catchUp;
+function catchUp() {
+  const {
+    state,
+    repair: { catchUpWait },
+  } = bench.gossip;
+  if (catchUpWait) return { kind: 'comparing', ...catchUpWait };
+  return { kind: state.now.hasCaughtUp ? 'over' : 'looking' };
+}
 
 /** Starts repair and waits until sessions are back to the quiet interval. */
 async function settle(): Promise<void> {
@@ -121,6 +124,7 @@ describe('a joining node', () => {
     await join('a');
     await settle();
     replica('a').put('missed');
+    for (const event of ['undialable', 'dialable', 'arrived']) bench.gossip.state.apply({ kind: 'formation', event });
     bench.gossip.repair.rejoined();
     expect(catchUp().kind).toBe('comparing');
     await bench.clock.run(1000);

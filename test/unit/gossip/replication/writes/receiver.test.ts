@@ -164,7 +164,7 @@ describe.each([PROTOCOL, 1])('Receiver with a peer of protocol %i', (peerProtoco
   });
 
   it('lets an older node overwrite a value within the same second', () => {
-    void bench.gossip.writer.write('k', bytes('ours'), 600);
+    void bench.gossip.calls.write('k', bytes('ours'), 600);
     bench.gossip.receive(
       putOf('a', 'opaque', { timestampS: Math.floor(bench.clock.nowMs() / 1000), data: bytes('theirs') }),
     );
@@ -173,7 +173,7 @@ describe.each([PROTOCOL, 1])('Receiver with a peer of protocol %i', (peerProtoco
 
   it('lets an older node overwrite a value even if cluster time is ahead of its clock', () => {
     bench.gossip.receive({ ...stamped(5000, 'from ahead'), key: 'other' });
-    void bench.gossip.writer.write('k', bytes('ours'), 600);
+    void bench.gossip.calls.write('k', bytes('ours'), 600);
     bench.clock.advance(200);
     const timestampS = Math.floor(bench.clock.nowMs() / 1000);
     bench.gossip.receive(putOf('a', 'opaque', { timestampS, data: bytes('theirs') }));
@@ -250,13 +250,13 @@ describe.each([PROTOCOL, 1])('Receiver with a peer of protocol %i', (peerProtoco
   it.each([-3_600_000, 3_600_000])("orders writes by arrival if an older node's clock is off by %i ms", (aheadMs) => {
     const old = (id: string) =>
       putOf('old', id, { timestampS: Math.floor((bench.clock.nowMs() + aheadMs) / 1000), data: bytes(id) });
-    void bench.gossip.writer.write('k', bytes('own'), 600);
+    void bench.gossip.calls.write('k', bytes('own'), 600);
     bench.clock.advance(10_000);
     bench.gossip.receive(old('theirs'));
     expect(text()).toBe('theirs');
     bench.clock.advance(10_000);
     bench.gossip.receive(stamped(0, 'ours'));
-    void bench.gossip.writer.write('k', bytes('own again'), 600);
+    void bench.gossip.calls.write('k', bytes('own again'), 600);
     expect(text()).toBe('own again');
   });
 

@@ -17,7 +17,7 @@ const ackOf = (to, message) =>
         reply: { ...answerOf(to, { ...message, type: 'PUT', key: '' }).reply, lacking: undefined },
       }
     : answerOf(to, message);
-const begin = (key = 'k', bytes = Buffer.from('value')) => bench.gossip.writer.write(key, bytes, 600);
+const begin = (key = 'k', bytes = Buffer.from('value')) => bench.gossip.calls.write(key, bytes, 600);
 /** Writes are sent after the current events have been handled. */
 const write = async (key) => {
   const written = begin(key);

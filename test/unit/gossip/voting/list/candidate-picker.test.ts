@@ -47,8 +47,8 @@ function choosing(peers, { isLeaving = false, protocol = PROTOCOL } = {}) {
   const choice = new CandidatePicker(clock, { self, members, voters: table }, client, voters);
   /** `names` has the instances of the wanted voters, and is `undefined` if the list stays. */
   const wanted = async (names) => {
-    const { seating, isLater } = await choice.wanted(listOf(names));
-    return { names: seating?.voters.map(({ instance }) => instance).join(''), isLater };
+    const { electors, isLater } = await choice.wanted(listOf(names));
+    return { names: electors?.voters.map(({ instance }) => instance).join(''), isLater };
   };
   return { clock, choice, members, table, wanted };
 }

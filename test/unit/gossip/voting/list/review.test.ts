@@ -26,8 +26,8 @@ test.each<[string, Partial<Review>, ReviewEvent, Partial<Review>, string]>([
   ['a start reviews at once', {}, { kind: 'started' }, { dueMs: 5000 }, ''],
   ['a stop cancels the timer', { dueMs: 5100 }, { kind: 'stopped' }, { dueMs: NEVER }, ''],
   ['a new list resets the turn and the backoff', { retries: 3, turnMs: 5400 }, { kind: 'listed' }, { dueMs: 5020, retries: 0, turnMs: undefined }, ''],
-  ['a member event resets only the backoff', { retries: 3, turnMs: 5400 }, { kind: 'members-changed' }, { dueMs: 5020, retries: 0 }, ''],
-  ['a burst of events does not delay the review', { dueMs: 5005 }, { kind: 'members-changed' }, {}, ''],
+  ['a member event resets only the backoff', { retries: 3, turnMs: 5400 }, { kind: 'changed' }, { dueMs: 5020, retries: 0 }, ''],
+  ['a burst of events does not delay the review', { dueMs: 5005 }, { kind: 'changed' }, {}, ''],
   ['a doubt keeps the backoff', { retries: 3, dueMs: 5800 }, { kind: 'doubted' }, { ...DOUBT, dueMs: 5020 }, ''],
 
   ['the timer starts a review', { dueMs: 5000 }, DUE, { ...REVIEWING, dueMs: NEVER }, 'review'],

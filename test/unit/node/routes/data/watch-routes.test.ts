@@ -21,7 +21,7 @@ function watching(budgets?) {
   };
   const tree = { transient: { watchParent } };
   const gossip = { repair: { shortfall: new Shortfall(ports) } };
-  const core = { clock: ports.clock, store, serving: { removals: { subscribe: () => undefined } }, tree, gossip };
+  const core = { clock: ports.clock, store, state: { removals: { subscribe: () => undefined } }, tree, gossip };
   const routes = new WatchRoutes(ports, 'self', core as unknown as Core, { trustProxy: false });
   const poll = (since?: number) => routes.poll({ prefixes: [''], canFailOver: false }, since, 1000, () => undefined);
   return { virtual, store, poll, parent };

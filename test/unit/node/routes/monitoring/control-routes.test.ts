@@ -51,7 +51,7 @@ describe('tree status', () => {
     await world.bench.clock.run(0);
     expect(treeStatus(world.tree)).toMatchObject({ role: 'transient', attachment: 'detached', parent: null });
     expect(treeTopology(world.tree)).toEqual({ role: 'transient', parent: null, children: [] });
-    void world.bench.gossip.writer.write('k', Buffer.from('x'), 600);
+    void world.bench.gossip.calls.write('k', Buffer.from('x'), 600);
     await world.bench.clock.run(0);
     expect(treeStatus(world.tree)).toMatchObject({ writes_waiting: 1 });
   });

@@ -2,7 +2,12 @@ import { describe, expect, test } from 'vitest';
 import type { Entry } from '../../../../src/gossip/basics/entry.js';
 import { compareKeys } from '../../../../src/gossip/basics/text.js';
 import { DELETED } from '../../../../src/gossip/basics/version.js';
-import { type Listing, type Lookup, Lookups, MAX_PENDING_LOOKUPS } from '../../../../src/gossip/replication/lookups.js';
+import { AttachedBackend } from '../../../../src/gossip/calls/attached-backend.js';
+import { type Listing, type Lookup, Lookups, MAX_PENDING_LOOKUPS } from '../../../../src/gossip/calls/lookups.js';
+import { MemberBackend } from '../../../../src/gossip/calls/member-backend.js';
+import { MemberLookups } from '../../../../src/gossip/replication/member-lookups.js';
+import type { NodeState } from '../../../../src/gossip/state/node-state.js';
+import { STARTING_NODE } from '../../../../src/gossip/state/state-events.js';
 import { MemoryStore } from '../../../../src/node/store/memory-store.js';
 import { entry } from '../../../support/entries.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from '../../../support/ports.js';
@@ -40,7 +45,7 @@ class Bench {
     { clock: this.clock, metrics: this.metrics, log: new RecordingLog() },
     { maxBytes: 0 },
   );
-  readonly shortfall: { isOpen: boolean; isOutdated: () => boolean };
+  readonly state: { now: NodeState };
   readonly lookups: Lookups;
   /** The ids of the members that were asked, in order. */
   asked = '';
@@ -56,24 +61,25 @@ class Bench {
       await clock.sleep(timeoutMs);
       return { kind: 'timeout' };
     };
-    this.shortfall = { isOpen: isFull, isOutdated: () => setup.isOutdated === true };
-    const parts = {
-      client: { ask },
-      repair: { hasCaughtUp, shortfall: this.shortfall },
-      formation: { isSettled },
-      voters: { awaitsMajority: setup.awaitsMajority, cover: setup.cover },
-      quorums: { readsAskVoters: true },
-      uplink: () => setup.parent,
-      isUnreachable: () => setup.isUnreachable === true,
+    const state = {
+      now: {
+        ...STARTING_NODE,
+        role: setup.parent ? 'attached' : 'member',
+        cluster: isSettled ? 'member' : 'seeking',
+        address: setup.isUnreachable ? 'unreachable' : 'works',
+        majority: setup.awaitsMajority ? 'lost' : 'held',
+        list: 'known',
+        hasCaughtUp,
+        hasMissedWrites: isFull,
+      },
     };
-    this.lookups = new Lookups(
-      { clock, metrics, store, rng: new SeededRng(1) } as never,
-      {
-        members,
-        voters: { list: { voters: [1, 2, 3] }, nodesOf: () => (setup.hasUnmetVoter ? [undefined] : []) },
-      } as never,
-      parts as never,
-    );
+    const ports = { clock, metrics, store, rng: new SeededRng(1) };
+    const voters = { list: { voters: [1, 2, 3] }, nodesOf: () => (setup.hasUnmetVoter ? [undefined] : []) };
+    const parts = { client: { ask }, voters: { cover: setup.cover }, quorums: { readsAskVoters: true } };
+    const lookups = new MemberLookups(ports, { members, voters, state }, parts);
+    const backend = setup.parent ? new AttachedBackend(ports, setup.parent) : new MemberBackend({ state, lookups });
+    this.state = state;
+    this.lookups = new Lookups(ports, state, { isOutdated: () => setup.isOutdated === true }, { backend });
     clock.advance(uptimeMs);
     for (const each of stored) store.put(each);
   }
@@ -110,24 +116,6 @@ const full = (reply: object = {}): Peer => ({ reply: { ...reply, mayLack: true }
 /** Makes a member suspect, so that it is asked last. */
 const last = (peer: Peer): Peer => ({ ...peer, state: 'suspect' });
 const SILENT: Peer = {};
-
-test.each<[string, Setup, boolean]>([
-  ['a member with room', { isFull: false }, true],
-  ['a full member', {}, false],
-  ['a member that is catching up', { isFull: false, hasCaughtUp: false }, false],
-  ['a member that has never had a majority', { isFull: false, awaitsMajority: true }, false],
-  ['a member that peers cannot reach', { isFull: false, isUnreachable: true }, false],
-  ['an attached node with room', { isFull: false, hasCaughtUp: false, parent: {} }, true],
-  [
-    'a node that has just reattached',
-    { isFull: false, parent: { isBehindParent: true, hasNobodyToAsk: false } },
-    false,
-  ],
-  ['a full attached node', { parent: { hasNobodyToAsk: false } }, false],
-  ['a full node below an older parent', { parent: { hasNobodyToAsk: true } }, true],
-])('whether %s is sure', (_, setup, isSure) => {
-  expect(new Bench(setup).lookups.isSure).toBe(isSure);
-});
 
 describe('find', () => {
   const parent = (outcome: object): Setup => ({ parent: { read: () => Promise.resolve(outcome) }, peers: [sure()] });
@@ -211,7 +199,7 @@ describe('find', () => {
     [5100, 'unsure'],
   ])('if a starting node becomes sure after %i ms, the key is %s', async (ms, outcome) => {
     const bench = new Bench({ uptimeMs: 0, isSettled: false });
-    bench.clock.setTimer(ms, () => Object.assign(bench.shortfall, { isOpen: false }));
+    bench.clock.setTimer(ms, () => Object.assign(bench.state.now, { hasMissedWrites: false }));
     expect(await bench.find()).toBe(outcome);
   });
 

@@ -5,7 +5,7 @@ import {
   type FormationState,
   formationTransition,
   isSettled,
-} from '../../../../src/gossip/formation/state.js';
+} from '../../../../src/gossip/state/formation-states.js';
 
 const STARTING = { arrived: 'member, settle', started: 'provisional, settle', undialable: 'unattached, attach' };
 

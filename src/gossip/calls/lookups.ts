@@ -1,0 +1,157 @@
+import type { Entry } from '../basics/entry.js';
+import { compareKeys } from '../basics/text.js';
+import { compareVersions, isDeletion } from '../basics/version.js';
+import type { GossipPorts } from '../ports/gossip-ports.js';
+import { countersBy } from '../ports/ports.js';
+import type { KeyPage } from '../ports/store.js';
+import type { NewestCopy, PageQuery } from '../replication/member-lookups.js';
+import { ownKeys } from '../replication/member-lookups.js';
+import type { Shortfall } from '../replication/repair/shortfall.js';
+import { maySayAbsent } from '../state/node-state.js';
+import type { OwnState } from '../state/own-state.js';
+import type { Backend, HasBackend } from './backend.js';
+
+/** Maximum number of concurrent lookups. */
+export const MAX_PENDING_LOOKUPS = 1000;
+/** For this long after the start, a lookup waits for the node to find its cluster. A lone node needs 3 s for that. */
+const STARTING_MS = 5000;
+const AGAIN_MS = 50;
+
+/** This node may lack values, and no other node could answer for it. */
+export interface Unsure {
+  readonly kind: 'unsure';
+  readonly why: string;
+}
+
+export type Lookup = { readonly kind: 'found'; readonly entry: Entry } | { readonly kind: 'absent' } | Unsure;
+
+export type Listing = ({ readonly kind: 'listed' } & KeyPage) | Unsure;
+
+const ABSENT: Lookup = { kind: 'absent' };
+const OVERLOADED: Unsure = { kind: 'unsure', why: 'too many reads are waiting for other nodes' };
+
+/**
+ * Answers plain reads and listings for a node that may lack values, because it is catching up, full or unreachable.
+ * It merges the backend's answer with the store, but doesn't store it: repair does that, within its limits.
+ */
+export class Lookups {
+  readonly #ports: GossipPorts;
+  readonly #state: OwnState;
+  readonly #shortfall: Shortfall;
+  readonly #node: HasBackend;
+  readonly #startedMs: number;
+  readonly #outcomes;
+  #pending = 0;
+
+  constructor(ports: GossipPorts, state: OwnState, shortfall: Shortfall, node: HasBackend) {
+    this.#ports = ports;
+    this.#state = state;
+    this.#shortfall = shortfall;
+    this.#node = node;
+    this.#startedMs = ports.clock.monotonicMs();
+    this.#outcomes = countersBy(ports.metrics, {
+      name: 'repram_lookups_total',
+      help: 'Plain reads and pages of listings for which this node asked others because it may lack values, by outcome.',
+      label: 'outcome',
+      values: ['found', 'absent', 'listed', 'unsure', 'overloaded'],
+    });
+  }
+
+  /** See `maySayAbsent`. */
+  get isSure(): boolean {
+    return maySayAbsent(this.#state.now);
+  }
+
+  /** Whether to answer a read with what the store has returned for the key. Otherwise, call `find`. */
+  trusts(key: string, stored: Entry | undefined): boolean {
+    return stored === undefined ? this.isSure : !this.#shortfall.isOutdated(key);
+  }
+
+  /** Returns the key's value from the store, or from another node if this one can't trust its store. Never rejects. */
+  async find(key: string): Promise<Lookup> {
+    const outcome = await this.findCurrent(key);
+    // An outdated value is better than none.
+    const entry = outcome.kind === 'unsure' ? this.#ports.store.get(key) : undefined;
+    return entry ? lookupOf(entry) : outcome;
+  }
+
+  /** Like `find`, but doesn't fall back to an outdated value, which a waiting client would mistake for a change. */
+  findCurrent(key: string): Promise<Lookup> {
+    const { store } = this.#ports;
+    const own = (): Lookup | undefined => {
+      const entry = store.get(key);
+      return this.trusts(key, entry) ? lookupOf(entry) : undefined;
+    };
+    return this.#run(own, async (backend) => {
+      const newest = await backend.find(key);
+      return newest === 'overloaded' ? OVERLOADED : newest && this.#newerOf(key, newest);
+    });
+  }
+
+  /** Returns one page of the enclave's keys. Never rejects. */
+  keys(query: PageQuery): Promise<Listing> {
+    const own = (): Listing | undefined =>
+      this.isSure ? { kind: 'listed', ...ownKeys(this.#ports.store, query) } : undefined;
+    return this.#run(own, async (backend) => {
+      const pages = await backend.keys(query);
+      return pages && this.#withoutDeleted(joined([...pages, ownKeys(this.#ports.store, query)], query.limit));
+    });
+  }
+
+  /** @param ask resolves with `undefined` if the other nodes couldn't tell */
+  async #run<Outcome extends Lookup | Listing>(
+    own: () => Outcome | undefined,
+    ask: (backend: Backend) => Promise<Outcome | undefined>,
+  ): Promise<Outcome | Unsure> {
+    const { clock } = this.#ports;
+    const known = own();
+    if (known !== undefined) return known;
+    if (this.#pending >= MAX_PENDING_LOOKUPS) {
+      this.#outcomes.overloaded.inc();
+      return OVERLOADED;
+    }
+    this.#pending++;
+    let outcome = await ask(this.#node.backend);
+    while (outcome === undefined && clock.monotonicMs() - this.#startedMs < STARTING_MS) {
+      await clock.sleep(AGAIN_MS);
+      outcome = own() ?? (await ask(this.#node.backend));
+    }
+    this.#pending--;
+    const result: Outcome | Unsure = outcome ?? own() ?? { kind: 'unsure', why: this.#node.backend.whyUnsure };
+    this.#outcomes[result.kind].inc();
+    return result;
+  }
+
+  /** A write may have arrived while this node was asking. */
+  #newerOf(key: string, { version, entry: found }: NewestCopy): Lookup {
+    const { store, clock } = this.#ports;
+    const known = store.lastVersion(key);
+    const isNewer = version !== undefined && (known === undefined || compareVersions(version, known) > 0);
+    const entry = isNewer ? found : store.get(key);
+    return entry && !isDeletion(entry.version) && clock.nowMs() < entry.expiresAtMs ? { kind: 'found', entry } : ABSENT;
+  }
+
+  /** Another node may still list a key that this node has just deleted. */
+  async #withoutDeleted({ keys, nextCursor }: KeyPage): Promise<Listing> {
+    const { store } = this.#ports;
+    const kept: string[] = [];
+    for (const key of keys) {
+      const isDoubtful = store.lastVersion(key) !== undefined && store.get(key) === undefined;
+      if (!isDoubtful || (await this.find(key)).kind !== 'absent') kept.push(key);
+    }
+    return { kind: 'listed', keys: kept, ...(nextCursor !== undefined && { nextCursor }) };
+  }
+}
+
+function lookupOf(entry: Entry | undefined): Lookup {
+  return entry ? { kind: 'found', entry } : ABSENT;
+}
+
+/** Merges pages that start at the same cursor. The result ends where the shortest page ends. */
+function joined(pages: readonly KeyPage[], limit: number): KeyPage {
+  const [end] = pages.flatMap(({ nextCursor }) => nextCursor ?? []).sort(compareKeys);
+  const all = [...new Set(pages.flatMap(({ keys }) => keys))].sort(compareKeys);
+  const keys = end === undefined ? all : all.filter((key) => compareKeys(key, end) <= 0);
+  const nextCursor = keys.length > limit ? keys[limit - 1] : end;
+  return { keys: keys.slice(0, limit), ...(nextCursor !== undefined && { nextCursor }) };
+}

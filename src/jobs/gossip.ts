@@ -1,0 +1,16 @@
+import type { Gossip } from '../gossip/gossip.js';
+
+/** All that counters and queues may use of the gossip layer. */
+export type JobsGossip = Pick<
+  Gossip,
+  | 'calls'
+  | 'conditional'
+  | 'members'
+  | 'polls'
+  | 'repair'
+  | 'replica'
+  | 'replicaClient'
+  | 'state'
+  | 'voterTable'
+  | 'writer'
+>;

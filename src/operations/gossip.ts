@@ -1,0 +1,25 @@
+import type { Gossip } from '../gossip/gossip.js';
+
+/** All that operations may use of the gossip layer. */
+export type OperationsGossip = Pick<
+  Gossip,
+  | 'become'
+  | 'disconnect'
+  | 'formation'
+  | 'joiner'
+  | 'makeRemovalFinal'
+  | 'members'
+  | 'notices'
+  | 'older'
+  | 'onConsent'
+  | 'onMigration'
+  | 'operations'
+  | 'presence'
+  | 'quorums'
+  | 'remove'
+  | 'repair'
+  | 'state'
+  | 'voterTable'
+  | 'voters'
+  | 'writer'
+>;

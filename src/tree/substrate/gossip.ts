@@ -1,0 +1,19 @@
+import type { Gossip } from '../../gossip/gossip.js';
+
+/** All that a parent may use of the gossip layer. */
+export type ParentGossip = Pick<
+  Gossip,
+  | 'calls'
+  | 'filter'
+  | 'formation'
+  | 'members'
+  | 'otherClusters'
+  | 'proxyWriter'
+  | 'quorums'
+  | 'receiver'
+  | 'replica'
+  | 'rooms'
+  | 'silent'
+  | 'volunteers'
+  | 'voterTable'
+>;
