@@ -3,7 +3,6 @@ import { writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import autocannon from 'autocannon';
 import { concurrently } from '../scripts/lib/concurrently.js';
 import { percentile } from '../scripts/lib/figures.js';
 import { withFolder } from '../scripts/lib/folder.js';
@@ -81,6 +80,8 @@ export function put(agent: Agent | undefined, url: URL, value: Uint8Array = VALU
 export const autocannonGenerator: Generator = {
   name: 'autocannon',
   async run(load: Load): Promise<LoadResult> {
+    // Unit tests import this file, and run without the benchmarks' packages.
+    const { default: autocannon } = await import('autocannon');
     const { cluster, workload, connections, seconds } = load;
     const { method, hasNewKeys } = WORKLOADS[workload];
     const keys = keysFor(load);

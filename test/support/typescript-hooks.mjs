@@ -15,6 +15,8 @@ export function resolve(specifier, context, next) {
 }
 
 export function load(url, context, next) {
+  // A fresh clone lacks these packages, but CI has installed them by the time it runs the tests.
+  if (url.includes('/bench/node_modules/')) throw new Error(`a test must not need a package of the benchmarks: ${url}`);
   if (!isTypeScript(url)) return next(url, context);
   const path = fileURLToPath(url);
   const { code, map, errors } = transformSync(path, readFileSync(path, 'utf8'), {

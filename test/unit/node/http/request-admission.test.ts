@@ -171,7 +171,11 @@ describe('admission', () => {
 
   test('rate-limits upgrades per address, and allows them while draining', () => {
     const [clock, metrics] = [new VirtualClock(), new ReadableMetrics()];
-    const gate = new RequestAdmission({ clock, metrics }, { rateLimit: 2, trustProxy: false }, { isDraining: true });
+    const gate = new RequestAdmission(
+      { clock, metrics },
+      { rateLimit: 2, trustProxy: false },
+      { now: { isDraining: true } },
+    );
     const ask = (address: string) => gate.refusalOfUpgrade(from(address));
     expect([1, 2, 3, 4].map(() => ask('10.0.0.1'))).toEqual([undefined, undefined, undefined, undefined]);
     expect(ask('10.0.0.1')).toMatch(/^HTTP\/1\.1 429 Too Many Requests\r\n.*\r\nRetry-After: 1\r\n/s);
