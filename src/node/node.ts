@@ -434,15 +434,18 @@ function run(config: NodeConfig, node: NodeParts, { tokensPollMs }: Replaced): R
   }
   log.info('node started', { url, enclave: self.enclave, network: config.network, peers: config.peers.length });
   const firstRefresh = omega?.start();
-  const isTransient = config.inbound === 'false';
-  if (config.network === 'public' && !isTransient && !node.formation.hasSeeds)
-    log.info('no seeds or root list are configured, so this node joins nothing; to join a cluster, set --peers HOST');
   const joinThroughSeeds = async (): Promise<void> => {
+    if (config.network === 'public' && !node.formation.hasSeeds)
+      log.info('no seeds or root list are configured, so this node joins nothing; to join a cluster, set --peers HOST');
     await firstRefresh;
     await within(clock, search.start(), config.recoveryIntervalMs);
   };
-  const joined = isTransient ? tree.attached : joinThroughSeeds();
-  if (isTransient) tree.becomeTransient();
+  const attach = (): Promise<void> => {
+    tree.becomeTransient();
+    return tree.attached;
+  };
+  const isTransient = config.inbound === 'false';
+  const joined = isTransient ? attach() : joinThroughSeeds();
   healer?.start();
   node.autoRemoval.start();
   const refused = refusal(config, omega, firstRefresh);

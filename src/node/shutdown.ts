@@ -3,7 +3,6 @@ import type { Gossip } from '../gossip/gossip.js';
 import type { Clock, Log } from '../gossip/ports/ports.js';
 import type { HandOver } from '../gossip/replication/repair/hand-over.js';
 import type { OperationStep } from '../gossip/wire/message.js';
-import type { Substrate } from '../tree/substrate/substrate.js';
 import type { TreeManager } from '../tree/tree-manager.js';
 import { counted } from './text.js';
 
@@ -189,7 +188,7 @@ async function leaveVoters(
 }
 
 /** Starts tracking the current children. The returned function reports how many have moved to another parent. */
-function followChildren({ role, substrate }: { role: string; substrate: Substrate }): () => StepEnd {
+function followChildren({ substrate }: TreeManager): () => StepEnd {
   const attached = substrate.children.length;
   const moved: string[] = [];
   substrate.subscribe(({ kind, child, cause }) => {
@@ -198,12 +197,7 @@ function followChildren({ role, substrate }: { role: string; substrate: Substrat
     if (kind === 'detached' && cause === 'goodbye') moved.push(child.id);
   });
   return () => {
-    if (attached === 0) {
-      return {
-        state: 'skipped',
-        detail: role === 'transient' ? 'an attached node has no children' : 'no attached nodes',
-      };
-    }
+    if (attached === 0) return { state: 'skipped', detail: 'no attached nodes' };
     const names = moved.length > 0 ? `: ${listed(moved, MAX_NAMES)}` : '';
     const detail = `${moved.length} of ${attached} moved to another node${names}`;
     if (moved.length >= attached) return { state: 'done', detail };

@@ -184,6 +184,22 @@ test('a manager that is killed after the cutover gets its new slot back on resta
   expect(managers.starts).toEqual([]);
 });
 
+test('a replaced node that has stood in for its dead target stays when the target returns', async () => {
+  seats.get('d').reached = (point) => {
+    if (point === 'after effect AddLearner') world.after(0, () => world.kill(nodeOf('c')));
+  };
+  await begin('c', 'd');
+  await world.run(MINUTE_MS);
+  expect(operationAt('a').state).toBe('done');
+  world.kill(nodeOf('d'));
+  for (const id of ['c', 'd']) {
+    await world.run(MINUTE_MS);
+    start(id);
+  }
+  await world.run(MINUTE_MS);
+  expect(live()).toBe('a,b,c,d');
+});
+
 test('the source takes its role back if the target never returns', async () => {
   const point = 'after effect LeadershipTransfer';
   seats.get('d').reached = (reached) => {

@@ -165,12 +165,9 @@ export class AddressWatch {
 
   async #look(): Promise<void> {
     if (this.#isLooking || this.#peers.state.now.isDraining) return;
-    const { reachability } = this.#parts;
-    const isAttached = this.#peers.state.now.role === 'attached';
-    if (isAttached && !reachability.isUndialable) return this.stop();
     this.#isLooking = true;
     this.#readInterfaces();
-    await (isAttached ? this.#lookAsAttached() : this.#lookAsMember());
+    await (this.#peers.state.now.role === 'attached' ? this.#lookAsAttached() : this.#lookAsMember());
     this.#isLooking = false;
   }
 
@@ -228,7 +225,9 @@ export class AddressWatch {
   }
 
   async #lookAsAttached(): Promise<void> {
-    const { formation, check } = this.#parts;
+    const { formation, check, reachability } = this.#parts;
+    // With `--inbound false`, the node stays attached.
+    if (!reachability.isUndialable) return this.stop();
     const { signal } = this.#running;
     const isCutOff = this.#peers.state.now.majority === 'lost';
     const { parentAt, checkers = [] } = formation.attachment() ?? {};

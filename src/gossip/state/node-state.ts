@@ -4,7 +4,7 @@
 //
 // 1. C is `seeking`. It serves clients, but isn't ready, and asks A or B before it says 404.
 // 2. A admits C, so C is a `member`. Its copy of a new write counts, but it lacks the older values.
-// 3. C has copied from A and B, so `hasCaughtUp` is true. The list still names its old process, so `isVoteDue` is too.
+// 3. C has copied from A and B, which sets `hasCaughtUp`. The list still names its old process, so its vote is due.
 // 4. The next list names C, and C learns the past decisions. Now it votes, is ready, and says 404 by itself.
 // 5. C fills up and misses a write. It stays ready, but asks before it says 404 until repair has closed the gap.
 // 6. A and B die. C stays ready, because `hasJoined` never resets. Otherwise no node would be left to serve reads.
@@ -45,7 +45,10 @@ export interface NodeState {
   readonly lacksRoom: boolean;
   /** It was full or unreachable, and repair hasn't closed the gap yet. */
   readonly hasMissedWrites: boolean;
-  /** `ahead` until it has copied from its new parent. An older node or another enclave's member is `unaskable`. */
+  /**
+   * The parent is `ahead` until this node has copied from it, and `unaskable` if it is an older node or in another
+   * enclave. `undefined` if there is no parent, or this node is in sync with it.
+   */
   readonly parent: 'ahead' | 'unaskable' | undefined;
 
   // Its vote.
@@ -57,7 +60,7 @@ export interface NodeState {
   readonly isVoter: boolean;
   /** As a voter, it had no room for some values of earlier lists. */
   readonly lacksEarlierValues: boolean;
-  /** It has once had a majority while no vote was due. */
+  /** Set for good when it first reaches a majority, and either has its vote or isn't meant to get one. */
   readonly hasJoined: boolean;
 }
 
@@ -107,7 +110,10 @@ export function whyNotReady(state: NodeState): readonly UnreadyReason[] {
   return reasons.filter((reason) => reason !== false);
 }
 
-/** 5. May it say 404 for a key that its store lacks? Unlike readiness, this ends whenever it may have missed a write. */
+/**
+ * 5. May it say 404 for a key that its store lacks? Unlike readiness, this ends whenever the node was full. A member
+ * that merely loses its majority still says 404, because a plain read may be stale.
+ */
 export function maySayAbsent(state: NodeState): boolean {
   if (state.role === 'attached') {
     // Asking a parent that is cut off would only fail the read.

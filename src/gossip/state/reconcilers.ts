@@ -3,10 +3,11 @@ import type { Log } from '../ports/ports.js';
 
 /**
  * Wakes the parts of a node that keep something in step with its state, as Kubernetes does with its controllers. A
- * reconciler isn't told what has changed. It compares what is with what should be, so it can't miss a kind of event.
+ * reconciler isn't told what has changed. It compares what is with what should be.
  *
  * Any change of this node's state, the members, the voter list or the operations wakes them all. An idle node has no
- * such changes. If time alone can call for action, the reconciler sets its own timer.
+ * such changes. If a reconciler reads anything else, the code that changes it must call `wake`. If time alone can call
+ * for action, the reconciler sets its own timer.
  */
 export class Reconcilers {
   readonly #log: Log;

@@ -10,6 +10,7 @@ import {
 import { lostMembers, ownFacts } from '../../operations/operations.js';
 import { type RejectionReport, rejectionReport } from '../../operations/rejected-files.js';
 import { type TokenGaps, tokenGaps } from '../../operations/token-gaps.js';
+import type { Candidate } from '../../tree/frame.js';
 import type { Scope } from '../config/scope.js';
 import type { Core } from '../core.js';
 import { type Loss, latestLoss } from './loss.js';
@@ -21,6 +22,8 @@ import { reportFor } from './usage.js';
 export interface ClusterView {
   /** The other nodes, sorted by id. Includes dead nodes that only other nodes know about. Empty on a transient. */
   readonly members: readonly Member[];
+  /** A transient's possible parents, sorted by id. Empty on a member. */
+  readonly candidates: readonly Candidate[];
   /** This node, followed by `members`. */
   readonly facts: readonly NodeFacts[];
   readonly assessment: Assessment;
@@ -53,6 +56,7 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
     };
     return {
       members: [],
+      candidates: tree.transient.members.toSorted(byId),
       facts: [own],
       assessment: assess([own], gossip.replication, attachment),
       ...noticesOf([own, ...known]),
@@ -73,7 +77,7 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
     };
   });
   const facts = withVoters([{ ...own, answer: { ...answer, voters: gossip.voters.report } }, ...others], gossip);
-  return { members, facts, assessment: assess(facts, gossip.replication), ...noticesOf(facts) };
+  return { members, candidates: [], facts, assessment: assess(facts, gossip.replication), ...noticesOf(facts) };
 }
 
 function noticesOf(nodes: readonly NodeFacts[]): Pick<ClusterView, 'loss' | 'rejected' | 'tokenGaps'> {

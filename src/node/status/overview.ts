@@ -13,7 +13,7 @@ import { callTotals } from '../routes/calls/call-counts.js';
 import { statsJson } from '../routes/calls/job-answers.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { VERSION } from '../version.js';
-import { askOthers, byId, viewFor } from './cluster-view.js';
+import { askOthers, viewFor } from './cluster-view.js';
 import type { Overview, OverviewNode } from './overview-json.js';
 import { MAX_QUEUES } from './queue-gauges.js';
 import { readinessOf } from './readiness.js';
@@ -48,8 +48,11 @@ export class ClusterOverview {
     const { config, self, core } = this.#parts;
     const { role, transient } = core.tree;
     askOthers(core, this.#survey);
-    const { members, facts, assessment, loss, rejected } = viewFor(scope, core, this.#survey);
-    const others = role === 'substrate' ? members.map((member) => this.#memberNode(member)) : this.#candidates();
+    const { members, candidates, facts, assessment, loss, rejected } = viewFor(scope, core, this.#survey);
+    const others = [
+      ...members.map((member) => this.#memberNode(member)),
+      ...candidates.map((candidate) => this.#candidateNode(candidate)),
+    ];
     return {
       node_id: self.id,
       version: VERSION,
@@ -135,15 +138,7 @@ export class ClusterOverview {
     };
   }
 
-  /**
-   * Lists a transient's possible parents. A transient sends no probes, so each candidate is shown as alive unless it
-   * fails to answer our status polls (see `Survey`).
-   */
-  #candidates(): readonly OverviewNode[] {
-    const candidates = [...this.#parts.core.tree.transient.members].sort(byId);
-    return candidates.map((candidate) => this.#candidateNode(candidate));
-  }
-
+  /** A transient sends no probes, so it shows a possible parent as alive unless that fails to answer its `Survey`. */
   #candidateNode({ id, address, httpPort, enclave }: Candidate): OverviewNode {
     const state = this.#survey.isSilent(id) ? 'suspect' : 'alive';
     const word = ownWord(this.#survey.answerOf(id));

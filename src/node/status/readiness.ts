@@ -33,7 +33,7 @@ export interface ReadinessReport {
 export function readinessOf(core: DataPlane): ReadinessReport {
   const reasons = whyNotReady(core.state.now);
   const own = ownChecks(core, reasons);
-  return reportOf(reasons.includes('no-majority') ? [...own, NO_MAJORITY] : own);
+  return reportOf(reasons.length === 0, reasons.includes('no-majority') ? [...own, NO_MAJORITY] : own);
 }
 
 type Reasons = readonly UnreadyReason[];
@@ -59,16 +59,18 @@ const CHECKS_BY_ROLE = {
  * the whole cluster, and healing must not wait for it.
  */
 export function waitingOf(core: DataPlane): { readonly waiting?: string } {
-  const { failed } = reportOf(ownChecks(core, whyNotReady(core.state.now)));
+  const failed = failuresIn(ownChecks(core, whyNotReady(core.state.now)));
   return failed.length === 0 ? {} : { waiting: failed.join('; ') };
 }
 
-export function reportOf(checks: readonly ReadinessCheck[]): ReadinessReport {
-  const ready = checks.every((check) => check.ok);
+function failuresIn(checks: readonly ReadinessCheck[]): readonly string[] {
+  return checks.filter((check) => !check.ok).map(({ detail }) => detail);
+}
+
+function reportOf(ready: boolean, checks: readonly ReadinessCheck[]): ReadinessReport {
   const summary = ready ? 'ready' : 'not ready';
   const lines = checks.map(({ ok, name, detail }) => `[${ok ? '+' : '-'}] ${name}: ${detail}`);
-  const failed = checks.filter((check) => !check.ok).map(({ detail }) => detail);
-  return { ready, summary, text: `${[...lines, summary].join('\n')}\n`, failed };
+  return { ready, summary, text: `${[...lines, summary].join('\n')}\n`, failed: failuresIn(checks) };
 }
 
 function servingCheck({ state }: DataPlane): ReadinessCheck {

@@ -1,5 +1,6 @@
 import type { z } from 'zod';
 import { isLive } from '../../gossip/peers/member.js';
+import type { NodeState } from '../../gossip/state/node-state.js';
 import type { OmegaStatus } from '../../omega/refresher.js';
 import { ASSESSMENT_STATES, enclavesOf, type NodeFacts, votersIn } from '../../operations/assessment.js';
 import { rejectionReport } from '../../operations/rejected-files.js';
@@ -29,6 +30,8 @@ export interface StatusSource {
 interface StatusField<Schema extends z.ZodType> {
   /** Shown in the OpenAPI description. */
   readonly description?: string;
+  /** Set if only nodes with this role send the field. */
+  readonly role?: NodeState['role'];
   /** A function, so that a node can report its status without loading zod. */
   readonly schema: (from: typeof parts) => Schema;
   /** `undefined` omits the field. */
@@ -111,10 +114,10 @@ export const STATUS_FIELDS = {
     },
   }),
   members: field({
+    role: 'member',
     description: 'Number of other nodes that this node knows.',
     schema: ({ object, whole }) => object({ up: whole, down: whole }),
-    value: ({ core: { gossip, tree }, view }) => {
-      if (tree.role === 'transient') return undefined;
+    value: ({ core: { gossip }, view }) => {
       if (view === undefined) return { up: gossip.members.live().length, down: gossip.members.dead().length };
       // The view includes dead nodes that only other nodes know about.
       const dead = view.members.filter(({ state }) => state === 'dead');
@@ -123,13 +126,12 @@ export const STATUS_FIELDS = {
   }),
   /** A write returns 201 if `live` is at least `needed`. Transients omit this field. */
   quorum: field({
+    role: 'member',
     description:
       'The number of copies a write needs, and the number of live replicas (of live voters, if those are too few).',
     schema: ({ object, whole }) => object({ needed: whole, live: whole }),
     value: ({ core, view }) => {
-      const { gossip, tree } = core;
-      if (tree.role === 'transient') return undefined;
-      const [own] = enclavesOf(factsOf(core, view), gossip.replication);
+      const [own] = enclavesOf(factsOf(core, view), core.gossip.replication);
       return own && { needed: own.quorum, live: own.live };
     },
   }),
@@ -140,6 +142,7 @@ export const STATUS_FIELDS = {
     value: ({ core, view }) => votersOf(factsOf(core, view)),
   }),
   roots: field({
+    role: 'member',
     description: 'The roots of a public network. Absent without a root list, and on an attached node.',
     schema: ({ object, list, text, whole, flag }) =>
       object({
@@ -149,7 +152,7 @@ export const STATUS_FIELDS = {
       }),
     value: ({ core, view }) => {
       const { list, includesSelf } = core.gossip.members.roots;
-      if (list === undefined || core.tree.role === 'transient') return undefined;
+      if (list === undefined) return undefined;
       const up = factsOf(core, view).filter(({ isRoot, state }) => isRoot && state === 'alive');
       return { total: list.roots.length, up: up.map(({ id }) => id).sort(), self: includesSelf };
     },
@@ -234,47 +237,51 @@ export const STATUS_FIELDS = {
     value: ({ core }) => core.tree.role,
   }),
   children: field({
+    role: 'member',
     description: 'Number of nodes attached to this node.',
     schema: ({ whole }) => whole,
-    value: ({ core }) => asSubstrate(core)?.children.length,
+    value: ({ core }) => core.tree.substrate.children.length,
   }),
   room: field({
+    role: 'member',
     description: 'Number of additional nodes that can attach.',
     schema: ({ whole }) => whole,
-    value: ({ core }) => asSubstrate(core)?.room,
+    value: ({ core }) => core.tree.substrate.room,
   }),
   /** Whether this transient is attached. */
   attachment: field({
+    role: 'attached',
     schema: ({ text }) => text,
-    value: ({ core }) => asTransient(core)?.state,
+    value: ({ core }) => core.tree.transient.status.state,
   }),
   parent: field({
+    role: 'attached',
     description: 'The node that this one is attached to.',
     schema: ({ parent }) => parent.nullable(),
-    value: ({ core }) => {
-      const status = asTransient(core);
-      return status && parentJson(status);
-    },
+    value: ({ core }) => parentJson(core.tree.transient.status),
   }),
   parent_cut_off: field({
+    role: 'attached',
     description: 'True while the parent cannot reach a majority of the enclave.',
     schema: ({ flag }) => flag,
-    value: ({ core }) => asTransient(core)?.isParentCutOff || undefined,
+    value: ({ core }) => core.tree.transient.status.isParentCutOff || undefined,
   }),
   /** How often this transient has changed parents, by cause. `last` describes the most recent change. */
   reattachments: field({
+    role: 'attached',
     schema: ({ anyObject }) => anyObject,
     value: ({ core }) => {
-      const { counts, last } = asTransient(core)?.reattachments ?? {};
+      const { counts, last } = core.tree.transient.status.reattachments;
       if (last === undefined) return counts;
       const { cause, durationMs, atMs } = last;
       return { ...counts, last: { cause, duration_ms: Math.round(durationMs), at: new Date(atMs).toISOString() } };
     },
   }),
   writes_waiting: field({
+    role: 'attached',
     description: 'Number of writes on this node that are not yet known to have reached a quorum.',
     schema: ({ whole }) => whole,
-    value: ({ core }) => asTransient(core)?.outbox.writes,
+    value: ({ core }) => core.tree.transient.status.outbox.writes,
   }),
   zone: field({
     description: "The node's zone, if it has one.",
@@ -291,7 +298,9 @@ export const STATUS_FIELDS = {
 
 /** Computes every field in `STATUS_FIELDS`. */
 export function statusOf(source: StatusSource): Readonly<Record<string, unknown>> {
-  return Object.fromEntries(Object.entries(STATUS_FIELDS).map(([name, { value }]) => [name, value(source)]));
+  const own = source.core.state.now.role;
+  const fields = Object.entries(STATUS_FIELDS).filter(([, { role = own }]) => role === own);
+  return Object.fromEntries(fields.map(([name, { value }]) => [name, value(source)]));
 }
 
 function factsOf(core: Core, view: ClusterView | undefined): readonly NodeFacts[] {
@@ -310,14 +319,6 @@ export function storageOf({ held, maxBytes }: Core['store']): Infer<typeof parts
 
 export function parentJson({ parent }: TransientStatus): Infer<typeof parts.parent> | null {
   return parent === undefined ? null : { id: parent.id, address: parent.address, http_port: parent.httpPort };
-}
-
-function asSubstrate({ tree }: Core): Core['tree']['substrate'] | undefined {
-  return tree.role === 'substrate' ? tree.substrate : undefined;
-}
-
-function asTransient({ tree }: Core): TransientStatus | undefined {
-  return tree.role === 'transient' ? tree.transient.status : undefined;
 }
 
 /** Formats `['a', 'b', 'c']` as "`a`, `b` or `c`.". */

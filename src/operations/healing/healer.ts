@@ -31,9 +31,9 @@ export interface HealerParts extends ProvisioningParts, FormerManagersParts {
 /**
  * Makes this node a manager. The node takes a slot in its group, and steps down if another node took that slot first.
  *
- * After every change, the healer checks the plan from `ClusterGroups`. It also does so on every tick, because the plan
- * has deadlines. If it is this node's turn to start a missing manager, the healer calls `Provisioning`. Some starts
- * first need the consent of a majority.
+ * The healer checks the plan from `ClusterGroups` after a change, unless a check is running. It also checks on every
+ * tick, because the plan has deadlines. If it is this node's turn to start a missing manager, the healer calls
+ * `Provisioning`. Some starts first need the consent of a majority.
  */
 export class Healer {
   readonly #parts: HealerParts;

@@ -31,6 +31,9 @@ const MAX_MIGRATIONS = 3;
  */
 const MAX_UNHEARD = 10_000;
 
+/** A replaced node that finds no running target within this time stays, because the operator now relies on it. */
+const FIND_TARGET_MS = 10_000;
+
 /** A migration request. */
 export interface MigrationWish {
   /** Id of the node to replace. */
@@ -77,6 +80,8 @@ export class Migrations {
   readonly #startedMs: number;
   #asTarget: MigrationTarget | undefined;
   #asSource: MigrationSource | undefined;
+  /** The completed migration that replaced this node, and the monotonic time at which this process heard of it. */
+  #replacement: { readonly id: string; readonly heardMs: number } | undefined;
 
   constructor(parts: Omit<MigrationParts, 'memory'> & { readonly memory: MigrationMemory | undefined }) {
     this.#parts = { ...parts, memory: parts.memory && new OwnRecord(parts.memory, parts) };
@@ -317,7 +322,7 @@ export class Migrations {
 
   /** Both nodes learn a migration's outcome from its operation, even if they were down at the time. */
   #reconcile(): void {
-    const { self } = this.#parts;
+    const { clock, self } = this.#parts;
     const [target, source] = [this.#asTarget, this.#asSource];
     if (target && this.get(target.record.id)?.state === 'failed') target.wasGivenUp();
     if (source && this.get(source.id)?.state === 'failed' && !source.isForward && !source.isOver) source.restore();
@@ -325,7 +330,10 @@ export class Migrations {
     const [latest] = this.all()
       .filter(({ state, by, target: replaced }) => state === 'done' && [by, replaced].includes(self.id))
       .sort((a, b) => b.beganMs - a.beganMs);
-    if (latest?.target === self.id) this.#wasReplaced(latest);
+    if (latest?.target !== self.id) return;
+    const nowMs = clock.monotonicMs();
+    if (this.#replacement?.id !== latest.id) this.#replacement = { id: latest.id, heardMs: nowMs };
+    if (nowMs - this.#replacement.heardMs <= FIND_TARGET_MS) this.#wasReplaced(latest);
   }
 
   /**

@@ -68,7 +68,7 @@ export class UpstreamRepair {
     return this.#antiEntropy.status;
   }
 
-  /** Starts the time limit for finding a parent to catch up with. */
+  /** A former member has a limited time to catch up with a parent. A new node waits for its first parent. */
   start(): void {
     this.#catchUp.start();
   }

@@ -187,6 +187,12 @@ export class AntiEntropy {
     if (!this.#isFruitless(id)) this.hurry(this.#wasDrawn ? id : undefined);
   }
 
+  /** Schedules a session if this node hasn't compared its data yet. A catch-up goes on at once, unless it is failing. */
+  lookForPartners(withinMs: number): void {
+    const { phase } = this;
+    if (phase !== 'settled') this.compareWithin(phase === 'catching-up' && this.#failures === 0 ? 0 : withinMs);
+  }
+
   /** Called when a partner is gone. */
   forget(id: string): void {
     this.#fruitless.delete(id);

@@ -116,7 +116,7 @@ export class Repair {
       () => (this.status.kind === 'equal' ? this.status.ageMs / 1000 : -1),
     );
     peers.members.subscribe((event) => this.#memberChanged(event));
-    peers.state.reconcilers.add(() => this.#reconcile());
+    peers.state.reconcilers.add(() => this.#antiEntropy.lookForPartners(SOON_MS));
   }
 
   get status(): RepairStatus {
@@ -246,12 +246,6 @@ export class Repair {
     this.#catchUp.stop();
     this.#removalHandOver?.stop();
     void this.#antiEntropy.stop();
-  }
-
-  /** A node that hasn't compared its data yet may have a new partner after any change. */
-  #reconcile(): void {
-    const { phase } = this.#antiEntropy;
-    if (phase !== 'settled') this.#antiEntropy.compareWithin(phase === 'new' ? SOON_MS : 0);
   }
 
   /** These events only speed up the regular sessions, which find every difference anyway. */

@@ -44,6 +44,8 @@ export class ListChanger {
   #review = FIRST_REVIEW;
   #timer: Timer | undefined;
   #isStopped = true;
+  /** While most voters are missing: the list's number, and the members that this node could ask for a later one. */
+  #outage: string | undefined;
 
   constructor(ports: GossipPorts, peers: Peers, client: ReplicaClient, voters: ListAdopter, isFirstRun: boolean) {
     this.#ports = ports;
@@ -195,8 +197,10 @@ export class ListChanger {
   #reconcile(): void {
     const { list, hasVoters } = this.#peers.voters;
     this.#status.update();
-    // The missing voters may have handed their votes on without telling this node.
-    if (list !== undefined && !hasVoters) this.#handle({ kind: 'doubted' });
+    // The missing voters may have handed their votes on without telling this node. Ask again if other members run.
+    const outage = list && !hasVoters ? [list.number, ...this.#search.capable.map(({ id }) => id)].join() : undefined;
+    if (outage !== undefined && outage !== this.#outage) this.#handle({ kind: 'doubted' });
+    this.#outage = outage;
     this.#handle({ kind: 'changed' });
   }
 
