@@ -314,7 +314,7 @@ function reportsIn(nodes: readonly NodeFacts[], enclave: string): readonly Omit<
   return nodes.flatMap((node) => (node.enclave === enclave && isUp(node) && node.answer?.voters) || []);
 }
 
-/** Whether the node runs and has a vote, but can't vote. A wait for old claims is reported separately. */
+/** Whether the node runs and is on the list, but can't vote. A wait for old claims is reported separately. */
 function isUnable({ id, state, answer }: NodeFacts): boolean {
   const { voters, blocked } = answer ?? {};
   return state === 'alive' && voters?.canVote === false && voters.running.includes(id) && blocked === undefined;

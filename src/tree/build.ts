@@ -1,8 +1,7 @@
 import type { Self } from '../gossip/peers/self.js';
 import { createFrameCodec } from './messages/codecs.js';
 import type { SeedList, Signer, TreePorts } from './ports.js';
-import type { TreeGossip } from './tree-manager.js';
-import { TreeManager, type TreeOptions } from './tree-manager.js';
+import { type TreeGossip, TreeManager, type TreeOptions } from './tree-manager.js';
 
 /** Builds the tree, and subscribes it to new seeds and to the end of this node's membership. */
 export function buildTree(

@@ -5,11 +5,15 @@ import type { Lineage, Uplink } from '../ports/uplink.js';
 import type { NewestCopy, PageQuery } from '../replication/member-lookups.js';
 import { outcomeOf, type ReadOutcome, versionIn } from '../replication/quorum-reader.js';
 import type { Applier } from '../replication/writes/receiver.js';
-import type { OnAttempt, PlainValue } from '../replication/writes/writer.js';
-import { MAX_PENDING_WRITES, restamped, type Writer } from '../replication/writes/writer.js';
+import {
+  MAX_PENDING_WRITES,
+  type OnAttempt,
+  type PlainValue,
+  restamped,
+  type Writer,
+} from '../replication/writes/writer.js';
 import type { ChangeOutcome, ConditionalChange } from '../wire/conditional-change.js';
-import type { Remark } from '../wire/remarks.js';
-import { bothRemarks } from '../wire/remarks.js';
+import { bothRemarks, type Remark } from '../wire/remarks.js';
 import type { Backend } from './backend.js';
 
 const NO_PARENT = 'this node has no parent, or its parent cannot reach enough replicas';

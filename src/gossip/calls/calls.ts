@@ -11,13 +11,17 @@ import { PendingValues } from '../replication/writes/pending-values.js';
 import type { WriteOutcome, WriterOptions } from '../replication/writes/writer.js';
 import type { OwnState } from '../state/own-state.js';
 import type { ConditionalWriter } from '../voting/conditional-writer.js';
-import type { ChangeOutcome, Condition, ConditionalChange, NewValue } from '../wire/conditional-change.js';
-import { KEEP_TTL } from '../wire/conditional-change.js';
+import {
+  type ChangeOutcome,
+  type Condition,
+  type ConditionalChange,
+  KEEP_TTL,
+  type NewValue,
+} from '../wire/conditional-change.js';
 import type { RequestId } from '../wire/request-id.js';
 import type { Backend } from './backend.js';
 import { Lookups } from './lookups.js';
-import type { OnWritten } from './plain-writes.js';
-import { PlainWrites } from './plain-writes.js';
+import { type OnWritten, PlainWrites } from './plain-writes.js';
 
 /** Maximum number of concurrent quorum reads. */
 export const MAX_PENDING_READS = 1000;

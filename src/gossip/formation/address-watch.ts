@@ -138,7 +138,7 @@ export class AddressWatch {
     this.#peers.state.apply({ kind: 'address', address: this.#verdict });
   }
 
-  /** Copies on attached nodes don't count, so a cluster whose `--address` is wrong everywhere would have no replicas. */
+  /** Copies on attached nodes don't count, so a wrong `--address` on every node would leave no replicas. */
   get #verdict(): NodeState['address'] {
     if (this.#peers.state.now.role === 'attached') return this.#parts.hasOwnAddress ? 'broken' : 'works';
     if (this.#isUnreachable) return 'unreachable';

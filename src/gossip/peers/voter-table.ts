@@ -231,7 +231,7 @@ export class VoterTable {
     return rootListS === undefined ? voter : { ...voter, rootListS };
   }
 
-  /** Set if every voter was picked under a root list that is newer than this node's, and a running voter has such a list. */
+  /** Set if every voter was picked under a newer root list than this node's, and a running voter has such a list. */
   get #newerRootListS(): number | undefined {
     const { voters = [] } = this.#list ?? {};
     const ownS = this.#members.roots.list?.expiresS ?? 0;

@@ -1,9 +1,7 @@
 import type { Entry } from '../basics/entry.js';
 import { majorityOf } from '../basics/majority.js';
-import type { Version } from '../basics/version.js';
-import { compareVersions, isDeletion } from '../basics/version.js';
-import type { Member } from '../peers/member.js';
-import { supports } from '../peers/member.js';
+import { compareVersions, isDeletion, type Version } from '../basics/version.js';
+import { type Member, supports } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import type { Counted } from '../peers/voter-table.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
@@ -12,8 +10,7 @@ import type { KeyPage, Store } from '../ports/store.js';
 import { isSettled } from '../state/formation-states.js';
 import { awaitsFirstMajority } from '../state/node-state.js';
 import type { QuestionOf, ReplicaReply } from '../wire/requests.js';
-import type { Cover } from '../wire/voter-list.js';
-import { haveAllValues } from '../wire/voter-list.js';
+import { type Cover, haveAllValues } from '../wire/voter-list.js';
 import type { Quorums } from './quorums.js';
 import type { ReplicaClient } from './replica-client.js';
 

@@ -66,7 +66,7 @@ export interface NodeState {
 
 export type ServingRefusal = 'moved' | 'draining' | 'removed';
 
-/** 1. Does it serve clients? If not, this says why. `moved` comes first, because a redirect is more useful than a 503. */
+/** 1. Does it serve clients? If not, this says why. `moved` comes first, because a redirect is better than a 503. */
 export function whyNotServing({ successor, isDraining, removal }: NodeState): ServingRefusal | undefined {
   if (successor !== undefined) return 'moved';
   if (isDraining) return 'draining';

@@ -26,7 +26,7 @@ export class Reconcilers {
     this.#reconcilers.push(reconcile);
   }
 
-  /** Runs the reconcilers after the current call has returned, and before any I/O. A burst of changes shares one run. */
+  /** Runs the reconcilers after the current call has returned, and before any I/O. Several changes share one run. */
   wake(): void {
     if (this.#isDue) return;
     this.#isDue = true;

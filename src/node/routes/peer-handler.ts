@@ -19,8 +19,7 @@ import { decodeReplicaRequest, encodeReplicaAnswer } from '../../gossip/wire/rep
 import type { ReplicaRequest } from '../../gossip/wire/requests.js';
 import type { Core } from '../core.js';
 import { ATTACHED_ELSEWHERE, ATTACHED_TO_YOU } from '../envelope/attached-answers.js';
-import type { AgeBound } from '../envelope/authentication.js';
-import { NO_SECRET, SIGNATURE_HEADER } from '../envelope/authentication.js';
+import { type AgeBound, NO_SECRET, SIGNATURE_HEADER } from '../envelope/authentication.js';
 import { PASS_FOR_HEADER, PASS_HASH_HEADER, PASS_HEADER, PassChecker, type PassVerdict } from '../envelope/passes.js';
 import { BOOTSTRAP_PATH, MESSAGE_PATH, MUX_HEADER, REPLICA_PATH } from '../envelope/paths.js';
 import {

@@ -17,8 +17,7 @@ import { Slots } from '../../../src/node/store/slots.js';
 import { MIGRATION } from '../../../src/operations/migration/record.js';
 import { INVARIANTS } from '../oracle/invariant.js';
 import { NEXT_IS_SAFE } from '../scenarios/careful-operator.js';
-import type { Mutation } from './patch.js';
-import { both, getter, method } from './patch.js';
+import { both, getter, type Mutation, method } from './patch.js';
 
 const caughtBy = INVARIANTS.registers;
 

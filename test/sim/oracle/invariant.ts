@@ -3,8 +3,7 @@ import type { Version } from '../../../src/gossip/basics/version.js';
 import type { PutOutcome } from '../../../src/gossip/ports/store.js';
 import type { WriteOperation } from '../world/host.js';
 import type { SimNode } from '../world/node.js';
-import type { WorldObserver } from '../world/observer.js';
-import { momentText, versionText } from '../world/observer.js';
+import { momentText, versionText, type WorldObserver } from '../world/observer.js';
 
 /** The name of each invariant, as reported in a violation's `invariant` field. */
 export const INVARIANTS = {
@@ -49,7 +48,7 @@ export const INVARIANTS = {
   oneHolder: 'no lock has two holders',
   rootsStay: 'no root of the newest list is removed',
   selfHealing: 'an open network becomes healthy without an operator',
-  rootsAreReady: 'a running root stays ready, and a restarted root gets its seat back',
+  rootsAreReady: 'a running root stays ready, and a restarted root gets its vote back',
   rootsAreListed: 'roots list the running roots, and no dead root',
   rootsVote: 'only roots vote, and their era stays',
   rootsKeepTime: 'no volunteer moves the time of the roots',

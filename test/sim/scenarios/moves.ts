@@ -1,6 +1,5 @@
 import type { Rng } from '../../../src/gossip/ports/ports.js';
-import type { SimNode } from '../world/node.js';
-import { SimDisk } from '../world/node.js';
+import { SimDisk, type SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { AFTER_FAULTS_MS, EQUAL_AFTER_FAULTS_MS } from './buggify.js';
 import { reached } from './cluster.js';

@@ -26,12 +26,16 @@ import { createSelf } from '../../../src/node/identity.js';
 import { createOmega, type Omega } from '../../../src/node/omega-io/create-omega.js';
 import { grantTtl, TTL_RULES } from '../../../src/node/routes/calls/ttls.js';
 import { PeerHandler } from '../../../src/node/routes/peer-handler.js';
-import type { StepListener } from '../../../src/node/shutdown.js';
-import { drainAndStop } from '../../../src/node/shutdown.js';
+import { drainAndStop, type StepListener } from '../../../src/node/shutdown.js';
 import { waitingOf } from '../../../src/node/status/readiness.js';
 import type { Provisioner } from '../../../src/operations/healing/provisioner.js';
-import type { MigrationMemory, Reached, Remembered } from '../../../src/operations/migration/record.js';
-import { readRecord, recordText } from '../../../src/operations/migration/record.js';
+import {
+  type MigrationMemory,
+  type Reached,
+  type Remembered,
+  readRecord,
+  recordText,
+} from '../../../src/operations/migration/record.js';
 import type { NodeAnswer } from '../../../src/operations/node-answer.js';
 import { ReadableMetrics } from '../../support/ports.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';

@@ -187,7 +187,7 @@ export class AntiEntropy {
     if (!this.#isFruitless(id)) this.hurry(this.#wasDrawn ? id : undefined);
   }
 
-  /** Schedules a session if this node hasn't compared its data yet. A catch-up goes on at once, unless it is failing. */
+  /** Schedules a session if this node hasn't compared its data yet. A catch-up goes on at once, unless it fails. */
   lookForPartners(withinMs: number): void {
     const { phase } = this;
     if (phase !== 'settled') this.compareWithin(phase === 'catching-up' && this.#failures === 0 ? 0 : withinMs);

@@ -37,8 +37,7 @@ import {
   type SessionOutcome,
 } from './anti-entropy-session.js';
 import type { Arrivals } from './arrivals.js';
-import type { CatchUpWait } from './catch-up.js';
-import { CatchUp } from './catch-up.js';
+import { CatchUp, type CatchUpWait } from './catch-up.js';
 import { HandOver, RemovalHandOver } from './hand-over.js';
 import type { LocalReplica } from './local-replica.js';
 import type { Shortfall } from './shortfall.js';

@@ -1,5 +1,4 @@
-import type { Budgets } from '../../ports/budgets.js';
-import { budgetsOf } from '../../ports/budgets.js';
+import { type Budgets, budgetsOf } from '../../ports/budgets.js';
 import { LARGE_VALUE_BYTES } from '../repair/arrivals.js';
 
 /** Large values are admitted only up to this share of the budget, so that they can't block small writes. */

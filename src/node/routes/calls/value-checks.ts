@@ -1,8 +1,7 @@
 import { MAX_KEY_BYTES } from '../../../gossip/basics/limits.js';
 import type { Lookup } from '../../../gossip/calls/lookups.js';
 import type { ReadOutcome } from '../../../gossip/replication/quorum-reader.js';
-import type { NodeState } from '../../../gossip/state/node-state.js';
-import { whyNotServing } from '../../../gossip/state/node-state.js';
+import { type NodeState, whyNotServing } from '../../../gossip/state/node-state.js';
 import { type Condition, KEEP_TTL } from '../../../gossip/wire/conditional-change.js';
 import { REMOVED, REMOVED_FOR_S } from '../../http/replies.js';
 import { accept, type Parsed, refuse } from '../../text.js';
