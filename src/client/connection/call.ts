@@ -145,9 +145,7 @@ export class Call {
   }
 
   #firstStep({ times }: Turn, { report, liveness }: Link, mayCheck: boolean): FirstStep {
-    // An earlier release could lease a task to an abandoned take when it thaws.
-    const isFirstTake = this.#request.job?.operation === OPERATIONS.TAKE && liveness.responses === 0;
-    if (isFirstTake && mayCheck && liveness.failover !== undefined) return 'check';
+    if (liveness.responses === 0 && mayCheck && liveness.failover !== undefined && this.#isRiskyAsFirst) return 'check';
     if (!canBeInDoubt(this.#kind)) return 'send';
     return firstStep({
       kind: this.#kind,
@@ -162,6 +160,14 @@ export class Call {
       mayCheck,
       wasBusy: (times?.busy ?? times?.blocked) !== undefined,
     });
+  }
+
+  /** Whether the call should wait for the node's first response, which also brings the cluster time. */
+  get #isRiskyAsFirst(): boolean {
+    // An earlier release could lease a task to an abandoned take when it thaws.
+    if (this.#request.job?.operation === OPERATIONS.TAKE) return true;
+    // Waiting out a deadline from a fast wall clock can take 10 s, and a caller with a signal may not have that long.
+    return this.#kind === 'put' && this.#request.signal !== undefined && this.#nodes.deadlines.isGuessing;
   }
 
   get #doubtMs(): number {

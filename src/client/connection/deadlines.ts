@@ -37,6 +37,7 @@ export class Deadlines {
   #offsetMs: number | undefined;
   /** The cluster time just after the last unanswered attempt. */
   #floorMs = 0;
+  #isGuessing = true;
   #windowMs = WINDOW_MS;
   #last = { fromMs: 0, untilMs: 0, text: '0-0' };
 
@@ -46,6 +47,12 @@ export class Deadlines {
 
   heard(clusterMs: number): void {
     this.#offsetMs = clusterMs - performance.now();
+    this.#isGuessing = false;
+  }
+
+  /** True until a node has reported its time. */
+  get isGuessing(): boolean {
+    return this.#isGuessing;
   }
 
   /** @param limitMs the attempt's timeout */

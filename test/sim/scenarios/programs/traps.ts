@@ -9,7 +9,7 @@ import { conclude, FIRST_LIST_MS, finish } from './programs.js';
 import { session } from './sessions.js';
 import { type Action, type Subject, TTL_S } from './subject.js';
 import { queue } from './tasks.js';
-import { plainValue } from './values.js';
+import { keyvValue, plainValue } from './values.js';
 
 interface Stage {
   readonly world: World;
@@ -91,6 +91,19 @@ export const PROGRAM_TRAPS: readonly Scenario[] = [
       await held.release();
     });
   }),
+  trap(
+    'cache-write-with-clock-ahead',
+    "a store's first write goes to a silent node",
+    keyvValue,
+    (stage, { changes }) => {
+      const { program, coordinator, others, run } = stage;
+      program.wall.offsetMs = 8000;
+      program.client = program.connect([coordinator, ...others]);
+      program.expectsSuccess = true;
+      delayRequests(stage, Number.POSITIVE_INFINITY);
+      return run(...changes);
+    },
+  ),
   trap('duplicated-increments', 'forwarded increments arrive twice', counter, async (stage, { changes }) => {
     const { world, program, others, run } = stage;
     world.network.setBase({ duplication: 1 });

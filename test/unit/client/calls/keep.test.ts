@@ -184,6 +184,7 @@ test.each(['put', 'create', 'keep'] as const)('%s looks for a node with exact TT
 test('keep uses a 0.3.0 node while the other nodes are down', async () => {
   answerWith(({ host, path }) => {
     if (host.startsWith('b')) throw new Error('down');
+    if (path === '/v1/health') return new Response('healthy');
     return path.includes('exact:') ? noExactTtls() : stored(6);
   });
   const presence = await connect(['a', 'b']).keep('k', 'v', { ttl: 6 });
