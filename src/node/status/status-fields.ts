@@ -296,10 +296,13 @@ export const STATUS_FIELDS = {
   }),
 };
 
-/** Computes every field in `STATUS_FIELDS`. */
-export function statusOf(source: StatusSource): Readonly<Record<string, unknown>> {
+/** Computes the fields for this node's role. */
+export function statusOf(
+  source: StatusSource,
+  table: Partial<typeof STATUS_FIELDS> = STATUS_FIELDS,
+): Readonly<Record<string, unknown>> {
   const own = source.core.state.now.role;
-  const fields = Object.entries(STATUS_FIELDS).filter(([, { role = own }]) => role === own);
+  const fields = Object.entries(table).filter(([, { role = own }]) => role === own);
   return Object.fromEntries(fields.map(([name, { value }]) => [name, value(source)]));
 }
 

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Core } from '../../../../../src/node/core.js';
 import { treeTopology } from '../../../../../src/node/routes/monitoring/control-routes.js';
-import { STATUS_FIELDS, type StatusSource } from '../../../../../src/node/status/status-fields.js';
+import { STATUS_FIELDS, type StatusSource, statusOf } from '../../../../../src/node/status/status-fields.js';
 import { TreeBench } from '../../../../support/tree-bench.js';
 
 let world: TreeBench;
@@ -26,8 +26,8 @@ const TREE_FIELDS = [
 ] as const;
 
 function treeStatus(tree: Core['tree']): object {
-  const source = { core: { tree } } as StatusSource;
-  return Object.fromEntries(TREE_FIELDS.map((name) => [name, STATUS_FIELDS[name].value(source)]));
+  const source = { core: { tree, state: world.bench.gossip.state } } as StatusSource;
+  return statusOf(source, Object.fromEntries(TREE_FIELDS.map((name) => [name, STATUS_FIELDS[name]])));
 }
 
 describe('tree status', () => {
