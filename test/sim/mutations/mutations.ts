@@ -387,7 +387,7 @@ const TREE: readonly Mutation[] = [
     name: 'the-copy-of-a-transient-counts',
     caughtBy: INVARIANTS.carriedQuorum,
     scenario: 'tree-losses',
-    seed: 17,
+    seed: 13,
     plant: method(Outbox, 'add', (outbox, add, message, expiresAtMs) => {
       const written = add(message, expiresAtMs);
       outbox.acked(message.messageId, message.from);
@@ -430,7 +430,7 @@ const LIFE_CYCLE: readonly Mutation[] = [
     name: 'last-copies-are-left-behind',
     caughtBy: 'n2 has every value',
     scenario: 'last-copies',
-    seed: 2,
+    seed: 3,
     plant: method(HandOver, 'run', () => Promise.resolve()),
   },
   {

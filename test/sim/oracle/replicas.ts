@@ -1,6 +1,7 @@
 import type { Entry } from '../../../src/gossip/basics/entry.js';
 import { isReservedKey } from '../../../src/gossip/basics/reserved-keys.js';
 import { compareVersions } from '../../support/history/version-order.js';
+import { VIRTUAL_START_MS } from '../../support/virtual-clock.js';
 import type { ReadOperation, WriteOperation } from '../world/host.js';
 import { textOf } from '../world/host.js';
 import type { SimNode } from '../world/node.js';
@@ -50,8 +51,7 @@ export class ExpiredIsGone implements Invariant {
   }
 
   offered({ node, entry, write, copy }: OfferedEntry): void {
-    if (write?.host === node && isOurs(write.host) && !this.#expiries.has(write))
-      this.#expiries.set(write, this.#atMs(node, entry));
+    if (write?.host === node) this.#noteExpiry(write, this.#atMs(node, entry));
     const dueMs = write && this.#expiries.get(write);
     const lateMs = this.#atMs(node, entry) - (dueMs ?? Number.POSITIVE_INFINITY);
     const isShortened = entry.ttlSeconds < (write?.ttlSeconds ?? 0);
@@ -64,6 +64,16 @@ export class ExpiredIsGone implements Invariant {
       this.#world.violated(INVARIANTS.lifetime, detail);
     }
     if (copy !== undefined) this.#plan(node, copy);
+  }
+
+  /**
+   * If another proposer finishes a conditional write, the origin first gets that node's copy, which expires a little
+   * later than its own. An earlier expiry counts only if it still gives the client the whole TTL.
+   */
+  #noteExpiry(write: WriteOperation, atMs: number): void {
+    const knownMs = this.#expiries.get(write);
+    const isWhole = atMs >= write.invokedMs - VIRTUAL_START_MS + write.ttlSeconds * 1000;
+    if (knownMs === undefined || (atMs < knownMs && isWhole)) this.#expiries.set(write, atMs);
   }
 
   read({ host, key, value }: ReadOperation): void {

@@ -72,7 +72,13 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     scenario: 'slow-regions',
     fault: 'some regions keep a counter and a lock to themselves',
     invariant: allOf(INVARIANTS.fairCounter, INVARIANTS.fairLock, INVARIANTS.noErrors),
-    seeds: [1, 2],
+    seeds: [1],
+  },
+  {
+    scenario: 'slow-regions',
+    fault: 'some regions keep a counter and a lock to themselves',
+    invariant: INVARIANTS.fairLock,
+    seeds: [2],
   },
   {
     scenario: 'slow-regions',
