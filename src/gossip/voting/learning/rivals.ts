@@ -1,3 +1,4 @@
+import { formatHostPort } from '../../basics/address.js';
 import { isLive, type Member } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
@@ -85,9 +86,15 @@ export class Rivals {
         merge.hasLearned = (await this.#copyFrom(member, rival, signal)) || merge.hasLearned;
         endMs = this.#copier.attempted(member, merge.hasLearned);
         if (endMs === undefined) return;
-      } else if ((member !== undefined && !mayReturn) || this.#hasExited(voter)) return;
+      } else if ((!mayReturn && (member !== undefined || this.#hasLostAddress(voter))) || this.#hasExited(voter))
+        return;
       await clock.sleep(AGAIN_MS, signal);
     } while (!signal.aborted && clock.monotonicMs() < endMs);
+  }
+
+  /** If this node had met the voter, it would now list it as having left. */
+  #hasLostAddress({ address }: Voter): boolean {
+    return this.#peers.members.live().some((member) => member.verified && formatHostPort(member.address) === address);
   }
 
   /** Returns whether this node now has all of a rival voter's decisions, and the values that it has room for. */
