@@ -46,6 +46,9 @@ const REGRESSIONS: readonly (Run & { readonly protects: string })[] = [
   { scenario: 'unequal', seed: 87, protects: 'reads on a member that its peers cannot reach' },
   { scenario: 'lying-volunteer', seed: 11, protects: "a sync response with another node's id at the liar's address" },
   { scenario: 'minority', seed: 21, protects: "a new client's first connection that is dropped" },
+  { scenario: 'anything', seed: 29, protects: 'a plain write that gets its majority when the list grows' },
+  { scenario: 'anything', seed: 34, protects: 'a plain write that gets its majority when the list shrinks' },
+  { scenario: 'rough', seed: 4, protects: 'a rival voter whose address another node has taken' },
 ];
 
 /** Every scenario with seed 1, then the regressions. */

@@ -14,6 +14,7 @@ export interface WriteContext {
 }
 
 const NOBODY: readonly string[] = [];
+const OVERTAKEN: Remark = { isOvertaken: true, clusterMs: 0 };
 
 /** A member that has stored the write. */
 interface Holder {
@@ -39,6 +40,8 @@ export class PendingWrite implements AckWaiter {
   readonly #context: WriteContext;
   /** Whether this node has stored the write. */
   readonly #isHeld: boolean;
+  /** This process, and the list that it had when the write started. */
+  readonly #own: Witness;
   /** Number of copies needed in addition to this node's own. */
   #copies: number;
   /** Whether the write started before this node knew the voter list, which may show that it needs more copies. */
@@ -65,6 +68,7 @@ export class PendingWrite implements AckWaiter {
   ) {
     this.#context = context;
     this.#isHeld = isHeld;
+    this.#own = context.peers.voters.witness;
     this.#copies = this.#copiesNeeded;
     this.#isEarly = context.peers.voters.list === undefined && !context.peers.voters.isUnlisted;
     this.#asked = asked;
@@ -139,8 +143,27 @@ export class PendingWrite implements AckWaiter {
     // garbage collected.
     this.#onSettled = undefined;
     if (onSettled === undefined) return;
+    if (reached && this.#mayMissDecision) this.remark = bothRemarks(this.remark, OVERTAKEN);
     this.onEnd?.();
     onSettled(reached);
+  }
+
+  /**
+   * Whether an earlier list may have decided the key without any of the nodes that have acknowledged. Say A and B store
+   * the write while five nodes vote. C, D and E grant a lock on that key, and then leave. A and B are now a majority,
+   * but their ACKs are from before the lock, so they carry no remark.
+   */
+  get #mayMissDecision(): boolean {
+    const { peers, quorums } = this.#context;
+    const { list } = peers.voters;
+    if (list === undefined || list.former.length === 0) return false;
+    let hasOldAck = isLater(list, this.#own.list);
+    for (const { witness } of this.#holders) hasOldAck ||= witness !== undefined && isLater(list, witness.list);
+    if (!hasOldAck || !quorums.writesNeedVoters) return false;
+    const acks = [...(this.#isHeld ? [this.#own] : []), ...this.#holders.flatMap(({ witness }) => witness ?? [])];
+    const previous = { era: list.era, number: list.number - 1 };
+    const ofPrevious = acks.filter((ack) => isIn(list.former, ack) && !isLater(previous, ack.list));
+    return ofPrevious.length < majorityOf(list.former.length);
   }
 
   #countsNow({ id, mayCount, witness }: Holder): boolean {

@@ -153,3 +153,19 @@ it.each([
   await bench.time.run(0);
   expect(outcomes).toEqual(expected);
 });
+
+describe('a write whose ACKs are from an earlier list', () => {
+  const { voters: five } = listOf('self a b c d');
+
+  it.each([
+    ['are no majority of that list', 'self a', 3, ['a'], true],
+    ['include a node that had no vote', 'self a b c x', 3, ['a', 'x'], true],
+    ['are a majority of both lists', 'self a b c', 3, ['a', 'b'], undefined],
+    ['are from before the previous list', 'self a b c', 4, ['a', 'b'], true],
+  ])('may have been overtaken or not if they %s', async (_, next, number, ids, isOvertaken) => {
+    const { bench, write, ack, outcomes } = await writing({ others: 'a b c d x', voters: 'self a b c d' });
+    bench.peers.voters.set(listOf(next, { number, former: five }));
+    for (const id of ids) ack(id, { list: { era: ERA, number: 2 } });
+    expect([outcomes, write.remark?.isOvertaken]).toEqual([[true], isOvertaken]);
+  });
+});
