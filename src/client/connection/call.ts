@@ -144,8 +144,9 @@ export class Call {
     }
   }
 
-  #firstStep({ times }: Turn, { report, liveness }: Link, mayCheck: boolean): FirstStep {
-    if (liveness.responses === 0 && mayCheck && liveness.failover !== undefined && this.#isRiskyAsFirst) return 'check';
+  #firstStep({ times }: Turn, link: Link, mayCheck: boolean): FirstStep {
+    const { report, liveness } = link;
+    if (mayCheck && liveness.failover !== undefined && this.#isRiskyOn(link)) return 'check';
     if (!canBeInDoubt(this.#kind)) return 'send';
     return firstStep({
       kind: this.#kind,
@@ -162,12 +163,15 @@ export class Call {
     });
   }
 
-  /** Whether the call should wait for the node's first response, which also brings the cluster time. */
-  get #isRiskyAsFirst(): boolean {
+  /** Whether the call needs a health check first, which shows that the node responds, and brings the cluster time. */
+  #isRiskyOn({ report, liveness }: Link): boolean {
+    const { job, signal } = this.#request;
     // An earlier release could lease a task to an abandoned take when it thaws.
-    if (this.#request.job?.operation === OPERATIONS.TAKE) return true;
+    if (job?.operation === OPERATIONS.TAKE) return liveness.responses === 0;
     // Waiting out a deadline from a fast wall clock can take 10 s, and a caller with a signal may not have that long.
-    return this.#kind === 'put' && this.#request.signal !== undefined && this.#nodes.deadlines.isGuessing;
+    return (
+      this.#kind === 'put' && signal !== undefined && this.#nodes.deadlines.isGuessing && report.repeats === 'unknown'
+    );
   }
 
   get #doubtMs(): number {

@@ -95,10 +95,11 @@ export const PROGRAM_TRAPS: readonly Scenario[] = [
     'cache-write-with-clock-ahead',
     "a store's first write goes to a silent node",
     keyvValue,
-    (stage, { changes }) => {
+    async (stage, { read, changes }) => {
       const { program, coordinator, others, run } = stage;
       program.wall.offsetMs = 8000;
       program.client = program.connect([coordinator, ...others]);
+      await run(read);
       program.expectsSuccess = true;
       delayRequests(stage, Number.POSITIVE_INFINITY);
       return run(...changes);
