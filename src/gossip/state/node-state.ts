@@ -111,8 +111,8 @@ export function whyNotReady(state: NodeState): readonly UnreadyReason[] {
 }
 
 /**
- * 5. May it say 404 for a key that its store lacks? Unlike readiness, this ends whenever the node was full. A member
- * that merely loses its majority still says 404, because a plain read may be stale.
+ * 5. May it say 404 for a key that its store lacks? Unlike readiness, this ends whenever the node was full or
+ * unreachable. A member that merely loses its majority still says 404, because a plain read may be stale.
  */
 export function maySayAbsent(state: NodeState): boolean {
   if (state.role === 'attached') {

@@ -18,6 +18,8 @@ export interface Remark {
   readonly clusterMs: number;
 }
 
+export const OVERTAKEN: Remark = { isOvertaken: true, clusterMs: 0 };
+
 /**
  * Extracts the remark for one write from an ACK.
  *

@@ -8,7 +8,7 @@ import { Deadlines } from '../../gossip/ports/timers.js';
 import type { UplinkWrite } from '../../gossip/ports/uplink.js';
 import { forwarded, sizeOf } from '../../gossip/replication/writes/outgoing-write.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
-import type { Remark } from '../../gossip/wire/remarks.js';
+import { OVERTAKEN, type Remark } from '../../gossip/wire/remarks.js';
 import { costOf, MAX_WELCOME_MEMBERS, type ViewFrame, type WelcomeFrame } from '../frame.js';
 import type { TreePorts } from '../ports.js';
 import type { ParentInfo } from './parent.js';
@@ -189,7 +189,11 @@ export class Outbox {
   set replicas(replicas: number | undefined) {
     if (replicas === this.#replicas) return;
     this.#replicas = replicas;
-    for (const [id, write] of this.#writes) this.#settleIfReached(id, write);
+    for (const [id, write] of this.#writes) {
+      // The parent's early ACK is now a quorum. The voters that have left may have decided the key since that ACK.
+      if (replicas === 1 && write.acked.size > 0) write.onRemark?.(OVERTAKEN);
+      this.#settleIfReached(id, write);
+    }
   }
 
   /** Adds a write, and resolves with the outcome to report to the client. Never rejects. */

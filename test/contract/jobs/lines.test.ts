@@ -5,7 +5,6 @@ import type { SessionCall } from '../../../src/client/connection/session-frames.
 import { connect } from '../../../src/client/index.js';
 import { IF_ABSENT, OPERATIONS } from '../../../src/client/session-format.js';
 import { Calls } from '../../../src/gossip/calls/calls.js';
-import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
 import { ClaimTurns } from '../../../src/jobs/waiting/claim-turns.js';
 import { TOOLS } from '../../../src/node/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
@@ -129,10 +128,10 @@ describe("an agent's lock", () => {
 
   test.each(['signal', 'abandoned'])('is released if %s aborts during the write', async (name) => {
     const [key, cancel] = [randomUUID(), new AbortController()];
-    const { make } = ConditionalWriter.prototype;
+    const { change } = Calls.prototype;
     const spy = vi.spyOn(Calls.prototype, 'change').mockImplementation(function (...args) {
       cancel.abort(new Error('cancelled'));
-      return make.apply(this, args);
+      return change.apply(this, args);
     });
     onTestFinished(() => spy.mockRestore());
     await expect(call('lock', { key, timeout_seconds: 30 }, { [name]: cancel.signal })).rejects.toThrow('cancelled');

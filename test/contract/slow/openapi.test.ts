@@ -1,7 +1,6 @@
 import { createServer } from 'node:http';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Calls } from '../../../src/gossip/calls/calls.js';
-import { Writer } from '../../../src/gossip/replication/writes/writer.js';
 import type { ChangeOutcome } from '../../../src/gossip/wire/conditional-change.js';
 import { Jobs } from '../../../src/jobs/jobs.js';
 import { defaultConfig } from '../../../src/node/config/resolve.js';
@@ -127,7 +126,7 @@ describe('responses match the description for', () => {
   test('a write that the majority does not confirm in time', async () => {
     const lonely = await startTestNode({ writeTimeoutMs: 1, replication: 3 });
     onTestFinished(() => lonely.stop());
-    const begin = Writer.prototype.begin;
+    const begin = Calls.prototype.begin;
     answerWith(Calls.prototype, 'begin', function (key, bytes, ttl, onDone) {
       begin.call(this, key, bytes, ttl, (_outcome, entry) => onDone('pending', entry));
     });

@@ -54,9 +54,7 @@ export async function startScriptedNode(parts: Partial<NodeConfig> = {}, port = 
     const platform = { ...ports, dial: nobody, dialer: { dial: nobody }, askNode: nobody };
     const real = createCore(config, self, platform, { localHealth: false, sources: [] });
     // Gossip never starts, so the node would never finish catching up.
-    real.state.apply({ kind: 'formation', event: 'arrived' });
-    real.state.apply({ kind: 'caught-up' });
-    real.state.apply({ kind: 'voters', majority: 'held', list: 'known', isVoteDue: false });
+    Object.defineProperty(real.gossip.calls.lookups, 'isSure', { value: true });
     const core = { ...real, operations, groups, migrations };
     const router = new Router({ ...ports, clientTokens }, config, self, core, new EventLog(ports));
     ({ gossip, store } = real);

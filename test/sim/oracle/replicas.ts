@@ -73,7 +73,7 @@ export class ExpiredIsGone implements Invariant {
   #noteExpiry(write: WriteOperation, atMs: number): void {
     const knownMs = this.#expiries.get(write);
     const isWhole = atMs >= write.invokedMs - VIRTUAL_START_MS + write.ttlSeconds * 1000;
-    if (knownMs === undefined || (atMs < knownMs && isWhole)) this.#expiries.set(write, atMs);
+    if (knownMs === undefined || (write.isConditional && atMs < knownMs && isWhole)) this.#expiries.set(write, atMs);
   }
 
   read({ host, key, value }: ReadOperation): void {

@@ -188,7 +188,7 @@ export class AntiEntropy {
   }
 
   /** Schedules a session if this node hasn't compared its data yet. A catch-up goes on at once, unless it fails. */
-  lookForPartners(withinMs: number): void {
+  compareIfUnsettled(withinMs: number): void {
     const { phase } = this;
     if (phase !== 'settled') this.compareWithin(phase === 'catching-up' && this.#failures === 0 ? 0 : withinMs);
   }

@@ -115,7 +115,7 @@ export class Repair {
       () => (this.status.kind === 'equal' ? this.status.ageMs / 1000 : -1),
     );
     peers.members.subscribe((event) => this.#memberChanged(event));
-    peers.state.reconcilers.add(() => this.#antiEntropy.lookForPartners(SOON_MS));
+    peers.state.reconcilers.add(() => this.#antiEntropy.compareIfUnsettled(SOON_MS));
   }
 
   get status(): RepairStatus {

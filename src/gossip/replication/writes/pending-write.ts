@@ -2,7 +2,7 @@ import { holdsForMajority, majorityOf } from '../../basics/majority.js';
 import { countsOnceVerified, isAnotherProcess, type Member, type MemberEvent } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import { type Counted, isUp } from '../../peers/voter-table.js';
-import { bothRemarks, type Remark } from '../../wire/remarks.js';
+import { bothRemarks, OVERTAKEN, type Remark } from '../../wire/remarks.js';
 import { isIn, isLater, type Witness } from '../../wire/voter-list.js';
 import type { Quorums } from '../quorums.js';
 import type { AckWaiter } from './outgoing-write.js';
@@ -14,7 +14,6 @@ export interface WriteContext {
 }
 
 const NOBODY: readonly string[] = [];
-const OVERTAKEN: Remark = { isOvertaken: true, clusterMs: 0 };
 
 /** A member that has stored the write. */
 interface Holder {
@@ -34,14 +33,13 @@ interface Holder {
  * old voters about it before they copy their values, so they get every write that has counted.
  */
 export class PendingWrite implements AckWaiter {
-  /** The members' remarks so far, combined. */
-  remark: Remark | undefined;
   onEnd: (() => void) | undefined;
   readonly #context: WriteContext;
   /** Whether this node has stored the write. */
   readonly #isHeld: boolean;
   /** This process, and the list that it had when the write started. */
   readonly #own: Witness;
+  #remark: Remark | undefined;
   /** Number of copies needed in addition to this node's own. */
   #copies: number;
   /** Whether the write started before this node knew the voter list, which may show that it needs more copies. */
@@ -73,6 +71,11 @@ export class PendingWrite implements AckWaiter {
     this.#isEarly = context.peers.voters.list === undefined && !context.peers.voters.isUnlisted;
     this.#asked = asked;
     this.#onSettled = onSettled;
+  }
+
+  /** The members' remarks so far and this node's own, combined. */
+  get remark(): Remark | undefined {
+    return this.#mayMissDecision ? bothRemarks(this.#remark, OVERTAKEN) : this.#remark;
   }
 
   get isWaiting(): boolean {
@@ -109,7 +112,7 @@ export class PendingWrite implements AckWaiter {
   /** Records a member's reply. Duplicates are ignored. */
   settled(member: Member, isTaken: boolean, remark?: Remark, witness?: Witness): void {
     if (!this.isWaiting) return;
-    this.remark = bothRemarks(this.remark, remark);
+    this.#remark = bothRemarks(this.#remark, remark);
     if (!isTaken && witness !== undefined) this.#full = [...this.#full, member.id];
     if (!isTaken) return this.#lose(member.id);
     const { id } = member;
@@ -143,7 +146,6 @@ export class PendingWrite implements AckWaiter {
     // garbage collected.
     this.#onSettled = undefined;
     if (onSettled === undefined) return;
-    if (reached && this.#mayMissDecision) this.remark = bothRemarks(this.remark, OVERTAKEN);
     this.onEnd?.();
     onSettled(reached);
   }
@@ -156,6 +158,7 @@ export class PendingWrite implements AckWaiter {
   get #mayMissDecision(): boolean {
     const { peers, quorums } = this.#context;
     const { list } = peers.voters;
+    // Only a first list, or one from `begin`, has no previous voters. It takes over no decisions.
     if (list === undefined || list.former.length === 0) return false;
     let hasOldAck = isLater(list, this.#own.list);
     for (const { witness } of this.#holders) hasOldAck ||= witness !== undefined && isLater(list, witness.list);

@@ -92,7 +92,7 @@ export class Rivals {
     } while (!signal.aborted && clock.monotonicMs() < endMs);
   }
 
-  /** If this node had met the voter, it would now list it as having left. */
+  /** Whether another member runs at the voter's address. If the voter has only moved, it reports the rival itself. */
   #hasLostAddress({ address }: Voter): boolean {
     return this.#peers.members.live().some((member) => member.verified && formatHostPort(member.address) === address);
   }

@@ -196,7 +196,8 @@ export class ListChanger {
   #reconcile(): void {
     const { list, hasVoters } = this.#peers.voters;
     this.#status.update();
-    // The missing voters may have handed their votes on without telling this node. Ask again if other members run.
+    // The missing voters may have handed their votes on without telling this node.
+    // Ask again when the list or the running members change.
     const outage = list && !hasVoters ? [list.number, ...this.#search.capable.map(({ id }) => id)].join() : undefined;
     if (outage !== undefined && outage !== this.#outage) this.#handle({ kind: 'doubted' });
     this.#outage = outage;

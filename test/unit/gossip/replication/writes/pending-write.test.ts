@@ -158,11 +158,11 @@ describe('a write whose ACKs are from an earlier list', () => {
   const { voters: five } = listOf('self a b c d');
 
   it.each([
-    ['are no majority of that list', 'self a', 3, ['a'], true],
-    ['include a node that had no vote', 'self a b c x', 3, ['a', 'x'], true],
-    ['are a majority of both lists', 'self a b c', 3, ['a', 'b'], undefined],
-    ['are from before the previous list', 'self a b c', 4, ['a', 'b'], true],
-  ])('may have been overtaken or not if they %s', async (_, next, number, ids, isOvertaken) => {
+    ['is checked if they are no majority of that list', 'self a', 3, ['a'], true],
+    ['is checked if they include a node that had no vote', 'self a b c x', 3, ['a', 'x'], true],
+    ['is not checked if they are a majority of both lists', 'self a b c', 3, ['a', 'b'], undefined],
+    ['is checked if they are from before the previous list', 'self a b c', 4, ['a', 'b'], true],
+  ])('%s', async (_, next, number, ids, isOvertaken) => {
     const { bench, write, ack, outcomes } = await writing({ others: 'a b c d x', voters: 'self a b c d' });
     bench.peers.voters.set(listOf(next, { number, former: five }));
     for (const id of ids) ack(id, { list: { era: ERA, number: 2 } });
