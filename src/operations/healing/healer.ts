@@ -158,12 +158,14 @@ export class Healer {
     return holder?.member === undefined ? undefined : holder;
   }
 
-  #takeSlot(): void {
+  async #takeSlot(): Promise<void> {
     const { clock, gossip, log } = this.#parts;
     const { group, size, slot, start } = this.#own;
     const since = clock.clusterMs();
     gossip.become({ heldSlot: { group, size, slot, since, ...(start !== undefined && { start }) } });
     log.info('this node became a manager', { group, size, logicalId: logicalIdOf(slot) });
+    // A surplus manager must not step down before the others have heard this, or nobody would destroy its machine.
+    await clock.sleep(TICK_MS);
   }
 
   #yieldTo({ nodeId }: Manager): void {
