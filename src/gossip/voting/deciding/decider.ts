@@ -372,10 +372,16 @@ class ProposalState {
     });
   }
 
+  #nextBallot(): Ballot {
+    const origin = this.#self.instance + (this.#proposal.isConcluding ? NO_CHANGE_SUFFIX : '');
+    const drawn = this.#ports.clock.version(origin, this.#above);
+    // `#change` would refuse a shareable ballot, but only after a round trip.
+    return isShareable(drawn) ? this.#ports.clock.version(origin, drawn) : drawn;
+  }
+
   async run(): Promise<ProposalResult | Again> {
     this.#history = MAX_FORMER;
-    const origin = this.#self.instance + (this.#proposal.isConcluding ? NO_CHANGE_SUFFIX : '');
-    const ballot = this.#ports.clock.version(origin, this.#above);
+    const ballot = this.#nextBallot();
     const [{ list }, askedMs] = [this.#polls, this.#ports.clock.nowMs()];
     const promises = this.#heard(await this.#polls.ask(this.#prepareStep(ballot), this.#passesBlocks));
     if ((promises.kind === 'full' || promises.kind === 'unsaved') && !this.isOpen) return { kind: promises.kind };
