@@ -241,6 +241,8 @@ test("the winner learns from the one voter that it reaches, and doesn't wait for
   expect(await claim(5, 'lock')).toBe('written');
   site.heal();
   site.cut([1, 5]);
+  // As a second voter, n5 would take the majority with it when it is killed.
+  adopters[5].isLeaving = true;
   const { list } = adopters[5];
   nodes[1].core.gossip.members.heard('n5');
   adopters[1].receiveList({ op: 'voters', gone: [], rival: list, instance: nodes[5].self.instance });
