@@ -179,13 +179,15 @@ export class EvictionTakesEvidence implements Invariant {
  * - The receiver knows another process with the same id and a higher incarnation. That process may well be dead.
  * - A new process with the member's id sends updates or writes before it has introduced itself, or a join request that
  *   doesn't make it a member. That says nothing about the process that the receiver knows.
+ * - A new process with the member's id is outside the cluster, and the receiver hasn't admitted it.
  */
 function isSignOfLife(node: SimNode, sender: SimHost, { type, wantsReply }: WireMessage): boolean {
   if (type === 'PUT' && !wantsReply) return false;
   const member = node.core.gossip.members.get(sender.id);
   if (member === undefined || isGone(member)) return false;
   if (!isOurs(sender) || member.extension === undefined) return true;
-  const { incarnation, instance } = sender.self;
+  const { incarnation, instance, identity } = sender.self;
+  if (identity.id !== node.self.identity.id && !mayBeProcessOf(member, instance)) return false;
   if ((type === 'NEWS' || type === 'PUTS' || type === 'BOOTSTRAP') && !mayBeProcessOf(member, instance)) return false;
   return instance === member.extension.instance || incarnation >= member.extension.incarnation;
 }
