@@ -49,8 +49,7 @@ test('a silent volunteer does not fail a removal', async () => {
   expect(node(4).core.operations.all()).toMatchObject([{ target: 'n8', state: 'done' }]);
 });
 
-// A known fault: if gossip about the end of an operation reaches only volunteers, the other roots never learn of it.
-test.fails("a root finishes a dead root's removal", async () => {
+test("a root finishes a dead root's removal", async () => {
   const { site, node, remove } = await network();
   site.cut([8]);
   await remove(7, 'n8');

@@ -73,7 +73,13 @@ export class Notices {
   /** Records the operation's state and gossips it to all members. */
   tell(operation: Operation): void {
     if (!this.#operations.set(operation)) return;
-    for (const update of this.#operations.updatesOf([operation])) this.#updates.tell(update);
+    const updates = this.#operations.updatesOf([operation]);
+    for (const update of updates) this.#updates.tell(update);
+    if (operation.state === 'running' || !this.#members.roots.includesSelf) return;
+    // Gossip may reach only volunteers, and a root doesn't believe what they say about operations.
+    const { composer, sender } = this.#peers;
+    const roots = this.#members.live().filter((member) => member.isRoot && supports(member, 'membership'));
+    for (const root of roots) void sender.once(root, composer.news(updates), NOTICE_TIMEOUT_MS);
   }
 
   /**
