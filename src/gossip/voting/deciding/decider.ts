@@ -357,7 +357,7 @@ class ProposalState {
   #offer(change: Change, isFromStore: true | undefined): Promise<ProposalResult | Again> | undefined {
     const [{ clock }, { newest, present, receipts }] = [this.#ports, change];
     const [now, least] = [{ ms: clock.clusterMs(), logical: 0 }, this.#leastAfter(newest)];
-    const ballot = clock.version(this.#self.instance, compareReadings(least, now) > 0 ? least : now);
+    const ballot = this.#ballotAbove(compareReadings(least, now) > 0 ? least : now);
     const { key, decided, keepsExpiry } = this.#acceptStep(ballot, change);
     const replacesValue = present !== undefined;
     const step = { kind: 'offer', key, ballot, decided, keepsExpiry, replacesValue, isFromStore } as const;
@@ -372,16 +372,16 @@ class ProposalState {
     });
   }
 
-  #nextBallot(): Ballot {
+  #ballotAbove(least: ClockReading | undefined): Ballot {
     const origin = this.#self.instance + (this.#proposal.isConcluding ? NO_CHANGE_SUFFIX : '');
-    const drawn = this.#ports.clock.version(origin, this.#above);
-    // `#change` would refuse a shareable ballot, but only after a round trip.
+    const drawn = this.#ports.clock.version(origin, least);
+    // A shareable version needs the value's bytes to form a unique entity tag, and voters don't return the bytes.
     return isShareable(drawn) ? this.#ports.clock.version(origin, drawn) : drawn;
   }
 
   async run(): Promise<ProposalResult | Again> {
     this.#history = MAX_FORMER;
-    const ballot = this.#nextBallot();
+    const ballot = this.#ballotAbove(this.#above);
     const [{ list }, askedMs] = [this.#polls, this.#ports.clock.nowMs()];
     const promises = this.#heard(await this.#polls.ask(this.#prepareStep(ballot), this.#passesBlocks));
     if ((promises.kind === 'full' || promises.kind === 'unsaved') && !this.isOpen) return { kind: promises.kind };
@@ -588,8 +588,6 @@ class ProposalState {
 
   async #change(ballot: Ballot, change: Change): Promise<ProposalResult | Again> {
     const { newest, present, receipts } = change;
-    // Some versions need the value's bytes to form a unique entity tag. Skip them, because voters don't return the
-    // bytes.
     const least = this.#leastAfter(newest);
     const isLow = compareReadings(ballot, least) < 0;
     this.#above = isLow ? least : ballot;
