@@ -187,8 +187,9 @@ function isSignOfLife(node: SimNode, sender: SimHost, { type, wantsReply }: Wire
   if (member === undefined || isGone(member)) return false;
   if (!isOurs(sender) || member.extension === undefined) return true;
   const { incarnation, instance, identity } = sender.self;
-  if (identity.id !== node.self.identity.id && !mayBeProcessOf(member, instance)) return false;
-  if ((type === 'NEWS' || type === 'PUTS' || type === 'BOOTSTRAP') && !mayBeProcessOf(member, instance)) return false;
+  const isOutsider = identity.id !== node.self.identity.id;
+  if ((isOutsider || type === 'NEWS' || type === 'PUTS' || type === 'BOOTSTRAP') && !mayBeProcessOf(member, instance))
+    return false;
   return instance === member.extension.instance || incarnation >= member.extension.incarnation;
 }
 
