@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Message } from '../../src/gossip/wire/message.js';
 import { encodeMessage } from '../../src/gossip/wire/message-codec.js';
+import { PROTOCOL } from '../../src/gossip/wire/protocol.js';
 import { MESSAGE_PATH } from '../../src/node/envelope/paths.js';
 import { watch } from './oracle/oracle.js';
 import { FRAMES, MESSAGES, QUESTIONS, UPDATES } from './scenarios/liar/lies.js';
@@ -48,4 +49,37 @@ test("a new root doesn't spread a goodbye that a volunteer has sent under anothe
   world.network.heal();
   await world.run(10_000);
   expect([witness, fresh].map(({ core }) => core.gossip.members.get(victim.id)?.state)).toEqual(['alive', 'alive']);
+});
+
+test.each([1, 2, 3])('a volunteer keeps its id if a liar has used it at a restarted root (seed %i)', async (seed) => {
+  const world = new World(seed);
+  const network = new OpenNetwork(world, 'lan', 3_600_000);
+  const start = (): SimNode => network.start('r', false);
+  const [first, second, lost] = [start(), start(), start()];
+  network.publish([first, second, lost]);
+  const victim = network.start('v', false);
+  await world.run(8000);
+  world.kill(lost);
+  await world.run(5000);
+  world.network.partition([[lost.machine], [first.machine, second.machine, victim.machine]], 'refused');
+  const fresh = network.restartRoot(lost);
+  await world.run(700);
+
+  const extension = { incarnation: victim.self.incarnation + 3_600_000, instance: 'bad0', protocol: PROTOCOL };
+  const nodeInfo = { id: victim.id, address: '10.9.0.1', port: 0, httpPort: 8080, enclave: 'default', extension };
+  const envelope = { from: 'liar', to: fresh.id, timestampS: Math.floor(world.trueMs / 1000), messageId: 'lie' };
+  const updates = [{ kind: 'alive', info: nodeInfo }] as const;
+  const body = encodeMessage({ type: 'PING', ...envelope, nodeInfo: { ...nodeInfo, id: 'liar' }, updates });
+  await fresh.answer({ path: MESSAGE_PATH, headers: {}, body });
+  const hostAt = ({ core }: SimNode) => core.gossip.members.get(victim.id)?.address.host;
+  expect(hostAt(fresh)).toBe(nodeInfo.address);
+
+  const events: string[] = [];
+  for (const { core } of [first, second]) core.gossip.members.subscribe(({ kind }) => events.push(kind));
+  world.network.heal();
+  // Only the other roots can tell the new root where the volunteer is.
+  world.network.partition([[lost.machine], [victim.machine]], 'refused');
+  await world.run(10_000);
+  expect(events).not.toContain('moved');
+  expect(hostAt(fresh)).toBe(victim.address.host);
 });

@@ -314,10 +314,10 @@ export class UpdateReceiver {
     return true;
   }
 
-  /** Only a root's own goodbye counts. Another root may have just started, and have believed a volunteer. */
+  /** For a guarded id, only the node's own goodbye counts. A root that has just started may have believed a liar. */
   #takeLeft(id: string, incarnation: number): void {
     if (id === this.#self.id) this.accused(incarnation);
-    else if (this.#members.rootAddressOf(id) !== undefined) this.#detector.hint(id);
+    else if (this.#members.guardedAddressOf(id) !== undefined) this.#detector.hint(id);
     else this.goodbye(id, incarnation);
   }
 

@@ -225,6 +225,20 @@ export class MemberTable {
     return listed && this.roots.guards(listed) ? listed : undefined;
   }
 
+  /**
+   * If only the node at a certain address may use this id, returns that address. Every node guards the roots' ids. A
+   * root also guards the id of each running volunteer that can send passes.
+   */
+  guardedAddressOf(id: string): HostPort | undefined {
+    return this.rootAddressOf(id) ?? this.#guardedVolunteer(id)?.address;
+  }
+
+  #guardedVolunteer(id: string): Member | undefined {
+    const member = this.roots.includesSelf ? this.#members.get(id) : undefined;
+    const isRunning = member?.state === 'alive' && supports(member, 'authority');
+    return isRunning && !this.roots.guards(member.address) ? member : undefined;
+  }
+
   /** Whether a node uses a root's id at an address that isn't a root's. */
   hasRootsId(info: NodeInfo): boolean {
     return this.rootAddressOf(info.id) !== undefined && !this.roots.guards(addressOf(info));
@@ -306,6 +320,17 @@ export class MemberTable {
     return this.#take(info, evidence, evidence === 'hearsay');
   }
 
+  /**
+   * Replaces a volunteer's entry with another root's, whatever their incarnations. A root that has just started knows
+   * no ids to guard, so a liar may have described that volunteer first.
+   */
+  correct(info: NodeInfo): void {
+    const known = this.#members.get(info.id);
+    if (known === undefined || known.isRoot || known.state === 'removed' || !isDialable(info)) return;
+    const isSame = compareIncarnations(info, known) === 'same' && sameHostPort(addressOf(info), known.address);
+    if (!isSame) this.#renew(known, info, 'hearsay');
+  }
+
   #take(told: NodeInfo, evidence: Evidence, isLetIn: boolean): boolean {
     const info = this.#withoutAuthority(told);
     if (!isDialable(info) || this.hasRootsId(info)) return false;
@@ -323,8 +348,7 @@ export class MemberTable {
     this.#identity.seen(info.extension?.identity, this.#mayLead(info));
     const known = this.#members.get(info.id);
     if (known === undefined) return this.#add(info, evidence);
-    this.#update(known, info, evidence);
-    return true;
+    return this.#update(known, info, evidence);
   }
 
   /** A root's manager group has only roots, because a volunteer could otherwise take a root's slot. */
@@ -341,14 +365,20 @@ export class MemberTable {
     return this.roots.trusts(node.address) || (this.#identity.id === '' && this.roots.decides(node));
   }
 
-  #update(known: MutableMember, info: NodeInfo, evidence: Evidence): void {
+  #update(known: MutableMember, info: NodeInfo, evidence: Evidence): boolean {
     // A root gets its id back from a volunteer, whatever incarnation that volunteer has announced.
     const isReclaimed = !known.isRoot && this.roots.has(addressOf(info)) && !isSameProcess(info, known);
     const age = compareIncarnations(info, known);
-    if (!isReclaimed && (age === 'earlier' || isFromBeforeGoodbye(info, known))) return;
+    if (!isReclaimed && (age === 'earlier' || isFromBeforeGoodbye(info, known))) return true;
+    if (!isReclaimed && age === 'later' && evidence === 'hearsay' && this.#guardedVolunteer(known.id)) {
+      // Ask the volunteer itself. Even a root's report may be a lie that it believed just after its start.
+      this.#emit({ kind: 'mentioned', member: known });
+      return false;
+    }
     if (isReclaimed || age === 'later') this.#renew(known, info, evidence);
     else if (evidence === 'direct') this.#introduce(known, info);
     else this.#mention(known, info);
+    return true;
   }
 
   /** Records that the member sent a message to this node. */

@@ -176,7 +176,7 @@ export function memberInfo(member: Member): NodeInfo {
  * - `removed`: the member was removed.
  * - `verified`: a known node has sent a message and answered a request for the first time.
  * - `spoke`: a dead member sent a message. No state change yet.
- * - `mentioned`: another node reports a dead member as alive. No state change yet.
+ * - `mentioned`: another node reports a dead member as alive, or a guarded volunteer as changed. No state change yet.
  * - `mute`: the member accepts requests but sends no messages, so it may not know this node. No state change.
  */
 export type MemberEventKind =

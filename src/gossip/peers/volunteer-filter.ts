@@ -6,7 +6,7 @@ import type { ReplicaOutcome, SendOutcome } from '../ports/transport.js';
 import { latestInAnswer, latestInPuts } from '../wire/latest-time.js';
 import type { AckMessage, MembershipUpdate, Message, NodeInfo } from '../wire/message.js';
 import type { ReplicaAnswer, ReplicaOp } from '../wire/requests.js';
-import { isAvailableFor, type Member } from './member.js';
+import type { Member } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { Self } from './self.js';
 import { addressOf } from './transitions.js';
@@ -53,14 +53,7 @@ export class VolunteerFilter {
   claimedAddress(id: string, address?: HostPort): HostPort | undefined {
     const { roots } = this.#members;
     if (!roots.isOpen) return undefined;
-    return address !== undefined && roots.guards(address) ? address : this.#homeOf(id);
-  }
-
-  /** Every node guards the roots' ids. A root also guards the id of each running volunteer that may send passes. */
-  #homeOf(id: string): HostPort | undefined {
-    const member = this.#isRoot ? this.#members.get(id) : undefined;
-    const isGuarded = member?.verified && isAvailableFor(member, 'authority');
-    return this.#members.rootAddressOf(id) ?? (isGuarded ? member.address : undefined);
+    return address !== undefined && roots.guards(address) ? address : this.#members.guardedAddressOf(id);
   }
 
   claimIn(message: Message): HostPort | undefined {
@@ -188,7 +181,7 @@ export class VolunteerFilter {
 
   /** Whether a report is about another guarded id, whose node is then probed. This node refutes reports about itself. */
   #isRumour(id: string): boolean {
-    const isRumour = id !== this.#self.id && this.#homeOf(id) !== undefined;
+    const isRumour = id !== this.#self.id && this.#members.guardedAddressOf(id) !== undefined;
     if (isRumour) this.rumours.add(id);
     return isRumour;
   }

@@ -307,8 +307,11 @@ export class Joiner {
    * entries are second-hand
    */
   #learn(peers: readonly NodeInfo[], answerer: NodeInfo | undefined): void {
-    const { members } = this.#peers;
+    const { members, state } = this.#peers;
+    const { roots } = members;
+    const isFromFellowRoot = roots.includesSelf && answerer !== undefined && roots.has(addressOf(answerer));
     for (const info of peers) {
+      if (isFromFellowRoot && !state.now.hasJoined) members.correct(info);
       if (info !== answerer) members.learn(info, 'hearsay');
       else if (members.admit(info)) members.answered(info.id);
     }
