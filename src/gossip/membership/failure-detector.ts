@@ -110,8 +110,8 @@ export class FailureDetector {
   memberChanged({ kind, member }: MemberEvent): void {
     if (!isLive(member)) this.#health.forget(member.id);
     if (kind === 'joined' || kind === 'returned' || kind === 'restarted' || kind === 'moved') this.#soon(member.id);
-    if (kind === 'spoke') this.hint(member.id);
-    if (kind === 'mentioned') this.#probeMentioned(member.id);
+    if (kind === 'mentioned' && member.state === 'dead') this.#probeMentioned(member.id);
+    else if (kind === 'spoke' || kind === 'mentioned') this.hint(member.id);
     if (kind === 'verified') this.#probePredecessors(member);
   }
 

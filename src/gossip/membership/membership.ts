@@ -239,7 +239,7 @@ type Claim = Extract<MembershipUpdate, { readonly kind: 'suspect' | 'dead' }>;
  * every node has it.
  *
  * A report alone never marks a member dead. The member becomes a suspect, and this node probes it and notifies it of
- * the suspicion, which it can refute with a later incarnation. A report that a member has left is applied immediately,
+ * the suspicion, which it can refute with a later incarnation. A report that a member has left usually applies at once,
  * but can be refuted the same way.
  */
 export class UpdateReceiver {
@@ -314,10 +314,15 @@ export class UpdateReceiver {
     return true;
   }
 
-  /** For a guarded id, only the node's own goodbye counts. A root that has just started may have believed a liar. */
+  /**
+   * For a guarded id, only the node's own goodbye counts, because a root that has just started may have believed a liar.
+   * A volunteer that votes is the exception: if it were only marked dead, it would still count for the quorum.
+   */
   #takeLeft(id: string, incarnation: number): void {
+    const members = this.#members;
+    const guarded = members.get(id)?.isNonVoting ? members.guardedAddressOf(id) : members.rootAddressOf(id);
     if (id === this.#self.id) this.accused(incarnation);
-    else if (this.#members.guardedAddressOf(id) !== undefined) this.#detector.hint(id);
+    else if (guarded !== undefined) this.#detector.hint(id);
     else this.goodbye(id, incarnation);
   }
 

@@ -235,7 +235,9 @@ export class MemberTable {
 
   #guardedVolunteer(id: string): Member | undefined {
     const member = this.roots.includesSelf ? this.#members.get(id) : undefined;
-    const isRunning = member?.state === 'alive' && supports(member, 'authority');
+    if (member === undefined || !supports(member, 'authority')) return undefined;
+    // Another node's suspicion may come from probing a false address.
+    const isRunning = member.state === 'alive' || (member.state === 'suspect' && member.strikes === 0);
     return isRunning && !this.roots.guards(member.address) ? member : undefined;
   }
 
@@ -311,24 +313,25 @@ export class MemberTable {
   }
 
   /**
-   * Adds or updates a member from a node's description. A member's incarnation never decreases.
+   * Adds or updates a member from a node's description. An earlier incarnation changes nothing.
    *
    * @returns whether the node is accepted: it is dialable, belongs to this cluster, doesn't have this node's id or
-   * address, and fits in the table
+   * address, and fits in the table. A root rejects a report that a guarded volunteer has changed
    */
   learn(info: NodeInfo, evidence: Evidence): boolean {
     return this.#take(info, evidence, evidence === 'hearsay');
   }
 
   /**
-   * Replaces a volunteer's entry with another root's, whatever their incarnations. A root that has just started knows
-   * no ids to guard, so a liar may have described that volunteer first.
+   * Moves a volunteer to the address that another root has sent, even if that lowers its incarnation. A root that has
+   * just started knows no ids to guard, so a liar may have described that volunteer first.
+   *
+   * @param info a description that `learn` has accepted
    */
-  correct(info: NodeInfo): void {
+  correctAddress(info: NodeInfo): void {
     const known = this.#members.get(info.id);
-    if (known === undefined || known.isRoot || known.state === 'removed' || !isDialable(info)) return;
-    const isSame = compareIncarnations(info, known) === 'same' && sameHostPort(addressOf(info), known.address);
-    if (!isSame) this.#renew(known, info, 'hearsay');
+    if (known === undefined || known.isRoot || sameHostPort(addressOf(info), known.address)) return;
+    if (known.state !== 'removed') this.#renew(known, this.#withoutAuthority(info), 'hearsay');
   }
 
   #take(told: NodeInfo, evidence: Evidence, isLetIn: boolean): boolean {

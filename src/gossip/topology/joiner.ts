@@ -309,11 +309,11 @@ export class Joiner {
   #learn(peers: readonly NodeInfo[], answerer: NodeInfo | undefined): void {
     const { members, state } = this.#peers;
     const { roots } = members;
-    const isFromFellowRoot = roots.includesSelf && answerer !== undefined && roots.has(addressOf(answerer));
+    const isFromSettledRoot = answerer !== undefined && roots.has(addressOf(answerer)) && !answerer.extension?.seeking;
+    const mayCorrect = isFromSettledRoot && roots.includesSelf && !state.now.hasJoined;
     for (const info of peers) {
-      if (isFromFellowRoot && !state.now.hasJoined) members.correct(info);
-      if (info !== answerer) members.learn(info, 'hearsay');
-      else if (members.admit(info)) members.answered(info.id);
+      if (info === answerer && members.admit(info)) members.answered(info.id);
+      if (info !== answerer && members.learn(info, 'hearsay') && mayCorrect) members.correctAddress(info);
     }
   }
 
