@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { whyNotServing } from '../../src/gossip/state/node-state.js';
 import { Site } from './world/site.js';
 
-async function cluster(size, { seeds = [1], secret, config } = {}) {
-  const site = new Site(secret);
+async function cluster(size, { seeds = [1], secret, config, seed } = {}) {
+  const site = new Site(secret, seed);
   const machines = Array.from({ length: size }, (_, index) => index + 1);
   const nodes = await site.startAll('n', machines, () => ({ seeds, config }));
   const remove = (node, target, force = false) => site.result(node.core.operations.remove(target.id, { force }));
@@ -89,9 +89,10 @@ describe('two halves that have removed each other', () => {
     expect([site.clusters, nodes[0].core.gossip.repair.isMerging]).toEqual([[all], false]);
   });
 
-  test('reunite if one side has since restarted with a clock that is behind', async () => {
+  // The seed decides whether a probe or a join request crosses first.
+  test.each([1, 2, 3, 4])('reunite if one side has restarted with a clock that is behind (seed %i)', async (seed) => {
     const seeds = [1, 2, 3];
-    const { site, nodes } = await split(3, 1, { seeds });
+    const { site, nodes } = await split(3, 1, { seeds, seed });
     for (const machine of [2, 3]) {
       site.world.jumpClock(nodes[machine - 1], -3_600_000);
       site.world.kill(nodes[machine - 1]);

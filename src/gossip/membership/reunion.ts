@@ -2,7 +2,7 @@ import { MAX_UPDATES } from '../basics/limits.js';
 import { isGone, isLive, supports } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { SEND_TIMEOUT_MS } from '../peers/sender.js';
-import { bars, isSameRemoval } from '../peers/tombstones.js';
+import { bars, isSameRemoval, REMOVAL_MEMORY_MS } from '../peers/tombstones.js';
 import { isAlive } from '../peers/voter-table.js';
 import { EventQueue } from '../ports/event-queue.js';
 import { type Clock, counters, type Log, type Ports } from '../ports/ports.js';
@@ -58,12 +58,14 @@ export class Reunion {
     if (ofSelf?.kind === 'removed' && members.tombstones.isLifted(ofSelf.tombstone))
       this.#updates.tell({ kind: 'restored', tombstone: ofSelf.tombstone });
     const ofSpeaker = members.tombstones.get(speaker.id);
-    if (ofSpeaker === undefined || !members.tombstones.bars(speaker) || state.now.removal !== undefined) return;
+    if (ofSpeaker === undefined || state.now.removal !== undefined) return;
+    const isBack = (id: string): boolean => ofSelf?.kind === 'removed' && this.#hasRejoinedSince(id, ofSelf.tombstone);
+    if (!members.tombstones.bars(speaker) && !isBack(speaker.id)) return;
     if (ofSpeaker.isAutomatic) return void this.lift(ofSpeaker);
     const remover = ofSelf && members.get(ofSelf.tombstone.by);
     // If a member on this side of the partition removed both nodes, there is no split. The sender is only forwarding
     // that removal.
-    if (ofSelf === undefined || (remover !== undefined && !isGone(remover))) {
+    if (ofSelf === undefined || (remover !== undefined && !isGone(remover) && !isBack(remover.id))) {
       // The speaker may have seen a split that this node can't see, for example because this node has restarted since.
       // The speaker then ignores its removal for good.
       if (told.some(({ kind, tombstone }) => kind === 'restored' && isSameRemoval(tombstone, ofSpeaker)))
@@ -134,6 +136,17 @@ export class Reunion {
       return node !== undefined && !members.roots.trusts(node.address);
     };
     return !isAutomatic && isVolunteer(id) && !isVolunteer(by);
+  }
+
+  /**
+   * Whether an operator here has removed the node, and it rejoined as a new process only after `removal` was made. It then
+   * comes from the other half, although its tombstone no longer bars it.
+   */
+  #hasRejoinedSince(id: string, { leftMs = REMOVAL_MEMORY_MS }: Tombstone): boolean {
+    const { members } = this.#peers;
+    const [member, tombstone] = [members.get(id), members.tombstones.get(id)];
+    if (member === undefined || tombstone === undefined || tombstone.isAutomatic) return false;
+    return this.#clock.monotonicMs() - member.memberSinceMs < REMOVAL_MEMORY_MS - leftMs;
   }
 
   #isHere(id: string): boolean {
