@@ -71,6 +71,9 @@ class HoldQueue {
 /** Minimum time between attempts to open a WebSocket to a peer, in milliseconds. */
 export const RETRY_MS = 1000;
 
+/** If this many messages wait on other connections too, the peer is slow, and more connections would make that worse. */
+const MAX_DETOURS = 2;
+
 /** Opens a WebSocket to the peer, or returns `undefined` on failure. Never rejects. */
 export type OpenMux = () => Promise<Mux | undefined>;
 
@@ -99,6 +102,8 @@ export class MuxedLink implements PeerLink {
    * isn't answering.
    */
   #isDoubted = false;
+  /** The number of small messages that were sent over HTTP and have no result yet. */
+  #detours = 0;
   #isOpening = false;
   #nextOpenMs = 0;
   /**
@@ -156,9 +161,17 @@ export class MuxedLink implements PeerLink {
     const isShort = keepBytes <= MAX_ANSWER_BYTES;
     if (request.lane === 'control' && !this.#isDoubted && isShort && mux?.isOpen && mux.isIdle)
       return this.#postProbe(mux, request, keepBytes);
-    const isShared = request.lane !== 'control' && mux?.isOpen && mux.takesMore;
-    if (!isShared) return this.#postRequest(request, keepBytes);
+    const isShared =
+      request.lane !== 'control' && mux?.isOpen && (mux.takesMore || (mux.hasRoom && this.#detours >= MAX_DETOURS));
+    if (!isShared) return this.#postDetour(request, keepBytes);
     return request.isQuestion ? this.#postQuestion(mux, request, keepBytes) : mux.post(request, keepBytes);
+  }
+
+  async #postDetour(request: PeerRequest, keepBytes: number): Promise<PeerResult> {
+    this.#detours++;
+    const result = await this.#postRequest(request, keepBytes);
+    this.#detours--;
+    return result;
   }
 
   async #postQuestion(mux: Mux, request: PeerRequest, keepBytes: number): Promise<PeerResult> {
@@ -315,7 +328,11 @@ export class Mux {
   get takesMore(): boolean {
     const [oldest] = this.#posted.all();
     const sinceMs = Math.min(oldest?.sinceMs ?? Number.POSITIVE_INFINITY, this.#waitingSinceMs);
-    return performance.now() - sinceMs < PROMPT_MS + 4 * this.#responseMs && this.#posted.size < MAX_WAITING_MESSAGES;
+    return performance.now() - sinceMs < PROMPT_MS + 4 * this.#responseMs && this.hasRoom;
+  }
+
+  get hasRoom(): boolean {
+    return this.#posted.size < MAX_WAITING_MESSAGES;
   }
 
   /** Whether no posts are pending. */

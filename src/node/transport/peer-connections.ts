@@ -29,6 +29,10 @@ const HANDSHAKE_TIMEOUT_MS = 5000;
  */
 export const MAX_HANDSHAKES = 2;
 
+/** The bulk lane's limit until the peer answers. */
+export const LEAST_BULK_CONNECTIONS = 2;
+const LARGE_BYTES = 64 * 1024;
+
 /** A response is aborted if its body is more than this many bytes longer than the caller wants to keep. */
 const MAX_DISCARDED_BYTES: number = 64 * 1024;
 
@@ -52,8 +56,13 @@ export class PeerConnections implements PeerLink {
    */
   readonly #states = new WeakMap<Socket, 'opening' | 'open' | 'ending'>();
   readonly #maxBytes: number;
-  /** With TLS, bulk requests wait here, because an agent would open a connection for each. */
+  /** Bulk requests wait here, because an agent would open a connection for each. */
   readonly #window = new SendWindow(() => this.#hasBulkRoom());
+  /**
+   * How many connections the bulk lane may have. A timeout halves that, and an answer adds one. Otherwise every timeout
+   * would leave another connection in a slow peer's backlog, ahead of its clients and probes.
+   */
+  #bulkLimit: number = LEAST_BULK_CONNECTIONS;
   #bytes = 0;
   #closed = false;
 
@@ -81,7 +90,7 @@ export class PeerConnections implements PeerLink {
     if (size >= MAX_QUEUED_REQUESTS || (size > 0 && bytes > this.#maxBytes)) {
       return Promise.resolve({ failure: { kind: 'overflow' } });
     }
-    if (this.#tls === undefined || post.lane !== 'bulk') return this.#send(post, keepBytes);
+    if (post.lane !== 'bulk') return this.#send(post, keepBytes);
     return this.#window.post(post, (later) => this.#send(later, keepBytes));
   }
 
@@ -91,7 +100,15 @@ export class PeerConnections implements PeerLink {
     if (Object.values(freeSockets).some((idle) => idle?.some(({ destroyed }) => !destroyed))) return true;
     const busy = Object.values(sockets).flatMap((some) => some ?? []);
     const opening = busy.filter((socket) => (this.#states.get(socket) ?? 'opening') === 'opening');
-    return busy.length < LANE_CONNECTIONS.bulk && opening.length < MAX_HANDSHAKES;
+    // Large uploads get connections on top of the limit, because they would delay small messages.
+    const limit = Math.min(LANE_CONNECTIONS.bulk, this.#bulkLimit + Math.floor(this.#bytes / LARGE_BYTES));
+    return busy.length < limit && (this.#tls === undefined || opening.length < MAX_HANDSHAKES);
+  }
+
+  #adjustBulkLimit(result: PeerResult): void {
+    if ('answer' in result) this.#bulkLimit = Math.min(LANE_CONNECTIONS.bulk, this.#bulkLimit + 1);
+    else if (result.failure.kind === 'timeout')
+      this.#bulkLimit = Math.max(LEAST_BULK_CONNECTIONS, this.#bulkLimit >> 1);
   }
 
   /** Deferred, so that the agent has updated its pool first. */
@@ -112,6 +129,7 @@ export class PeerConnections implements PeerLink {
       const isCostly = (): boolean => {
         const { socket } = opened;
         if (socket === null || socket.connecting) return false;
+        if (socket.bytesRead === 0 && (post.isQuestion || post.lane === 'control')) return true;
         return this.#states.get(socket) === 'opening' || (this.#tls !== undefined && post.lane === 'bulk');
       };
       const release = (): void => {
@@ -119,7 +137,11 @@ export class PeerConnections implements PeerLink {
         this.#bytes -= bytes;
         this.#advance();
       };
-      const exchange = new PeerExchange(opened, post, keepBytes, { isCostly, settle: resolve, release });
+      const settle = (result: PeerResult): void => {
+        if (post.lane === 'bulk') this.#adjustBulkLimit(result);
+        resolve(result);
+      };
+      const exchange = new PeerExchange(opened, post, keepBytes, { isCostly, settle, release });
       this.#exchanges.add(exchange);
     });
   }
@@ -213,7 +235,10 @@ class RenewingAgent extends TlsAgent {
 }
 
 interface ExchangeOwner {
-  /** Whether the connection has cost the peer a TLS handshake, and isn't needed for probes or repair. */
+  /**
+   * Whether the connection has cost the peer a TLS handshake, and isn't needed for probes or repair. Also true if a probe
+   * or vote has opened it. These time out quickly, and a new connection would only queue behind it in the peer's backlog.
+   */
   isCostly(): boolean;
   /** Delivers the result. */
   settle(result: PeerResult): void;

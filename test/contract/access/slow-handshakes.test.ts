@@ -49,7 +49,10 @@ test('a peer gets few handshakes while it is frozen, and a full pool of connecti
 
   const responses: ServerResponse[] = [];
   https.on('request', (_, res) => {
-    if (responses.push(res) >= LANE_CONNECTIONS.bulk) for (const response of responses) response.end();
+    // Each answer allows one more connection.
+    const count = responses.push(res);
+    if (count <= LANE_CONNECTIONS.bulk || count >= 2 * LANE_CONNECTIONS.bulk)
+      for (const response of responses) response.end();
   });
   thaw();
   expect([await patient, responses.length, dials()]).toEqual([[200], 40, LANE_CONNECTIONS.bulk]);

@@ -9,6 +9,7 @@ import { decodeMessage, encodeAnswer, encodeNodesAnswer } from '../../../src/gos
 import { decodeBootstrapRequest, encodeBootstrapAnswer } from '../../../src/gossip/wire/node-info.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../../src/gossip/wire/replica-codec.js';
 import { signBody, verifyBody } from '../../../src/node/envelope/authentication.js';
+import { LEAST_BULK_CONNECTIONS } from '../../../src/node/transport/peer-connections.js';
 import { LANE_CONNECTIONS, MAX_QUEUED_REQUESTS } from '../../../src/node/transport/peer-link.js';
 import { entry } from '../../support/entries.js';
 import { infoOf, putOf, SELF } from '../../support/gossip-bench.js';
@@ -301,6 +302,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
   });
 
   it('does not let writes in flight block a probe', async () => {
+    await earnAllConnections(world);
     world.behave('silent');
     const writes = putMany(40, 3000);
     await until(world, () => world.bodies.length === LANE_CONNECTIONS.bulk);
@@ -336,6 +338,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
   });
 
   it('never sends a request that timed out in the queue', async () => {
+    await earnAllConnections(world);
     world.behave('silent');
     const [underWay, queued] = [putMany(LANE_CONNECTIONS.bulk, 400), putMany(4, 100)];
     expect(await kindsOf(queued)).toEqual(['timeout', 'timeout', 'timeout', 'timeout']);
@@ -396,6 +399,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
   });
 
   it('after a crash, resets requests in flight, refuses queued ones and reports each connection as lost', async () => {
+    await earnAllConnections(world);
     world.behave('silent');
     const { bulk } = LANE_CONNECTIONS;
     const sends = putMany(bulk + 4, 5000);
@@ -426,6 +430,19 @@ describe('HttpTransport over sockets', () => {
   });
 
   afterEach(() => world.close());
+
+  it('opens few connections to a peer that has never answered, or has stopped answering', async () => {
+    const sentOf40 = async (): Promise<number> => {
+      world.behave('silent');
+      world.bodies.length = 0;
+      await Promise.all(Array.from({ length: 40 }, () => world.transport.send(world.peer, PUT, 500)));
+      return world.bodies.length;
+    };
+    expect(await sentOf40()).toBeLessThanOrEqual(LEAST_BULK_CONNECTIONS);
+    await earnAllConnections(world);
+    await sentOf40();
+    expect(await sentOf40()).toBeLessThanOrEqual(LEAST_BULK_CONNECTIONS);
+  });
 
   it('is not blocked by a peer that rejects a large message before reading it', async () => {
     world.handler = (req, res) => {
@@ -646,3 +663,11 @@ describe.each(WORLDS)('HttpTransport with a cluster secret over %s connections',
     expect(await send()).toEqual({ kind: 'rejected', status: 403 });
   });
 });
+
+/** Each answer allows one more connection. */
+async function earnAllConnections(world): Promise<void> {
+  world.behave({ status: 200 });
+  for (let i = 0; i < LANE_CONNECTIONS.bulk; i++) await world.passing(world.transport.send(world.peer, PUT, 5000));
+  await world.settle();
+  world.bodies.length = 0;
+}
