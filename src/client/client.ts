@@ -24,7 +24,7 @@ import { type NodeRequest, withQuery } from './connection/node-request.js';
 import type { Nodes } from './connection/nodes.js';
 import { type ClientAnswer, ReadEntry } from './entry.js';
 import { BadUsage } from './errors.js';
-import { increment, MAX_INCREMENTS } from './jobs/increment.js';
+import { increment, MIN_INCREMENTS } from './jobs/increment.js';
 import { MAX_ADDS, TaskQueue } from './jobs/queue.js';
 import { listQueues } from './jobs/stats.js';
 import { MAX_POLLS } from './jobs/take.js';
@@ -99,7 +99,7 @@ export class Client implements Repram {
   readonly #renewals = new Closers();
   readonly #polls = new Slots(MAX_POLLS);
   readonly #adds = new Slots(MAX_ADDS);
-  readonly #increments = new Slots(MAX_INCREMENTS);
+  readonly #increments = new Slots(MIN_INCREMENTS);
   #closed: Promise<void> | undefined;
 
   constructor(nodes: Nodes, warn: (message: string) => void, cipher?: Cipher, exactTtl = false) {

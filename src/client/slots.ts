@@ -19,7 +19,7 @@ export interface Line {
 
 /** Limits how many calls with the same name run at once. The others wait, and start in the order in which they came. */
 export class Slots {
-  readonly #size: number;
+  #size: number;
   /** Has an entry for each name with a running call. */
   readonly #lines = new Map<string, Line>();
 
@@ -67,13 +67,23 @@ export class Slots {
     return first === undefined ? 0 : performance.now() - first.sinceMs;
   }
 
+  get size(): number {
+    return this.#size;
+  }
+
+  /** Takes effect at the next `release`. */
+  resize(size: number): void {
+    if (canShareWork()) this.#size = size;
+  }
+
   release(name: string): void {
     const line = this.#lines.get(name) as Line;
-    let waiter = line.first;
-    while (waiter !== undefined && waiter.start === undefined) waiter = waiter.next;
-    line.first = waiter?.next;
+    line.taken--;
+    for (; line.first !== undefined && line.taken < this.#size; line.first = line.first.next) {
+      if (line.first.start !== undefined) line.taken++;
+      line.first.start?.();
+    }
     if (line.first === undefined) line.last = undefined;
-    if (waiter !== undefined) waiter.start?.();
-    else if (--line.taken === 0) this.#lines.delete(name);
+    if (line.taken === 0) this.#lines.delete(name);
   }
 }

@@ -52,6 +52,7 @@ class Deadlines:
         # number, one thread could overwrite another thread's later time.
         self._floors: Set[int] = set()
         self._window = _WINDOW
+        self._needed_at = 0.0
 
     def heard(self, cluster_ms: int) -> None:
         self._offset = cluster_ms / 1000 - now()
@@ -65,13 +66,18 @@ class Deadlines:
         self._floors.add(deadline.until_ms + 1)
 
     def met(self, took: float) -> None:
-        self._window = min(self._window, max(_WINDOW, 2 * took))
+        self._allow(min(self._window, max(_WINDOW, 2 * took)))
 
     def missed(self, took: float) -> float:
         """Gives the next attempts enough time for a slow line or a busy node. Returns the pause before the next."""
-        self._window = max(_WINDOW, 2 * took)
+        self._allow(max(_WINDOW, 2 * took))
         now_ms = self._estimate()
         return max(0, self._floor(now_ms) - now_ms) / 1000
+
+    def _allow(self, window: float) -> None:
+        """Quick and slow calls come mixed, so the window shrinks only if no call has needed it for twice its length."""
+        if window >= self._window or now() - self._needed_at >= 2 * self._window:
+            self._window, self._needed_at = window, now()
 
     def _estimate(self) -> int:
         return max(0, int(1000 * (time.time() if self._offset is None else now() + self._offset)))

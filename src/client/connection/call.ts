@@ -199,9 +199,9 @@ export class Call {
     const { deadlines } = this.#nodes;
     this.url = url;
     this.#extendBy(attempt);
-    if (attempt.deadline !== undefined) {
+    if (attempt.deadline !== undefined && this.#request.untilMs === undefined) {
       const tookMs = performance.now() - attempt.deadline.sentMs;
-      if (this.#nodes.linkTo(url).isInProcess && this.#request.untilMs === undefined) deadlines.metInProcess(tookMs);
+      if (this.#nodes.linkTo(url).isInProcess) deadlines.metInProcess(tookMs);
       else deadlines.met(tookMs);
     }
     if (this.#first === undefined) return answer;

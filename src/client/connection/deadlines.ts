@@ -39,6 +39,8 @@ export class Deadlines {
   #floorMs = 0;
   #isGuessing = true;
   #windowMs = WINDOW_MS;
+  /** When an attempt last needed the whole window. */
+  #neededMs = 0;
   #last = { fromMs: 0, untilMs: 0, text: '0-0' };
 
   constructor(canFailOver: boolean) {
@@ -75,8 +77,9 @@ export class Deadlines {
     this.#floorMs = Math.max(this.#floorMs, untilMs + 1);
   }
 
+  /** A call that only just made it gives the next attempts more time, because a refusal would repeat their work. */
   met(tookMs: number): void {
-    this.#windowMs = Math.min(this.#windowMs, windowFor(tookMs));
+    this.#allow(Math.min(Math.max(this.#windowMs, BUSY_WINDOW_MS), windowFor(tookMs)));
   }
 
   /**
@@ -89,9 +92,16 @@ export class Deadlines {
 
   /** Gives the next attempts enough time for a slow line or a busy node. Returns the pause before the next. */
   missed(tookMs: number): number {
-    this.#windowMs = windowFor(tookMs);
+    this.#allow(windowFor(tookMs));
     const nowMs = this.#estimate(performance.now());
     return Math.max(0, this.#floorMs - nowMs);
+  }
+
+  /** Quick and slow calls come mixed, so the window shrinks only if no call has needed it for twice its length. */
+  #allow(windowMs: number): void {
+    const nowMs = performance.now();
+    if (windowMs < this.#windowMs && nowMs - this.#neededMs < 2 * this.#windowMs) return;
+    [this.#windowMs, this.#neededMs] = [windowMs, nowMs];
   }
 
   #estimate(localMs: number): number {

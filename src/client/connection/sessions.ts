@@ -16,7 +16,7 @@ import type { SessionAnswer } from './session-frames.js';
 const BUSY_CALLS = 10;
 const BUSY_MS = 1000;
 
-/** While a session opens, calls wait for it if this many HTTP requests are in flight. */
+/** While a session opens, calls wait for it once this many HTTP requests are in flight. */
 const BURST_CALLS = 8;
 
 /** Backoff before reopening a session, depending on how the previous one closed. */
@@ -60,6 +60,8 @@ export class Sessions {
   #restsUntilMs = 0;
   #silentRestMs = REST_MS.silent;
   #hasOpened = false;
+  /** The last session that met a burst. Calls keep waiting for it to open, even after the HTTP requests have ended. */
+  #inBurst: Session | undefined;
   /** Whether the node supports waits for values over sessions. Assumed true until it rejects one. */
   #holds = true;
   #isClosed = false;
@@ -97,7 +99,8 @@ export class Sessions {
     if (call.untilMs !== undefined) return this.#poll(attempt);
     const session = this.#sessions[0] ?? this.#openIfBusy();
     // In a burst, each call would otherwise open a connection of its own.
-    if (!session?.opensSoon || this.#owner.http.calls < BURST_CALLS) return this.#sendIfFresh(session, attempt);
+    if (this.#owner.http.calls >= BURST_CALLS) this.#inBurst = session;
+    if (!session?.opensSoon || session !== this.#inBurst) return this.#sendIfFresh(session, attempt);
     return session.opened(attempt.leftMs / 2, call.signal, true).then(() => this.#sendIfFresh(session, attempt));
   }
 

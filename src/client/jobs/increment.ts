@@ -14,7 +14,17 @@ import { queryOf } from './requests.js';
  * How many increments a client sends at once. The others wait in the client, where a timeout leaves no doubt about
  * their outcome. This also leaves room for renewals in a session.
  */
-export const MAX_INCREMENTS = 512;
+const MAX_INCREMENTS = 512;
+/** A new client starts with this many. If many clients sent more at once, most would miss their deadlines on the node. */
+export const MIN_INCREMENTS = 32;
+const QUICK_MS = 150;
+const CONGESTED_MS = 2000;
+
+/** As in TCP, the limit doubles with each round of quick answers, then grows slowly, and halves if they get very slow. */
+function limitAfter(limit: number, tookMs: number): number {
+  const step = tookMs < QUICK_MS ? 1 : tookMs < CONGESTED_MS ? 1 / 8 : -1 / 2;
+  return Math.max(MIN_INCREMENTS, Math.min(MAX_INCREMENTS, limit + step));
+}
 
 /** All keys share one line. */
 const LINE = '';
@@ -64,8 +74,10 @@ async function sendInTurn(nodes: Nodes, slots: Slots, request: NodeRequest): Pro
   try {
     if (free === undefined && performance.now() - Math.max(startMs, line.movedMs) >= nodes.timeoutMs)
       throw notSent(request);
+    const sentMs = performance.now();
     const answer = await nodes.ask(request);
     line.movedMs = performance.now();
+    slots.resize(limitAfter(slots.size, line.movedMs - sentMs));
     return answer;
   } finally {
     slots.release(LINE);
