@@ -11,6 +11,8 @@ import type { PresenceCheck } from './membership/presence.js';
 import type { RoomTable } from './membership/room.js';
 import { instanceIn } from './peers/composer.js';
 import { JoinGate } from './peers/join-gate.js';
+import type { Latency } from './peers/latency.js';
+import type { LoopLag } from './peers/loop-lag.js';
 import { evictionCause, isGone, isQuiet, type Member, type MemberEvent, mayBeProcessOf } from './peers/member.js';
 import type { MemberTable } from './peers/member-table.js';
 import type { OtherClusters } from './peers/other-clusters.js';
@@ -46,6 +48,7 @@ import type { JoinTokens } from './topology/join-tokens.js';
 import { Joiner } from './topology/joiner.js';
 import { TopologySync } from './topology/sync.js';
 import type { ConditionalWriter } from './voting/conditional-writer.js';
+import { LatencyAnnouncer } from './voting/latency-announcer.js';
 import type { ListChanger } from './voting/list/list-changer.js';
 import { Voting, type VotingOptions } from './voting/voting.js';
 import type {
@@ -100,6 +103,10 @@ export class Gossip {
   readonly voterTable: VoterTable;
   /** Tracks the members to which requests have just timed out. */
   readonly silent: SilentPeers;
+  /** Says how long a peer may take, and which voters are slow. */
+  readonly latency: Latency;
+  /** Keeps running while this node is attached. */
+  readonly lag: LoopLag;
   readonly otherClusters: OtherClusters;
   /** The number of free child slots on this node and on each member. */
   readonly rooms: RoomTable;
@@ -170,6 +177,8 @@ export class Gossip {
     this.#peers = peers;
     this.members = members;
     this.silent = peers.silent;
+    this.latency = peers.latency;
+    this.lag = peers.lag;
     this.otherClusters = members.otherClusters;
     this.#membership = new Membership(ports, peers, options);
     const { rooms, operations } = this.#membership;
@@ -240,6 +249,11 @@ export class Gossip {
     const help = 'Gossip messages received, by type.';
     this.#received = countMessages(ports.metrics, 'repram_messages_received_total', help);
     voting.replicas = writer;
+    const announcer = new LatencyAnnouncer(ports, peers, voting.voters.memory, (announcement) => {
+      this.become(announcement);
+      this.notices.describeSelfToVoters();
+    });
+    this.lag.onMeasured = () => announcer.review();
     operations.changes.subscribe(() => this.state.reconcilers.wake());
     peers.sender.replies.subscribe((reply) => this.#receiveReply(reply));
     members.subscribe((event) => this.#memberChanged(event));
@@ -264,11 +278,13 @@ export class Gossip {
     this.voters.start();
     this.formation.start();
     this.addressWatch.start();
+    this.lag.start();
   }
 
   stop(): void {
     this.#quit();
     this.addressWatch.stop();
+    this.lag.stop();
     this.#ports.transport.onConnectionLost = undefined;
   }
 
@@ -310,8 +326,8 @@ export class Gossip {
     this.become({});
   }
 
-  /** Changes this node's role and announces the change with a higher incarnation. */
-  become(change: Pick<Self, 'heldSlot' | 'learner' | 'rootListS' | 'maxTtlSeconds'>): void {
+  /** Changes this node's description, and announces the change with a higher incarnation. */
+  become(change: Pick<Self, 'heldSlot' | 'learner' | 'rootListS' | 'maxTtlSeconds' | 'majorityMs' | 'stalls'>): void {
     const { self } = this.#peers;
     Object.assign(self, change);
     this.members.reportRole();

@@ -193,6 +193,9 @@ export const LATE: JobOutcome = { kind: 'late' };
 /** Asks a voter to finish its open votes on tasks, so that the sender can copy them from its store. */
 export const FINISH_VOTES = { kind: 'finish-votes' } as const;
 
+/** The kind of a notice that another node is using the counter `key` too. Earlier releases decline it. */
+export const SHARED_COUNTER = 'shared';
+
 const CALL_SHAPES = new Map<unknown, Shape>(Object.entries(CALLS));
 const OUTCOME_SHAPES = new Map<unknown, Shape>(Object.entries(OUTCOMES));
 

@@ -5,6 +5,7 @@ export type JobsGossip = Pick<
   Gossip,
   | 'calls'
   | 'conditional'
+  | 'latency'
   | 'members'
   | 'polls'
   | 'repair'

@@ -19,6 +19,7 @@ import {
   type JobOutcome,
   MAX_CALLS,
   OVERLOADED,
+  SHARED_COUNTER,
   UNKNOWN,
 } from './calls.js';
 import { Batches } from './counters/batches.js';
@@ -49,7 +50,7 @@ const GATED = { add: 128, take: 128, get: 128, cancel: 128, increment: 512 } as 
 interface JobsOptions {
   readonly writeTimeoutMs: number;
   readonly maxTtlSeconds: number;
-  /** The failure detector's timeout, which says how distant the nodes may be. */
+  /** The failure detector's timeout, which says how distant an attached node may be. */
   readonly pingTimeoutMs: number;
   readonly hasChildren: () => boolean;
 }
@@ -74,7 +75,7 @@ export class Jobs {
   readonly turns: ClaimTurns;
   readonly queues: Pick<Queues, 'listed'>;
   readonly #clock: ClusterClock;
-  readonly #store: AdmittingStore;
+  readonly #store: JobsPorts['store'];
   readonly #standstill: JobsPorts['standstill'];
   readonly #coordinator: Coordinator;
   readonly #forwarding: Forwarding;
@@ -109,9 +110,10 @@ export class Jobs {
       clock: ports.clock,
       places: this.#places,
       instance: self.instance,
-      patienceMs: pingTimeoutMs / 10,
+      leastPatienceMs: pingTimeoutMs / 10,
+      patienceMs: (id) => gossip.latency.patienceMs(gossip.members.get(id), 2),
     });
-    this.turns = new ClaimTurns(ports, this.#places, this.#lines);
+    this.turns = new ClaimTurns(ports, this.#places, this.#lines, gossip.latency);
     this.takes = new Takes(ports.clock, this.index, this.#lines, (call) => this.run(call));
     this.outcomes = new Outcomes(ports.clock, this.index, (call) => this.run(call));
     for (const observer of [this.index, this.outcomes, this.#places]) ports.store.observeReserved(observer);
@@ -156,6 +158,7 @@ export class Jobs {
     const { call, ticket, instance, clusterMs = 0, source } = request;
     if (isAttached) return this.#receiveOfAttached(call, source);
     if (call['kind'] === FINISH_VOTES.kind) return this.#coordinator.finishVotes().then(() => ({ op: 'job' }));
+    if (call['kind'] === SHARED_COUNTER) return this.#receiveShared(call);
     if (ticket === undefined || instance === undefined) return replyOf(UNSUPPORTED);
     // The sender of an old request may have moved on to another coordinator. If it hasn't, it asks again.
     if (this.#clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS) return { op: 'job' };
@@ -168,6 +171,13 @@ export class Jobs {
     await within(this.#clock, Promise.all(running), rows ? REPLY_MS : SINGLE_REPLY_MS);
     if (rows !== undefined) return encodeOutcomes(outcomes);
     return outcomes[0] === undefined ? { op: 'job' } : replyOf(outcomes[0]);
+  }
+
+  #receiveShared({ key }: JsonObject): ReplicaReply<'job'> {
+    // Only stored keys count, which bounds their length.
+    if (typeof key === 'string' && this.#store.lastVersion(key) !== undefined)
+      this.#coordinator.counters.markShared(key);
+    return { op: 'job' };
   }
 
   async #receiveOfAttached(call: JsonObject, source: string | undefined): Promise<ReplicaReply<'job'>> {

@@ -1,5 +1,6 @@
 import { holdsForMajority, majorityOf } from '../gossip/basics/majority.js';
 import { listed } from '../gossip/basics/text.js';
+import { STALLING_ADVICE } from '../gossip/peers/loop-lag.js';
 import { type Member, type MemberState, supports } from '../gossip/peers/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
 import type { Counted } from '../gossip/peers/voter-table.js';
@@ -18,7 +19,7 @@ export interface Assessment {
   readonly state: (typeof ASSESSMENT_STATES)[number];
   /** What is wrong and what still works, in one line. */
   readonly detail: string;
-  /** What to do about missing nodes, full storage and blocked claims. */
+  /** What to do about it. */
   readonly advice?: string;
   /** The worst wait for old claims that a node reports. */
   readonly blocked?: Blocked;
@@ -36,6 +37,8 @@ export interface Problems {
   readonly contents?: string;
   /** Set while the node can't save its votes in its data directory. */
   readonly unwritable?: boolean;
+  /** Set while the node's process keeps stalling. */
+  readonly lagging?: boolean;
   /** Set while the node waits for old claims to expire before it votes. */
   readonly blocked?: Blocked | undefined;
   /** Set for a while after the node went on without the memory of most previous voters, `age` seconds ago. */
@@ -175,6 +178,7 @@ export function assess(known: readonly NodeFacts[], replication: number, attachm
     adviceOnRoots(nodes) ?? adviceOnMissing(nodes),
     adviceOnOlder(nodes, home, replication),
     adviceOnStorage(nodes),
+    ...adviceOnMachines(nodes),
     adviceOnBlocked(nodes, self),
   ].filter((tip) => tip !== undefined);
   const advice = { ...(tips.length > 0 && { advice: tips.join('; ') }), ...(blocked && { blocked }) };
@@ -372,6 +376,7 @@ function problemsOf(nodes: readonly NodeFacts[]): readonly string[] {
       'stopped, but still on the voter list',
     ),
     ...clause(inState('suspect'), 'not answering'),
+    ...clause(reporting(nodes, 'lagging'), 'stalling repeatedly'),
     ...clause(waiting, 'not ready', waiting[0]?.answer?.waiting),
     ...clause(
       nodes.filter((node) => isUnable(node) && !waiting.includes(node)),
@@ -456,6 +461,14 @@ function adviceOnOlder(
   const older = olderIn(nodes, home.name);
   const areTooMany = home.replicas - older.length < readQuorumSize(home.replicas, replication);
   return areTooMany ? `if you need quorum reads, replace the older nodes: ${listed(older)}` : undefined;
+}
+
+function adviceOnMachines(nodes: readonly NodeFacts[]): readonly (string | undefined)[] {
+  const [[lagging], [unwritable]] = [reporting(nodes, 'lagging'), reporting(nodes, 'unwritable')];
+  return [
+    lagging && `${lagging.id} is short of CPU time: ${STALLING_ADVICE}`,
+    unwritable && `check the disk of ${unwritable.id}; its log says whether the disk is full, broken or hung`,
+  ];
 }
 
 function adviceOnStorage(nodes: readonly NodeFacts[]): string | undefined {

@@ -12,7 +12,7 @@ import { Transient, type TransientOptions } from './transient/transient.js';
  */
 export type Role = 'substrate' | 'transient';
 
-export type TreeGossip = ParentGossip & ChildGossip & Pick<Gossip, 'writes' | 'resign' | 'rejoin'>;
+export type TreeGossip = ParentGossip & ChildGossip & Pick<Gossip, 'lag' | 'writes' | 'resign' | 'rejoin'>;
 
 export type TreeOptions = SubstrateOptions & TransientOptions;
 
@@ -66,6 +66,11 @@ export class TreeManager {
   get isCutOff(): boolean {
     if (this.role === 'transient') return this.#gossip.state.now.majority === 'lost' || this.transient.isStranded;
     return this.#gossip.silent.majorityIn(this.#enclave) === 'lost';
+  }
+
+  /** Whether responses should ask clients to prefer another node. Released clients know only one such signal. */
+  get sendsClientsAway(): boolean {
+    return this.isCutOff || this.#gossip.lag.isStalling;
   }
 
   /**

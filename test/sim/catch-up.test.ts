@@ -50,8 +50,7 @@ describe.each(['true', 'false'])('with --inbound %s', (inbound) => {
     expect(await limitedCopySeconds(60)).toBeLessThan(11);
   });
 
-  // A known fault: a member that has just started pushes while the new member pulls, so values travel twice.
-  test('the same holds if the other node has just started', { fails: inbound === 'true' }, async () => {
+  test('the same holds if the other node has just started', async () => {
     expect(await limitedCopySeconds(0)).toBeLessThan(11);
   });
 

@@ -69,8 +69,7 @@ describe.each([
   });
 });
 
-// A known fault: the proposer learns of its full disk only after the one healthy voter has taken its offer.
-test.fails('3 voters reject a claim at once, even if the voter with room gets the offer', async () => {
+test('3 voters reject a claim at once, even if the voter with room gets the offer', async () => {
   const [first, , third] = await start(3);
   setFault([first, third], FULL);
   expect(await claim(first)).toMatchObject({ kind: 'undecided' });
@@ -173,4 +172,21 @@ test('a voter of two with a full disk stops without waiting for a handover', asy
   await ask(first, () => first.core.gossip.voters.leave(new AbortController().signal));
   expect(world.elapsedMs - beganMs).toBeLessThan(SECOND_MS);
   expect(first.core.gossip.voters.report.running).toEqual([first.id, second?.id]);
+});
+
+test('an idle node reports a disk that needs too long for every write, until it is quick again', async () => {
+  const [node] = await start(3);
+  const { voters } = node.core.gossip;
+  disks.get(node.id).syncMs = 2500;
+  expect(await world.runUntil(() => voters.cannotSave, 13 * SECOND_MS)).toBe(true);
+  expect(await world.runUntil(() => !voters.cannotSave, 30 * SECOND_MS)).toBe(false);
+  disks.get(node.id).syncMs = 0;
+  expect(await world.runUntil(() => !voters.cannotSave, 5 * SECOND_MS)).toBe(true);
+});
+
+test('a claim is rejected if most disks hang', async () => {
+  const nodes = await start(3);
+  for (const { id } of nodes.slice(1)) disks.get(id).isHung = true;
+  await world.run(13 * SECOND_MS);
+  for (const node of nodes) expect(await claim(node)).toMatchObject({ kind: 'undecided' });
 });

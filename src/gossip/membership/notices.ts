@@ -1,6 +1,7 @@
-import { type Member, supports } from '../peers/member.js';
+import { isLive, type Member, supports } from '../peers/member.js';
 import type { MemberTable } from '../peers/member-table.js';
 import type { Peers } from '../peers/peers.js';
+import { selfInfo } from '../peers/self.js';
 import { type Rng, sample } from '../ports/ports.js';
 import type { SendOutcome } from '../ports/transport.js';
 import type { HeldSlot, Message, MigrationAsk, Operation, Tombstone } from '../wire/message.js';
@@ -68,6 +69,14 @@ export class Notices {
       if (kind !== 'ok') throw new Error(kind);
     });
     await Promise.any(told).catch(() => undefined);
+  }
+
+  /** A lagging node gossips rarely, and gossip through volunteers doesn't reach a root. The voters pass this on. */
+  describeSelfToVoters(): void {
+    const { self, voters, composer, sender } = this.#peers;
+    const news = composer.news([{ kind: 'alive', info: selfInfo(self) }]);
+    for (const node of voters.nodesOf(voters.list?.voters ?? []))
+      if (typeof node === 'object' && isLive(node)) void sender.once(node, news, NOTICE_TIMEOUT_MS);
   }
 
   /** Records the operation's state and gossips it to all members. */

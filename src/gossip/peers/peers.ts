@@ -3,8 +3,11 @@ import { OwnState } from '../state/own-state.js';
 import { Composer } from './composer.js';
 import { Identity } from './identity.js';
 import type { JoinGate } from './join-gate.js';
+import { Latency } from './latency.js';
+import { LoopLag } from './loop-lag.js';
 import { MemberTable } from './member-table.js';
 import type { Roots } from './roots.js';
+import { RoundTrips } from './round-trips.js';
 import type { Self } from './self.js';
 import { Sender } from './sender.js';
 import { SilentPeers } from './silent-peers.js';
@@ -27,6 +30,9 @@ export class Peers {
   readonly sender: Sender;
   readonly stalls: Stalls;
   readonly silent: SilentPeers;
+  readonly roundTrips: RoundTrips;
+  readonly latency: Latency;
+  readonly lag: LoopLag;
 
   constructor(ports: Omit<GossipPorts, 'store'>, self: Self, gate?: JoinGate, roots?: Roots) {
     this.self = self;
@@ -39,6 +45,9 @@ export class Peers {
     this.composer = new Composer(ports.clock, self);
     this.stalls = new Stalls(ports);
     this.silent = new SilentPeers(ports, self.enclave, this.voters);
-    this.sender = new Sender(ports, this.members, this.stalls, this.silent, this.filter);
+    this.roundTrips = new RoundTrips(ports.clock);
+    this.latency = new Latency(self, this.voters, this.roundTrips);
+    this.lag = new LoopLag(ports);
+    this.sender = new Sender(ports, this);
   }
 }

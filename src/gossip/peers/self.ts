@@ -32,6 +32,9 @@ export interface Self {
   rootListS?: number | undefined;
   /** See `NodeExtension.maxTtlSeconds`. */
   maxTtlSeconds?: number | undefined;
+  /** See `NodeExtension`. Only `LatencyAnnouncer` may change these two. */
+  majorityMs?: number | undefined;
+  stalls?: true | undefined;
   /** A copy of `Formation`'s state, for sending to peers. Local code should query `Formation` instead. */
   seeking?: true | undefined;
   returning?: true | undefined;
@@ -153,6 +156,8 @@ function selfExtension(self: Self): NodeExtension {
     ...(self.isNamed && { isNamed: true }),
     ...(self.rootListS !== undefined && { rootListS: self.rootListS }),
     ...(self.maxTtlSeconds !== undefined && { maxTtlSeconds: self.maxTtlSeconds }),
+    ...(self.majorityMs !== undefined && { majorityMs: self.majorityMs }),
+    ...(self.stalls && { stalls: true }),
     ...(self.zone && { zone: self.zone }),
     ...(seeking && { seeking }),
     ...(returning && { returning }),

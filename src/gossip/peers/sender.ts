@@ -9,6 +9,7 @@ import type { SendOutcome } from '../ports/transport.js';
 import type { Message } from '../wire/message.js';
 import { isGone, type Member } from './member.js';
 import type { MemberTable } from './member-table.js';
+import type { RoundTrips } from './round-trips.js';
 import type { SilentPeers } from './silent-peers.js';
 import { hasStalled, type Stalls } from './stalls.js';
 import type { VolunteerFilter } from './volunteer-filter.js';
@@ -89,6 +90,14 @@ export interface FirstAttemptTimeout {
   readonly onLate: () => void;
 }
 
+interface SenderParts {
+  readonly members: MemberTable;
+  readonly stalls: Stalls;
+  readonly silent: SilentPeers;
+  readonly roundTrips: RoundTrips;
+  readonly filter: VolunteerFilter;
+}
+
 type Taken = Extract<SendOutcome, { readonly kind: 'ok' }>;
 
 /**
@@ -102,18 +111,14 @@ export class Sender {
   readonly #members: MemberTable;
   readonly #stalls: Stalls;
   readonly #silent: SilentPeers;
+  readonly #roundTrips: RoundTrips;
   readonly #filter: VolunteerFilter;
   readonly #sent: MessageCounters;
   readonly #retries: RetryBudget;
   readonly #counters;
 
-  constructor(
-    ports: Omit<GossipPorts, 'store'>,
-    members: MemberTable,
-    stalls: Stalls,
-    silent: SilentPeers,
-    filter: VolunteerFilter,
-  ) {
+  constructor(ports: Omit<GossipPorts, 'store'>, { members, stalls, silent, roundTrips, filter }: SenderParts) {
+    this.#roundTrips = roundTrips;
     this.#filter = filter;
     this.#ports = ports;
     this.#stalls = stalls;
@@ -185,6 +190,7 @@ export class Sender {
     if (hasStalled(outcome)) this.#stalls.timedOut(member, sizeOf(message));
     if (outcome.kind === 'rejected') this.#dialAnew(address);
     if (outcome.kind !== 'ok') return outcome;
+    if (message.type === 'PING') this.#roundTrips.record(member, sentMs);
     this.#stalls.succeeded(member.id, sizeOf(message));
     const author = outcome.reply?.type === 'PONG' ? outcome.reply.nodeInfo : undefined;
     const isForeign = author !== undefined && this.#members.hasOtherIdentity(author);

@@ -106,7 +106,7 @@ export class ReplicaClient {
     timeoutMs: number,
   ): Promise<ReplicaOutcome<Op>> {
     const { address } = member;
-    const { self, members, filter, silent } = this.#peers;
+    const { self, members, filter, silent, roundTrips } = this.#peers;
     const { id: from, instance, enclave, cluster } = self;
     const asker = cluster === undefined ? { from, instance, enclave } : { from, instance, enclave, cluster };
     // Votes are a hot path, and V8 builds a new hidden class for each object that is spread and then extended.
@@ -117,6 +117,7 @@ export class ReplicaClient {
     if (outcome.kind !== 'ok') return outcome;
     const { answer } = outcome;
     if (answer.from !== member.id) return { kind: 'misdirected' };
+    if (request.op === 'vote' || request.op === 'job') roundTrips.record(member, sentMs, request.op === 'job');
     // The reply may report that newer versions of the entries we sent have already expired.
     const expired = 'expired' in answer ? (answer.expired ?? []) : [];
     for (const version of expired) this.#applier.mergeExpired(version);

@@ -192,11 +192,15 @@ export class ReplicaHandler {
       ...this.#copyOf(question),
       replicas: members.replicaCount(),
       witness: voters.witness,
-      ...(!this.#peers.state.now.hasCaughtUp && { isCatchingUp: true }),
+      ...this.#progress,
       ...(cover && { cover }),
       // An earlier release would trust a voter that lacks values.
       ...(cover && cover !== 'lacking' && { canRead: true }),
     };
+  }
+
+  get #progress(): { readonly isCatchingUp?: true } {
+    return this.#peers.state.now.hasCaughtUp ? {} : { isCatchingUp: true };
   }
 
   get #admission(): { readonly mayLack?: true } {
@@ -237,7 +241,7 @@ export class ReplicaHandler {
       case 'keys':
         return this.#keys(question);
       case 'digest':
-        return { ...this.#repair.answer(question), ...this.#admission };
+        return { ...this.#repair.answer(question), ...this.#admission, ...this.#progress };
       case 'give':
         return this.#give(question);
       case 'change':

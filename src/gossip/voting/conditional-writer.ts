@@ -21,6 +21,7 @@ import {
   type Present,
   type Proposal,
   type ProposalResult,
+  READ,
   RECALL,
 } from './deciding/decider.js';
 import type { KeyState } from './deciding/key-state.js';
@@ -39,7 +40,7 @@ export interface ConditionalOptions {
 
 /** A change that depends on the key's current value. Its plan may run several times. A new key has no holder. */
 export interface Update
-  extends Pick<Proposal, 'plan' | 'ttlSeconds' | 'isUnfenced' | 'isSmall' | 'isRepeat' | 'untilMs'> {
+  extends Pick<Proposal, 'plan' | 'ttlSeconds' | 'isUnfenced' | 'isSmall' | 'isRepeat' | 'untilMs' | 'onRefused'> {
   /** Set if the plan will probably keep the value. A read is then tried before a vote. */
   readonly isLikelyKept?: boolean;
 }
@@ -100,12 +101,32 @@ export class ConditionalWriter {
   /** Reads and replaces a value in one decision. Only for members. The caller limits concurrency. Never rejects. */
   async update(
     key: string,
-    { plan, ttlSeconds, isUnfenced = false, isSmall = false, isRepeat = false, isLikelyKept, untilMs }: Update,
+    {
+      plan,
+      ttlSeconds,
+      isUnfenced = false,
+      isSmall = false,
+      isRepeat = false,
+      isLikelyKept,
+      untilMs,
+      onRefused,
+    }: Update,
   ): Promise<UpdateOutcome> {
     if (!this.#changer.areThere) return this.#noVoters();
     const verdict = await this.#vote(
       key,
-      { plan, ttlSeconds, holdSeconds: 0, isData: true, isUnfenced, isSmall, isRepeat, readsValue: true, untilMs },
+      {
+        plan,
+        ttlSeconds,
+        holdSeconds: 0,
+        isData: true,
+        isUnfenced,
+        isSmall,
+        isRepeat,
+        readsValue: true,
+        untilMs,
+        onRefused,
+      },
       isLikelyKept,
     );
     return verdict.kind === 'changed' || verdict.kind === 'kept' ? verdict : this.#failureOf(key, verdict);
@@ -146,7 +167,7 @@ export class ConditionalWriter {
 
   /** @param isPlain true if the key's newest state is known to be a stored entry, which the replicas can supply too */
   async #recallByVote(key: string, isPlain: boolean): Promise<Recalled | 'undecided' | undefined> {
-    const verdict = await this.#inTurn(key, RECALL);
+    const verdict = await this.#inTurn(key, READ);
     if (verdict.kind === 'lost' || (verdict.kind === 'waiting' && !verdict.isMinority)) return undefined;
     if (isPlain && (verdict.kind === 'waiting' || verdict.kind === 'full')) return undefined;
     return verdict.kind === 'kept' ? { version: verdict.version, entry: verdict.present } : 'undecided';

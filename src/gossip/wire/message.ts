@@ -56,6 +56,10 @@ export interface NodeExtension {
   readonly rootListS?: number;
   /** Set by a root: its `--max-ttl`. */
   readonly maxTtlSeconds?: number;
+  /** Set by a voter that needs noticeable time for a round of votes. */
+  readonly majorityMs?: number;
+  /** Set by a voter whose process keeps stalling, or whose disk has failed. */
+  readonly stalls?: true;
   /** Nodes in the same zone can fail together. */
   readonly zone?: string;
   /** The node is still looking for a cluster. Other nodes that meet it must not conclude that they have found one. */

@@ -40,6 +40,8 @@ import type {
 } from './message.js';
 import { protocolJson, readProtocol } from './protocol.js';
 
+export const MAX_MAJORITY_MS = 1000;
+
 /** The JSON form of `node_info`. */
 export interface NodeInfoJson {
   readonly id: string;
@@ -87,6 +89,8 @@ export function readNodeExtension(fields: FieldReader): NodeExtension {
     ...(fields.flag('named') && { isNamed: true }),
     ...(fields.has('root') && { rootListS: fields.count('root', Number.MAX_SAFE_INTEGER) }),
     ...(fields.has('ttl') && { maxTtlSeconds: fields.count('ttl', MAX_WIRE_TTL_S) }),
+    ...(fields.has('majority_ms') && { majorityMs: fields.count('majority_ms', MAX_MAJORITY_MS) }),
+    ...(fields.flag('stalls') && { stalls: true }),
     // A later release may allow more names.
     ...fields.parsed('zone', (zone) => (isZone(zone) ? { zone } : {})),
     ...(fields.flag('seeking') && { seeking: true }),
@@ -161,6 +165,8 @@ export function nodeExtensionJson(extension: NodeExtension | undefined): JsonObj
     ...(extension.isNamed && { named: true }),
     ...(extension.rootListS !== undefined && { root: extension.rootListS }),
     ...(extension.maxTtlSeconds !== undefined && { ttl: extension.maxTtlSeconds }),
+    ...(extension.majorityMs !== undefined && { majority_ms: extension.majorityMs }),
+    ...(extension.stalls && { stalls: true }),
     ...(extension.zone && { zone: extension.zone }),
     ...(seeking && { seeking }),
     ...(returning && { returning }),

@@ -165,10 +165,11 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
   digest: {
     question: ({ root }) => ({ root }),
     readQuestion: (fields) => ({ op: 'digest', root: fields.certain('root', digestsOf(1, 1)) ?? NO_BYTES }),
-    reply: ({ branches, mayLack }) => ({ branches, lacks: mayLack }),
+    reply: ({ branches, mayLack, isCatchingUp }) => ({ branches, lacks: mayLack, behind: isCatchingUp }),
     readReply: (fields) => ({
       op: 'digest',
       ...readMayLack(fields),
+      ...(fields.flag('behind') && { isCatchingUp: true }),
       ...present({ branches: fields.parsed('branches', digestsOf(BRANCHES, BRANCHES)) }),
     }),
   },

@@ -206,7 +206,7 @@ interface Replies {
     readonly expired?: readonly ExpiredKey[];
   };
   /** `branches` holds the digests of all branches, and is only set if the roots differ. */
-  readonly digest: { readonly branches?: Uint8Array } & Admission;
+  readonly digest: { readonly isCatchingUp?: true; readonly branches?: Uint8Array } & Admission;
   /** The leaf digests of the requested branches, in request order, plus the responder's size and TTL limits. */
   readonly leaves: { readonly leaves: Uint8Array } & Terms;
   readonly list: { readonly items: readonly HeldKey[]; readonly cursor?: string } & Compact;

@@ -40,13 +40,29 @@ export class Batches {
     this.#next.set(key, next);
     // Lets the other increments from the same message join the first batch.
     await undefined;
-    while (next.length > 0) await new Promise<void>((goOn) => void this.#decide(key, next.splice(0), goOn));
+    for (let [lastMs, usualMs] = [0, 0]; next.length > 0; ) {
+      const startMs = this.#clock.monotonicMs();
+      await new Promise<void>((goOn) => void this.#decide(key, this.#inTime(next.splice(0), usualMs), goOn));
+      const tookMs = this.#clock.monotonicMs() - startMs;
+      // One slow batch says little about the next.
+      [lastMs, usualMs] = [tookMs, Math.min(lastMs, tookMs)];
+    }
     this.#next.delete(key);
+  }
+
+  /**
+   * Refuses the calls that would make the whole batch late. A deadline is checked about halfway through a batch. The call
+   * with the most time always gets its try.
+   */
+  #inTime(waiting: readonly Waiting[], batchMs: number): readonly Waiting[] {
+    const nowMs = this.#clock.clusterMs();
+    const latestMs = waiting.reduce((ms, { untilMs = Number.POSITIVE_INFINITY }) => Math.max(ms, untilMs), nowMs);
+    return this.#withoutLate(waiting, Math.min(nowMs + batchMs / 2, latestMs) - 1);
   }
 
   /** A batch uses the earliest deadline of its calls. If it is late, it retries the calls that still have time. */
   async #decide(key: string, waiting: readonly Waiting[], goOn: () => void): Promise<void> {
-    let batch = this.#withoutLate(waiting, this.#clock.clusterMs() - 1);
+    let batch = waiting;
     while (batch.length > 0) {
       const [call, startMs] = [merged(key, batch), this.#clock.monotonicMs()];
       const outcome = await this.#run(call, goOn);

@@ -1,17 +1,20 @@
 import type { Entry } from '../../gossip/basics/entry.js';
 import type { Version } from '../../gossip/basics/version.js';
+import { isAvailableFor } from '../../gossip/peers/member.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Store } from '../../gossip/ports/store.js';
-import type { ConditionalWriter, Update } from '../../gossip/voting/conditional-writer.js';
+import type { Update } from '../../gossip/voting/conditional-writer.js';
 import type { Receipts } from '../../gossip/voting/deciding/receipts.js';
 import { KEEP_TTL, type NewValue } from '../../gossip/wire/conditional-change.js';
 import { textOf } from '../../gossip/wire/fields.js';
 import { isRepeat, type RequestId, readRequestId } from '../../gossip/wire/request-id.js';
-import { type CallOf, type Count, type Increment, type JobOutcome, REFUSALS } from '../calls.js';
+import { VOTE_TIMEOUT_MS } from '../../gossip/wire/votes.js';
+import { type CallOf, type Count, type Increment, type JobOutcome, REFUSALS, SHARED_COUNTER } from '../calls.js';
+import type { JobsGossip } from '../gossip.js';
 
 /** A longer value is no number, so it isn't decoded. */
 const MAX_NUMBER_BYTES = 32;
-/** A counter is shared if another node has written it within this time. */
+/** A counter is shared if another node has written it within this time, plus the time that its write took. */
 const SHARED_MS = 1000;
 const MAX_RACED = 1024;
 
@@ -70,18 +73,21 @@ function tallyOf(
 /** Decides a batch of increments with one conditional write. */
 export class Counters {
   readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
-  readonly #writer: Pick<ConditionalWriter, 'update'>;
+  readonly #gossip: JobsGossip;
   readonly #id: string;
-  /** The counters whose last write here has replaced another node's. Bounded by `MAX_RACED`. */
+  readonly #isCoordinator: () => boolean;
+  /** The counters for which this node has just raced with another. Bounded by `MAX_RACED`. */
   readonly #raced = new Set<string>();
 
   constructor(
     ports: { readonly clock: ClusterClock; readonly store: Store },
-    writer: Pick<ConditionalWriter, 'update'>,
+    gossip: JobsGossip,
     id: string,
+    isCoordinator: () => boolean,
   ) {
+    this.#isCoordinator = isCoordinator;
     this.#ports = ports;
-    this.#writer = writer;
+    this.#gossip = gossip;
     this.#id = id;
   }
 
@@ -89,13 +95,40 @@ export class Counters {
   isShared({ key, steps }: CallOf<'increment'>, voters: number): boolean {
     const version = this.#ports.store.lastVersion(key);
     // If each winner of a race went on alone, the race would never end.
-    if (version?.origin === this.#id) return this.#raced.delete(key);
+    if (this.#raced.delete(key)) return true;
+    if (version?.origin === this.#id) return false;
     // A burst often reaches all nodes at once, and a race among many voters costs more than the hop.
     return this.#isOthers(version) || (steps.length > 1 && voters > 3);
   }
 
-  #isOthers(version: Version | undefined): boolean {
-    return version !== undefined && version.origin !== this.#id && this.#ports.clock.sinceMs(version.ms) < SHARED_MS;
+  /** Sends this node's next increments of the counter to the coordinator. */
+  markShared(key: string): void {
+    if (this.#raced.size >= MAX_RACED) this.#raced.clear();
+    this.#raced.add(key);
+  }
+
+  #isOthers(version: Version | undefined): version is Version {
+    if (version === undefined || version.origin === this.#id) return false;
+    const { latency, members } = this.#gossip;
+    return this.#ports.clock.sinceMs(version.ms) < SHARED_MS + latency.patienceMs(members.get(version.origin), 2);
+  }
+
+  /** A distant node may never win a race, so it hands its increments back to be sent to the coordinator. */
+  #lost(key: string, untilMs: number | undefined, isOpen: boolean, haveIds: boolean): 'give-up' | 'retry' {
+    this.markShared(key);
+    this.#tellWinner(key);
+    const isPast = this.#ports.clock.isPast(untilMs);
+    // Only a repeat can settle an open attempt elsewhere, and a repeat needs ids and time.
+    const givesUp = isOpen ? !this.#isCoordinator() && haveIds && !isPast : !this.#isCoordinator() || isPast;
+    return givesUp && this.#gossip.calls.backend.knowsRepeats ? 'give-up' : 'retry';
+  }
+
+  /** A node that wins every race sees only its own writes, so the loser must tell it that the counter is shared. */
+  #tellWinner(key: string): void {
+    const [{ members, replicaClient }, version] = [this.#gossip, this.#ports.store.lastVersion(key)];
+    const winner = this.#isOthers(version) ? members.get(version.origin) : undefined;
+    if (winner && isAvailableFor(winner, 'jobs'))
+      void replicaClient.ask(winner, { op: 'job', call: { kind: SHARED_COUNTER, key } }, VOTE_TIMEOUT_MS);
   }
 
   async increment({ key, steps, untilMs }: CallOf<'increment'>): Promise<JobOutcome> {
@@ -116,14 +149,14 @@ export class Counters {
       isSmall: true,
       isRepeat: ids.some(isRepeat),
       isLikelyKept: likely === 'keep',
+      onRefused: (isOpen: boolean) => this.#lost(key, untilMs, isOpen, ids.every(Boolean)),
       untilMs,
     };
-    const outcome = await this.#writer.update(key, update);
+    const outcome = await this.#gossip.conditional.update(key, update);
     if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return outcome;
 
     const [former, entry] = outcome.kind === 'changed' ? [outcome.former, outcome.entry] : [outcome.present];
-    if (this.#raced.size >= MAX_RACED) this.#raced.clear();
-    if (this.#isOthers(former?.version)) this.#raced.add(key);
+    if (this.#isOthers(former?.version)) this.markShared(key);
     const counts = attempts.get(outcome.receipts) ?? [];
     const { expiresAtMs = 0, ttlSeconds: mostSeconds = 0 } = entry ?? former ?? {};
     const leftMs = Math.max(0, Math.min(expiresAtMs - this.#ports.clock.nowMs(), mostSeconds * 1000));

@@ -1,3 +1,4 @@
+import type { Latency } from '../../gossip/peers/latency.js';
 import { type Member, supports } from '../../gossip/peers/member.js';
 import type { Clock, Timer } from '../../gossip/ports/ports.js';
 import type { ReplicaClient } from '../../gossip/replication/replica-client.js';
@@ -14,9 +15,13 @@ const MAX_FAILURES = 2;
 /** The pause between the probes of an avoided coordinator. */
 const PROBE_MS = 250;
 
+/** A call may wait for the two rounds of the call ahead, and then needs two of its own. */
+const WINDOW_ROUNDS = 4;
+
 export interface LinkParts {
   readonly clock: Clock;
   readonly client: Pick<ReplicaClient, 'ask'>;
+  readonly latency: Pick<Latency, 'patienceMs'>;
   readonly timeoutMs: number;
   /** A call that needs a majority and changes nothing. */
   readonly probe: JobCall;
@@ -49,8 +54,6 @@ export class CoordinatorLink {
   #isAvoided = false;
   /** The earliest monotonic time of the next probe. */
   #probeMs = 0;
-  /** A moving average of the time that replies take. */
-  #replyMs = 0;
   #silence: Timer | undefined;
 
   constructor(parts: LinkParts, member: Member, instance: string) {
@@ -61,7 +64,7 @@ export class CoordinatorLink {
 
   /** The time that a call gets to take effect. It ends soon after the coordinator would count as silent. */
   get windowMs(): number {
-    return 3 * (REPLY_MS + this.#replyMs);
+    return 3 * REPLY_MS + this.#parts.latency.patienceMs(this.#member, WINDOW_ROUNDS);
   }
 
   /** Returns whether to send calls here. If not, it probes the coordinator now and then. */
@@ -113,7 +116,7 @@ export class CoordinatorLink {
   #listen(): void {
     const { clock } = this.#parts;
     this.#silence ??= clock.setTimer(
-      Math.ceil(2 * ((this.#takesBatches ? REPLY_MS : SINGLE_REPLY_MS) + this.#replyMs)),
+      Math.ceil(2 * (this.#takesBatches ? REPLY_MS : SINGLE_REPLY_MS) + this.#parts.latency.patienceMs(this.#member)),
       () => {
         // This process may have been the slow one, so first read what has arrived.
         this.#silence = clock.setTimer(0, () => this.#fellSilent());
@@ -133,17 +136,16 @@ export class CoordinatorLink {
   }
 
   async #request(batch: readonly OpenCall[]): Promise<void> {
-    const [{ clock, client }, [first], [oldest]] = [this.#parts, batch, this.#open];
+    const [{ client }, [first], [oldest]] = [this.#parts, batch, this.#open];
     if (first === undefined || oldest === undefined) return;
     const rows = batch.map(({ serial, call, isSent }) => ({ serial, call: isSent ? undefined : call }));
     const ticket = { to: this.instance, serial: first.serial, oldest: oldest.serial };
-    const [call, sentMs] = [this.#takesBatches ? encodeCalls(rows) : first.call, clock.monotonicMs()];
+    const call = this.#takesBatches ? encodeCalls(rows) : first.call;
     const result = await client.ask<'job'>(this.#member, { op: 'job', call, ticket }, VOTE_TIMEOUT_MS);
     if (result.kind !== 'ok' || result.answer.instance !== this.instance) {
       for (const open of batch) this.#update(open, ++open.failures < MAX_FAILURES ? undefined : UNKNOWN);
       return;
     }
-    this.#replyMs += (clock.monotonicMs() - sentMs - this.#replyMs) / 4;
     const outcomes = decodeOutcomes(result.answer);
     for (const [at, open] of batch.entries()) this.#update(open, outcomes[at]);
     this.#silence?.cancel();

@@ -43,12 +43,12 @@ export interface Candidate {
 }
 
 /**
- * Runs calls on counters and queues for the whole enclave. Nodes send their calls to the first running voter, so that
+ * Runs calls on counters and queues for the whole enclave. Nodes send their calls to the first candidate, so that
  * they don't compete for the same keys. That only saves time: nobody is elected, and any number of nodes may coordinate
  * at once.
  */
 export class Coordinator {
-  readonly counters: Pick<Counters, 'isShared'>;
+  readonly counters: Pick<Counters, 'isShared' | 'markShared'>;
   readonly #clock: ClusterClock;
   readonly #self: Self;
   readonly #gossip: JobsGossip;
@@ -76,15 +76,15 @@ export class Coordinator {
     this.#self = self;
     this.#gossip = gossip;
     this.#index = index;
-    const counters = new Counters(ports, gossip.conditional, self.id);
+    const counters = new Counters(ports, gossip, self.id, () => this.candidates[0]?.member === undefined);
     this.counters = counters;
     this.#increments = new Batches(ports.clock, (call) => counters.increment(call));
     this.#queues = queues;
   }
 
-  /** The running voters, in the order of the list. */
+  /** The running voters, in the order of the list, but with the slow ones last. */
   get candidates(): readonly Candidate[] {
-    const { voterTable, members } = this.#gossip;
+    const { voterTable, members, latency } = this.#gossip;
     const candidates: Candidate[] = [];
     for (const { id, instance } of voterTable.list?.voters ?? []) {
       const member = members.get(id);
@@ -92,7 +92,8 @@ export class Coordinator {
       else if (member?.extension?.instance === instance && isAvailableFor(member, 'jobs'))
         candidates.push({ instance, member });
     }
-    return candidates;
+    const isSlow = ({ member }: Candidate): boolean => latency.isSlow(member ?? 'self');
+    return candidates.some(isSlow) ? candidates.sort((a, b) => Number(isSlow(a)) - Number(isSlow(b))) : candidates;
   }
 
   /** Never rejects. */

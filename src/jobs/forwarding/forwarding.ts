@@ -87,7 +87,14 @@ export class Forwarding {
     this.#coordinator = coordinator;
     this.#ids = new IncrementIds(self.instance);
     const probe = probeOf(self.instance);
-    this.#parts = { clock: ports.clock, client: gossip.replicaClient, timeoutMs, probe, serials: 0 };
+    this.#parts = {
+      clock: ports.clock,
+      client: gossip.replicaClient,
+      latency: gossip.latency,
+      timeoutMs,
+      probe,
+      serials: 0,
+    };
   }
 
   /**

@@ -1,4 +1,5 @@
 import type { Entry } from '../../gossip/basics/entry.js';
+import type { Latency } from '../../gossip/peers/latency.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Timer } from '../../gossip/ports/ports.js';
 import type { Store, StoreObserver } from '../../gossip/ports/store.js';
@@ -6,7 +7,7 @@ import type { Lines, Supply } from './lines.js';
 import type { Waiting } from './outcomes.js';
 import { CLAIM_LINE, type Places } from './places.js';
 
-/** How long a client has to use its turn. That is all that a waiter costs if it has gone without a word. */
+/** How long a client has to use its turn, besides the vote. That is all that a vanished waiter costs. */
 const TURN_MS = 500;
 
 export interface TurnPorts {
@@ -19,13 +20,15 @@ export class ClaimTurns implements StoreObserver {
   readonly #ports: TurnPorts;
   readonly #places: Places;
   readonly #lines: Lines;
+  readonly #latency: Latency;
   /** What ends each wait, by request id and key. Bounded by the number of waits, which the callers limit. */
   readonly #waits = new Map<string, () => void>();
   /** What ends the current turn, by key. */
   readonly #turns = new Map<string, () => void>();
   #stopObserving: (() => void) | undefined;
 
-  constructor(ports: TurnPorts, places: Places, lines: Lines) {
+  constructor(ports: TurnPorts, places: Places, lines: Lines, latency: Latency) {
+    this.#latency = latency;
     this.#ports = ports;
     this.#places = places;
     this.#lines = lines;
@@ -53,7 +56,7 @@ export class ClaimTurns implements StoreObserver {
       if (this.#waits.size === 0) this.#stopObserving?.();
     };
     const call = (): boolean => {
-      turn = clock.setTimer(TURN_MS, end);
+      turn = clock.setTimer(TURN_MS + this.#latency.patienceMs('self', 2), end);
       this.#turns.set(key, end);
       resolve(true);
       return true;

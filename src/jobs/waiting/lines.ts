@@ -35,6 +35,7 @@ interface Queued {
 interface OtherNode {
   readonly by: string;
   readonly sinceMs: number;
+  readonly origin: string;
   /** The monotonic time since which this node has held a waiter back for it. */
   awaitedMs: number | undefined;
 }
@@ -44,7 +45,9 @@ interface LineParts {
   readonly places: Places;
   readonly instance: string;
   /** How long a node that is first may be silent before it is passed. */
-  readonly patienceMs: number;
+  readonly leastPatienceMs: number;
+  /** The further time that a member and its attached nodes get for their distance. */
+  patienceMs(memberId: string): number;
 }
 
 /**
@@ -61,7 +64,7 @@ export class Lines {
 
   constructor(parts: LineParts) {
     this.#parts = parts;
-    parts.places.onPlace = ({ line, by, sinceMs }) => this.#lineOf(line).heard(by, sinceMs);
+    parts.places.onPlace = ({ line, by, sinceMs }, origin) => this.#lineOf(line).heard(by, sinceMs, origin);
   }
 
   get(name: string): Pick<Line, 'changed' | 'supplied' | 'hasWaiters' | 'hasOtherNodes'> | undefined {
@@ -130,9 +133,9 @@ class Line {
     };
   }
 
-  heard(by: string, sinceMs: number | undefined): void {
+  heard(by: string, sinceMs: number | undefined, origin: string): void {
     if (sinceMs === undefined) this.#others.delete(by);
-    else this.#others.set(by, { by, sinceMs, awaitedMs: undefined });
+    else this.#others.set(by, { by, sinceMs, origin, awaitedMs: undefined });
     this.changed();
   }
 
@@ -168,7 +171,7 @@ class Line {
 
   /** Calls the waiters whose turn has come. Returns the time until it must look again. */
   #serve(count: number): number {
-    const { clock, instance, patienceMs } = this.#parts;
+    const { clock, instance, leastPatienceMs } = this.#parts;
     const [nowMs, others] = [clock.monotonicMs(), [...this.#others.values()]];
     for (const queued of this.#queue.keys()) {
       if (this.#called.size >= count) break;
@@ -178,6 +181,7 @@ class Line {
       if (this.#called.size + ahead.length >= count) {
         const first = ahead.reduce((a, b) => (byArrival(a, b) < 0 ? a : b));
         first.awaitedMs ??= nowMs;
+        const patienceMs = leastPatienceMs + this.#parts.patienceMs(first.origin);
         if (nowMs - first.awaitedMs < patienceMs) return first.awaitedMs + patienceMs - nowMs;
         this.#others.delete(first.by);
         return this.#serve(count);
@@ -207,10 +211,10 @@ class Line {
     const [calledMs] = this.#called.values();
     if (calledMs === undefined || !this.hasOtherNodes) return this.#publishedMs + (PLACE_TTL_S * 1000) / 2;
     // A distant client needs time to use its turn, so show the other nodes that this one is alive.
-    return Math.max(calledMs, this.#publishedMs) + this.#parts.patienceMs / 3;
+    return Math.max(calledMs, this.#publishedMs) + this.#parts.leastPatienceMs / 3;
   }
 }
 
-function byArrival(a: Omit<OtherNode, 'awaitedMs'>, b: Omit<OtherNode, 'awaitedMs'>): number {
+function byArrival(a: Pick<OtherNode, 'by' | 'sinceMs'>, b: Pick<OtherNode, 'by' | 'sinceMs'>): number {
   return a.sinceMs - b.sinceMs || (a.by < b.by ? -1 : 1);
 }

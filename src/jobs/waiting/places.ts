@@ -23,8 +23,8 @@ const VALUE = /^place1 (\d{1,16}) (.+)$/s;
  * is a plain write to a reserved key, so it reaches attached nodes and newcomers like any value.
  */
 export class Places implements StoreObserver {
-  /** Called during a write to the store. */
-  onPlace: ((place: Place) => void) | undefined;
+  /** Called during a write to the store. `origin` is the member that has published the place. */
+  onPlace: ((place: Place, origin: string) => void) | undefined;
   readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
   readonly #self: Self;
   readonly #gossip: JobsGossip;
@@ -101,7 +101,7 @@ export class Places implements StoreObserver {
     const place = { line, by, sinceMs: Number(since), origin };
     this.#origins.set(origin, (this.#origins.get(origin) ?? 0) + 1);
     this.#known.set(key, place);
-    this.onPlace?.(place);
+    this.onPlace?.(place, origin);
   }
 
   removed(key: string): void {
@@ -111,6 +111,6 @@ export class Places implements StoreObserver {
     const left = (this.#origins.get(place.origin) ?? 0) - 1;
     if (left > 0) this.#origins.set(place.origin, left);
     else this.#origins.delete(place.origin);
-    this.onPlace?.({ line: place.line, by: place.by });
+    this.onPlace?.({ line: place.line, by: place.by }, place.origin);
   }
 }

@@ -72,6 +72,7 @@ export const topology = openObject({
   full: z.boolean().optional().describe('True while the node rejects writes because its storage is full.'),
   contents: z.string().optional().describe('What fills the storage. Sent only with `full`.'),
   unwritable: z.boolean().optional().describe('True while the node cannot save its votes in its data directory.'),
+  lagging: z.boolean().optional().describe("True while the node's process keeps stalling."),
   blocked: object({ seconds: whole, keys: whole.optional() })
     .optional()
     .describe('Present while the node waits for old claims to expire. Without `keys`, every key is blocked.'),

@@ -114,7 +114,7 @@ export class ApiClient {
     this.url = node.origin + node.prefix;
   }
 
-  /** Whether the node said in its latest response that it can't reach a majority of its cluster. */
+  /** Whether the node said in its latest response that it can't reach a majority, or keeps stalling. */
   get isCutOff(): boolean {
     return this.#isCutOff;
   }

@@ -288,7 +288,7 @@ export class Router {
       this.admission.countGuess(req, res, 'operators');
       return this.#unread.count(res, 'clients');
     }
-    markCutOff(res, this.#tree.isCutOff);
+    markCutOff(res, this.#tree.sendsClientsAway);
     return PROBES.has(path) ? this.#toControl(req, res, target, Scope.ALL) : this.#toClient(req, res, target);
   }
 

@@ -114,9 +114,9 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
   readonly #flush = (): void => {
     const answered = this.#answered;
     this.#answered = [];
-    const { isCutOff } = this.#parts.core.tree;
+    const { sendsClientsAway } = this.#parts.core.tree;
     for (const session of answered) {
-      session.flush(this.#clock, isCutOff);
+      session.flush(this.#clock, sendsClientsAway);
       if (session.unreadBytes > MAX_UNREAD_BYTES) this.#limitUnread();
       if (this.#isLeaving) session.leave();
     }

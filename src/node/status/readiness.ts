@@ -214,6 +214,7 @@ export function problemsOf(core: DataPlane): Problems {
     ...(stalled !== undefined && { stalled }),
     ...(core.store.isFull && { full: true, contents: usageOf(core).detail }),
     ...(core.gossip.voters.cannotSave && { unwritable: true }),
+    ...(core.gossip.lag.isStalling && { lagging: true }),
     ...(blocked && { blocked }),
     ...ownLoss(core),
     ...(rejected.length > 0 && { rejected }),

@@ -22,12 +22,12 @@ export const MAX_QUEUED_BYTES: number = FULL_BUDGETS.peerQueue;
  *
  * - `bulk`: writes. Several connections keep a large write from delaying small ones.
  * - `control`: probes and topology. A separate lane keeps queued writes from making a peer look dead.
- * - `replica`: repair. These requests are large and can wait.
+ * - `replica`: repair. These requests are large and can wait. Only a copy over a long line uses many connections.
  * - `join`: join requests, each on a new connection. The kernel backs off during a network outage, so a pending attempt
  *   can take seconds to notice that the network is back. The limit allows four new attempts a second until the first
  *   times out.
  */
-export const LANE_CONNECTIONS = { bulk: 16, control: 2, replica: 2, join: 20 } as const;
+export const LANE_CONNECTIONS = { bulk: 16, control: 2, replica: 8, join: 20 } as const;
 
 export type Lane = keyof typeof LANE_CONNECTIONS;
 

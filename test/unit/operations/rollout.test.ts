@@ -32,7 +32,12 @@ test.each([
   [
     'cannot save votes',
     answering({ unwritable: true }),
-    'degraded: c is unable to save votes to disk; plain writes still work, but claims may fail',
+    'degraded: c is unable to save votes to disk; plain writes still work, but claims may fail; check the disk of c; its log says whether the disk is full, broken or hung',
+  ],
+  [
+    'keeps stalling',
+    answering({ lagging: true }),
+    'degraded: c is stalling repeatedly; writes still work; c is short of CPU time: check its CPU limit, its load and whether it swaps',
   ],
   [
     'is dead',

@@ -2,6 +2,7 @@ import type { Entry } from '../../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
 import { isReservedKey } from '../../basics/reserved-keys.js';
 import { compareVersions, type Version } from '../../basics/version.js';
+import { budgetsOf } from '../../ports/budgets.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { type Rng, randomInt } from '../../ports/ports.js';
@@ -27,6 +28,7 @@ import type {
   Terms,
 } from '../../wire/requests.js';
 import { LARGE_VALUE_BYTES } from './arrivals.js';
+import { CopyWindow } from './copy-window.js';
 import {
   batches,
   costOf,
@@ -99,6 +101,9 @@ interface PulledPage {
 const LEAVES_AFTER_CURSOR = 256;
 /** Number of branches whose leaves are compared in one request. */
 const BRANCHES_AT_A_TIME = 32;
+/** The memory that copying those branches takes: two pages, both encoded and decoded, and the keys to compare. */
+const PART_BYTES = 4 * 1024 * 1024;
+
 /** Maximum number of local keys compared in one batch, and of differences collected before a transfer. */
 const KEYS_AT_A_TIME = 4096;
 /** Writes newer than this may still be in flight, so a replica doesn't count as having missed them yet. */
@@ -117,7 +122,8 @@ const PAUSE_MS = 100;
  * One anti-entropy session with a peer. Afterwards, both replicas have the newer version of every key.
  *
  * A session that stops early needs no resume state, because the next one finds the transferred entries equal and skips
- * them. Memory use is bounded by one portion of the local keys, one page of the peer's keys, and one batch.
+ * them. Memory use is bounded by one portion of the local keys, one page of the peer's keys, and one batch. A first
+ * copy over a long line needs that for each part in its `CopyWindow`.
  */
 export class AntiEntropySession {
   readonly #clock: ClusterClock;
@@ -135,7 +141,11 @@ export class AntiEntropySession {
   #branches: readonly number[] | undefined;
   #moved = 0;
   #movedMs = Number.NEGATIVE_INFINITY;
-  #isReceiving = false;
+  readonly #window: CopyWindow;
+  /** The end of the queue of large values, which are fetched one at a time. */
+  #largeFetch: Promise<boolean> = Promise.resolve(true);
+  /** Number of running transfers to this node. */
+  #incoming = 0;
   /** When the session last finished waiting for values from elsewhere. */
   #awaitedMs = Number.NEGATIVE_INFINITY;
   #stuck = 0;
@@ -148,7 +158,7 @@ export class AntiEntropySession {
   #failure = 'its reply does not match the request';
 
   constructor(
-    ports: Pick<GossipPorts, 'clock' | 'rng'>,
+    ports: Pick<GossipPorts, 'clock' | 'rng' | 'budgets'>,
     local: LocalReplica,
     ask: AskReplica,
     options: SessionOptions,
@@ -161,6 +171,7 @@ export class AntiEntropySession {
     this.#options = options;
     this.#selection = new Selection(ports.clock, local, options);
     this.#delivery = { inRows: true, ...(options.isBulk && { isBulk: true }) };
+    this.#window = new CopyWindow(options.isBulk ? Math.floor(budgetsOf(ports).peerQueue / PART_BYTES) : 1);
     this.#startedAtMs = ports.clock.monotonicMs();
     this.#startedMs = ports.clock.clusterMs();
   }
@@ -218,7 +229,7 @@ export class AntiEntropySession {
 
   /** Like `movedMs`, but a transfer that is under way counts as progress, because it times out if it stalls. */
   get progressedMs(): number {
-    return this.#isReceiving ? this.#clock.monotonicMs() : Math.max(this.#movedMs, this.#awaitedMs);
+    return this.#incoming > 0 ? this.#clock.monotonicMs() : Math.max(this.#movedMs, this.#awaitedMs);
   }
 
   /** Call only once. Never rejects. */
@@ -238,17 +249,23 @@ export class AntiEntropySession {
       return 'equal';
     }
     if (answer.branches.length !== BRANCHES * DIGEST_BYTES) return 'failed';
+    this.#selection.isPeerCopying = answer.isCatchingUp === true && this.#options.only === undefined;
     const differing = differingPositions(inventory.branches(), answer.branches);
     // Start at a random branch, so that repeatedly failing sessions don't always miss the same branches.
     const start = randomInt(this.#rng, differing.length);
     const branches = [...differing.slice(start), ...differing.slice(0, start)];
-    for (let at = 0; at < branches.length; at += BRANCHES_AT_A_TIME) {
-      this.#branches = branches.slice(at);
-      if (!(await this.#compare(branches.slice(at, at + BRANCHES_AT_A_TIME)))) return 'failed';
-    }
-    this.#branches = [];
+    this.#branches = branches;
+    const isFinished = await this.#window.run(
+      batches(branches, () => 1, BRANCHES_AT_A_TIME),
+      async (part) => {
+        const isCompared = await this.#compare(part);
+        if (isCompared) this.#branches = this.#branches?.filter((branch) => !part.includes(branch));
+        return isCompared;
+      },
+    );
+    if (!isFinished) return 'failed';
     if (this.#moved > 0) return 'repaired';
-    return this.#stuck + this.#selection.leftOut > 0 ? 'differs' : 'equal';
+    return this.#stuck + this.#selection.leftOut > 0 || this.#selection.isPeerCopying ? 'differs' : 'equal';
   }
 
   /** Syncs the leaves of the given branches. Like the methods below, returns `false` if the peer doesn't answer. */
@@ -381,9 +398,15 @@ export class AntiEntropySession {
       await this.#awaitArrivals((key) => batch.some((item) => item.key === key));
       // On a slow line, the listing may be minutes old by now.
       const missing = batch.filter((item) => this.#selection.isNewer(item));
-      if (missing.length > 0 && !(await this.#fetchBatch(missing))) return false;
+      if (missing.length > 0 && !(await this.#fetchInTurn(missing))) return false;
     }
     return true;
+  }
+
+  #fetchInTurn(batch: readonly HeldKey[]): Promise<boolean> {
+    if (batch.every(({ bytes }) => bytes <= MAX_PULLED_BYTES)) return this.#fetchBatch(batch);
+    this.#largeFetch = this.#largeFetch.then((isAnswering) => isAnswering && this.#fetchBatch(batch));
+    return this.#largeFetch;
   }
 
   async #fetchBatch(batch: readonly HeldKey[]): Promise<boolean> {
@@ -417,9 +440,9 @@ export class AntiEntropySession {
   }
 
   async #receiving<T>(transfer: Promise<T>): Promise<T> {
-    this.#isReceiving = true;
+    this.#incoming++;
     const result = await transfer;
-    this.#isReceiving = false;
+    this.#incoming--;
     return result;
   }
 
@@ -458,9 +481,11 @@ export class AntiEntropySession {
   }
 
   async #receive(entries: readonly Entry[]): Promise<void> {
+    const startMs = this.#clock.monotonicMs();
     const { stored, full } = await this.#local.receive(entries, this.#options.signal, this.#options.isBulk);
     this.#count(stored, entries.length - stored);
     this.#unheld += full;
+    this.#window.stored(this.#clock.monotonicMs() - startMs);
   }
 
   #count(moved: number, stuck: number): void {
@@ -469,13 +494,16 @@ export class AntiEntropySession {
     if (moved > 0) this.#movedMs = this.#clock.monotonicMs();
   }
 
-  #ask<Op extends ReplicaOp>(question: QuestionOf<Op>, bytes = 0): Promise<ReplicaReply<Op> | undefined> {
-    const isLate = this.#clock.monotonicMs() >= this.#startedAtMs + MAX_SESSION_MS;
+  async #ask<Op extends ReplicaOp>(question: QuestionOf<Op>, bytes = 0): Promise<ReplicaReply<Op> | undefined> {
+    const askedMs = this.#clock.monotonicMs();
+    const isLate = askedMs >= this.#startedAtMs + MAX_SESSION_MS;
     if (isLate) this.#failure = `it took longer than ${MAX_SESSION_MS / 1000} s`;
-    if (isLate || this.#options.signal.aborted) return Promise.resolve(undefined);
-    return this.#askOther(question, bytes, (reason) => {
+    if (isLate || this.#options.signal.aborted) return undefined;
+    const answer = await this.#askOther(question, bytes, (reason) => {
       this.#failure = reason;
     });
+    this.#window.answered(this.#clock.monotonicMs() - askedMs);
+    return answer;
   }
 
   /** Splits the leaves into batches of about `KEYS_AT_A_TIME` local keys. */
@@ -492,6 +520,8 @@ export class AntiEntropySession {
 class Selection {
   /** The peer's limits on the entries it accepts. */
   there: Terms = {};
+  /** Set if the peer is fetching all entries by itself. Sending them too would make them travel twice. */
+  isPeerCopying = false;
   /** Number of values skipped because the receiver has no room for them. */
   leftOut = 0;
   /** How many of the `leftOut` values were skipped because this node, not the peer, is full. */
@@ -542,7 +572,7 @@ class Selection {
 
   /** Whether to send this entry to the peer. `theirs` is the peer's version of the key, if any. */
   gives(entry: Entry, theirs?: HeldKey): boolean {
-    if (this.#only === 'take' || this.#isUploading?.()) return false;
+    if (this.#only === 'take' || this.isPeerCopying || this.#isUploading?.()) return false;
     const { version, bytes } = entry;
     const isNewer = theirs === undefined || compareVersions(version, theirs.version) > 0;
     if (!isNewer || !this.isSettled(version)) return false;

@@ -4,6 +4,7 @@ import { compareVersions } from '../../basics/version.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Clock, Counter, Metrics } from '../../ports/ports.js';
 import type { Inventory, Store } from '../../ports/store.js';
+import { Turns } from '../../ports/timers.js';
 import { leafOf } from '../../wire/key-space.js';
 import type { ExpiredKey, HeldKey, KeyVersion, Terms } from '../../wire/requests.js';
 import type { Applier } from '../writes/receiver.js';
@@ -20,6 +21,9 @@ export const MAX_PAGE_BYTES: number = 128 * 1024;
 
 /** Per-entry overhead in bytes, on top of key and value. It covers both framing and processing. */
 const ENTRY_COST = 128;
+
+/** After storing entries for this long, repair waits for the next turn of the event loop. */
+const TURN_MS = 4;
 
 /** The longest pause that a peer can ask for. */
 export const MAX_PAUSE_MS = 30_000;
@@ -46,6 +50,7 @@ export class LocalReplica {
   readonly allowsBulk: boolean;
   readonly #clock: Clock;
   readonly #sink: Sink;
+  readonly #turns: Turns;
   readonly #inbound: Bandwidth;
   readonly #outbound: Bandwidth;
   readonly #received: Flow;
@@ -59,6 +64,7 @@ export class LocalReplica {
     this.store = ports.store;
     this.#clock = ports.clock;
     this.#sink = sink;
+    this.#turns = new Turns(ports);
     this.shortfall = sink.shortfall;
     this.#inbound = new Bandwidth(ports.clock, repairBandwidth);
     this.#outbound = new Bandwidth(ports.clock, repairBandwidth);
@@ -105,7 +111,15 @@ export class LocalReplica {
     signal: AbortSignal,
     isBulk = false,
   ): Promise<{ readonly stored: number; full: number }> {
-    const outcomes = entries.map((entry) => this.#sink.merge(entry));
+    const outcomes: ReturnType<Sink['merge']>[] = [];
+    let endMs = this.#clock.monotonicMs() + TURN_MS;
+    for (const entry of entries) {
+      if (this.#clock.monotonicMs() >= endMs) {
+        await new Promise<void>((resolve) => this.#turns.take(resolve));
+        endMs = this.#clock.monotonicMs() + TURN_MS;
+      }
+      outcomes.push(this.#sink.merge(entry));
+    }
     const stored = outcomes.filter((outcome) => outcome === 'stored').length;
     count(this.#received, entries, stored);
     if (!isBulk) await this.#inbound.take(costOf(entries), signal);

@@ -70,6 +70,15 @@ export class Acceptor {
     return true;
   }
 
+  /**
+   * Saves an offer's expiry before the offer goes out, unless the disk is busy and so known to work. If another voter took
+   * the offer and this voter then couldn't, the outcome would be unknown. Resolves with whether the expiry is saved.
+   */
+  testDisk(step: VoteStep, withinMs: number): Promise<boolean> | undefined {
+    if (this.#memory.hasJustWritten || this.#memory.covers([step])) return undefined;
+    return this.#save([step], withinMs).then(() => this.#memory.covers([step]));
+  }
+
   isSaved(step: VoteStep): boolean {
     return this.#voter.mayRead && this.#memory.covers(this.#toSave([step]));
   }
@@ -139,13 +148,17 @@ export class Acceptor {
   async #voteOnceSaved(steps: readonly VoteStep[], transitMs: number): Promise<Results> {
     const { voters } = this.#peers;
     const { list } = voters;
-    const late = { aborted: false };
-    await within(this.#clock, this.#memory.cover(this.#toSave(steps), late), VOTE_TIMEOUT_MS);
-    late.aborted = true;
+    await this.#save(this.#toSave(steps), VOTE_TIMEOUT_MS);
     const mayVote = voters.list === list && this.#voter.mayRead;
     if (mayVote && this.#memory.covers(this.#toSave(steps))) return this.#take(steps, transitMs);
     this.#release(steps);
     return undefined;
+  }
+
+  async #save(steps: readonly VoteStep[], withinMs: number): Promise<void> {
+    const late = { aborted: false };
+    await within(this.#clock, this.#memory.cover(steps, late), withinMs);
+    late.aborted = true;
   }
 
   #take(steps: readonly VoteStep[], transitMs: number): Results {

@@ -76,6 +76,12 @@ export interface Proposal {
   plan(present: Present, wasUsed?: boolean, heldMs?: number, receipts?: Receipts): ProposedValue;
   /** Adds the receipt of a call whose result is the decision itself. */
   sign?(receipts: Receipts, decided: Decided, former: Present): void;
+  /**
+   * Called when an attempt has lost to another proposer. A proposal that gives up is `late`, or `unknown` if it is open.
+   */
+  readonly onRefused?: ((isOpen: boolean) => 'give-up' | 'retry') | undefined;
+  /** What to try without a vote after losing, if not this proposal itself. */
+  readonly afterLoss?: Proposal;
   readonly requestId?: RequestId | undefined;
   /** Set if an earlier attempt of a call in this proposal may have taken effect, or still might. */
   readonly isRepeat?: boolean;
@@ -108,6 +114,12 @@ export const CONCLUDE: Proposal = { plan: () => 'keep', isConcluding: true, isDa
 /** A proposal that changes nothing, but announces the latest decision to all nodes. */
 export const RECALL: Proposal = { plan: () => 'keep', isToBeTold: true, isData: true };
 
+/** A recall for a quorum read. A distant reader may never win a vote on a busy key, so it then only reads the value. */
+export const READ: Proposal = {
+  ...RECALL,
+  afterLoss: { plan: () => 'keep', isData: true, readsValue: true, isSmall: true },
+};
+
 /** Whether the proposal needs a vote even if it changes nothing. */
 export function needsVote({ isToBeTold, isConcluding, isRepeat }: Proposal): boolean {
   return isToBeTold === true || isConcluding === true || isRepeat === true;
@@ -123,7 +135,7 @@ export type ProposedValue = NewValue | 'nothing' | 'keep';
  * - `lacking`: the voters that answer are full, and may lack the key's value. Nothing has changed.
  * - `unknown`: the voters were asked to accept the change, but it isn't known whether a majority did.
  * - `full`: the voters have no room. Nothing has changed.
- * - `late`: the deadline has passed. Nothing has changed.
+ * - `late`: the deadline has passed, or `onRefused` gave up. Nothing has changed.
  * - `unsaved`: too few voters can write to their data directories. Nothing has changed.
  * - `waiting`: the voters are waiting `waitMs` longer for old claims to expire. Nothing has changed.
  * - `lost`: no voter has the value's bytes, but it may be held for `waitMs` longer. Nothing has changed.
@@ -211,19 +223,27 @@ export class Decider {
   }
 
   /** @param tookMs the duration of the attempt. If it was refused, its rival needs about as long to finish */
-  #pause({ valueBytes, isOpen }: ProposalState, attempts: number, isRefused: boolean, tookMs: number): Promise<void> {
-    const { rng, clock } = this.#ports;
+  async #pause(attempt: ProposalState, attempts: number, isRefused: boolean, tookMs: number): Promise<void> {
+    const [{ rng, clock }, { valueBytes, isOpen }] = [this.#ports, attempt];
     // Other proposers soon push an open attempt out of the key's history, so don't give them much time.
     const pauseMs = backoffMs(rng, isRefused && isOpen ? 0 : attempts, PAUSE);
     const maxRivalMs = Math.max(MAX_RIVAL_MS, MAX_RIVAL_ROUND_TRIPS * this.#polls.roundTripMs);
     const rivalMs = isRefused ? Math.min(tookMs, maxRivalMs) * (0.5 + 1.5 * rng.next()) : 0;
-    return clock.sleep(Math.max(pauseMs, rivalMs) + Math.floor(valueBytes / PAUSE_BYTES_PER_MS));
+    const endMs = clock.monotonicMs() + Math.max(pauseMs, rivalMs) + Math.floor(valueBytes / PAUSE_BYTES_PER_MS);
+    // A look disturbs nobody, so a distant proposer uses its long pause to find out whether its attempt has won.
+    while (attempt.isOpen && isRefused && endMs - clock.monotonicMs() > PAUSE.capMs) {
+      const [own] = await Promise.all([attempt.lookForOwn(), clock.sleep(PAUSE.capMs)]);
+      if (own !== undefined) return;
+    }
+    await clock.sleep(Math.max(0, endMs - clock.monotonicMs()));
   }
 
   /** Tries to end a proposal that was refused, without competing for the key again. */
   async #afterLoss(key: string, proposal: Proposal, attempt: ProposalState): Promise<ProposalResult | undefined> {
     const changed = attempt.isOpen ? await attempt.lookForOwn() : undefined;
-    return changed ?? (attempt.isOpen ? undefined : this.keepWithoutVote(key, proposal));
+    if (changed !== undefined) return changed;
+    if (proposal.onRefused?.(attempt.isOpen) === 'give-up') return { kind: attempt.isOpen ? 'unknown' : 'late' };
+    return attempt.isOpen ? undefined : this.keepWithoutVote(key, proposal.afterLoss ?? proposal);
   }
 
   #told({ finished, won }: ProposalState, verdict: ProposalResult): ProposalResult | Promise<ProposalResult> {
@@ -238,7 +258,7 @@ export class Decider {
    */
   async keepWithoutVote(key: string, proposal: Proposal): Promise<ProposalResult | undefined> {
     if (needsVote(proposal)) return undefined;
-    const seen = await this.look(key, proposal.isData === true && this.#polls.passesBlocks);
+    const seen = await this.look(key, proposal.isData === true && this.#polls.passesBlocks, proposal.isSmall);
     if (seen === undefined) return undefined;
     const { decided, newest } = seen;
     const present = presentOf(this.#ports, key, newest, proposal);
@@ -254,10 +274,10 @@ export class Decider {
    *
    * @param isData true if the read must also work while voters wait for old claims to expire
    */
-  async look(key: string, isData = false): Promise<Omit<KeyState, 'isAgreed'> | undefined> {
+  async look(key: string, isData = false, withValue = false): Promise<Omit<KeyState, 'isAgreed'> | undefined> {
     const { clock } = this.#ports;
     const askedMs = clock.nowMs();
-    const outcome = await this.#polls.ask(lookAt(key), isData);
+    const outcome = await this.#polls.ask(withValue ? { ...lookAt(key), withValue } : lookAt(key), isData);
     if (outcome.kind !== 'majority') return undefined;
     const { decided, isAgreed, newest } = stateOf(outcome.told);
     if (expiresBetween(newest, askedMs, clock.nowMs())) return undefined;
@@ -299,6 +319,8 @@ class ProposalState {
   readonly #startMs: number;
   /** The values that this proposal has asked the voters to accept. At most one per attempt. */
   #asked: AcceptRequest[] = [];
+  /** The success that `lookForOwn` has found. The key's history may soon lose it. */
+  #found: ProposalResult | undefined;
   /** The next ballot must be higher than this. */
   #above: ClockReading | undefined;
   /** How many versions a new value records. Voters take offers only while nobody competes, so an offer needs few. */
@@ -463,6 +485,11 @@ class ProposalState {
    * instead, no earlier attempt can succeed anymore, and the proposal is no longer open.
    */
   async lookForOwn(): Promise<ProposalResult | undefined> {
+    this.#found ??= await this.#lookForOwn();
+    return this.#found;
+  }
+
+  async #lookForOwn(): Promise<ProposalResult | undefined> {
     const outcome = await this.#polls.ask(lookAt(this.#key), this.#passesBlocks);
     if (outcome.kind !== 'majority') return undefined;
     const { decided, isAgreed } = stateOf(outcome.told);

@@ -13,8 +13,8 @@ import { type Asking, OwnLink, RemoteLink, type VoterLink, type VotersView } fro
 
 /** If a poll has no majority after this long, it asks all remaining voters too. */
 const LATE_MS = 50;
-/** If all voters are slow, more requests only add load. So a poll also waits this many round trips to the fastest. */
-const LATE_ROUND_TRIPS = 3;
+/** Asking more voters is cheap, so a poll doesn't wait longer than this, however much the round trips vary. */
+const MAX_LATE_ROUND_TRIPS = 3;
 /** A voter reads its wait for one key and its wait for all keys at slightly different times. */
 const SAME_WAIT_MS = 1000;
 
@@ -222,7 +222,7 @@ export class Polls {
   readonly #voters: VotersView;
   /** Running polls, checked every `LATE_MS`. Bounded by the number of decisions in progress. */
   readonly #late: Deadlines<Poll>;
-  /** One link for each voter in `#list`, in the order in which they are asked. */
+  /** One link for each voter in `#list`, in the order of `orderFor`. */
   #links: readonly VoterLink[] = [];
   #list: VoterList | undefined;
 
@@ -233,13 +233,9 @@ export class Polls {
     this.#late = new Deadlines(clock, LATE_MS, (poll) => this.#checkLate(poll));
   }
 
-  /** The usual round trip to the fastest other voter. It is 0 while a voter that may be faster is unmeasured. */
+  /** The usual round trip to the nearest majority. */
   get roundTripMs(): number {
-    let fastestMs = Number.POSITIVE_INFINITY;
-    for (const { roundTripMs = fastestMs, isStillSilent } of this.#links) {
-      if (roundTripMs > 0 || !isStillSilent) fastestMs = Math.min(fastestMs, roundTripMs);
-    }
-    return Number.isFinite(fastestMs) ? fastestMs : 0;
+    return this.#peers.latency.majorityMs;
   }
 
   get list(): VoterList | undefined {
@@ -258,7 +254,7 @@ export class Polls {
     // While a member runs an earlier release, nothing is decided on a blocked key. So a blocked voter hides no vote.
     const countsWaiting = isData && step.kind === 'look' && !this.passesBlocks;
     const rules = { needed: majorityOf(list.voters.length), isData, countsWaiting, wantsMore };
-    return new Promise((resolve) => this.#poll(step, askingOrder(this.#linksOf(list)), rules, resolve));
+    return new Promise((resolve) => this.#poll(step, this.#askingOrder(list), rules, resolve));
   }
 
   /** Returns what a majority knows about the key, or `undefined` if voters are blocked or there is no usable list. */
@@ -314,16 +310,18 @@ export class Polls {
     // A sole voter's own promise is the whole first round. A `prepare` would also find out if its disk has failed.
     if (list.voters.length === 1)
       return acceptor.isSaved(step) && acceptor.vouch(step) ? this.ask({ ...step, kind: 'accept' }) : undefined;
-    const links = askingOrder(this.#linksOf(list));
+    const links = this.#askingOrder(list);
     const [others, needed] = [links.filter((link) => this.#isAvailable(link)), majorityOf(links.length)];
     if (others.length < needed - 1 || !acceptor.vouch(step)) return undefined;
-    return new Promise((resolve) => {
-      this.#poll(step, others, { needed: needed - 1 }, (outcome, { holders, haveAllDeclined }) => {
-        if (holders.length === 0) return resolve(haveAllDeclined ? { kind: 'void' } : outcome);
-        const order = [...new Set([...holders, ...links])];
-        this.#poll({ ...step, kind: 'accept' }, order, { needed, accepted: holders.length }, resolve);
+    const send = (): Promise<OfferOutcome> =>
+      new Promise((resolve) => {
+        this.#poll(step, others, { needed: needed - 1 }, (outcome, { holders, haveAllDeclined }) => {
+          if (holders.length === 0) return resolve(haveAllDeclined ? { kind: 'void' } : outcome);
+          const order = [...new Set([...holders, ...links])];
+          this.#poll({ ...step, kind: 'accept' }, order, { needed, accepted: holders.length }, resolve);
+        });
       });
-    });
+    return acceptor.testDisk(step, LATE_MS)?.then((works) => (works ? send() : { kind: 'void' })) ?? send();
   }
 
   /**
@@ -383,17 +381,29 @@ export class Polls {
 
   #checkLate(poll: Poll): void {
     poll.waitedMs += LATE_MS;
-    if (poll.waitedMs >= LATE_ROUND_TRIPS * this.roundTripMs) poll.late();
+    // If all voters are slow, more requests only add load. So a poll also waits for the batch ahead, and for its own.
+    const patienceMs = Math.min(this.#peers.latency.patienceMs('self', 2), MAX_LATE_ROUND_TRIPS * this.roundTripMs);
+    if (poll.waitedMs >= patienceMs) poll.late();
     else poll.deadline = this.#late.add(poll);
   }
 
+  /** Returns the voters with the nearest first, and the silent ones last. */
+  #askingOrder(list: VoterList): readonly VoterLink[] {
+    const links = this.#linksOf(list);
+    return links.some(this.#rankOf) ? links.toSorted((a, b) => this.#rankOf(a) - this.#rankOf(b)) : links;
+  }
+
+  readonly #rankOf = ({ isSilent, voter }: VoterLink): number =>
+    isSilent ? Number.MAX_VALUE : this.#peers.latency.rankOf(this.#peers.members.get(voter.id));
+
   #linksOf(list: VoterList): readonly VoterLink[] {
     if (list !== this.#list) {
+      const { members, roundTrips } = this.#peers;
       this.#list = list;
       this.#links = orderFor(this.#peers.self.instance, list.voters).map((voter) =>
         voter.instance === this.#peers.self.instance
           ? new OwnLink(this.#voters, list, voter)
-          : new RemoteLink(this.#clock, this.#voters, list, voter),
+          : new RemoteLink(this.#clock, this.#voters, list, voter, () => roundTrips.to(members.get(voter.id)).meanMs),
       );
     }
     return this.#links;
@@ -413,10 +423,4 @@ function orderFor(own: string, voters: readonly Voter[]): readonly Voter[] {
   );
   const end = voters.length === 3 ? voters.length : at + 1;
   return [...voters.slice(at, end), ...voters.slice(0, at), ...voters.slice(end)];
-}
-
-/** Moves the silent voters to the end. */
-function askingOrder(links: readonly VoterLink[]): readonly VoterLink[] {
-  const silent = links.filter((link) => link.isSilent);
-  return silent.length === 0 ? links : [...links.filter((link) => !silent.includes(link)), ...silent];
 }

@@ -3,13 +3,11 @@ import type { Timer } from '../../ports/ports.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import type { QuestionOf, ReplicaAnswer } from '../../wire/requests.js';
 import type { Cover, Voter, VoterList } from '../../wire/voter-list.js';
-import { type StepResult, VOTE_TIMEOUT_MS, type VoteStep, voteTimeoutMs } from '../../wire/votes.js';
+import { type StepResult, type VoteStep, voteTimeoutMs } from '../../wire/votes.js';
 import type { Acceptor } from './acceptor.js';
 
 /** For this long after a voter answers late or not at all, it is asked last. */
 const SILENT_MS = 5000;
-/** A voter's average round trip lasts this long without a new sample. An old slow spell must not delay a failover. */
-const AVERAGE_MS = 10_000;
 /**
  * Limits on the steps and value bytes per request, since larger messages need their own connection. The last step may
  * exceed `bytes`.
@@ -29,7 +27,7 @@ export interface VotersView {
   /** How long this node must still wait for old claims to expire before it grants any. */
   readonly waitMs: number;
   readonly cover: Cover | undefined;
-  readonly acceptor: Pick<Acceptor, 'vote' | 'vouch' | 'isSaved' | 'commit'>;
+  readonly acceptor: Pick<Acceptor, 'vote' | 'vouch' | 'isSaved' | 'testDisk' | 'commit'>;
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
   ask(voter: Voter, question: QuestionOf<'vote'>, timeoutMs: number): Promise<ReplicaAnswer<'vote'> | undefined>;
   /** Called when a voter reports a different list. */
@@ -58,8 +56,6 @@ export interface VoterLink {
   readonly waitMs: number;
   /** The voter's cover, as of its last reply. */
   readonly cover: Cover | undefined;
-  /** A moving average of the time that another voter takes to answer. */
-  readonly roundTripMs?: number;
   /** Asks the voter for its vote on `poll.step`, and passes the result to `poll.add`. */
   ask(poll: Asking): void;
   /** Called if the voter is slow to answer. */
@@ -123,10 +119,10 @@ export class RemoteLink implements VoterLink {
   /** Monotonic time of the last late or unanswered request. */
   #silentMs = Number.NEGATIVE_INFINITY;
   #hasAnsweredSince = false;
-  #answeredMs = 0;
-  #averageMs = 0;
+  readonly #roundTripMs: () => number;
 
-  constructor(clock: ClusterClock, voters: VotersView, list: VoterList, voter: Voter) {
+  constructor(clock: ClusterClock, voters: VotersView, list: VoterList, voter: Voter, roundTripMs: () => number) {
+    this.#roundTripMs = roundTripMs;
     this.#clock = clock;
     this.#voters = voters;
     this.#list = list;
@@ -135,10 +131,6 @@ export class RemoteLink implements VoterLink {
 
   get isSilent(): boolean {
     return this.#clock.monotonicMs() - this.#silentMs < SILENT_MS;
-  }
-
-  get roundTripMs(): number {
-    return this.#clock.monotonicMs() - this.#answeredMs < AVERAGE_MS ? this.#averageMs : 0;
   }
 
   get isStillSilent(): boolean {
@@ -223,8 +215,7 @@ export class RemoteLink implements VoterLink {
 
   async #request(steps: readonly VoteStep[]): Promise<readonly StepResult[]> {
     const { era, number } = this.#list;
-    const sentMs = this.#clock.monotonicMs();
-    const timeoutMs = voteTimeoutMs(this.roundTripMs);
+    const timeoutMs = voteTimeoutMs(this.#roundTripMs());
     const answer = await this.#voters.ask(this.voter, { op: 'vote', era, number, steps }, timeoutMs);
     this.waitMs = answer?.waitMs ?? 0;
     this.cover = answer?.cover;
@@ -234,9 +225,6 @@ export class RemoteLink implements VoterLink {
       return [];
     }
     this.#hasAnsweredSince = true;
-    // Cap the sample, so that one pause doesn't skew the average.
-    this.#averageMs = (3 * this.roundTripMs + Math.min(this.#clock.monotonicMs() - sentMs, VOTE_TIMEOUT_MS)) / 4;
-    this.#answeredMs = this.#clock.monotonicMs();
     const { results = [], list, clusterMs } = answer;
     if (list !== undefined) this.#voters.heard(list);
     // Discard a late reply. Its remaining TTLs were correct when it was sent, but this process may have been paused

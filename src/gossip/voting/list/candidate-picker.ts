@@ -144,10 +144,15 @@ export class CandidatePicker {
 
   /**
    * Returns this node's position among the running voters, or `undefined` if it isn't one of them. The voter at
-   * position 0 is responsible for changing the list, and the others step in if it doesn't.
+   * position 0 is responsible for changing the list, and the others step in if it doesn't. Slow voters come last, and so do
+   * restarted voters, which are busy copying.
    */
   rankIn(list: VoterList): number | undefined {
-    const rank = this.#peers.voters.nodesOf(electorsOf(list)).filter(isAlive).indexOf('self');
+    const [{ voters, latency }, electors] = [this.#peers, electorsOf(list)];
+    const isLast = (voter: Voter): boolean =>
+      !this.#voters.isRunning(voter) || latency.isSlow(voters.nodeOf(voter, electors));
+    const order = electors.toSorted((a, b) => Number(isLast(a)) - Number(isLast(b)));
+    const rank = voters.nodesOf(order).filter(isAlive).indexOf('self');
     return rank < 0 ? undefined : rank;
   }
 

@@ -76,9 +76,10 @@ export class ListProposer {
     const mayLower = rank === 0 && list.longestSeconds > FIRST_LONGEST_S && table.allSupport('lowerLimits');
     const limits = { longestSeconds: ttlLimit.wanted(mayLower), leaseSeconds: ttlLimit.wantedForLeases };
     const isUnfinished = succession.isClosed || ttlLimit.isPromised || rightToVote.hasLateVotes;
+    const electionMs = this.#peers.latency.patienceMs('self', 2);
     const hasLimits = limits.longestSeconds === list.longestSeconds && limits.leaseSeconds === leaseLimitOf(list);
     if (electors !== undefined || !hasLimits || table.hasOldAddresses || isUnfinished)
-      return { kind: 'change', rank, before: list, change: { ...limits, ...electors } };
+      return { kind: 'change', rank, electionMs, before: list, change: { ...limits, ...electors } };
     return isLater ? { kind: 'retry' } : { kind: 'later', ms: mayLower ? UNUSED_MS / 2 : dueMs };
   }
 

@@ -44,12 +44,13 @@ export const FIRST_REVIEW: Review = {
  * - `done`: only an event calls for another review.
  * - `later`: the list may need a change after `ms`.
  * - `retry`: work is left.
- * - `change`: the list should change. `rank` voters are responsible for that before this node.
+ * - `change`: the list should change. `rank` voters are responsible for that before this node. Each gets
+ *   `electionMs` on top of `TURN_MS`.
  */
 export type Finding =
   | { readonly kind: 'done' | 'retry' }
   | { readonly kind: 'later'; readonly ms: number }
-  | { readonly kind: 'change'; readonly rank: number };
+  | { readonly kind: 'change'; readonly rank: number; readonly electionMs?: number };
 
 /**
  * - `started`, `stopped`: the node's gossip has started or stopped.
@@ -107,7 +108,7 @@ function reviewed(review: Review, finding: Finding, nowMs: number): ReviewStep {
   if (finding.kind === 'later') return rest(withoutTurn, nowMs, finding.ms);
   if (finding.kind !== 'change')
     return finding.kind === 'retry' ? retry(withoutTurn, nowMs) : rest(withoutTurn, nowMs, Number.POSITIVE_INFINITY);
-  const { turnMs = nowMs + finding.rank * TURN_MS } = review;
+  const { turnMs = nowMs + finding.rank * (TURN_MS + (finding.electionMs ?? 0)) } = review;
   if (turnMs > nowMs) return rest({ ...review, turnMs }, nowMs, turnMs - nowMs);
   return { review: { ...withoutTurn, phase: 'proposing' }, effects: ['propose'] };
 }

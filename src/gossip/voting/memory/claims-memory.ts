@@ -8,9 +8,10 @@
 //
 // Without data directories, nobody could tell which key was held. See `docs/voting.md` for what is blocked then.
 
+import { Estimate } from '../../peers/round-trips.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Clock, Log, Timer } from '../../ports/ports.js';
-import { Ticker } from '../../ports/timers.js';
+import { Ticker, within } from '../../ports/timers.js';
 import { electorsOf, FIRST_LONGEST_S, isIn, type ListName, type Voter, type VoterList } from '../../wire/voter-list.js';
 import { type Ballot, type Decided, holdLeftMs, type Scope } from '../../wire/votes.js';
 import { Blocks, type KeyHash } from './blocks.js';
@@ -111,6 +112,12 @@ const FREE_MS = 20;
 /** Minimum interval between two writes that only test the disk. */
 const CHECK_MS = 3000;
 
+/** A node with a voter list tests its disk this often, so that `status` and `next` know of a fault before a claim does. */
+const IDLE_CHECK_MS = 10_000;
+/** A write that takes longer counts as failed. */
+const HUNG_MS = 2000;
+/** A disk that has finished a write within this time is assumed to work. */
+const JUST_MS = 100;
 /** Number of recent processes to keep in the record, in addition to those on its lists. */
 const RECENT_INSTANCES = 8;
 
@@ -190,7 +197,11 @@ export class ClaimsMemory {
   #savedChanges = 0;
   /** The value of `#changes` when the saved times were last discarded. */
   #resetAt = 0;
+  /** Set during a write. Resolves when that write ends or hangs. */
   #writing: Promise<void> | undefined;
+  readonly #writeTime = new Estimate();
+  #writtenMs = Number.NEGATIVE_INFINITY;
+  readonly #idleChecks: Ticker;
   /** Why the last write failed. */
   #fault: string | undefined;
   readonly #retries: Ticker;
@@ -208,6 +219,7 @@ export class ClaimsMemory {
     this.#clock = clock;
     this.#log = log;
     this.#retries = new Ticker(clock, RETRY_MS, () => void this.#write());
+    this.#idleChecks = new Ticker(clock, IDLE_CHECK_MS, () => this.#list && this.checkDisk());
     this.#file = file;
     this.#former = file?.former;
     this.#instances = [instance];
@@ -274,9 +286,18 @@ export class ClaimsMemory {
     return this.#former?.voters ?? [];
   }
 
-  /** True from a failed write until a retry succeeds. */
+  /** True from a failed or hung write until a write succeeds in time. */
   get isFailing(): boolean {
     return this.#fault !== undefined;
+  }
+
+  /** How long a write takes at least. */
+  get writeMs(): number {
+    return this.#writeTime.leastMs;
+  }
+
+  get hasJustWritten(): boolean {
+    return this.#clock.monotonicMs() - this.#writtenMs < JUST_MS;
   }
 
   /** Whether the last write succeeded. Also starts a test write, because an idle node's last write may be old. */
@@ -293,10 +314,12 @@ export class ClaimsMemory {
   start(): void {
     this.#isStopped = false;
     if (this.isFailing) this.#retries.start();
+    if (this.hasFile) this.#idleChecks.start();
   }
 
   stop(): void {
     this.#isStopped = true;
+    this.#idleChecks.stop();
     this.#freeing?.cancel();
     this.#freeing = undefined;
     this.#retries.stop();
@@ -356,7 +379,7 @@ export class ClaimsMemory {
 
   /** Resolves when the latest changes are on disk, or have failed. */
   async flush(): Promise<void> {
-    while (this.#writing !== undefined && this.#savedChanges < this.#changes) await this.#writing;
+    while (this.#writing !== undefined && !this.isFailing && this.#savedChanges < this.#changes) await this.#writing;
   }
 
   /**
@@ -430,11 +453,24 @@ export class ClaimsMemory {
   }
 
   #write(): Promise<void> | undefined {
-    this.#writing ??= this.#file && this.#writeTo(this.#file);
+    this.#writing ??= this.#file && this.#untilHung(this.#writeTo(this.#file));
     return this.#writing;
   }
 
+  /** Waits in two steps, so that one pause of this process doesn't look like a hung disk. */
+  async #untilHung(write: Promise<void>): Promise<void> {
+    const wait = (): Promise<true | undefined> =>
+      within(
+        this.#clock,
+        write.then(() => true as const),
+        HUNG_MS / 2,
+      );
+    if (!(await wait()) && !(await wait()))
+      this.#failed(`the disk has not finished a write within ${HUNG_MS / 1000} s`);
+  }
+
   async #writeTo(file: ClaimsFile): Promise<void> {
+    const startMs = this.#clock.monotonicMs();
     const isRecordDue = this.#isRecordDue || this.isFailing;
     const [unknown, changes] = [this.#unknown, this.#changes];
     const [endMs, allMs] = [this.#end.nextMs, this.#all.nextMs];
@@ -447,9 +483,7 @@ export class ClaimsMemory {
     if (isRecordDue) fault ??= await file.write(record(nowMs));
     this.#writing = undefined;
     if (fault !== undefined) return this.#failed(fault);
-    if (this.isFailing) this.#log.info('the data directory is writable again; this node votes for new claims');
-    this.#fault = undefined;
-    this.#retries.stop();
+    this.#succeeded(startMs);
     if (isRecordDue) {
       if (changes >= this.#resetAt) [this.#end.savedMs, this.#all.savedMs] = [endMs, allMs];
       [this.#leadMs, this.#clusterLeadMs] = [leadMs, clusterLeadMs];
@@ -496,6 +530,16 @@ export class ClaimsMemory {
         journal,
       };
     };
+  }
+
+  #succeeded(startMs: number): void {
+    this.#writtenMs = this.#clock.monotonicMs();
+    const tookMs = this.#writtenMs - startMs;
+    this.#writeTime.add(tookMs, this.#writtenMs);
+    if (!this.isFailing || tookMs >= HUNG_MS) return;
+    this.#log.info('the data directory is writable again; this node votes for new claims');
+    this.#fault = undefined;
+    this.#retries.stop();
   }
 
   #failed(reason: string): void {

@@ -256,7 +256,7 @@ export class DataRoutes {
         onceHalfClosed(res, end);
         onceClosed(res, end);
       });
-      markCutOff(res, tree.isCutOff);
+      markCutOff(res, tree.sendsClientsAway);
     }
     if (lacked !== undefined) return this.#answer(req, res, valueIn(lacked), false);
     if (!isNews(req, valueIn(this.waits.currentEntry(key)))) {
@@ -323,7 +323,7 @@ export class DataRoutes {
       });
     });
     // A write may have waited for its quorum until the node found that it is cut off.
-    if (call.takesValue) markCutOff(res, this.#core.tree.isCutOff);
+    if (call.takesValue) markCutOff(res, this.#core.tree.sendsClientsAway);
     reply(req, res, status, body, headers);
   }
 }
@@ -486,7 +486,7 @@ export class PlainRoutes implements PlainHandler {
   }
 
   #marked(answer: HttpReply): HttpReply {
-    return this.#parts.core.tree.isCutOff ? { ...answer, headers: [...answer.headers, ...CUT_OFF] } : answer;
+    return this.#parts.core.tree.sendsClientsAway ? { ...answer, headers: [...answer.headers, ...CUT_OFF] } : answer;
   }
 
   #write(

@@ -105,7 +105,7 @@ export class JobRoutes {
     const headers = retryAfter === undefined ? [] : ['Retry-After', String(retryAfter)];
     if (code !== undefined) headers.push(...codeHeader(code));
     if (attempt.value.deadline !== undefined) headers.push(...timeHeaders(this.#core));
-    markCutOff(res, this.#core.tree.isCutOff);
+    markCutOff(res, this.#core.tree.sendsClientsAway);
     if (isJson) reply(req, res, status, Buffer.from(body), ['Content-Type', 'application/json', ...headers]);
     else replyText(req, res, status, body, headers);
   }

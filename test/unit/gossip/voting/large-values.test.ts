@@ -8,6 +8,7 @@ import { Polls } from '../../../../src/gossip/voting/deciding/polls.js';
 import { Registers } from '../../../../src/gossip/voting/memory/registers.js';
 import { decodeCbor, encodeCbor } from '../../../../src/gossip/wire/cbor.js';
 import { LEAST_BUDGETS } from '../../../../src/node/runtime/memory-plan.js';
+import { measuredPeers } from '../../../support/measured-peers.js';
 import { ReadableMetrics, SeededRng } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
@@ -81,7 +82,7 @@ test('a small vote does not wait for a large value that is on its way to the vot
   const list = { era: 1, number: 1, voters: [{ id: 'b', instance: 'b' }] };
   const ask = async (_voter, { steps }) =>
     steps[0].kind === 'accept' ? new Promise(() => undefined) : { results: [{ kind: 'told' }] };
-  const polls = new Polls(ports.clock, { self: { id: 'a', instance: 'a' } }, { list, mayUseList: true, ask });
+  const polls = new Polls(ports.clock, measuredPeers(ports.clock, 'a', list), { list, mayUseList: true, ask });
   void polls.ask({ kind: 'accept', key: 'large', ballot: VERSION, decided: { bytes: LARGEST } });
   await time.run(10);
   const outcomes = [];

@@ -1,6 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { ClusterClock } from '../../../../../src/gossip/ports/cluster-clock.js';
 import { Polls } from '../../../../../src/gossip/voting/deciding/polls.js';
+import { measuredPeers } from '../../../../support/measured-peers.js';
 import { VirtualClock } from '../../../../support/virtual-clock.js';
 
 const ballot = (ms) => ({ ms, logical: 0, origin: 'x' });
@@ -32,14 +33,19 @@ function polling(replies = {}, self = 'a', ids = ['a', 'b', 'c']) {
     },
     async ask({ id }, { steps }) {
       requests.push(`${id}: ${steps.map(({ key }) => key).join(' ')}`);
-      return (replies[id] ?? says(TOLD))(steps);
+      const sentMs = clock.monotonicMs();
+      const answer = await (replies[id] ?? says(TOLD))(steps);
+      if (answer) peers.roundTrips.record(peers.members.get(id), sentMs);
+      else peers.members.get(id).state = 'suspect';
+      return answer;
     },
     heard: (list) => heard.push(list),
     doubted: () => view.doubts++,
   };
   const clock = new ClusterClock(time);
-  const voters = { allSupport: () => true };
-  const polls = new Polls(clock, { self: { id: self, instance: self }, voters }, view);
+  const peers = measuredPeers(clock, self, view.list);
+  const { voters } = peers;
+  const polls = new Polls(clock, peers, view);
   /** Starts a poll and runs for 10 ms. `outcome` is set once the poll ends. */
   const poll = async (key = 'k') => {
     const state = {};
@@ -83,7 +89,7 @@ test('a stalled voter delays a poll by 50 ms', async () => {
   expect(state.outcome.kind).toBe('majority');
 });
 
-test('if all voters are slow, a poll waits three round trips before it asks more of them', async () => {
+test('if all voters are slow, a poll waits for two rounds before it asks more of them', async () => {
   const slow = (steps) => time.sleep(300).then(() => says(TOLD)(steps));
   const replies = { b: slow, c: slow };
   const { time, poll, requests } = polling(replies);
@@ -108,7 +114,7 @@ test("a dead voter doesn't hide that the other is slow", async () => {
   expect(polls.roundTripMs).toBeGreaterThan(200);
 });
 
-test('a voter that is always slow gets more time to answer, until it is quick or idle', async () => {
+test('a voter that is always slow gets more time to answer, until it is quick again', async () => {
   let delayMs = 900;
   const slow = (steps) => time.sleep(delayMs).then(() => says(TOLD)(steps));
   const { time, view, poll } = polling({ b: slow }, 'a', ['a', 'b']);
@@ -119,11 +125,9 @@ test('a voter that is always slow gets more time to answer, until it is quick or
   };
   expect(await timeoutAfter(2)).toBe(1000);
   expect(await timeoutAfter(10)).toBeGreaterThan(3000);
-  await time.run(10_000);
-  expect(await timeoutAfter(1)).toBe(1000);
-  expect(await timeoutAfter(10)).toBeGreaterThan(3000);
   delayMs = 1;
-  expect(await timeoutAfter(10)).toBe(1000);
+  await time.run(1000);
+  expect(await timeoutAfter(2)).toBe(1000);
 });
 
 test('an unreachable voter is reported, and asked last for five seconds', async () => {
@@ -239,4 +243,10 @@ test('steps for different keys share a request, and each poll gets its own resul
   await time.run(10);
   expect(requests).toEqual(['b: k1 k2']);
   expect((await Promise.all(outcomes)).map(({ told }) => told[1].accepted.ms)).toEqual([1, 2]);
+});
+
+test('a voter that is further away is asked last, even if it is never late', async () => {
+  const { time, poll, requests } = polling({ b: (steps) => time.sleep(40).then(() => says(TOLD)(steps)) });
+  for (let round = 0; round < 5; round++) await poll().then(() => time.run(100));
+  expect(requests.slice(3)).toEqual(['c: k', 'c: k']);
 });

@@ -42,9 +42,16 @@ function choosing(peers, { isLeaving = false, protocol = PROTOCOL } = {}) {
     const member = members.get(id);
     return member !== undefined && (member.state === 'left' || member.extension.instance !== instance);
   };
-  const voters = { isLeaving, isGoneForGood, heardFrom: () => undefined, receiveList: () => ({ isReady: true }) };
+  const latency = { isSlow: (node) => node?.isSlow === true };
+  const voters = {
+    isLeaving,
+    isRunning: (voter) => !isGoneForGood(voter),
+    isGoneForGood,
+    heardFrom: () => undefined,
+    receiveList: () => ({ isReady: true }),
+  };
   const [clock, table] = [new VirtualClock(), new VoterTable(new RecordingLog(), self, members)];
-  const choice = new CandidatePicker(clock, { self, members, voters: table }, client, voters);
+  const choice = new CandidatePicker(clock, { self, latency, members, voters: table }, client, voters);
   /** `names` has the instances of the wanted voters, and is `undefined` if the list stays. */
   const wanted = async (names) => {
     const { electors, isLater } = await choice.wanted(listOf(names));
@@ -164,4 +171,11 @@ describe('with earlier releases', () => {
 test("a node's rank counts only the live voters before it", () => {
   const { choice } = choosing({ b: {}, c: DEAD, d: {} });
   expect(['abc', 'bca', 'bda', 'bcd'].map((names) => choice.rankIn(listOf(names)))).toEqual([0, 1, 2, undefined]);
+});
+
+test.each([
+  ['slow', { isSlow: true }],
+  ['restarted', { extension: { instance: 'new', incarnation: 1000 } }],
+])('a %s voter proposes last', (_, b) => {
+  expect(choosing({ b, c: {} }).choice.rankIn(listOf('bac'))).toBe(0);
 });

@@ -42,11 +42,19 @@ describe('a voter', () => {
     const [release, answered] = [file.hold(), vi.fn()];
     const reply = succession.receive(question);
     void reply.then(answered);
-    await bench.time.run(10_000);
+    await bench.time.run(1900);
     expect(answered).not.toHaveBeenCalled();
     release();
     expect(await reply).toMatchObject({ promised: ballot(5) });
     expect(file.saved).toMatchObject([{ promised: { after: { era: ERA, number: 1 }, ballot: ballot(5) } }]);
+  });
+
+  test('promises nothing if its disk hangs', async () => {
+    const { bench, file, succession } = starting();
+    file.hold();
+    const reply = succession.receive(prepare(5));
+    await bench.time.run(2000);
+    expect(await reply).toEqual({ op: 'succeed' });
   });
 
   test('rejects a lower ballot, even while it is still saving the higher one', async () => {
