@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { cpuSeconds, eventually } from '../scripts/lib/node-process.js';
 import { type Kind, type KindNode, MixedCluster } from '../scripts/live-wire-compat/cluster/nodes.js';
@@ -14,18 +15,24 @@ const ENVIRONMENT = { REPRAM_RATE_LIMIT: '1000000', REPRAM_LOG_LEVEL: 'warn' };
 
 /**
  * Runs `use` with `count` fresh nodes that all list each other, then kills them. `environment` adds variables to every
- * node.
+ * node. With a `folder`, each node gets a data directory in it.
  */
 export async function withNodes<T>(
   kind: Kind,
   count: number,
   use: (nodes: readonly KindNode[], cluster: MixedCluster) => Promise<T>,
   environment: Readonly<Record<string, string>> = {},
+  folder?: string,
 ): Promise<T> {
   const prefix = `bench-${randomBytes(3).toString('hex')}`;
   const cluster = new MixedCluster({ prefix, environment: { ...ENVIRONMENT, ...environment } });
   try {
-    for (let index = 0; index < count; index += 1) await cluster.add(kind);
+    for (let index = 0; index < count; index += 1) {
+      const own = folder && {
+        environment: { ...ENVIRONMENT, ...environment, REPRAM_DATA_DIR: join(folder, String(index)) },
+      };
+      await cluster.add(kind, { ...own });
+    }
     await cluster.untilComplete(TOPOLOGY_TIMEOUT_MS);
     return await use(cluster.nodes, cluster);
   } finally {

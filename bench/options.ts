@@ -18,6 +18,7 @@ import { COMPARED } from './rivals/comparison.js';
 import { sizes } from './rivals/sizes.js';
 import { RAW_TARGETS, type TargetConditions, type TargetMeasurement } from './rivals/targets.js';
 import { site } from './site/site.js';
+import { slow } from './slow/slow.js';
 import { tls } from './tls.js';
 import { CATCH_UP } from './transients/catch-up.js';
 import { LINK } from './transients/link.js';
@@ -49,6 +50,7 @@ const TARGETS: readonly TargetMeasurement[] = [
   site,
   ...CONTENTION,
   ...FAILOVER,
+  slow,
   ...LINK,
   ...CATCH_UP,
   ...RAW_TARGETS,

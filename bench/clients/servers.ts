@@ -41,7 +41,11 @@ export interface Protections {
   readonly tls?: Credentials;
 }
 
+/** Relays the ports, and returns the host at which the servers then reach each other. */
+export type OpenRelay = (ports: readonly number[]) => Promise<string>;
+
 interface NodeSetup extends Protections {
+  readonly relay?: OpenRelay;
   /** Gives each node a data directory in this folder. */
   readonly folder?: string;
   readonly flags?: readonly string[];
@@ -51,22 +55,23 @@ interface NodeSetup extends Protections {
 
 export async function withOurNodes<T>(
   count: number,
-  { token, tokensFile, tls, folder, flags = [], seedsOf }: NodeSetup,
+  { token, tokensFile, tls, folder, flags = [], seedsOf, relay }: NodeSetup,
   use: UsePorts<T>,
 ): Promise<T> {
   const ports = await freePorts(count);
+  const host = (await relay?.(ports)) ?? LOOPBACK;
   const secrets = [
     ...(token === undefined ? [] : [`REPRAM_CLIENT_TOKEN=${token}`]),
     ...(tls === undefined ? [] : [`REPRAM_CLUSTER_SECRET=${randomBytes(32).toString('hex')}`]),
   ];
   const commands = ports.map((port, at) => [
-    ...['env', ...secrets, process.execPath, CLI, '--network', 'private', '--host', LOOPBACK, '--address', LOOPBACK],
+    ...['env', ...secrets, process.execPath, CLI, '--network', 'private', '--host', LOOPBACK, '--address', host],
     ...['--http-port', String(port), '--log-level', 'warn', ...flags],
     // The default ids are unique only among the nodes that start together.
     ...(seedsOf ? ['--node-id', `joiner-${port}`] : []),
     ...(folder === undefined ? [] : ['--data-dir', join(folder, String(port))]),
     ...(tokensFile === undefined ? [] : ['--client-tokens-file', tokensFile]),
-    ...(seedsOf || count > 1 ? ['--peers', (seedsOf?.(at) ?? ports).map((peer) => `${LOOPBACK}:${peer}`).join()] : []),
+    ...(seedsOf || count > 1 ? ['--peers', (seedsOf?.(at) ?? ports).map((peer) => `${host}:${peer}`).join()] : []),
     ...(tls === undefined ? [] : ['--tls-cert-file', tls.cert, '--tls-key-file', tls.key, '--tls-ca-file', tls.caFile]),
   ]);
   const request = createHttpRequest({ ca: tls && readFileSync(tls.caFile, 'utf8') });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { withFolder } from '../../scripts/lib/folder.js';
 import { freePorts } from '../../scripts/lib/node-process.js';
 import { LOOPBACK } from '../../scripts/lib/raw-connection.js';
-import { allPass, type UsePorts } from '../clients/servers.js';
+import { allPass, type OpenRelay, type UsePorts } from '../clients/servers.js';
 import { SERVERS, withProcesses } from '../rivals/system.js';
 import type { MeasuredValues } from './rates.js';
 
@@ -14,15 +14,16 @@ function urlOf(port: number | undefined): string {
   return `http://${LOOPBACK}:${port}`;
 }
 
-export function withEtcd<T>(use: UsePorts<T>): Promise<T> {
+export function withEtcd<T>(use: UsePorts<T>, count: number = SERVERS, relay?: OpenRelay): Promise<T> {
   return withFolder(async (folder) => {
-    const all = await freePorts(2 * SERVERS);
-    const ports = all.slice(0, SERVERS);
-    const peerUrl = (at: number): string => urlOf(all[SERVERS + at]);
+    const all = await freePorts(2 * count);
+    const ports = all.slice(0, count);
+    const host = (await relay?.(all.slice(count))) ?? LOOPBACK;
+    const peerUrl = (at: number): string => `http://${host}:${all[count + at]}`;
     const commands = ports.map((port, at) => [
       ...[ETCD, '--name', String(port), '--data-dir', join(folder, String(port))],
       ...['--listen-client-urls', urlOf(port), '--advertise-client-urls', urlOf(port)],
-      ...['--listen-peer-urls', peerUrl(at), '--initial-advertise-peer-urls', peerUrl(at)],
+      ...['--listen-peer-urls', urlOf(all[count + at]), '--initial-advertise-peer-urls', peerUrl(at)],
       ...['--initial-cluster', ports.map((name, index) => `${name}=${peerUrl(index)}`).join()],
       ...['--logger', 'zap', '--log-level', 'error'],
     ]);

@@ -1,7 +1,9 @@
 // What idle counters cost: their memory, and the pauses when voters forget their registers and when a node returns.
+
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { concurrently } from '../../scripts/lib/concurrently.js';
+import { withFolder } from '../../scripts/lib/folder.js';
 import { eventually } from '../../scripts/lib/node-process.js';
 import { type KindNode, kindOf, type MixedCluster, OWN_WORD } from '../../scripts/live-wire-compat/cluster/nodes.js';
 import { msOf } from '../jobs/own-loads.js';
@@ -33,7 +35,8 @@ async function slowestDuring(work: Promise<unknown>, call: () => Promise<unknown
 }
 
 async function measure(cluster: MixedCluster, count: number): Promise<Sample> {
-  const [own, , other] = cluster.nodes as [KindNode, KindNode, KindNode];
+  // The first node is the first voter, which coordinates and proposes lists. Its return is the worst case.
+  const [other, , own] = cluster.nodes as [KindNode, KindNode, KindNode];
   const untilReady = (node: KindNode): Promise<number> =>
     eventually(() => node.isReady(), `${node.id} to be ready`, TIMEOUT_MS, POLL_MS);
   await Promise.all(cluster.nodes.map(untilReady));
@@ -64,15 +67,22 @@ async function measure(cluster: MixedCluster, count: number): Promise<Sample> {
   }
 }
 
+const SETUPS = [
+  { label: 'data directories', template: OWN_WORD, hasDisks: true },
+  { label: 'memory only', template: OWN_WORD, hasDisks: false },
+] as const;
+
 /** Each run needs new nodes, so this does a third of `--runs`. */
 export const idleData: TargetMeasurement = {
   id: 'return',
   title: 'Idle counters',
   rivals: [],
-  run(systems, { runs, keys }, takeTurns) {
+  run(_, { runs, keys }, takeTurns) {
     const count = Math.ceil(keys / 5);
-    const run = (): Promise<Sample> => withNodes(kindOf(OWN_WORD), SERVERS, (_, cluster) => measure(cluster, count));
+    const runIn = (folder?: string): Promise<Sample> =>
+      withNodes(kindOf(OWN_WORD), SERVERS, (_, cluster) => measure(cluster, count), {}, folder);
+    const run = ({ hasDisks }: (typeof SETUPS)[number]): Promise<Sample> => (hasDisks ? withFolder(runIn) : runIn());
     const title = `${count.toLocaleString('en')} idle counters on three nodes`;
-    return takeTurns({ id: 'return', title, figures: FIGURES, run }, systems, Math.ceil(runs / 3));
+    return takeTurns({ id: 'return', title, figures: FIGURES, run }, SETUPS, Math.ceil(runs / 3));
   },
 };
