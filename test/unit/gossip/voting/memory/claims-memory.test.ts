@@ -18,6 +18,7 @@ function remembering(former) {
   const now = { monotonicMs: 1000, wallMs: 1_000_000, clusterMs: 1_000_000 };
   const records = [];
   const clock = {
+    setTimer: () => ({ cancel: () => undefined }),
     nowMs: () => now.monotonicMs,
     monotonicMs: () => now.monotonicMs,
     wallMs: () => now.wallMs,
