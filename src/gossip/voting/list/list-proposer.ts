@@ -1,4 +1,5 @@
 import { majorityOf } from '../../basics/majority.js';
+import { NOTICEABLE_MS } from '../../peers/latency.js';
 import type { Peers } from '../../peers/peers.js';
 import { isAlive } from '../../peers/voter-table.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
@@ -76,7 +77,9 @@ export class ListProposer {
     const mayLower = rank === 0 && list.longestSeconds > FIRST_LONGEST_S && table.allSupport('lowerLimits');
     const limits = { longestSeconds: ttlLimit.wanted(mayLower), leaseSeconds: ttlLimit.wantedForLeases };
     const isUnfinished = succession.isClosed || ttlLimit.isPromised || rightToVote.hasLateVotes;
-    const electionMs = this.#peers.latency.patienceMs('self', 2);
+    // Both rounds wait for the disks, perhaps behind another write. On slow disks, rivals would time each other out.
+    const electionMs =
+      this.#peers.latency.patienceMs('self', 2) + 4 * Math.max(0, this.#voters.memory.writeMs - NOTICEABLE_MS);
     const hasLimits = limits.longestSeconds === list.longestSeconds && limits.leaseSeconds === leaseLimitOf(list);
     if (electors !== undefined || !hasLimits || table.hasOldAddresses || isUnfinished)
       return { kind: 'change', rank, electionMs, before: list, change: { ...limits, ...electors } };
