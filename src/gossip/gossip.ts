@@ -249,7 +249,7 @@ export class Gossip {
     const help = 'Gossip messages received, by type.';
     this.#received = countMessages(ports.metrics, 'repram_messages_received_total', help);
     voting.replicas = writer;
-    const announcer = new LatencyAnnouncer(ports, peers, voting.voters.memory, (announcement) => {
+    const announcer = new LatencyAnnouncer(ports, peers, voting.voters.memory.disk, (announcement) => {
       this.become(announcement);
       this.notices.describeSelfToVoters();
     });

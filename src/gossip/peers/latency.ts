@@ -35,7 +35,7 @@ export class Latency {
    * @param rounds how often it must ask a majority before it can answer
    */
   patienceMs(node: Counted, rounds = 0): number {
-    if (node === 'self') return rounds === 0 ? 0 : rounds * this.#toMajority(timeoutOf);
+    if (node === 'self') return rounds * this.#toMajority(timeoutOf);
     const announcedMs = this.#announcedMs(node);
     return Number.isFinite(announcedMs) ? timeoutOf(this.#roundTrips.to(node)) + rounds * announcedMs : 0;
   }

@@ -5,7 +5,7 @@ import type { Ports } from '../ports/ports.js';
 import { ceilingMs } from '../ports/timers.js';
 import { MAX_MAJORITY_MS } from '../wire/node-info.js';
 import { isIn } from '../wire/voter-list.js';
-import type { ClaimsMemory } from './memory/claims-memory.js';
+import type { DiskHealth } from './memory/disk-health.js';
 
 /** How long a voter must have been quicker before it says so. That doubles with each relapse, so that it doesn't flap. */
 const RECOVERY = { baseMs: 5000, capMs: 600_000 } as const;
@@ -14,7 +14,7 @@ const RECOVERY = { baseMs: 5000, capMs: 600_000 } as const;
 const OBVIOUS_MS = 100;
 
 type Announcement = Pick<Self, 'majorityMs' | 'stalls'>;
-type Disk = Pick<ClaimsMemory, 'isFailing' | 'writeMs'>;
+type Disk = Pick<DiskHealth, 'isFailing' | 'writeMs'>;
 
 /** Tells the other nodes how long this voter needs for a round of votes, whenever that has doubled or halved. */
 export class LatencyAnnouncer {

@@ -75,7 +75,7 @@ export class Acceptor {
    * the offer and this voter then couldn't, the outcome would be unknown. Resolves with whether the expiry is saved.
    */
   testDisk(step: VoteStep, withinMs: number): Promise<boolean> | undefined {
-    if (this.#memory.hasJustWritten || this.#memory.covers([step])) return undefined;
+    if (this.#memory.disk.hasJustWritten || this.#memory.covers([step])) return undefined;
     return this.#save([step], withinMs).then(() => this.#memory.covers([step]));
   }
 
@@ -98,7 +98,7 @@ export class Acceptor {
     const { voters, members } = this.#peers;
     const { list } = voters;
     const transitMs = request.clusterMs === undefined ? 0 : this.#clock.sinceMs(request.clusterMs);
-    if (transitMs > voteTimeoutMs(this.roundTripMs())) return { op: 'vote' };
+    if (transitMs > VOTE_TIMEOUT_MS && transitMs > voteTimeoutMs(this.roundTripMs())) return { op: 'vote' };
     if (list === undefined || compareLists(list, request) !== 0) {
       voters.doubts.add(members.get(request.from));
       return { op: 'vote', ...(list && { list }) };

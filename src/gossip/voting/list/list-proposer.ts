@@ -79,7 +79,7 @@ export class ListProposer {
     const isUnfinished = succession.isClosed || ttlLimit.isPromised || rightToVote.hasLateVotes;
     // Both rounds wait for the disks, perhaps behind another write. On slow disks, rivals would time each other out.
     const electionMs =
-      this.#peers.latency.patienceMs('self', 2) + 4 * Math.max(0, this.#voters.memory.writeMs - NOTICEABLE_MS);
+      this.#peers.latency.patienceMs('self', 2) + 4 * Math.max(0, this.#voters.memory.disk.writeMs - NOTICEABLE_MS);
     const hasLimits = limits.longestSeconds === list.longestSeconds && limits.leaseSeconds === leaseLimitOf(list);
     if (electors !== undefined || !hasLimits || table.hasOldAddresses || isUnfinished)
       return { kind: 'change', rank, electionMs, before: list, change: { ...limits, ...electors } };

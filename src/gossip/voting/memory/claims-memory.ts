@@ -8,13 +8,13 @@
 //
 // Without data directories, nobody could tell which key was held. See `docs/voting.md` for what is blocked then.
 
-import { Estimate } from '../../peers/round-trips.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Clock, Log, Timer } from '../../ports/ports.js';
-import { Ticker, within } from '../../ports/timers.js';
+import { Ticker } from '../../ports/timers.js';
 import { electorsOf, FIRST_LONGEST_S, isIn, type ListName, type Voter, type VoterList } from '../../wire/voter-list.js';
 import { type Ballot, type Decided, holdLeftMs, type Scope } from '../../wire/votes.js';
 import { Blocks, type KeyHash } from './blocks.js';
+import { DiskHealth } from './disk-health.js';
 import { type JournalWrite, SavedKeys } from './saved-keys.js';
 
 /** A node that was a voter. */
@@ -105,8 +105,6 @@ const AHEAD_MS = 10_000;
 const SHORT_MS = (FIRST_LONGEST_S + 1) * 1000;
 /** Makes up for rounding when a record has no padding. */
 const ROUNDING_MS = 2;
-/** Interval between retries while the record can't be written. */
-const RETRY_MS = 1000;
 /** A freed key waits this long to share a write with others. After a crash in that time, it is blocked needlessly. */
 const FREE_MS = 20;
 /** Minimum interval between two writes that only test the disk. */
@@ -114,10 +112,6 @@ const CHECK_MS = 3000;
 
 /** A node with a voter list tests its disk this often, so that `status` and `next` know of a fault before a claim does. */
 const IDLE_CHECK_MS = 10_000;
-/** A write that takes longer counts as failed. */
-const HUNG_MS = 2000;
-/** A disk that has finished a write within this time is assumed to work. */
-const JUST_MS = 100;
 /** Number of recent processes to keep in the record, in addition to those on its lists. */
 const RECENT_INSTANCES = 8;
 
@@ -164,8 +158,8 @@ class Horizon {
  * saved a record that outlasts the value. A long-lived value blocks only its own key, whose hash goes into a journal.
  */
 export class ClaimsMemory {
+  readonly disk: DiskHealth;
   readonly #clock: MemoryClock;
-  readonly #log: Log;
   readonly #file: ClaimsFile | undefined;
   #former: ClaimsRecord | undefined;
   readonly #hashOf: KeyHash;
@@ -199,12 +193,7 @@ export class ClaimsMemory {
   #resetAt = 0;
   /** Set during a write. Resolves when that write ends or hangs. */
   #writing: Promise<void> | undefined;
-  readonly #writeTime = new Estimate();
-  #writtenMs = Number.NEGATIVE_INFINITY;
   readonly #idleChecks: Ticker;
-  /** Why the last write failed. */
-  #fault: string | undefined;
-  readonly #retries: Ticker;
   #freeing: Timer | undefined;
   #isStopped = false;
   #checkedMs = Number.NEGATIVE_INFINITY;
@@ -217,8 +206,7 @@ export class ClaimsMemory {
     hashOf: KeyHash,
   ) {
     this.#clock = clock;
-    this.#log = log;
-    this.#retries = new Ticker(clock, RETRY_MS, () => void this.#write());
+    this.disk = new DiskHealth({ clock, log }, () => void this.#write());
     this.#idleChecks = new Ticker(clock, IDLE_CHECK_MS, () => this.#list && this.checkDisk());
     this.#file = file;
     this.#former = file?.former;
@@ -286,18 +274,8 @@ export class ClaimsMemory {
     return this.#former?.voters ?? [];
   }
 
-  /** True from a failed or hung write until a write succeeds in time. */
   get isFailing(): boolean {
-    return this.#fault !== undefined;
-  }
-
-  /** How long a write takes at least. */
-  get writeMs(): number {
-    return this.#writeTime.leastMs;
-  }
-
-  get hasJustWritten(): boolean {
-    return this.#clock.monotonicMs() - this.#writtenMs < JUST_MS;
+    return this.disk.isFailing;
   }
 
   /** Whether the last write succeeded. Also starts a test write, because an idle node's last write may be old. */
@@ -313,7 +291,7 @@ export class ClaimsMemory {
   /** May be called again after `stop`. */
   start(): void {
     this.#isStopped = false;
-    if (this.isFailing) this.#retries.start();
+    this.disk.start();
     if (this.hasFile) this.#idleChecks.start();
   }
 
@@ -322,7 +300,7 @@ export class ClaimsMemory {
     this.#idleChecks.stop();
     this.#freeing?.cancel();
     this.#freeing = undefined;
-    this.#retries.stop();
+    this.disk.stop();
   }
 
   /** Called when an operator declares that no earlier claims are still held. This process's own votes still count. */
@@ -453,20 +431,8 @@ export class ClaimsMemory {
   }
 
   #write(): Promise<void> | undefined {
-    this.#writing ??= this.#file && this.#untilHung(this.#writeTo(this.#file));
+    this.#writing ??= this.#file && this.disk.watch(this.#writeTo(this.#file));
     return this.#writing;
-  }
-
-  /** Waits in two steps, so that one pause of this process doesn't look like a hung disk. */
-  async #untilHung(write: Promise<void>): Promise<void> {
-    const wait = (): Promise<true | undefined> =>
-      within(
-        this.#clock,
-        write.then(() => true as const),
-        HUNG_MS / 2,
-      );
-    if (!(await wait()) && !(await wait()))
-      this.#failed(`the disk has not finished a write within ${HUNG_MS / 1000} s`);
   }
 
   async #writeTo(file: ClaimsFile): Promise<void> {
@@ -482,8 +448,8 @@ export class ClaimsMemory {
     const [leadMs, clusterLeadMs] = [this.#clock.wallMs() - nowMs, this.#clock.clusterMs() - nowMs];
     if (isRecordDue) fault ??= await file.write(record(nowMs));
     this.#writing = undefined;
-    if (fault !== undefined) return this.#failed(fault);
-    this.#succeeded(startMs);
+    if (fault !== undefined) return this.disk.failed(fault);
+    this.disk.succeeded(startMs);
     if (isRecordDue) {
       if (changes >= this.#resetAt) [this.#end.savedMs, this.#all.savedMs] = [endMs, allMs];
       [this.#leadMs, this.#clusterLeadMs] = [leadMs, clusterLeadMs];
@@ -530,23 +496,5 @@ export class ClaimsMemory {
         journal,
       };
     };
-  }
-
-  #succeeded(startMs: number): void {
-    this.#writtenMs = this.#clock.monotonicMs();
-    const tookMs = this.#writtenMs - startMs;
-    this.#writeTime.add(tookMs, this.#writtenMs);
-    if (!this.isFailing || tookMs >= HUNG_MS) return;
-    this.#log.info('the data directory is writable again; this node votes for new claims');
-    this.#fault = undefined;
-    this.#retries.stop();
-  }
-
-  #failed(reason: string): void {
-    const isNews = reason !== this.#fault;
-    this.#fault = reason;
-    if (this.#isStopped) return;
-    if (isNews) this.#log.error('cannot save votes; this node will not vote for new claims until it can', { reason });
-    this.#retries.start();
   }
 }
