@@ -17,7 +17,7 @@ from unittest import mock
 
 import repram
 import support
-from repram import connect, connect_async
+from repram import _deadlines, connect, connect_async
 from support import URLS, Silent, result, served, stand_in
 
 NODE = ("127.0.0.1", int(URLS[0].split(":")[2]))
@@ -185,3 +185,11 @@ class Deadlines(unittest.TestCase):
         answers = [{"task": None}, {"task": None, "more": True}]
         with served(stand_in(lambda *_: (200, {}, json.dumps(answers.pop())))) as url, connect(url) as client:
             self.assertEqual((client.queue("late").take(wait=0), answers), (None, []))
+
+    def test_a_quick_call_shortens_the_window_only_after_twice_its_length(self):
+        deadlines, windows = _deadlines.Deadlines(True), []
+        for at, record, took in [(100, deadlines.missed, 1), (103, deadlines.met, 0.01), (105, deadlines.met, 0.01)]:
+            with mock.patch("repram._deadlines.now", return_value=at):
+                record(took)
+                windows.append(round(deadlines.next(0, 60).end - at, 1))
+        self.assertEqual(windows, [2, 2, 0.9])
