@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { allOf, INVARIANTS } from './oracle/invariant.js';
 import { runScenario } from './scenarios/scenario.js';
 import { staged } from './scenarios/slow/stage.js';
+import { cluster } from './world/job-cluster.js';
 import { SimDisk, type SimNode } from './world/node.js';
 import { chargeForCopying, runInBursts, setDistance } from './world/slowness.js';
 import { startMany, World } from './world/world.js';
@@ -95,4 +96,17 @@ test.each([
     if (isUnsafe) stage.world.after(1000, () => void stage.slowNode.put('forged', Buffer.from('x'), 600));
   });
   expect((await runScenario(scenario, 1)).violation?.invariant).toBe(expected);
+});
+
+test('a steady flow of plain writes does not wait for a distant one of five voters', async () => {
+  const { site, nodes } = await cluster(5);
+  const [far, ...near] = nodes;
+  for (const { machine } of near) setDistance(site.world, [far.machine, machine], 300);
+  await site.run(30);
+  const timeOf = async (node) => {
+    const startMs = node.clock.monotonicMs();
+    for (let at = 0; at < 100; at++) await node.core.gossip.calls.write(`${node.id}/${at}`, Buffer.of(1), 60);
+    return node.clock.monotonicMs() - startMs;
+  };
+  expect(Math.max(...(await site.result(Promise.all(near.map(timeOf)))))).toBeLessThan(1000);
 });

@@ -21,6 +21,8 @@ const PASSED_OVER_MS = 5000;
 const KEEP_MS = 20_000;
 /** Delay between the last membership change and refreshing the connections, since changes come in bursts. */
 const SETTLED_MS = 1000;
+/** How long a route is used before the members are sorted by distance again. */
+const ROUTE_MS = 100;
 
 /**
  * Delivers each write to every member of the enclave, with few duplicates. `WriteBatcher` does the sending, and missed
@@ -193,15 +195,17 @@ export class Spreader implements BatchListener {
   }
 
   #routeFor(list: VoterList): Route {
-    const { self, members: table } = this.#peers;
-    if (this.#route?.list === list && this.#route.revision === table.revision) return this.#route;
+    const [{ self, members: table, latency }, nowMs] = [this.#peers, this.#ports.clock.monotonicMs()];
+    const known = this.#route;
+    if (known?.list === list && known.revision === table.revision && nowMs < known.untilMs) return known;
     const isVoter = ({ extension, isNonVoting }: Member): boolean =>
       extension !== undefined && !isNonVoting && isIn(list.voters, extension);
     const { members } = this.#place;
-    const voters = members.filter(isVoter);
+    const voters = members.filter(isVoter).sort((a, b) => latency.rankOf(a) - latency.rankOf(b));
     this.#route = {
       list,
       revision: table.revision,
+      untilMs: nowMs + ROUTE_MS,
       members: [...voters, ...members.filter((member) => !isVoter(member))],
       voters: voters.length,
       votes: majorityOf(list.voters.length) - Number(isIn(list.voters, self)),
@@ -340,7 +344,8 @@ interface Route {
   readonly list: VoterList;
   /** The member table's revision when the route was built. */
   readonly revision: number;
-  /** The voters in ring order, and then the other members. */
+  readonly untilMs: number;
+  /** The voters, nearest first, and then the other members. */
   readonly members: readonly Member[];
   /** How many of `members` are voters. */
   readonly voters: number;
