@@ -185,3 +185,25 @@ test('large tasks that are taken together all arrive', async () => {
   const tasks = await site.result(Promise.all(times(8, () => voters[2].core.jobs.run(taking()))));
   expect(tasks.map((outcome) => taskIn(outcome).id)).toEqual(times(8, (at) => `t${at}`));
 });
+
+test('a waiter that loses its turn to a rival is still first when it asks again', async () => {
+  const { site, nodes } = await cluster(3);
+  const [loser, rival, later] = nodes;
+  const [{ turns }, requestId, served] = [loser.core.jobs, newId(), []];
+  expect(await site.result(turns.begin('lock', requestId, 0).result)).toBe(true);
+  turns.tried(
+    'lock',
+    loser.clock.sleep(100).then(() => ({ kind: 'unmet' })),
+  );
+  await site.result(claim(rival));
+  void turnOn(later).then(() => served.push('later'));
+  await site.result(release(rival));
+  await site.run(0.2);
+  void turns.begin('lock', requestId, 1000).result.then(() => served.push('loser'));
+  await site.run(0.05);
+  expect(served).toEqual(['loser']);
+  turns.tried('lock', claim(loser));
+  await site.result(release(loser));
+  await site.run(0.05);
+  expect(served).toEqual(['loser', 'later']);
+});

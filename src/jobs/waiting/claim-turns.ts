@@ -3,6 +3,7 @@ import type { Latency } from '../../gossip/peers/latency.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Timer } from '../../gossip/ports/ports.js';
 import type { Store, StoreObserver } from '../../gossip/ports/store.js';
+import type { ChangeOutcome } from '../../gossip/wire/conditional-change.js';
 import type { Lines, Supply } from './lines.js';
 import type { Waiting } from './outcomes.js';
 import { CLAIM_LINE, type Places } from './places.js';
@@ -15,6 +16,13 @@ export interface TurnPorts {
   readonly store: Store & { observe(observer: StoreObserver): () => void };
 }
 
+interface Turn {
+  readonly end: () => void;
+  timer: Timer;
+  /** Whether a claim has reached this node during the turn. Its result then decides when the turn ends. */
+  isTried: boolean;
+}
+
 /** Tells the clients that wait for a claim when to try, one at a time. It never writes a claim itself. */
 export class ClaimTurns implements StoreObserver {
   readonly #ports: TurnPorts;
@@ -23,8 +31,8 @@ export class ClaimTurns implements StoreObserver {
   readonly #latency: Latency;
   /** What ends each wait, by request id and key. Bounded by the number of waits, which the callers limit. */
   readonly #waits = new Map<string, () => void>();
-  /** What ends the current turn, by key. */
-  readonly #turns = new Map<string, () => void>();
+  /** The current turn, by key. */
+  readonly #turns = new Map<string, Turn>();
   #stopObserving: (() => void) | undefined;
 
   constructor(ports: TurnPorts, places: Places, lines: Lines, latency: Latency) {
@@ -45,19 +53,19 @@ export class ClaimTurns implements StoreObserver {
   begin(key: string, requestId: string, waitedMs: number): Waiting<boolean> {
     const [{ clock, store }, id] = [this.#ports, `${requestId} ${key}`];
     this.leave(key, requestId);
-    let [turn, resolve]: [Timer | undefined, (hasTurn: boolean) => void] = [undefined, () => undefined];
+    let [turn, resolve]: [Turn | undefined, (hasTurn: boolean) => void] = [undefined, () => undefined];
     const end = (): void => {
       if (this.#waits.get(id) !== end) return;
       if (turn !== undefined) this.#turns.delete(key);
-      turn?.cancel();
+      turn?.timer.cancel();
       spot.leave();
       resolve(false);
       this.#waits.delete(id);
       if (this.#waits.size === 0) this.#stopObserving?.();
     };
     const call = (): boolean => {
-      turn = clock.setTimer(TURN_MS + this.#latency.patienceMs('self', 2), end);
-      this.#turns.set(key, end);
+      turn = { end, timer: this.#endLater(end), isTried: false };
+      this.#turns.set(key, turn);
       resolve(true);
       return true;
     };
@@ -69,6 +77,23 @@ export class ClaimTurns implements StoreObserver {
       resolve = settle;
     });
     return { result, stopWaiting: () => turn === undefined && end() };
+  }
+
+  /**
+   * Called for each conditional write. A waiter that loses keeps its place until it has had time to ask again. Say a distant
+   * node offers a turn before the other nodes know its place. If the loss removed that place, this could repeat forever.
+   */
+  tried(key: string, outcome: Promise<ChangeOutcome>): void {
+    const turn = this.#turns.get(key);
+    if (turn === undefined) return;
+    const isFirst = !turn.isTried;
+    turn.isTried = true;
+    void outcome.then(({ kind }) => {
+      if (kind === 'written') return turn.end();
+      if (!isFirst || this.#turns.get(key) !== turn) return;
+      turn.timer.cancel();
+      turn.timer = this.#endLater(turn.end);
+    });
   }
 
   leave(key: string, requestId: string): void {
@@ -85,8 +110,13 @@ export class ClaimTurns implements StoreObserver {
   }
 
   removed(key: string, why: 'expired' | 'deleted'): void {
-    if (why === 'deleted') this.#turns.get(key)?.();
+    const turn = this.#turns.get(key);
+    if (why === 'deleted' && turn?.isTried === false) turn.end();
     this.#lines.get(lineOf(key))?.changed();
+  }
+
+  #endLater(end: () => void): Timer {
+    return this.#ports.clock.setTimer(TURN_MS + this.#latency.patienceMs('self', 2), end);
   }
 
   #supplyOf(key: string): Supply {

@@ -133,8 +133,11 @@ export const VALUE_CALLS = {
         return Promise.resolve(OTHERS_WAIT);
       const refusal = store.hasFairShare ? store.refusalOf(address, key, value.byteLength) : undefined;
       if (refusal !== undefined) return Promise.resolve(NO_ROOM[refusal]);
-      if (condition !== undefined || ttl === KEEP_TTL)
-        return gossip.calls.writeIf(key, value, ttl, condition ?? {}, deadline?.untilMs, requestId);
+      if (condition !== undefined || ttl === KEEP_TTL) {
+        const outcome = gossip.calls.writeIf(key, value, ttl, condition ?? {}, deadline?.untilMs, requestId);
+        jobs.turns.tried(key, outcome);
+        return outcome;
+      }
       gossip.calls.begin(key, value, ttl, onWritten, deadline?.untilMs);
       return undefined;
     },
