@@ -85,6 +85,8 @@ const CLIENT_FILES = [
   'http-api.d.ts',
   'key-paths.js',
   'key-paths.d.ts',
+  'masking.js',
+  'masking.d.ts',
   'session-format.js',
   'session-format.d.ts',
   'time.js',

@@ -1,15 +1,14 @@
 // The entry point of `repram-node/client` on Node.js. Its sessions use `ws`, because Node.js 20 has no WebSocket, and
 // the one in later versions needs almost twice the CPU time for a write.
+
 import { connect as connectAnywhere } from './index.js';
+import { type MaskedSocket, Masking } from './masking.js';
 import type { ConnectOptions, Repram, WebSocketClass, WebSocketLike } from './types.js';
 
 export * from './index.js';
 
 /** Without this limit, a hung node would keep the program alive for 30 s. */
 const OPTIONS = { perMessageDeflate: false, closeTimeout: 1000 } as const;
-
-/** Masks protect proxies that read the traffic (RFC 6455 section 10.3). Like nodes, we use a zero mask inside TLS. */
-const TLS_OPTIONS = { ...OPTIONS, generateMask: (mask: Uint8Array) => mask.fill(0) } as const;
 
 type Properties = Readonly<Record<symbol, object | undefined>>;
 
@@ -28,16 +27,26 @@ function connectsByDefault(): boolean {
 }
 
 interface Ws extends WebSocketLike {
-  once(event: 'upgrade', listener: (response: { readonly socket: { ref(): void; unref(): void } }) => void): void;
+  once(
+    event: 'upgrade',
+    listener: (response: { readonly socket: MaskedSocket & { ref(): void; unref(): void } }) => void,
+  ): void;
 }
 
-function withRef(ws: Ws): WebSocketLike {
-  ws.once('upgrade', ({ socket }) => Object.assign(ws, { ref: () => socket.ref(), unref: () => socket.unref() }));
+type WsClass = new (url: string, options: object) => Ws;
+
+function openWs(Socket: WsClass, url: string): WebSocketLike {
+  const masking = new Masking();
+  const ws = new Socket(url, { ...OPTIONS, generateMask: masking.generate });
+  ws.once('upgrade', ({ socket }) => {
+    masking.decide(socket);
+    Object.assign(ws, { ref: () => socket.ref(), unref: () => socket.unref() });
+  });
   return ws;
 }
 
 /** Bundlers can't see this import, because some of them break `ws`. So it may be missing at run time. */
-function loadWs(): (new (url: string, options: object) => Ws) | undefined {
+function loadWs(): WsClass | undefined {
   try {
     return process.getBuiltinModule('node:module').createRequire(import.meta.url)('ws');
   } catch {
@@ -48,7 +57,7 @@ function loadWs(): (new (url: string, options: object) => Ws) | undefined {
 /** Decides for each session, since most short programs never open one. If this throws, the client uses HTTP. */
 function NodeSocket(url: string): WebSocketLike {
   const Socket = connectsByDefault() ? loadWs() : undefined;
-  if (Socket !== undefined) return withRef(new Socket(url, url.startsWith('wss:') ? TLS_OPTIONS : OPTIONS));
+  if (Socket !== undefined) return openWs(Socket, url);
   if (platform.WebSocket === undefined) throw new Error('no WebSocket is available');
   return new platform.WebSocket(url);
 }

@@ -1,6 +1,7 @@
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import { awakeMs, setImmediate, wallMs } from '../runtime/real-time.js';
+import { scratch, sendScratch } from '../runtime/scratch.js';
 import type { Connection } from './connections.js';
 import { HttpDetour } from './http-detour.js';
 import { type PlainRequest, PlainRequests } from './plain-requests.js';
@@ -244,10 +245,8 @@ class Lane {
     const socket = this.#socket;
     if (!this.#hasAnswered) socket.setTimeout(this.#server.keepAliveMs);
     this.#hasAnswered = true;
-    socket.write(bytes);
+    sendScratch(socket, bytes);
     if (socket.writableLength === 0) return;
-    // The socket still references these bytes, so the next response must not overwrite them.
-    space = space.subarray(bytes.length);
     // With TLS, we only know at the end of the next turn whether the kernel accepted everything.
     if ('encrypted' in socket) setImmediate(this.#checkRead);
     else this.#checkRead();
@@ -266,14 +265,6 @@ function sizeOf(request: PlainRequest | undefined): number | undefined {
 /** Socket errors need no handling: the connection closes, and its requests are dropped. */
 function ignore(): void {}
 
-const SPACE_BYTES = 32 * 1024;
-
-/**
- * Scratch buffer for building responses. The kernel usually copies a response immediately, so the next one can reuse
- * the space. Together with the cached prefixes below, this makes reads 10% cheaper.
- */
-let space: Buffer = Buffer.alloc(0);
-
 /** Status line and base headers, cached per status code. */
 const beginnings = new Map<number, Buffer>();
 
@@ -290,11 +281,11 @@ function bytesOf({ status, headers, body }: HttpReply): Buffer {
   const begin = beginningOf(status);
   const rest = `${linesOf(headers)}Content-Length: ${body.byteLength}\r\nDate: ${dateText()}\r\nConnection: keep-alive\r\n\r\n`;
   const length = begin.length + rest.length + body.byteLength;
-  if (length > space.length) space = Buffer.allocUnsafeSlow(Math.max(length, SPACE_BYTES));
+  const space = scratch(length);
   space.set(begin);
   space.write(rest, begin.length, 'latin1');
   space.set(body, length - body.byteLength);
-  return space.subarray(0, length);
+  return space;
 }
 
 let dateSecond = 0;

@@ -98,26 +98,6 @@ export function mayDial(ip: string): boolean {
   return !forbidden.check(ip, family === 6 ? 'ipv6' : 'ipv4');
 }
 
-/** Private and loopback addresses (RFC 1918, RFC 4193, RFC 6598). */
-const privateNetworks = new BlockList();
-for (const [network, prefix] of [
-  ['127.0.0.0', 8],
-  ['10.0.0.0', 8],
-  ['172.16.0.0', 12],
-  ['192.168.0.0', 16],
-  ['100.64.0.0', 10],
-] as const) {
-  privateNetworks.addSubnet(network, prefix, 'ipv4');
-}
-privateNetworks.addAddress('::1', 'ipv6');
-privateNetworks.addSubnet('fc00::', 7, 'ipv6');
-
-/** Whether an IP address is private or loopback. */
-export function isPrivate(ip: string): boolean {
-  const family = isIP(ip);
-  return family !== 0 && privateNetworks.check(ip, family === 6 ? 'ipv6' : 'ipv4');
-}
-
 type LookupCallback = (
   error: NodeJS.ErrnoException | null,
   address: string | LookupAddress[],

@@ -3,11 +3,10 @@
  * runs the WebSocket, and the frame format comes last. The receiving end is in `mux-server.ts`.
  */
 
-import { randomFillSync } from 'node:crypto';
 import type { Agent } from 'node:http';
 import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
 import { type RawData, WebSocket } from 'ws';
+import { Masking } from '../../client/masking.js';
 import { formatHostPort, type HostPort } from '../../gossip/basics/address.js';
 import { MAX_WAITING_MESSAGES } from '../../gossip/peers/sender.js';
 import { type QuestionClock, Questions, Silence } from '../../gossip/ports/questions.js';
@@ -18,8 +17,9 @@ import { MESSAGE_PATH, MUX_HEADER, MUX_PATH, MUX_WITH_CBOR } from '../envelope/p
 import { NO_PROGRESS_MS } from '../envelope/transfers.js';
 import { MAX_HEAD_BYTES, writeFrameHead } from '../envelope/websocket-frame.js';
 import { queueMicrotask } from '../runtime/real-time.js';
+import { scratch, sendScratch } from '../runtime/scratch.js';
 import { systemClock } from '../runtime/system-clock.js';
-import { connectOptions, type DialTls, isPrivate } from './dialing.js';
+import { connectOptions, type DialTls } from './dialing.js';
 import { PeerConnections } from './peer-connections.js';
 import {
   ATTEMPT_MS,
@@ -376,8 +376,8 @@ export class Mux {
   readonly #flush = (): void => {
     if (this.#batch.bytes === 0 || this.#isOver) return;
     if (this.#socket === undefined) return this.#ws.send(this.#batch.take());
-    const frame = this.#batch.takeFrame(true);
-    if (this.#ws.readyState === WebSocket.OPEN) this.#socket.write(frame);
+    const frame = this.#batch.takeFrame(true, scratch);
+    if (this.#ws.readyState === WebSocket.OPEN) sendScratch(this.#socket, frame);
   };
 
   #receive(data: RawData): void {
@@ -420,25 +420,6 @@ export class Mux {
 
 function failed(kind: Extract<SendOutcome['kind'], 'aborted' | 'overflow' | 'reset' | 'timeout'>): PeerResult {
   return { failure: { kind } };
-}
-
-/**
- * WebSocket clients mask their frames so that an attacker can't make the payload look like a request to an HTTP proxy
- * (RFC 6455 section 10.3). Masking costs a pass over every byte at both ends. We assume no proxy inspects TLS or
- * private-network traffic, so those connections use a zero mask, which leaves the bytes unchanged.
- */
-class Masking {
-  isNeeded = true;
-
-  /** @param socket the WebSocket's underlying socket, once connected */
-  decide(socket: Socket): void {
-    this.isNeeded = !(socket instanceof TLSSocket || isPrivate(socket.remoteAddress ?? ''));
-  }
-
-  readonly generate = (mask: Buffer): void => {
-    if (this.isNeeded) randomFillSync(mask);
-    else mask.fill(0);
-  };
 }
 
 /** Timeout for the whole handshake, in milliseconds. */
@@ -542,17 +523,17 @@ export class FrameBatch {
 
   /** Returns the message in a new buffer and empties the batch. */
   take(): Buffer {
-    return this.#takeAfter(0);
+    return this.#takeAfter(0, Buffer.allocUnsafe);
   }
 
   /** Like `take`, but returns a complete WebSocket frame. */
-  takeFrame(isMasked: boolean): Buffer {
-    const frame = this.#takeAfter(MAX_HEAD_BYTES);
+  takeFrame(isMasked: boolean, allocate: (bytes: number) => Buffer = Buffer.allocUnsafe): Buffer {
+    const frame = this.#takeAfter(MAX_HEAD_BYTES, allocate);
     return frame.subarray(writeFrameHead(frame, isMasked));
   }
 
-  #takeAfter(start: number): Buffer {
-    const bytes = Buffer.allocUnsafe(start + this.#bytes);
+  #takeAfter(start: number, allocate: (bytes: number) => Buffer): Buffer {
+    const bytes = allocate(start + this.#bytes);
     let at = start;
     for (const part of this.#parts) {
       bytes.set(part, at);

@@ -3,6 +3,7 @@ import { isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { type ClientOptions, WebSocket } from 'ws';
 import { NODE_HEADER } from '../../client/http-api.js';
+import { Masking } from '../../client/masking.js';
 import { formatHostPort, type Seed } from '../../gossip/basics/address.js';
 import type { Ports } from '../../gossip/ports/ports.js';
 import { CBOR_SUBPROTOCOL, type ChildLink, CLOSE, type DialOutcome, type LinkDialer } from '../../tree/ports.js';
@@ -160,14 +161,18 @@ export class WsDialer implements LinkDialer {
   }
 
   #handshake(address: Seed, timeoutMs: number, signal: AbortSignal, tunnel?: Socket): Promise<Dialled> {
+    const masking = new Masking();
     const options: ClientOptions = {
       ...WS_OPTIONS,
       ...connectOptions(this.#attemptMs, address),
       ...(tunnel && { createConnection: () => this.#secured(tunnel, address) }),
       followRedirects: false,
+      generateMask: masking.generate,
     };
     const ws = new WebSocket(this.#urlOf(address), OFFERED, { ...options, ...this.#tls?.dialOptions });
     ws.on('error', (error) => this.#tls?.dialFailed(address, error));
+    // A tunnel's socket has the proxy's address, which says nothing about the rest of the path.
+    if (tunnel === undefined) ws.once('upgrade', ({ socket }) => masking.decide(socket));
     const authority = formatHostPort(address);
     return new Promise((resolve) => new Dialling(this.#links, ws, authority, resolve).begin(timeoutMs, signal));
   }
