@@ -1,15 +1,18 @@
 // Calls through a transient, beside direct calls on a cluster that has no transients.
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { concurrently } from '../../scripts/lib/concurrently.js';
 import { LOOPBACK } from '../../scripts/lib/raw-connection.js';
 import { AT_ONCE, wakeUp } from '../contention/rates.js';
 import { msOf } from '../jobs/own-loads.js';
 import { connectRepram, NAME, TASK } from '../jobs/systems.js';
-import { keyOf } from '../keys.js';
+import { keyOf, MAX_NEW_KEYS, NEW_KEYS_PER_SECOND, NewKeys } from '../keys.js';
 import { VALUE } from '../load.js';
 import type { Figure, Sample, Subject } from '../measurement.js';
 import { cpuSecondsOf } from '../nodes.js';
+import { clusterOf } from '../rivals/comparison.js';
 import { BUCKET, nats } from '../rivals/nats.js';
+import { type Protocol, rawGenerator } from '../rivals/raw-client.js';
 import type { System } from '../rivals/system.js';
 import { type TargetMeasurement, warmUp } from '../rivals/targets.js';
 import { NATS_DOMAIN, type Site, withNatsSite, withOurSite } from './sites.js';
@@ -55,18 +58,33 @@ async function natsClient(port: number): Promise<Client> {
 
 /** Calls per second, and microseconds of CPU time per call. */
 type Cost = Readonly<Record<'rate' | 'members' | 'transients', number>>;
-type Load = (call: 'put' | 'get' | OwnCall, count: number, atOnce?: number) => Promise<Cost>;
+/** `raw` is a write over plain sockets, with one connection for each call at a time. */
+type Load = (call: 'raw' | 'put' | 'get' | OwnCall, count: number, atOnce?: number) => Promise<Cost>;
 
-function loadOf({ members, transients }: Site, client: Client): Load {
+function loadOf({ members, transients }: Site, client: Client, protocol: Protocol): Load {
   let keys = 0;
+  const rawKeys = new NewKeys(1);
+  const writeRaw = async (count: number, connections: number): Promise<number> => {
+    const seconds = count / NEW_KEYS_PER_SECOND;
+    const { perSecond, unexpected } = await rawGenerator(protocol).run({
+      cluster: clusterOf(members, rawKeys),
+      workload: 'put',
+      connections,
+      seconds,
+    });
+    if (unexpected > 0) throw new Error(`${unexpected} writes failed`);
+    return (1000 * count) / perSecond;
+  };
   return async (call, count, atOnce = AT_ONCE) => {
     await client.put(READ_KEY);
     await wakeUp(client.get);
     const before = { members: cpuSecondsOf(members.processes), transients: cpuSecondsOf(transients.processes) };
-    const once = async (): Promise<void> => {
-      if (!(await client[call]?.(keyOf(keys++)))) throw new Error(`a ${call} failed`);
+    const once = async (call: keyof Omit<Client, 'close'>): Promise<void> => {
+      if (!(await client[call]?.(keyOf(2 * MAX_NEW_KEYS + keys++)))) throw new Error(`a ${call} failed`);
     };
-    const ms = await msOf(() => concurrently(count, atOnce, once));
+    const ms = await (call === 'raw'
+      ? writeRaw(count, atOnce)
+      : msOf(() => concurrently(count, atOnce, () => once(call))));
     await delay(SETTLE_MS);
     return {
       rate: (1000 * count) / ms,
@@ -85,11 +103,15 @@ interface Layout {
 const DIRECT: Layout = { transients: 0, entry: 'members' };
 const THROUGH: Layout = { transients: 1, entry: 'transients' };
 
-function withLoad<T>({ id }: System, { transients, entry }: Layout, use: (load: Load) => Promise<T>): Promise<T> {
+function withLoad<T>(
+  { id, protocol }: System,
+  { transients, entry }: Layout,
+  use: (load: Load) => Promise<T>,
+): Promise<T> {
   const [withSite, connect] = id === nats.id ? [withNatsSite, natsClient] : [withOurSite, ourClient];
   return withSite(transients, async (site) => {
     const client = await connect(site[entry].port);
-    return use(loadOf(site, client)).finally(() => client.close());
+    return use(loadOf(site, client, protocol)).finally(() => client.close());
   });
 }
 
@@ -143,15 +165,39 @@ const WRITES = 10_000;
 const FEW = 1500;
 const DIRECT_CPU: Figure = { id: 'direct', title: "members' CPU per direct write", unit: 'µs', better: 'lower' };
 
+const WRITE_ROWS = [
+  { title: 'raw, 64 connections', via: 'direct', call: 'raw', atOnce: AT_ONCE, least: 1 },
+  { title: 'JavaScript, 64 at a time', via: 'direct', call: 'put', atOnce: AT_ONCE, least: 1.2 },
+  { title: 'the same through a transient', via: 'measured', call: 'put', atOnce: AT_ONCE, least: 1.1 },
+  { title: 'one at a time through a transient', via: 'measured', call: 'put', atOnce: 1, least: 0.8 },
+] as const;
+
 const PARTS: readonly Part[] = [
+  {
+    id: 'writes',
+    title: 'New keys of 1 KiB on three members',
+    rivals: [nats],
+    layout: THROUGH,
+    figures: WRITE_ROWS.flatMap(({ title, least }, at): Figure[] => [
+      rate(`${at}`, title, `≥ ${least}× NATS`),
+      { id: `${at}.cpu`, title: '  CPU per write, all threads of all servers', unit: 'µs', better: 'lower' },
+    ]),
+    async turn(pair, scale) {
+      const sample: Record<string, number> = {};
+      for (const [at, { via, call, atOnce }] of WRITE_ROWS.entries()) {
+        const cost = await pair[via](call, scale * (atOnce > 1 ? WRITES : FEW), atOnce);
+        sample[at] = cost.rate;
+        sample[`${at}.cpu`] = cost.members + cost.transients;
+      }
+      return sample;
+    },
+  },
   {
     id: 'link',
     title: 'New keys of 1 KiB through a transient or a leaf node',
     rivals: [nats],
     layout: THROUGH,
     figures: [
-      rate('many', 'writes, 64 at a time', '≥ 1× NATS'),
-      rate('one', 'writes, one at a time', '≥ 0.7× NATS'),
       rate('reads', 'reads, 64 at a time'),
       DIRECT_CPU,
       ratio('members', "  members' CPU through the transient ÷ that", 1.25),
@@ -160,8 +206,7 @@ const PARTS: readonly Part[] = [
     async turn({ direct, measured }, scale) {
       const [{ members }, many] = [await direct('put', scale * WRITES), await measured('put', scale * WRITES)];
       return {
-        ...{ many: many.rate, direct: members, members: many.members / members, transient: many.transients / members },
-        one: (await measured('put', scale * FEW, 1)).rate,
+        ...{ direct: members, members: many.members / members, transient: many.transients / members },
         reads: (await measured('get', scale * WRITES)).rate,
       };
     },
