@@ -227,13 +227,21 @@ export class Gossip {
     this.receiver = new Receiver(ports, peers, applier, voting.voters);
     this.older = new OlderNodes(ports, peers, this.receiver, this.repair, hints, timeoutMs);
     this.#spreader = new Spreader(ports, peers, this.repair, this.older, this.quorums, timeoutMs);
-    const writer = new Writer(ports, options, context, applier, this.repair, this.#spreader, formation);
+    const parts = {
+      ...context,
+      clock: ports.clock,
+      repair: this.repair,
+      spreader: this.#spreader,
+      older: this.older,
+      formation,
+    };
+    const writer = new Writer(ports, options, parts, applier);
     this.writer = writer;
     this.#writer = writer;
     const shared = { state: this.state, conditional: voting.writer };
     this.#asMember = new MemberBackend({ ...shared, writer, reader, lookups });
     this.calls = new Calls(ports, options, { ...shared, formation, shortfall: applier.shortfall }, this.#asMember);
-    this.proxyWriter = new ProxyWriter(ports, context, applier, this.#spreader, this.older, timeoutMs);
+    this.proxyWriter = new ProxyWriter(ports, parts, applier, this.receiver, timeoutMs);
 
     this.addressWatch = new AddressWatch(ports, peers, {
       formation,

@@ -1,3 +1,4 @@
+import type { WriteEnd } from '../gossip/ports/uplink.js';
 import type {
   AckMessage,
   NodeInfo,
@@ -64,7 +65,7 @@ export interface FrameExtension {
   readonly maxTtlSeconds?: number;
   /** The sender's protocol version. A welcome has it from version 8, and a hello from version 15. */
   readonly protocol?: number;
-  /** In a hello, the child's `--replication`. It tells the parent how many ACKs the child waits for. */
+  /** In a hello, the child's `--replication`. Its writes need at least a majority of that many copies. */
   readonly replication?: number;
 }
 
@@ -149,7 +150,21 @@ export interface AckedWrite {
   readonly remark: Remark | undefined;
 }
 
-/** Confirms the writes of a child's batch. */
+/** Maximum number of writes in a batch or its answer. Each counts as over 320 bytes towards `MAX_BATCH_BYTES`. */
+export const MAX_BATCH_WRITES = 256;
+
+/** `held` isn't final: the parent has the write, and still waits for its quorum. */
+export const OUTCOMES: readonly OutcomeFrame['outcome'][] = ['quorum', 'pending', 'full', 'held'];
+
+/** Tells a child how some of its writes have ended. */
+export interface OutcomeFrame {
+  readonly type: 'outcome';
+  readonly outcome: WriteEnd | 'held';
+  readonly messageIds: readonly string[];
+  readonly remark?: Remark | undefined;
+}
+
+/** Confirms the writes of a 0.6.0 child. */
 export interface AcksFrame {
   readonly type: 'acks';
   readonly writes: readonly AckedWrite[];
@@ -220,6 +235,7 @@ export type Frame =
   | WelcomeFrame
   | GoodbyeFrame
   | PutFrame
+  | OutcomeFrame
   | AckFrame
   | BatchFrame
   | PingFrame

@@ -2,7 +2,7 @@ import type { Gossip } from '../../src/gossip/gossip.js';
 import type { Member } from '../../src/gossip/peers/member.js';
 import type { Budgets } from '../../src/gossip/ports/budgets.js';
 import { ClusterClock, mostOnItsWayMs } from '../../src/gossip/ports/cluster-clock.js';
-import type { OnAck } from '../../src/gossip/ports/uplink.js';
+import type { WriteEnd } from '../../src/gossip/ports/uplink.js';
 import type { ReadOutcome } from '../../src/gossip/replication/quorum-reader.js';
 import type { ProxyOutcome } from '../../src/gossip/replication/writes/proxy-writer.js';
 import type { NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
@@ -20,7 +20,8 @@ import { StallingClock } from './stalling-clock.js';
 interface Proxied {
   readonly put: PutMessage;
   readonly enclave: string;
-  readonly onAck: OnAck;
+  /** Ends the write, with these nodes as its holders. */
+  end(outcome: WriteEnd, holders?: string, remark?: Remark): void;
 }
 
 /** The methods of one gossip component that the substrate calls. */
@@ -46,8 +47,7 @@ export class FakeCluster {
   /** The number of free child slots that each member has announced. */
   readonly rooms = new Map<string, number>();
   readonly proxied: Proxied[] = [];
-  readonly forgotten: string[] = [];
-  remark: Remark = { isOvertaken: false, clusterMs: 0 };
+  remark: Remark | undefined;
   proxyOutcome: ProxyOutcome = 'held';
   answerOf: (request: ReplicaRequest) => ReplicaAnswer | undefined = () => undefined;
   readOf: (key: string) => Promise<ReadOutcome> = () => Promise.resolve({ kind: 'absent' });
@@ -77,12 +77,14 @@ export class FakeCluster {
     } satisfies Calls<'rooms', 'of'>,
     otherClusters: { keptOut: ({ id }) => void this.foreigners.push(id) } satisfies Calls<'otherClusters', 'keptOut'>,
     proxyWriter: {
-      write: (put, enclave, onAck) => {
-        this.proxied.push({ put, enclave, onAck });
+      write: (put, source) => {
+        const end: Proxied['end'] = (outcome, holders = 'self', remark = undefined) =>
+          source.ended(put, outcome, remark, { holders: holders.split(' ') });
+        this.proxied.push({ put, enclave: source.enclave, end });
+        if (this.proxyOutcome === 'held') source.held(put);
         return this.proxyOutcome;
       },
-      forget: (messageId) => void this.forgotten.push(messageId),
-    } satisfies Calls<'proxyWriter', 'write' | 'forget'>,
+    } satisfies Calls<'proxyWriter', 'write'>,
     receiver: { remarkOn: () => this.remark } satisfies Calls<'receiver', 'remarkOn'>,
     replica: {
       receiveOfAttached: (request) => {

@@ -338,7 +338,7 @@ export class TransientBench {
       ttlSeconds: held.ttlSeconds,
     };
     const written: { messageId: string; outcome: UplinkWrite | undefined } = { messageId, outcome: undefined };
-    void this.transient.write(message, held).then((outcome) => {
+    this.transient.write(message, held, (outcome) => {
       written.outcome = outcome;
     });
     return written;

@@ -1,9 +1,10 @@
 import { compareVersions } from '../basics/version.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { KeyPage } from '../ports/store.js';
-import type { Lineage, Uplink } from '../ports/uplink.js';
+import type { Lineage, OnUplinkWrite, Uplink } from '../ports/uplink.js';
 import type { NewestCopy, PageQuery } from '../replication/member-lookups.js';
 import { outcomeOf, type ReadOutcome, versionIn } from '../replication/quorum-reader.js';
+import { sizeOf } from '../replication/writes/outgoing-write.js';
 import type { Applier } from '../replication/writes/receiver.js';
 import {
   MAX_PENDING_WRITES,
@@ -13,7 +14,6 @@ import {
   type Writer,
 } from '../replication/writes/writer.js';
 import type { ChangeOutcome, ConditionalChange } from '../wire/conditional-change.js';
-import { bothRemarks, type Remark } from '../wire/remarks.js';
 import type { Backend } from './backend.js';
 
 const NO_PARENT = 'this node has no parent, or its parent cannot reach enough replicas';
@@ -23,14 +23,14 @@ export class AttachedBackend implements Backend {
   readonly whyUnsure = 'this node may lack values, and has no parent that can tell';
   readonly parent: Uplink;
   readonly #ports: Pick<GossipPorts, 'clock' | 'store'>;
-  readonly #writer: Pick<Writer, 'store'>;
-  readonly #applier: Pick<Applier, 'merge'>;
+  readonly #writer: Pick<Writer, 'draft'>;
+  readonly #applier: Pick<Applier, 'merge' | 'apply'>;
 
   constructor(
     ports: Pick<GossipPorts, 'clock' | 'store'>,
     parent: Uplink,
-    writer: Pick<Writer, 'store'>,
-    applier: Pick<Applier, 'merge'>,
+    writer: Pick<Writer, 'draft'>,
+    applier: Pick<Applier, 'merge' | 'apply'>,
   ) {
     this.#ports = ports;
     this.parent = parent;
@@ -38,19 +38,25 @@ export class AttachedBackend implements Backend {
     this.#applier = applier;
   }
 
-  write({ key, bytes, ttlSeconds, untilMs }: PlainValue, done: OnAttempt): void {
-    // Copy the bytes, because the uplink keeps the write until a quorum is known to have it.
-    const stored = this.#writer.store({ key, bytes: new Uint8Array(bytes), ttlSeconds, untilMs });
-    if (typeof stored === 'string') return done(stored, undefined);
-    const [{ entry, message }, { clock }] = [stored, this.#ports];
+  /** Stores the value only after the parent's answer, so that a refusal leaves no copy. Its room is reserved meanwhile. */
+  write(value: PlainValue, done: OnAttempt): void {
+    const write = this.#writer.draft(value);
+    if (typeof write === 'string') return done(write, undefined);
+    const { clock, store } = this.#ports;
     const { restamp } = clock;
-    let remarks: Remark | undefined;
-    const onRemark = (remark: Remark): void => {
-      remarks = bothRemarks(remarks, remark);
+    // Fair share charges an address only for stored values.
+    const isDraft = this.parent.mayRefuse && !store.hasFairShare;
+    const reservedBytes = isDraft ? sizeOf(write.message) : 0;
+    store.countBeside(reservedBytes);
+    if (!isDraft) this.#applier.apply(write.entry);
+    const onEnd: OnUplinkWrite = (outcome, remark) => {
+      store.countBeside(-reservedBytes);
+      if (outcome === 'full' || outcome === 'overloaded') return done(outcome, undefined);
+      const entry = restamped(clock, write.entry, restamp);
+      if (isDraft) this.#applier.apply(entry);
+      done(outcome, entry, remark);
     };
-    void this.parent
-      .write(message, entry, onRemark)
-      .then((outcome) => done(outcome, restamped(clock, entry, restamp), remarks));
+    this.parent.write(write.message, write.entry, onEnd, isDraft);
   }
 
   /** The local copy wins if it is newer, because that write may not have reached the members yet. */

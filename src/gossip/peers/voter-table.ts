@@ -146,7 +146,7 @@ export class VoterTable {
     return counts.unverified;
   }
 
-  /** Whether the member's copy is one of those that `--replication` asks for. A voter needn't be verified for that. */
+  /** The one rule for whose copy counts towards a write: a replica that has answered this node, or is on the voter list. */
   countsCopyOf(member: Member): boolean {
     if (!countsOnceVerified(member)) return false;
     return member.verified || this.unverified.some((node) => typeof node === 'object' && node.id === member.id);

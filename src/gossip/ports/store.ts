@@ -52,6 +52,8 @@ export interface Store {
    * have already accepted, and new writes can't use it.
    */
   put(entry: Entry, isNew?: boolean): PutOutcome;
+  /** Whether `put` would take a new write of this size. If not, a rejected write is counted. */
+  hasRoomForNew(key: string, valueBytes: number): boolean;
   /**
    * Whether a new write from this client address may be stored. It may not use the reserve that `put` describes, nor
    * more than the address's fair share. A write that doesn't make the store grow is always admitted.

@@ -75,6 +75,10 @@ export class Deadlines<Item> {
     return this.#list.toArray().map(({ item }) => item);
   }
 
+  get oldest(): Item | undefined {
+    return this.#list.head?.value.item;
+  }
+
   add(item: Item): Deadline<Item> {
     const deadline: Deadline<Item> = new Node({ item, dueMs: this.#clock.monotonicMs() + this.#timeoutMs });
     this.#list.pushNode(deadline);

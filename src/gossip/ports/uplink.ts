@@ -1,7 +1,7 @@
 import type { Entry } from '../basics/entry.js';
 import type { Version } from '../basics/version.js';
 import type { ChangeOutcome, ConditionalChange } from '../wire/conditional-change.js';
-import type { AckMessage, PutMessage } from '../wire/message.js';
+import type { PutMessage } from '../wire/message.js';
 import type { Feature } from '../wire/protocol.js';
 import type { Remark } from '../wire/remarks.js';
 import type { QuestionOf, ReplicaReply } from '../wire/requests.js';
@@ -13,8 +13,12 @@ import type { KeyPage } from './store.js';
  */
 export type Lineage = (key: string) => Promise<readonly Version[] | undefined>;
 
-/** The result of a write that a transient forwards to the cluster. See `WriteOutcome`. */
-export type UplinkWrite = 'quorum' | 'pending' | 'overloaded';
+/** How a write ends once the replicas have been asked. See `WriteOutcome`. */
+export type WriteEnd = 'quorum' | 'pending' | 'full';
+
+/** The result of a write that a transient forwards to the cluster. */
+export type UplinkWrite = WriteEnd | 'overloaded';
+export type OnUplinkWrite = (outcome: UplinkWrite, remark?: Remark) => void;
 
 export type UplinkRead =
   | { readonly kind: 'found'; readonly entry: Entry }
@@ -31,8 +35,14 @@ export interface Uplink {
   readonly hasCapacity: boolean;
   /** Whether the parent and its whole enclave know request ids. */
   readonly knowsRepeats: boolean;
-  /** Forwards a locally stored write to the cluster and waits for the quorum. Never rejects. */
-  write(message: PutMessage, entry: Entry, onRemark: (remark: Remark) => void): Promise<UplinkWrite>;
+  /** Whether the current parent says so if the members are full. */
+  readonly mayRefuse: boolean;
+  /**
+   * Forwards a write to the cluster. Calls `done` once, possibly synchronously.
+   *
+   * @param isDraft true if this node hasn't stored the write. Only then can it end as `full`
+   */
+  write(message: PutMessage, entry: Entry, done: OnUplinkWrite, isDraft: boolean): void;
   /** Asks the cluster what the voters have decided for a key. Never rejects. */
   lineage: Lineage;
   /** Reads the newest version known to a quorum. Never rejects. */
@@ -44,6 +54,3 @@ export interface Uplink {
   /** Submits a call on a counter or a queue, if the parent has the feature that it `needs`. Never rejects. */
   job(question: QuestionOf<'job'>, needs?: Feature): Promise<UplinkJob>;
 }
-
-/** Called for each acknowledgement from a verified member. */
-export type OnAck = (ack: AckMessage) => void;

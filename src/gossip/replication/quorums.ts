@@ -3,7 +3,7 @@ import { supports } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { quorumSize } from '../peers/quorum.js';
 import type { Feature } from '../wire/protocol.js';
-import { MAX_VOTERS } from '../wire/voter-list.js';
+import { areMostVoters, MAX_VOTERS, type Witness } from '../wire/voter-list.js';
 
 export interface ReplicationOptions {
   /** The configured number of copies of each value. */
@@ -43,7 +43,12 @@ export class Quorums {
 
   /** The number of copies that a write needs in any case, including the writer's own. */
   get copies(): number {
-    return quorumSize(this.replicas + this.#peers.voters.unverified.length, this.#options.replication);
+    return this.copiesFor(0);
+  }
+
+  /** Like `copies`, for a child that may have a higher `--replication` than this node. */
+  copiesFor(replication: number): number {
+    return quorumSize(this.replicas + this.#peers.voters.unverified.length, Math.max(replication, this.replication));
   }
 
   /** Whether a write needs a majority of the voters. Until there is a list, it needs a majority of the replicas. */
@@ -57,9 +62,14 @@ export class Quorums {
     return this.#peers.voters.list !== undefined && this.writesNeedVoters;
   }
 
-  /** Whether a write to another enclave needs a majority of its voters, who then name their list in their ACKs. */
-  needsVotersOf(enclave: string): boolean {
-    return this.#allSupport(enclave, 'listSizes');
+  /** Whether these ACKs are a quorum of another enclave. This node doesn't know its list, so the voters name it. */
+  isReachedIn(enclave: string, acks: readonly (Witness | undefined)[], replication: number): boolean {
+    const replicas = this.#peers.members.replicaCount(enclave);
+    if (acks.length < quorumSize(replicas, Math.max(replication, this.replication))) return false;
+    const hasMost = acks.length >= majorityOf(replicas);
+    if (!this.#allSupport(enclave, 'listSizes')) return hasMost || !this.needsMostOf(enclave);
+    const witnesses = acks.filter((witness) => witness !== undefined);
+    return witnesses.some(({ list }) => list !== undefined) ? areMostVoters(witnesses) : hasMost;
   }
 
   /**

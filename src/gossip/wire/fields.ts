@@ -14,7 +14,7 @@ export function isClientKey(value: unknown): value is string {
 }
 
 /** Older nodes embed the key in their message ids, so any character is allowed. */
-function isMessageId(value: unknown): value is string {
+export function isMessageId(value: unknown): value is string {
   return typeof value === 'string' && value !== '' && fitsUtf8(value, MAX_MESSAGE_ID_BYTES) && value.isWellFormed();
 }
 

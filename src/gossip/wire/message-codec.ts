@@ -386,7 +386,7 @@ function putFields(message: PutMessage): Readonly<Record<string, unknown>> {
     key: message.key,
     data: message.data,
     ttl: message.ttlSeconds,
-    x: isPlain ? undefined : { reply, enclave, cluster, at, age },
+    x: isPlain ? undefined : { reply, enclave, cluster, at, age, new: message.isNew },
   };
 }
 
@@ -476,13 +476,16 @@ function readPositions(positions: unknown): readonly number[] | undefined {
   return Array.isArray(positions) && positions.every((at) => isCount(at, MAX_PUTS_VALUES)) ? positions : undefined;
 }
 
-function readPutExtension(x: FieldReader): Pick<PutMessage, 'wantsReply' | 'enclave' | 'cluster' | 'sentMs' | 'ageMs'> {
+function readPutExtension(
+  x: FieldReader,
+): Pick<PutMessage, 'wantsReply' | 'enclave' | 'cluster' | 'sentMs' | 'ageMs' | 'isNew'> {
   const enclave = x.optionalId('enclave');
   return {
     ...(enclave !== '' && { enclave }),
     ...readCluster(x),
     ...(x.has('at') && { sentMs: x.count('at', MAX_TIMESTAMP_MS) }),
     ...(x.has('age') && { ageMs: x.count('age', MAX_WIRE_TTL_S * 1000) }),
+    ...(x.flag('new') && { isNew: true }),
     ...(x.flag('reply') && { wantsReply: true }),
   };
 }

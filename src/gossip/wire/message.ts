@@ -206,6 +206,8 @@ export interface PutMessage extends MessageBase {
   readonly sentMs?: number;
   /** How long the write had been waiting when it was sent, in milliseconds (`x.age`). */
   readonly ageMs?: number;
+  /** Set if no replica has the write yet, so that it may not use the receiver's reserve (`x.new`). */
+  readonly isNew?: true;
   /** The enclave that the value belongs to (`x.enclave`). Absent if an older node created or forwarded the write. */
   readonly enclave?: string;
   /** The name of the cluster in which the write was made, if it has one (`x.cluster`). */

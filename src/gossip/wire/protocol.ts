@@ -59,6 +59,8 @@ const SINCE = {
   receipts: 15,
   /** Exchanges batches of writes and of ACKs with its parent or its children. */
   linkBatches: 15,
+  /** Tells its children the outcome of each write, or reads that from its parent, instead of single ACKs. */
+  writeOutcomes: 16,
 } as const;
 
 export type Feature = keyof typeof SINCE;

@@ -186,20 +186,24 @@ export class MemoryStore implements Store {
     return 'stored';
   }
 
+  hasRoomForNew(key: string, valueBytes: number): boolean {
+    const nowMs = this.#clock.nowMs();
+    const hasRoom = this.#freeFor(Buffer.byteLength(key), valueBytes, this.#current(key, nowMs), nowMs, NEW_SHARE);
+    if (!hasRoom) this.#use.refuse();
+    return hasRoom;
+  }
+
   admitsFrom(address: string, key: string, valueBytes: number): boolean {
     return this.refusalOf(address, key, valueBytes) === undefined;
   }
 
   /** Like `admitsFrom`, but says why a write is refused. An admitted write is charged to the address once it is stored. */
   refusalOf(address: string, key: string, valueBytes: number): 'full' | 'share' | undefined {
+    if (!this.hasRoomForNew(key, valueBytes)) return 'full';
+    if (!this.hasFairShare) return undefined;
     const nowMs = this.#clock.nowMs();
     const current = this.#current(key, nowMs);
     const keyBytes = Buffer.byteLength(key);
-    if (!this.#freeFor(keyBytes, valueBytes, current, nowMs, NEW_SHARE)) {
-      this.#use.refuse();
-      return 'full';
-    }
-    if (!this.hasFairShare) return undefined;
     const bytes = footprint(keyBytes, valueBytes);
     const growth = bytes - (current === undefined ? 0 : footprint(keyBytes, this.#slots.lengthOf(current)));
     let isFair = this.#isWithinShare(address, current, bytes, growth);

@@ -11,6 +11,7 @@ import {
   type BatchFrame,
   type Frame,
   type FrameExtension,
+  MAX_BATCH_WRITES,
   MAX_WELCOME_MEMBERS,
   type PutFrame,
   type PutsFrame,
@@ -28,12 +29,14 @@ const FIELDS = { acks: 2, write: 4 } as const;
 
 /** A longer batch is malformed. Senders stay far below this, even with the longest names and keys. */
 export const MAX_BATCH_FRAME_BYTES: number = 256 * 1024;
-/** A batch with more writes is malformed too. Each write counts as over 320 bytes towards `MAX_BATCH_BYTES`. */
-const MAX_BATCH_WRITES = 256;
 
 /** @param other the extension from the other end's hello or welcome */
 export function usesBatches(self: Self, codec: LinkCodec, other: FrameExtension | undefined): boolean {
   return codec === 'cbor' && hasFeature(Math.min(self.protocol, other?.protocol ?? 0), 'linkBatches');
+}
+
+export function usesOutcomes(self: Self, other: FrameExtension | undefined): boolean {
+  return hasFeature(Math.min(self.protocol, other?.protocol ?? 0), 'writeOutcomes');
 }
 
 /** Packs writes into frames, in order. A write gets its own `put` frame if it is large, or comes from an older node. */

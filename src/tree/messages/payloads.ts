@@ -5,7 +5,7 @@ import {
   MAX_TIMESTAMP_MS,
   MAX_WIRE_TTL_S,
 } from '../../gossip/basics/limits.js';
-import { FieldReader, isJsonObject, type JsonObject } from '../../gossip/wire/fields.js';
+import { FieldReader, isJsonObject, isMessageId, type JsonObject } from '../../gossip/wire/fields.js';
 import type { DecodedMessage, Message, NodeInfo } from '../../gossip/wire/message.js';
 import { messageFields, messageOf } from '../../gossip/wire/message-codec.js';
 import { hostOnTheWire, isDialable, readCluster } from '../../gossip/wire/node-info.js';
@@ -26,6 +26,8 @@ import {
   MAX_REASON_CHARACTERS,
   MAX_VIEW_MEMBERS,
   MAX_WELCOME_MEMBERS,
+  OUTCOMES,
+  type OutcomeFrame,
   type UnknownFrame,
   type ViewFrame,
   type WelcomeFrame,
@@ -78,6 +80,8 @@ export function payloadFields(frame: MapFrame): PayloadFields {
       return goodbyeFields(frame);
     case 'view':
       return viewFields(frame);
+    case 'outcome':
+      return outcomeFields(frame);
     case 'ask':
       return askFields(frame);
     case 'answer':
@@ -116,6 +120,7 @@ const READERS: { readonly [Type in MapFrame['type']]: (payload: JsonObject) => D
     return message && !isDialable(message.nodeInfo) ? UNKNOWN : withMessage('topology_sync', message);
   },
   view: readView,
+  outcome: readOutcome,
   ask: readAsk,
   answer: readAnswer,
 };
@@ -350,6 +355,20 @@ function readCandidate(entry: unknown, place: RoomPlace): Candidate | undefined 
 function readRoom(fields: FieldReader): { readonly room?: number } {
   const room = fields.parsed('room', () => fields.count('room', Number.MAX_SAFE_INTEGER));
   return room === undefined ? {} : { room };
+}
+
+function outcomeFields({ outcome, messageIds, remark }: OutcomeFrame): PayloadFields {
+  return { outcome, ids: messageIds, overtaken: remark?.isOvertaken, at: remark?.clusterMs };
+}
+
+function readOutcome(payload: JsonObject): OutcomeFrame | undefined {
+  return readFields(payload, (fields) => {
+    const outcome = readWord(fields, 'outcome', OUTCOMES);
+    const messageIds = fields.list('ids').filter(isMessageId);
+    const [isOvertaken, clusterMs] = [fields.flag('overtaken'), fields.optionalCount('at', MAX_TIMESTAMP_MS)];
+    const remark = isOvertaken || clusterMs > 0 ? { isOvertaken, clusterMs } : undefined;
+    return outcome && { type: 'outcome', outcome, messageIds, remark };
+  });
 }
 
 function askFields({ id, kind, body }: AskFrame): PayloadFields {

@@ -12,7 +12,7 @@ import {
   type HelloFrame,
 } from '../frame.js';
 import { heartbeatOf } from '../heartbeat.js';
-import { usesBatches } from '../messages/batches.js';
+import { usesBatches, usesOutcomes } from '../messages/batches.js';
 import type { FrameCodec } from '../messages/payloads.js';
 import { type ChildLink, CLOSE, type CloseCode, type LinkCodec } from '../ports.js';
 import {
@@ -144,9 +144,13 @@ export class ChildSocket {
     return this.#hello?.extension?.instance;
   }
 
-  /** The child's `--replication`, or `Infinity` if it hasn't said. */
+  /** The child's `--replication`, or 0 if it hasn't said. */
   get replication(): number {
-    return this.#hello?.extension?.replication ?? Number.POSITIVE_INFINITY;
+    return this.#hello?.extension?.replication ?? 0;
+  }
+
+  takesOutcomesFrom(self: Self): boolean {
+    return usesOutcomes(self, this.#hello?.extension);
   }
 
   takesBatchesFrom(self: Self): boolean {

@@ -153,6 +153,7 @@ const ATTACHED: ChildTransitions = {
   ousted: TERMINATED,
   goodbye: closed(CLOSE.normal),
   silent: TERMINATED,
+  'id-taken': ID_TAKEN,
   overfull: farewell('too slow', CLOSE.tryAgainLater),
   flooded: farewell('too many frames', CLOSE.policy),
   drain: { to: 'leaving', actions: [{ kind: 'goodbye', reason: 'shutdown' }] },

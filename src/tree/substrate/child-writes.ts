@@ -2,26 +2,26 @@ import { ownedBytes } from '../../gossip/basics/entry.js';
 import { versionOf } from '../../gossip/basics/version.js';
 import type { Composer } from '../../gossip/peers/composer.js';
 import type { Self } from '../../gossip/peers/self.js';
-import { type Clock, type Counter, countersBy, type Metrics } from '../../gossip/ports/ports.js';
-import type { OnAck } from '../../gossip/ports/uplink.js';
+import { type Counter, countersBy, type Metrics } from '../../gossip/ports/ports.js';
 import { Dedup } from '../../gossip/replication/writes/dedup.js';
 import { forwarded } from '../../gossip/replication/writes/outgoing-write.js';
+import type { WriteSource } from '../../gossip/replication/writes/proxy-writer.js';
 import { latestInPuts } from '../../gossip/wire/latest-time.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
-import { withRemark } from '../../gossip/wire/remarks.js';
-import { type AckedWrite, type AckFrame, type AcksFrame, MAX_QUEUED_UP_BYTES } from '../frame.js';
+import { MAX_QUEUED_UP_BYTES } from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
-import { BatchAcks } from './batch-acks.js';
 import { childAge } from './child-admission.js';
 import type { ChildSocket } from './child-socket.js';
 import type { Children } from './children.js';
 import type { ClusterView } from './cluster-view.js';
+import { CountingChild, type CountingParts } from './counting-child.js';
 import type { ParentGossip } from './gossip.js';
+import { WriteOutcomes } from './write-outcomes.js';
 import { WriteRounds } from './write-rounds.js';
 
 /**
  * - `held`: this node has stored the write, or has a newer version of the key.
- * - `passed`: the write was forwarded but not stored, because it belongs to another enclave or the store is full.
+ * - `passed`: the write was forwarded without being stored first. See `ProxyOutcome`.
  * - `dropped`: the write has expired, is too old or too new to accept, or exceeds the room that the child may use.
  * - `misplaced`: the write was dropped because its enclave differs from the child's.
  */
@@ -29,12 +29,13 @@ type ChildWriteResult = 'held' | 'passed' | 'dropped' | 'misplaced';
 
 /** Forwards children's writes to the cluster, and the cluster's writes to the children. */
 export class ChildWrites {
-  readonly #clock: Clock;
+  readonly #countingParts: CountingParts;
+  /** A child resends its writes on every new link, so the answers go to the link that a write came from. */
+  readonly #sources = new WeakMap<ChildSocket, WriteSource>();
   readonly #self: Self;
   readonly #age: FrameAge;
   readonly #gossip: ParentGossip;
   readonly #children: Children;
-  readonly #view: ClusterView;
   readonly #composer: Composer;
   /**
    * Prevents duplicates. A child that reconnects resends its unacknowledged writes, which its siblings may already
@@ -52,31 +53,25 @@ export class ChildWrites {
     view: ClusterView,
     composer: Composer,
   ) {
-    this.#clock = ports.clock;
+    this.#countingParts = { clock: ports.clock, self, gossip, composer, view };
     this.#self = self;
     this.#age = ports.age;
     this.#gossip = gossip;
     this.#children = children;
-    this.#view = view;
     this.#composer = composer;
     this.#sent = new Dedup(ports, 'repram_tree_sent_down', 'Ids of writes sent down to attached nodes');
     this.#rounds = new WriteRounds(ports, self, gossip, children, composer);
     this.#outcomes = outcomeCounters(ports.metrics);
   }
 
-  /** Handles a write from a child. */
-  receive(child: ChildSocket, put: PutMessage): void {
-    const { id } = child;
-    this.#outcomes[
-      this.#proxy(child, put, (ack) => this.#send(id, { type: 'ack', message: { ...ack, to: id } }))
-    ].inc();
-  }
-
-  /** Handles each write of a batch like a single write, but confirms them together. */
-  receiveAll(child: ChildSocket, puts: readonly PutMessage[]): void {
-    const quorum = this.#view.quorumOf(child);
-    const acks = new BatchAcks(this.#clock, puts.length, quorum, (writes) => this.#confirm(child, writes));
-    for (const put of puts) this.#outcomes[this.#proxy(child, put, acks.expect(put.messageId))].inc();
+  receive(child: ChildSocket, puts: readonly PutMessage[]): void {
+    const source =
+      this.#sources.get(child) ??
+      (child.takesOutcomesFrom(this.#self)
+        ? new WriteOutcomes(this.#countingParts.clock, child)
+        : new CountingChild(this.#countingParts, child));
+    this.#sources.set(child, source);
+    for (const put of puts) this.#outcomes[this.#proxy(child, put, source)].inc();
   }
 
   /**
@@ -101,7 +96,7 @@ export class ChildWrites {
    * Forwards the write with this node as the sender, keeping the child's message id. All nodes must see the same
    * sender. For a message id in an older node's format, the sender is used to derive the value's version.
    */
-  #proxy(child: ChildSocket, put: PutMessage, onAck: OnAck): ChildWriteResult {
+  #proxy(child: ChildSocket, put: PutMessage, source: WriteSource): ChildWriteResult {
     const { id, enclave } = child;
     if (put.enclave !== undefined && put.enclave !== enclave) return 'misplaced';
     const bytes = MAX_QUEUED_UP_BYTES + put.data.byteLength;
@@ -113,42 +108,25 @@ export class ChildWrites {
       child.send({ type: 'pong', message: this.#composer.pong(id) });
       return 'dropped';
     }
-    if (!this.#isAllowed(child, put)) return 'dropped';
+    if (!this.#isAllowed(child, put, source)) return 'dropped';
     const proxied = forwarded(put, this.#self.id, enclave);
     // The limits on pending writes count only the value, so it must not keep its whole batch in memory.
     proxied.data = ownedBytes(put.data);
-    const outcome = this.#gossip.proxyWriter.write(proxied, enclave, onAck);
-    if (outcome === 'dropped') return outcome;
-    this.sendDown(proxied, id);
-    if (outcome === 'passed') return outcome;
-    // A non-voting volunteer's copy doesn't count.
-    if (!this.#gossip.members.isNonVoting)
-      onAck(withRemark(this.#composer.ack(proxied), this.#gossip.receiver.remarkOn(proxied)));
-    return 'held';
+    const outcome = this.#gossip.proxyWriter.write(proxied, source);
+    if (outcome === 'asked') return 'passed';
+    if (outcome !== 'dropped') this.sendDown(proxied, id);
+    return outcome;
   }
 
   /** This node forwards the write under its own name, so nobody else can check it. */
-  #isAllowed({ enclave, clientAddress, id }: ChildSocket, put: PutMessage): boolean {
+  #isAllowed({ enclave, clientAddress, id }: ChildSocket, put: PutMessage, source: WriteSource): boolean {
     const { members, filter, volunteers } = this.#gossip;
     if (members.roots.isOpen && !filter.admitsTime(latestInPuts([put]))) return false;
     if (enclave !== this.#self.enclave) return true;
-    return volunteers.mayForward(put, id, true) && volunteers.takesPut(clientAddress, put, id);
-  }
-
-  /** The quorum may have grown since the batch arrived, so use the current quorum to find the finished writes. */
-  #confirm(child: ChildSocket, writes: readonly AckedWrite[]): void {
-    this.#send(child.id, { type: 'acks', writes });
-    const quorum = this.#view.quorumOf(child);
-    for (const { messageId, holders } of writes)
-      if (holders.length >= quorum) this.#gossip.proxyWriter.forget(messageId);
-  }
-
-  /** The child may have left since the write, or reconnected without batches. It resends its writes on every new link. */
-  #send(id: string, frame: AckFrame | AcksFrame): void {
-    const child = this.#children.get(id);
-    if (child === undefined || (frame.type === 'acks' && !child.takesBatchesFrom(this.#self))) return;
-    this.#view.updateReplicas(child);
-    child.send(frame);
+    if (!volunteers.mayForward(put, id, true)) return false;
+    const hasRoom = volunteers.takesPut(clientAddress, put, id);
+    if (!hasRoom) source.ended(put, 'full');
+    return hasRoom;
   }
 }
 

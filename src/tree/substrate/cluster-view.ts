@@ -1,6 +1,5 @@
 import type { Composer } from '../../gossip/peers/composer.js';
 import { type MemberEvent, type MemberEventKind, memberInfo } from '../../gossip/peers/member.js';
-import { quorumSize } from '../../gossip/peers/quorum.js';
 import { type Self, selfInfo } from '../../gossip/peers/self.js';
 import { type Clock, type Ports, type Rng, shuffled, type Timer } from '../../gossip/ports/ports.js';
 import { Ticker, Turns } from '../../gossip/ports/timers.js';
@@ -9,6 +8,7 @@ import { type Candidate, candidateOf, MAX_VIEW_MEMBERS, type TopologySyncFrame, 
 import { chooseUnreached, majorityFor, memberCandidates } from './alternatives.js';
 import type { ChildSocket } from './child-socket.js';
 import type { Children } from './children.js';
+import { replicasFor } from './counting-child.js';
 import type { ParentGossip } from './gossip.js';
 
 /** How long membership updates are collected before they are sent, in milliseconds. */
@@ -81,12 +81,7 @@ export class ClusterView {
    * The child needs the new replica count before it counts that member's ACK.
    */
   updateReplicas(child: ChildSocket): void {
-    if (this.#told.get(child)?.replicas !== this.#replicasIn(child.enclave)) this.sendTo(child);
-  }
-
-  /** How many ACKs the child needs for a write, once it has the current view. */
-  quorumOf({ enclave, replication }: ChildSocket): number {
-    return quorumSize(this.#replicasIn(enclave), replication);
+    if (this.#told.get(child)?.replicas !== replicasFor(this.#gossip, this.#self, child.enclave)) this.sendTo(child);
   }
 
   memberChanged({ kind, member }: MemberEvent): void {
@@ -102,22 +97,12 @@ export class ClusterView {
     const isOutdated = (child: ChildSocket): boolean => {
       if (!child.isOurs) return false;
       const { cutOffFrom, replicas = 0 } = this.#told.get(child) ?? {};
-      return this.#isCutOff(child.enclave) !== (cutOffFrom !== undefined) || this.#replicasIn(child.enclave) < replicas;
+      return (
+        this.#isCutOff(child.enclave) !== (cutOffFrom !== undefined) ||
+        replicasFor(this.#gossip, this.#self, child.enclave) < replicas
+      );
     };
     if (this.#timer === undefined && this.#children.attached().some(isOutdated)) this.#sendSoon();
-  }
-
-  /**
-   * Includes voters that this node hasn't met since it started, and one unknown replica unless it may be alone.
-   * Otherwise the child would treat this node's ACK as a quorum.
-   */
-  #replicasIn(enclave: string): number {
-    const { members, voterTable, quorums, formation } = this.#gossip;
-    const known = voterTable.decidesFor(enclave)
-      ? Math.max(quorums.replicas, voterTable.list?.voters.length ?? 0)
-      : members.replicaCount(enclave);
-    const isAlone = known === 1 && enclave === this.#self.enclave && members.otherReplicas === 0;
-    return isAlone && !formation.mayBeAlone ? 2 : known;
   }
 
   #isCutOff(enclave: string): boolean {
@@ -168,7 +153,7 @@ export class ClusterView {
     const members = chooseMembers(this.#rng, memberCandidates(this.#gossip), enclave);
     return {
       type: 'view',
-      replicas: this.#replicasIn(enclave),
+      replicas: replicasFor(this.#gossip, this.#self, enclave),
       members: [self, ...members],
       ...(this.#isCutOff(enclave) && { cutOffFrom: chooseUnreached(this.#rng, this.#gossip, enclave) }),
       ...(!this.#gossip.calls.backend.knowsRepeats && { lacksRepeats: true }),

@@ -6,7 +6,7 @@ import type { Counter, Log, Metrics } from '../../gossip/ports/ports.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
 import type { DecodedFrame, HelloFrame, WelcomeFrame } from '../frame.js';
 import { type ChildLink, CLOSE, type TreePorts } from '../ports.js';
-import { ChildAdmission, IdContests } from './child-admission.js';
+import { ChildAdmission, IdContests, isAliveMember } from './child-admission.js';
 import { type ChildInfo, type ChildListener, ChildSocket } from './child-socket.js';
 import { CHILD_EVENTS, type ChildEvent, type ChildState, childTransition } from './child-state.js';
 import { ChildWrites } from './child-writes.js';
@@ -121,6 +121,15 @@ export class Substrate implements ChildListener {
 
   memberChanged(event: MemberEvent): void {
     this.#view.memberChanged(event);
+    // A child may take the id of a suspect, which is usually its own previous process. This suspect has recovered.
+    const { id } = event.member;
+    const child = this.#children.get(id);
+    if (
+      child &&
+      isAliveMember(this.#gossip, id) &&
+      this.#gossip.members.get(id)?.extension?.instance !== child.instance
+    )
+      child.feed('id-taken');
   }
 
   /** Called when this node has found its cluster or has a new voter list. Its children may consider it cut off. */
@@ -187,8 +196,8 @@ export class Substrate implements ChildListener {
 
   /** Frames that are not meant for a parent are ignored. */
   received(socket: ChildSocket, frame: DecodedFrame): void {
-    if (frame.type === 'put') this.#writes.receive(socket, frame.message);
-    else if (frame.type === 'puts') this.#writes.receiveAll(socket, frame.message.puts);
+    if (frame.type === 'put') this.#writes.receive(socket, [frame.message]);
+    else if (frame.type === 'puts') this.#writes.receive(socket, frame.message.puts);
     else if (frame.type === 'ask') this.#questions.receive(socket, frame);
     else if (frame.type === 'ping') socket.send({ type: 'pong', message: this.#composer.pong(socket.id) });
   }

@@ -1,72 +1,15 @@
+import { ownedBytes } from '../../gossip/basics/entry.js';
 import { formatMessageId } from '../../gossip/basics/version.js';
-import { quorumSize } from '../../gossip/peers/quorum.js';
-import type { Self } from '../../gossip/peers/self.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { ClusterClock, Restamp } from '../../gossip/ports/cluster-clock.js';
 import { type Counter, counters } from '../../gossip/ports/ports.js';
-import { Deadlines } from '../../gossip/ports/timers.js';
-import type { UplinkWrite } from '../../gossip/ports/uplink.js';
+import { type Deadline, Deadlines } from '../../gossip/ports/timers.js';
+import type { OnUplinkWrite, UplinkWrite, WriteEnd } from '../../gossip/ports/uplink.js';
 import { forwarded, sizeOf } from '../../gossip/replication/writes/outgoing-write.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
-import { OVERTAKEN, type Remark } from '../../gossip/wire/remarks.js';
-import { costOf, MAX_WELCOME_MEMBERS, type ViewFrame, type WelcomeFrame } from '../frame.js';
+import { bothRemarks, type Remark } from '../../gossip/wire/remarks.js';
+import { costOf } from '../frame.js';
 import type { TreePorts } from '../ports.js';
-import type { ParentInfo } from './parent.js';
-
-/** Tracks which substrates count towards a quorum under the current parent. */
-export class QuorumView {
-  readonly #self: Self;
-  /**
-   * The nodes whose ACKs count, set only if the parent is an older node. These are the nodes in our enclave that the
-   * parent has reported, including the parent itself. Holds at most `MAX_WELCOME_MEMBERS` plus the parent.
-   */
-  #named: Set<string> | undefined;
-  /** The replica count that the parent last reported. Set only if the parent runs repram-node. */
-  #told: number | undefined;
-  readonly #counters;
-
-  constructor(ports: Pick<TreePorts, 'metrics'>, self: Self) {
-    this.#self = self;
-    this.#counters = counters(ports.metrics, {
-      repram_tree_members_uncounted_total:
-        'Nodes that an older parent reported beyond the limit, and that do not count towards a quorum.',
-    });
-  }
-
-  /** The number of substrates, which determines the quorum size. `undefined` until the parent reports it. */
-  get replicas(): number | undefined {
-    return this.#named?.size ?? this.#told;
-  }
-
-  attached(parent: ParentInfo, welcome: WelcomeFrame): void {
-    this.#told = undefined;
-    this.#named = undefined;
-    if (parent.isOurs) return;
-    // Count an older parent unless it reports another enclave. It stores its children's writes, and often reports no
-    // enclave at all.
-    const isOwn = parent.enclave === undefined || parent.enclave === this.#self.enclave;
-    this.#named = new Set(isOwn ? [parent.id] : []);
-    for (const info of welcome.topology) this.named(info);
-  }
-
-  viewed({ replicas }: ViewFrame): void {
-    this.#told = replicas;
-  }
-
-  named({ id, enclave }: { readonly id: string; readonly enclave: string }): void {
-    if (this.#named === undefined || id === this.#self.id || enclave !== this.#self.enclave) return;
-    if (this.#named.size <= MAX_WELCOME_MEMBERS) this.#named.add(id);
-    else if (!this.#named.has(id)) this.#counters.repram_tree_members_uncounted_total.inc();
-  }
-
-  /**
-   * Returns true if an ACK from node `id` counts. A repram-node parent forwards only ACKs that count, but an older
-   * parent forwards all of them.
-   */
-  counts(id: string): boolean {
-    return id !== this.#self.id && (this.#named?.has(id) ?? true);
-  }
-}
 
 /** The outbox is full when it has this many writes, or has used up its memory budget. */
 export const MAX_OUTBOX_WRITES = 16_384;
@@ -75,7 +18,6 @@ export const MAX_OUTBOX_WRITES = 16_384;
 const SWEEP_PERIOD_MS = 1000;
 
 export interface OutboxOptions {
-  readonly replication: number;
   /** How long a write waits for its quorum, in milliseconds. */
   readonly writeTimeoutMs: number;
   /** Defaults to `MAX_OUTBOX_WRITES`. */
@@ -88,12 +30,13 @@ interface OutboxWrite {
   readonly expiresAtMs: number;
   /** When the write was added, on the monotonic clock. */
   readonly addedMs: number;
-  /** The substrates that acknowledged the write. Holds at most one more than the largest quorum. */
-  readonly acked: Set<string>;
   wasSent: boolean;
-  readonly onRemark: ((remark: Remark) => void) | undefined;
-  /** Responds to the client. `undefined` once the client has its response. */
-  answer: ((outcome: UplinkWrite) => void) | undefined;
+  /** True while no node can have stored the write, except through the parent that is about to answer. */
+  mayBeRefused: boolean;
+  remark: Remark | undefined;
+  /** These two are `undefined` once the client has its response. */
+  answer: OnUplinkWrite | undefined;
+  deadline: Deadline<OutboxWrite> | undefined;
 }
 
 function restamped(message: PutMessage, restamp: Restamp): PutMessage {
@@ -105,16 +48,16 @@ function restamped(message: PutMessage, restamp: Restamp): PutMessage {
 }
 
 /**
- * Keeps this node's writes until a quorum of substrates has acknowledged them. After a change of parent, all pending
+ * Keeps this node's writes until the parent reports their quorum. After a change of parent, all pending
  * writes are resent, oldest first, with their original message ids and current age.
  */
 export class Outbox {
+  onRemoved: ((messageId: string) => void) | undefined;
   readonly #clock: ClusterClock;
-  readonly #options: OutboxOptions;
   readonly #maxWrites: number;
   readonly #maxBytes: number;
   /** The pending writes, keyed by message id, oldest first. Bounded by `#maxWrites` and `#maxBytes`. */
-  readonly #writes = new Map<string, OutboxWrite>();
+  #writes = new Map<string, OutboxWrite>();
   /** Ids of the writes that at least one substrate has stored, ordered by first ACK. A subset of `#writes`. */
   readonly #held = new Set<string>();
   /** The writes whose clients are waiting. A subset of `#writes`. */
@@ -124,7 +67,6 @@ export class Outbox {
   #sent = 0;
   #bytes = 0;
   #sweptMs = Number.NEGATIVE_INFINITY;
-  #replicas: number | undefined;
   #isOver = false;
   readonly #expired: Counter;
   readonly #evicted: Counter;
@@ -133,7 +75,6 @@ export class Outbox {
   constructor(ports: Pick<TreePorts, 'clock' | 'metrics' | 'budgets'>, options: OutboxOptions) {
     const { metrics } = ports;
     this.#clock = ports.clock;
-    this.#options = options;
     this.#maxWrites = options.maxOutboxWrites ?? MAX_OUTBOX_WRITES;
     this.#maxBytes = budgetsOf(ports).outbox;
     this.#waiting = new Deadlines(ports.clock, options.writeTimeoutMs, (write) => this.#answer(write, 'pending'));
@@ -182,49 +123,44 @@ export class Outbox {
     return !this.#isFull;
   }
 
-  /**
-   * Sets the number of substrates, which determines the quorum size (`undefined` if unknown). A change may complete
-   * pending writes.
-   */
-  set replicas(replicas: number | undefined) {
-    if (replicas === this.#replicas) return;
-    this.#replicas = replicas;
-    for (const [id, write] of this.#writes) {
-      // The parent's early ACK is now a quorum. The voters that have left may have decided the key since that ACK.
-      if (replicas === 1 && write.acked.size > 0) write.onRemark?.(OVERTAKEN);
-      this.#settleIfReached(id, write);
-    }
+  /** Adds a write. `answer` is called once, possibly synchronously. See `Uplink.write`. */
+  add(message: PutMessage, expiresAtMs: number, answer: OnUplinkWrite, mayBeRefused = false): void {
+    if (this.#isOver) return answer('pending');
+    if (!this.hasCapacity) return answer('overloaded');
+    while (this.#isFull && this.#held.size > 0) this.#evict();
+    const addedMs = this.#clock.monotonicMs();
+    const write: OutboxWrite = {
+      message,
+      expiresAtMs,
+      addedMs,
+      wasSent: false,
+      mayBeRefused,
+      remark: undefined,
+      answer,
+      deadline: undefined,
+    };
+    write.deadline = this.#waiting.add(write);
+    this.#writes.set(message.messageId, write);
+    this.#enqueue(message.messageId);
+    this.#bytes += costOf(message);
   }
 
-  /** Adds a write, and resolves with the outcome to report to the client. Never rejects. */
-  add(message: PutMessage, expiresAtMs: number, onRemark?: OutboxWrite['onRemark']): Promise<UplinkWrite> {
-    if (this.#isOver) return Promise.resolve('pending');
-    if (!this.hasCapacity) return Promise.resolve('overloaded');
-    while (this.#isFull) this.#evict();
-    return new Promise((resolve) => {
-      const answer = (outcome: UplinkWrite): void => {
-        if (deadline !== undefined) this.#waiting.delete(deadline);
-        resolve(outcome);
-      };
-      const addedMs = this.#clock.monotonicMs();
-      const write: OutboxWrite = { message, expiresAtMs, addedMs, acked: new Set(), wasSent: false, onRemark, answer };
-      // Without substrates there is no ACK to wait for.
-      const deadline = this.#replicas === 0 ? undefined : this.#waiting.add(write);
-      this.#writes.set(message.messageId, write);
-      this.#enqueue(message.messageId);
-      this.#bytes += costOf(message);
-      if (deadline === undefined) this.#answer(write, 'pending');
-    });
+  /** Answers the client. Without a quorum, the write stays, unless it was refused and no node has it. */
+  ended(messageId: string, outcome: WriteEnd, remark?: Remark): void {
+    const write = this.#writes.get(messageId);
+    if (write === undefined) return;
+    write.remark = bothRemarks(write.remark, remark);
+    const isFinal = outcome === 'quorum' || (outcome === 'full' && write.mayBeRefused);
+    if (isFinal) this.#remove(messageId, write);
+    this.#answer(write, isFinal ? outcome : 'pending');
   }
 
-  /** Records an ACK from a substrate. Returns true if the write was still pending. */
-  acked(messageId: string, by: string, remark?: Remark): boolean {
+  /** Records that some member has the write. Returns false if it has left the outbox. */
+  copied(messageId: string, remark?: Remark): boolean {
     const write = this.#writes.get(messageId);
     if (write === undefined) return false;
-    if (remark !== undefined) write.onRemark?.(remark);
-    if (write.acked.size <= this.#largestQuorum) write.acked.add(by);
+    write.remark = bothRemarks(write.remark, remark);
     this.#held.add(messageId);
-    this.#settleIfReached(messageId, write);
     return true;
   }
 
@@ -234,16 +170,15 @@ export class Outbox {
     for (const [id, write] of this.#writes) this.#remove(id, write);
     for (const write of writes) {
       write.message = restamped(write.message, restamp);
-      write.acked.clear();
       this.#writes.set(write.message.messageId, write);
       this.#bytes += costOf(write.message);
     }
     this.rewind();
   }
 
-  /** Discards all ACKs from a substrate. */
-  revoke(by: string): void {
-    for (const [id, { acked }] of this.#writes) if (acked.delete(by) && acked.size === 0) this.#held.delete(id);
+  /** Undoes `copied`. */
+  forgetCopies(mayBeLost: (messageId: string) => boolean): void {
+    for (const id of this.#held) if (mayBeLost(id)) this.#held.delete(id);
   }
 
   /**
@@ -282,6 +217,7 @@ export class Outbox {
   /** Returns the write with its current age. */
   #sending(write: OutboxWrite): PutMessage {
     if (write.wasSent) this.#counters.repram_tree_writes_resent_total.inc();
+    write.mayBeRefused &&= !write.wasSent;
     write.wasSent = true;
     const message = forwarded(write.message);
     message.sentMs = this.#clock.clusterMs();
@@ -325,18 +261,6 @@ export class Outbox {
     return this.#writes.size >= this.#maxWrites || this.#bytes >= this.#maxBytes;
   }
 
-  /** The largest possible quorum. Each write keeps one more ACK than this, because an ACK may be revoked. */
-  get #largestQuorum(): number {
-    return quorumSize(Number.POSITIVE_INFINITY, this.#options.replication);
-  }
-
-  #settleIfReached(id: string, write: OutboxWrite): void {
-    if (this.#replicas === undefined || this.#replicas < 1) return;
-    if (write.acked.size < quorumSize(this.#replicas, this.#options.replication)) return;
-    this.#remove(id, write);
-    this.#answer(write, 'quorum');
-  }
-
   #evict(): void {
     const [id] = this.#held;
     const write = id === undefined ? undefined : this.#writes.get(id);
@@ -358,13 +282,21 @@ export class Outbox {
 
   #remove(id: string, write: OutboxWrite): void {
     this.#writes.delete(id);
+    // A long-lived Map links its outgrown tables, so its deleted entries would survive until a full garbage collection.
+    if (this.#writes.size === 0) this.#writes = new Map();
     this.#held.delete(id);
     this.#bytes -= costOf(write.message);
+    this.onRemoved?.(id);
   }
 
   #answer(write: OutboxWrite, outcome: UplinkWrite): void {
-    const { answer } = write;
+    const { answer, deadline } = write;
+    if (deadline !== undefined) this.#waiting.delete(deadline);
     write.answer = undefined;
-    answer?.(outcome);
+    write.deadline = undefined;
+    write.mayBeRefused = false;
+    // The write stays, and must not keep the client's whole request in memory.
+    if (outcome === 'pending') write.message = { ...write.message, data: ownedBytes(write.message.data) };
+    answer?.(outcome, write.remark);
   }
 }

@@ -15,7 +15,7 @@ import {
   type WelcomeFrame,
 } from '../frame.js';
 import { heartbeatOf } from '../heartbeat.js';
-import { isBatch, usesBatches } from '../messages/batches.js';
+import { isBatch, usesBatches, usesOutcomes } from '../messages/batches.js';
 import { CLOSE } from '../ports.js';
 import { type ParentAnswer, ParentRequests } from './parent-requests.js';
 import type { ParentTarget, UpstreamLink } from './upstream-link.js';
@@ -53,6 +53,7 @@ export interface ParentListener {
 export class Parent {
   readonly info: ParentInfo;
   readonly takesBatches: boolean;
+  readonly tellsOutcomes: boolean;
   /** Resolves when the link has closed. */
   readonly closed: Promise<void>;
   readonly #clock: Clock;
@@ -78,6 +79,7 @@ export class Parent {
   ) {
     this.info = infoOf(link.target, welcome);
     this.takesBatches = usesBatches(self, link.codec, welcome.extension);
+    this.tellsOutcomes = usesOutcomes(self, welcome.extension);
     this.#clock = ports.clock;
     this.#self = self;
     this.#link = link;

@@ -4,24 +4,25 @@ import type { Version } from '../../gossip/basics/version.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { SEND_TIMEOUT_MS } from '../../gossip/peers/sender.js';
 import { addressOf } from '../../gossip/peers/transitions.js';
-import { type Clock, counters, type Histogram, type Ports } from '../../gossip/ports/ports.js';
+import type { Clock, Histogram, Ports } from '../../gossip/ports/ports.js';
 import type { KeyPage } from '../../gossip/ports/store.js';
 import { Ticker, within } from '../../gossip/ports/timers.js';
-import type { Uplink, UplinkJob, UplinkRead, UplinkWrite } from '../../gossip/ports/uplink.js';
+import type { OnUplinkWrite, Uplink, UplinkJob, UplinkRead } from '../../gossip/ports/uplink.js';
 import type { RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
 import { type ChangeOutcome, type ConditionalChange, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import type { ClusterIdentity, PutMessage } from '../../gossip/wire/message.js';
 import { type Feature, hasFeature, protocolOf } from '../../gossip/wire/protocol.js';
-import { type Remark, remarkIn } from '../../gossip/wire/remarks.js';
+import { remarkIn } from '../../gossip/wire/remarks.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
 import { isRepeat } from '../../gossip/wire/request-id.js';
 import type { QuestionOf, ReplicaAnswer } from '../../gossip/wire/requests.js';
-import type { AckedWrite, Candidate, Frame, WelcomeFrame } from '../frame.js';
+import type { Candidate, Frame, OutcomeFrame, WelcomeFrame } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
+import { AckCounter } from './ack-counter.js';
 import { Attachment, type AttachmentListener, type DetachCause, type TransientState } from './attachment.js';
 import { identityOf } from './cluster-check.js';
 import type { ChildGossip } from './gossip.js';
-import { Outbox, type OutboxOptions, QuorumView } from './outbox.js';
+import { Outbox, type OutboxOptions } from './outbox.js';
 import { OutboxSender } from './outbox-sender.js';
 import { isAskable, type LossCause, type Parent, type ParentInfo } from './parent.js';
 import type { ParentAnswer } from './parent-requests.js';
@@ -29,6 +30,7 @@ import { SLOWEST_BYTES_PER_MS } from './upstream-link.js';
 import { UpstreamRepair, type UpstreamRepairOptions } from './upstream-repair.js';
 
 export interface TransientOptions extends OutboxOptions, UpstreamRepairOptions {
+  readonly replication: number;
   /** A call that changes nothing, and that a parent forwards to its coordinator. */
   readonly coordinatorProbe?: QuestionOf<'job'>['call'];
 }
@@ -83,7 +85,7 @@ export class Transient implements Uplink, AttachmentListener {
   readonly #options: TransientOptions;
   readonly #gossip: ChildGossip;
   readonly #attachment: Attachment;
-  readonly #quorum: QuorumView;
+  readonly #acks: AckCounter;
   readonly #outbox: Outbox;
   readonly #sender: OutboxSender;
   readonly #repair: UpstreamRepair;
@@ -91,7 +93,6 @@ export class Transient implements Uplink, AttachmentListener {
   readonly #sweeper: Ticker;
   /** Stays small: components subscribe only while the node is being set up. */
   readonly #listeners: ((change: TransientChange) => void)[] = [];
-  readonly #counters;
   #parentMaxTtlSeconds = Number.POSITIVE_INFINITY;
   #parentProtocol = 0;
   /** See `ViewFrame.lacksRepeats`. */
@@ -105,8 +106,8 @@ export class Transient implements Uplink, AttachmentListener {
     this.#self = self;
     this.#options = options;
     this.#gossip = gossip;
-    this.#quorum = new QuorumView(ports, self);
     this.#outbox = new Outbox(ports, options);
+    this.#acks = new AckCounter(ports, self, this.#outbox, options.replication);
     this.#sender = new OutboxSender(ports.clock, self, this.#outbox);
     this.#repair = new UpstreamRepair(ports, self, options, gossip);
     this.#reattachments = new Reattachments(ports);
@@ -117,9 +118,6 @@ export class Transient implements Uplink, AttachmentListener {
     });
     this.#attachment = new Attachment(ports, self, options.replication, seeds, this);
     gossip.state.reconcilers.add(() => this.#report());
-    this.#counters = counters(ports.metrics, {
-      repram_tree_acks_ignored_total: 'ACKs ignored because their sender does not count towards a quorum.',
-    });
     ports.metrics.gauge('repram_tree_attached', 'Whether this node is attached to a parent: 0 or 1.', () =>
       this.#attachment.parent === undefined ? 0 : 1,
     );
@@ -237,11 +235,20 @@ export class Transient implements Uplink, AttachmentListener {
     void this.#repair.stop();
   }
 
-  write(message: PutMessage, entry: Entry, onRemark?: (remark: Remark) => void): Promise<UplinkWrite> {
-    const written = this.#outbox.add(message, entry.expiresAtMs, onRemark);
-    void written.then(this.watchParent());
+  get mayRefuse(): boolean {
+    return this.#attachment.parent?.tellsOutcomes === true;
+  }
+
+  write(message: PutMessage, entry: Entry, done: OnUplinkWrite, isDraft: boolean): void {
+    const stopWatching = this.watchParent();
+    const answer: OnUplinkWrite = (outcome, remark) => {
+      stopWatching();
+      done(outcome, remark);
+    };
+    this.#outbox.add(message, entry.expiresAtMs, answer, isDraft);
+    // Without members in this node's enclave, no answer will come.
+    if (this.#acks.replicas === 0) this.#outbox.ended(message.messageId, 'pending');
     this.#sender.added();
-    return written;
   }
 
   async read(key: string): Promise<UplinkRead> {
@@ -381,14 +388,13 @@ export class Transient implements Uplink, AttachmentListener {
     if (welcome.extension?.isTimeBinding) this.#setClockBack(welcome.extension.sentMs);
     // A 0.5.0 parent sends no binding time but forwards our writes to the roots, so we must not restamp them later.
     else this.#ports.clock.metRoots();
-    this.#quorum.attached(info, welcome);
+    this.#acks.attached(info, welcome);
     this.checkers = welcome.topology
       .filter(({ extension }) => hasFeature(protocolOf(extension), 'addressChecks'))
       .map(addressOf);
     this.#parentProtocol = Math.min(welcome.extension?.protocol ?? 0, this.#self.protocol);
     // A parent in another enclave doesn't store this node's values.
     this.#parentMaxTtlSeconds = (this.#isAskable(info) && welcome.extension?.maxTtlSeconds) || Number.POSITIVE_INFINITY;
-    this.#outbox.replicas = this.#quorum.replicas;
     this.#reattachments.add(cause, durationMs);
     this.#ports.log.info('attached to a parent', {
       parent: info.id,
@@ -405,16 +411,11 @@ export class Transient implements Uplink, AttachmentListener {
     this.#emit({ kind: 'attached', parent: info, cause, durationMs });
   }
 
-  /**
-   * Discards the parent's ACKs, because its copies may be lost. If it is still alive, it receives the writes again
-   * through the next parent and acknowledges them again.
-   */
   detached(parent: Parent, cause: DetachCause): void {
     const { info } = parent;
     this.#sender.setParent(undefined);
     this.#repair.setParent(undefined);
-    this.#outbox.revoke(info.id);
-    this.#outbox.replicas = undefined;
+    this.#acks.detached(info);
     this.#ports.log.info('detached from the parent', { parent: info.id, cause });
     this.#report();
     this.#emit({ kind: 'detached', parent: info, cause });
@@ -424,6 +425,7 @@ export class Transient implements Uplink, AttachmentListener {
     // If this node's cluster clock is behind, the parent rejects its writes and sends the current time in a pong.
     if (frame.type === 'pong' && parent.info.isOurs)
       this.#ports.clock.follow({ ms: frame.message.timestampS * 1000, logical: 0 });
+    const former = parent === this.#attachment.parent ? undefined : parent.info;
     switch (frame.type) {
       case 'put':
         this.#gossip.receive(frame.message);
@@ -431,24 +433,33 @@ export class Transient implements Uplink, AttachmentListener {
       case 'puts':
         for (const put of frame.message.puts) this.#gossip.receive(put);
         return;
+      case 'outcome':
+        if (former === undefined) this.#ended(frame);
+        return;
       case 'ack': {
         const { messageId, from } = frame.message;
-        return this.#acked(parent, { messageId, holders: [from], remark: remarkIn(frame.message) });
+        return this.#acks.acked({ messageId, holders: [from], remark: remarkIn(frame.message) }, former);
       }
       case 'acks':
-        for (const write of frame.writes) this.#acked(parent, write);
+        for (const write of frame.writes) this.#acks.acked(write, former);
         return;
       case 'view':
-        if (parent.info.isOurs) this.#quorum.viewed(frame);
+        if (parent.info.isOurs) this.#acks.viewed(frame);
         if (parent !== this.#attachment.parent) break;
         this.#lacksRepeats = frame.lacksRepeats === true;
         this.#remember();
         break;
       case 'topology_sync':
-        this.#quorum.named(frame.message.nodeInfo);
+        this.#acks.named(frame.message.nodeInfo);
         break;
     }
-    this.#outbox.replicas = this.#quorum.replicas;
+  }
+
+  #ended({ messageIds, outcome, remark }: OutcomeFrame): void {
+    for (const id of messageIds) {
+      if (outcome === 'held' || outcome === 'pending') this.#outbox.copied(id);
+      if (outcome !== 'held') this.#outbox.ended(id, outcome, remark);
+    }
   }
 
   cutOffChanged(): void {
@@ -483,19 +494,6 @@ export class Transient implements Uplink, AttachmentListener {
         enclave,
       })),
     );
-  }
-
-  /**
-   * A previous parent may still forward ACKs. If it runs repram-node, the ACKs that it forwards from other nodes still
-   * count.
-   */
-  #acked(parent: Parent, { messageId, holders, remark }: AckedWrite): void {
-    const { info } = parent;
-    for (const from of holders) {
-      const isTrusted = parent === this.#attachment.parent || (info.isOurs && from !== info.id);
-      if (!isTrusted || !this.#quorum.counts(from)) this.#counters.repram_tree_acks_ignored_total.inc();
-      else this.#outbox.acked(messageId, from, remark);
-    }
   }
 
   #isAskable(parent: ParentInfo): boolean {

@@ -132,7 +132,7 @@ export class Cluster extends Site {
   /** The types of the frames with writes or ACKs that a node has sent. */
   writeFramesOf(id: string): string[] {
     const types = this.#frames.filter(({ from }) => from === id).map(({ data }) => String(decode(data).t));
-    return types.filter((type) => /^(put|ack)s?$/.test(type));
+    return types.filter((type) => /^(put|ack|outcome)s?$/.test(type));
   }
 
   /** The replica requests that `child` has sent to its parent, decoded. */

@@ -78,20 +78,26 @@ export const deadlines: Case[] = [
   },
 ];
 
-async function writeBothWays(cluster: Cluster, parent: string) {
+async function writeBothWays(cluster: Cluster, parent: string, isShown = /^(puts?|ack)$/) {
   const writes = ['child', parent].flatMap((id) =>
     [1, 2].map((at) => cluster.nodes[id].put(id + at, Buffer.of(1), 60)),
   );
   const statuses = await cluster.result(Promise.all(writes));
   await cluster.run(0.05);
   const copies = [cluster.nodes.child.get(`${parent}2`), cluster.nodes[parent].get('child2')].map(Boolean);
-  return { statuses, copies, up: cluster.writeFramesOf('child'), down: cluster.writeFramesOf(parent).sort() };
+  const down = cluster.writeFramesOf(parent).filter((type) => isShown.test(type));
+  return {
+    statuses,
+    copies,
+    up: cluster.writeFramesOf('child').filter((type) => isShown.test(type)),
+    down: down.sort(),
+  };
 }
 
 const WRITTEN = { statuses: [201, 201, 201, 201], copies: [true, true] };
 const FRAMES = {
   unused: { ...WRITTEN, up: ['put', 'put'], down: ['ack', 'ack', 'put', 'put'] },
-  used: { ...WRITTEN, up: ['puts'], down: ['acks', 'puts'] },
+  used: { ...WRITTEN, up: ['puts'], down: ['puts'] },
 };
 
 export const linkBatches: Case[] = [
@@ -108,5 +114,24 @@ export const linkBatches: Case[] = [
       return writeBothWays(cluster, 'n1');
     },
     ...FRAMES,
+  },
+];
+
+const OUTCOMES = { unused: { ...WRITTEN, up: [], down: [] }, used: { ...WRITTEN, up: [], down: ['outcome'] } };
+
+export const writeOutcomes: Case[] = [
+  {
+    name: 'gets outcomes from its parent',
+    observe: async (version) => writeBothWays(await childOfPeer(version), 'peer', /outcome/),
+    ...OUTCOMES,
+  },
+  {
+    name: 'tells its child the outcomes',
+    async observe(version) {
+      const cluster = await Cluster.of('n1', version);
+      await cluster.attach('n1', {}, version);
+      return writeBothWays(cluster, 'n1', /outcome/);
+    },
+    ...OUTCOMES,
   },
 ];

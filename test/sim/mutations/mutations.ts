@@ -14,12 +14,12 @@ import { ClusterClock } from '../../../src/gossip/ports/cluster-clock.js';
 import { Quorums } from '../../../src/gossip/replication/quorums.js';
 import { HandOver } from '../../../src/gossip/replication/repair/hand-over.js';
 import { Dedup } from '../../../src/gossip/replication/writes/dedup.js';
+import { ProxyWriter } from '../../../src/gossip/replication/writes/proxy-writer.js';
 import { Applier, Receiver } from '../../../src/gossip/replication/writes/receiver.js';
 import { Joiner } from '../../../src/gossip/topology/joiner.js';
 import { ClusterKeys } from '../../../src/node/envelope/authentication.js';
 import { MemoryStore } from '../../../src/node/store/memory-store.js';
 import { parseRootList, RootListVerifier, rootsOf } from '../../../src/omega/root-list.js';
-import { BatchAcks } from '../../../src/tree/substrate/batch-acks.js';
 import { ChildSocket } from '../../../src/tree/substrate/child-socket.js';
 import { Children } from '../../../src/tree/substrate/children.js';
 import { Outbox } from '../../../src/tree/transient/outbox.js';
@@ -81,9 +81,9 @@ const VALUES: readonly Mutation[] = [
     name: 'receivers-stamp-writes-anew',
     caughtBy: INVARIANTS.versions,
     scenario: 'mixed',
-    plant: method(Applier, 'apply', (_, apply, entry) => {
-      const { version } = entry;
-      return apply({ ...entry, version: { ...version, ms: version.ms + 1 } });
+    plant: method(Applier, 'entryOf', (_, entryOf, message) => {
+      const entry = entryOf(message);
+      return { ...entry, version: { ...entry.version, ms: entry.version.ms + 1 } };
     }),
   },
   {
@@ -388,10 +388,9 @@ const TREE: readonly Mutation[] = [
     caughtBy: INVARIANTS.carriedQuorum,
     scenario: 'tree-losses',
     seed: 13,
-    plant: method(Outbox, 'add', (outbox, add, message, expiresAtMs) => {
-      const written = add(message, expiresAtMs);
-      outbox.acked(message.messageId, message.from);
-      return written;
+    plant: method(Outbox, 'add', (outbox, add, message, ...rest) => {
+      add(message, ...rest);
+      outbox.ended(message.messageId, 'quorum');
     }),
   },
   {
@@ -407,14 +406,12 @@ const TREE: readonly Mutation[] = [
     plant: method(UpstreamRepair, 'setParent', () => undefined),
   },
   {
-    name: 'a-confirmation-invents-a-holder',
+    name: 'a-parent-confirms-on-its-own-copy',
     caughtBy: INVARIANTS.carriedQuorum,
     scenario: 'tree-losses',
-    plant: method(BatchAcks, 'expect', (_, expect, messageId) => {
-      const onAck = expect(messageId);
-      return (ack) => {
-        for (const from of [ack.from, `${ack.from} again`]) onAck({ ...ack, from });
-      };
+    plant: method(ProxyWriter, 'write', (_, write, put, source) => {
+      source.ended(put, 'quorum');
+      return write(put, source);
     }),
   },
   {

@@ -50,6 +50,11 @@ export class ExpiredIsGone implements Invariant {
     this.#ledger = ledger;
   }
 
+  drafted(node: SimNode, entry: OfferedEntry['entry']): void {
+    const write = this.#world.clients.writeOf(entry);
+    if (write?.host === node) this.#noteExpiry(write, this.#atMs(node, entry));
+  }
+
   offered({ node, entry, write, copy }: OfferedEntry): void {
     if (write?.host === node) this.#noteExpiry(write, this.#atMs(node, entry));
     const dueMs = write && this.#expiries.get(write);

@@ -1,3 +1,4 @@
+import type { Entry } from '../../../src/gossip/basics/entry.js';
 import { isReservedKey } from '../../../src/gossip/basics/reserved-keys.js';
 import { isDeletion } from '../../../src/gossip/basics/version.js';
 import { compareVersions } from '../../support/history/version-order.js';
@@ -47,6 +48,14 @@ export class VersionsAreNames implements Invariant {
 
   constructor(world: World) {
     this.#world = world;
+  }
+
+  drafted(_: SimNode, entry: Entry, last: Entry['version'] | undefined): void {
+    const write = this.#world.clients.writeOf(entry);
+    if (write === undefined) return;
+    this.#offered.add(write);
+    if (last !== undefined && compareVersions(entry.version, last) < 0)
+      this.#violated(`${writeText(write)} was older than the entry on its origin: ${versionText(last)}`);
   }
 
   offered({ node, entry, outcome, write, before }: OfferedEntry): void {

@@ -140,6 +140,10 @@ export class SimClients {
     return operation;
   }
 
+  drafted(host: SimHost, entry: Entry): void {
+    this.stored(host, entry);
+  }
+
   /** Records a write's version when its origin stores it. */
   stored(host: SimHost, entry: Entry): void {
     const operation = this.writeOf(entry);

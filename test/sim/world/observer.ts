@@ -4,6 +4,7 @@ import type { Entry } from '../../../src/gossip/basics/entry.js';
 import type { Version } from '../../../src/gossip/basics/version.js';
 import type { MemberEvent } from '../../../src/gossip/peers/member.js';
 import type { PutOutcome } from '../../../src/gossip/ports/store.js';
+import type { Applier } from '../../../src/gossip/replication/writes/receiver.js';
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
 import type { ReplicaRequest } from '../../../src/gossip/wire/requests.js';
 import { VIRTUAL_START_MS } from '../../support/virtual-clock.js';
@@ -110,6 +111,8 @@ export type ProcessExit = 'killed' | 'power lost' | 'left';
 export interface WorldObserver extends ClientObserver, NetworkObserver, LinkObserver {
   started?(host: SimHost): void;
   ended?(host: SimHost, how: ProcessExit): void;
+  /** An attached node gave a write its version, and may store it later. `last` is the key's version at that moment. */
+  drafted?(node: SimNode, entry: Entry, last: Entry['version'] | undefined): void;
   /** A repram-node process offered an entry to its store, from a local write or from a peer. */
   stored?(node: SimNode, entry: Entry, outcome: PutOutcome): void;
   memberChanged?(node: SimNode, event: MemberEvent): void;
@@ -136,6 +139,7 @@ const HOOKS = Object.keys({
   linkHeard: true,
   started: true,
   ended: true,
+  drafted: true,
   stored: true,
   memberChanged: true,
   asked: true,
@@ -218,6 +222,13 @@ export function watchNode(node: SimNode, observer: WorldObserver): void {
     const outcome = put(entry, isNew);
     observer.stored?.(node, entry, outcome);
     return outcome;
+  };
+  const applier = gossip.applier as Applier;
+  const draft = applier.draft.bind(applier);
+  applier.draft = (...write) => {
+    const entry = draft(...write);
+    if (typeof entry === 'object' && node.isTransient) observer.drafted?.(node, entry, store.lastVersion(entry.key));
+    return entry;
   };
   const receive = gossip.replica.receive.bind(gossip.replica);
   gossip.replica.receive = (request, address) => {

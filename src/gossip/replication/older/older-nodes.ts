@@ -1,4 +1,4 @@
-import { countsForQuorum, isGone, type Member, supports } from '../../peers/member.js';
+import { isGone, type Member, supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import { fanOut, forwards, writeTargets } from '../../peers/quorum.js';
 import type { Ports, Rng } from '../../ports/ports.js';
@@ -9,6 +9,8 @@ import type { Receiver } from '../writes/receiver.js';
 import type { HintedHandoff } from './hinted-handoff.js';
 
 const OK: Receipt = { kind: 'ok' };
+
+const MAX_ENDED = 256;
 
 interface Expected {
   readonly waiter: AckWaiter;
@@ -32,6 +34,8 @@ export class OlderNodes {
   readonly #timeoutMs: number;
   /** The writes that wait for ACKs, by message id. Bounded by `MAX_PENDING_WRITES` plus `MAX_PROXIED_WRITES`. */
   readonly #expected = new Map<string, Expected>();
+  /** The latest writes that have ended, but take late ACKs. Bounded by `MAX_ENDED`. */
+  readonly #ended = new Map<string, Expected>();
   #known: { readonly enclave: readonly Member[]; readonly hasOlder: boolean } | undefined;
 
   /** @param timeoutMs how long to keep trying to send a write */
@@ -121,14 +125,14 @@ export class OlderNodes {
     return supports(origin, 'listSizes') ? { ...ack, witness: voters.witnessForOutsiders } : ack;
   }
 
-  /** Handles the ACK of a single write. Unverified members aren't replicas, so their ACKs don't count. */
+  /** Handles the ACK of a single write. */
   receiveAck({ from, messageId, witness }: AckMessage): void {
     const { self, members } = this.#peers;
     const member = members.get(from);
     if (member === undefined || isGone(member)) return;
     if (member.enclave === self.enclave) members.heard(from);
-    const expected = this.#expected.get(messageId);
-    if (expected?.enclave === member.enclave && countsForQuorum(member))
+    const expected = this.#expected.get(messageId) ?? this.#ended.get(messageId);
+    if (expected?.enclave === member.enclave && this.#peers.voters.countsCopyOf(member))
       expected.waiter.settled(member, true, undefined, witness);
   }
 
@@ -143,7 +147,13 @@ export class OlderNodes {
 
   #expect(messageId: string, enclave: string, waiter: AckWaiter): void {
     this.#expected.set(messageId, { waiter, enclave });
-    waiter.onEnd = () => void this.#expected.delete(messageId);
+    waiter.onEnd = () => {
+      // A child may have resent the write meanwhile.
+      if (this.#expected.get(messageId)?.waiter !== waiter) return;
+      this.#expected.delete(messageId);
+      if (waiter.takesLateAcks) this.#ended.set(messageId, { waiter, enclave });
+      if (this.#ended.size > MAX_ENDED) this.#ended.delete(this.#ended.keys().next().value ?? '');
+    };
   }
 
   #sendTo(member: Member, { message, waiter }: OutgoingWrite): void {

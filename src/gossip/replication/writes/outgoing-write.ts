@@ -7,6 +7,10 @@ import type { Witness } from '../../wire/voter-list.js';
 export interface AckWaiter {
   /** Whether more ACKs are needed. */
   readonly isWaiting: boolean;
+  /** Whether ACKs are still of use after the write has ended. */
+  readonly takesLateAcks?: boolean;
+  /** Called each time the write is queued for a member. */
+  queued?(): void;
   /** Called with each member's result. `isTaken` is true if the member accepted the write. */
   settled(member: Member, isTaken: boolean, remark?: Remark, witness?: Witness): void;
   /** Set by `OlderNodes` while it keeps this waiter. The waiter must call it when it no longer takes ACKs. */

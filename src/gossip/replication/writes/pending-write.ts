@@ -15,13 +15,25 @@ export interface WriteContext {
 
 const NOBODY: readonly string[] = [];
 
+/** How a write differs from one that this node has stored for its own client. */
+export interface WriteTerms {
+  /** Whether this node has stored the write. */
+  readonly isHeld: boolean;
+  /** The `--replication` of the child that sent it, or 0. */
+  readonly replication: number;
+  /** Set if the write is for another enclave. */
+  readonly enclave?: string | undefined;
+  /** Called for each further member that acknowledges after the quorum. */
+  readonly onLateCopy?: ((id: string) => void) | undefined;
+}
+
+export const OWN_WRITE: WriteTerms = { isHeld: true, replication: 0 };
+
 /** A member that has stored the write. */
 interface Holder {
   readonly id: string;
-  /** Whether its copy is one of those that `--replication` asks for. */
-  readonly isCopy: boolean;
-  /** False for a learner or a volunteer. Any other copy counts once its process is verified or on the voter list. */
-  readonly mayCount: boolean;
+  /** Whether its copy counts. `undefined` if it still may, once this node has met its process. */
+  readonly isCopy: boolean | undefined;
   readonly witness: Witness | undefined;
 }
 
@@ -35,8 +47,7 @@ interface Holder {
 export class PendingWrite implements AckWaiter {
   onEnd: (() => void) | undefined;
   readonly #context: WriteContext;
-  /** Whether this node has stored the write. */
-  readonly #isHeld: boolean;
+  readonly #terms: WriteTerms;
   /** This process, and the list that it had when the write started. */
   readonly #own: Witness;
   #remark: Remark | undefined;
@@ -47,13 +58,10 @@ export class PendingWrite implements AckWaiter {
   #onSettled: ((reached: boolean) => void) | undefined;
   /** Bounded by the size of the enclave. */
   readonly #holders: Holder[] = [];
-  /**
-   * The members that can acknowledge the write. `undefined` if any member may, because the write is forwarded or some
-   * voters are still unverified.
-   */
+  /** The members that can acknowledge the write. `undefined` if any member may, because the write is forwarded. */
   readonly #asked: readonly string[] | undefined;
   /** Members that can no longer acknowledge the write. */
-  readonly #lost: string[] = [];
+  #lost: readonly string[] = NOBODY;
   /** Members that answered but had no room for the write. */
   #full: readonly string[] = NOBODY;
 
@@ -62,10 +70,10 @@ export class PendingWrite implements AckWaiter {
     context: WriteContext,
     asked: readonly string[] | undefined,
     onSettled: (reached: boolean) => void,
-    isHeld = true,
+    terms: WriteTerms = OWN_WRITE,
   ) {
     this.#context = context;
-    this.#isHeld = isHeld;
+    this.#terms = terms;
     this.#own = context.peers.voters.witness;
     this.#copies = this.#copiesNeeded;
     this.#isEarly = context.peers.voters.list === undefined && !context.peers.voters.isUnlisted;
@@ -78,21 +86,39 @@ export class PendingWrite implements AckWaiter {
     return this.#mayMissDecision ? bothRemarks(this.#remark, OVERTAKEN) : this.#remark;
   }
 
+  /** The ids of the nodes whose copies count, which may include this node. */
+  get holders(): readonly string[] {
+    const ids = this.#holders.filter((holder) => this.#counts(holder)).map(({ id }) => id);
+    return this.#ownCopies > 0 ? [this.#context.peers.self.id, ...ids] : ids;
+  }
+
+  get takesLateAcks(): boolean {
+    return this.#terms.onLateCopy !== undefined;
+  }
+
   get isWaiting(): boolean {
     return this.#onSettled !== undefined;
   }
 
   /** Whether the quorum is complete. With this node's own copy, that may be so from the start. */
   get isReached(): boolean {
+    const { enclave, replication } = this.#terms;
+    if (enclave !== undefined)
+      return this.#context.quorums.isReachedIn(
+        enclave,
+        this.#holders.map(({ witness }) => witness),
+        replication,
+      );
     const { voters } = this.#context.peers;
     let copies = 0;
-    for (const holder of this.#holders) if (holder.isCopy || this.#countsNow(holder)) copies++;
+    for (const holder of this.#holders) if (this.#counts(holder)) copies++;
     if (this.#isEarly && voters.list !== undefined && copies < this.#copiesNeeded) return false;
     return copies >= this.#copies && (!this.#context.quorums.writesNeedVoters || this.#hasVoters);
   }
 
   /** Whether the members that have acknowledged, or still can, would make a quorum. */
   get isPossible(): boolean {
+    if (this.#terms.enclave !== undefined) return true;
     const { peers, quorums } = this.#context;
     const { list, hasVoters } = peers.voters;
     const needsVoters = list !== undefined && quorums.writesNeedVoters;
@@ -111,17 +137,32 @@ export class PendingWrite implements AckWaiter {
 
   /** Records a member's reply. Duplicates are ignored. */
   settled(member: Member, isTaken: boolean, remark?: Remark, witness?: Witness): void {
-    if (!this.isWaiting) return;
+    if (!this.isWaiting) {
+      const { onLateCopy } = this.#terms;
+      if (onLateCopy && isTaken && this.isReached && this.#addHolder(member, witness)) onLateCopy(member.id);
+      return;
+    }
     this.#remark = bothRemarks(this.#remark, remark);
-    if (!isTaken && witness !== undefined) this.#full = [...this.#full, member.id];
-    if (!isTaken) return this.#lose(member.id);
-    const { id } = member;
+    if (!isTaken) return this.#refused(member, witness);
+    this.#addHolder(member, witness);
     const { voters } = this.#context.peers;
-    const isCopy = voters.countsCopyOf(member);
-    if (!this.#holders.some((holder) => holder.id === id))
-      this.#holders.push({ id, isCopy, mayCount: countsOnceVerified(member), witness });
-    if (isLater(witness?.list, voters.list)) voters.doubts.add(member);
+    if (this.#terms.enclave === undefined && isLater(witness?.list, voters.list)) voters.doubts.add(member);
     if (this.isReached) this.settle(true);
+  }
+
+  /** Returns true if that is one more copy. */
+  #addHolder(member: Member, witness: Witness | undefined): boolean {
+    const { id } = member;
+    for (const holder of this.#holders) if (holder.id === id) return false;
+    const isCopy = this.#context.peers.voters.countsCopyOf(member);
+    this.#holders.push({ id, isCopy: isCopy || (countsOnceVerified(member) && undefined), witness });
+    return isCopy;
+  }
+
+  /** Only an answer has a witness. A member that hasn't met this node ignores its writes, and is asked again later. */
+  #refused({ id, verified }: Member, witness: Witness | undefined): void {
+    if (witness !== undefined) this.#full = [...this.#full, id];
+    if (witness !== undefined || verified) this.#lose(id);
   }
 
   /**
@@ -159,33 +200,36 @@ export class PendingWrite implements AckWaiter {
     const { peers, quorums } = this.#context;
     const { list } = peers.voters;
     // Only a first list, or one from `begin`, has no previous voters. It takes over no decisions.
-    if (list === undefined || list.former.length === 0) return false;
+    if (list === undefined || list.former.length === 0 || this.#terms.enclave !== undefined) return false;
     let hasOldAck = isLater(list, this.#own.list);
     for (const { witness } of this.#holders) hasOldAck ||= witness !== undefined && isLater(list, witness.list);
     if (!hasOldAck || !quorums.writesNeedVoters) return false;
-    const acks = [...(this.#isHeld ? [this.#own] : []), ...this.#holders.flatMap(({ witness }) => witness ?? [])];
+    const acks = [...(this.#terms.isHeld ? [this.#own] : []), ...this.#holders.flatMap(({ witness }) => witness ?? [])];
     const previous = { era: list.era, number: list.number - 1 };
     const ofPrevious = acks.filter((ack) => isIn(list.former, ack) && !isLater(previous, ack.list));
     return ofPrevious.length < majorityOf(list.former.length);
   }
 
-  #countsNow({ id, mayCount, witness }: Holder): boolean {
-    if (!mayCount || witness === undefined) return false;
+  #counts({ id, isCopy, witness }: Holder): boolean {
+    if (isCopy !== undefined || witness === undefined) return isCopy === true;
     const { members, voters } = this.#context.peers;
     const member = members.get(id);
     return member?.extension?.instance === witness.instance && voters.countsCopyOf(member);
   }
 
+  get #ownCopies(): number {
+    return this.#terms.isHeld ? this.#context.peers.members.ownCopies : 0;
+  }
+
   get #copiesNeeded(): number {
-    const { peers, quorums } = this.#context;
-    return quorums.copies - (this.#isHeld ? peers.members.ownCopies : 0);
+    return this.#context.quorums.copiesFor(this.#terms.replication) - this.#ownCopies;
   }
 
   get #hasVoters(): boolean {
     const { self, members, voters } = this.#context.peers;
     const { list } = voters;
     if (list === undefined && !voters.isUnlisted && members.otherReplicas > 0) return false;
-    let count = this.#isHeld && (list === undefined || isIn(list.voters, self)) ? 1 : 0;
+    let count = this.#terms.isHeld && (list === undefined || isIn(list.voters, self)) ? 1 : 0;
     for (const { witness } of this.#holders) {
       if (witness === undefined || isLater(witness.list, list)) continue;
       if (list === undefined || isIn(list.voters, witness)) count++;
@@ -194,7 +238,7 @@ export class PendingWrite implements AckWaiter {
   }
 
   #lose(memberId: string): void {
-    if (!this.#lost.includes(memberId)) this.#lost.push(memberId);
+    if (!this.#lost.includes(memberId)) this.#lost = [...this.#lost, memberId];
     if (!this.isPossible) this.settle(false);
   }
 }

@@ -1,170 +1,177 @@
-import { majorityOf } from '../../basics/majority.js';
 import { textBytes } from '../../basics/text.js';
-import { isGone, type Member, type MemberEvent } from '../../peers/member.js';
-import type { Peers } from '../../peers/peers.js';
 import { budgetsOf } from '../../ports/budgets.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { counters } from '../../ports/ports.js';
-import { type Deadline, Deadlines } from '../../ports/timers.js';
-import type { OnAck } from '../../ports/uplink.js';
-import type { AckMessage, PutMessage } from '../../wire/message.js';
-import { bothRemarks, remarkIn, withRemark } from '../../wire/remarks.js';
-import { areMostVoters, type Witness } from '../../wire/voter-list.js';
-import type { OlderNodes } from '../older/older-nodes.js';
-import { type AckWaiter, forwarded, type OutgoingWrite } from './outgoing-write.js';
-import { PendingWrite, type WriteContext } from './pending-write.js';
-import type { Applier } from './receiver.js';
-import type { Spreader } from './spreader.js';
+import type { WriteEnd } from '../../ports/uplink.js';
+import type { PutMessage } from '../../wire/message.js';
+import { bothRemarks, OVERTAKEN, type Remark } from '../../wire/remarks.js';
+import { forwarded } from './outgoing-write.js';
+import type { PendingWrite } from './pending-write.js';
+import type { Applier, Receiver } from './receiver.js';
+import { type OnReplicated, Replicator, type ReplicatorParts } from './replicator.js';
 
-/** Maximum number of proxied writes that can be waiting for ACKs. */
+/** Maximum number of children's writes that can be waiting for a quorum. */
 export const MAX_PROXIED_WRITES = 65_536;
+/** How often a lone parent checks whether its own copy has become a quorum. */
+const ALONE_MS = 200;
 
 /**
- * The result of a proxied write.
+ * What this node did with a child's write when it arrived.
  *
  * - `held`: this node stores the write, or a newer one for the key, and has forwarded it.
- * - `repeated`: this node already had the write and has forwarded it again.
  * - `passed`: this node forwarded the write without storing it, because it is for another enclave or the store is full.
+ * - `asked`: this node stores the write later, unless the voters are full.
  * - `dropped`: the write has expired. Nothing was sent.
  */
-export type ProxyOutcome = 'held' | 'repeated' | 'passed' | 'dropped';
+export type ProxyOutcome = 'held' | 'passed' | 'asked' | 'dropped';
 
-interface Proxied {
+/** The child that sent a write. */
+export interface WriteSource {
   readonly enclave: string;
-  readonly onAck: OnAck;
-  /**
-   * Members whose ACK has been passed on. Each is passed on only once, because children that are older nodes would
-   * count duplicates. Bounded by the size of the enclave.
-   */
-  readonly acked: Set<string>;
-  /** ACKs that are held back until the write has its quorum. Bounded by the size of the enclave. */
-  readonly held: AckMessage[];
-  /** Counts the ACKs. Absent for a write to another enclave, whose voters this node doesn't know. */
-  readonly pending: PendingWrite | undefined;
-  /** What the members in `acked` said about their voter lists. */
-  readonly witnesses: Witness[];
-  readonly waiter: AckWaiter;
-  /** Kept only while more voters may have to be asked, because it holds the value. */
-  write: OutgoingWrite | undefined;
-  /** The size of the key and message id. */
-  readonly textBytes: number;
-  readonly deadline: Deadline<string>;
+  /** Its `--replication`, or 0. */
+  readonly replication: number;
+  /** Whether it understands `full`. Other children have stored the write already, so it may use the reserve. */
+  readonly takesRefusals: boolean;
+  /** Called if this node has stored the write, and its copy counts. */
+  held(put: PutMessage): void;
+  /** Called at most once for each write. `pending` is reported only if some member has the write. */
+  ended(put: PutMessage, outcome: WriteEnd, remark?: Remark, acks?: Pick<PendingWrite, 'holders'>): void;
+  /** Returns what to call for each copy that is made after the quorum. It must not keep the value. */
+  onLateCopies?(put: PutMessage): ((id: string) => void) | undefined;
 }
 
-/**
- * Forwards writes from non-members, such as attached children, with this node as the sender. Members send their ACKs to
- * this node, which passes them back. The message id is preserved, and so is the version that it encodes.
- *
- * A child only counts ACKs. If the write needs a majority of the voters, this node therefore holds the ACKs back until
- * it has one.
- */
+/** Makes a child's write this node's own. It keeps its message id, and with it the child's version. */
 export class ProxyWriter {
-  readonly #ports: GossipPorts;
-  readonly #peers: Peers;
+  readonly #parts: ReplicatorParts;
   readonly #applier: Applier;
-  readonly #spreader: Spreader;
-  readonly #older: OlderNodes;
-  readonly #context: WriteContext;
-  /** The keys of `#proxied`. */
-  readonly #deadlines: Deadlines<string>;
-  /** Keyed by message id. Bounded by `MAX_PROXIED_WRITES` and `#maxBytes`; the oldest entry is evicted first. */
-  readonly #proxied = new Map<string, Proxied>();
+  readonly #receiver: Pick<Receiver, 'remarkOn'>;
+  readonly #timeoutMs: number;
+  /** Separate from the `Writer`'s, so that a child's backlog doesn't use up the room for this node's clients. */
+  readonly #replicator: Replicator;
   /** The budget of a peer's queue. Waiting writes share their values with that queue, and more wouldn't fit in it. */
   readonly #maxBytes: number;
-  /** The size of the keys, message ids and values in `#proxied`. */
+  /** The number of open writes, and the size of their keys, message ids and values. */
+  #open = 0;
   #bytes = 0;
   readonly #counters;
 
   constructor(
-    ports: GossipPorts,
-    context: WriteContext,
+    ports: Pick<GossipPorts, 'metrics' | 'budgets'>,
+    parts: ReplicatorParts,
     applier: Applier,
-    spreader: Spreader,
-    older: OlderNodes,
+    receiver: Pick<Receiver, 'remarkOn'>,
     timeoutMs: number,
   ) {
-    const { peers } = context;
-    this.#context = context;
-    this.#ports = ports;
-    this.#peers = peers;
+    this.#parts = parts;
     this.#applier = applier;
-    this.#spreader = spreader;
-    this.#older = older;
-    this.#deadlines = new Deadlines(ports.clock, timeoutMs, (messageId) => this.forget(messageId));
+    this.#receiver = receiver;
+    this.#timeoutMs = timeoutMs;
+    this.#replicator = new Replicator(parts, timeoutMs);
     this.#maxBytes = budgetsOf(ports).peerQueue;
     this.#counters = counters(ports.metrics, {
       repram_relayed_writes_total: 'Writes forwarded for attached nodes.',
       repram_relayed_writes_displaced_total:
         'Forwarded writes whose acknowledgements were abandoned because too many writes were pending.',
     });
-    peers.members.subscribe((event) => this.#memberChanged(event));
-    peers.voters.changes.subscribe(() => this.#listChanged());
   }
 
-  /**
-   * Applies a write and forwards it. `onAck` is called once for each replica that acknowledges within the write
-   * timeout. It is never called synchronously.
-   */
-  write(put: PutMessage, enclave: string, onAck: OnAck): ProxyOutcome {
-    const { self } = this.#peers;
+  write(put: PutMessage, source: WriteSource): ProxyOutcome {
+    const message = this.#asOwn(put, source.enclave);
+    const isOurs = source.enclave === this.#parts.peers.self.enclave;
+    const outcome = isOurs ? (this.#askFirst(message, source) ?? this.#store(message)) : 'passed';
+    if (outcome === 'held' || outcome === 'passed') this.#send(message, source, outcome === 'held', isOurs);
+    if (outcome !== 'dropped') this.#counters.repram_relayed_writes_total.inc();
+    for (; this.#isOverfull && this.#replicator.pending > 0; this.#replicator.abandonOldest())
+      this.#counters.repram_relayed_writes_displaced_total.inc();
+    return outcome;
+  }
+
+  get #isOverfull(): boolean {
+    return this.#open > MAX_PROXIED_WRITES || this.#bytes > this.#maxBytes;
+  }
+
+  #askFirst(message: PutMessage, source: WriteSource): ProxyOutcome | undefined {
+    if (!source.takesRefusals) return undefined;
+    if (this.#parts.peers.members.isNonVoting && this.#askRoots(message, source)) return 'asked';
+    return this.#applier.hasRoomFor(message) ? undefined : this.#findRoom(message, source);
+  }
+
+  #askRoots(message: PutMessage, source: WriteSource): boolean {
+    const keep = (): PutMessage => this.#storeLater(message, source).kept;
+    const isAsked = this.#replicator.askFirst(
+      message,
+      source.replication,
+      keep,
+      this.#reporter(message, source, false),
+    );
+    if (isAsked) this.#count(message, 1);
+    return isAsked;
+  }
+
+  /** A child can't turn to another node as a client can, so a full parent refuses only if the other voters are full too. */
+  #findRoom(message: PutMessage, source: WriteSource): ProxyOutcome {
+    this.#count(message, 1);
+    this.#replicator.findRoom(message, (isRefused) => {
+      this.#count(message, -1);
+      if (isRefused) return source.ended(message, 'full');
+      const { kept, outcome } = this.#storeLater(message, source);
+      if (outcome !== 'dropped') this.#send(kept, source, outcome === 'held', true);
+    });
+    return 'asked';
+  }
+
+  /** Also passes the write to the other children, which the caller of `write` couldn't do. */
+  #storeLater(message: PutMessage, { enclave }: WriteSource): { kept: PutMessage; outcome: ProxyOutcome } {
+    const kept = this.#asOwn(message, enclave);
+    const outcome = this.#store(kept);
+    if (outcome !== 'dropped') this.#applier.writes.add(kept);
+    return { kept, outcome };
+  }
+
+  #store(message: PutMessage): ProxyOutcome {
     const { dedup } = this.#applier;
-    const message = this.#asOwn(put, enclave);
-    const isOurs = enclave === self.enclave;
     // As in `Receiver.take`, a write from a batch is recognized by its version alone.
     const isNew = (message.writeId !== undefined || dedup.add(message.messageId)) && !this.#applier.holds(message);
-    const entry = this.#applier.entryOf(message);
-    const outcome = isOurs && isNew ? this.#applier.apply(entry) : undefined;
-    if (outcome === 'expired' || outcome === 'full') dedup.remove(message.messageId);
-    if (outcome === 'expired') return 'dropped';
-    this.#counters.repram_relayed_writes_total.inc();
-    const write = this.#await(message, enclave, outcome !== 'full', onAck);
-    if (isOurs) this.#spreader.begin(write);
-    else this.#older.sendToEnclave(enclave, message, write.waiter);
-    if (!isOurs || outcome === 'full') return 'passed';
-    return isNew ? 'held' : 'repeated';
+    const outcome = isNew ? this.#applier.apply(this.#applier.entryOf(message)) : 'stored';
+    if (outcome === 'stored' || outcome === 'stale') return 'held';
+    dedup.remove(message.messageId);
+    return outcome === 'full' ? 'passed' : 'dropped';
   }
 
-  /** Passes on a member's ACK. If the write was repeated in the meantime, the latest sender gets the ACK. */
-  #acknowledged(member: Member, ack: AckMessage, witness: Witness | undefined): void {
-    const proxied = this.#proxied.get(ack.messageId);
-    if (proxied === undefined || isGone(member) || !this.#peers.voters.countsCopyOf(member)) return;
-    if (member.enclave !== proxied.enclave || proxied.acked.has(member.id)) return;
-    proxied.acked.add(member.id);
-    proxied.held.push(ack);
-    if (witness !== undefined) proxied.witnesses.push(witness);
+  /** Like a client's write, it waits while this node looks for its peers. */
+  #send(message: PutMessage, source: WriteSource, isHeld: boolean, isOurs: boolean): void {
+    if (isHeld && !this.#parts.peers.members.isNonVoting) source.held(message);
+    const onLateCopy = source.onLateCopies?.(message);
+    const terms = { isHeld, replication: source.replication, enclave: isOurs ? undefined : source.enclave, onLateCopy };
+    const { clock } = this.#parts;
+    const lastMs = clock.monotonicMs() + this.#timeoutMs - ALONE_MS;
+    const send = (remark?: Remark): void => {
+      const report = this.#reporter(message, source, isHeld, remark);
+      this.#replicator.send(message, terms, (outcome, acks) => {
+        const isAlone = outcome === 'pending' && isHeld && this.#replicator.isAlone;
+        if (!isAlone || this.#isOverfull || clock.monotonicMs() >= lastMs) return report(outcome, acks);
+        // This node may soon be the only voter. The voters that have left may have decided the key meanwhile.
+        clock.setTimer(ALONE_MS, () => send(bothRemarks(OVERTAKEN, bothRemarks(remark, acks.remark))));
+      });
+    };
+    this.#count(message, 1);
+    const arrival = this.#isOverfull ? undefined : this.#parts.formation.arrival(this.#timeoutMs);
+    if (arrival === undefined) send();
+    else void arrival.then(() => send());
   }
 
-  /** The child may need only the first ACK, so each one carries the remarks of all voters. */
-  #passOn(messageId: string): void {
-    const proxied = this.#proxied.get(messageId);
-    if (proxied === undefined) return;
-    const { pending, held, onAck } = proxied;
-    if (!this.#hasMajority(proxied)) return;
-    for (const ack of held.splice(0)) onAck(withRemark(ack, bothRemarks(remarkIn(ack), pending?.remark)));
+  #reporter(message: PutMessage, source: WriteSource, isHeld: boolean, remark?: Remark): OnReplicated {
+    const ownRemark = isHeld ? bothRemarks(remark, this.#receiver.remarkOn(message)) : undefined;
+    return (outcome, acks) => {
+      this.#count(message, -1);
+      if (outcome !== 'pending' || acks.holders.length > 0)
+        source.ended(message, outcome, bothRemarks(ownRemark, acks.remark), acks);
+    };
   }
 
-  /** True also if the write needs no majority. */
-  #hasMajority({ pending, enclave, acked, witnesses }: Proxied): boolean {
-    const { peers, quorums } = this.#context;
-    if (pending !== undefined) return !quorums.writesNeedVoters || pending.isReached;
-    const hasMost = acked.size >= majorityOf(peers.members.replicaCount(enclave));
-    if (!quorums.needsVotersOf(enclave)) return hasMost || !quorums.needsMostOf(enclave);
-    return witnesses.some(({ list }) => list !== undefined) ? areMostVoters(witnesses) : hasMost;
-  }
-
-  #memberChanged(event: MemberEvent): void {
-    for (const { pending, write } of this.#proxied.values()) {
-      if (pending?.isWaiting) pending.memberChanged(event);
-      if (event.kind === 'verified' && write !== undefined) this.#spreader.askAgain(write, event.member);
-    }
-  }
-
-  #listChanged(): void {
-    for (const { pending, write } of this.#proxied.values()) {
-      if (!pending?.isWaiting) continue;
-      if (pending.isReached) pending.settle(true);
-      else if (write !== undefined) this.#spreader.askVoters(write);
-    }
+  #count({ key, messageId, data }: PutMessage, sign: 1 | -1): void {
+    this.#open += sign;
+    this.#bytes += sign * (textBytes(key) + textBytes(messageId) + data.byteLength);
   }
 
   /**
@@ -172,96 +179,11 @@ export class ProxyWriter {
    * late. Returns a copy, because the caller sends `put` to its children with the original times.
    */
   #asOwn(put: PutMessage, enclave: string): PutMessage {
-    const [{ clock }, { sentMs, ageMs = 0 }] = [this.#ports, put];
-    const message = forwarded(put, this.#peers.self.id, enclave);
+    const [{ clock }, { sentMs, ageMs = 0 }] = [this.#parts, put];
+    const message = forwarded(put, this.#parts.peers.self.id, enclave);
     if (sentMs === undefined) return message;
     message.sentMs = clock.clusterMs();
     message.ageMs = ageMs + clock.sinceMs(sentMs);
     return message;
   }
-
-  /**
-   * Passes the write's ACKs to `onAck` until the write times out.
-   *
-   * @param isHeld whether this node has stored the write
-   */
-  #await(
-    message: PutMessage,
-    enclave: string,
-    isHeld: boolean,
-    onAck: OnAck,
-  ): OutgoingWrite & { readonly waiter: AckWaiter } {
-    const { messageId, timestampS, key, from: to } = message;
-    this.forget(messageId);
-    const isOurs = enclave === this.#peers.self.enclave;
-    const pending = isOurs
-      ? new PendingWrite(this.#context, undefined, () => this.#settled(messageId), isHeld)
-      : undefined;
-    const waiter: AckWaiter = {
-      get isWaiting() {
-        return pending?.isWaiting ?? true;
-      },
-      settled: (member, isTaken, remark, witness) => {
-        const ack = withRemark({ type: 'ACK', from: member.id, timestampS, messageId, to, key }, remark);
-        if (isTaken) this.#acknowledged(member, ack, witness);
-        pending?.settled(member, isTaken, remark, witness);
-        this.#passOn(messageId);
-      },
-    };
-    const write = { message, waiter };
-    const proxied: Proxied = {
-      enclave,
-      onAck,
-      acked: new Set(),
-      held: [],
-      witnesses: [],
-      pending,
-      waiter,
-      write: isOurs ? write : undefined,
-      textBytes: textBytes(key) + textBytes(messageId),
-      deadline: this.#deadlines.add(messageId),
-    };
-    this.#makeRoom(bytesOf(proxied));
-    this.#proxied.set(messageId, proxied);
-    this.#bytes += bytesOf(proxied);
-    return write;
-  }
-
-  #makeRoom(bytes: number): void {
-    while (this.#proxied.size >= MAX_PROXIED_WRITES || this.#bytes + bytes > this.#maxBytes) {
-      const [oldest] = this.#proxied;
-      if (oldest === undefined) return;
-      const [messageId, { pending }] = oldest;
-      if (!pending?.isReached) this.#counters.repram_relayed_writes_displaced_total.inc();
-      this.forget(messageId);
-    }
-  }
-
-  /** Releases the value. Later ACKs are still passed on, because the child may need more copies than this node. */
-  #settled(messageId: string): void {
-    const proxied = this.#proxied.get(messageId);
-    if (proxied === undefined) return;
-    this.#bytes -= valueBytesOf(proxied);
-    proxied.write = undefined;
-    this.#passOn(messageId);
-  }
-
-  /** Stops passing on a write's ACKs. The write still reaches all members. */
-  forget(messageId: string): void {
-    const proxied = this.#proxied.get(messageId);
-    if (proxied === undefined) return;
-    this.#proxied.delete(messageId);
-    this.#bytes -= bytesOf(proxied);
-    this.#deadlines.delete(proxied.deadline);
-    proxied.pending?.settle(false);
-    proxied.waiter.onEnd?.();
-  }
-}
-
-function bytesOf(proxied: Proxied): number {
-  return proxied.textBytes + valueBytesOf(proxied);
-}
-
-function valueBytesOf({ write }: Proxied): number {
-  return write?.message.data.byteLength ?? 0;
 }

@@ -10,6 +10,7 @@ import { counters } from '../../ports/ports.js';
 import type { PutOutcome, Store } from '../../ports/store.js';
 import type { AckNotes, PutMessage, PutsMessage } from '../../wire/message.js';
 import type { Remark } from '../../wire/remarks.js';
+import { OVERTAKEN } from '../../wire/remarks.js';
 import type { ExpiredKey } from '../../wire/requests.js';
 import { UnversionedWrites } from '../older/unversioned-writes.js';
 import { Shortfall } from '../repair/shortfall.js';
@@ -61,35 +62,14 @@ export class Applier {
     return this.#ttl.copySeconds;
   }
 
-  /**
-   * Stores a client's write under a new version. `origin` is this node's id. Returns `undefined` if the store is full,
-   * and `late` after the cluster time `untilMs`.
-   */
-  create(
-    origin: string,
-    key: string,
-    bytes: Uint8Array,
-    ttlSeconds: number,
-    untilMs?: number,
-  ): Entry | 'late' | undefined {
-    const entry = this.#newEntry(origin, key, bytes, ttlSeconds, untilMs);
-    return entry !== 'late' && this.#store.put(entry, true) === 'full' ? undefined : entry;
+  /** Whether the store has the write, or would take it from a client. */
+  hasRoomFor(put: PutMessage): boolean {
+    return this.holds(put) || this.#store.hasRoomForNew(put.key, put.data.byteLength);
   }
 
-  /** Like `create`, but doesn't store the entry. Returns `undefined` if the store might have no room for it. */
-  draft(
-    origin: string,
-    key: string,
-    bytes: Uint8Array,
-    ttlSeconds: number,
-    untilMs?: number,
-  ): Entry | 'late' | undefined {
-    return bytes.byteLength < this.#store.capacity
-      ? this.#newEntry(origin, key, bytes, ttlSeconds, untilMs)
-      : undefined;
-  }
-
-  #newEntry(origin: string, key: string, bytes: Uint8Array, ttlSeconds: number, untilMs?: number): Entry | 'late' {
+  /** Gives a client's write a new version. `origin` is this node's id. Returns `late` after the cluster time `untilMs`. */
+  draft(origin: string, key: string, bytes: Uint8Array, ttlSeconds: number, untilMs?: number): Entry | 'late' | 'full' {
+    if (!this.#store.hasRoomForNew(key, bytes.byteLength)) return 'full';
     const ttl = Math.min(ttlSeconds, this.#ttl.maxSeconds);
     const version = this.#clock.version(origin, this.#store.lastVersion(key));
     // Checked after the version is chosen, because the process can freeze between any two lines.
@@ -237,12 +217,16 @@ export class Receiver {
     for (const [at, put] of puts.entries()) {
       if (!this.accepts(put)) return undefined;
       const isOwn = put.from === self.id;
-      const outcome = hasRoomFor?.(put) === false ? 'full' : isOwn ? 'repeated' : this.take(put);
+      const outcome = this.#lacksRoom(put, hasRoomFor) ? 'full' : isOwn ? 'repeated' : this.take(put);
       if (outcome === 'full' || outcome === 'ignored') lacking.push(at);
       else if (this.#mayBeOvertaken(put)) overtaken.push(at);
       isOutdated ||= outcome === 'outdated' || this.#seemsLate(put);
     }
     return this.#notesFor(from, { lacking, overtaken }, isOutdated);
+  }
+
+  #lacksRoom(put: PutMessage, hasRoomFor?: (put: PutMessage) => boolean): boolean {
+    return hasRoomFor?.(put) === false || (put.isNew === true && !this.#applier.hasRoomFor(put));
   }
 
   /** Leaves out what the sender's release can't read. */
@@ -260,9 +244,11 @@ export class Receiver {
   }
 
   /** Returns the remark (a possible-loss warning) for a write that this node applied for an attached node. */
-  remarkOn(put: PutMessage): Remark {
+  remarkOn(put: PutMessage): Remark | undefined {
     const isOutdated = writeIdOf(put) !== undefined && (!this.#applier.holds(put) || this.#seemsLate(put));
-    return { isOvertaken: this.#mayBeOvertaken(put), clusterMs: isOutdated ? this.#ports.clock.clusterMs() : 0 };
+    const isOvertaken = this.#mayBeOvertaken(put);
+    if (isOutdated) return { isOvertaken, clusterMs: this.#ports.clock.clusterMs() };
+    return isOvertaken ? OVERTAKEN : undefined;
   }
 
   /** If the writer's clock is behind, a write looks older than it is, and this node's copy would expire early. */

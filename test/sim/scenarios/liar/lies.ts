@@ -218,6 +218,7 @@ export const FRAMES: Readonly<Record<FrameType, FrameLie>> = {
     const batch = MESSAGES.PUTS(lie, lie.one(child, lie.subject()), to);
     return { type: 'puts', message: { ...batch, puts: batch.puts.filter(fitsPutsCbor) } };
   },
+  outcome: (lie) => ({ type: 'outcome', outcome: 'quorum', messageIds: [lie.put().messageId] }),
   acks: (lie) => ({
     type: 'acks',
     writes: [{ messageId: lie.put().messageId, holders: [lie.subject().id], remark: undefined }],

@@ -1,7 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { PROTOCOL } from '../../../../src/gossip/wire/protocol.js';
 import { BATCHED_BYTES_PER_SECOND, costOfAll } from '../../../../src/tree/frame.js';
-import { ACK_WAIT_MS } from '../../../../src/tree/substrate/batch-acks.js';
 import { infoOf, putOf } from '../../../support/gossip-bench.js';
 import { putsFrame, stampedPut } from '../../../support/stamped-puts.js';
 import { helloOf, SubstrateBench } from '../../../support/substrate-bench.js';
@@ -14,79 +13,55 @@ beforeEach(() => {
 });
 afterEach(() => bench.substrate.stop());
 
-function greet(id: string, { replication = 3, codec = 'cbor' } = {}) {
+function greet(id: string, { replication = 3, codec = 'cbor', protocol = PROTOCOL } = {}) {
   const [link, hello] = [bench.open({ codec }), helloOf(id)];
-  link.receive({ ...hello, extension: { ...hello.extension, protocol: PROTOCOL, replication } });
+  link.receive({ ...hello, extension: { ...hello.extension, protocol, replication } });
   return link;
 }
 
 const PUTS = [stampedPut('child', 0), stampedPut('child', 1)];
-const ack = (at: number, from: string, notes = {}) => bench.cluster.proxied[at].onAck({ type: 'ACK', from, ...notes });
+const end = (at: number, ...how) => bench.cluster.proxied[at].end(...how);
 const confirmed = (link) => link.of('acks').map(({ writes }) => writes.map(({ holders }) => holders.join()));
+const told = (link) =>
+  link.of('outcome').map(({ outcome, messageIds, remark }) => [outcome, messageIds.length, remark]);
+const REMARK = { isOvertaken: true, clusterMs: 7 };
+
+describe('the batch of a 0.6.0 child', () => {
+  it.each([
+    [3, 'held', 'self a', [['self', 'self'], ['a']]],
+    [3, 'passed', 'a b', [['a,b']]],
+    [1, 'held', 'self a', [['self,a']]],
+  ])(
+    'with --replication %i, if %s, gets enough ACKs only for a quorum',
+    (replication, proxyOutcome, holders, frames) => {
+      const link = greet('child', { replication, protocol: 15 });
+      bench.cluster.proxyOutcome = proxyOutcome;
+      link.receive(putsFrame(PUTS));
+      bench.clock.advance(0);
+      end(0, 'quorum', holders, REMARK);
+      end(1, 'pending', holders);
+      bench.clock.advance(0);
+      expect([confirmed(link), told(link)]).toEqual([frames, []]);
+      expect(link.of('acks').at(-1).writes).toMatchObject([{ messageId: PUTS[0].messageId, remark: REMARK }]);
+    },
+  );
+});
 
 describe("a child's batch", () => {
-  it.each([
-    [1, []],
-    [3, ['a']],
-    [5, ['a', 'b']],
-  ])('gets one confirmation at once when it has the ACKs for --replication %i', (replication, members) => {
-    const link = greet('child', { replication });
-    link.receive(putsFrame(PUTS));
-    for (const id of members) for (const at of [0, 1]) ack(at, id);
-    const holders = ['self', ...members].join();
-    expect(confirmed(link)).toEqual([[holders, holders]]);
-    expect(bench.cluster.forgotten).toEqual(PUTS.map(({ messageId }) => messageId));
-    bench.clock.advance(ACK_WAIT_MS);
-    expect([link.of('acks').length, link.of('ack')]).toEqual([1, []]);
-  });
-
-  it('is confirmed in part if one write is slow', () => {
+  it('gets one frame for the writes that end alike, and a slow write delays no other', async () => {
     const link = greet('child');
-    link.receive(putsFrame(PUTS));
-    ack(1, 'a');
-    bench.clock.advance(ACK_WAIT_MS);
-    expect([confirmed(link), bench.cluster.forgotten]).toEqual([[['self', 'self,a']], [PUTS[1].messageId]]);
-    ack(0, 'b');
-    expect(confirmed(link)[1]).toEqual(['self,b']);
-  });
-
-  it("doesn't name this node if it had no room", () => {
-    const link = greet('child');
-    bench.cluster.proxyOutcome = 'passed';
-    link.receive(putsFrame([PUTS[0]]));
-    for (const id of ['a', 'b']) ack(0, id);
-    expect(confirmed(link)).toEqual([['a,b']]);
-  });
-
-  it('keeps the remarks of each write', () => {
-    const link = greet('child');
-    link.receive(putsFrame(PUTS));
-    ack(0, 'a');
-    ack(1, 'a', { overtaken: [0], clusterMs: 7 });
-    expect(link.of('acks')[0].writes.map(({ remark }) => remark)).toEqual([
-      undefined,
-      { isOvertaken: true, clusterMs: 7 },
+    link.receive(putsFrame([0, 1, 2, 3, 4].map((serial) => stampedPut('child', serial))));
+    end(1, 'quorum');
+    end(2, 'quorum');
+    end(3, 'quorum', 'self', REMARK);
+    end(4, 'full');
+    await Promise.resolve();
+    expect(told(link)).toEqual([
+      ['quorum', 2, undefined],
+      ['quorum', 1, REMARK],
+      ['full', 1, undefined],
     ]);
-  });
-
-  it('gets further ACKs if the quorum has grown meanwhile', () => {
-    const link = greet('child', { replication: 7 });
-    link.receive(putsFrame([PUTS[0]]));
-    bench.cluster.members.push(infoOf('e'));
-    for (const id of ['a', 'b']) ack(0, id);
-    expect([link.sent.at(-2).replicas, bench.cluster.forgotten]).toEqual([6, []]);
-    ack(0, 'c');
-    expect([confirmed(link)[1], bench.cluster.forgotten.length]).toEqual([['self,a,b,c'], 1]);
-  });
-
-  it("isn't confirmed on a later link that can't carry batches", () => {
-    const first = greet('child');
-    first.receive(putsFrame(PUTS));
-    first.onClose(1006);
-    bench.clock.advance(1);
-    const link = greet('child', { codec: 'json' });
-    bench.clock.advance(ACK_WAIT_MS);
-    expect([link.of('welcome').length, link.of('acks')]).toEqual([1, []]);
+    expect([link.of('acks'), link.of('ack')]).toEqual([[], []]);
   });
 
   it('counts by its writes and bytes towards the rate limit', () => {

@@ -125,6 +125,16 @@ describe('hello', () => {
 });
 
 describe('an attached child', () => {
+  it.each([
+    ['another process', 'other', []],
+    ['its own process', 'same', ['child']],
+  ])("keeps a live member's id only if they are one process: %s", (_, instance, ids) => {
+    bench.greet('child', { instance: 'same' });
+    bench.cluster.members = [{ ...infoOf('child'), extension: { incarnation: 1, instance } }];
+    bench.substrate.memberChanged({ kind: 'recovered', member: bench.cluster.gossip.members.get('child') });
+    expect(bench.ids).toEqual(ids);
+  });
+
   it('is detached when it says goodbye', () => {
     const link = bench.greet('child');
     link.receive({ type: 'goodbye', reason: 'moved', alternatives: [] });

@@ -41,7 +41,7 @@ const TAKEN = 'refuse id taken 1008, → closed';
 const EXPECTED: Readonly<Record<ChildEvent, readonly [string, string, string, string, string]>> = {
   admitted: ['welcome, → attached', '–', '–', '–', '–'],
   contested: ['contest, → contesting', '–', '–', '–', '–'],
-  'id-taken': [TAKEN, '–', '–', '–', '–'],
+  'id-taken': [TAKEN, '–', TAKEN, '–', '–'],
   'still-member': ['refuse still a member 1000, → closed', '–', '–', '–', '–'],
   foreign: ['refuse of another cluster 1008, → closed', '–', '–', '–', '–'],
   'at-capacity': ['refuse at capacity 1000, → closed', '–', '–', '–', '–'],

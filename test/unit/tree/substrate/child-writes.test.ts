@@ -21,9 +21,6 @@ const write = (link: FakeLink, id: string, parts: Parameters<typeof putOf>[2] = 
 
 const acks = (link: FakeLink): AckMessage[] => link.of('ack').map(({ message }) => message);
 const writes = (link: FakeLink): string[] => link.of('put').map(({ message }) => message.messageId);
-const ackOf = (from: string, messageId: string): AckMessage => ({
-  ...{ type: 'ACK', from, timestampS: 1_795_215_340, messageId, to: 'self', key: 'k' },
-});
 
 describe('a write from a child', () => {
   it("is forwarded under this node's id and acknowledged as soon as it is stored", () => {
@@ -76,7 +73,7 @@ describe('a write from a child', () => {
     const [ours, foreign] = [bench.greet('child'), bench.greet('foreign', { foreign: true })];
     bench.cluster.members = [infoOf('a'), infoOf('b')];
     for (const link of [ours, foreign]) write(link, link === ours ? 'm1' : 'm2');
-    bench.cluster.proxied[0]?.onAck(ackOf('a', 'm1'));
+    bench.cluster.proxied[0]?.end('quorum', 'self a');
     const told = ours.sent.flatMap((frame) =>
       frame.type === 'view' ? [String(frame.replicas)] : frame.type === 'ack' ? ['ack'] : [],
     );
@@ -84,14 +81,14 @@ describe('a write from a child', () => {
     expect(foreign.of('view')).toEqual([]);
   });
 
-  it("has its member acks sent to the child's new socket, or dropped while there is none", () => {
+  it('is acknowledged only on the link that it came from, because the child resends it', () => {
     const old = bench.greet('child');
     write(old, 'm1');
     old.end();
-    bench.cluster.proxied[0]?.onAck(ackOf('a', 'm1'));
     const link = bench.greet('child');
-    bench.cluster.proxied[0]?.onAck(ackOf('b', 'm1'));
-    expect(acks(link).map(({ from }) => from)).toEqual(['b']);
+    write(link, 'm1');
+    for (const { end } of bench.cluster.proxied) end('quorum', 'self a');
+    expect(acks(link).map(({ from }) => from)).toEqual(['self', 'a']);
     expect(acks(old)).toHaveLength(1);
   });
 

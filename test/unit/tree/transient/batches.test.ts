@@ -19,9 +19,12 @@ async function write(count: number, bytes = 1000) {
   const writes = Array.from({ length: count }, () => {
     const put = stampedPut('child', serials++, bytes);
     const written = { messageId: put.messageId, outcome: undefined, remark: undefined };
-    void bench.transient
-      .write(put, { expiresAtMs: Number.POSITIVE_INFINITY }, (remark) => Object.assign(written, { remark }))
-      .then((outcome) => Object.assign(written, { outcome }));
+    bench.transient.write(
+      put,
+      { expiresAtMs: Number.POSITIVE_INFINITY },
+      (outcome, remark) => Object.assign(written, { outcome, remark }),
+      true,
+    );
     return written;
   });
   await bench.clock.run(0);
@@ -88,4 +91,41 @@ it('a parent that freezes during a large batch is left within a second, and an e
   a.link.deliverPong();
   await bench.clock.run(1000);
   expect([bench.parentId, b.got('put').length, b.got('puts')]).toEqual(['b', 110, []]);
+});
+
+const tell = (parent, outcome, { messageId }, remark) =>
+  parent.say({ type: 'outcome', outcome, messageIds: [messageId], remark });
+
+it.each([
+  ['quorum', 0],
+  ['pending', 1],
+  ['full', 0],
+])('the outcome %s answers the client, and leaves %i writes in the outbox', async (outcome, writes) => {
+  const [[written], remark] = [await write(1), { isOvertaken: true, clusterMs: 7 }];
+  tell(a, outcome, written, remark);
+  expect(written).toMatchObject({ outcome, remark });
+  expect([bench.transient.status.outbox.writes, bench.transient.leftBehind]).toEqual([writes, 0]);
+});
+
+it('a refusal is only pending if an earlier parent may have stored the write', async () => {
+  const [written] = await write(1);
+  b.protocol = PROTOCOL;
+  a.reach = 'refused';
+  a.link.end();
+  await bench.clock.run(300);
+  tell(b, 'full', written);
+  expect([written.outcome, bench.transient.leftBehind]).toEqual(['pending', 1]);
+});
+
+it('a write that was answered with 202 survives a later refusal', async () => {
+  const [written] = await write(1);
+  await bench.clock.run(5000);
+  tell(a, 'full', written);
+  expect([written.outcome, bench.transient.leftBehind]).toEqual(['pending', 1]);
+});
+
+it("a write that the parent holds isn't left behind, but its client keeps waiting", async () => {
+  const [written] = await write(1);
+  tell(a, 'held', written);
+  expect([written.outcome, bench.transient.leftBehind]).toEqual([undefined, 0]);
 });

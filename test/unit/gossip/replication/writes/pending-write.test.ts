@@ -27,7 +27,10 @@ async function writing({ others, voters, asked = others, isForwarded, isHeld, pr
   const quorums = new Quorums(peers, { replication: 3, ...options });
   const outcomes: boolean[] = [];
   const ids = isForwarded ? undefined : asked.split(' ');
-  const write = new PendingWrite({ peers, quorums }, ids, (reached) => void outcomes.push(reached), isHeld);
+  const write = new PendingWrite({ peers, quorums }, ids, (reached) => void outcomes.push(reached), {
+    isHeld: isHeld ?? true,
+    replication: 0,
+  });
   members.subscribe((event) => write.memberChanged(event));
   const steps = {
     ack: (id: string, parts: Partial<Witness> = {}) => {

@@ -12,11 +12,14 @@ import { holdAcks, putsIn } from '../../../../support/write-peers.js';
 const WRITE_TIMEOUT_MS = 5000;
 
 let bench: GossipBench;
-let acks: AckMessage[];
+/** The other members that the child has heard of, and the outcomes. */
+let acks: string[];
+let outcomes: string[];
 let ackFrom: ReturnType<typeof holdAcks>;
 
 async function open(protocol: number, limits: ConstructorParameters<typeof GossipBench>[0] = {}): Promise<void> {
   acks = [];
+  outcomes = [];
   bench = new GossipBench({ maxBytes: 10_000, writeTimeoutMs: WRITE_TIMEOUT_MS, ...limits });
   await bench.verify(infoOf('a', { incarnation: 1, protocol }), infoOf('b', { incarnation: 1, protocol }));
   bench.gossip.voterTable.set(listOf('self a b'));
@@ -26,7 +29,17 @@ async function open(protocol: number, limits: ConstructorParameters<typeof Gossi
 afterEach(() => bench.gossip.stop());
 
 const write = (put: PutMessage, enclave = 'default') =>
-  bench.gossip.proxyWriter.write(put, enclave, (ack) => void acks.push(ack));
+  bench.gossip.proxyWriter.write(put, {
+    enclave,
+    replication: 3,
+    takesRefusals: false,
+    ended: (_put, outcome, _remark, { holders }) => {
+      outcomes.push(outcome);
+      acks.push(...holders.filter((id) => id !== SELF.id));
+    },
+    held: () => undefined,
+    onLateCopies: () => (id) => acks.push(id),
+  });
 
 const ackOf = (from: string, messageId: string): AckMessage => ({
   type: 'ACK',
@@ -36,8 +49,6 @@ const ackOf = (from: string, messageId: string): AckMessage => ({
   key: 'k',
   to: SELF.id,
 });
-
-const authors = (): string[] => acks.map(({ from }) => from);
 
 /** Each write that was sent, with the fields of its batch. */
 const sentWrites = () =>
@@ -76,7 +87,7 @@ describe.each([PROTOCOL, 1])('ProxyWriter with peers of protocol %i', (protocol)
     expect(bench.store.get('k')?.expiresAtMs).toBe(nowMs + 565_000);
   });
 
-  it('passes on one ACK per member, never synchronously', async () => {
+  it('reports the quorum once, and each later copy once', async () => {
     bench.transport.onSend = (to, message) => {
       const outcome = answerOf(to, message);
       if (message.type !== 'PUTS') return outcome;
@@ -86,12 +97,11 @@ describe.each([PROTOCOL, 1])('ProxyWriter with peers of protocol %i', (protocol)
     write(putOf('child', 'm1'));
     expect(acks).toEqual([]);
     await sending();
-    expect(authors().sort()).toEqual(['a', 'b']);
     bench.gossip.receive(ackOf('a', 'm1'));
-    expect(acks).toHaveLength(2);
+    expect([outcomes, acks.length, new Set(acks).size]).toEqual([['quorum'], 2, 2]);
   });
 
-  it('holds back the ACKs until a majority of the voters has the write, because a child only counts them', async () => {
+  it('waits for a majority of the voters', async () => {
     await bench.verify(...[...'abcd'].map((id) => currentInfoOf(id, { incarnation: 2 })));
     const list = listOf('self a b c d');
     const voters = list.voters.map((voter) => (voter.id === SELF.id ? voter : { ...voter, instance: `${voter.id}2` }));
@@ -107,31 +117,29 @@ describe.each([PROTOCOL, 1])('ProxyWriter with peers of protocol %i', (protocol)
     await bench.clock.run(100);
     answers.get('a')?.();
     await bench.clock.run(0);
-    expect(authors()).toEqual([]);
+    expect(acks).toEqual([]);
     answers.get('b')?.();
     await bench.clock.run(0);
-    expect(authors()).toEqual(['a', 'b']);
+    expect(acks).toEqual(['a', 'b']);
   });
 
-  it('drops an ACK that arrives after the write timeout', async () => {
+  it('reports pending at the write timeout, and ignores a later ACK', async () => {
     write(putOf('child', 'm1'));
     await bench.clock.run(WRITE_TIMEOUT_MS - 1);
-    await ackFrom('a');
+    expect(outcomes).toEqual([]);
     await bench.clock.run(1);
     await ackFrom('b');
-    expect(authors()).toEqual(['a']);
+    expect([outcomes, acks]).toEqual([['pending'], []]);
   });
 
-  it('forwards a repeated write again without storing it, and passes its ACKs to the latest sender', async () => {
+  it('forwards a repeated write again without storing it, and confirms it', async () => {
     write(putOf('child', 'm1'));
     await sending();
     const [before, sent] = [bench.store.get('k'), sentWrites().length];
-    const later: string[] = [];
-    const again = bench.gossip.proxyWriter.write(putOf('child', 'm1'), 'default', ({ from }) => void later.push(from));
-    expect(again).toBe('repeated');
+    expect(write(putOf('child', 'm1'))).toBe('held');
     await sending();
     await ackFrom('a');
-    expect([acks, later]).toEqual([[], ['a']]);
+    expect(outcomes.at(-1)).toBe('quorum');
     expect(bench.store.get('k')).toEqual(before);
     expect(sentWrites()).toHaveLength(2 * sent);
   });
@@ -139,7 +147,7 @@ describe.each([PROTOCOL, 1])('ProxyWriter with peers of protocol %i', (protocol)
   it('keeps the version of a write that already arrived from a member', () => {
     bench.gossip.receive(putOf('a', 'm1'));
     const before = bench.store.get('k');
-    expect(write(putOf('child', 'm1'))).toBe('repeated');
+    expect(write(putOf('child', 'm1'))).toBe('held');
     expect(bench.store.get('k')).toEqual(before);
   });
 
@@ -155,7 +163,7 @@ describe.each([PROTOCOL, 1])('ProxyWriter with peers of protocol %i', (protocol)
     bench.store.observe({ stored: ({ key }) => stored.push(key), removed: () => undefined });
     bench.gossip.receive({ type: 'PUTS', ...base, puts: [put], wantsReply: true });
     const { writeId: _, ...fromChild } = put;
-    expect(write({ ...fromChild, from: 'child' })).toBe('repeated');
+    expect(write({ ...fromChild, from: 'child' })).toBe('held');
     expect(stored).toEqual(['k']);
   });
 
@@ -167,9 +175,9 @@ describe.each([PROTOCOL, 1])('ProxyWriter with peers of protocol %i', (protocol)
     expect(sentWrites().map(({ to }) => to.host)).toEqual(['a.test', 'b.test']);
     await ackFrom('a');
     // Without this node's copy, a majority of the voters takes both members.
-    expect(authors()).toEqual(protocol === 1 ? ['a'] : []);
+    expect(acks).toEqual([]);
     await ackFrom('b');
-    expect(authors()).toEqual(['a', 'b']);
+    expect(acks).toEqual(['a', 'b']);
     expect(write({ ...large, data: new Uint8Array(10) })).toBe('held');
   });
 
@@ -229,6 +237,6 @@ describe('ProxyWriter with ACKs that arrive in separate requests', () => {
     bench.gossip.older.receiveAck(ackOf('a', 'another write'));
     expect(acks).toEqual([]);
     bench.gossip.older.receiveAck(ackOf('a', 'm1'));
-    expect(authors()).toEqual(['a']);
+    expect(acks).toEqual(['a']);
   });
 });

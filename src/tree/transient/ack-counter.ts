@@ -1,0 +1,108 @@
+import { majorityOf } from '../../gossip/basics/majority.js';
+import { quorumSize } from '../../gossip/peers/quorum.js';
+import type { Self } from '../../gossip/peers/self.js';
+import { counters } from '../../gossip/ports/ports.js';
+import { OVERTAKEN } from '../../gossip/wire/remarks.js';
+import { type AckedWrite, MAX_WELCOME_MEMBERS, type ViewFrame, type WelcomeFrame } from '../frame.js';
+import type { TreePorts } from '../ports.js';
+import type { Outbox } from './outbox.js';
+import type { ParentInfo } from './parent.js';
+
+/** The adapter for parents that relay ACKs instead of reporting outcomes: older nodes, and releases up to 0.6.0. */
+export class AckCounter {
+  readonly #outbox: Outbox;
+  readonly #replication: number;
+  /** The members that have acknowledged each write in the outbox. */
+  readonly #acked = new Map<string, Set<string>>();
+  readonly #self: Self;
+  /**
+   * The nodes whose ACKs count, set only if the parent is an older node. These are the nodes in our enclave that the
+   * parent has reported, including the parent itself. Holds at most `MAX_WELCOME_MEMBERS` plus the parent.
+   */
+  #named: Set<string> | undefined;
+  /** The replica count that the parent last reported. Set only if the parent runs repram-node. */
+  #told: number | undefined;
+  readonly #counters;
+
+  constructor(ports: Pick<TreePorts, 'metrics'>, self: Self, outbox: Outbox, replication: number) {
+    this.#outbox = outbox;
+    this.#replication = replication;
+    outbox.onRemoved = (id) => this.#acked.delete(id);
+    this.#self = self;
+    this.#counters = counters(ports.metrics, {
+      repram_tree_acks_ignored_total: 'ACKs ignored because their sender does not count towards a quorum.',
+      repram_tree_members_uncounted_total:
+        'Nodes that an older parent reported beyond the limit, and that do not count towards a quorum.',
+    });
+  }
+
+  /** The number of substrates, which determines the quorum size. `undefined` until the parent reports it. */
+  get replicas(): number | undefined {
+    return this.#named?.size ?? this.#told;
+  }
+
+  attached(parent: ParentInfo, welcome: WelcomeFrame): void {
+    this.#told = undefined;
+    this.#named = undefined;
+    if (parent.isOurs) return;
+    // Count an older parent unless it reports another enclave. It stores its children's writes, and often reports no
+    // enclave at all.
+    const isOwn = parent.enclave === undefined || parent.enclave === this.#self.enclave;
+    this.#named = new Set(isOwn ? [parent.id] : []);
+    for (const info of welcome.topology) this.named(info);
+    this.#recount();
+  }
+
+  /** The parent's copies may be lost. If it is still alive, it acknowledges again through the next parent. */
+  detached({ id }: ParentInfo): void {
+    this.#told = undefined;
+    this.#named = undefined;
+    for (const acked of this.#acked.values()) acked.delete(id);
+    this.#outbox.forgetCopies((messageId) => !this.#acked.get(messageId)?.size);
+  }
+
+  viewed({ replicas }: ViewFrame): void {
+    if (replicas === this.#told) return;
+    this.#told = replicas;
+    this.#recount();
+  }
+
+  named({ id, enclave }: { readonly id: string; readonly enclave: string }): void {
+    if (this.#named === undefined || id === this.#self.id || enclave !== this.#self.enclave) return;
+    if (this.#named.size <= MAX_WELCOME_MEMBERS) this.#named.add(id);
+    else if (!this.#named.has(id)) this.#counters.repram_tree_members_uncounted_total.inc();
+  }
+
+  /**
+   * A repram-node parent forwards only ACKs that count, but an older parent forwards all of them.
+   *
+   * @param former set if the ACKs come from a previous parent
+   */
+  acked({ messageId, holders, remark }: AckedWrite, former?: ParentInfo): void {
+    for (const from of holders) {
+      const isTrusted = former === undefined || (former.isOurs && from !== former.id);
+      if (!isTrusted || from === this.#self.id || this.#named?.has(from) === false)
+        this.#counters.repram_tree_acks_ignored_total.inc();
+      else if (this.#outbox.copied(messageId, remark)) this.#add(messageId, from);
+    }
+  }
+
+  /** Keeps one ACK more than the largest quorum, because the parent's may be discarded. */
+  #add(messageId: string, from: string): void {
+    const acked = this.#acked.get(messageId) ?? new Set();
+    if (acked.size <= majorityOf(this.#replication)) acked.add(from);
+    this.#acked.set(messageId, acked);
+    if (this.#isQuorum(acked)) this.#outbox.ended(messageId, 'quorum');
+  }
+
+  /** If one early ACK is now a quorum, the voters that have left may have decided the key since that ACK. */
+  #recount(): void {
+    for (const [id, acked] of this.#acked)
+      if (this.#isQuorum(acked)) this.#outbox.ended(id, 'quorum', this.replicas === 1 ? OVERTAKEN : undefined);
+  }
+
+  #isQuorum({ size }: ReadonlySet<string>): boolean {
+    const { replicas = 0 } = this;
+    return replicas > 0 && size >= quorumSize(replicas, this.#replication);
+  }
+}

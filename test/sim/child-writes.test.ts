@@ -1,0 +1,57 @@
+import { describe, expect, test } from 'vitest';
+import { cluster } from './world/job-cluster.js';
+
+const VALUE = Buffer.alloc(10_000);
+const SMALL = { maxStorageBytes: 500_000 };
+const write = ({ core }, key, value = VALUE) => core.gossip.calls.write(key, value, 600);
+
+async function withChild(size, configOf, config = {}) {
+  const { site, nodes } = await cluster(size, configOf);
+  const child = site.start('child', size + 1, { seeds: [1], config: { inbound: 'false', ...config } });
+  await site.run(3);
+  expect(child.core.tree.transient.status.parent.id).toBe('n1');
+  return { site, nodes, child };
+}
+
+describe.each([1, 2, 3, 5])('%i full members', (size) => {
+  test("refuse a child's write like their own, and no node keeps it", async () => {
+    const { site, nodes, child } = await withChild(size, () => SMALL);
+    await site.result(write(child, 'small', Buffer.from('old')));
+    for (let at = 0; (await site.result(write(nodes[0], `k${at}`))) === 'quorum'; at++);
+    await site.run(1);
+    expect(await site.result(Promise.all([write(child, 'new'), write(child, 'small')]))).toEqual(['full', 'full']);
+    expect(await site.result(write(child, 'k0'))).toBe('quorum');
+    await site.run(30);
+    for (const { core } of [...nodes, child])
+      expect([core.store.get('new'), core.store.get('small').bytes.length]).toEqual([undefined, 3]);
+  });
+});
+
+test('a small parent passes writes on to members that have room', async () => {
+  const { site, nodes, child } = await withChild(3, (machine) => (machine === 1 ? SMALL : {}));
+  for (let at = 0; at < 60; at++) expect(await site.result(write(child, `k${at}`))).toBe('quorum');
+  expect([...nodes, child].map(({ core }) => core.store.get('k59') !== undefined)).toEqual([false, true, true, true]);
+});
+
+test("with --replication 1, a child still needs its parent's quorum", async () => {
+  const { site, nodes, child } = await withChild(3, undefined, { replication: 1 });
+  for (const node of nodes.slice(1)) site.world.kill(node);
+  expect(await site.result(write(child, 'k'))).toBe('pending');
+  expect([nodes[0], child].map(({ core }) => core.store.get('k')?.bytes.length)).toEqual([10_000, 10_000]);
+});
+
+test('a small parent uses its reserve if the quorum needs its copy', async () => {
+  const { site, nodes, child } = await withChild(3, (machine) => (machine === 1 ? SMALL : {}));
+  for (let at = 0; (await site.result(write(nodes[0], `k${at}`))) === 'quorum'; at++);
+  site.world.kill(nodes[2]);
+  expect(await site.result(write(child, 'before the eviction'))).toBe('quorum');
+  await site.run(20);
+  expect(await site.result(write(child, 'after it'))).toBe('quorum');
+});
+
+test('a small child stores every write of a burst that it has accepted', async () => {
+  const { site, child } = await withChild(3, undefined, SMALL);
+  const outcomes = await site.result(Promise.all(Array.from({ length: 100 }, (_, at) => write(child, `k${at}`))));
+  expect(outcomes).toEqual(outcomes.map((_, at) => (child.core.store.get(`k${at}`) ? 'quorum' : 'full')));
+  expect(new Set(outcomes).size).toBe(2);
+});
