@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
+import { ownedBytes } from '../../gossip/basics/entry.js';
 import { faultOf } from '../../gossip/basics/error.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
 import { counters, type Log, type Ports } from '../../gossip/ports/ports.js';
@@ -174,7 +175,7 @@ class WsLink implements ChildLink {
     this.#frameEnded();
     if (this.#ignoresMessages) return;
     if (isBinary !== (this.codec === 'cbor')) return this.#refuse(CLOSE.policy, 'wrong kind of message');
-    this.#notify(() => this.onMessage?.(isBinary ? data : data.toString(), arrivingMs));
+    this.#notify(() => this.onMessage?.(isBinary ? ownedBytes(data) : data.toString(), arrivingMs));
   }
 
   #frameEnded(): void {
