@@ -98,15 +98,18 @@ test.each([
   expect((await runScenario(scenario, 1)).violation?.invariant).toBe(expected);
 });
 
-test('a steady flow of plain writes does not wait for a distant one of five voters', async () => {
-  const { site, nodes } = await cluster(5);
-  const [far, ...near] = nodes;
-  for (const { machine } of near) setDistance(site.world, [far.machine, machine], 300);
-  await site.run(30);
-  const timeOf = async (node) => {
-    const startMs = node.clock.monotonicMs();
-    for (let at = 0; at < 100; at++) await node.core.gossip.calls.write(`${node.id}/${at}`, Buffer.of(1), 60);
-    return node.clock.monotonicMs() - startMs;
-  };
-  expect(Math.max(...(await site.result(Promise.all(near.map(timeOf)))))).toBeLessThan(1000);
-});
+test.each([{}, { replication: 3, isReplicationSet: true }])(
+  'a steady flow of plain writes does not wait for a distant one of five voters: %j',
+  async (config) => {
+    const { site, nodes } = await cluster(5, () => config);
+    const [far, ...near] = nodes;
+    for (const { machine } of near) setDistance(site.world, [far.machine, machine], 300);
+    await site.run(30);
+    const timeOf = async (node) => {
+      const startMs = node.clock.monotonicMs();
+      for (let at = 0; at < 100; at++) await node.core.gossip.calls.write(`${node.id}/${at}`, Buffer.of(1), 60);
+      return node.clock.monotonicMs() - startMs;
+    };
+    expect(Math.max(...(await site.result(Promise.all(near.map(timeOf)))))).toBeLessThan(1000);
+  },
+);

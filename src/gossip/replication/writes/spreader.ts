@@ -85,14 +85,17 @@ export class Spreader implements BatchListener {
     if (write.waiter !== undefined) this.#older.expectAcks(write.message, write.waiter);
     const least = writesNeedVoters && voters.list === undefined ? majorityOf(members.replicaCount()) : 0;
     const acks = Math.max(copies, least) - members.ownCopies;
-    if (!writesNeedVoters || voters.list === undefined) return this.#start([write], acks);
+    const writes = [write];
+    const isOneGroup = this.#place.otherGroups.length === 0;
+    if (voters.list === undefined || !(writesNeedVoters || isOneGroup)) return this.#start(writes, acks);
     const route = this.#routeFor(voters.list);
-    const wanted = Math.max(acks, route.votes);
-    if (this.#place.otherGroups.length === 0) {
-      this.#sendTo(route.members, [write], wanted, this.#quorums.replication - 1 - wanted);
-      return this.#older.send(route.members, [write]);
+    const wanted = writesNeedVoters ? Math.max(acks, route.votes) : acks;
+    if (isOneGroup) {
+      const order = writesNeedVoters ? route.members : route.nearest;
+      this.#sendTo(order, writes, wanted, this.#quorums.replication - 1 - wanted);
+      return this.#older.send(order, writes);
     }
-    this.#start([write], 0, this.#quorums.replication - 1 - wanted);
+    this.#start(writes, 0, this.#quorums.replication - 1 - wanted);
     // The relays may be volunteers, so the roots don't depend on them.
     const areRoots = members.roots.run(this.#peers.self.enclave);
     this.#askVotersFirst(write, areRoots ? Math.max(wanted, route.voters) : wanted, route);
@@ -192,18 +195,20 @@ export class Spreader implements BatchListener {
   }
 
   #routeFor(list: VoterList): Route {
-    const [{ self, members: table, latency }, nowMs] = [this.#peers, this.#ports.clock.monotonicMs()];
+    const { self, members: table, latency } = this.#peers;
+    const nowMs = this.#ports.clock.monotonicMs();
     const known = this.#route;
     if (known?.list === list && known.revision === table.revision && nowMs < known.untilMs) return known;
     const isVoter = ({ extension, isNonVoting }: Member): boolean =>
       extension !== undefined && !isNonVoting && isIn(list.voters, extension);
-    const { members } = this.#place;
-    const voters = members.filter(isVoter).sort((a, b) => latency.rankOf(a) - latency.rankOf(b));
+    const nearest = [...this.#place.members].sort((a, b) => latency.rankOf(a) - latency.rankOf(b));
+    const voters = nearest.filter(isVoter);
     this.#route = {
       list,
       revision: table.revision,
       untilMs: nowMs + ROUTE_MS,
-      members: [...voters, ...members.filter((member) => !isVoter(member))],
+      nearest,
+      members: [...voters, ...nearest.filter((member) => !isVoter(member))],
       voters: voters.length,
       votes: majorityOf(list.voters.length) - Number(isIn(list.voters, self)),
     };
@@ -336,13 +341,15 @@ export class Spreader implements BatchListener {
   }
 }
 
-/** The order in which members get a write that needs a majority of the voters. */
+/** The order in which members get a write. */
 interface Route {
   readonly list: VoterList;
   /** The member table's revision when the route was built. */
   readonly revision: number;
   readonly untilMs: number;
-  /** The voters, nearest first, and then the other members. */
+  /** All members, nearest first. */
+  readonly nearest: readonly Member[];
+  /** The same, with the voters in front. */
   readonly members: readonly Member[];
   /** How many of `members` are voters. */
   readonly voters: number;
