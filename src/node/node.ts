@@ -30,7 +30,7 @@ import { ownSocket } from './own-socket.js';
 import { ownUrl } from './own-url.js';
 import { createProvisioner } from './provisioner/create-provisioner.js';
 import { Router } from './routes/router.js';
-import { Collector } from './runtime/collector.js';
+import { Collector, collectLessOften } from './runtime/collector.js';
 import { createLog } from './runtime/log.js';
 import { type MemoryLimit, memoryLimit } from './runtime/memory-limit.js';
 import { planBudgets } from './runtime/memory-plan.js';
@@ -173,6 +173,8 @@ export interface Replaced {
   readonly detectsThaw?: boolean;
   /** Lets a node start its cluster at once, if no other node can be looking for it. */
   readonly isFixture?: boolean;
+  /** Whether the process runs nothing else, so that the node may tune its garbage collector. */
+  readonly ownsProcess?: boolean;
   /** Defaults to the memory limit of this process. */
   readonly memory?: MemoryLimit;
   /** How often the client tokens file is read. */
@@ -181,6 +183,7 @@ export interface Replaced {
 
 /** Starts a node with a resolved configuration. Not exported from the package. */
 export async function startNodeWith(config: NodeConfig, replaced: Replaced): Promise<RunningNode> {
+  if (replaced.ownsProcess) collectLessOften(memoryLimit(), config.maxStorageBytes);
   const inputs = await readInputs(config);
   const chosen = await chooseAddress(config, {
     seeds: () => firstSeeds(config, inputs, replaced.env ?? process.env),

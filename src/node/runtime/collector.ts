@@ -77,3 +77,21 @@ export class Collector {
     this.#lowestBytes = this.#memory.usedBytes();
   }
 }
+
+/** With less memory than this, a node leaves the pace of collections to V8. */
+const ROOMY_BYTES = 2 * 1024 ** 3;
+
+/**
+ * Lets the heap grow to four times its live size before the next full collection, which is the most that V8 would choose.
+ * Our heap is small because values live in buffers, but V8 counts new buffers as growth. So it would run a full
+ * collection after every few thousand writes, and free almost nothing.
+ *
+ * This affects the whole process, so embedded nodes don't call it.
+ */
+export function collectLessOften(
+  limit: MemoryLimit,
+  storageCap: number,
+  setFlag: (flag: string) => void = setFlagsFromString,
+): void {
+  if (limit.bytes >= ROOMY_BYTES && !isTight(limit, storageCap)) setFlag('--heap-growing-percent=300');
+}

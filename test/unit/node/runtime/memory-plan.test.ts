@@ -3,7 +3,13 @@ import { MAX_MESSAGE_BYTES, MAX_REPLICA_BYTES, MAX_VALUE_BYTES } from '../../../
 import { FULL_BUDGETS } from '../../../../src/gossip/ports/budgets.js';
 import { PendingValues } from '../../../../src/gossip/replication/writes/pending-values.js';
 import { BodyBudget, SMALL_BODY_BYTES } from '../../../../src/node/http/bodies.js';
-import { CHECK_MS, Collector, GROWTH_BYTES, processMemory } from '../../../../src/node/runtime/collector.js';
+import {
+  CHECK_MS,
+  Collector,
+  collectLessOften,
+  GROWTH_BYTES,
+  processMemory,
+} from '../../../../src/node/runtime/collector.js';
 import type { MemoryLimit } from '../../../../src/node/runtime/memory-limit.js';
 import {
   defaultStorageCap,
@@ -100,4 +106,14 @@ describe('collector', () => {
     processMemory.collect();
     expect(unused.deref()).toBeUndefined();
   });
+});
+
+test.each([
+  [8192, 1000, 1],
+  [1024, 100, 0],
+  [2048, 1900, 0],
+])('with %i MiB and a cap of %i MiB, a node sets %i flags of the collector', (limit, cap, count) => {
+  const flags = [];
+  collectLessOften({ bytes: limit * 2 ** 20, from: 'cgroup' }, cap * 2 ** 20, (flag) => flags.push(flag));
+  expect(flags).toHaveLength(count);
 });
