@@ -29,7 +29,7 @@ const PYTHON_CLIENT = [PYTHON, 'bench/clients/python-client.py'];
 const OURS: Subject = { label: 'repram-node', template: CLI };
 
 const JS_ROWS: readonly CallRow[] = [
-  { title: 'writes, 64 at a time', call: 'put', atOnce: 64, perSecond: 8000, target: '≥ 1.1× NATS' },
+  { title: 'writes, 64 at a time', call: 'put', atOnce: 64, perSecond: 8000, target: '≥ 1.2× NATS' },
   { title: 'writes, one at a time', call: 'put', atOnce: 1, perSecond: 1000, target: '≥ 0.9× NATS' },
   { title: 'reads, 64 at a time', call: 'get', atOnce: 64, perSecond: 15_000, target: '≥ 2× NATS' },
   { title: 'reads, one at a time', call: 'get', atOnce: 1, perSecond: 3000, target: '≥ 2× NATS' },

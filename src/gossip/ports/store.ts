@@ -47,15 +47,15 @@ export interface Store {
   /**
    * Applies a write unless a newer version is stored. The store may keep a reference to `entry.bytes`, so don't modify
    * them afterwards. A slice of a larger buffer is copied.
-   *
-   * @param isNew true if no other replica has the write yet. Some capacity is reserved for writes that other replicas
-   * have already accepted, and new writes can't use it.
    */
-  put(entry: Entry, isNew?: boolean): PutOutcome;
-  /** Whether `put` would take a new write of this size. If not, a rejected write is counted. */
+  put(entry: Entry): PutOutcome;
+  /**
+   * Whether there is room for a write that no other replica has yet. It can't use the capacity that is reserved for
+   * writes that other replicas have accepted. If there is no room, a rejected write is counted.
+   */
   hasRoomForNew(key: string, valueBytes: number): boolean;
   /**
-   * Whether a new write from this client address may be stored. It may not use the reserve that `put` describes, nor
+   * Whether a new write from this client address may be stored. It may not use the reserve (see `hasRoomForNew`), nor
    * more than the address's fair share. A write that doesn't make the store grow is always admitted.
    */
   admitsFrom(address: string, key: string, valueBytes: number): boolean;
@@ -96,7 +96,7 @@ export interface Store {
   readonly capacity: number;
   /** Counts heap that is used outside the store towards the storage cap. A negative number gives it back. */
   countBeside(bytes: number): void;
-  /** Whether `countBeside` would stay within the cap. If not, a rejected write is counted. `put` explains `isNew`. */
+  /** Whether `countBeside` would stay within the cap. If not, a rejected write is counted. See `hasRoomForNew`. */
   hasRoomBeside(bytes: number, isNew: boolean): boolean;
   readonly inventory: Inventory;
 }

@@ -160,7 +160,7 @@ export class MemoryStore implements Store {
    *
    * The store remembers the winning version until the losing write would have expired, whichever arrived first.
    */
-  put(entry: Entry, isNew = false): PutOutcome {
+  put(entry: Entry): PutOutcome {
     const nowMs = this.#clock.nowMs();
     const current = this.#current(entry.key, nowMs);
     this.#expiredVersions.allowFor(entry.ttlSeconds);
@@ -175,7 +175,7 @@ export class MemoryStore implements Store {
       if (current !== undefined) this.#remove(current);
       return this.#remember(ownedText(entry.key), entry, Math.max(formerEndMs, endOf(entry)), owner);
     }
-    if (!this.#makeRoom(entry, current, nowMs, isNew ? NEW_SHARE : 1)) {
+    if (!this.#makeRoom(entry, current, nowMs)) {
       this.#use.refuse();
       return 'full';
     }
@@ -387,11 +387,11 @@ export class MemoryStore implements Store {
   }
 
   /** Returns whether the entry fits if it replaces the one in `current`. Frees as many expired entries as necessary. */
-  #makeRoom(entry: Entry, current: number | undefined, nowMs: number, share: number): boolean {
+  #makeRoom(entry: Entry, current: number | undefined, nowMs: number): boolean {
     let { byteLength } = entry.bytes;
     if (isReservedKey(entry.key))
       for (const observer of this.#reservedObservers) byteLength += observer.bytesFor?.(entry) ?? 0;
-    return this.#freeFor(Buffer.byteLength(entry.key), byteLength, current, nowMs, share);
+    return this.#freeFor(Buffer.byteLength(entry.key), byteLength, current, nowMs, 1);
   }
 
   #freeFor(keyBytes: number, valueBytes: number, current: number | undefined, nowMs: number, share: number): boolean {

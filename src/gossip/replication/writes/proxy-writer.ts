@@ -179,7 +179,8 @@ export class ProxyWriter {
    * late. Returns a copy, because the caller sends `put` to its children with the original times.
    */
   #asOwn(put: PutMessage, enclave: string): PutMessage {
-    const [{ clock }, { sentMs, ageMs = 0 }] = [this.#parts, put];
+    const { clock } = this.#parts;
+    const { sentMs, ageMs = 0 } = put;
     const message = forwarded(put, this.#parts.peers.self.id, enclave);
     if (sentMs === undefined) return message;
     message.sentMs = clock.clusterMs();

@@ -96,7 +96,8 @@ export class Replicator {
       onSettled,
       terms,
     );
-    const [{ isReached }, { enclave }] = [waiter, terms];
+    const { isReached } = waiter;
+    const { enclave } = terms;
     if (enclave === undefined) for (const member of newcomers) repair.missed(member, message.key);
     if (isReached || !waiter.isPossible) {
       spreader.begin({ message });
@@ -120,7 +121,8 @@ export class Replicator {
     keep: (reached: boolean) => PutMessage,
     done: OnReplicated,
   ): boolean {
-    const [{ peers, quorums, spreader }, roots] = [this.#parts, this.#countingPeers];
+    const { peers, quorums, spreader } = this.#parts;
+    const roots = this.#countingPeers;
     if (peers.voters.isMixed || !peers.voters.hasVoters || roots.length < quorums.copiesFor(replication)) return false;
     this.#check(message, roots, replication, (outcome, acks) => {
       if (outcome !== 'full')
@@ -145,7 +147,8 @@ export class Replicator {
   }
 
   #check(message: PutMessage, members: readonly Member[], replication: number, done: OnReplicated): void {
-    const [{ clock, spreader }, ids] = [this.#parts, members.map(({ id }) => id)];
+    const { clock, spreader } = this.#parts;
+    const ids = members.map(({ id }) => id);
     const onSettled = (reached: boolean): void => {
       this.#pending.delete(deadline);
       done(check.isRefused ? 'full' : reached ? 'quorum' : 'pending', waiter);

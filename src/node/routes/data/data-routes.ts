@@ -162,7 +162,8 @@ export class DataRoutes {
   #headersOf(entry: Pick<Entry, 'createdMs' | 'ttlSeconds' | 'expiresAtMs'>, tag: string): string[] {
     const { clock } = this.#core;
     const created = isoTime(clock.wallAt(entry.createdMs));
-    const [ttl, remaining] = [String(entry.ttlSeconds), String(remainingSeconds(entry, clock.nowMs()))];
+    const ttl = String(entry.ttlSeconds);
+    const remaining = String(remainingSeconds(entry, clock.nowMs()));
     return ['ETag', tag, CREATED_AT_HEADER, created, ORIGINAL_TTL_HEADER, ttl, REMAINING_TTL_HEADER, remaining];
   }
 

@@ -133,14 +133,13 @@ describe('the storage cap', () => {
 
   it('reserves headroom for writes that other replicas have accepted', () => {
     open(100 * footprint(1, 0));
-    const fill = (from: string, isNew: boolean) => {
-      let count = 0;
-      while (store.put(make({ key: from + String.fromCharCode(count), text: '' }), isNew) === 'stored') count++;
-      return count;
-    };
-    expect([fill('', true), fill('', false)]).toEqual([95, 100]);
-    const again = (text: string) => store.put(make({ key: '\0', text, version: at(clock.nowMs(), 1) }), true);
-    expect([again(''), again('x')]).toEqual(['stored', 'full']);
+    let count = 0;
+    const key = () => String.fromCharCode(count);
+    for (; store.hasRoomForNew(key(), 0); count++) put({ key: key(), text: '' });
+    expect(count).toBe(95);
+    while (put({ key: key(), text: '' }) === 'stored') count++;
+    expect(count).toBe(100);
+    expect([store.hasRoomForNew('\0', 0), store.hasRoomForNew('\0', 1)]).toEqual([true, false]);
   });
 
   it('has a separate heap limit for keys, which applies even without a cap', () => {
