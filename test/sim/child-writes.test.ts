@@ -55,3 +55,18 @@ test('a small child stores every write of a burst that it has accepted', async (
   expect(outcomes).toEqual(outcomes.map((_, at) => (child.core.store.get(`k${at}`) ? 'quorum' : 'full')));
   expect(new Set(outcomes).size).toBe(2);
 });
+
+test("a child's writes stay out of the members' reserve if one full member doesn't answer", async () => {
+  const { site, nodes, child } = await withChild(3, () => SMALL);
+  for (let at = 0; (await site.result(write(nodes[0], `k${at}`))) === 'quorum'; at++);
+  site.world.kill(nodes[2]);
+  expect(await site.result(write(child, 'new'))).not.toBe('quorum');
+  expect(nodes.slice(0, 2).map(({ core }) => core.store.get('new'))).toEqual([undefined, undefined]);
+});
+
+test('overwrites that are under way take no room from new keys', async () => {
+  const { site, child } = await withChild(3, undefined, SMALL);
+  await site.result(write(child, 'k'));
+  const writes = [...Array.from({ length: 100 }, () => write(child, 'k')), write(child, 'new')];
+  expect(new Set(await site.result(Promise.all(writes)))).toEqual(new Set(['quorum']));
+});

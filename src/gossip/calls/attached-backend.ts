@@ -14,6 +14,7 @@ import {
   type Writer,
 } from '../replication/writes/writer.js';
 import type { ChangeOutcome, ConditionalChange } from '../wire/conditional-change.js';
+import type { PutMessage } from '../wire/message.js';
 import type { Backend } from './backend.js';
 
 const NO_PARENT = 'this node has no parent, or its parent cannot reach enough replicas';
@@ -46,7 +47,7 @@ export class AttachedBackend implements Backend {
     const { restamp } = clock;
     // Fair share charges an address only for stored values.
     const isDraft = this.parent.mayRefuse && !store.hasFairShare;
-    const reservedBytes = isDraft ? sizeOf(write.message) : 0;
+    const reservedBytes = isDraft ? this.#growthFor(write.message) : 0;
     store.countBeside(reservedBytes);
     if (!isDraft) this.#applier.apply(write.entry);
     const onEnd: OnUplinkWrite = (outcome, remark) => {
@@ -57,6 +58,11 @@ export class AttachedBackend implements Backend {
       done(outcome, entry, remark);
     };
     this.parent.write(write.message, write.entry, onEnd, isDraft);
+  }
+
+  #growthFor(put: PutMessage): number {
+    const stored = this.#ports.store.entry(put.key);
+    return stored === undefined ? sizeOf(put) : Math.max(0, put.data.byteLength - stored.bytes.byteLength);
   }
 
   /** The local copy wins if it is newer, because that write may not have reached the members yet. */

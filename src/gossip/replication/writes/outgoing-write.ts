@@ -9,8 +9,8 @@ export interface AckWaiter {
   readonly isWaiting: boolean;
   /** Whether ACKs are still of use after the write has ended. */
   readonly takesLateAcks?: boolean;
-  /** Called each time the write is queued for a member. */
-  queued?(): void;
+  /** Called with 1 when the write is queued for a member, and with -1 if that send is skipped. */
+  queued?(count: number): void;
   /** Called with each member's result. `isTaken` is true if the member accepted the write. */
   settled(member: Member, isTaken: boolean, remark?: Remark, witness?: Witness): void;
   /** Set by `OlderNodes` while it keeps this waiter. The waiter must call it when it no longer takes ACKs. */

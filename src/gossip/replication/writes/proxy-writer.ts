@@ -111,9 +111,11 @@ export class ProxyWriter {
   /** A child can't turn to another node as a client can, so a full parent refuses only if the other voters are full too. */
   #findRoom(message: PutMessage, source: WriteSource): ProxyOutcome {
     this.#count(message, 1);
-    this.#replicator.findRoom(message, (isRefused) => {
+    this.#replicator.findRoom(message, (room) => {
       this.#count(message, -1);
-      if (isRefused) return source.ended(message, 'full');
+      if (room === 'full') source.ended(message, 'full');
+      // Without an answer, the child keeps the write and sends it again.
+      if (room !== 'found') return;
       const { kept, outcome } = this.#storeLater(message, source);
       if (outcome !== 'dropped') this.#send(kept, source, outcome === 'held', true);
     });
@@ -145,14 +147,15 @@ export class ProxyWriter {
     const terms = { isHeld, replication: source.replication, enclave: isOurs ? undefined : source.enclave, onLateCopy };
     const { clock } = this.#parts;
     const lastMs = clock.monotonicMs() + this.#timeoutMs - ALONE_MS;
-    const send = (remark?: Remark): void => {
+    const send = (remark?: Remark, isRepeat = false): void => {
       const report = this.#reporter(message, source, isHeld, remark);
-      this.#replicator.send(message, terms, (outcome, acks) => {
+      const done: OnReplicated = (outcome, acks) => {
         const isAlone = outcome === 'pending' && isHeld && this.#replicator.isAlone;
         if (!isAlone || this.#isOverfull || clock.monotonicMs() >= lastMs) return report(outcome, acks);
         // This node may soon be the only voter. The voters that have left may have decided the key meanwhile.
-        clock.setTimer(ALONE_MS, () => send(bothRemarks(OVERTAKEN, bothRemarks(remark, acks.remark))));
-      });
+        clock.setTimer(ALONE_MS, () => send(bothRemarks(OVERTAKEN, bothRemarks(remark, acks.remark)), true));
+      };
+      this.#replicator.send(message, terms, done, isRepeat);
     };
     this.#count(message, 1);
     const arrival = this.#isOverfull ? undefined : this.#parts.formation.arrival(this.#timeoutMs);

@@ -11,6 +11,7 @@ import type { Repair } from '../repair/repair.js';
 import type { OutgoingWrite } from './outgoing-write.js';
 import { PendingWrite, type WriteContext, type WriteTerms } from './pending-write.js';
 import { RoomCheck } from './room-check.js';
+import { type OnRoom, RoomSearch } from './room-search.js';
 import type { Spreader } from './spreader.js';
 
 /**
@@ -82,8 +83,12 @@ export class Replicator {
     this.#pending.oldest?.waiter.settle(false);
   }
 
-  /** Sends a write to its whole enclave. */
-  send(message: PutMessage, terms: WriteTerms, done: OnReplicated): void {
+  /**
+   * Sends a write to its whole enclave.
+   *
+   * @param isRepeat true if an earlier call has sent it to the members whose copies don't count
+   */
+  send(message: PutMessage, terms: WriteTerms, done: OnReplicated, isRepeat = false): void {
     const { repair, spreader, older, formation } = this.#parts;
     const { copies, newcomers } = this.#enclave;
     const onSettled = (reached: boolean): void => {
@@ -100,7 +105,7 @@ export class Replicator {
     const { enclave } = terms;
     if (enclave === undefined) for (const member of newcomers) repair.missed(member, message.key);
     if (isReached || !waiter.isPossible) {
-      spreader.begin({ message });
+      if (!isRepeat || !this.isAlone) spreader.begin({ message });
       return done(isReached && formation.mayBeAlone ? 'quorum' : 'pending', waiter);
     }
     const write = { message, waiter };
@@ -132,13 +137,15 @@ export class Replicator {
     return true;
   }
 
-  /** Offers a write that doesn't fit here to the other voters. Unless they are all full, the caller must then `send` it. */
-  findRoom(message: PutMessage, done: (isRefused: boolean) => void): void {
+  /** Offers a write that doesn't fit here to the other voters. If one has room, the caller must then `send` it. */
+  findRoom(message: PutMessage, done: OnRoom): void {
     const { list, isMixed } = this.#parts.peers.voters;
     const voters = this.#countingPeers.filter(({ id }) => list?.voters.some((voter) => voter.id === id) ?? true);
     // An older node keeps no reserve, so there is nothing to ask.
-    if (isMixed || voters.length === 0) return done(this.isAlone);
-    this.#check({ ...message, isNew: true }, voters, 0, (outcome) => done(outcome === 'full'));
+    if (isMixed || voters.length === 0) return done(this.isAlone ? 'full' : 'found');
+    const waiter = new RoomSearch(done);
+    const asked = voters.map(({ id }) => id);
+    this.#parts.spreader.sendNow({ message: { ...message, isNew: true }, waiter, asked }, voters);
   }
 
   get #countingPeers(): readonly Member[] {

@@ -53,8 +53,8 @@ export class RoomCheck implements AckWaiter {
     return this.#open === 0 && !this.#mayBeStored;
   }
 
-  queued(): void {
-    this.#open++;
+  queued(count: number): void {
+    this.#open += count;
   }
 
   settled(member: Member, isTaken: boolean, remark?: Remark, witness?: Witness): void {
@@ -62,8 +62,6 @@ export class RoomCheck implements AckWaiter {
     const isFull = !isTaken && witness !== undefined;
     this.#open--;
     this.#mayBeStored ||= !isFull;
-    // The caller sends such a write to the others itself.
-    if (isTaken && this.write.message.isNew) return this.#pending.settle(false);
     if (isTaken) this.#holder ??= member;
     if (isFull) this.#full.push(member);
     else this.#pending.settled(member, isTaken, remark, witness);

@@ -132,7 +132,7 @@ export class WriteBatcher {
   }
 
   #gather(line: SendQueue, member: Member, part: Part | undefined, write: OutgoingWrite): void {
-    write.waiter?.queued?.();
+    write.waiter?.queued?.(1);
     const bytes = sizeOf(write.message);
     const { gathered } = line;
     if (gathered !== undefined && gathered.bytes + bytes <= MAX_BATCH_BYTES) {
@@ -205,7 +205,7 @@ export class WriteBatcher {
     if (large === undefined) return void this.#send(batch);
     large.underWay ??= new Set();
     const { underWay } = large;
-    if (underWay.has(member.id)) return;
+    if (underWay.has(member.id)) return large.waiter?.queued?.(-1);
     underWay.add(member.id);
     void this.#send(batch, () => underWay.delete(member.id));
   }

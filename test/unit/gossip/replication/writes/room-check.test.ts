@@ -14,7 +14,7 @@ it.each([
     'a',
     'b',
   ]);
-  for (let sends = 0; sends < 3; sends++) check.write.waiter.queued();
+  for (let sends = 0; sends < 3; sends++) check.write.waiter.queued(1);
   for (const id of ['a', 'b']) check.settled({ id }, false, undefined, {});
   expect([check.isRefused, check.isWaiting]).toEqual([false, true]);
   check.settled({ id: 'a' }, isTaken, undefined, {});
