@@ -16,8 +16,8 @@ export const UNEQUAL: readonly Mutation[] = [
     caughtBy: INVARIANTS.replicas,
     scenario: 'mixed',
     seed: 11,
-    plant: method(MemoryStore, 'put', (store, put, entry, isNew) =>
-      store.held.bytes > store.maxBytes / 2 ? 'full' : put(entry, isNew),
+    plant: method(MemoryStore, 'put', (store, put, entry) =>
+      store.held.bytes > store.maxBytes / 2 ? 'full' : put(entry),
     ),
   },
   {

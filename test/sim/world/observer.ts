@@ -218,8 +218,8 @@ function resultText(result: ExchangeResult): string {
 export function watchNode(node: SimNode, observer: WorldObserver): void {
   const { store, gossip } = node.core;
   const put = store.put.bind(store);
-  store.put = (entry, isNew) => {
-    const outcome = put(entry, isNew);
+  store.put = (entry) => {
+    const outcome = put(entry);
     observer.stored?.(node, entry, outcome);
     return outcome;
   };
