@@ -61,6 +61,8 @@ const SINCE = {
   linkBatches: 15,
   /** Tells its children the outcome of each write, or reads that from its parent, instead of single ACKs. */
   writeOutcomes: 16,
+  /** Helps to lower the list's TTL limit to less than twice the longest hold. */
+  fineLimits: 16,
 } as const;
 
 export type Feature = keyof typeof SINCE;

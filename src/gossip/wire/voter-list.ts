@@ -197,9 +197,11 @@ export function votersFor(available: number, isMixed: boolean): number {
 
 /**
  * The possible values for a list's maximum TTL, in seconds. If new voters can't learn the past decisions, conditional
- * writes are unavailable for at most that TTL.
+ * writes are unavailable for at most that TTL. Each step is at most twice the one before.
  */
-const STEPS_S: readonly number[] = [60, 600, 3600, 86_400];
+const STEPS_S: readonly number[] = [60, 120, 180, 300, 600, 1200, 1800, 3600, 7200, 14_400, 28_800, 43_200, 86_400];
+/** Releases up to 0.6.0 accept any limit, but choose only these. */
+export const COARSE_STEPS_S: readonly number[] = [60, 600, 3600, 86_400];
 export const FIRST_LONGEST_S = 60;
 
 export function leaseLimitOf({ longestSeconds, leaseSeconds = longestSeconds }: VoterList): number {
@@ -212,6 +214,6 @@ export function holdLimitOf(list: VoterList, key: string): number {
 }
 
 /** Returns the smallest limit that allows this TTL. */
-export function longestFor(seconds: number): number {
-  return STEPS_S.find((step) => step >= seconds) ?? seconds;
+export function longestFor(seconds: number, steps: readonly number[] = STEPS_S): number {
+  return steps.find((step) => step >= seconds) ?? seconds;
 }

@@ -6,7 +6,7 @@ import { jobBatches, jobs, outcomes } from './jobs.js';
 import { addressChecks, digests, membership } from './membership.js';
 import { shortfalls } from './shortfalls.js';
 import { deadlines, lines, linkBatches, outcomesOfChildren, writeOutcomes } from './transients.js';
-import { authority, listsOfVoters, lowerLimits, rootVoters, scopes } from './voter-lists.js';
+import { authority, fineLimits, listsOfVoters, lowerLimits, rootVoters, scopes } from './voter-lists.js';
 import { blockedData, blockedKeys, holds, idleData, offers, receipts } from './votes.js';
 import { batches, listSizes, listsInWrites, remarks, replicaRequests } from './writes.js';
 
@@ -41,6 +41,7 @@ const TABLE: Record<Feature, { readonly since: number; readonly cases: readonly 
   receipts: { since: 15, cases: receipts },
   linkBatches: { since: 15, cases: linkBatches },
   writeOutcomes: { since: 16, cases: writeOutcomes },
+  fineLimits: { since: 16, cases: fineLimits },
 };
 
 test('every feature has a case', () => {

@@ -70,6 +70,26 @@ export const lowerLimits: Case[] = [
   },
 ];
 
+export const fineLimits: Case[] = [
+  {
+    name: 'lowers the TTL limit to the step of the claim that is left',
+    async observeIn(cluster, key) {
+      const keys = [key, `${key}-short`];
+      await cluster.claim('n1', keys[0], 3600);
+      await cluster.claim('n1', keys[1], 100);
+      const limits = [];
+      for (const released of keys) {
+        await cluster.result(cluster.nodes.n1.change({ key: released, condition: {} }));
+        await cluster.run(25);
+        limits.push(cluster.list.longestSeconds);
+      }
+      return limits;
+    },
+    unused: [600, 60],
+    used: [120, 60],
+  },
+];
+
 /** `n1`, `n2` and `peer` are the roots. */
 async function openNetwork(version: number, volunteerVersion?: number): Promise<Cluster> {
   const cluster = new Cluster({ config: { network: 'public', omegaDomain: DOMAIN, omegaPublicKeys: [PUBLIC_KEY] } });

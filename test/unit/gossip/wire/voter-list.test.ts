@@ -36,7 +36,12 @@ test.each([
 });
 
 test('the TTL limit rounds up to the next step, and equals the TTL above a day', () => {
-  expect([1, 60, 61, 601, 3601, 86_401].map(longestFor)).toEqual([60, 60, 600, 3600, 86_400, 86_401]);
+  expect([1, 60, 61, 601, 3601, 86_401].map((ttl) => longestFor(ttl))).toEqual([60, 60, 120, 1200, 7200, 86_401]);
+});
+
+test('the TTL limit is less than twice the TTL, or a minute', () => {
+  const ttls = Array.from({ length: 100_000 }, (_, at) => at + 31);
+  expect(ttls.filter((ttl) => longestFor(ttl) < ttl || longestFor(ttl) >= 2 * ttl)).toEqual([]);
 });
 
 test('a restarted node is a different voter', () => {
