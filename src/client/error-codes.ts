@@ -30,6 +30,7 @@ const TABLE = {
   result_too_large: { status: 413, happened: 'partly', repeat: 'no' },
   not_a_number: { status: 422, happened: 'no', repeat: 'no' },
   out_of_range: { status: 422, happened: 'no', repeat: 'no' },
+  request_id_reused: { status: 422, happened: 'no', repeat: 'no' },
   wrong_protocol: { status: 426, happened: 'no', repeat: 'no' },
   rate_limited: { status: 429, happened: 'no', repeat: 'yes' },
   internal_error: { status: 500, happened: 'maybe', repeat: 'yes' },

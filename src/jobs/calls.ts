@@ -101,6 +101,8 @@ const CALLS = {
     maxAttempts: between(1, MAX_ATTEMPTS),
     resultSeconds: optional(isSeconds),
     limitSeconds: optional(isSeconds),
+    /** Set if even a finished task keeps its id, for as long as it has a receipt. Earlier releases ignore it. */
+    isOnce: optional(isFlag),
   },
   take: { ...TIMED, queue: isQueueName, leaseId: isRandomId, leaseSeconds: isSeconds },
   renew: { ...LEASED, leaseSeconds: isSeconds },
@@ -120,8 +122,11 @@ const CALLS = {
   aside: { queue: isQueueName, cursor: optional(isCursor) },
 };
 
-/** What became of one increment. `value` is the counter after it. */
-const COUNT = { value: isInteger, refusal: optional(between(1, 4)) };
+/**
+ * What became of one increment. `value` is the counter after it. `isReused` means that a different request has used its
+ * id. It comes with `unsure`, because release 0.6.0 rejects a higher code.
+ */
+const COUNT = { value: isInteger, refusal: optional(between(1, 4)), isReused: optional(isFlag) };
 /** `unsure` answers a repeat whose receipt may be lost. An earlier release reads a code above 2 as an unknown outcome. */
 export const REFUSALS = { limit: 1, range: 2, notANumber: 3, unsure: 4 } as const;
 

@@ -38,6 +38,7 @@ ERROR_CODES: Mapping[str, ErrorRule] = {
     "result_too_large": ErrorRule(413, happened="partly", repeat="no"),
     "not_a_number": ErrorRule(422, happened="no", repeat="no"),
     "out_of_range": ErrorRule(422, happened="no", repeat="no"),
+    "request_id_reused": ErrorRule(422, happened="no", repeat="no"),
     "wrong_protocol": ErrorRule(426, happened="no", repeat="no"),
     "rate_limited": ErrorRule(429, happened="no", repeat="yes"),
     "internal_error": ErrorRule(500, happened="maybe", repeat="yes"),

@@ -19,3 +19,13 @@ export function hashOfText(text: string): number {
   for (const byte of Buffer.from(text)) hash = Math.imul(hash ^ byte, PRIME);
   return fmix32(hash);
 }
+
+/** Like `hashOfText`, but quick enough for large values. This hash is part of the protocol too. */
+export function hashOfBytes(bytes: Uint8Array, seed: number): number {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  let hash = fmix32(seed ^ bytes.length);
+  let at = 0;
+  for (; at + 4 <= bytes.length; at += 4) hash = fmix32(hash ^ view.getInt32(at, true));
+  for (; at < bytes.length; at++) hash = fmix32(hash ^ view.getUint8(at));
+  return hash;
+}

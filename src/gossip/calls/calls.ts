@@ -75,7 +75,7 @@ export class Calls {
       name: 'repram_conditional_writes_total',
       help: 'Conditional writes and deletes by clients, by outcome.',
       label: 'outcome',
-      values: ['written', 'deleted', 'absent', 'unmet', 'undecided', 'unknown', 'full', 'overloaded', 'late'],
+      values: ['written', 'deleted', 'absent', 'unmet', 'undecided', 'unknown', 'full', 'overloaded', 'late', 'reused'],
     });
     metrics.gauge('repram_quorum_reads_pending', 'Quorum reads in progress.', () => this.#reads);
   }

@@ -1,4 +1,5 @@
 import type { Entry } from '../basics/entry.js';
+import { hashOfBytes, hashOfText } from '../basics/hash.js';
 import { isReservedKey } from '../basics/reserved-keys.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 import { budgetsOf } from '../ports/budgets.js';
@@ -203,11 +204,12 @@ export class ConditionalWriter {
     const seemsMet = isMet(held);
     const next =
       value && condition.isData ? { bytes: value.bytes, ttlSeconds: value.ttlSeconds, holdSeconds: 0 } : value;
+    const hash = requestId ? hashOfChange(condition, value) : 0;
     const proposal: Proposal = {
       plan: (present, _wasUsed, _heldMs, receipts) =>
-        !(requestId && receipts?.changeOf(requestId)) && isMet(present) ? (next ?? 'nothing') : 'keep',
+        !(requestId && receipts?.mayHave(requestId)) && isMet(present) ? (next ?? 'nothing') : 'keep',
       sign: (receipts, { version, ttlSeconds }, former) =>
-        requestId && receipts.addChange(requestId, { version, ttlSeconds, isNew: former === undefined }),
+        requestId && receipts.addChange(requestId, hash, { version, ttlSeconds, isNew: former === undefined }),
       requestId,
       isRepeat: isRepeat(requestId),
       holdSeconds: next?.holdSeconds,
@@ -217,7 +219,7 @@ export class ConditionalWriter {
       untilMs,
     };
     const verdict = await this.#vote(key, proposal, !seemsMet && held !== undefined);
-    const receipt = requestId && verdict.kind === 'kept' ? verdict.receipts.changeOf(requestId) : undefined;
+    const receipt = requestId && verdict.kind === 'kept' ? verdict.receipts.changeOf(requestId, hash) : undefined;
     if (verdict.kind === 'kept' && receipt !== undefined) return this.#repeated(key, value, receipt, verdict.present);
     return this.#outcomeOf(key, verdict, value === undefined && isEmpty(condition));
   }
@@ -226,11 +228,11 @@ export class ConditionalWriter {
   #repeated(
     key: string,
     value: NewValue | undefined,
-    receipt: ChangeReceipt | 'unsure',
+    receipt: ChangeReceipt | 'unsure' | 'reused',
     present: Present,
   ): ChangeOutcome {
-    // A caller that uses one id for a write and a delete gets no result of the wrong kind.
-    if (receipt === 'unsure' || isDeletion(receipt.version) !== (value === undefined)) return { kind: 'unknown' };
+    if (receipt === 'unsure') return { kind: 'unknown' };
+    if (receipt === 'reused' || isDeletion(receipt.version) !== (value === undefined)) return { kind: 'reused' };
     const [{ clock }, { version, ttlSeconds, isNew }] = [this.#ports, receipt];
     const isCurrent = present !== undefined && compareVersions(present.version, version) === 0;
     const createdMs = isCurrent ? present.createdMs : clock.nowMs() - Math.max(0, clock.sinceMs(version.ms));
@@ -328,6 +330,12 @@ export class ConditionalWriter {
   }
 }
 
+/** Leaves out the TTL, because two nodes may grant different TTLs for the same request. */
+function hashOfChange({ ifMatch = '', ifNoneMatch = '' }: Condition, value: NewValue | undefined): number {
+  const hash = hashOfText(`${ifMatch}\n${ifNoneMatch}`);
+  return value === undefined ? hash : hashOfBytes(value.bytes, hash);
+}
+
 /** Whether the voters decided the key's newest state. They may have decided any deletion, and keep no register for it. */
 function isDecision({ decided, newest }: Omit<KeyState, 'isAgreed'>): boolean {
   return newest !== undefined && (decided === newest || isDeletion(newest.version));
@@ -348,7 +356,7 @@ function failsAfter(earlier: ProposalResult, { plan, readsValue }: Proposal): bo
 function canShareVerdict(earlier: Turn, proposal: Proposal, arrival: number): boolean {
   if (needsVote(earlier.proposal) || needsVote(proposal) || earlier.verdict.kind !== 'kept') return false;
   const { requestId } = proposal;
-  return arrival <= earlier.lastArrivalAtStart && !(requestId && earlier.verdict.receipts.changeOf(requestId));
+  return arrival <= earlier.lastArrivalAtStart && !(requestId && earlier.verdict.receipts.mayHave(requestId));
 }
 
 function lostText(waitMs: number): string {

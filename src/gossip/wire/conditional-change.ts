@@ -62,6 +62,7 @@ export interface PresentValue extends Pick<Entry, 'createdMs' | 'ttlSeconds' | '
  * - `full`: there is no room for the value. Nothing has changed.
  * - `overloaded`: too many writes are pending. Nothing has changed.
  * - `late`: the deadline has passed. Nothing has changed.
+ * - `reused`: a different request has used the request id. Nothing has changed.
  *
  * With `isReplay`, an earlier attempt has made the change. `entry` then has this attempt's bytes, so nobody may store it.
  */
@@ -70,4 +71,4 @@ export type ChangeOutcome =
   | { readonly kind: 'unmet'; readonly present?: PresentValue | undefined }
   | { readonly kind: 'undecided'; readonly why: string; readonly blockedMs?: number | undefined }
   | { readonly kind: 'deleted'; readonly entry: Entry; readonly isReplay?: true }
-  | { readonly kind: 'absent' | 'unknown' | 'full' | 'overloaded' | 'late' };
+  | { readonly kind: 'absent' | 'unknown' | 'full' | 'overloaded' | 'late' | 'reused' };

@@ -111,7 +111,9 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       }),
     }),
     reply: ({ outcome }) => ({
-      kind: outcome.kind,
+      // Release 0.6.0 doesn't know `reused`.
+      kind: outcome.kind === 'reused' ? 'unknown' : outcome.kind,
+      reused: outcome.kind === 'reused' || undefined,
       entries: 'entry' in outcome ? [entryFields(outcome.entry)] : undefined,
       new: outcome.kind === 'written' ? outcome.isNew : undefined,
       again: 'entry' in outcome ? outcome.isReplay : undefined,
@@ -308,7 +310,7 @@ function mark(steps: readonly VoteStep[], flag: StepFlag, positions: readonly nu
 
 function readOutcome(kind: unknown, fields: FieldReader): ChangeOutcome | undefined {
   const plain = PLAIN_OUTCOMES.find((each) => each === kind);
-  if (plain !== undefined) return { kind: plain };
+  if (plain !== undefined) return { kind: fields.flag('reused') ? 'reused' : plain };
   if (kind === 'undecided')
     return { kind, why: fields.parsed('why', readText) ?? '', ...present({ blockedMs: readWait(fields) }) };
   if (kind === 'unmet') return { kind, present: fields.optional('present', readPresent) };

@@ -43,6 +43,11 @@ function countAfter(value: number | undefined, step: Increment): Count {
   return Number.isSafeInteger(next) ? { value: next, refusal: undefined } : { value, refusal: REFUSALS.range };
 }
 
+function repeatedCount(receipt: number | 'unsure' | 'reused'): Count {
+  if (typeof receipt === 'number') return { value: receipt, refusal: undefined };
+  return { value: 0, refusal: REFUSALS.unsure, ...(receipt === 'reused' && { isReused: true }) };
+}
+
 /** Applies the increments in order, and adds their receipts. One that has a receipt already gets its first result. */
 function tallyOf(
   present: Entry | undefined,
@@ -54,15 +59,14 @@ function tallyOf(
   let first: Increment | undefined;
   const counts = steps.map((step, at): Count => {
     const id = ids[at];
-    const earlier = id && receipts?.countOf(id);
-    if (earlier === 'unsure') return { value: 0, refusal: REFUSALS.unsure };
-    if (earlier !== undefined) return { value: earlier, refusal: undefined };
+    const earlier = id && receipts?.countOf(id, step.by, step.limit);
+    if (earlier !== undefined) return repeatedCount(earlier);
     const count = countAfter(value, step);
     if (count.refusal !== undefined) return count;
     value = count.value;
     // Adding 0 only looks at a counter, so it neither creates one nor chooses its TTL.
     if (present !== undefined || step.by !== 0) first ??= step;
-    if (id) receipts?.addCount(id, value, step.by);
+    if (id) receipts?.addCount(id, value, step.by, step.limit);
     return count;
   });
   if (first === undefined) return { counts, plan: 'keep' };

@@ -80,6 +80,7 @@ export class Queues {
     const plan: Update['plan'] = (present, wasUsed, heldMs) => {
       // Only this call can have used a generated id. Its task may be done by now, and must not be added again.
       if (id === requestId ? wasUsed : remembers(present, requestId)) return 'keep';
+      if (call.isOnce && present !== undefined) return 'keep';
       const [former, nowMs] = [decodeTask(present), this.#clock.nowMs()];
       if (former !== undefined && stateOf(former, nowMs) !== 'expired') return 'keep';
       return this.#keys.encode(newTask(call, order, addsIn(present), nowMs), nowMs, id === requestId ? 0 : heldMs);

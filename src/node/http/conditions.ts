@@ -28,6 +28,9 @@ export function refusedChange(code: RefusalCode, text: string): ChangeAnswer {
   return { status: statusOfCode(code), code, text: Buffer.from(text) };
 }
 
+export const REUSED_TEXT =
+  'Nothing was changed: a different request has used this request id. Use a new id for each call';
+
 export const OVER_SHARE_TEXT = 'Node storage capacity exceeded: this address has used its share';
 
 /** The texts for 201, 202 and 507 are part of wire v1 and must not change. */
@@ -55,6 +58,8 @@ export function answerToChange(outcome: WriteOutcome | ChangeOutcome): ChangeAns
         ...refusedChange(undecidedCode(outcome), `Nothing was changed: ${outcome.why}`),
         retryAfter: retryAfterOf(outcome),
       };
+    case 'reused':
+      return refusedChange('request_id_reused', REUSED_TEXT);
     case 'unknown':
       return refusedChange('outcome_unknown', UNKNOWN);
     case 'full':

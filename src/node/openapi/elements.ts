@@ -11,6 +11,7 @@ import {
 } from '../../client/http-api.js';
 import { REQUEST_ID_FORM } from '../http/attempts.js';
 import { DEADLINE_FORM } from '../http/deadlines.js';
+import { IDEMPOTENCY_KEY_HEADER } from '../routes/calls/repeats.js';
 import { type Json, refTo } from './json.js';
 import type { SchemaName } from './schemas.js';
 
@@ -146,8 +147,13 @@ export const DEADLINE: Json = optional(
   `${DEADLINE_FORM}. Outside this span, the node returns 408. Wait for its end before you repeat an unanswered call.`,
 );
 
-export const REQUEST_ID: Json = optional(
-  'header',
-  REQUEST_ID_HEADER,
-  `Makes a conditional write, a delete or an increment safe to repeat for 10 s. Must be ${REQUEST_ID_FORM}.`,
-);
+export const REQUEST_IDS: readonly Json[] = [
+  optional(
+    'header',
+    REQUEST_ID_HEADER,
+    `Makes the call safe to repeat for 10 s, unless it is a plain write. Must be ${REQUEST_ID_FORM}.`,
+  ),
+  optional('header', IDEMPOTENCY_KEY_HEADER, 'Alternative to the request id header. It may hold any text.'),
+];
+
+export const REUSED_ID: ApiResponse = text('A different request has used the request id. Nothing was changed.');

@@ -2,7 +2,18 @@ import { TTL_HEADER } from '../../client/http-api.js';
 import { MAX_ERROR_BYTES, MAX_TASK_BYTES } from '../../jobs/calls.js';
 import { JOB_CALLS, type JobRoute } from '../routes/calls/job-calls.js';
 import { PARAMETERS, type ParameterName } from '../routes/calls/job-parameters.js';
-import { type ApiOperation, DEADLINE, json, optional, type Paths, REQUEST_ID, text, withHeaders } from './elements.js';
+import { REPEATS } from '../routes/calls/repeats.js';
+import {
+  type ApiOperation,
+  DEADLINE,
+  json,
+  optional,
+  type Paths,
+  REQUEST_IDS,
+  REUSED_ID,
+  text,
+  withHeaders,
+} from './elements.js';
 import type { Json } from './json.js';
 
 const LOST = text('The lease has ended, the time limit has passed or the task was cancelled. Nothing was changed.');
@@ -19,7 +30,9 @@ const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
         ...json('The call would have passed the limit. Nothing was changed.', 'Count'),
         ...withHeaders(['Retry-After']),
       },
-      422: text('The value is not a whole number, or the result would be beyond 2^53.'),
+      422: text(
+        'The value is not a whole number, the result would be beyond 2^53, or a different request has used the id.',
+      ),
       504: text('The call may have counted.'),
     },
   },
@@ -37,6 +50,7 @@ const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
       200: json('The queue still has a task with this id. Nothing was added.', 'QueueAdded'),
       201: json('A majority of the voters has the task.', 'QueueAdded'),
       413: text(`The task is larger than ${MAX_TASK_BYTES} bytes.`),
+      422: REUSED_ID,
     },
   },
   take: {
@@ -126,15 +140,19 @@ function parameterOf(name: ParameterName, required: boolean): Json {
   return { name, ...place, required, description: `${about} Must be ${form}.`, schema };
 }
 
-function described({ path, needs, takes, isChange, permission, ttl }: JobRoute, operation: ApiOperation): ApiOperation {
+function described(
+  { path, needs, takes, isChange, permission, repeat, ttl }: JobRoute,
+  operation: ApiOperation,
+): ApiOperation {
   return {
     ...operation,
+    ...(isChange && { description: `${operation.description ?? ''} ${REPEATS[repeat]}`.trim() }),
     parameters: [
       ...needs.map((name) => parameterOf(name, true)),
       ...takes.map((name) => parameterOf(name, false)),
       ...(ttl ? [optional('header', TTL_HEADER, `Alternative to the \`${ttl.name}\` parameter.`)] : []),
       ...(isChange ? [DEADLINE] : []),
-      ...(path === JOB_CALLS.increment.path ? [REQUEST_ID] : []),
+      ...(repeat === 'first result' ? REQUEST_IDS : []),
     ],
     responses: {
       400: text('A parameter is missing, unknown or invalid.'),

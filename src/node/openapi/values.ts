@@ -26,7 +26,8 @@ import {
   json,
   optional,
   type Paths,
-  REQUEST_ID,
+  REQUEST_IDS,
+  REUSED_ID,
   stream,
   text,
   withHeaders,
@@ -70,7 +71,7 @@ const CONDITIONS = [
   }),
   DEADLINE,
   optional('query', 'deadline', 'Alternative to the deadline header.'),
-  REQUEST_ID,
+  ...REQUEST_IDS,
   optional('query', 'request', 'Alternative to the request id header.'),
 ];
 
@@ -114,6 +115,7 @@ const READ_ANSWERS = {
 const CHANGE_ANSWERS = {
   400: text('Invalid key, TTL or condition, or `ttl=keep` without `If-Match`.'),
   412: text('The condition failed and nothing was changed. The headers describe the current value.', ...VALUE_HEADERS),
+  422: REUSED_ID,
   501: text('`If-Unmodified-Since` is not supported. Use `If-Match`.'),
   504: text('The outcome is unknown. Read the key with `consistency=quorum` to check.'),
 };

@@ -445,6 +445,15 @@ describe('responses match the description for', () => {
     await callRelayed(503);
   });
 
+  test('a request id that a different request has used', async () => {
+    const id = { 'Idempotency-Key': 'used' };
+    await api.call(node.port, 'putValue', 201, { with: { ...id, key: 'used', 'If-None-Match': '*' } });
+    await api.call(node.port, 'putValue', 422, { with: { ...id, key: 'used', 'If-Match': '*' } });
+    await api.call(node.port, 'deleteValue', 422, { with: { ...id, key: 'used' } });
+    await api.call(node.port, 'addTask', 201, { with: { ...id, queue: 'used' } });
+    await api.call(node.port, 'addTask', 422, { with: { ...id, queue: 'used', delay: '5s' } });
+  });
+
   // This test relies on the calls made by the tests above.
   test('every described status and header, at least once', () => {
     expect(api.unseen).toEqual([]);

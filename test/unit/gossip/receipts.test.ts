@@ -27,14 +27,14 @@ property.prop([fc.array(fc.tuple(fc.nat(2), fc.constantFrom(1, 1, 1, -2, 2 ** 45
     const serials = [0, 0, 0];
     const counts = calls.map(([client, by, endsDecision]) => {
       const id = idOf(client, serials[client]++);
-      expect(receipts.countOf(id)).toBeUndefined();
+      expect(receipts.countOf(id, by)).toBeUndefined();
       value += by;
       receipts.addCount(id, value, by);
       if (endsDecision) receipts = found(receipts.textAt(NOW));
-      return [id, value] as const;
+      return [id, value, by] as const;
     });
     const last = found(receipts.textAt(NOW));
-    for (const [id, count] of counts) expect(last.countOf(id)).toBe(count);
+    for (const [id, count, by] of counts) expect(last.countOf(id, by)).toBe(count);
   },
 );
 
@@ -44,27 +44,28 @@ test("a batch takes one row, and a client's next batch replaces it", () => {
   };
   const text = after(after('', NOW, batch(0)), NOW, batch(500));
   expect(text.length).toBeLessThan(60);
-  expect([499, 500, 999, 1000].map((serial) => found(text).countOf(idOf('a', serial)))).toEqual([
+  expect([499, 500, 999, 1000].map((serial) => found(text).countOf(idOf('a', serial), 1))).toEqual([
     ...['unsure', 501, 1000, undefined],
   ]);
 });
 
 test('a write keeps its version, and an increment with its id gets no result', () => {
   const receipt = { version: { ms: NOW, logical: 3, origin: 'a "node"\n [1]' }, ttlSeconds: 60, isNew: true };
-  const receipts = found(after('', NOW, (each) => each.addChange(idOf('a'), receipt)));
-  expect([receipts.changeOf(idOf('a')), receipts.countOf(idOf('a'))]).toEqual([receipt, 'unsure']);
+  const receipts = found(after('', NOW, (each) => each.addChange(idOf('a'), 7, receipt)));
+  expect([receipts.changeOf(idOf('a'), 7), receipts.countOf(idOf('a'), 1)]).toEqual([receipt, 'reused']);
+  expect(receipts.changeOf(idOf('a'), 8)).toBe('reused');
 });
 
 test('a repeat without a receipt runs only if none can be missing', () => {
   const repeat = idOf('a', 0, 0, NOW - 1000);
-  expect(found('').countOf(repeat)).toBeUndefined();
-  expect(found('', NOW, NOW + REMEMBERED_MS).countOf(repeat)).toBe('unsure');
-  expect(found('', NOW, NOW, NOW - 500).countOf(repeat)).toBe('unsure');
+  expect(found('').countOf(repeat, 1)).toBeUndefined();
+  expect(found('', NOW, NOW + REMEMBERED_MS).countOf(repeat, 1)).toBe('unsure');
+  expect(found('', NOW, NOW, NOW - 500).countOf(repeat, 1)).toBe('unsure');
   // An earlier release has made the last decision. Later decisions remember that.
-  expect(found(undefined).countOf(repeat)).toBe('unsure');
-  expect(found(found(undefined).textAt(NOW + 1)).countOf(repeat)).toBe('unsure');
-  expect(found(undefined, NOW - 2000, NOW).countOf(repeat)).toBeUndefined();
-  expect(found(undefined).countOf(idOf('a'))).toBeUndefined();
+  expect(found(undefined).countOf(repeat, 1)).toBe('unsure');
+  expect(found(found(undefined).textAt(NOW + 1)).countOf(repeat, 1)).toBe('unsure');
+  expect(found(undefined, NOW - 2000, NOW).countOf(repeat, 1)).toBeUndefined();
+  expect(found(undefined).countOf(idOf('a'), 1)).toBeUndefined();
 });
 
 test('receipts end with time', () => {
@@ -76,7 +77,7 @@ test('if too many clients change a key, the oldest receipts go, and their repeat
   let text = '';
   for (let at = 0; at < 2000; at++) text = after(text, NOW + at, (receipts) => receipts.addCount(idOf(at), at, 1));
   expect(text.length).toBeLessThanOrEqual(MAX_RECEIPTS_CHARS);
-  const countOf = (client: number, sinceMs: number) => found(text, NOW + 2000).countOf(idOf(client, 0, 0, sinceMs));
+  const countOf = (client: number, sinceMs: number) => found(text, NOW + 2000).countOf(idOf(client, 0, 0, sinceMs), 1);
   expect([countOf(5, NOW), countOf(1500, NOW), countOf(2000, NOW + 1900)]).toEqual(['unsure', 1500, undefined]);
 });
 
@@ -85,12 +86,12 @@ test("a client with too many receipts loses its own, and not the others'", () =>
   const text = after(first, NOW, (receipts) => {
     for (let serial = 0; serial < 5000; serial++) receipts.addCount(idOf('b', serial), serial, serial);
   });
-  expect([found(text).countOf(idOf('a')), found(text).countOf(idOf('b', 7, 0, NOW))]).toEqual([1, 'unsure']);
+  expect([found(text).countOf(idOf('a'), 1), found(text).countOf(idOf('b', 7, 0, NOW), 1)]).toEqual([1, 'unsure']);
 });
 
 property.prop([fc.string(), fc.json()])('malformed receipts never throw', (start, json) => {
   const receipts = found(`${start}\n${idOf('a').client} 1 ${json}`);
-  receipts.changeOf(idOf('a'));
+  receipts.changeOf(idOf('a'), 7);
   receipts.addCount(idOf('a'), 1, 1);
   expect(receipts.textAt(NOW).length).toBeLessThanOrEqual(MAX_RECEIPTS_CHARS);
 });
@@ -109,3 +110,20 @@ test.each(['short', '0123456789abcdef.5', '0123456789abcdef.3.5', '0123456789abc
   '%s is no id',
   (text) => expect(readRequestId(text)).toBeUndefined(),
 );
+
+test('an increment with another amount or limit is a different request, also within a run', () => {
+  const limits = [undefined, 0, 9, 9];
+  const receipts = found(
+    after('', NOW, (each) => {
+      for (const [at, limit] of limits.entries()) each.addCount(idOf('a', at), at + 1, 1, limit);
+    }),
+  );
+  expect(limits.map((limit, at) => receipts.countOf(idOf('a', at), 1, limit))).toEqual([1, 2, 3, 4]);
+  expect([receipts.countOf(idOf('a'), 5), receipts.countOf(idOf('a'), 1, 0)]).toEqual(['reused', 'reused']);
+});
+
+test('a receipt of 0.6.0 has no hash, and still answers a repeat after the next decision', () => {
+  const old = `\n${idOf('a').client} ${NOW.toString(36)} [0,[0,"n",5,0,60,1]]`;
+  const text = after(old, NOW, (receipts) => receipts.addCount(idOf('a', 1), 1, 1));
+  for (const each of [old, text]) expect(found(each).changeOf(idOf('a'), 7)).toMatchObject({ ttlSeconds: 60 });
+});

@@ -1,3 +1,4 @@
+import { fmix32 } from '../../basics/hash.js';
 import type { Version } from '../../basics/version.js';
 import type { RequestId } from '../../wire/request-id.js';
 import { type Decided, MAX_RECEIPTS_CHARS } from '../../wire/votes.js';
@@ -6,9 +7,10 @@ import { REMEMBERED_MS } from '../memory/retention.js';
 // A decision carries its key's receipts as text, which only proposers read:
 //
 //     receipts = [horizon], then one line for each client, oldest first
-//     line = line feed, client, space, time of its last change, space, JSON of [oldest serial, row, …]
+//     line = line feed, client, space, time of its last change, space, JSON of [oldest serial, row, hash, row, hash, …]
 //
 // Times are cluster times in base 36. Receipts from the horizon or earlier may be missing.
+// The hash of a request stands beside its row, because release 0.6.0 drops a longer row. That release drops only the hash.
 
 /** Consecutive increments that added the same amount. `value` is the counter after the first. */
 type CountRow = [serial: number, calls: number, value: number, by: number];
@@ -22,14 +24,22 @@ export interface ChangeReceipt {
   readonly isNew: boolean;
 }
 
-/** `unsure` means that the call may have taken effect, but has no receipt. */
-type Found<Receipt> = Receipt | 'unsure' | undefined;
+/**
+ * `unsure` means that the call may have taken effect, but has no receipt. `reused` means that a different request has
+ * taken effect under its id.
+ */
+type Found<Receipt> = Receipt | 'unsure' | 'reused' | undefined;
+
+interface Kept {
+  readonly row: Row;
+  readonly hash: number | undefined;
+}
 
 interface Client {
   oldest: number;
   /** No row has a higher serial. */
   highest: number;
-  readonly rows: Row[];
+  readonly rows: Kept[];
   isChanged: boolean;
 }
 
@@ -58,31 +68,38 @@ export class Receipts {
   }
 
   /** Returns the counter's value after this increment. */
-  countOf(id: RequestId): Found<number> {
-    const row = this.#rowOf(id);
+  countOf(id: RequestId, by: number, limit?: number): Found<number> {
+    const row = this.#rowOf(id, hashOfLimit(limit));
     if (typeof row !== 'object') return row;
-    return isCount(row) ? row[2] + (id.serial - row[0]) * row[3] : 'unsure';
+    return isCount(row) && row[3] === by ? row[2] + (id.serial - row[0]) * by : 'reused';
   }
 
-  changeOf(id: RequestId): Found<ChangeReceipt> {
-    const row = this.#rowOf(id);
+  /** Whether a call with this id has taken effect, or may have. */
+  mayHave(id: RequestId): boolean {
+    return this.#rowOf(id, 0) !== undefined;
+  }
+
+  changeOf(id: RequestId, hash: number): Found<ChangeReceipt> {
+    const row = this.#rowOf(id, hash);
     if (typeof row !== 'object') return row;
-    if (isCount(row)) return 'unsure';
+    if (isCount(row)) return 'reused';
     const [, origin, ms, logical, ttlSeconds, isNew] = row;
     return { version: { ms, logical, origin }, ttlSeconds, isNew: isNew === 1 };
   }
 
-  addCount(id: RequestId, value: number, by: number): void {
+  addCount(id: RequestId, value: number, by: number, limit?: number): void {
     const { rows } = this.#changing(id);
-    const last = rows.at(-1);
+    const hash = hashOfLimit(limit);
+    const kept = rows.at(-1);
+    const last = kept?.hash === hash ? kept.row : undefined;
     const continues = last && isCount(last) && endOf(last) === id.serial && last[3] === by;
     // The product must stay exact.
     if (continues && Number.isSafeInteger(last[1] * by) && last[2] + last[1] * by === value) last[1]++;
-    else rows.push([id.serial, 1, value, by]);
+    else rows.push({ row: [id.serial, 1, value, by], hash });
   }
 
-  addChange(id: RequestId, { version: { origin, ms, logical }, ttlSeconds, isNew }: ChangeReceipt): void {
-    this.#changing(id).rows.push([id.serial, origin, ms, logical, ttlSeconds, isNew ? 1 : 0]);
+  addChange(id: RequestId, hash: number, { version: { origin, ms, logical }, ttlSeconds, isNew }: ChangeReceipt): void {
+    this.#changing(id).rows.push({ row: [id.serial, origin, ms, logical, ttlSeconds, isNew ? 1 : 0], hash });
   }
 
   /** Returns the receipts for the decision at `ms`. If they don't all fit, the oldest are dropped, and the horizon rises. */
@@ -92,7 +109,7 @@ export class Receipts {
     let [horizonMs, dropped] = [horizonOf(this.#text), 0];
     for (const [name, { oldest, rows, isChanged }] of this.#clients ?? []) {
       if (!isChanged) continue;
-      const json = JSON.stringify([oldest, ...rows.filter((row) => endOf(row) > oldest)]);
+      const json = jsonOf(oldest, rows);
       // One client must not push out all the others.
       if (json.length > MAX_RECEIPTS_CHARS / 2) horizonMs = ms;
       else lines.push(`${name} ${ms.toString(36)} ${json}`);
@@ -108,13 +125,14 @@ export class Receipts {
     return lines.join('\n');
   }
 
-  #rowOf({ client: name, serial, sinceMs }: RequestId): Found<Row> {
+  #rowOf({ client: name, serial, sinceMs }: RequestId, hash: number): Found<Row> {
     const client = this.#clientNamed(name);
     if (serial < client.oldest) return 'unsure';
-    const row =
-      serial > client.highest ? undefined : client.rows.find((each) => each[0] <= serial && serial < endOf(each));
-    this.hasFound ||= row !== undefined;
-    return row ?? (sinceMs !== undefined && sinceMs <= this.#unsureMs ? 'unsure' : undefined);
+    const kept =
+      serial > client.highest ? undefined : client.rows.find(({ row }) => row[0] <= serial && serial < endOf(row));
+    if (kept === undefined) return sinceMs !== undefined && sinceMs <= this.#unsureMs ? 'unsure' : undefined;
+    this.hasFound = true;
+    return kept.hash === undefined || kept.hash === hash ? kept.row : 'reused';
   }
 
   #changing({ client: name, serial, oldest }: RequestId): Client {
@@ -157,12 +175,27 @@ function endOf(row: Row): number {
   return row[0] + (isCount(row) ? row[1] : 1);
 }
 
+/** An increment's row has its amount already. */
+function hashOfLimit(limit: number | undefined): number {
+  return limit === undefined ? 0 : fmix32(limit) + 1;
+}
+
+function jsonOf(oldest: number, rows: readonly Kept[]): string {
+  const items: unknown[] = [oldest];
+  for (const { row, hash } of rows) if (endOf(row) > oldest) items.push(row, hash);
+  return JSON.stringify(items);
+}
+
 function clientIn(text: string, name: string): Client {
   const start = text.indexOf(`\n${name} `);
   const end = start < 0 ? 0 : text.indexOf('\n', start + 1);
   const [oldest, ...items] = start < 0 ? [] : listIn(text.slice(text.indexOf('[', start), end < 0 ? undefined : end));
-  const rows = items.filter(isRow);
-  const highest = rows.reduce((most, row) => Math.max(most, endOf(row) - 1), -1);
+  const rows: Kept[] = [];
+  for (const [at, row] of items.entries()) {
+    const hash = items[at + 1];
+    if (isRow(row)) rows.push({ row, hash: typeof hash === 'number' ? hash : undefined });
+  }
+  const highest = rows.reduce((most, { row }) => Math.max(most, endOf(row) - 1), -1);
   return { oldest: typeof oldest === 'number' ? oldest : 0, highest, rows, isChanged: false };
 }
 

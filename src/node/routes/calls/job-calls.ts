@@ -20,6 +20,7 @@ import type { TaskName } from '../../../jobs/queues/task.js';
 import type { Taken } from '../../../jobs/waiting/takes.js';
 import type { Scope } from '../../config/scope.js';
 import type { Permission } from '../../http/client-tokens.js';
+import { REUSED_TEXT } from '../../http/conditions.js';
 import { percentDecode } from '../../http/request-target.js';
 import {
   asideJson,
@@ -36,6 +37,8 @@ import {
 } from './job-answers.js';
 import { type Arguments, CURSOR_FORM, DEFAULT_ATTEMPTS, type ParameterName, type Signature } from './job-parameters.js';
 import { INCREMENT_PATH, QUEUE_PREFIX, QUEUES_PATH, TURN_PATH } from './paths.js';
+import { idsOfAdd, queueIdOf } from './queue-ids.js';
+import type { Repeat } from './repeats.js';
 import { readTtl, TTL_RULES, type TtlRule } from './ttls.js';
 
 /** What a call can use. */
@@ -70,6 +73,7 @@ export interface JobRoute extends Signature {
   readonly names: 'key' | 'queue' | 'queue-prefix';
   /** Whether the call changes data, and so obeys a deadline. The default is true for POST. */
   readonly isChange?: boolean;
+  readonly repeat: Repeat;
   readonly takesData?: true;
   readonly ttl?: TtlRule;
   run(args: Partial<Arguments>, context: JobContext): Promise<JobAnswer>;
@@ -78,7 +82,7 @@ export interface JobRoute extends Signature {
 function route<const Needs extends Signature['needs'], Takes extends ParameterName = never>(
   method: JobRoute['method'],
   path: string,
-  call: Pick<JobRoute, 'code' | 'isChange' | 'takesData' | 'ttl'> & {
+  call: Pick<JobRoute, 'code' | 'isChange' | 'repeat' | 'takesData' | 'ttl'> & {
     readonly names: JobRoute['names'] & (Needs extends readonly [] ? 'queue-prefix' : Needs[0]);
     readonly needs: Needs;
     readonly takes?: readonly Takes[];
@@ -89,7 +93,9 @@ function route<const Needs extends Signature['needs'], Takes extends ParameterNa
   },
 ): JobRoute {
   const permission = method === 'GET' ? 'read' : 'write';
-  const takes = [...(call.takes ?? []), ...(call.ttl ? [call.ttl.name] : [])];
+  const takes: ParameterName[] = [...(call.takes ?? [])];
+  if (call.repeat === 'first result') takes.push('request');
+  if (call.ttl) takes.push(call.ttl.name);
   return {
     kind: 'job',
     method,
@@ -110,8 +116,13 @@ const UNKNOWN_COUNT =
   'Outcome unknown: the call may have counted. A repeat is safe only with the same request id, within 10 s, if the cluster supports request ids';
 const NOT_ASIDE = 'Nothing was changed: no task with this id is set aside';
 const TOO_LARGE = `Task too large: the limit is ${MAX_TASK_BYTES} bytes. Store the data under a key, and queue that key`;
+const REUSED = refusal('request_id_reused', REUSED_TEXT);
 const BAD_CURSOR = refusal('invalid_request', `Invalid cursor: expected ${CURSOR_FORM}`);
 const LONG_ERROR = Buffer.from(`the error message was longer than ${MAX_TASK_BYTES} bytes`);
+
+function unknownText(parameter: string, given: RequestId | undefined): string {
+  return `Outcome unknown: repeat the call with ${given === undefined ? parameter : 'the same request id'}`;
+}
 
 /** Cuts an error message, but not within a character. */
 function messageIn(data: Uint8Array): Uint8Array | undefined {
@@ -129,6 +140,14 @@ async function finish(call: CallOf<'done'>, { run, data }: JobContext): Promise<
   if (ended.kind !== 'ok') return failure(ended);
   if (ended.state === 'done') return undefined;
   return refusal(outcome ? 'result_not_stored' : 'result_too_large', `The task was set aside: ${FAILURE_TEXTS[why]}`);
+}
+
+function longDelay(ttlSeconds: number, { maxSeconds }: TtlRange): JobAnswer {
+  const advice = ttlSeconds === maxSeconds ? ", which is the node's --max-ttl" : '';
+  return refusal(
+    'invalid_request',
+    `Invalid delay: must be shorter than the task's TTL of ${ttlSeconds} seconds${advice}`,
+  );
 }
 
 /** Fills one page from each prefix in turn. */
@@ -152,16 +171,18 @@ async function queuesUnder(
 export const JOB_CALLS = {
   increment: route('POST', INCREMENT_PATH, {
     code: OPERATIONS.INCREMENT,
+    repeat: 'first result',
     names: 'key',
     needs: ['key'],
-    takes: ['by', 'limit', 'request'],
+    takes: ['by', 'limit'],
     ttl: TTL_RULES.counter,
-    async run({ key, by = 1, limit, request }, { run, ttlSeconds, untilMs, requestId }) {
-      const step: Increment = { by, limit, ttlSeconds, id: requestId ? requestIdText(requestId) : request };
+    async run({ key, by = 1, limit }, { run, ttlSeconds, untilMs, requestId }) {
+      const step: Increment = { by, limit, ttlSeconds, id: requestId && requestIdText(requestId) };
       const outcome = await run({ kind: 'increment', key, steps: [step], untilMs });
       if (outcome.kind === 'not-a-number') return refusal('not_a_number', NOT_A_NUMBER);
       if (outcome.kind !== 'counted' || outcome.counts[0] === undefined) return failure(outcome, UNKNOWN_COUNT);
-      const { value, refusal: why } = outcome.counts[0];
+      const { value, refusal: why, isReused } = outcome.counts[0];
+      if (isReused) return REUSED;
       if (why === REFUSALS.unsure) return failure(UNKNOWN, UNKNOWN_COUNT);
       if (why === REFUSALS.range) return refusal('out_of_range', BEYOND_RANGE);
       const json = {
@@ -177,6 +198,7 @@ export const JOB_CALLS = {
   }),
   turn: route('POST', TURN_PATH, {
     code: OPERATIONS.TURN,
+    repeat: 'no change',
     isChange: false,
     names: 'key',
     needs: ['key'],
@@ -188,21 +210,17 @@ export const JOB_CALLS = {
   }),
   add: route('POST', `${QUEUE}/add`, {
     code: OPERATIONS.ADD,
+    repeat: 'first result',
     names: 'queue',
     needs: ['queue'],
     takes: ['delay', 'id', 'max_attempts', 'request_id', 'result_ttl', 'time_limit'],
     ttl: TTL_RULES.task,
     takesData: true,
-    async run(args, { run, data, ttlSeconds, ttlRange, untilMs }) {
+    async run(args, { run, data, ttlSeconds, ttlRange, untilMs, requestId: given }) {
       if (data === undefined) return refusal('too_large', TOO_LARGE);
       const { queue, delay: delayMs = 0, max_attempts: maxAttempts = DEFAULT_ATTEMPTS } = args;
-      const { request_id: requestId = randomUUID(), id = requestId } = args;
-      const advice = ttlSeconds === ttlRange.maxSeconds ? ", which is the node's --max-ttl" : '';
-      if (delayMs >= ttlSeconds * 1000)
-        return refusal(
-          'invalid_request',
-          `Invalid delay: must be shorter than the task's TTL of ${ttlSeconds} seconds${advice}`,
-        );
+      const { id, requestId, isOnce } = idsOfAdd(args, data, given);
+      if (delayMs >= ttlSeconds * 1000) return longDelay(ttlSeconds, ttlRange);
       const result = readTtl(TTL_RULES.result, ttlRange, args.result_ttl ?? '', '');
       if (!result.ok) return refusal('invalid_request', result.detail ?? 'Invalid result_ttl');
       const limit = readTtl(TTL_RULES.attempt, ttlRange, args.time_limit ?? '', '');
@@ -213,6 +231,7 @@ export const JOB_CALLS = {
         queue,
         id,
         requestId,
+        isOnce,
         data,
         ttlSeconds,
         delayMs,
@@ -221,28 +240,31 @@ export const JOB_CALLS = {
         limitSeconds,
         untilMs,
       });
-      if (outcome.kind !== 'added')
-        return failure(outcome, `Outcome unknown: repeat the call with request_id=${requestId}`);
+      if (outcome.kind !== 'added') return failure(outcome, unknownText(`request_id=${requestId}`, given));
+      if (isOnce && !outcome.isNew) return REUSED;
       const json = { id, added: outcome.isNew, ttl: ttlSeconds, result_ttl: resultSeconds, time_limit: limitSeconds };
       return success(json, outcome.isNew ? 201 : 200);
     },
   }),
   take: route('POST', `${QUEUE}/take`, {
     code: OPERATIONS.TAKE,
+    repeat: 'first result',
     names: 'queue',
     needs: ['queue'],
     takes: ['wait', 'lease_id'],
     ttl: TTL_RULES.lease,
-    async run({ queue, wait = 0, lease_id: leaseId = randomUUID() }, { take, hasTasks, ttlSeconds, untilMs }) {
+    async run({ queue, wait = 0, lease_id: ownId }, { take, hasTasks, ttlSeconds, untilMs, requestId }) {
+      const leaseId = ownId ?? queueIdOf(requestId);
       const call = { kind: 'take', queue, leaseId, leaseSeconds: ttlSeconds, untilMs } as const;
       const { outcome, waitedMs, hasTurn } = await take(call, wait);
       const task = outcome.kind === 'empty' ? null : taskJson(outcome.entry, waitedMs);
-      if (task === undefined) return failure(outcome, `Outcome unknown: repeat the call with lease_id=${leaseId}`);
+      if (task === undefined) return failure(outcome, unknownText(`lease_id=${leaseId}`, requestId));
       return success({ task, more: task === null ? hasTurn : hasTasks(queue) });
     },
   }),
   renew: route('POST', `${QUEUE}/renew`, {
     code: OPERATIONS.RENEW,
+    repeat: 'runs again',
     names: 'queue',
     needs: ['queue', 'id', 'lease_id'],
     ttl: TTL_RULES.lease,
@@ -254,6 +276,7 @@ export const JOB_CALLS = {
   }),
   done: route('POST', `${QUEUE}/done`, {
     code: OPERATIONS.DONE,
+    repeat: 'no change',
     names: 'queue',
     needs: ['queue', 'id', 'lease_id'],
     takesData: true,
@@ -273,6 +296,7 @@ export const JOB_CALLS = {
   }),
   retry: route('POST', `${QUEUE}/retry`, {
     code: OPERATIONS.RETRY,
+    repeat: 'no change',
     names: 'queue',
     needs: ['queue', 'id', 'lease_id'],
     takes: ['delay', 'set_aside'],
@@ -284,6 +308,7 @@ export const JOB_CALLS = {
   }),
   postpone: route('POST', `${QUEUE}/postpone`, {
     code: OPERATIONS.POSTPONE,
+    repeat: 'no change',
     names: 'queue',
     needs: ['queue', 'id', 'lease_id'],
     takes: ['delay'],
@@ -293,6 +318,7 @@ export const JOB_CALLS = {
   }),
   release: route('POST', `${QUEUE}/release`, {
     code: OPERATIONS.RELEASE,
+    repeat: 'no change',
     names: 'queue',
     needs: ['queue', 'lease_id'],
     async run({ queue, lease_id: leaseId }, { run }) {
@@ -303,6 +329,7 @@ export const JOB_CALLS = {
   }),
   restore: route('POST', `${QUEUE}/restore`, {
     code: OPERATIONS.RESTORE,
+    repeat: 'no change',
     names: 'queue',
     needs: ['queue', 'id'],
     async run({ queue, id }, { run, untilMs }) {
@@ -313,6 +340,7 @@ export const JOB_CALLS = {
   }),
   task: route('GET', `${QUEUE}/task`, {
     code: OPERATIONS.TASK,
+    repeat: 'no change',
     names: 'queue',
     needs: ['queue', 'id'],
     takes: ['wait'],
@@ -324,17 +352,20 @@ export const JOB_CALLS = {
   }),
   cancel: route('POST', `${QUEUE}/cancel`, {
     code: OPERATIONS.CANCEL,
+    repeat: 'first result',
     names: 'queue',
     needs: ['queue', 'id'],
     takes: ['request_id'],
-    async run({ queue, id, request_id: requestId = randomUUID() }, { run, untilMs }) {
+    async run({ queue, id, request_id: ownId }, { run, untilMs, requestId: given }) {
+      const requestId = ownId ?? queueIdOf(given);
       const outcome = await run({ kind: 'cancel', queue, id, requestId, untilMs });
       if (outcome.kind === 'ok' || outcome.kind === 'unmet') return success({ cancelled: outcome.kind === 'ok' });
-      return failure(outcome, `Outcome unknown: repeat the call with request_id=${requestId}`);
+      return failure(outcome, unknownText(`request_id=${requestId}`, given));
     },
   }),
   clear: route('POST', `${QUEUE}/clear`, {
     code: OPERATIONS.CLEAR,
+    repeat: 'runs again',
     names: 'queue',
     needs: ['queue'],
     takes: ['cursor'],
@@ -347,6 +378,7 @@ export const JOB_CALLS = {
   }),
   queues: route('GET', QUEUES_PATH, {
     code: OPERATIONS.QUEUES,
+    repeat: 'no change',
     names: 'queue-prefix',
     needs: [],
     takes: ['prefix', 'cursor'],
@@ -358,6 +390,7 @@ export const JOB_CALLS = {
   }),
   stats: route('GET', QUEUE, {
     code: OPERATIONS.STATS,
+    repeat: 'no change',
     names: 'queue',
     needs: ['queue'],
     async run({ queue }, { run }) {
@@ -367,6 +400,7 @@ export const JOB_CALLS = {
   }),
   aside: route('GET', `${QUEUE}/set-aside`, {
     code: OPERATIONS.ASIDE,
+    repeat: 'no change',
     names: 'queue',
     needs: ['queue'],
     takes: ['cursor'],

@@ -13,6 +13,7 @@ import type { Core } from '../../core.js';
 import type { Attempt } from '../../http/attempts.js';
 import type { Permission } from '../../http/client-tokens.js';
 import { answerToChange, type ChangeAnswer, OVER_SHARE_TEXT, refusedChange } from '../../http/conditions.js';
+import type { Repeat } from './repeats.js';
 
 /** Seconds, or `KEEP_TTL`. */
 export type Ttl = NewValue['ttlSeconds'];
@@ -61,6 +62,7 @@ export interface ChangeCall extends Call {
   readonly kind: 'change';
   readonly names: 'key';
   readonly permission: 'write';
+  readonly repeat: { readonly plain: Repeat; readonly conditional: Repeat };
   readonly takesValue: boolean;
   readonly takesTtl: boolean;
   /**
@@ -124,7 +126,8 @@ export const VALUE_CALLS = {
       OPERATIONS.EXACT_CHANGE,
     ],
     permission: 'write',
-    statuses: [200, 201, 202, 400, 408, 412, 413, 501, 504, 507],
+    statuses: [200, 201, 202, 400, 408, 412, 413, 422, 501, 504, 507],
+    repeat: { plain: 'runs again', conditional: 'first result' },
     takesValue: true,
     takesTtl: true,
     run: ({ gossip, jobs, store }, key, value, ttl, condition, onWritten, { deadline, requestId }, address) => {
@@ -148,7 +151,8 @@ export const VALUE_CALLS = {
     method: 'DELETE',
     codes: [OPERATIONS.DELETE],
     permission: 'write',
-    statuses: [200, 400, 404, 408, 412, 501, 504],
+    statuses: [200, 400, 404, 408, 412, 422, 501, 504],
+    repeat: { plain: 'first result', conditional: 'first result' },
     takesValue: false,
     takesTtl: false,
     run: async ({ gossip, jobs }, key, _value, _ttl, condition, _onWritten, { deadline, requestId }) => {

@@ -10,7 +10,6 @@ import {
   ORIGINAL_TTL_HEADER,
   parseDuration,
   REMAINING_TTL_HEADER,
-  REQUEST_ID_PARAMETER,
   SIZE_HEADER,
   TTL_HEADER,
 } from '../../../client/http-api.js';
@@ -28,7 +27,7 @@ import type { Scope } from '../../config/scope.js';
 import { LIFETIME_FORM, parseWholeSeconds } from '../../config/value-types.js';
 import type { Core } from '../../core.js';
 import type { AnswerWriter, UnreadAnswers } from '../../http/answers.js';
-import { parseAttempt, REQUEST_ID_FIELD } from '../../http/attempts.js';
+import { parseAttempt } from '../../http/attempts.js';
 import type { BodyFault, BodyReader } from '../../http/bodies.js';
 import { type ChangeAnswer, conditionOf, isMatched, refusalOfChange, unmetText } from '../../http/conditions.js';
 import { InFlight, onceClosed, onceHalfClosed } from '../../http/connections.js';
@@ -65,6 +64,7 @@ import { entityTag, hasNews, isoTime, remainingSeconds, valueIn } from '../../st
 import { accept, type Parsed, quoted, refuse } from '../../text.js';
 import { type CallCounts, countAs } from '../calls/call-counts.js';
 import type { ClientAccess } from '../calls/client-access.js';
+import { requestIdIn, requestIdOf } from '../calls/repeats.js';
 import { readTtl } from '../calls/ttls.js';
 import { CACHE_PUT, CALL_BY_METHOD, type ChangeCall, type ReadCall, type Ttl } from '../calls/value-calls.js';
 import { NO_VALUE, ValueChanges } from '../calls/value-changes.js';
@@ -305,7 +305,7 @@ export class DataRoutes {
     query: string,
   ): Promise<void> {
     const deadline = req.headers[DEADLINE_FIELD] ?? encodedValuesIn(query, 'deadline')[0];
-    const attempt = parseAttempt(deadline, req.headers[REQUEST_ID_FIELD] ?? requestIdIn(query));
+    const attempt = parseAttempt(deadline, requestIdOf(req.headers, query));
     if (!attempt.ok) return this.#refuse(req, res, attempt.detail ?? 'Invalid header');
     const address = clientAddress(req, this.#trustProxy);
     let value = NO_VALUE;
@@ -386,10 +386,6 @@ function withOptions(call: ChangeCall, condition: Condition | undefined, query: 
   if (isCreation && query.split('&').includes('in_line=true'))
     return hold.value ? accept(IF_FIRST_IN_LINE) : refuse('in_line and hold=false cannot be used together');
   return accept(hold.value ? condition : { ...condition, isData: true });
-}
-
-function requestIdIn(query: string): string | undefined {
-  return query.includes(REQUEST_ID_PARAMETER) ? encodedValuesIn(query, REQUEST_ID_PARAMETER)[0] : undefined;
 }
 
 function variantOf(call: ChangeCall, query: string): Parsed<ChangeCall> {

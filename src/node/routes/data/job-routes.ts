@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { RESERVED_PREFIX } from '../../../gossip/basics/reserved-keys.js';
 import type { Metrics } from '../../../gossip/ports/ports.js';
 import { whyNotServing } from '../../../gossip/state/node-state.js';
+import { readRequestId } from '../../../gossip/wire/request-id.js';
 import { type CallOf, type JobOutcome, LATE, MAX_TASK_BYTES } from '../../../jobs/calls.js';
 import type { TaskName } from '../../../jobs/queues/task.js';
 import type { Waiting } from '../../../jobs/waiting/outcomes.js';
@@ -9,7 +10,7 @@ import type { Taken } from '../../../jobs/waiting/takes.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import type { Scope } from '../../config/scope.js';
 import type { Core } from '../../core.js';
-import { type Attempt, parseAttempt, REQUEST_ID_FIELD } from '../../http/attempts.js';
+import { type Attempt, parseAttempt } from '../../http/attempts.js';
 import type { BodyReader } from '../../http/bodies.js';
 import { onceClosed, onceHalfClosed } from '../../http/connections.js';
 import { DEADLINE_FIELD, isMissed, timeHeaders } from '../../http/deadlines.js';
@@ -21,6 +22,7 @@ import { accept, type Parsed } from '../../text.js';
 import { failure, type JobAnswer, refusal } from '../calls/job-answers.js';
 import { JOB_BY_PATH, type JobRoute, jobAt } from '../calls/job-calls.js';
 import { type Arguments, parseArguments } from '../calls/job-parameters.js';
+import { requestIdOf } from '../calls/repeats.js';
 import { readTtl } from '../calls/ttls.js';
 import { type DataRoutes, replyToBadBody } from './data-routes.js';
 
@@ -82,7 +84,7 @@ export class JobRoutes {
     if (!methods.includes(req.method ?? '')) return replyMethodNotAllowed(req, res, [...methods, 'OPTIONS'].join(', '));
     const sent = await this.#bodies.read(req, MAX_TASK_BYTES, 'clients');
     if (!sent.ok && sent.reason !== 'too-large') return replyToBadBody(req, res, sent.reason, MAX_TASK_BYTES);
-    const attempt = parseAttempt(req.headers[DEADLINE_FIELD], req.headers[REQUEST_ID_FIELD]);
+    const attempt = parseAttempt(req.headers[DEADLINE_FIELD], requestIdOf(req.headers, query));
     if (!attempt.ok) {
       this.#malformed.inc();
       return replyText(req, res, 400, attempt.detail ?? 'Invalid header');
@@ -137,7 +139,7 @@ export class JobRoutes {
         ttlSeconds: ttl.value,
         ttlRange: this.#core.ttl,
         untilMs: request.deadline?.untilMs,
-        requestId: request.requestId,
+        requestId: request.requestId ?? readRequestId(args.value.request),
         run: (job) => jobs.run(job, store.hasFairShare ? request.address : undefined),
         take,
         waitForEnd,
