@@ -262,7 +262,7 @@ function assemble(
   if (reason !== undefined)
     log.warn('cannot lock the data directory; make sure that no other node uses it', { reason });
   const askNode = createAskNode(config, dialTls);
-  const standstill = new Standstill(ports, replaced.detectsThaw);
+  const standstill = new Standstill(ports, server, replaced.detectsThaw);
   const network = { dial, dialer, resolveName, askNode, localNetwork: systemNetwork };
   const platform = { ...network, standstill, provisioner: createProvisioner(config) };
   const core = createCore(

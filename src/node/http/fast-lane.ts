@@ -55,6 +55,11 @@ export class FastLane {
     new Lane(this.#handler, this.#server, this.#requests, this.#entrance, socket, connection).begin();
     this.#entrance.accepted();
   }
+
+  /** Resolves once the requests that are queued now have had their turn. */
+  async caughtUp(): Promise<void> {
+    if (this.#entrance.isCrowded) await new Promise<void>((resolve) => this.#entrance.wait(resolve));
+  }
 }
 
 /** Time budget for requests per event loop turn while new connections are arriving, in milliseconds. */

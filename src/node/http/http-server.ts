@@ -4,7 +4,7 @@ import { type AddressInfo, createServer as createDoor, type Server as Door, type
 import type { Duplex } from 'node:stream';
 import { formatHostPort } from '../../gossip/basics/address.js';
 import { RepramError } from '../../gossip/basics/error.js';
-import { clearTimeout, setTimeout } from '../runtime/real-time.js';
+import { clearTimeout, endOfTurn, setTimeout } from '../runtime/real-time.js';
 import type { NodeTls } from '../tls/node-tls.js';
 import { Connections, isUpgraded, Response } from './connections.js';
 import { FastLane, type PlainHandler } from './fast-lane.js';
@@ -114,6 +114,8 @@ export class HttpServer {
   #handlers: Partial<RequestHandlers> = {};
   #lane: FastLane | undefined;
   readonly #keepAliveMs: number;
+  /** Counts the connections taken from the kernel's accept queue, including dropped ones. */
+  #accepted = 0;
 
   /**
    * @param options.keepAliveMs how long an idle connection stays open. The client should close first, or its request
@@ -139,11 +141,15 @@ export class HttpServer {
     );
     this.#tls = tls && this.#speakTls(tls);
     this.#door = createDoor({ noDelay: true }, (socket) => {
+      this.#accepted++;
       if (this.#tls === undefined) this.#take(socket);
       else this.#tls.take(socket);
     });
     this.#door.maxConnections = MAX_CONNECTIONS;
-    this.#door.on('drop', () => this.#handlers.dropped?.());
+    this.#door.on('drop', () => {
+      this.#accepted++;
+      this.#handlers.dropped?.();
+    });
     // node:http only starts enforcing request timeouts after this event.
     this.#door.once('listening', () => this.#http.emit('listening'));
   }
@@ -161,6 +167,23 @@ export class HttpServer {
 
   get openConnections(): number {
     return this.#connections.size;
+  }
+
+  /**
+   * Resolves once we have started to read every connection that is waiting now. Node.js accepts one connection per
+   * event loop turn, so a turn without one shows that the accept queue is empty. Under a flood it never is, but it is
+   * served in order and holds at most `BACKLOG` connections.
+   */
+  async caughtUp(): Promise<void> {
+    // The current turn may have polled its sockets already.
+    await endOfTurn();
+    const last = this.#accepted + BACKLOG;
+    let before: number;
+    do {
+      before = this.#accepted;
+      await endOfTurn();
+    } while (this.#accepted > before && before <= last);
+    await this.#lane?.caughtUp();
   }
 
   /** Lowers the limit of open connections. It never exceeds `MAX_CONNECTIONS`. */

@@ -1,6 +1,6 @@
 import type { Clock, Log, Ports } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/ports/timers.js';
-import { Thaw } from './thaw.js';
+import { type Backlog, Thaw } from './thaw.js';
 
 const BEAT_MS = 1000;
 const BUCKETS_S = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5] as const;
@@ -23,14 +23,15 @@ export class Standstill {
   readonly #log: Log;
   readonly #lag;
   readonly #ticker: Ticker;
-  readonly #thaw = new Thaw();
+  readonly #thaw: Thaw;
   readonly #detectsThaw: boolean;
   #beatMs: number;
   /** Wall-clock time minus monotonic time. */
   #aheadMs: number;
   #endedMs = Number.NEGATIVE_INFINITY;
 
-  constructor({ clock, log, metrics }: Pick<Ports, 'clock' | 'log' | 'metrics'>, detectsThaw = true) {
+  constructor({ clock, log, metrics }: Pick<Ports, 'clock' | 'log' | 'metrics'>, backlog: Backlog, detectsThaw = true) {
+    this.#thaw = new Thaw(backlog);
     this.#detectsThaw = detectsThaw;
     this.#clock = clock;
     this.#log = log;

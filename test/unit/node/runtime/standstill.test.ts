@@ -13,7 +13,7 @@ beforeEach(() => {
   metrics = new ReadableMetrics();
   clock = new StallingClock();
   log = new RecordingLog();
-  standstill = new Standstill({ clock, log, metrics });
+  standstill = new Standstill({ clock, log, metrics }, { caughtUp: async () => {} });
   standstill.start();
   clock.advance(10_000);
 });
