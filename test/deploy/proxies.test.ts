@@ -362,6 +362,14 @@ for (const proxy of PROXIES) {
       expect(nodes.flatMap(({ lost }) => lost)).toHaveLength(3);
     });
 
+    it('passes on an idempotency key', async () => {
+      const echo = createServer((req, res) => res.end(req.headers['idempotency-key']));
+      onTestFinished(() => void echo.close().closeAllConnections());
+      const { port, stop } = await launch(proxy, Array(3).fill({ port: await listening(echo) }));
+      onTestFinished(stop);
+      expect((await ask(port, '/v1/increment', 'POST', { 'idempotency-key': 'order 7' })).text).toBe('order 7');
+    });
+
     it('never repeats any change on a reused connection, even with an idempotency key', async () => {
       let site = await launchWithStandIns(proxy, true);
       for (const { method, path, isOpen } of routes) {
