@@ -88,9 +88,19 @@ export function startGroup(
   stdio: StdioOptions = ['ignore', 'pipe', 'pipe'],
 ): ChildProcess {
   endGroupsAtExit();
-  const child = spawn(command, args, { env, detached: true, stdio });
+  const child = spawn(command, args, { env: withoutUserState(env), detached: true, stdio });
   if (child.pid !== undefined) groups.add(child.pid);
   return child;
+}
+
+/**
+ * Keeps a node out of the user's state directory, where it would find the state of earlier runs. Unless `env` has a
+ * home or state directory of its own, the node gets no default data directory. Earlier releases lack `--no-data-dir`.
+ */
+function withoutUserState(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const name = env['XDG_STATE_HOME'] === undefined ? 'HOME' : 'XDG_STATE_HOME';
+  const isOwn = env[name] !== undefined && env[name] !== process.env[name];
+  return isOwn ? env : { ...env, XDG_STATE_HOME: '/dev/null' };
 }
 
 /** Signals a whole process group. Returns false if the group is gone. */
