@@ -79,6 +79,7 @@ function readableRows({
   rejected,
   token_gaps: tokenGaps,
   attached_seeds: attachedSeeds,
+  no_data_dir: noDataDir,
   members,
   quorum,
   voters,
@@ -92,7 +93,7 @@ function readableRows({
   const rows: StatusRow[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
   if (assessment?.advice !== undefined) rows.push(['advice', assessment.advice]);
   if (rejected !== undefined) rows.push(['rejected', rejected.detail], ['file advice', rejected.advice]);
-  rows.push(...warningRows(tokenGaps, attachedSeeds));
+  rows.push(...warningRows(tokenGaps, attachedSeeds, noDataDir));
   if (loss !== undefined) rows.push(['loss', loss.detail]);
   if (members !== undefined) rows.push(['members', membersText(members)]);
   if (quorum !== undefined) rows.push(['quorum', quorumText(quorum, voters)]);

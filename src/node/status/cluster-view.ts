@@ -14,6 +14,7 @@ import type { Candidate } from '../../tree/frame.js';
 import type { Scope } from '../config/scope.js';
 import type { Core } from '../core.js';
 import { type Loss, latestLoss } from './loss.js';
+import type { DiskFacts } from './no-data-dir.js';
 import { problemsOf } from './readiness.js';
 import type { Survey } from './survey.js';
 import { reportFor } from './usage.js';
@@ -88,6 +89,15 @@ function noticesOf(nodes: readonly NodeFacts[]): Pick<ClusterView, 'loss' | 'rej
 /** The view for a client, which names nothing outside its token's scope. */
 export function viewFor(scope: Scope, core: Core, survey: Survey): ClusterView {
   return viewOf(core, reportFor(scope, problemsOf(core)), { answerOf: (id) => reportFor(scope, survey.answerOf(id)) });
+}
+
+/** Every release announces `canMigrate` if it has a data directory. */
+export function disksOf({ self }: Core, { members }: ClusterView): readonly DiskFacts[] {
+  return [{ ...self, extension: self }, ...members].map(({ id, address, extension }) => ({
+    id,
+    host: address.host,
+    hasDataDir: extension && extension.canMigrate === true,
+  }));
 }
 
 export function byId(a: { readonly id: string }, b: { readonly id: string }): number {

@@ -10,8 +10,9 @@ import type { Infer, parts } from '../api-client/schema-parts.js';
 import type { Scope } from '../config/scope.js';
 import type { Core } from '../core.js';
 import { attachedSeedsOf } from './attached-seeds.js';
-import { type ClusterView, viewOf } from './cluster-view.js';
+import { type ClusterView, disksOf, viewOf } from './cluster-view.js';
 import { latestLoss, ownLoss } from './loss.js';
+import { noDataDirOf } from './no-data-dir.js';
 import { readinessOf } from './readiness.js';
 import { contentsFor, usageOf } from './usage.js';
 
@@ -101,6 +102,13 @@ export const STATUS_FIELDS = {
         seeds: list(text).describe('The addresses of those seeds. Empty if the seed is the node itself.'),
       }),
     value: ({ core }) => attachedSeedsOf(core),
+  }),
+  no_data_dir: field({
+    description:
+      'Present if the voters run on several machines, and some have no data directory. Never affects `assessment`.',
+    schema: ({ object, list, text }) =>
+      object({ detail: text, voters: list(text).describe('The ids of those voters.') }),
+    value: ({ core, view }) => view && noDataDirOf(view.facts, disksOf(core, view)),
   }),
   uptime: field({
     schema: ({ text }) => text,
