@@ -14,6 +14,10 @@ import type { NodeConfig } from './config/node-config.js';
 import type { NodeOptions } from './config/node-options.js';
 import { type CorePorts, createCore } from './core.js';
 import { type DataDir, openDataDir } from './data-dir/data-dir.js';
+import { type DefaultDir, logDefaultDir, openDefaultDir } from './data-dir/default-dir.js';
+import { stateFolder } from './data-dir/default-path.js';
+import { allowsDefault, locate, needsDefault, seedNames } from './data-dir/default-rule.js';
+import { thisMachine } from './data-dir/machine.js';
 import { EventLog, type NodeEvents } from './events/event-log.js';
 import { observeCore } from './events/member-events.js';
 import { HttpServer, type RequestHandlers, type UpgradeHandler } from './http/http-server.js';
@@ -24,7 +28,7 @@ import { type Inputs, readInputs } from './inputs.js';
 import { systemNetwork } from './local-network.js';
 import { type Omega, refusalOf } from './omega-io/create-omega.js';
 import { createHttpGet } from './omega-io/list-sources.js';
-import { type ChosenAddress, chooseAddress } from './own-address.js';
+import { type ChosenAddress, chooseAddress, type KnownSeeds } from './own-address.js';
 import { OwnClients } from './own-clients.js';
 import { ownSocket } from './own-socket.js';
 import { ownUrl } from './own-url.js';
@@ -175,6 +179,8 @@ export interface Replaced {
   readonly isFixture?: boolean;
   /** Whether the process runs nothing else, so that the node may tune its garbage collector. */
   readonly ownsProcess?: boolean;
+  /** Whether the node may use the default data directory. Only the command does. */
+  readonly hasDefaultDir?: boolean;
   /** Defaults to the memory limit of this process. */
   readonly memory?: MemoryLimit;
   /** How often the client tokens file is read. */
@@ -185,16 +191,23 @@ export interface Replaced {
 export async function startNodeWith(config: NodeConfig, replaced: Replaced): Promise<RunningNode> {
   if (replaced.ownsProcess) collectLessOften(memoryLimit(), config.maxStorageBytes);
   const inputs = await readInputs(config);
-  const chosen = await chooseAddress(config, {
-    seeds: () => firstSeeds(config, inputs, replaced.env ?? process.env),
-    isCertified: (host) => inputs.tls?.covers(host) ?? true,
-  });
+  const seeds = lazy(() => firstSeeds(config, inputs, replaced.env ?? process.env));
+  const chosen = await chooseAddress(config, { seeds, isCertified: (host) => inputs.tls?.covers(host) ?? true });
   const server = new HttpServer(config, inputs.tls);
   const identity = { given: config.nodeId, create: () => createNodeId(systemRng) };
-  const dataDir = config.dataDir === undefined ? undefined : await openDataDir(config.dataDir, identity);
+  const byDefault = replaced.hasDefaultDir ? await defaultDirFor(config, seeds, identity.create) : undefined;
+  const dataDir = config.dataDir === undefined ? byDefault?.dataDir : await openDataDir(config.dataDir, identity);
   let node: NodeParts | undefined;
   const listening = server.listen(config.httpPort, config.host, (port, ip) => {
-    node = assemble(config, server, { host: chosen?.address ?? config.address, port, ip }, inputs, dataDir, replaced);
+    const bound = { host: chosen?.address ?? config.address, port, ip };
+    node = assemble(
+      { ...config, dataDir: config.dataDir ?? byDefault?.path },
+      server,
+      bound,
+      inputs,
+      dataDir,
+      replaced,
+    );
     return node.handlers;
   });
   await listening.catch(async (error: unknown) => {
@@ -203,7 +216,21 @@ export async function startNodeWith(config: NodeConfig, replaced: Replaced): Pro
   });
   if (node === undefined) throw new TypeError('the server is listening but no node was created');
   if (chosen !== undefined) logAddress(node.log, chosen);
+  if (byDefault !== undefined) logDefaultDir(node.log, byDefault);
   return run(config, node, replaced);
+}
+
+/** Returns `undefined` if the node needs no default data directory. */
+async function defaultDirFor(
+  config: NodeConfig,
+  seeds: () => Promise<KnownSeeds>,
+  createId: () => string,
+): Promise<DefaultDir | undefined> {
+  if (!allowsDefault(config)) return undefined;
+  const located = await locate(await seeds(), systemNetwork);
+  if (!needsDefault(config, located)) return undefined;
+  const owner = { machine: thisMachine(), seeds: seedNames(config, located), nodeId: config.nodeId };
+  return openDefaultDir(stateFolder(process.env), config.httpPort, owner, createId);
 }
 
 /** Counters from earlier releases. They stay at 0 so that existing dashboards keep working. */

@@ -1,9 +1,10 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { eventually, freePort, freePorts } from '../../scripts/lib/node-process.js';
 import { INSTALL_MS } from '../deploy/support/programs.js';
+import { loneRoot } from '../support/lone-root.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { endWine, interrupted, node, nodeCommand, prepare, repram, WINE_ENV, windowsPath } from './support/wine.js';
 
@@ -66,6 +67,21 @@ test('only one node can use a data directory, however its path is spelled', asyn
   const path = dataDirOf(0).toUpperCase();
   const second = await repram(['--host', '127.0.0.1', '--network', 'private', '--http-port', '0', '--data-dir', path]);
   expect(second).toMatchObject({ code: 69, stderr: expect.stringContaining('is in use by another running node') });
+});
+
+test('a root keeps its id in the default data directory, under LOCALAPPDATA', async () => {
+  // Wine sets LOCALAPPDATA itself.
+  const local = join(folder, 'Local');
+  const preload = join(folder, 'local.cjs');
+  writeFileSync(preload, `process.env.LOCALAPPDATA = ${JSON.stringify(windowsPath(local))};`);
+  const NODE_OPTIONS = `${WINE_ENV['NODE_OPTIONS']} --require="Z:${preload}"`;
+  const env = { ...WINE_ENV, NODE_OPTIONS, HOME: folder, REPRAM_CACHE_DIR: windowsPath(join(folder, 'cache')) };
+  const root = loneRoot(await freePort(), env);
+  onTestFinished(() => root.process.kill());
+  const command = nodeCommand(join(folder, 'log-root'));
+  const id = await root.restart({ command });
+  expect(await root.restart({ command })).toBe(id);
+  expect(readdirSync(join(local, 'repram-node'))).toEqual([expect.stringMatching(`^${root.process.port}-`)]);
 });
 
 test('claim runs a Windows script with its arguments and returns its exit code', async () => {

@@ -205,7 +205,7 @@ Examples:
   repram-node migrate status
   repram-node migrate cancel "$(repram-node migrate start node-c node-d --yes --no-wait)"
 
-Both nodes need a --data-dir. Exits with 3 if the migration fails, and with 4 if the request is rejected.`,
+Both nodes need a data directory. Exits with 3 if the migration fails, and with 4 if the request is rejected.`,
   'join-token': `
 Examples:
   repram-node join-token --once > join-token

@@ -159,7 +159,7 @@ function judgeReturn(facts: StartFacts, remembered: ClusterRecord, what: Started
   const named = missing.slice(0, MAX_NAMED).map(({ id, address }) => `${id} at ${address}`);
   const more = missing.length > MAX_NAMED ? ` and ${missing.length - MAX_NAMED} more` : '';
   const reason =
-    `waiting for members of cluster ${remembered.identity.id} saved in --data-dir: ${named.join(', ')}${more}. ` +
+    `waiting for members of cluster ${remembered.identity.id} saved in the data directory: ${named.join(', ')}${more}. ` +
     'If they are gone for good, run "repram-node begin" on this node';
   return { kind: 'wait', reason };
 }

@@ -121,7 +121,7 @@ export function refute(self: Self, incarnation: number): boolean {
 
 /** Advice for the operator when two nodes have the same id. */
 export const UNIQUE_IDS =
-  'ids must be unique, so delete the node-id file if --data-dir was copied, or set a different --node-id';
+  'ids must be unique, so delete the node-id file if the data directory was copied, or set a different --node-id';
 
 export const DUPLICATE_ID_WARNING: string = `another node has the same id as this one; ${UNIQUE_IDS}`;
 

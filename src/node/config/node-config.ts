@@ -142,6 +142,8 @@ export interface NodeConfig {
    * migrations.
    */
   readonly dataDir?: string | undefined;
+  /** Turns off the command's default data directory. An embedded node has no default. */
+  readonly noDataDir?: boolean | undefined;
   /** A migration older than this is aborted instead of resumed after a restart. Defaults to 1 hour. */
   readonly migrationAbortAfterMs?: number | undefined;
   /** Cache directory for the signed root list. If not set, the default locations are used. */

@@ -105,7 +105,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
       name: 'node-id',
       summary: 'Unique name of this node',
       type: identifier,
-      unset: 'generated at startup, and kept in --data-dir if set',
+      unset: 'generated at startup, and kept in the data directory',
     },
     address: {
       name: 'address',
@@ -513,8 +513,15 @@ export const OPTIONS: OptionsOf<SettingName> = {
     },
     dataDir: {
       name: 'data-dir',
-      summary: 'Directory for the node ID, membership and migration state',
+      summary: 'Directory for the node ID, membership and votes; never holds values',
       type: path('directory'),
+      unset: "in the user's state directory, for a root or with a seed on another machine",
+    },
+    noDataDir: {
+      name: 'no-data-dir',
+      summary: 'Use no data directory; a lock may then be granted twice after a restart',
+      type: yesNo,
+      fallback: false,
     },
     migrationAbortAfterMs: {
       name: 'migration-abort-after',

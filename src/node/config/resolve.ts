@@ -163,6 +163,23 @@ function applyProfile(sources: Sources, { settings, origins }: Draft): void {
   origins.pingTimeoutMs = isShorter ? { kind: 'derived', name: 'half of ping-interval' } : origin;
 }
 
+const PRECEDENCE: readonly Origin['kind'][] = ['flag', 'environment', 'file', 'default'];
+
+/** If both `--data-dir` and `--no-data-dir` are set, the source with the higher precedence wins. */
+function applyNoDataDir({ settings, origins, problems }: Draft): void {
+  if (!settings.noDataDir || settings.dataDir === undefined) return;
+  const { dataDir: on, noDataDir: off } = origins;
+  if (on.kind === off.kind) {
+    problems.push(`${on.name} and ${off.name} contradict each other; use only one`);
+  } else if (PRECEDENCE.indexOf(off.kind) < PRECEDENCE.indexOf(on.kind)) {
+    settings.dataDir = undefined;
+    origins.dataDir = off;
+  } else {
+    settings.noDataDir = false;
+    origins.noDataDir = on;
+  }
+}
+
 /** Merges the keys from the key file into the configured keys. `--print-config` shows them as one list. */
 function applyPublicKeys({ settings, origins, problems }: Draft, readFile: ConfigInput['readFile']): void {
   const { omegaPublicKeys: configured, omegaPublicKeyFile: path } = settings;
@@ -232,6 +249,7 @@ export function resolveConfig(input: ConfigInput, defaults: Partial<OptionValues
   for (const [name, raw] of sources.values) applySetting(name, raw, draft);
   applyProfile(sources, draft);
   applyTtlRange(sources, draft);
+  applyNoDataDir(draft);
   const secrets = collectSecrets(draft.settings, sources, readFile);
   applyPublicKeys(draft, readFile);
   applyBearerToken('adminToken', sources, draft, readFile);

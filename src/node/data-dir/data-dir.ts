@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { access, constants, readdir, readFile, rename, stat, unlink } from 'node:fs/promises';
+import { access, constants, readdir, readFile, rename, rm, stat, unlink } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { dirname, join, resolve, sep } from 'node:path';
 import { RepramError } from '../../gossip/basics/error.js';
@@ -38,7 +38,7 @@ const KEYS_FILE = 'claims.keys';
 const CLUSTER_FILE = 'cluster.json';
 
 /** Matches the temporary files that an interrupted write leaves behind. */
-const UNFINISHED = /^(node-id|move\.json|claims\.json|claims\.keys|cluster\.json)\.\d+$/;
+const UNFINISHED = /^(node-id|move\.json|claims\.json|claims\.keys|cluster\.json|owner\.json)\.\d+$/;
 
 const MAX_ID_FILE_BYTES = 4096;
 
@@ -65,10 +65,11 @@ interface Identity {
 /**
  * Opens and locks the data directory, creating it if necessary.
  *
+ * @param prepare runs under the lock, before any file is read
  * @throws RepramError `BAD_CONFIG` if the directory is unusable or its id or cluster file is corrupt, `CANNOT_BIND` if
  * another process is using it
  */
-export async function openDataDir(path: string, identity: Identity): Promise<DataDir> {
+export async function openDataDir(path: string, identity: Identity, prepare?: () => Promise<void>): Promise<DataDir> {
   const directory = resolve(path);
   await orRefuse(directory, makeDirectory(directory));
   // The trailing separator makes the check fail if the path is a regular file.
@@ -86,6 +87,7 @@ export async function openDataDir(path: string, identity: Identity): Promise<Dat
     // A script or an interrupted start may have created the directory without syncing its parent.
     await orRefuse(directory, syncDirectory(dirname(directory)));
     await orRefuse(directory, removeUnfinished(directory));
+    await prepare?.();
     const nodeId = identity.given ?? (await keptId(directory, identity.create));
     const files = new DataFiles(directory, (await stat(directory)).dev);
     const migrations = { memory: new MigrationFile(files), remembered: await remembered(directory, nodeId) };
@@ -117,6 +119,29 @@ export async function checkDataDir(path: string, given: string | undefined): Pro
   await orRefuse(directory, access(existing + sep, isRead | constants.W_OK | constants.X_OK));
   if (given === undefined) await readId(join(directory, ID_FILE));
   await readCluster(directory);
+}
+
+interface Saved {
+  readonly nodeId: string | undefined;
+  readonly cluster: ClusterRecord | undefined;
+}
+
+/** Returns `undefined` if the id or the cluster file is damaged. Rejects if a later read may succeed. */
+export async function readSaved(directory: string): Promise<Saved | undefined> {
+  try {
+    return { nodeId: await readId(join(directory, ID_FILE)), cluster: await readCluster(directory) };
+  } catch (error) {
+    if (!(error instanceof RepramError) || error.meta?.['isTemporary']) throw error;
+    return undefined;
+  }
+}
+
+/** Deletes the saved state. The id goes first, so that a crash can't leave a known node without its votes. */
+export async function emptyDataDir(directory: string): Promise<void> {
+  for (const name of [ID_FILE, MIGRATION_FILE, CLAIMS_FILE, KEYS_FILE, CLUSTER_FILE]) {
+    await rm(join(directory, name), { force: true });
+  }
+  await syncDirectory(directory);
 }
 
 async function release(lock: DataLock): Promise<void> {

@@ -233,7 +233,7 @@ describe('a node that remembers its cluster', () => {
     expect(bench.gossip.formation.places).toEqual([...'abcd'].map(seedOf));
     expect([await everSettles(), bench.gossip.state.now.cluster]).toEqual([false, 'returning']);
     expect(doubt()).toBe(
-      'waiting for members of cluster c1 saved in --data-dir: a at a.test:8080, b at b.test:8080, ' +
+      'waiting for members of cluster c1 saved in the data directory: a at a.test:8080, b at b.test:8080, ' +
         'c at c.test:8080 and 1 more. If they are gone for good, run "repram-node begin" on this node',
     );
   });

@@ -97,7 +97,7 @@ describe('Joiner', () => {
     seedsAnswer({ 'a.test': { kind: 'id-taken' } });
     for (let i = 0; i < 3; i++) await bench.gossip.joiner.join([seed('a'), seed('b')]);
     expect(bench.log.messages('warn')).toEqual([
-      expect.stringContaining('delete the node-id file if --data-dir was copied'),
+      expect.stringContaining('delete the node-id file if the data directory was copied'),
     ]);
     expect(bench.transport.asked).toHaveLength(6);
   });

@@ -1,0 +1,76 @@
+import { formatHostPort } from '../../gossip/basics/address.js';
+import { RepramError } from '../../gossip/basics/error.js';
+import type { Log } from '../../gossip/ports/ports.js';
+import { sleep } from '../runtime/real-time.js';
+import { reasonOf } from '../text.js';
+import { type DataDir, emptyDataDir, openDataDir, readSaved } from './data-dir.js';
+import { defaultPath } from './default-path.js';
+import { type Owner, readOwner, writeOwner } from './owner-file.js';
+
+/** A stopping node frees its port a moment before its directory, so its successor retries the lock. */
+const LOCK_ATTEMPTS = 10;
+const LOCK_PAUSE_MS = 200;
+
+/** `emptied` says why the saved state was deleted, and `fault` why the node has no directory. */
+export type DefaultDir =
+  | { readonly dataDir: DataDir; readonly path: string; readonly emptied: string | undefined }
+  | { readonly dataDir?: undefined; readonly path?: undefined; readonly fault: string };
+
+/**
+ * Opens the default data directory. Nobody asked for it, so no fault may keep the node from starting: this never rejects.
+ *
+ * @param folder see `stateFolder`
+ */
+export async function openDefaultDir(
+  folder: string | undefined,
+  port: number,
+  owner: Owner,
+  createId: () => string,
+): Promise<DefaultDir> {
+  if (folder === undefined) return { fault: 'this user has no home directory' };
+  const path = await defaultPath(folder, port, owner.machine);
+  let emptied: string | undefined;
+  const prepare = async (): Promise<void> => {
+    emptied = await whyUnfit(path, owner);
+    if (emptied !== undefined) await emptyDataDir(path);
+    await writeOwner(path, owner);
+  };
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const dataDir = await openDataDir(path, { given: owner.nodeId, create: createId }, prepare);
+      return { dataDir, path, emptied };
+    } catch (error) {
+      if (!(error instanceof RepramError)) return { fault: `cannot write to ${path}: ${reasonOf(error)}` };
+      if (error.code !== 'CANNOT_BIND' || attempt === LOCK_ATTEMPTS) return { fault: error.message };
+    }
+    await sleep(LOCK_PAUSE_MS);
+  }
+}
+
+/** Says why the saved state would keep this node from starting, or make it wait for members that never return. */
+async function whyUnfit(path: string, { nodeId, seeds }: Owner): Promise<string | undefined> {
+  const saved = await readSaved(path);
+  if (saved === undefined) return 'it was damaged';
+  const former = await readOwner(path);
+  if (former === undefined) return undefined;
+  if ((former.nodeId ?? saved.nodeId) !== (nodeId ?? saved.nodeId)) return '--node-id has changed';
+  if (seeds.length === 0 || former.seeds.length === 0) return undefined;
+  const members = saved.cluster?.members.map(({ address }) => formatHostPort(address)) ?? [];
+  const known = new Set([...former.seeds, ...members]);
+  return seeds.some((seed) => known.has(seed)) ? undefined : 'none of its seeds or members is listed as a seed';
+}
+
+export function logDefaultDir(log: Log, opened: DefaultDir): void {
+  if (opened.dataDir === undefined) {
+    log.warn(
+      'running without a data directory, so a lock may be granted twice after a restart; set --data-dir, or ' +
+        '--no-data-dir to accept that',
+      { reason: opened.fault },
+    );
+    return;
+  }
+  const { path, emptied: reason } = opened;
+  if (reason !== undefined)
+    log.warn('emptied the default data directory, so this node starts as a new one', { path, reason });
+  log.info('using the default data directory; set --data-dir or --no-data-dir to override it', { path });
+}
