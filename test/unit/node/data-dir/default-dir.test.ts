@@ -6,7 +6,7 @@ import { openDefaultDir } from '../../../../src/node/data-dir/default-dir.js';
 import { stateFolder } from '../../../../src/node/data-dir/default-path.js';
 import { type Owner, readOwner } from '../../../../src/node/data-dir/owner-file.js';
 
-const machine = { id: ['i'], name: ['n'], cards: ['c', 'd'] };
+const machine = { id: ['i'], name: ['n'], cards: ['c', 'd'], ips: ['p'] };
 const OWNER: Owner = { machine, seeds: ['a:1', 'b:1'], nodeId: undefined };
 const members = [{ id: 'm', address: { host: 'member', port: 1 }, enclave: 'default' }];
 const RECORD = { identity: { id: 'c1', epoch: 0 }, network: 'private', seeds: '', enclave: 'default', members };
@@ -41,6 +41,8 @@ test.each<[string, Partial<Owner>, object]>([
   ['the name and one card', { machine: { ...machine, name: ['x'], cards: ['c', 'x'] } }, KEPT],
   ['the name, while the network is down', { machine: { ...machine, name: ['x'], cards: [] } }, KEPT],
   ['the name and all cards', { machine: { ...machine, name: ['x'], cards: ['x'] } }, EMPTY],
+  ['the IP address and the name', { machine: { ...machine, name: ['x'], ips: ['x'] } }, KEPT],
+  ['all cards and IP addresses', { machine: { ...machine, cards: ['x'], ips: ['x'] } }, EMPTY],
   ['one seed', { seeds: ['b:1', 'x:1'] }, KEPT],
   ['the seeds to a member', { seeds: ['member:1'] }, KEPT],
   ['the seeds to unknown', { seeds: [] }, KEPT],
@@ -56,7 +58,7 @@ test.each<[string, Partial<Owner>, object]>([
 test('other ports and machines leave a directory alone', async () => {
   await run();
   expect(await run({}, 8)).toMatchObject(EMPTY);
-  await run({ machine: { id: ['x'], name: ['x'], cards: ['x'] } });
+  await run({ machine: { ips: ['x'], id: ['x'], name: ['x'], cards: ['x'] } });
   expect(await run()).toMatchObject(KEPT);
 });
 
@@ -79,7 +81,7 @@ test('a second node on the port gets no directory, and does not empty it', async
 
 test('reads owner.json in format 1', async () => {
   const text =
-    '{"format":1,"machine":{"id":["i"],"name":["n"],"cards":["c","d"]},"seeds":["a:1","b:1"],"node_id":"n1"}';
+    '{"format":1,"machine":{"id":["i"],"name":["n"],"cards":["c","d"],"ips":["p"]},"seeds":["a:1","b:1"],"node_id":"n1"}';
   writeFileSync(join(folder, 'owner.json'), text);
   expect(await readOwner(folder)).toEqual({ ...OWNER, nodeId: 'n1' });
 });
