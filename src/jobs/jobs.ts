@@ -42,7 +42,8 @@ import { Takes } from './waiting/takes.js';
 const UNSUPPORTED: JobOutcome = { kind: 'declined', why: "another node doesn't support this call; upgrade all nodes" };
 
 /** The only protection for a call without a deadline, such as one from curl or an earlier client. */
-const THAWING: JobOutcome = { kind: 'declined', why: 'the node has just resumed after a pause; try again' };
+export const JUST_RESUMED = 'the node has just resumed after a pause; try again';
+const THAWING: JobOutcome = { kind: 'declined', why: JUST_RESUMED };
 
 /** The calls that may come in any number, and how many of each run at once. */
 const GATED = { add: 128, take: 128, get: 128, cancel: 128, increment: 512 } as const;

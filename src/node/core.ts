@@ -52,7 +52,9 @@ export interface CorePorts extends OperationsPorts {
 }
 
 /** The parts that make a node a member of a cluster, without its HTTP server. */
-export interface Core extends DataPlane, ControlPlane {}
+export interface Core extends DataPlane, ControlPlane {
+  readonly standstill: CorePorts['standstill'];
+}
 
 interface CoreOptions {
   readonly localHealth: boolean;
@@ -77,7 +79,7 @@ export function createCore(config: NodeConfig, self: Self, platform: CorePorts, 
       abortAfterMs: config.migrationAbortAfterMs ?? ABORT_AFTER_MS,
     },
   );
-  return { ...dataPlane, ...controlPlane };
+  return { ...dataPlane, ...controlPlane, standstill: platform.standstill };
 }
 
 function buildDataPlane(

@@ -21,6 +21,9 @@ test('a node that has just resumed rejects the calls that do harm if late, but s
     const { status, headers } = await post(path);
     expect([path, status, headers.get('retry-after')]).toEqual([path, 503, '1']);
   }
+  const change = async (method, headers = {}) => (await fetch(`${url}/v1/data/k`, { method, headers })).status;
+  const id = { 'Idempotency-Key': '1' };
+  expect([await change('PUT'), await change('PUT', id), await change('DELETE', id)]).toEqual([201, 503, 503]);
   for (const call of ['renew', 'done']) expect((await post(`queues/q/${call}?id=a&${lease}`)).status).toBe(200);
   expect(await (await fetch(`${url}/v1/queues/q`)).json()).toMatchObject({ waiting: 1, running: 0 });
 });

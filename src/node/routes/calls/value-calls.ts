@@ -18,7 +18,7 @@ import type { Repeat } from './repeats.js';
 /** Seconds, or `KEEP_TTL`. */
 export type Ttl = NewValue['ttlSeconds'];
 
-export type CallCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'jobs'>;
+export type CallCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'jobs' | 'standstill'>;
 
 const OTHERS_WAIT: ChangeAnswer = refusedChange('condition_failed', 'Precondition failed: other claims are waiting');
 

@@ -1,6 +1,7 @@
 import type { Entry } from '../../../gossip/basics/entry.js';
 import type { WriteOutcome } from '../../../gossip/replication/writes/writer.js';
 import type { ChangeOutcome, Condition } from '../../../gossip/wire/conditional-change.js';
+import { JUST_RESUMED } from '../../../jobs/jobs.js';
 import type { Attempt } from '../../http/attempts.js';
 import { answerToChange, type ChangeAnswer } from '../../http/conditions.js';
 import type { InFlight } from '../../http/connections.js';
@@ -9,6 +10,8 @@ import type { CallCore, ChangeCall, Ttl } from './value-calls.js';
 
 /** The value of a change that takes none. */
 export const NO_VALUE: Uint8Array = new Uint8Array(0);
+
+const THAWING: ChangeOutcome = { kind: 'undecided', why: JUST_RESUMED };
 
 /** Runs the changes that arrive over HTTP and sessions, and counts them so that a shutdown can wait for them. */
 export class ValueChanges {
@@ -50,6 +53,8 @@ export class ValueChanges {
     };
     this.#writes.begin();
     if (isMissed(attempt.deadline, this.#core.clock)) return end('late');
+    // Its sender may have repeated it elsewhere, so long ago that the id is forgotten.
+    if (attempt.requestId && !attempt.deadline && this.#core.standstill?.isThawing) return end(THAWING);
     try {
       void call
         .run(this.#core, key, value, ttl, condition, end, attempt, address)
