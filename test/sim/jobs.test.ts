@@ -326,3 +326,15 @@ describe('stats and the list of set-aside tasks', () => {
     expect(await run({ ...taking(), queue: 'unused' })).toMatchObject({ kind: 'empty' });
   });
 });
+
+test('a repeated add finds a finished task for 10 s, however short its TTLs are', async () => {
+  const { site, run, take } = await cluster(3);
+  const add = adding('short', { ttlSeconds: 2, resultSeconds: 1 });
+  await run(add);
+  const lease = taking(2);
+  await run(lease);
+  await run({ kind: 'done', queue, id: 'short', leaseId: lease.leaseId });
+  await site.run(9);
+  await run(add);
+  expect(await take()).toBeUndefined();
+});

@@ -1,4 +1,5 @@
 import type { Entry } from '../../gossip/basics/entry.js';
+import { REMEMBERED_MS } from '../../gossip/voting/memory/retention.js';
 import type { NewValue } from '../../gossip/wire/conditional-change.js';
 import type { OutcomeOf } from '../calls.js';
 import { decodeTask, hasTag, headOf, keptMsOf, type Task, ttlOf } from './task.js';
@@ -64,7 +65,7 @@ export function receiptOf(task: Task, nowMs: number, { state, result, ids = [], 
   const { attempts, resultSeconds } = task;
   const ttlSeconds = Math.max(
     Math.round(keptMsOf(task) / 1000),
-    mayBeAsked ? Math.min(ttlOf(task, nowMs), MAX_TTL_S) : 0,
+    mayBeAsked ? Math.min(Math.max(ttlOf(task, nowMs), REMEMBERED_MS / 1000), MAX_TTL_S) : 0,
   );
   const marks = addsOf(task)
     .toSpliced(1, 0, ...ids.map(markOf))

@@ -134,6 +134,15 @@ test('a queue tells serials apart, and prefers its own parameters', async () => 
   expect(json(await post(`/v1/queues/long/take?request=${client}&lease_id=${own}`)).task.lease_id).toBe(own);
 });
 
+test("a task can be cancelled with its add's id, and an add with other options is a different request", async () => {
+  const id = randomUUID();
+  await post(`/v1/queues/orders/add?request_id=${id}`);
+  await post(`/v1/queues/orders/cancel?id=${id}&request=${id}`);
+  expect(json(await post('/v1/queues/orders/take')).task).toBeNull();
+  await post(`/v1/queues/options/add?request=${id}`);
+  expect((await post(`/v1/queues/options/add?request=${id}&result_ttl=60`)).status).toBe(422);
+});
+
 /** Sends a call twice, to different nodes, and finds out what the repeat did. */
 async function repeatOf(send, stateOf, between = async () => undefined) {
   const headers = [`X-REPRAM-Request-Id: ${randomUUID()}`];

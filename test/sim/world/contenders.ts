@@ -185,6 +185,7 @@ const OUTCOMES: Readonly<Record<ChangeOutcome['kind'], RegisterChange['outcome']
   full: 'undone',
   overloaded: 'undone',
   late: 'undone',
+  reused: 'undone',
   unknown: 'unknown',
 };
 

@@ -37,7 +37,7 @@ import {
 } from './job-answers.js';
 import { type Arguments, CURSOR_FORM, DEFAULT_ATTEMPTS, type ParameterName, type Signature } from './job-parameters.js';
 import { INCREMENT_PATH, QUEUE_PREFIX, QUEUES_PATH, TURN_PATH } from './paths.js';
-import { idsOfAdd, queueIdOf } from './queue-ids.js';
+import { idOfCancel, idsOfAdd, queueIdOf } from './queue-ids.js';
 import type { Repeat } from './repeats.js';
 import { readTtl, TTL_RULES, type TtlRule } from './ttls.js';
 
@@ -357,7 +357,7 @@ export const JOB_CALLS = {
     needs: ['queue', 'id'],
     takes: ['request_id'],
     async run({ queue, id, request_id: ownId }, { run, untilMs, requestId: given }) {
-      const requestId = ownId ?? queueIdOf(given);
+      const requestId = ownId ?? idOfCancel(given);
       const outcome = await run({ kind: 'cancel', queue, id, requestId, untilMs });
       if (outcome.kind === 'ok' || outcome.kind === 'unmet') return success({ cancelled: outcome.kind === 'ok' });
       return failure(outcome, unknownText(`request_id=${requestId}`, given));

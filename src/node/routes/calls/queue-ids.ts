@@ -24,6 +24,14 @@ export function idsOfAdd(
     return { id, requestId };
   }
   const name = queueIdOf(given);
-  const requestId = hashedId(JSON.stringify([name, args.delay, args.max_attempts, args.time_limit]), data);
+  const requestId = hashedId(
+    JSON.stringify([name, args.delay, args.max_attempts, args.time_limit, args.ttl, args.result_ttl]),
+    data,
+  );
   return args.id === undefined ? { id: name, requestId, isOnce: true } : { id: args.id, requestId };
+}
+
+/** A task lists its adds and cancellations together, so an id that was used for the add must not match. */
+export function idOfCancel(given: RequestId | undefined): string {
+  return hashedId(`cancel ${queueIdOf(given)}`);
 }
