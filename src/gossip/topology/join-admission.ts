@@ -78,16 +78,20 @@ export class JoinAdmission {
     return isTwin || !this.#peers.members.hasOtherIdentity(joiner) ? this.#admit(request) : this.#receiveOther(request);
   }
 
-  /** Whether the request only asks this node to dial some addresses. That changes nothing here. */
+  /** Whether the request only asks this node to dial some addresses. It admits nobody. */
   isCheck({ check }: BootstrapRequest): boolean {
     return check !== undefined && hasFeature(this.#peers.self.protocol, 'addressChecks');
   }
 
   /** An attached node lists nobody in its answer, and a member lists itself. */
   async #check(request: BootstrapRequest, seen: string | undefined): Promise<JoinDecision> {
-    const { self } = this.#peers;
+    const { self, members } = this.#peers;
     if (request.nodeId === self.id) return this.#receive(request);
-    const reachedAt = await this.#dialBacks.check(infoOf(request), request.check ?? [], seen);
+    const [asker, known] = [infoOf(request), members.get(request.nodeId)];
+    // A node checks its address after a long pause, just as the others are about to evict it. A check has no pass, so
+    // on an open network anybody could have sent it.
+    if (known?.state === 'suspect' && isSameProcess(asker, known) && !members.roots.isOpen) members.heard(known.id);
+    const reachedAt = await this.#dialBacks.check(asker, request.check ?? [], seen);
     if (reachedAt === undefined) return { kind: 'busy' };
     const peers = this.#formation.attachment() === undefined ? [selfInfo(self)] : [];
     return { kind: 'welcome', answer: { peers, reachable: reachedAt.length > 0, reachedAt } };

@@ -20,6 +20,7 @@ const REGRESSIONS: readonly (Run & { readonly protects: string })[] = [
   },
   { scenario: 'mixed', seed: 5030, protects: 'seeds that are all replaced at once' },
   { scenario: 'mixed', seed: 880000316, protects: 'a repeated write as a sign of life' },
+  { scenario: 'mixed', seed: 164, protects: 'an address check as a sign of life' },
   { scenario: 'mixed', seed: 116, protects: 'votes that exceed the storage cap' },
   { scenario: 'tree-rough', seed: 2017, protects: 'the quorum count that is sent to children' },
   { scenario: 'tree-rough', seed: 9058, protects: 'a goodbye that arrives after the successor has joined' },

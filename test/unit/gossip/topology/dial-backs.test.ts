@@ -1,4 +1,4 @@
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test, vi } from 'vitest';
 import { MAX_CHECKED_HOSTS } from '../../../../src/gossip/basics/limits.js';
 import { MAX_DIAL_BACKS } from '../../../../src/gossip/topology/dial-backs.js';
 import { decodeBootstrapRequest, encodeBootstrapRequest } from '../../../../src/gossip/wire/node-info.js';
@@ -50,4 +50,18 @@ test('each host counts towards the limit of concurrent dial-backs', async () => 
   const decisions = await Promise.all(Array.from({ length: MAX_DIAL_BACKS }, () => ask({ check })));
   expect(decisions.filter(({ kind }) => kind === 'welcome')).toHaveLength(MAX_DIAL_BACKS / MAX_CHECKED_HOSTS);
   expect((await ask({ check })).kind).toBe('welcome');
+});
+
+test.each([
+  ['its own process', INSTANCE, false, true],
+  ['another process', 'b'.repeat(16), false, false],
+  ['anybody on an open network', INSTANCE, true, false],
+])('whether a check from %s is a sign of life of a suspect', async (_, instance, isOpen, counts) => {
+  const { members } = bench.gossip;
+  await ask({});
+  members.accuse('asker');
+  vi.spyOn(members.roots, 'isOpen', 'get').mockReturnValue(isOpen);
+  const heard = vi.spyOn(members, 'heard');
+  await ask({ check: ['own'], extension: { incarnation: 1, instance, protocol: PROTOCOL } });
+  expect(heard.mock.calls).toEqual(counts ? [['asker']] : []);
 });
