@@ -15,17 +15,17 @@ import {
 } from '../wire/conditional-change.js';
 import { isRepeat } from '../wire/request-id.js';
 import { isLive } from '../wire/votes.js';
+import type { Decider } from './deciding/decider.js';
+import type { KeyState } from './deciding/key-state.js';
 import {
   CONCLUDE,
-  type Decider,
   needsVote,
   type Present,
   type Proposal,
   type ProposalResult,
   READ,
   RECALL,
-} from './deciding/decider.js';
-import type { KeyState } from './deciding/key-state.js';
+} from './deciding/proposal.js';
 import type { ChangeReceipt } from './deciding/receipts.js';
 import type { ListAdopter } from './list/list-adopter.js';
 import type { ListChanger } from './list/list-changer.js';

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
-import { CONCLUDE, Decider, RECALL } from '../../../../src/gossip/voting/deciding/decider.js';
+import { Decider } from '../../../../src/gossip/voting/deciding/decider.js';
 import { stateOf } from '../../../../src/gossip/voting/deciding/key-state.js';
+import { CONCLUDE, RECALL } from '../../../../src/gossip/voting/deciding/proposal.js';
 import { Registers } from '../../../../src/gossip/voting/memory/registers.js';
 import { entryOf } from '../../../../src/gossip/wire/votes.js';
 import { MemoryStore } from '../../../../src/node/store/memory-store.js';
