@@ -106,9 +106,9 @@ async function measureIdle([ours, theirs]: Both<Nodes>, record: Recorder): Promi
 async function measureLoad([ours, theirs]: Both<Nodes>, workload: Workload, record: Recorder): Promise<void> {
   const title = `${ours.length} nodes, ${workload.title}`;
   for (let turn = 0; turn < TURNS.warmUp + TURNS.counted; turn++) {
-    const early = turn % 2 === 0 ? await runTurn(theirs, workload, turn) : undefined;
-    const measured = await runTurn(ours, workload, turn);
-    const baseline = early ?? (await runTurn(theirs, workload, turn));
+    const early = turn % 2 === 0 ? await runTurn('the baseline', theirs, workload, turn) : undefined;
+    const measured = await runTurn('this build', ours, workload, turn);
+    const baseline = early ?? (await runTurn('the baseline', theirs, workload, turn));
     if (turn < TURNS.warmUp) continue;
     record(`${title}: µs`, [measured?.time, baseline?.time]);
     record(`${title}: µs of CPU`, [measured?.cpu, baseline?.cpu]);
@@ -120,6 +120,7 @@ async function measureLoad([ours, theirs]: Both<Nodes>, workload: Workload, reco
  * lacks the calls.
  */
 async function runTurn(
+  build: string,
   nodes: Nodes,
   { title, callers, calls, isSpread, isSupported, call }: Workload,
   turn: number,
@@ -133,7 +134,8 @@ async function runTurn(
   let next = turn * calls;
   const work = async (own: readonly RawConnection[]): Promise<void> => {
     while (next < (turn + 1) * calls) {
-      if (!(await call(own[next % own.length] as RawConnection, next++))) throw new Error(`a call failed: ${title}`);
+      const client = own[next % own.length] as RawConnection;
+      if (!(await call(client, next++))) throw new Error(`${build} failed a call (${title}):\n${client.unexpected}`);
     }
   };
   try {

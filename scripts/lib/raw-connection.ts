@@ -29,6 +29,8 @@ export interface RawClient {
 }
 
 export class RawConnection implements RawClient {
+  /** The last unexpected response, for error messages. */
+  unexpected = '';
   readonly #socket: Socket;
   #asked: PendingRawRequest | undefined;
   /** The start of an incomplete response. */
@@ -70,6 +72,7 @@ export class RawConnection implements RawClient {
     const isGood = this.#asked?.judge(answer);
     // Copy the bytes, because the next chunk reuses the buffer.
     this.#held = isGood === undefined ? Buffer.from(answer) : NOTHING;
+    if (isGood === false) this.unexpected = answer.toString();
     if (isGood !== undefined) this.#asked?.resolve(isGood);
   }
 }
