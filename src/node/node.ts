@@ -177,10 +177,8 @@ export interface Replaced {
   readonly detectsThaw?: boolean;
   /** Lets a node start its cluster at once, if no other node can be looking for it. */
   readonly isFixture?: boolean;
-  /** Whether the process runs nothing else, so that the node may tune its garbage collector. */
+  /** Set by the command. Its node may tune the garbage collector, and use the default data directory. */
   readonly ownsProcess?: boolean;
-  /** Whether the node may use the default data directory. Only the command does. */
-  readonly hasDefaultDir?: boolean;
   /** Defaults to the memory limit of this process. */
   readonly memory?: MemoryLimit;
   /** How often the client tokens file is read. */
@@ -195,7 +193,7 @@ export async function startNodeWith(config: NodeConfig, replaced: Replaced): Pro
   const chosen = await chooseAddress(config, { seeds, isCertified: (host) => inputs.tls?.covers(host) ?? true });
   const server = new HttpServer(config, inputs.tls);
   const identity = { given: config.nodeId, create: () => createNodeId(systemRng) };
-  const byDefault = replaced.hasDefaultDir ? await defaultDirFor(config, seeds, identity.create) : undefined;
+  const byDefault = replaced.ownsProcess ? await defaultDirFor(config, seeds, identity.create) : undefined;
   const dataDir = config.dataDir === undefined ? byDefault?.dataDir : await openDataDir(config.dataDir, identity);
   let node: NodeParts | undefined;
   const listening = server.listen(config.httpPort, config.host, (port, ip) => {

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
-import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
+import { homeOfUser } from '../runtime/home.js';
 import type { Environment } from '../transport/proxy-variables.js';
 import { isSameMachine, type Machine, tagOf } from './machine.js';
 import { readOwner } from './owner-file.js';
@@ -13,19 +13,10 @@ export function stateFolder(env: Environment, platform: string = process.platfor
   const named = [env['XDG_STATE_HOME'], platform === 'win32' ? env['LOCALAPPDATA'] : undefined];
   const base = named.find((path) => path !== undefined && isAbsolute(path));
   if (base !== undefined) return join(base, PROGRAM);
-  const home = env['HOME'] || systemHome();
+  const home = env['HOME'] || homeOfUser();
   if (!isAbsolute(home) || !existsSync(home)) return undefined;
   if (platform === 'win32') return join(home, 'AppData', 'Local', PROGRAM);
   return join(home, platform === 'darwin' ? 'Library/Application Support' : '.local/state', PROGRAM);
-}
-
-function systemHome(): string {
-  try {
-    return homedir();
-  } catch {
-    // A container may run under a user id that has no account.
-    return '';
-  }
 }
 
 /**

@@ -1,26 +1,15 @@
 import { randomUUID } from 'node:crypto';
 import { open } from 'node:fs/promises';
-import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { CACHE_FILE } from '../../omega/cache.js';
 import type { FileRead, Files, FileWrite } from '../../omega/ports.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { makeDirectory, replaceFile } from '../runtime/file-writes.js';
+import { homeOfUser } from '../runtime/home.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { decodeText } from '../text.js';
 
 const SYSTEM_CACHE_DIR = '/var/cache/repram';
-
-/**
- * Returns '' if the user has no home directory. A container may run with a user id that is not in the password file.
- */
-function homeOfUser(): string {
-  try {
-    return homedir();
-  } catch {
-    return '';
-  }
-}
 
 /**
  * Returns the cache files in the order to try them: `cacheDir` if it is set, otherwise the home directory and then the

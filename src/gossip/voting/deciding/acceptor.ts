@@ -135,7 +135,7 @@ export class Acceptor {
   #vote(steps: readonly VoteStep[], transitMs: number): Results | Promise<Results> {
     if (!this.#voter.mayRead) return undefined;
     if (this.#memory.covers(this.#toSave(steps))) return this.#take(steps, transitMs);
-    return this.#memory.isFailing ? undefined : this.#voteOnceSaved(steps, transitMs);
+    return this.#memory.disk.isFailing ? undefined : this.#voteOnceSaved(steps, transitMs);
   }
 
   /**
@@ -196,7 +196,7 @@ export class Acceptor {
     // voter must know them all.
     if (kind === 'offer' && (!rightToVote.knowsAll || step.needsOthers || this.#registers.isContested(key)))
       return { kind: 'declined' };
-    return this.#memory.isFailing && kind !== 'accept' && isHeld ? { kind: 'unsaved' } : undefined;
+    return this.#memory.disk.isFailing && kind !== 'accept' && isHeld ? { kind: 'unsaved' } : undefined;
   }
 
   /** Removes keys from the journal if their long-lived value was replaced, or was announced but never accepted. */

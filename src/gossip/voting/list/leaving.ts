@@ -92,7 +92,7 @@ export class Leaving {
       if (electors === undefined) return isLate || !(isLater || isLearning);
       if (isEarly && !keepsMajorities(list, electors)) return false;
       await this.#proposer.change(list, electors, true);
-      return this.#voters.list === list && (isLate || (this.#voters.memory.isFailing && list.voters.length <= 2));
+      return this.#voters.list === list && (isLate || (this.#voters.memory.disk.isFailing && list.voters.length <= 2));
     });
   }
 

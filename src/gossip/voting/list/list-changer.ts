@@ -129,7 +129,7 @@ export class ListChanger {
 
   /** True while this node can't save its votes. */
   get cannotSave(): boolean {
-    return this.#voters.memory.isFailing;
+    return this.#voters.memory.disk.isFailing;
   }
 
   /** False from the moment this node gives up a list until the new voters know that they must learn from it. */

@@ -195,7 +195,6 @@ export class ClaimsMemory {
   #writing: Promise<void> | undefined;
   readonly #idleChecks: Ticker;
   #freeing: Timer | undefined;
-  #isStopped = false;
   #checkedMs = Number.NEGATIVE_INFINITY;
 
   /** @param instance identifies this process */
@@ -274,10 +273,6 @@ export class ClaimsMemory {
     return this.#former?.voters ?? [];
   }
 
-  get isFailing(): boolean {
-    return this.disk.isFailing;
-  }
-
   /** Whether the last write succeeded. Also starts a test write, because an idle node's last write may be old. */
   checkDisk(): boolean {
     const nowMs = this.#clock.monotonicMs();
@@ -285,18 +280,16 @@ export class ClaimsMemory {
       this.#checkedMs = nowMs;
       void this.#save();
     }
-    return !this.isFailing;
+    return !this.disk.isFailing;
   }
 
   /** May be called again after `stop`. */
   start(): void {
-    this.#isStopped = false;
     this.disk.start();
     if (this.hasFile) this.#idleChecks.start();
   }
 
   stop(): void {
-    this.#isStopped = true;
     this.#idleChecks.stop();
     this.#freeing?.cancel();
     this.#freeing = undefined;
@@ -357,7 +350,8 @@ export class ClaimsMemory {
 
   /** Resolves when the latest changes are on disk, or have failed. */
   async flush(): Promise<void> {
-    while (this.#writing !== undefined && !this.isFailing && this.#savedChanges < this.#changes) await this.#writing;
+    while (this.#writing !== undefined && !this.disk.isFailing && this.#savedChanges < this.#changes)
+      await this.#writing;
   }
 
   /**
@@ -395,7 +389,7 @@ export class ClaimsMemory {
 
   /** Resolves once `covers` is true, or the disk has failed. */
   async cover(rows: readonly Row[], signal: { readonly aborted: boolean }): Promise<void> {
-    while (!signal.aborted && !this.isFailing && !this.covers(rows)) await (this.#writing ?? this.#save());
+    while (!signal.aborted && !this.disk.isFailing && !this.covers(rows)) await (this.#writing ?? this.#save());
   }
 
   /** Takes the key out of the journal, unless this node's last vote on it is still a long-lived value. */
@@ -412,9 +406,9 @@ export class ClaimsMemory {
   }
 
   #writeIfDue(): void {
-    if (this.isFailing) return;
+    if (this.disk.isFailing) return;
     if (this.#isRecordDue || this.#keys.isUrgent) return void this.#write();
-    if (!this.#keys.hasChanges || this.#isStopped) return;
+    if (!this.#keys.hasChanges || this.disk.isStopped) return;
     this.#freeing ??= this.#clock.setTimer(FREE_MS, () => {
       this.#freeing = undefined;
       if (this.#keys.hasChanges) void this.#write();
@@ -424,7 +418,7 @@ export class ClaimsMemory {
   async #save(): Promise<boolean> {
     const change = ++this.#changes;
     while (this.#file !== undefined && this.#savedChanges < change) {
-      if (this.isFailing) return false;
+      if (this.disk.isFailing) return false;
       await this.#write();
     }
     return true;
@@ -437,7 +431,7 @@ export class ClaimsMemory {
 
   async #writeTo(file: ClaimsFile): Promise<void> {
     const startMs = this.#clock.monotonicMs();
-    const isRecordDue = this.#isRecordDue || this.isFailing;
+    const isRecordDue = this.#isRecordDue || this.disk.isFailing;
     const [unknown, changes] = [this.#unknown, this.#changes];
     const [endMs, allMs] = [this.#end.nextMs, this.#all.nextMs];
     const record = this.#record(endMs, allMs);

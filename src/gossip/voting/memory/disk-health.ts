@@ -41,6 +41,10 @@ export class DiskHealth {
     return this.#clock.monotonicMs() - this.#writtenMs < JUST_MS;
   }
 
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
   start(): void {
     this.#isStopped = false;
     if (this.isFailing) this.#retries.start();

@@ -63,7 +63,7 @@ test('covers nothing while writes fail, logs that once, and retries until it is 
   const now = { monotonicMs: own.nowMs() };
   memory.covers(valueFor(60_000, now));
   await clock.run(3000);
-  expect([memory.covers(valueFor(60_000, now)), memory.isFailing, disk.writes]).toEqual([false, true, 4]);
+  expect([memory.covers(valueFor(60_000, now)), memory.disk.isFailing, disk.writes]).toEqual([false, true, 4]);
   expect(log.lines).toMatchObject([{ level: 'error', fields: { reason: 'the disk is full' } }]);
   memory.stop();
   await clock.run(3000);
@@ -71,7 +71,7 @@ test('covers nothing while writes fail, logs that once, and retries until it is 
   disk.fault = undefined;
   memory.start();
   await clock.run(3000);
-  expect([memory.isFailing, disk.writes, memory.covers(valueFor(55_000, now))]).toEqual([false, 5, true]);
+  expect([memory.disk.isFailing, disk.writes, memory.covers(valueFor(55_000, now))]).toEqual([false, 5, true]);
 });
 
 test.each([
