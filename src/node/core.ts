@@ -200,7 +200,7 @@ function warnOnceIfRoot(roots: Roots, log: Log): void {
 }
 
 /** Returns the status that this node reports about itself. */
-function answerOf(dataPlane: DataPlane): NodeAnswer {
+export function answerOf(dataPlane: DataPlane): NodeAnswer {
   const { store, gossip, tree } = dataPlane;
   return {
     role: tree.role,
@@ -208,6 +208,7 @@ function answerOf(dataPlane: DataPlane): NodeAnswer {
     peers: gossip.members.live().map(({ id }) => id),
     version: VERSION,
     storage: { ...store.held, maxBytes: store.maxBytes },
+    lagMs: gossip.lag.ms,
     ...problemsOf(dataPlane),
     voters: gossip.voters.report,
   };

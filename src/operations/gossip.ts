@@ -7,6 +7,7 @@ export type OperationsGossip = Pick<
   | 'disconnect'
   | 'formation'
   | 'joiner'
+  | 'latency'
   | 'makeRemovalFinal'
   | 'members'
   | 'notices'

@@ -25,6 +25,8 @@ export interface NodeAnswer extends Problems {
   readonly version?: string;
   /** The node's storage usage and limit. Older versions don't report it. */
   readonly storage?: Storage;
+  /** The node's event loop lag. Earlier releases don't report it. */
+  readonly lagMs?: number | undefined;
   /** The node's report on the voters. Earlier releases don't send it. */
   readonly voters?: VotersReport;
 }

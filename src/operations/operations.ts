@@ -32,6 +32,7 @@ export interface NodeReport extends NodeFacts {
   /** Time since the node was last heard from. Absent if it has never been heard from. */
   readonly silentMs?: number;
   readonly strikes: number;
+  readonly roundTripMs?: number | undefined;
   /** Set for older nodes and earlier releases. They keep the voter list at one, three or five nodes. */
   readonly isEarlier?: true;
   /** The status that the node reported. Absent if it didn't answer. */
@@ -326,7 +327,7 @@ export class ClusterOperations implements Operations {
   }
 
   async #reportOf(member: Member): Promise<NodeReport> {
-    const { clock, askNode } = this.#parts;
+    const { clock, gossip, askNode } = this.#parts;
     const { id, address, enclave, state, strikes } = member;
     const answer = isLive(member) ? await askNode(address, ASK_MS) : undefined;
     const lastMs = lastSignMs(member);
@@ -337,6 +338,7 @@ export class ClusterOperations implements Operations {
       enclave,
       state,
       strikes,
+      roundTripMs: gossip.latency.roundTripMs(member),
       ...quorumFactsOf(member),
       ...(member.extension?.zone && { zone: member.extension.zone }),
       ...(!supports(member, 'lists') && { isEarlier: true }),

@@ -40,6 +40,11 @@ export class Latency {
     return Number.isFinite(announcedMs) ? timeoutOf(this.#roundTrips.to(node)) + rounds * announcedMs : 0;
   }
 
+  /** The round trip that operators see. `undefined` unless the member is alive and has been measured. */
+  roundTripMs(member: Member): number | undefined {
+    return member.state === 'alive' ? this.#roundTrips.to(member).medianMs : undefined;
+  }
+
   /** This node's usual round trip to the nearest majority. */
   get majorityMs(): number {
     return this.#toMajority(({ meanMs }) => meanMs);

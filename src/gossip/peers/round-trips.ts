@@ -17,6 +17,12 @@ export class Estimate {
     return Math.min(...this.#recent);
   }
 
+  /** The median of the last three samples. Unlike the mean, it leaves out held requests and doesn't start at 0. */
+  get medianMs(): number | undefined {
+    const samples = this.#recent.filter((ms) => ms > 0).sort((a, b) => a - b);
+    return samples[(samples.length - 1) >> 1];
+  }
+
   /** @param includesWork true if the peer may have held the request, so that the sample says nothing about distance */
   add(tookMs: number, nowMs: number, includesWork = false): void {
     // The cap also bounds the timeout of a vote, which `LATE_VOTE_MS` relies on.

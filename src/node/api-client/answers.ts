@@ -2,7 +2,7 @@
 // plain strings and newer fields are optional.
 import { z } from 'zod';
 import { STATUS_FIELDS } from '../status/status-fields.js';
-import { type Infer, object, openObject, parts, storage, texts, time, whole } from './schema-parts.js';
+import { type Infer, object, openObject, parts, storage, texts, time, vitals, whole } from './schema-parts.js';
 
 // The Go implementation sends null for an empty list.
 function listOf<T>(item: z.ZodType<T>): z.ZodType<T[]> {
@@ -67,6 +67,7 @@ export const topology = openObject({
   /** The nodes attached to this one. */
   children: children.optional(),
   storage: storage.optional(),
+  lag_ms: vitals.shape.lag_ms,
   waiting: z.string().optional().describe('Why the node is not ready yet.'),
   stalled: z.string().optional().describe('Present while transfers to or from a peer keep timing out.'),
   full: z.boolean().optional().describe('True while the node rejects writes because its storage is full.'),
@@ -136,6 +137,10 @@ export const clusterNode = openObject({
   role: z.string().optional(),
   children: z.array(z.string()).optional().describe('Ids of the nodes attached to this node.'),
   version: z.string().optional(),
+  storage: vitals.shape.storage,
+  round_trip_ms: vitals.shape.round_trip_ms,
+  lag_ms: vitals.shape.lag_ms,
+  problems: vitals.shape.problems,
   self: z.boolean().describe('Whether this is the queried node.'),
 });
 /**

@@ -37,6 +37,19 @@ export const storage = object({
   max_bytes: whole.nullable(),
 });
 
+/** How one node in a list of nodes is doing. A field is absent if the node is down or doesn't report it. */
+export const vitals = object({
+  storage: storage.optional(),
+  round_trip_ms: z.number().optional().describe('The recent round trip from the responding node, capped at 1000.'),
+  lag_ms: whole.optional().describe("How long a request waits for the node's event loop, on average."),
+  problems: z
+    .array(z.string())
+    .optional()
+    .describe(
+      'Any of `full`, `stalling`, `disk failing`, `not replicating` and `not ready`. Absent if there are none.',
+    ),
+});
+
 const usage = object({
   values: whole,
   tasks: whole,

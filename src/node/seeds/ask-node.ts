@@ -40,6 +40,7 @@ export function createAskNode(config: Parameters<typeof nodeTokensOf>[0], tls?: 
         dead: (data.dead ?? []).map(infoOf),
         ...(typeof version === 'string' && { version }),
         ...(data.storage && { storage: storageOf(data.storage) }),
+        lagMs: data.lag_ms,
         ...problemsIn(data),
         ...(data.voters && { voters: { ...data.voters, canVote: data.voters.can_vote } }),
       };

@@ -2,7 +2,17 @@
 import { z } from 'zod';
 import { ASSESSMENT_STATES, type Assessment } from '../../operations/assessment.js';
 import { JOB_SCHEMAS, queueStats } from '../api-client/job-answers.js';
-import { type Infer, loss, rejected, storage, texts, voters, whole, zones } from '../api-client/schema-parts.js';
+import {
+  type Infer,
+  loss,
+  rejected,
+  storage,
+  texts,
+  vitals,
+  voters,
+  whole,
+  zones,
+} from '../api-client/schema-parts.js';
 
 const overviewNode = z.object({
   ...texts('id', 'address', 'enclave'),
@@ -21,6 +31,7 @@ const overviewNode = z.object({
   children: z.array(z.string()).exactOptional(),
   keys: whole.exactOptional(),
   version: z.string().exactOptional(),
+  ...vitals.shape,
 });
 /** A node as seen by the responding node. Field names match `GET /v1/cluster/nodes`. */
 export type OverviewNode = Infer<typeof overviewNode>;

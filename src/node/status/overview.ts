@@ -1,5 +1,5 @@
 import { formatHostPort } from '../../gossip/basics/address.js';
-import { lastSignMs, type Member } from '../../gossip/peers/member.js';
+import { isLive, lastSignMs, type Member } from '../../gossip/peers/member.js';
 import type { Roots } from '../../gossip/peers/roots.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { enclavesOf, type NodeFacts } from '../../operations/assessment.js';
@@ -8,7 +8,7 @@ import { zoneReport } from '../../operations/zones.js';
 import type { Candidate } from '../../tree/frame.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { Scope } from '../config/scope.js';
-import type { Core } from '../core.js';
+import { answerOf, type Core } from '../core.js';
 import { callTotals } from '../routes/calls/call-counts.js';
 import { statsJson } from '../routes/calls/job-answers.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
@@ -20,6 +20,7 @@ import { readinessOf } from './readiness.js';
 import { storageOf, votersOf } from './status-fields.js';
 import { Survey } from './survey.js';
 import { contentsFor, usageOf } from './usage.js';
+import { vitalsOf } from './vitals.js';
 
 export interface OverviewParts {
   readonly metrics: PrometheusMetrics;
@@ -105,6 +106,7 @@ export class ClusterOverview {
 
   #own(): OverviewNode {
     const { self, core } = this.#parts;
+    const answer = answerOf(core);
     return {
       id: self.id,
       address: self.address.host,
@@ -114,15 +116,16 @@ export class ClusterOverview {
       last_heard_ms: 0,
       failed_probes: 0,
       self: true,
-      children: core.tree.substrate.children.map(({ id }) => id),
-      keys: core.store.held.values,
-      version: VERSION,
+      ...ownWord(answer),
+      ...vitalsOf(answer),
     };
   }
 
   #memberNode(member: Member): OverviewNode {
     const { id, address, enclave, state, strikes, sinceMs } = member;
-    const nowMs = this.#parts.core.clock.monotonicMs();
+    const { clock, gossip } = this.#parts.core;
+    const answer = this.#survey.answerOf(id);
+    const nowMs = clock.monotonicMs();
     const lastMs = lastSignMs(member);
     return {
       id,
@@ -134,14 +137,16 @@ export class ClusterOverview {
       ...(lastMs > Number.NEGATIVE_INFINITY && { last_heard_ms: Math.round(nowMs - lastMs) }),
       failed_probes: strikes,
       self: false,
-      ...ownWord(this.#survey.answerOf(id)),
+      ...ownWord(answer),
+      ...(isLive(member) && vitalsOf(answer, gossip.latency.roundTripMs(member))),
     };
   }
 
   /** A transient sends no probes, so it shows a possible parent as alive unless that fails to answer its `Survey`. */
   #candidateNode({ id, address, httpPort, enclave }: Candidate): OverviewNode {
     const state = this.#survey.isSilent(id) ? 'suspect' : 'alive';
-    const word = ownWord(this.#survey.answerOf(id));
+    const answer = this.#survey.answerOf(id);
+    const word = { ...ownWord(answer), ...vitalsOf(answer) };
     return { id, address, http_port: httpPort, enclave, state, failed_probes: 0, self: false, ...word };
   }
 }

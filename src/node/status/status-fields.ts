@@ -324,7 +324,7 @@ export function votersOf(facts: readonly NodeFacts[]): Infer<typeof parts.voters
   return voters && { ...voters, may_fail: Math.max(0, voters.live - voters.needed) };
 }
 
-export function storageOf({ held, maxBytes }: Core['store']): Infer<typeof parts.storage> {
+export function storageOf({ held, maxBytes }: Pick<Core['store'], 'held' | 'maxBytes'>): Infer<typeof parts.storage> {
   return { keys: held.values, bytes: held.bytes, max_bytes: Number.isFinite(maxBytes) ? maxBytes : null };
 }
 

@@ -18,6 +18,8 @@ test('a node is degraded while its storage is full, but not after one oversized 
   expect([await put('a', 900 * KIB), await put('b', 200 * KIB)]).toEqual([201, 507]);
   expect(await read('/v1/status?verbose')).toMatchObject({ status: 'healthy', assessment: { state: 'degraded' } });
   expect(await read('/v1/topology')).toMatchObject({ full: true });
+  for (const path of ['/v1/overview', '/v1/cluster/nodes'])
+    expect(await read(path)).toMatchObject({ nodes: [{ problems: ['full'], storage: { max_bytes: 1024 * KIB } }] });
 
   await put('a', 1);
   expect(await read('/v1/status?verbose')).toMatchObject(healthy);

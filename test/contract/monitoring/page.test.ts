@@ -33,6 +33,20 @@ test('any node reports which nodes are attached to which, and the quorum', async
   expect(await overviewOf(laptop)).toMatchObject({ role: 'transient', parent: 'second', enclaves: [] });
 });
 
+test('both lists of nodes have the storage, round trip and lag of each running node', async () => {
+  const [near, far] = (await nodes.substrates('near', 'far')) as [RunningNode, RunningNode];
+  const paths = ['/v1/overview', '/v1/cluster/nodes'];
+  const vitals = async (path: string) => {
+    const listed = (await (await fetch(near.url + path)).json()) as Pick<Overview, 'nodes'>;
+    return listed.nodes.map(({ storage, round_trip_ms, lag_ms }) => ({ keys: storage?.keys, round_trip_ms, lag_ms }));
+  };
+  const own = { keys: 0, lag_ms: expect.any(Number) };
+  for (const path of paths)
+    await expect.poll(() => vitals(path)).toEqual([own, { ...own, round_trip_ms: expect.any(Number) }]);
+  await far.stop();
+  for (const path of paths) await expect.poll(() => vitals(path)).toEqual([own, {}]);
+});
+
 test('the overview counts all queues, and lists the first 100 by name', async () => {
   const node = await nodes.start({});
   const post = async (path: string) => (await ask(node.port, 'POST', `/v1/queues/${path}`)).status;

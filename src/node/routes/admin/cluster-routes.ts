@@ -21,6 +21,7 @@ import {
 import { AdminAccess } from '../../http/admin-access.js';
 import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyRemoved, replyText } from '../../http/replies.js';
 import { countMalformed, flagIn, percentDecode, type RequestTarget } from '../../http/request-target.js';
+import { vitalsOf } from '../../status/vitals.js';
 import { accept, type Parsed, quoted, refuse } from '../../text.js';
 import type { GroupRoutes } from './group-routes.js';
 import type { InvitationRoutes } from './invitation-routes.js';
@@ -237,6 +238,7 @@ function nodeJson({ answer, ...report }: NodeReport): ClusterNode {
     zone: report.zone,
     voter: report.isVoter,
     root: report.isRoot,
+    ...vitalsOf(answer, report.roundTripMs),
     self: report.isSelf,
   };
 }

@@ -81,7 +81,7 @@ export function controlRoutes(
         ? { peers: topology(gossip, isVerbose(query)), dead: deadOf(gossip), voters: votersOf(gossip) }
         : { peers: parentCandidates(tree) };
     const own = { storage: storageOf(core.store), ...reportFor(scope, problemsOf(core)) };
-    return { node_id: nodeId, enclave, ...known, ...treeTopology(tree), ...own };
+    return { node_id: nodeId, enclave, ...known, ...treeTopology(tree), ...own, lag_ms: Math.round(gossip.lag.ms) };
   };
   const json =
     (body: (target: RequestTarget, scope: Scope) => object): Handler =>
