@@ -78,6 +78,20 @@ Examples:
   if repram-node exists greeting --quiet; then echo found; fi
 
 Exits with 0 if the key exists, and with 1 if it doesn't.`,
+  export: `
+Examples:
+  repram-node export --file values.jsonl
+  repram-node export sessions/ | gzip > sessions.jsonl.gz
+
+Stop your programs and release their locks first. Queues aren't exported, and encrypted values stay encrypted. The file
+doesn't delete itself.`,
+  import: `
+Examples:
+  repram-node import --file values.jsonl
+  gunzip < sessions.jsonl.gz | repram-node import
+
+Values keep their expiry times, so expired values don't return. An import is safe to repeat. Exits with 2 at a cut or
+damaged line, after importing the lines before it.`,
   secret: `
 Examples:
   export REPRAM_VALUE_SECRET=$(repram-node secret)

@@ -8,6 +8,7 @@ import type { CliIo } from '../io.js';
 import type { BenchFlags } from './bench.js';
 import type { ClaimFlags } from './claim.js';
 import type { ExistsFlags, GetFlags, LsFlags, PutFlags, RmFlags, WaitFlags } from './data-commands.js';
+import { addExport, addImport } from './export-commands.js';
 import { addIncrement, addQueue, addWork } from './job-commands.js';
 import type { SecretFlags } from './secret.js';
 import { ANY_NODE, addExactTtl, seconds, secondsOrKeep, waitingMs } from './value-options.js';
@@ -142,6 +143,8 @@ export function addValues(program: Command, io: CliIo, finish: Finish): void {
     addIncrement,
     addQueue,
     addWork,
+    addExport,
+    addImport,
     addSecret,
     addBench,
   ])

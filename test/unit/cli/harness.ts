@@ -24,6 +24,8 @@ export const COMMANDS: readonly string[] = [
     'increment',
     'queue',
     'work',
+    'export',
+    'import',
     'secret',
     'bench',
     'nodes',

@@ -1,0 +1,155 @@
+// The file that `export` writes and `import` reads. Users keep such files, so docs/export.md specifies the format.
+import { crc32 } from 'node:zlib';
+import { RepramError } from '../../gossip/basics/error.js';
+import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
+import { valueJson } from '../../node/routes/calls/inline-values.js';
+import { counted, jsonLine } from '../../node/text.js';
+
+const FORMAT = 'repram-export';
+const VERSION = 1;
+
+/** JSON escapes can triple the size of a text. */
+const MAX_LINE_LENGTH = 4 * MAX_VALUE_BYTES;
+
+const TIME_WITH_ZONE = /^\d{4}-\d\d-\d\d[T ][\d:.]+(Z|[+-]\d\d:?\d\d)$/;
+
+export interface ExportedValue {
+  readonly key: string;
+  readonly bytes: Uint8Array;
+  /** Unix time. */
+  readonly expiresAtMs: number;
+}
+
+export interface NumberedValue extends ExportedValue {
+  readonly line: number;
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** Covers the content rather than the line, so that tools may reformat the JSON. */
+function checksumOf({ key, bytes, expiresAtMs }: ExportedValue): number {
+  const start = crc32(`${key}\n${expiresAtMs}\n`);
+  // zlib resets the sum if it gets a null pointer, which an empty array can have.
+  return bytes.length === 0 ? start : crc32(bytes, start);
+}
+
+export function headerLine(nowMs: number): string {
+  return `${jsonLine({ format: FORMAT, version: VERSION, exported_at: new Date(nowMs).toISOString() })}\n`;
+}
+
+export function valueLine(value: ExportedValue): string {
+  const expiry = new Date(value.expiresAtMs).toISOString();
+  return `${jsonLine({ key: value.key, expires_at: expiry, ...valueJson(value.bytes), crc32: checksumOf(value) })}\n`;
+}
+
+/** Without this line, a file that was cut at a line end would look complete. */
+export function endLine(count: number): string {
+  return `${jsonLine({ end: true, values: count })}\n`;
+}
+
+/** What is wrong with the current line. The message never quotes the line, because values may be secret. */
+class BadLine extends Error {}
+
+/**
+ * Yields the values of an export, one line at a time.
+ *
+ * @param name what errors call the source
+ * @throws RepramError `BAD_USAGE` at the first damaged line, or at the end of an incomplete export
+ */
+export async function* readExport(source: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<NumberedValue> {
+  let [line, count] = [1, 0];
+  let part: 'header' | 'values' | 'end' = 'header';
+  try {
+    for await (const text of linesOf(textOf(source))) {
+      if (text.trim() === '') {
+        line++;
+        continue;
+      }
+      const fields = fieldsOf(text);
+      if (part === 'end') throw new BadLine('unexpected text after the end line; import one export at a time');
+      if (part === 'header') {
+        checkHeader(fields);
+        part = 'values';
+      } else if (fields?.['end'] === true) {
+        checkEnd(fields, count);
+        part = 'end';
+      } else {
+        count++;
+        yield { ...valueIn(fields), line };
+      }
+      line++;
+    }
+    if (part === 'header') throw new BadLine('the input is empty; expected the output of "repram-node export"');
+    if (part === 'values') throw new BadLine('the end line is missing, so the export was cut short');
+  } catch (error) {
+    throw error instanceof BadLine ? new RepramError('BAD_USAGE', `${name}, line ${line}: ${error.message}`) : error;
+  }
+}
+
+/** The first byte of a byte order mark. Windows PowerShell redirects output as UTF-16. */
+const ENCODINGS: Readonly<Record<number, string>> = { 255: 'utf-16le', 254: 'utf-16be' };
+
+/** Drops a byte order mark. Invalid bytes become U+FFFD, and then fail their line's checksum. */
+async function* textOf(source: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+  let decoder: InstanceType<typeof TextDecoder> | undefined;
+  for await (const chunk of source) {
+    decoder ??= new TextDecoder(ENCODINGS[chunk[0] ?? 0]);
+    yield decoder.decode(chunk, { stream: true });
+  }
+}
+
+/** `readline` won't do: it limits neither the length of a line nor the bytes that it reads ahead. */
+async function* linesOf(texts: AsyncIterable<string>): AsyncGenerator<string> {
+  let rest = '';
+  for await (const text of texts) {
+    const lines = text.split('\n');
+    lines[0] = rest + lines[0];
+    rest = lines.pop() ?? '';
+    yield* lines;
+    if (rest.length > MAX_LINE_LENGTH) throw new BadLine('the line is too long for any value, so it is damaged');
+  }
+  if (rest !== '') yield rest;
+}
+
+function fieldsOf(text: string): Fields | undefined {
+  try {
+    const json: unknown = JSON.parse(text);
+    return typeof json === 'object' && json !== null ? (json as Fields) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function checkHeader({ format, version }: Fields = {}): void {
+  if (format !== FORMAT || typeof version !== 'number')
+    throw new BadLine(
+      `expected uncompressed JSON Lines that start with ${jsonLine({ format: FORMAT, version: VERSION })}`,
+    );
+  if (version !== VERSION)
+    throw new BadLine(`the format has version ${version}, but this release reads only ${VERSION}; upgrade repram-node`);
+}
+
+function checkEnd({ values }: Fields, count: number): void {
+  if (typeof values !== 'number') throw new BadLine('"values" must be the number of exported values');
+  if (values !== count)
+    throw new BadLine(`expected ${counted(values, 'value')} but found ${count}, so lines were removed or added`);
+}
+
+function valueIn(fields: Fields | undefined): ExportedValue {
+  if (fields === undefined) throw new BadLine('not a complete JSON object, so the line is cut or damaged');
+  const { key, expires_at: expiry } = fields;
+  if (typeof key !== 'string' || key === '' || !key.isWellFormed() || Buffer.byteLength(key) > MAX_KEY_BYTES)
+    throw new BadLine(`"key" must be a string with 1 to ${MAX_KEY_BYTES} bytes of UTF-8`);
+  const expiresAtMs = typeof expiry === 'string' && TIME_WITH_ZONE.test(expiry) ? Date.parse(expiry) : Number.NaN;
+  if (Number.isNaN(expiresAtMs)) throw new BadLine('"expires_at" must be a time such as 2030-01-31T12:00:00.000Z');
+  const value = { key, bytes: bytesIn(fields), expiresAtMs };
+  if (fields['crc32'] !== checksumOf(value))
+    throw new BadLine('"crc32" doesn\'t match, so the line was damaged, edited or saved in another encoding');
+  return value;
+}
+
+function bytesIn({ value, value_base64: base64 }: Fields): Uint8Array {
+  if (typeof value === 'string') return Buffer.from(value);
+  if (typeof base64 === 'string') return Buffer.from(base64, 'base64');
+  throw new BadLine('expected a string in "value" or "value_base64"');
+}

@@ -1,0 +1,131 @@
+import { createReadStream } from 'node:fs';
+import type { Client } from '../../client/client.js';
+import { Full } from '../../client/errors.js';
+import { RepramError } from '../../gossip/basics/error.js';
+import { counted, quoted } from '../../node/text.js';
+import type { ClientFlags } from '../client-options.js';
+import { clusterClient } from '../cluster-client.js';
+import { EXIT } from '../errors.js';
+import { type CliIo, say } from '../io.js';
+import { type NumberedValue, readExport } from './export-format.js';
+import { ProgressLine } from './progress-line.js';
+
+export interface ImportFlags extends ClientFlags {
+  readonly file?: string;
+}
+
+/** A batch is written concurrently. It is small, because a conditional write must reach the voters within 1 s. */
+const BATCH_VALUES = 256;
+const BATCH_BYTES = 1024 * 1024;
+
+/** Voters keep about 1 KiB per conditional write for 15 s, so a fast import can fill them for that long. */
+const ROOM_WAIT_MS = 20_000;
+
+/** `import`: creates the exported values that haven't expired and whose keys don't exist. */
+export async function runImport(io: CliIo, { file, ...flags }: ImportFlags): Promise<number> {
+  if (file === '' || (file === undefined && io.stdin.isTty))
+    throw new RepramError('BAD_USAGE', 'missing input: use --file FILE, or pipe an export into this command');
+  const importer = new Importer(io, await clusterClient(io, flags, { secret: false, isLasting: true }));
+  const isPiped = file === undefined || file === '-';
+  await importer.run(isPiped ? readExport(io.stdin, 'stdin') : readExport(createReadStream(file), quoted(file)));
+  await io.stdout.write(`${flags.json ? JSON.stringify(importer.counts) : importer.summary}\n`);
+  return EXIT.ok;
+}
+
+/** Yields the values before a damaged line too, and throws afterwards. */
+async function* batchesOf(values: AsyncIterable<NumberedValue>): AsyncGenerator<readonly NumberedValue[]> {
+  const batch: NumberedValue[] = [];
+  let bytes = 0;
+  try {
+    for await (const value of values) {
+      bytes += value.bytes.length;
+      if (batch.push(value) < BATCH_VALUES && bytes < BATCH_BYTES) continue;
+      bytes = 0;
+      yield batch.splice(0);
+    }
+  } finally {
+    if (batch.length > 0) yield batch;
+  }
+}
+
+class Importer {
+  /** `shortened` is a part of `imported`. */
+  readonly counts = { imported: 0, existing: 0, expired: 0, shortened: 0 };
+  readonly #io: CliIo;
+  readonly #client: Client;
+  readonly #progress: ProgressLine;
+  #importedAtLastWait: number | undefined;
+
+  constructor(io: CliIo, client: Client) {
+    this.#io = io;
+    this.#client = client;
+    this.#progress = new ProgressLine(io.stderr);
+  }
+
+  get summary(): string {
+    const { imported, existing, expired } = this.counts;
+    return `imported ${counted(imported, 'value')}, skipped ${existing} existing and ${expired} expired`;
+  }
+
+  async run(values: AsyncIterable<NumberedValue>): Promise<void> {
+    try {
+      for await (const batch of batchesOf(values)) {
+        await this.#createAll(await this.#missingIn(batch));
+        this.#progress.show(this.summary);
+      }
+    } catch (error) {
+      if (Object.values(this.counts).some((count) => count > 0))
+        await this.#say(`${this.summary} before the error; it is safe to repeat the import`);
+      throw error;
+    } finally {
+      this.#progress.clear();
+      const { shortened } = this.counts;
+      if (shortened > 0)
+        await this.#say(`${counted(shortened, 'value')} will expire early because of the node's --max-ttl`);
+    }
+  }
+
+  /** Reading first makes a repeated import cheap: existing keys need no vote, and no room on the nodes. */
+  async #missingIn(batch: readonly NumberedValue[]): Promise<readonly NumberedValue[]> {
+    const keys = batch.map(({ key }) => key);
+    const existing = new Set<string>();
+    for await (const entry of this.#client.readEach(keys, {})) if (entry !== undefined) existing.add(entry.key);
+    const missing = batch.filter(({ key }) => !existing.has(key));
+    this.counts.existing += batch.length - missing.length;
+    return missing;
+  }
+
+  async #createAll(values: readonly NumberedValue[]): Promise<void> {
+    const results = await Promise.all(
+      values.map((value) => this.#create(value).catch((error: unknown) => ({ value, error }))),
+    );
+    const failures = results.filter((result) => result !== undefined);
+    const failure = failures.find(({ error }) => !(error instanceof Full)) ?? failures[0];
+    if (failure === undefined) return;
+    if (!(failure.error instanceof Full) || this.#importedAtLastWait === this.counts.imported) {
+      await this.#say(`cannot import key ${quoted(failure.value.key)} from line ${failure.value.line}`);
+      throw failure.error;
+    }
+    this.#importedAtLastWait = this.counts.imported;
+    await this.#say(`the storage is full at line ${failure.value.line}; waiting ${ROOM_WAIT_MS / 1000} s for room`);
+    await this.#io.pause(ROOM_WAIT_MS, new AbortController().signal);
+    await this.#createAll(failures.map(({ value }) => value));
+  }
+
+  async #create({ key, bytes, expiresAtMs }: NumberedValue): Promise<undefined> {
+    const ttl = Math.ceil((expiresAtMs - Date.now()) / 1000);
+    if (ttl <= 0) {
+      this.counts.expired++;
+      return;
+    }
+    // A conditional write ignores --min-ttl. Without a hold, it doesn't wait for the locks from before a restart.
+    const written = await this.#client.create(key, bytes, { ttl, hold: false });
+    this.counts[written === undefined ? 'existing' : 'imported']++;
+    if (written !== undefined && written.ttl < ttl) this.counts.shortened++;
+  }
+
+  #say(line: string): Promise<void> {
+    this.#progress.clear();
+    return say(this.#io, line);
+  }
+}

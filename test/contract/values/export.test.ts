@@ -1,0 +1,122 @@
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { endLine, headerLine, valueLine } from '../../../src/cli/values/export-format.js';
+import { createSecret } from '../../../src/client/secrets.js';
+import { createHttpRequest } from '../../../src/node/api-client/http.js';
+import type { HttpCall } from '../../../src/node/api-client/http-call.js';
+import type { NodeConfig } from '../../../src/node/config/node-config.js';
+import { answer, FakeWorld, jsonAnswer, run } from '../../unit/cli/harness.js';
+import { startTestNode } from '../support/test-node.js';
+
+const V1 = readFileSync('test/compat/export-v1.jsonl', 'utf8');
+const SECRET = createSecret();
+
+/** The commands always have a secret, which they must ignore. */
+async function start(config: Partial<NodeConfig> = {}) {
+  const node = await startTestNode(config);
+  onTestFinished(() => node.stop());
+  await node.ready;
+  const env = { REPRAM_URL: `127.0.0.1:${node.port}`, REPRAM_VALUE_SECRET: SECRET };
+  return { node, client: node.client, world: { env, answer: createHttpRequest() } };
+}
+
+function earlierFile(): string {
+  const directory = mkdtempSync(join(tmpdir(), 'repram-export-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, 'values.jsonl');
+  writeFileSync(file, V1, { mode: 0o644 });
+  return file;
+}
+
+test('carries values, counters and expiry times to another node', async () => {
+  const [from, to, file, large] = [await start(), await start(), earlierFile(), randomBytes(40_000)];
+  await from.client.put('large', large);
+  await from.client.put('empty', '');
+  await from.client.put('taken', 'older');
+  await from.node.encryptedClient([SECRET]).put('secret', 'in the clear');
+  await from.client.increment('visits', { by: 7, initialTtl: 120 });
+  await from.client.queue('mails').add('task');
+  await to.client.put('taken', 'newer');
+
+  const { stderr } = await run(from.world, 'export', '--file', file);
+  expect(stderr).toMatch(/^repram-node: exported 5 values.*doesn't delete itself.*locks must.* 1 task left/s);
+  expect(statSync(file).mode & 0o777).toBe(0o600);
+  expect(readFileSync(file, 'utf8')).not.toContain('in the clear');
+  expect(await run(to.world, 'import', '--file', file)).toMatchObject({
+    code: 0,
+    stdout: 'imported 4 values, skipped 1 existing and 0 expired\n',
+    stderr: '',
+  });
+  expect(await to.client.getBytes('large')).toEqual(new Uint8Array(large));
+  expect(await to.client.get('taken')).toBe('newer');
+  expect(await to.node.encryptedClient([SECRET]).get('secret')).toBe('in the clear');
+  const { value, expiresIn } = await to.client.increment('visits');
+  expect([value, expiresIn > 90 && expiresIn <= 120]).toEqual([8, true]);
+  expect((await run(to.world, 'import', '--file', file)).stdout).toContain('imported 0 values, skipped 5 existing');
+});
+
+test('pipes several pages of one prefix, and shows progress on a terminal', async () => {
+  const { client, world } = await start();
+  await Promise.all(Array.from({ length: 1001 }, (_, at) => client.put(`a/${at}`, 'x')));
+  await client.put('b', 'x');
+  const { stdout: stdin } = await run(world, 'export', 'a/');
+  const { stdout, stderr } = await run({ ...world, stdin, tty: true }, 'import', '--json');
+  expect(JSON.parse(stdout)).toEqual({ imported: 0, existing: 1001, expired: 0, shortened: 0 });
+  expect(stderr).toContain('skipped 256 existing');
+  expect((await run({ ...world, closesStdout: true }, 'export')).code).toBe(1);
+});
+
+test('imports the values of a cut file, without waiting for old locks', async () => {
+  const { client, world } = await start();
+  const { code, stderr, calls } = await run({ ...world, stdin: V1.replace(endLine(5), '') }, 'import');
+  expect(code).toBe(2);
+  expect(stderr).toMatch(/1 expired.*4 values will expire early.*--max-ttl.*stdin, line 7/s);
+  expect(await client.keys()).toEqual(['binary', 'empty', 'greeting', 'é b/text']);
+  expect(calls.filter(({ path }) => path.includes('hold=false'))).toHaveLength(4);
+});
+
+test('waits for room only as long as that helps', async () => {
+  const { world } = await start({ maxStorageBytes: 1024 * 1024 });
+  const line = valueLine({ key: 'large', bytes: new Uint8Array(1024 * 1024), expiresAtMs: Date.now() + 600_000 });
+  const full = await run({ ...world, stdin: headerLine(0) + line + endLine(1) }, 'import');
+  expect(full).toMatchObject({ code: 1, pauses: [20_000], stderr: expect.stringContaining('"large" from line 2') });
+
+  const fullAtFirst = (call: HttpCall) =>
+    call.method === 'PUT' && waiting.pauses.length === 0 ? answer(507) : world.answer(call);
+  const waiting: FakeWorld = new FakeWorld({ ...world, stdin: V1, answer: fullAtFirst });
+  expect((await waiting.run('import')).stdout).toBe('imported 4 values, skipped 0 existing and 1 expired\n');
+});
+
+test.each([
+  ['failed', 4],
+  ['empty', 1],
+  ['interrupted', 130],
+])('an earlier file survives if the export is %s', async (kind, code) => {
+  const file = earlierFile();
+  const world: FakeWorld = new FakeWorld({
+    answer: () => {
+      if (kind === 'interrupted') world.signal('SIGINT');
+      return kind === 'empty' ? jsonAnswer({ keys: [] }) : answer(401);
+    },
+  });
+  expect((await world.run('export', '--file', file)).code).toBe(code);
+  expect(readFileSync(file, 'utf8')).toBe(V1);
+  expect(readdirSync(dirname(file))).toEqual(['values.jsonl']);
+});
+
+test('an export succeeds if it may not count the tasks', async () => {
+  const world = {
+    answer: ({ path }: HttpCall) => (path.startsWith('/v1/keys') ? jsonAnswer({ keys: [] }) : answer(403)),
+  };
+  expect(await run(world, 'export')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('counting their tasks failed'),
+  });
+});
+
+test.each(['export', 'import'])('%s needs a file or a pipe on a terminal', async (command) => {
+  expect(await run({ tty: true }, command)).toMatchObject({ code: 2, stderr: expect.stringContaining('--file FILE') });
+});
