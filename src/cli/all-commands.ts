@@ -48,6 +48,7 @@ function addStart(program: Command, io: CliIo, finish: Finish): void {
 
 function addWatching(program: Command, io: CliIo, finish: Finish): void {
   const status = program.command('status').description('Show the status of a node and its cluster');
+  status.option('-a, --all', 'Show every field on a terminal too');
   status.addOption(new Option('--header', 'Print the column names first: FIELD and VALUE').conflicts('json'));
   status.action(async (flags: StatusFlags) => finish(await (await import('./cluster/status.js')).runStatus(io, flags)));
 
@@ -137,11 +138,5 @@ export function addCommands(program: Command, io: CliIo, finish: Finish): void {
   addTls(program, io, finish);
   program.commandsGroup('Get help:');
   addManuals(program, io, finish);
-  program.helpCommand('help [command]', 'Show help for a command');
-}
-
-/** Rejects `help <unknown command>`. Commander would print the full help without mentioning the mistake. */
-export function refuseUnknownTopic(program: Command, [help, topic]: readonly string[]): void {
-  if (help !== 'help' || topic === undefined || topic === 'help' || topic.startsWith('-')) return;
-  if (commandNamed(program, topic) === undefined) refuseExtraWords(program, [topic]);
+  program.helpCommand('help [command...]', 'Show help for a command');
 }

@@ -9,6 +9,7 @@ import { printable, quoted } from '../node/text.js';
 import { EXIT } from './errors.js';
 import { CliOption } from './help/help.js';
 import { type CliIo, renderTable, say } from './io.js';
+import type { TableHeader } from './table.js';
 
 /** Flags shared by all client commands. */
 export interface ClientFlags {
@@ -80,7 +81,7 @@ export async function print(
   io: CliIo,
   { json }: Pick<ClientFlags, 'json'>,
   answer: unknown,
-  header: readonly string[] | undefined,
+  header: TableHeader | undefined,
   rows: readonly (readonly string[])[],
   none?: string,
 ): Promise<number> {

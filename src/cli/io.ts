@@ -5,7 +5,7 @@ import { RepramError } from '../gossip/basics/error.js';
 import { BodyTooLong, type HttpRequest, type OpenHttpStream, readBody } from '../node/api-client/http-call.js';
 import type { NodeConfig } from '../node/config/node-config.js';
 import { printable } from '../node/text.js';
-import { colored, columnsOf, widthOf, wrapped } from './terminal.js';
+import { fieldLines, type TableHeader, type TableRows, tableLines } from './table.js';
 
 /**
  * Exit codes for signals: by convention, 128 plus the signal number. SIGBREAK is Ctrl-Break on Windows, and other
@@ -133,53 +133,15 @@ export function endSoon(io: CliIo, code: number): number {
   return code;
 }
 
-const GAP = '  ';
-
-type Rows = readonly (readonly string[])[];
-
-/** Pads each column to its widest cell. `paint` adds colours, which take no space. */
-function aligned(rows: Rows, paint: (cell: string, row: readonly string[], column: number) => string): string[] {
-  const columns = rows.reduce((most, row) => Math.max(most, row.length), 0);
-  const widths = Array.from({ length: columns }, (_, column) =>
-    rows.reduce((widest, row) => Math.max(widest, widthOf(row[column] ?? '')), 0),
-  );
-  return rows.map((row) =>
-    row
-      .map((cell, column) => paint(cell, row, column) + ' '.repeat((widths[column] ?? 0) - widthOf(cell)))
-      .join(GAP)
-      .trimEnd(),
-  );
-}
-
-/** The fields whose value is a state, or a state followed by a colon and the details. */
-const STATE_FIELDS: readonly string[] = ['state', 'status', 'quorum'];
-
-/** A quoted command stays on one line, so that it can be pasted. */
-const WORD_OR_COMMAND = /\s*(?:"repram-node [^"]+"\S*|\S+)/g;
-
-/** Formats rows of names and values. A long value continues on the next line, in its own column. */
-function fieldLines(output: CliOutput, rows: Rows): string[] {
-  const room = columnsOf(output) - GAP.length - rows.reduce((most, [name = '']) => Math.max(most, widthOf(name)), 0);
-  const lines = rows.flatMap((row) => {
-    const [name = '', value = ''] = row;
-    if (row.length !== 2 || widthOf(value) <= room) return [row];
-    return wrapped(value, room, WORD_OR_COMMAND).map((line, at) => [at === 0 ? name : '', line]);
-  });
-  return aligned(lines, (cell, [name = ''], column) =>
-    column === 1 && STATE_FIELDS.includes(name) ? cell.replace(/^[^:]+/, (state) => colored(output, state)) : cell,
-  );
-}
-
-function terminalLines(output: CliOutput, header: readonly string[] | undefined, rows: Rows): string[] {
-  if (header === undefined) return fieldLines(output, rows);
-  return aligned([header, ...rows], (cell, _, column) => (header[column] === 'STATE' ? colored(output, cell) : cell));
+function terminalLines(output: CliOutput, header: TableHeader | undefined, rows: TableRows): string[] {
+  return header === undefined ? fieldLines(output, rows) : tableLines(output, header, rows);
 }
 
 /**
  * Renders a table: aligned, with a header and coloured states on a terminal, otherwise tab-separated without a header.
  * Control characters and line breaks are escaped, because cells may contain text from the network.
  */
-export function renderTable(output: CliOutput, header: readonly string[] | undefined, rows: Rows): string {
+export function renderTable(output: CliOutput, header: TableHeader | undefined, rows: TableRows): string {
   const cells = rows.map((row) => row.map(printable));
   const lines = output.isTty ? terminalLines(output, header, cells) : cells.map((row) => row.join('\t'));
   return lines.map((line) => `${line}\n`).join('');

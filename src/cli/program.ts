@@ -1,6 +1,8 @@
 import { Command, CommanderError } from 'commander';
 import { withoutSecrets } from '../client/http-api.js';
 import { RepramError } from '../gossip/basics/error.js';
+import { didYouMean } from '../node/config/similar-names.js';
+import { quoted } from '../node/text.js';
 import { VERSION } from '../node/version.js';
 import { EXIT, reportError } from './errors.js';
 import { commandNamed, nodeOptionsOf } from './help/help.js';
@@ -28,6 +30,28 @@ function commandFirst(program: Command, args: readonly string[]): readonly strin
   const hasSubcommand = command.commands.some((known) => known.name() === args[at + 1]);
   const end = at + (hasSubcommand ? 2 : 1);
   return [...args.slice(at, end), ...args.slice(0, at), ...args.slice(end)];
+}
+
+/**
+ * Turns `help nodes rm` into `nodes rm --help`. Commander's help command knows only one level, doesn't mention an
+ * unknown command, and takes its exit code from `process.exitCode`.
+ */
+function withHelpFlag(program: Command, args: readonly string[]): readonly string[] {
+  if (args[0] !== 'help') return args;
+  const path: string[] = [];
+  let command = program;
+  for (const word of args.slice(1)) {
+    if (word === 'help' || word.startsWith('-') || command.commands.length === 0) break;
+    path.push(word);
+    const next = commandNamed(command, word);
+    if (next === undefined) {
+      const names = command.commands.map((known) => known.name());
+      const hint = command === program ? didYouMean(word, names) : `; expected one of ${names.join(', ')}`;
+      throw new RepramError('BAD_USAGE', `unknown command ${quoted(path.join(' '))}${hint}`);
+    }
+    command = next;
+  }
+  return [...path, '--help'];
 }
 
 /** Adds `start` before a node option, so that `--peers HOST --help` shows the node's options. */
@@ -62,10 +86,9 @@ async function programFor(args: readonly string[], io: CliIo, finish: Finish): P
   const values = emptyProgram(io);
   addValues(values, io, finish);
   if (values.commands.some((command) => command.name() === args[0])) return values;
-  const { addCommands, refuseUnknownTopic } = await import('./all-commands.js');
+  const { addCommands } = await import('./all-commands.js');
   const program = emptyProgram(io);
   addCommands(program, io, finish);
-  refuseUnknownTopic(program, args);
   return program;
 }
 
@@ -113,7 +136,7 @@ async function runCommand(args: readonly string[], io: CliIo): Promise<number> {
   const program = await programFor(args, io, (result) => {
     code = result;
   });
-  const words = separatingCommand(program, namingStart(program, commandFirst(program, args)));
+  const words = separatingCommand(program, namingStart(program, commandFirst(program, withHelpFlag(program, args))));
   // Docker reserves exit code 2 in health checks.
   const usage = words[0] === 'healthy' ? EXIT.failure : EXIT.usage;
   try {

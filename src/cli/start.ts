@@ -79,7 +79,7 @@ const GRACE_MS = 2000;
 function describeConfig(io: CliIo, config: NodeConfig, origins: Origins, json: boolean): string {
   if (json) return `${printConfigJson(config, origins)}\n`;
   const rows = printConfig(config, origins).map(({ name, text, source }) => [name, text, source]);
-  return renderTable(io.stdout, ['OPTION', 'VALUE', 'SOURCE'], rows);
+  return renderTable(io.stdout, ['OPTION', { name: 'VALUE', wraps: true }, { name: 'SOURCE', wraps: true }], rows);
 }
 
 async function stopNode(io: CliIo, node: StoppableNode, drainTimeoutMs: number): Promise<number> {

@@ -9,6 +9,9 @@ export function widthOf(text: string): number {
   return [...text].length;
 }
 
+/** A quoted command stays on one line, so that it can be pasted. */
+export const WORD_OR_COMMAND = /\s*(?:"repram-node [^"]+"\S*|\S+)/g;
+
 /** Breaks text into lines at spaces. A word that is longer than `width` gets its own line, and is never split. */
 export function wrapped(text: string, width: number, word: RegExp = /\s*\S+/g): string[] {
   const lines: string[] = [];
@@ -35,6 +38,7 @@ export function styled(style: Style, text: string): string {
 const STATES: readonly (readonly [Style, readonly string[]])[] = [
   ['green', ['alive', 'healthy', 'done', 'yes', 'joined', 'returned', 'cleared', 'healing-done']],
   ['yellow', ['suspect', 'silent', 'degraded', 'starting', 'running', 'recovery-started', 'healing-started']],
+  ['yellow', ['full', 'stalling', 'disk failing', 'not replicating']],
   ['red', ['dead', 'missing', 'no quorum', 'stalled', 'not ready', 'failed', 'no', 'evicted', 'healing-failed']],
 ];
 

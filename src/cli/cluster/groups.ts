@@ -6,7 +6,7 @@ import { askAny, askInTurn, reach } from '../api-clients.js';
 import { type ClientFlags, print } from '../client-options.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, renderTable, say } from '../io.js';
-import { amountOf } from './nodes.js';
+import { amountOf } from './durations.js';
 import { operatorClients } from './operator-options.js';
 
 /** Returns the group called `name`, or the only group if no name is given. */
@@ -29,14 +29,24 @@ export async function runGroupStatus(io: CliIo, name: string | undefined, flags:
     const all = await client.groups();
     return name === undefined ? all : [chosenOf(client, all, name)];
   });
-  const header = ['GROUP', 'ID', 'NODE', 'STATE', 'LEADER', 'QUORUM', 'HEALING'];
+  const header = [
+    'GROUP',
+    'ID',
+    'NODE',
+    'STATE',
+    { name: 'LEADER', rank: 1 },
+    { name: 'QUORUM', rank: 2 },
+    { name: 'HEALING', usual: ['on'] },
+  ];
   const none = groups.length === 0 ? 'no manager groups found' : undefined;
-  return print(io, flags, groups, header, groups.flatMap(slotRows), none);
+  const rows = groups.flatMap((group) => slotRows(io, group));
+  return print(io, flags, groups, header, rows, none);
 }
 
 /** Repeats the group's own columns in every row, so that each row stands alone. */
-function slotRows({ name, size, quorum, leader, paused, members }: ClusterGroup): string[][] {
-  const common = [leader ?? 'none', `${quorum} of ${size}`, paused ? 'paused' : 'on'];
+function slotRows(io: CliIo, { name, size, quorum, leader, paused, members }: ClusterGroup): string[][] {
+  const needed = io.stdout.isTty ? `${quorum} needed` : `${quorum} of ${size}`;
+  const common = [leader ?? 'none', needed, paused ? 'paused' : 'on'];
   return members.map(({ logical_id, node_id, state }) => [name, logical_id, node_id ?? '-', state, ...common]);
 }
 
@@ -50,7 +60,7 @@ export async function runGroupPlan(io: CliIo, name: string | undefined, flags: C
   if (flags.json) await io.stdout.write(`${JSON.stringify(plan, null, 2)}\n`);
   else {
     await say(io, printable(`${plan.name}: ${plan.detail}`));
-    const header = ['ID', 'STARTED BY', 'NODE', 'WHEN', 'CONSENT'];
+    const header = ['ID', 'STARTED BY', 'NODE', 'WHEN', { name: 'CONSENT', usual: ['not needed'] }];
     if (plan.starts.length > 0) await io.stdout.write(renderTable(io.stdout, header, plan.starts.map(startRow)));
   }
   return EXIT.ok;

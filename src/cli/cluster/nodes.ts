@@ -7,6 +7,7 @@ import { type ClientFlags, MAX_TIMEOUT_MS, print } from '../client-options.js';
 import { AdminRefusal, EXIT, isTransient, reportError, statusOf } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
 import { type ChangeFlags, type FollowOptions, follow, followDrain, hasExited, report } from './following.js';
+import { nodeTable, stateText } from './node-table.js';
 import {
   clientsForChange,
   FORCE_HINT,
@@ -16,43 +17,7 @@ import {
   tell,
   unlessRefused,
 } from './operator-options.js';
-import { addressOf, roleText } from './status.js';
-
-const UNITS = [
-  ['d', 86_400_000],
-  ['h', 3_600_000],
-  ['min', 60_000],
-  ['s', 1000],
-] as const;
-
-/** Formats a duration in the largest unit that fits. Returns `undefined` below one second. */
-export function amountOf(ms: number): string | undefined {
-  const [unit, unitMs] = UNITS.find(([, size]) => ms >= size) ?? [];
-  return unit === undefined ? undefined : `${Math.floor(ms / unitMs)} ${unit}`;
-}
-
-function heardText({ self, last_heard_ms: ms }: ClusterNode): string {
-  if (self) return 'this node';
-  if (ms === undefined) return 'never';
-  const amount = amountOf(ms);
-  return amount === undefined ? 'now' : `${amount} ago`;
-}
-
-/** Shows a live or suspect node as `silent` if it didn't respond to this query. Such a node has no `role`. */
-function stateText({ self, state, role }: ClusterNode): string {
-  const isSilent = !self && role === undefined && (state === 'alive' || state === 'suspect');
-  return isSilent ? 'silent' : state;
-}
-
-/** Returns `-` if the queried node doesn't know the voters of the node's enclave. */
-function voterText({ voter, enclave }: ClusterNode, nodes: readonly ClusterNode[]): string {
-  if (voter) return 'yes';
-  return nodes.some((node) => node.voter && node.enclave === enclave) ? 'no' : '-';
-}
-
-function shownRole({ stdout }: CliIo, role: string): string {
-  return stdout.isTty ? roleText(role) : role;
-}
+import { addressOf, flatRows, roleText } from './status.js';
 
 /** Natural sort order: `n2` comes before `n10`. */
 function inOrder(a: ClusterNode, b: ClusterNode): number {
@@ -62,15 +27,8 @@ function inOrder(a: ClusterNode, b: ClusterNode): number {
 /** `nodes ls`: prints all nodes in the cluster, starting with the queried node. */
 export async function runNodesLs(io: CliIo, flags: ClientFlags): Promise<number> {
   const nodes = await askAny(operatorClients(io, flags), (client) => client.nodes());
-  const hasRoots = nodes.some(({ root }) => root);
-  const rows = [...nodes.slice(0, 1), ...nodes.slice(1).sort(inOrder)].map((node) => [
-    ...[node.id, addressOf(node), node.enclave, stateText(node), heardText(node)],
-    ...[shownRole(io, node.role ?? '-'), String(node.children?.length ?? '-'), node.version ?? '-'],
-    ...[node.zone ?? '-', voterText(node, nodes)],
-    ...(hasRoots ? [node.root ? 'yes' : 'no'] : []),
-  ]);
-  const header = ['ID', 'ADDRESS', 'ENCLAVE', 'STATE', 'HEARD', 'ROLE', 'CHILDREN', 'VERSION', 'ZONE', 'VOTER'];
-  return print(io, flags, { nodes }, hasRoots ? [...header, 'ROOT'] : header, rows);
+  const sorted = [...nodes.slice(0, 1), ...nodes.slice(1).sort(inOrder)];
+  return print(io, flags, { nodes }, ...nodeTable(sorted, io.stdout.isTty));
 }
 
 /** `nodes show`: prints the details of one node. */
@@ -78,9 +36,8 @@ export async function runNodesShow(io: CliIo, id: string, flags: ClientFlags): P
   const node = await askAny(operatorClients(io, flags), async (client) =>
     found(client, `node ${quoted(id)}`, await client.node(id)),
   );
-  const rows = Object.entries({ ...node, ...(node.role && { role: shownRole(io, node.role) }) }).map(
-    ([name, value]) => [name, Array.isArray(value) ? value.join(', ') || 'none' : String(value)],
-  );
+  const fields = { ...node, ...(io.stdout.isTty && node.role && { role: roleText(node.role) }) };
+  const rows = Object.entries(fields).flatMap(([name, value]) => flatRows(name, value));
   return print(io, flags, node, undefined, rows);
 }
 

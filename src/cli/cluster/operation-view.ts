@@ -1,7 +1,7 @@
 import type { ClusterOperation, ClusterOperationStep } from '../../node/api-client/answers.js';
 import { printable } from '../../node/text.js';
 import type { CliOutput } from '../io.js';
-import { colored, columnsOf } from '../terminal.js';
+import { colored, columnsOf, WORD_OR_COMMAND, wrapped } from '../terminal.js';
 import { titleOf } from './step-titles.js';
 
 interface OperationLine {
@@ -108,7 +108,10 @@ export function textLines(output: CliOutput): OperationView {
     const mark = printable(MARKS[state] ?? state);
     const text = printable(`${titleOf(kind, name)}${detail === '' ? '' : `: ${detail}`}`);
     // A running step's line may be truncated, which could cut a colour code in half.
-    return `  ${state === 'running' ? mark : colored(output, state, mark)} ${text}`;
+    if (state === 'running') return `  ${mark} ${text}`;
+    const indent = ' '.repeat(`  ${mark} `.length);
+    const lines = wrapped(text, columnsOf(output) - indent.length, WORD_OR_COMMAND);
+    return `  ${colored(output, state, mark)} ${lines.join(`\n${indent}`)}`;
   };
   const linesOf = (operation: ClusterOperation): readonly OperationLine[] => [
     { key: 'begin', text: operationText(operation, 'running') },

@@ -8,26 +8,39 @@ import { askAny, type NodeClients, reach } from '../api-clients.js';
 import { type ClientFlags, print } from '../client-options.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, endOnSignal } from '../io.js';
+import type { TableHeader } from '../table.js';
+import { agoText } from './durations.js';
 import { askAgain, type ChangeFlags, conclude, type Followed, follow, followDrain, report } from './following.js';
 import { jsonLines, type OperationView, textLines } from './operation-view.js';
 import { clientsForChange, found, isConfirmed, operatorClients, tell } from './operator-options.js';
 import { progressOf, titleOf } from './step-titles.js';
+
+const OPERATION_COLUMNS: TableHeader = [
+  'ID',
+  'KIND',
+  'TARGET',
+  'STATE',
+  { name: 'BY', rank: 3 },
+  { name: 'BEGAN', rank: 1 },
+  { name: 'STEPS', rank: 2, wraps: true },
+];
 
 /** `operations ls`: prints running and finished operations. */
 export async function runOperationsLs(io: CliIo, flags: ClientFlags): Promise<number> {
   const operations = await askAny(operatorClients(io, flags), (client) => client.operations());
   const rows = operations.map((operation) => {
     const { id, kind, target, state, by, began_at } = operation;
-    return [id, kind, target, state, by, began_at, progressOf(operation)];
+    return [
+      id,
+      kind,
+      target,
+      state,
+      by,
+      io.stdout.isTty ? agoText(Date.now() - Date.parse(began_at)) : began_at,
+      progressOf(operation),
+    ];
   });
-  return print(
-    io,
-    flags,
-    { tasks: operations },
-    ['ID', 'KIND', 'TARGET', 'STATE', 'BY', 'BEGAN', 'STEPS'],
-    rows,
-    'no operations found',
-  );
+  return print(io, flags, { tasks: operations }, OPERATION_COLUMNS, rows, 'no operations found');
 }
 
 /** Fetches an operation from the first node that responds. */
@@ -50,7 +63,10 @@ function printWithSteps(
   const { steps, ...facts } = shown;
   return print(io, flags, shown, undefined, [
     ...Object.entries(facts).map(([name, value]) => [name, String(value ?? '-')]),
-    ...steps.map(({ name, state, detail }) => [io.stdout.isTty ? titleOf(kind, name) : name, state, detail]),
+    ...(io.stdout.isTty && steps.length > 0 ? [[]] : []),
+    ...steps.map(({ name, state, detail }) =>
+      io.stdout.isTty ? [state, `${titleOf(kind, name)}${detail && `: ${detail}`}`] : [name, state, detail],
+    ),
   ]);
 }
 
@@ -122,7 +138,7 @@ export async function runMigrateStatus(io: CliIo, id: string | undefined, flags:
   if (id !== undefined)
     return printWithSteps(io, flags, MIGRATION, await askAny(clients, (client) => known(client, id)));
   const migrations = await askAny(clients, (client) => client.migrations());
-  const header = ['ID', 'SOURCE', 'TARGET', 'STATE', 'PHASE', 'PROGRESS'];
+  const header = ['ID', 'SOURCE', 'TARGET', 'STATE', 'PHASE', { name: 'PROGRESS', usual: [], wraps: true }];
   return print(io, flags, { migrations }, header, migrations.map(rowOf), 'no migrations found');
 }
 

@@ -7,7 +7,9 @@ import { counted } from '../../node/text.js';
 import { sizeText } from '../../operations/migration/progress.js';
 import { clientsOf, reach } from '../api-clients.js';
 import { type ClientFlags, print } from '../client-options.js';
+import { EXIT } from '../errors.js';
 import type { CliIo } from '../io.js';
+import { amountOf } from './durations.js';
 
 type StatusRow = readonly string[];
 
@@ -20,6 +22,14 @@ function fieldRows(fields: Readonly<Record<string, unknown>>): StatusRow[] {
       typeof part === 'object' ? JSON.stringify(part) : String(part),
     ]);
   });
+}
+
+/** Flattens a field to any depth, so that no row contains JSON. A list of plain values takes one row. */
+export function flatRows(name: string, value: unknown): StatusRow[] {
+  if (typeof value !== 'object' || value === null) return [[name, String(value)]];
+  if (Array.isArray(value) && value.every((item) => typeof item !== 'object'))
+    return [[name, value.join(', ') || 'none']];
+  return Object.entries(value).flatMap(([key, part]) => flatRows(`${name}.${key}`, part));
 }
 
 /** The display name of a node's `role`. JSON and piped output keep the raw value. */
@@ -71,7 +81,45 @@ function storageText({ bytes, max_bytes: max }: NonNullable<NodeStatus['storage'
   return max === null ? sizeText(bytes) : `${sizeText(bytes)} of ${sizeText(max)}`;
 }
 
-/** Formats the status for a terminal. Fields that only other implementations report come last, unformatted. */
+function rootListText({ state, list, last_failure: failure }: NonNullable<NodeStatus['omega']>): string {
+  const end = new Date((list?.expires_unix_seconds ?? Number.NaN) * 1000).toJSON()?.replace('.000', '');
+  const validity = state === 'valid' ? `valid until ${end}` : `expired at ${end}`;
+  return `${end ? validity : state}${failure ? `; last failure: ${failure.code} from ${failure.source}` : ''}`;
+}
+
+function nodeText({ node_id: id, enclave, zone, network, uptime }: NodeStatus): string {
+  const [, seconds] = /^(\d+)s$/.exec(uptime ?? '') ?? [];
+  const up = uptime && `up ${amountOf(Number(seconds) * 1000) ?? uptime}`;
+  const place = [
+    network && `${network} network`,
+    enclave && enclave !== DEFAULT_ENCLAVE && `enclave ${enclave}`,
+    zone && `zone ${zone}`,
+  ];
+  return [id, up, ...place].filter(Boolean).join(', ');
+}
+
+function parentText({ parent, parent_cut_off: isCutOff, attachment }: NodeStatus): string | undefined {
+  if (!parent) return attachment && `none (${attachment})`;
+  return `${parent.id} at ${addressOf(parent)}${isCutOff ? ', which cannot reach a majority' : ''}`;
+}
+
+/** Describes the node itself. Leaves out the rows that say nothing, and those that the assessment has said. */
+function ownRows(status: NodeStatus): StatusRow[] {
+  const { assessment, waiting, stalled, alone, omega, children, writes_waiting: writes } = status;
+  const ifNew = (text = ''): string => (assessment?.detail.includes(text) ? '' : text);
+  return Object.entries({
+    waiting: ifNew(waiting),
+    stalled: ifNew(stalled),
+    alone: ifNew(alone?.detail),
+    'root list': omega && rootListText(omega),
+    parent: parentText(status),
+    pending: writes && `${counted(writes, 'write')} waiting for a quorum`,
+    attached: children && counted(children, 'node'),
+    node: nodeText(status),
+  }).flatMap(([name, text]) => (text ? [[name, text]] : []));
+}
+
+/** Summarizes the status for a terminal. */
 function readableRows({
   status,
   assessment,
@@ -88,7 +136,6 @@ function readableRows({
   storage,
   usage,
   memory,
-  ...others
 }: NodeStatus): StatusRow[] {
   const rows: StatusRow[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
   if (assessment?.advice !== undefined) rows.push(['advice', assessment.advice]);
@@ -102,10 +149,17 @@ function readableRows({
   if (zones !== undefined) rows.push(...zoneRows(zones));
   if (storage !== undefined) rows.push(['keys', `${storage.keys}, ${storageText(storage)}`]);
   if (usage !== undefined) rows.push(['storage', usage.detail]);
-  const { rss, ...rest } = memory ?? {};
+  const { rss } = memory ?? {};
   if (typeof rss === 'number') rows.push(['memory', sizeText(rss)]);
-  else rows.push(...fieldRows({ memory: rest }));
-  return [...rows, ...fieldRows(others).map(readableField)];
+  return rows;
+}
+
+/** The rows that `--all` adds: every field, except for the states and sentences that the summary shows. */
+function detailRows({ status: _, ...fields }: NodeStatus, summary: readonly StatusRow[]): StatusRow[] {
+  const isShown = ([name = '', text = '']: StatusRow): boolean =>
+    /^assessment\.state$|\.(detail|advice)$/.test(name) && summary.some(([, value]) => value?.includes(text));
+  const rows = Object.entries(fields).flatMap(([name, value]) => flatRows(name, value));
+  return rows.filter((row) => !isShown(row)).map(readableField);
 }
 
 function readableField([name = '', value = '']: StatusRow): StatusRow {
@@ -127,15 +181,21 @@ function stateOf({ status, assessment, stalled, waiting, quorum, members }: Node
 }
 
 export interface StatusFlags extends ClientFlags {
+  readonly all?: true;
   readonly header?: true;
 }
 
 /** `status`: prints the status of the node and its cluster. */
 export async function runStatus(io: CliIo, flags: StatusFlags): Promise<number> {
   const { answer: status, clients } = await reach(io, clientsOf(io, flags), (node) => node.status({ verbose: true }));
-  const rows = (io.stdout.isTty ? readableRows : fieldRows)({ ...status, status: stateOf(status) });
+  const judged = { ...status, status: stateOf(status) };
+  const rows = io.stdout.isTty ? [...readableRows(judged), ...ownRows(judged)] : fieldRows(judged);
   const shown = rows.map((row) => row.map((cell) => withUrl(cell, clients[0].url, flags)));
-  return print(io, flags, status, undefined, flags.header ? [['FIELD', 'VALUE'], ...shown] : shown);
+  await print(io, flags, status, undefined, flags.header ? [['FIELD', 'VALUE'], ...shown] : shown);
+  // A separate table, because the long field names would squeeze the summary.
+  if (flags.all && io.stdout.isTty && !flags.json)
+    await print(io, flags, status, undefined, [[], ...detailRows(status, rows)]);
+  return EXIT.ok;
 }
 
 /** Formats a node's address so that it can be passed to `--url`. */
@@ -148,7 +208,8 @@ export async function runPeers(io: CliIo, flags: ClientFlags): Promise<number> {
   const { answer: topology, clients } = await reach(io, clientsOf(io, flags), (node) =>
     node.topology({ children: true }),
   );
-  return print(io, flags, topology, ['ID', 'ADDRESS', 'ENCLAVE'], peerRows(topology), `${clients[0].url} has no peers`);
+  const header = ['ID', 'ADDRESS', { name: 'ENCLAVE', usual: [DEFAULT_ENCLAVE] }];
+  return print(io, flags, topology, header, peerRows(topology), `${clients[0].url} has no peers`);
 }
 
 /** One row per peer, each followed by its children. The node's own part of the tree comes last. */

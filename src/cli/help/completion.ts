@@ -84,7 +84,8 @@ export async function runCompletion(
   // Skip any wrapper command, such as `sudo`.
   const words = all.slice(1 + Math.max(0, all.indexOf(program.name())));
   const typed = words.pop() ?? '';
-  const found = await candidatesFor(io, program, words, typed);
+  const found =
+    words[0] === 'help' ? topicsOf(program, words.slice(1)) : await candidatesFor(io, program, words, typed);
   const lines =
     typeof found === 'string'
       ? [`:${found}`]
@@ -119,6 +120,15 @@ async function candidatesFor(
   const [argument] = command.registeredArguments;
   if (argument?.name() === 'key') return keysFrom(io, words, typed);
   if (argument?.argChoices !== undefined) return argument.argChoices.map((word) => [word, '']);
+  return commandsOf(command);
+}
+
+function topicsOf(command: Command | undefined, [word, ...rest]: readonly string[]): readonly Candidate[] {
+  if (command === undefined) return [];
+  return word === undefined ? commandsOf(command) : topicsOf(commandNamed(command, word), rest);
+}
+
+function commandsOf(command: Command): readonly Candidate[] {
   const commands = command.createHelp().visibleCommands(command);
   return commands.map((part) => [part.name(), part.summary() || part.description()]);
 }

@@ -45,10 +45,21 @@ function exampleLines(lines: readonly string[], columns: number): readonly strin
   });
 }
 
+/** A subcommand gets the examples that use it from its parent's entry, and a pointer to the parent's notes. */
+function entryOf(command: Command): string | undefined {
+  if (!command.parent?.parent) return EXAMPLES[command.name()];
+  const parent = command.parent.name();
+  const [examples = '', ...notes] = EXAMPLES[parent]?.split('\n\n') ?? [];
+  const own = examples
+    .split('\n')
+    .filter((line) => `${line} `.startsWith(`  repram-node ${parent} ${command.name()} `));
+  if (own.length === 0) return undefined;
+  return ['Examples:', ...own, ...(notes.length === 0 ? [] : [`\nSee also "repram-node help ${parent}".`])].join('\n');
+}
+
 /** Fits a command's entry in `EXAMPLES` to the terminal. Returns the examples, and then one paragraph per note. */
 function examplesOf(command: Command, help: Help): readonly string[] {
-  // Entries are keyed by name, and `migrate start` must not get the entry for `start`.
-  const text = command.parent?.parent ? undefined : EXAMPLES[command.name()];
+  const text = entryOf(command);
   if (text === undefined) return [];
   const columns = columnsIn(help);
   const [examples = '', ...notes] = text.trim().split('\n\n');

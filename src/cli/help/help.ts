@@ -43,10 +43,11 @@ You can leave out "start". Precedence, highest first: flags, REPRAM_* variables,
   status: `
 Examples:
   repram-node status
+  repram-node status --all
   repram-node status --header > status.tsv
   repram-node status --url [2001:db8::1]:8080 --json
 
-In a pipe, each row is a field name, a tab and its value. Sizes are in bytes.`,
+A pipe gets every field. Each row is a field name, a tab and its value. Sizes are in bytes.`,
   healthy: `
 Examples:
   repram-node healthy

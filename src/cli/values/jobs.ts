@@ -112,7 +112,11 @@ export async function runSetAside(io: CliIo, name: string, flags: ClientFlags): 
   if (flags.json) await io.stdout.write(`${JSON.stringify({ tasks: tasks.map(jsonOf) })}\n`);
   else if (tasks.length > 0)
     await io.stdout.write(
-      renderTable(io.stdout, ['ID', 'ATTEMPTS', 'AGE', 'EXPIRES IN', 'TASK', 'ERROR'], tasks.map(rowOf)),
+      renderTable(
+        io.stdout,
+        ['ID', 'ATTEMPTS', 'AGE', 'EXPIRES IN', { name: 'TASK', wraps: true }, { name: 'ERROR', wraps: true }],
+        tasks.map(rowOf),
+      ),
     );
   return EXIT.ok;
 }
@@ -209,7 +213,14 @@ export async function runQueues(io: CliIo, flags: ListFlags): Promise<number> {
   const rows = queues.map(({ name, waiting, running, delayed, setAside, oldestAge }) =>
     [name, waiting, running, delayed, setAside, oldestAge === undefined ? '-' : `${oldestAge}s`].map(String),
   );
-  const header = ['QUEUE', 'WAITING', 'RUNNING', 'DELAYED', 'SET ASIDE', 'OLDEST'];
+  const header = [
+    'QUEUE',
+    'WAITING',
+    'RUNNING',
+    { name: 'DELAYED', usual: ['0'] },
+    { name: 'SET ASIDE', usual: ['0'] },
+    'OLDEST',
+  ];
   await printTable(io, flags, { queues: queues.map(statsOf) }, header, rows, 'no queues');
   return EXIT.ok;
 }

@@ -11,12 +11,14 @@ import { addressOf } from '../cluster/status.js';
 import { clusterClient } from '../cluster-client.js';
 import { EXIT, isTransient } from '../errors.js';
 import { type CliIo, type CliOutput, endOnSignal, say } from '../io.js';
-import { colored } from '../terminal.js';
+import { colored, columnsOf, wrapped } from '../terminal.js';
 
 const KIND_WIDTH = NODE_EVENT_KINDS.reduce((widest, kind) => Math.max(widest, kind.length), 0);
 /** Column widths that fit most values. A longer value shifts the rest of its line. */
 const MEMBER_WIDTH = 20;
 const ADDRESS_WIDTH = 21;
+/** A narrower terminal gets events without their date and without these columns. */
+const WIDE_TERMINAL = 120;
 
 type Cells = readonly [member: string, address: string, about: string];
 
@@ -49,11 +51,20 @@ function parentCause({
   return duration_ms === undefined ? cause : `${cause}, after ${Math.round(duration_ms)} ms`;
 }
 
+function narrowEventLines(output: CliOutput, event: StreamEvent): string {
+  const time = printable(event.at).replace(/^.*T|\.\d+/g, '');
+  const kind = event.kind.padEnd(KIND_WIDTH);
+  const indent = ' '.repeat(`${time}  ${kind}  `.length);
+  const lines = wrapped(printable(cellsOf(event).filter(Boolean).join('  ')), columnsOf(output) - indent.length);
+  return `${[time, colored(output, event.kind, kind), lines.join(`\n${indent}`)].join('  ').trimEnd()}\n`;
+}
+
 /**
  * Formats an event for a terminal: time, kind, member, address and cause. Text from the network is escaped so that it
  * can't inject terminal control codes.
  */
 function eventLine(output: CliOutput, event: StreamEvent): string {
+  if (columnsOf(output) < WIDE_TERMINAL) return narrowEventLines(output, event);
   const [member, address, about] = cellsOf(event);
   const cells = [
     printable(event.at),

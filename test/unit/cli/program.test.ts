@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { OPTIONS, SETTING_NAMES } from '../../../src/node/config/options.js';
 import { flagOf, variableOf } from '../../../src/node/config/value-types.js';
 import { VERSION } from '../../../src/node/version.js';
@@ -7,6 +7,7 @@ import { COMMANDS, run } from './harness.js';
 describe('a usage error exits with 2 and writes only to stderr', () => {
   test.each([
     [['statsu'], 'unknown command "statsu"; did you mean status?'],
+    [['help', 'nodes', 'mr'], 'unknown command "nodes mr"; expected one of ls, show, rm'],
     [['start', 'now'], 'unknown command "now"'],
     [['help', 'statsu'], 'unknown command "statsu"; did you mean status?'],
     [['--http-port', '1', 'status'], 'the command "status" must come before any flags'],
@@ -48,6 +49,27 @@ describe('a usage error exits with 2 and writes only to stderr', () => {
 });
 
 describe('help', () => {
+  test.each([[[]], [['status']], [['claim']], [['nodes', 'rm']], [['tasks', 'ls']]])(
+    'on %j equals --help, and exits with 0',
+    async (topic) => {
+      // The program presets an exit code in case its event loop runs empty.
+      const { exitCode } = process;
+      onTestFinished(() => {
+        process.exitCode = exitCode;
+      });
+      process.exitCode = 13;
+      const { stdout } = await run({}, ...topic, '--help');
+      expect(await run({}, 'help', ...topic)).toMatchObject({ code: 0, stdout, stderr: '' });
+    },
+  );
+
+  test('on a subcommand has only its own examples, and is completed', async () => {
+    const { stdout } = await run({}, 'help', 'nodes', 'rm');
+    expect(stdout).toContain('repram-node nodes rm --dead');
+    expect(stdout).not.toContain('nodes ls');
+    expect((await run({}, 'completion', 'bash', 'repram-node help nodes r')).stdout).toBe('rm\n');
+  });
+
   test.each([[['start', '--help']], [['help', 'start']], [['--http-port', '1', '--help']], [['--http-port=1', '-h']]])(
     '%j lists every node flag with its variable',
     async (args) => {

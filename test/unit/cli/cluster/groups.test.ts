@@ -24,10 +24,10 @@ function nodeWith(groups: readonly object[], answers: Readonly<Record<string, ob
 test("status prints one row per slot, with the group's leader, quorum and healing state", async () => {
   const world = nodeWith([group('g'), group('x', { leader: null, paused: true, members: [] })]);
   expect((await run({ ...world, tty: true }, 'group', 'status')).stdout.split('\n')).toEqual([
-    'GROUP  ID  NODE   STATE    LEADER  QUORUM  HEALING',
-    'g      L1  a\\x1b  alive    L1      2 of 3  on',
-    'g      L2  b      dead     L1      2 of 3  on',
-    'g      L3  -      missing  L1      2 of 3  on',
+    'GROUP  ID  NODE   STATE    LEADER  QUORUM    HEALING',
+    'g      L1  a\\x1b  alive    L1      2 needed  on',
+    'g      L2  b      dead     L1      2 needed  on',
+    'g      L3  -      missing  L1      2 needed  on',
     '',
   ]);
   const lost = nodeWith([group('g'), group('x', { leader: null, paused: true })]);

@@ -50,7 +50,9 @@ const taken = (id) => ({ [`POST ${PATH}`]: [accepted(migration(id))] });
 test('status lists all migrations, or shows the steps of one', async () => {
   const failed = { state: 'failed', phase: 'AddLearner', progress: null, steps: [] };
   const world = nodeWith([migration('move-1'), migration('move-2', failed)]);
-  expect((await run({ ...world, tty: true }, 'migrate', 'status')).stdout.split('\n')).toEqual([
+  expect(
+    (await run({ ...world, tty: true, screen: { columns: 120 } }, 'migrate', 'status')).stdout.split('\n'),
+  ).toEqual([
     'ID      SOURCE  TARGET  STATE    PHASE       PROGRESS',
     `move-1  c       d       running  CatchUp     ${COPYING}`,
     'move-2  c       d       failed   AddLearner  -',

@@ -36,10 +36,10 @@ describe('nodes', () => {
   const world = { answer: script({ 'GET /v1/cluster/nodes': [jsonAnswer({ nodes: NODES })] }) };
 
   test('ls prints an aligned table on a terminal, and tab-separated rows otherwise', async () => {
-    expect((await run({ ...world, tty: true }, 'nodes', 'ls')).stdout.split('\n')).toEqual([
-      'ID     ADDRESS        ENCLAVE  STATE  HEARD      ROLE      CHILDREN  VERSION  ZONE  VOTER',
-      'a      10.0.0.1:8080  default  alive  this node  -         -         -        -     -',
-      'b\\x1b  [::1]:1        e        dead   3 min ago  attached  2         1.2.3    -     -',
+    expect((await run({ ...world, tty: true, screen: { columns: 80 } }, 'nodes', 'ls')).stdout.split('\n')).toEqual([
+      'ID     ADDRESS        ENCLAVE  STATE  HEARD      ROLE      CHILDREN  VERSION',
+      'a      10.0.0.1:8080  default  alive  this node  -         -         -',
+      'b\\x1b  [::1]:1        e        dead   3 min ago  attached  2         1.2.3',
       '',
     ]);
     const { stdout } = await run(world, 'nodes', 'ls');
@@ -50,7 +50,7 @@ describe('nodes', () => {
   test.each([[['ls']], [['show', 'a']]])('%j says "member" on a terminal, and "substrate" in a pipe', async (args) => {
     const node = { ...NODES[0], role: 'substrate' };
     const answer = () => jsonAnswer(args.length === 1 ? { nodes: [node] } : node);
-    expect((await run({ answer, tty: true }, 'nodes', ...args)).stdout).toContain(' member');
+    expect((await run({ answer, tty: true, screen: { columns: 120 } }, 'nodes', ...args)).stdout).toContain(' member');
     expect((await run({ answer }, 'nodes', ...args)).stdout).toContain('\tsubstrate');
   });
 

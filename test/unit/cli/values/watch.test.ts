@@ -84,6 +84,26 @@ describe('status', () => {
     expect((await run({ answer: () => jsonAnswer(earlier) }, 'status')).stdout).toMatch(/^status\tdegraded\n/);
   });
 
+  test('keeps the raw fields for --all on a terminal, and prints no JSON there', async () => {
+    const list = { expires_unix_seconds: 0, nodes: ['a:1', 'b:1'], key: 'k' };
+    const omega = { state: 'expired', root: true, trusted_keys: ['k'], last_refresh_unix_seconds: 0, list };
+    const answer = () => jsonAnswer({ ...status, omega, waiting: 'no seed answers' });
+    const { stdout } = await run({ answer, tty: true }, 'status');
+    expect(stdout.split('\n')).toEqual([
+      'status     not ready',
+      'memory     7 bytes',
+      'waiting    no seed answers',
+      'root list  expired at 1970-01-01T00:00:00Z',
+      'node       n\\x1b, up 1 s, private network, enclave e',
+      '',
+    ]);
+    const all = (await run({ answer, tty: true }, 'status', '--all')).stdout;
+    expect(all).toContain(stdout);
+    for (const row of [/^omega.list.nodes +a:1, b:1$/m, /^goroutines +12$/m]) expect(all).toMatch(row);
+    expect(all).not.toMatch(/[{[]/);
+    expect((await run({ answer }, 'status', '--all')).stdout).toBe((await run({ answer }, 'status')).stdout);
+  });
+
   test('warns of attached seeds', async () => {
     const answer = () => jsonAnswer({ ...status, attached_seeds: { detail: 'set --address', seeds: ['b:1'] } });
     expect((await run({ answer, tty: true }, 'status')).stdout).toMatch(/^warning +set --address$/m);
@@ -91,7 +111,7 @@ describe('status', () => {
 
   test('describes a lone node in words on a terminal, and keeps the values in a pipe', async () => {
     const answer = () => jsonAnswer({ ...status, members: { up: 0, down: 0 }, rate_limit: null, role: 'substrate' });
-    const { stdout } = await run({ answer, tty: true }, 'status');
+    const { stdout } = await run({ answer, tty: true }, 'status', '--all');
     for (const row of [/^members +only this node$/m, /^rate_limit +none$/m, /^role +member$/m])
       expect(stdout).toMatch(row);
     const piped = (await run({ answer }, 'status')).stdout.split('\n');
@@ -105,11 +125,11 @@ describe('status', () => {
     const memory = { rss: 94 * 1024 ** 2 };
     const { stdout } = await run({ answer: () => jsonAnswer({ ...lonely, memory }), tty: true }, 'status');
     expect(stdout.split('\n').slice(0, 5)).toEqual([
-      'status      no quorum',
-      'members     1 up (including this node), 2 down',
-      'quorum      no: 1 node alive, 2 needed per write; writes return 202',
-      'keys        3, 2.0 KiB',
-      'memory      94.0 MiB',
+      'status   no quorum',
+      'members  1 up (including this node), 2 down',
+      'quorum   no: 1 node alive, 2 needed per write; writes return 202',
+      'keys     3, 2.0 KiB',
+      'memory   94.0 MiB',
     ]);
   });
 });
@@ -211,7 +231,11 @@ function saying(streams: readonly (readonly StreamEvent[])[], then: Act): () => 
 
 /** Watches a node until it has sent all events, then presses Ctrl-C. */
 async function watch(streams: readonly (readonly StreamEvent[])[], tty: boolean, ...flags: readonly string[]) {
-  const world: FakeWorld = new FakeWorld({ tty, stream: saying(streams, () => world.signal('SIGINT')) });
+  const world: FakeWorld = new FakeWorld({
+    tty,
+    screen: { columns: 120 },
+    stream: saying(streams, () => world.signal('SIGINT')),
+  });
   return world.run('watch', ...flags);
 }
 
@@ -224,11 +248,22 @@ const answering = (status: number, text: string) => () => ({
 });
 
 describe('watch', () => {
+  test('fits a narrow terminal', async () => {
+    const stream = saying([[hello(1), evicted(2)]], () => world.signal('SIGINT'));
+    const world: FakeWorld = new FakeWorld({ tty: true, screen: { columns: 50 }, stream });
+    expect((await world.run('watch')).stdout.split('\n')).toEqual([
+      '00:00:00Z  hello             a  1 member',
+      '00:00:00Z  evicted           b  [::1]:81  3 failed',
+      '                             probes',
+      '',
+    ]);
+  });
+
   test('colours the kind of an event, and nothing else', async () => {
     const joined: StreamEvent = { id: 3, at, kind: 'joined', member: { ...member, id: 'dead' } };
     const events = [[hello(1), evicted(2), joined]];
     const stream = saying(events, () => world.signal('SIGINT'));
-    const world: FakeWorld = new FakeWorld({ tty: true, screen: { hasColors: true }, stream });
+    const world: FakeWorld = new FakeWorld({ tty: true, screen: { columns: 120, hasColors: true }, stream });
     const { stdout } = await world.run('watch');
     const plain = (await watch(events, true)).stdout;
     expect(stdout).toBe(
