@@ -1,4 +1,5 @@
 import type { Overview } from '../node/status/overview-json.js';
+import { nodesWith } from './cluster.js';
 import { names } from './format.js';
 
 /** Ids come from the network, so a command includes one only if no shell would interpret it. */
@@ -14,7 +15,7 @@ export function adviceOf({ nodes, other_clusters: [other] }: Overview): Readonly
   return {
     'down-who': subject([...dead, ...suspects]),
     'down-id': dead.length === 1 && SHELL_SAFE.test(first) ? first : '--dead',
-    'slow-who': subject(suspects),
+    'slow-who': subject([...suspects, ...nodesWith('stalling', nodes).map(({ id }) => id)]),
     'other-address': SHELL_SAFE.test(address) ? address : `'${address.replaceAll("'", '')}'`,
   };
 }

@@ -2,6 +2,9 @@ import type { Overview, OverviewNode } from '../node/status/overview-json.js';
 import type { Transient } from './format.js';
 import { inOrder } from './format.js';
 
+/** Fraction of the storage limit at which the page shows a warning. */
+export const NEARLY_FULL = 0.9;
+
 /** How long a node stays in the diagram after it leaves or is removed. */
 const FAREWELL_MS = 60_000;
 
@@ -15,13 +18,34 @@ export function isLive({ state }: OverviewNode): boolean {
   return state === 'alive' || state === 'suspect';
 }
 
+/** Selects a node's colour and shape. A `troubled` node is alive, but reports a problem. */
+export function conditionOf({ state, problems }: OverviewNode): OverviewNode['state'] | 'troubled' {
+  return state === 'alive' && problems?.length ? 'troubled' : state;
+}
+
+/** This node and failing nodes stay visible, however large the cluster is. */
+export function isNotable(node: OverviewNode | undefined): boolean {
+  return node !== undefined && (node.self || ['troubled', 'suspect', 'dead'].includes(conditionOf(node)));
+}
+
+export function transientCondition({ isAdrift, node }: Transient): string {
+  if (isAdrift) return 'adrift';
+  return node ? conditionOf(node) : 'alive';
+}
+
+/** The running nodes that report this problem. */
+export function nodesWith(problem: string, nodes: readonly OverviewNode[]): readonly OverviewNode[] {
+  return nodes.filter(({ state, problems }) => state === 'alive' && problems?.includes(problem));
+}
+
 export function clusterOf(overview: Overview): DisplayedCluster {
   const { nodes, role, node_id: self, parent } = overview;
   const others = nodes.filter((node) => !node.self).sort(inOrder);
   const substrates = role === 'transient' ? others : [...nodes.filter((node) => node.self), ...others];
   const transients = new Map<string, Transient>();
   if (role === 'transient') {
-    transients.set(self, { id: self, isSelf: true, parent: parent ?? undefined, isAdrift: parent === null });
+    const node = nodes.find(({ id }) => id === self);
+    transients.set(self, { id: self, isSelf: true, node, parent: parent ?? undefined, isAdrift: parent === null });
   }
   // If a live node and a dead node both list the same child, believe the live one.
   const tellers = [...substrates.filter(isLive), ...substrates.filter((node) => !isLive(node))];

@@ -1,6 +1,6 @@
 import type { Overview } from '../node/status/overview-json.js';
-import { byId, set, setText, svg } from './dom.js';
-import { bytes, count } from './format.js';
+import { byId, Keyed, set, setText, svg } from './dom.js';
+import { bytes, count, storageText } from './format.js';
 
 /** Number of samples to keep, which covers two minutes. */
 export const SAMPLES = 60;
@@ -11,7 +11,10 @@ export const SAMPLES = 60;
  */
 const MIN_SECONDS = 1.5;
 
-const ROWS = ['reads', 'writes', 'counters', 'queues', 'pending', 'failed', 'received'] as const;
+const KINDS = ['reads', 'writes', 'counters', 'queues'] as const;
+/** These calls also count under their kind. */
+const FAULTS = ['pending', 'failed'] as const;
+const ROWS = [...KINDS, ...FAULTS, 'received'] as const;
 
 type Figures = Readonly<Record<(typeof ROWS)[number], number>>;
 
@@ -77,29 +80,54 @@ export function idleText(samples: readonly Sample[]): string {
 }
 
 const BAR = 4;
-const HEIGHT = 44;
+const HEIGHT = 60;
+/** The height of a row of marks below the bars. */
+const MARK = 5;
+
+/**
+ * Returns the chart's SVG paths, with the newest sample on the right. The kinds of calls are stacked. Pending and failed
+ * calls get a mark below their bar, so that even one in thousands shows.
+ */
+export function chartOf(samples: readonly Sample[]): readonly (readonly [row: string, path: string])[] {
+  const scale = HEIGHT / Math.max(1, ...samples.map(callsIn));
+  const pathOf = (row: keyof Figures, spanOf: (sample: Sample) => readonly [bottom: number, height: number]) => {
+    const boxes = samples.map((sample, index) => {
+      const [bottom, height] = spanOf(sample).map((value) => value.toFixed(1));
+      const x = (SAMPLES - samples.length + index) * BAR;
+      return sample[row] > 0 ? `M${x} ${bottom}h${BAR - 1}v-${height}h${1 - BAR}z` : '';
+    });
+    return [row, boxes.join('')] as const;
+  };
+  const below = (sample: Sample, at: number) => KINDS.slice(0, at).reduce((sum, kind) => sum + sample[kind], 0);
+  return [
+    ...KINDS.map((kind, at) => pathOf(kind, (sample) => [HEIGHT - below(sample, at) * scale, sample[kind] * scale])),
+    ...FAULTS.map((fault, at) => pathOf(fault, () => [HEIGHT + (at + 1) * MARK, MARK - 1])),
+  ];
+}
 
 /** Shows this node's calls over the last two minutes, and its storage and memory usage. */
 export class UsagePanel {
-  readonly #chart = byId('chart');
-  readonly #good = svg('path', { class: 'quorum' });
-  readonly #bad = svg('path', { class: 'pending' });
+  readonly #paths: Keyed<SVGPathElement>;
 
   constructor() {
     const chart = svg('svg', {
-      viewBox: `0 0 ${SAMPLES * BAR} ${HEIGHT}`,
+      viewBox: `0 0 ${SAMPLES * BAR} ${HEIGHT + FAULTS.length * MARK}`,
       preserveAspectRatio: 'none',
       'aria-hidden': 'true',
     });
-    chart.append(this.#good, this.#bad);
-    this.#chart.append(chart);
+    this.#paths = new Keyed(chart, (row) => svg('path', { class: row }));
+    byId('chart').append(chart);
   }
 
   show(overview: Overview, rates: Rates): void {
     const { storage, memory_bytes: memory, contents = '' } = overview;
     const { samples } = rates;
     const last = samples.at(-1);
-    this.#drawChart(samples);
+    this.#paths.show(
+      chartOf(samples),
+      ([row]) => row,
+      (path, [, d]) => set(path, { d }),
+    );
     setText(byId('idle'), idleText(samples));
     const totals = totalsOf(overview);
     for (const row of ROWS) {
@@ -108,20 +136,7 @@ export class UsagePanel {
     }
     setText(byId('contents'), storage.bytes > 0 ? contents : '');
     setText(byId('held-keys'), count(storage.keys));
-    const limit = storage.max_bytes === null ? '' : ` of ${bytes(storage.max_bytes)}`;
-    setText(byId('held-bytes'), bytes(storage.bytes) + limit);
+    setText(byId('held-bytes'), storageText(storage));
     setText(byId('memory'), bytes(memory));
-  }
-
-  /** Draws the newest sample on the right, with the pending and failed calls on top. */
-  #drawChart(samples: readonly Sample[]): void {
-    const most = Math.max(1, ...samples.map(callsIn));
-    const first = SAMPLES - samples.length;
-    const bar = (index: number, from: number, to: number) =>
-      to === from ? '' : `M${(first + index) * BAR} ${y(from)}h${BAR - 1}V${y(to)}h${1 - BAR}z`;
-    const y = (value: number) => (HEIGHT * (1 - value / most)).toFixed(1);
-    const good = (sample: Sample): number => Math.max(0, callsIn(sample) - sample.pending - sample.failed);
-    set(this.#good, { d: samples.map((sample, index) => bar(index, 0, good(sample))).join('') });
-    set(this.#bad, { d: samples.map((sample, index) => bar(index, good(sample), callsIn(sample))).join('') });
   }
 }

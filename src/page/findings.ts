@@ -1,10 +1,7 @@
 import type { Overview, OverviewNode } from '../node/status/overview-json.js';
 import type { Assessment } from '../operations/assessment.js';
-import type { DisplayedCluster } from './cluster.js';
+import { type DisplayedCluster, NEARLY_FULL, nodesWith } from './cluster.js';
 import { count, duration, names } from './format.js';
-
-/** Fraction of the storage limit at which the page shows a warning. */
-const NEARLY_FULL = 0.9;
 
 /** Ids of the advice articles in page.html. */
 export type Topic =
@@ -117,13 +114,22 @@ function topicOf({ assessment: { state, advice = '' }, role, nodes }: Overview):
   if (advice.includes('repram-node begin')) return 'blocked';
   const topic = TOPICS[state];
   if (topic !== 'down') return topic;
-  if (role === 'transient') return state === 'no quorum' || advice === '' ? 'adrift' : undefined;
+  if (role === 'transient') {
+    const own = topicOfNodes(nodes.filter(({ self }) => self));
+    return state === 'no quorum' || advice === '' ? 'adrift' : own;
+  }
   // A volunteer can't remove a root.
   const isVolunteer = !nodes.some(({ self, root }) => self && root);
   const missesRoot = nodes.some((node) => node.root && (node.state === 'suspect' || node.state === 'dead'));
   if (isVolunteer && (missesRoot || advice.includes('needs no action'))) return 'roots';
-  // This article is about missing nodes, so it doesn't fit a full store or disk.
-  return advice !== '' || nodes.some((node) => node.state === 'suspect') ? topic : undefined;
+  return topicOfNodes(nodes);
+}
+
+function topicOfNodes(nodes: readonly OverviewNode[]): Topic | undefined {
+  if (nodes.some(({ state, voter }) => state === 'suspect' || state === 'dead' || (state === 'left' && voter)))
+    return 'down';
+  if (nodesWith('full', nodes).length > 0) return 'full';
+  return nodesWith('stalling', nodes).length > 0 ? 'slow' : undefined;
 }
 
 /** Says how many more failures this node's enclave can survive. A transient only knows its queue. */
@@ -232,7 +238,9 @@ function writes({ pending, refused }: Recent): readonly HealthFinding[] {
     .map(({ number, ...finding }) => ({ ...finding, time: of(number) }));
 }
 
-function storage({ storage: { bytes, max_bytes: max } }: Overview): readonly HealthFinding[] {
+function storage({ storage: { bytes, max_bytes: max }, nodes }: Overview): readonly HealthFinding[] {
+  if (nodesWith('full', nodes).some(({ self }) => self))
+    return [{ tone: 'warn', text: "This node's storage is full.", advice: 'full' }];
   if (max === null || bytes < max * NEARLY_FULL) return [];
   const time = `: ${Math.floor((100 * bytes) / max)} %.`;
   return [{ tone: 'warn', text: "This node's storage is nearly full", time, advice: 'full' }];

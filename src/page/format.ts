@@ -1,4 +1,4 @@
-import type { OverviewNode } from '../node/status/overview-json.js';
+import type { Overview, OverviewNode } from '../node/status/overview-json.js';
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 const SECOND = 1000;
@@ -23,6 +23,15 @@ export function bytes(value: number): string {
   return `${number.format(value / 1024 ** power)} ${UNITS[power]}`;
 }
 
+/** Can only wrap before the limit. */
+export function storageText({ bytes: used, max_bytes: max }: Overview['storage']): string {
+  return [bytes(used), ...(max === null ? [] : [`of ${bytes(max)}`])].map(unbroken).join(' ');
+}
+
+export function milliseconds(ms: number | undefined): string {
+  return ms === undefined ? '' : `${count(ms < 10 ? ms : Math.round(ms))} ms`;
+}
+
 /** Formats a duration using a single unit: `12 s`, `3 min`, `5 h`, `2 days`. */
 export function duration(ms: number): string {
   if (ms < MINUTE) return `${Math.max(0, Math.round(ms / SECOND))} s`;
@@ -30,9 +39,13 @@ export function duration(ms: number): string {
   return ms < 48 * HOUR ? `${Math.round(ms / HOUR)} h` : `${Math.round(ms / (24 * HOUR))} days`;
 }
 
+function unbroken(text: string): string {
+  return text.replaceAll(' ', '\u00a0');
+}
+
 /** No-break spaces keep each fact on one line. */
 export function factsText(facts: readonly string[]): string {
-  return facts.map((fact) => fact.replaceAll(' ', '\u00a0')).join('\u00a0· ');
+  return facts.map(unbroken).join('\u00a0· ');
 }
 
 /** `a`, `a and b`, `a, b and c`, `a, b and 4 more`. */
@@ -53,13 +66,14 @@ export function shortened(text: string, length: number): string {
 export function stateText({
   state,
   self,
+  problems = [],
   failed_probes: failed,
   last_heard_ms: silentMs,
   since_ms: sinceMs = 0,
 }: OverviewNode): string {
   switch (state) {
     case 'alive':
-      return self ? 'this node' : 'alive';
+      return [...(self ? ['this node'] : []), ...problems].join(', ') || 'alive';
     case 'suspect':
       return failed === 0 ? 'not responding' : `suspect, ${failed} failed ${failed === 1 ? 'probe' : 'probes'}`;
     case 'dead':
@@ -71,8 +85,8 @@ export function stateText({
   }
 }
 
-export function transientText({ parent, isAdrift, isSelf }: Transient): string {
-  const who = isSelf ? 'this node, ' : '';
+export function transientText({ parent, isAdrift, node }: Transient): string {
+  const who = node ? `${stateText(node)}, ` : '';
   if (parent === undefined) return `${who}looking for a node to attach to`;
   return isAdrift ? `${who}was attached to ${parent}` : `${who}attached to ${parent}`;
 }
@@ -81,6 +95,8 @@ export function transientText({ parent, isAdrift, isSelf }: Transient): string {
 export interface Transient {
   readonly id: string;
   readonly isSelf: boolean;
+  /** Only set for this node, because nobody can ask another transient how it is doing. */
+  readonly node?: OverviewNode | undefined;
   /** The last known parent, if any. */
   readonly parent: string | undefined;
   /** True if its parent is gone and no other node has reported it as a child yet. */

@@ -1,5 +1,5 @@
 import type { OverviewNode } from '../node/status/overview-json.js';
-import type { DisplayedCluster } from './cluster.js';
+import { type DisplayedCluster, isNotable } from './cluster.js';
 import type { Transient } from './format.js';
 
 const TURN = 2 * Math.PI;
@@ -135,10 +135,6 @@ const MAX_NAMED_TRANSIENTS = 12;
 export type SubstrateSpot = Spot<OverviewNode>;
 export type TransientSpot = RingLayout['transients'][number];
 
-export function isNotable({ item: { self, state } }: SubstrateSpot): boolean {
-  return self || state === 'suspect' || state === 'dead';
-}
-
 /** Radius of the area in the centre that is reserved for the replica count, in pixels. */
 const MIDDLE = 66;
 /** Distance between a mark and its label, in pixels. */
@@ -159,7 +155,7 @@ export function namedIn({ substrates, step, radius, size }: RingLayout): { ids: 
   const length = lengthTo(inner);
   if (length < MIN_LABEL) return { ids: new Set(), length: MIN_LABEL };
   const named: SubstrateSpot[] = [];
-  for (const spot of substrates.filter(isNotable)) {
+  for (const spot of substrates.filter(({ item }) => isNotable(item))) {
     const isApart = ({ x, y }: SubstrateSpot) => (Math.hypot(x - spot.x, y - spot.y) * inner) / radius >= LINE;
     if (named.every(isApart)) named.push(spot);
   }

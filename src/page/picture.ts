@@ -1,12 +1,11 @@
 import type { Overview } from '../node/status/overview-json.js';
-import { type DisplayedCluster, groupsOf } from './cluster.js';
+import { conditionOf, type DisplayedCluster, groupsOf, isNotable, transientCondition } from './cluster.js';
 import { Keyed, set, setText, svg } from './dom.js';
 import { shortened, stateText, transientText } from './format.js';
 import {
   type Arc,
   CHARACTER,
   isLeft,
-  isNotable,
   LABEL_GAP,
   layoutOf,
   namedIn,
@@ -22,7 +21,8 @@ import { labelsFor, type ShortNames } from './names.js';
 const RIPPLE_MS = 1400;
 
 /**
- * Each state has its own shape: a disc, a thick ring, a dashed ring with a cross, a thin ring, or a ring with a slash.
+ * Each state has its own shape: a disc, a disc with an exclamation mark, a thick ring, a dashed ring with a cross, a
+ * thin ring, or a ring with a slash.
  */
 function newMark(id: string): SVGGElement {
   const group = svg('g', { 'data-id': id });
@@ -54,12 +54,16 @@ function drawMark(group: SVGGElement, mark: Mark): void {
   setText(name, title);
   set(halo, { r: size + Math.max(3, size * 0.4) });
   set(disc, { r: size });
-  const arm = size * 0.45;
-  const other = className.includes(' dead') ? `M${-arm} ${arm}L${arm} ${-arm}` : '';
-  set(stroke, { d: `M${-arm} ${-arm}L${arm} ${arm}${other}` });
+  set(stroke, { d: signOf(className, size * 0.45) });
   setText(text, label);
   set(text, { ...place, class: isNamed ? '' : 'unnamed' });
   if (before !== null && before !== className) ripple(halo);
+}
+
+function signOf(className: string, arm: number): string {
+  if (className.includes(' troubled')) return `M0 ${-arm}V${arm / 4}M0 ${arm}v0.1`;
+  const slash = `M${-arm} ${-arm}L${arm} ${arm}`;
+  return className.includes(' dead') ? `${slash}M${-arm} ${arm}L${arm} ${-arm}` : slash;
 }
 
 function ripple(halo: Element): void {
@@ -88,8 +92,10 @@ function along(angle: number, size: number): Mark['place'] {
 
 /** Labels are horizontal if substrates are at least this many pixels apart, and radial otherwise. */
 const ACROSS = 125;
-/** Minimum mark radius for this node and for suspect or dead nodes, so they stay visible in a large cluster. */
+/** Minimum mark radius for this node and for failing nodes, so they stay visible in a large cluster. */
 const NOTABLE = 5;
+/** With more nodes than this, the diagram gets more room. */
+const CROWD = 6;
 
 /**
  * Draws the cluster as a ring of substrates, with each transient linked to its parent. `layoutOf` computes the
@@ -117,6 +123,7 @@ export class Picture {
   }
 
   show(overview: Overview, cluster: DisplayedCluster, names: ShortNames): void {
+    this.#svg.classList.toggle('crowded', cluster.substrates.length + cluster.transients.length > CROWD);
     const { width, height } = this.#svg.getBoundingClientRect();
     if (width === 0) return;
     const layout = layoutOf(groupsOf(cluster, overview.enclave), cluster, width, height);
@@ -193,7 +200,7 @@ function drawTrack(path: SVGPathElement, { item, angle }: SubstrateSpot, layout:
   const half = Math.min(step / 2, Math.PI * 0.999);
   const [from, to] = [point(layout, angle - half, radius), point(layout, angle + half, radius)];
   const r = radius.toFixed(1);
-  set(path, { d: `M${from}A${r} ${r} 0 ${half > Math.PI / 2 ? 1 : 0} 1 ${to}`, class: `track ${item.state}` });
+  set(path, { d: `M${from}A${r} ${r} 0 ${half > Math.PI / 2 ? 1 : 0} 1 ${to}`, class: `track ${conditionOf(item)}` });
 }
 
 let arcsMade = 0;
@@ -236,11 +243,11 @@ function drawSubstrate(
   label: Label,
 ): void {
   const { item, angle, x, y } = spot;
-  const size = isNotable(spot) ? Math.max(usual, NOTABLE) : usual;
+  const size = isNotable(item) ? Math.max(usual, NOTABLE) : usual;
   const isAcross = spacing >= ACROSS;
   drawMark(group, {
     ...{ x, y, size, ...label },
-    className: `mark ${item.state}${item.self ? ' self' : ''}`,
+    className: `mark ${conditionOf(item)}${item.self ? ' self' : ''}`,
     title: `${item.id}${item.root ? ' (root)' : ''}: ${stateText(item)}`,
     place: isAcross ? across(angle, size) : along(angle, size),
   });
@@ -252,7 +259,7 @@ function drawTransient(group: SVGGElement, spot: TransientSpot, layout: RingLayo
   const side = isLeft(angle) ? -1 : 1;
   drawMark(group, {
     ...{ x, y, size, ...label },
-    className: `mark transient${item.isAdrift ? ' adrift' : ''}${item.isSelf ? ' self' : ''}`,
+    className: `mark transient ${transientCondition(item)}${item.isSelf ? ' self' : ''}`,
     title: `${item.id}: ${transientText(item)}`,
     place: { x: side * (size + 6), y: 4, 'text-anchor': side < 0 ? 'end' : 'start' },
   });

@@ -1,43 +1,68 @@
 import type { OverviewNode } from '../node/status/overview-json.js';
-import { type DisplayedCluster, isLive } from './cluster.js';
-import { html, Keyed, setText } from './dom.js';
+import { conditionOf, type DisplayedCluster, isLive, isNotable, NEARLY_FULL, transientCondition } from './cluster.js';
+import { byId, html, Keyed, setText } from './dom.js';
 import type { Transient } from './format.js';
-import { count, stateText, transientText } from './format.js';
+import { count, milliseconds, stateText, storageText, transientText } from './format.js';
 import type { ShortNames } from './names.js';
+
+/** The columns after the id. Those that show a fault come first, because a narrow window cuts off the last ones. */
+const COLUMNS = [
+  'state',
+  'storage',
+  'round-trip',
+  'lag',
+  'keys',
+  'voter',
+  'root',
+  'zone',
+  'enclave',
+  'address',
+  'version',
+] as const;
+
+type Column = (typeof COLUMNS)[number];
+type Cells = Readonly<Partial<Record<Column, string>>>;
+
+const HINTS: Cells = {
+  'round-trip': 'How long the node takes to answer this node',
+  lag: 'How long a request waits because the process is busy or paused',
+};
 
 interface NodeRow {
   readonly id: string;
   readonly className: string;
-  readonly state: string;
-  readonly place: string;
-  readonly enclave: string;
-  readonly zone: string;
-  readonly voter: string;
-  readonly root: string;
-  readonly keys: string;
-  readonly version: string;
+  readonly cells: Cells;
+  readonly node: OverviewNode | undefined;
 }
 
-const URGENCY = { dead: 0, suspect: 1, alive: 2, removed: 3, left: 4 } as const;
+const URGENCY = { dead: 0, suspect: 1, troubled: 2, alive: 3, removed: 4, left: 5 } as const;
+
+/** Further rows appear on request, so that a large cluster doesn't push the rest of the page out of sight. */
+const FIRST_ROWS = 12;
 
 /** Lists every node as text, with more detail than the diagram. */
 export class NodeTable {
   readonly #body: HTMLElement;
   readonly #rows: Keyed<HTMLElement>;
+  readonly #showAll = byId('all-nodes');
 
   /** @param point called with the id of the hovered row, and with `undefined` when the pointer leaves */
   constructor(body: HTMLElement, point: (id: string | undefined) => void) {
     this.#body = body;
+    byId('node-columns').append(...COLUMNS.map(newHeading));
     this.#rows = new Keyed(body, newRow);
     body.addEventListener('pointerover', ({ target }) => {
       point(target instanceof Element ? target.closest('tr')?.dataset['id'] : undefined);
     });
     body.addEventListener('pointerleave', () => point(undefined));
+    this.#showAll.addEventListener('click', () => {
+      this.#showAll.setAttribute('aria-pressed', String(body.classList.toggle('all')));
+    });
   }
 
   /** Sorts failing nodes first, and lists each transient under its parent. */
   show({ substrates, transients }: DisplayedCluster, names: ShortNames): void {
-    const sorted = [...substrates].sort((a, b) => URGENCY[a.state] - URGENCY[b.state]);
+    const sorted = [...substrates].sort((a, b) => URGENCY[conditionOf(a)] - URGENCY[conditionOf(b)]);
     const attached = (parent: string | undefined) =>
       transients.filter((transient) => transient.parent === parent).map(rowOfTransient);
     const withVoters = new Set(substrates.filter(({ voter }) => voter).map(({ enclave }) => enclave));
@@ -46,10 +71,19 @@ export class NodeTable {
     this.#body.parentElement?.classList.toggle('one-enclave', enclaves.size < 2);
     this.#body.parentElement?.classList.toggle('no-zones', !substrates.some(({ zone }) => zone));
     this.#body.parentElement?.classList.toggle('no-roots', !substrates.some(({ root }) => root));
+    this.#body.parentElement?.classList.toggle(
+      'attached',
+      transients.some(({ isSelf }) => isSelf),
+    );
     const known = new Set(substrates.map(({ id }) => id));
     const others = transients.filter(({ parent }) => parent === undefined || !known.has(parent)).map(rowOfTransient);
+    const all = [...others, ...rows].map((row, index) =>
+      index >= FIRST_ROWS && !isNotable(row.node) ? { ...row, className: `${row.className} extra` } : row,
+    );
+    this.#showAll.hidden = all.slice(FIRST_ROWS).every(({ node }) => isNotable(node));
+    setText(this.#showAll, `Show all ${count(all.length)} nodes`);
     this.#rows.show(
-      [...others, ...rows],
+      all,
       ({ id }) => id,
       (element, row) => drawRow(element, row, names),
     );
@@ -57,57 +91,65 @@ export class NodeTable {
 }
 
 function rowOf(node: OverviewNode, areVotersKnown: boolean): NodeRow {
-  const { id, state, self, address, http_port: port, enclave, zone = '', keys, version = '' } = node;
+  const { id, self, address, http_port: port, enclave, zone = '', version = '' } = node;
   const voter = node.voter ? 'yes' : 'no';
   const host = address.includes(':') ? `[${address}]` : address;
-  return {
-    ...{ id, enclave, zone, version, state: stateText(node), place: `${host}:${port}` },
+  const cells = {
+    ...{ enclave, zone, version, state: stateText(node), address: `${host}:${port}` },
     voter: areVotersKnown ? voter : '',
     root: node.root ? 'yes' : 'no',
-    keys: keys === undefined || !isLive(node) ? '' : count(keys),
-    className: `${state}${self ? ' self' : ''}`,
+    ...(isLive(node) && figuresOf(node)),
   };
+  return { id, node, cells, className: `${conditionOf(node)}${self ? ' self' : ''}` };
 }
 
 function rowOfTransient(transient: Transient): NodeRow {
-  const className = `transient ${transient.isAdrift ? 'adrift' : 'alive'}${transient.isSelf ? ' self' : ''}`;
+  const { id, node, isSelf } = transient;
+  const cells = { state: transientText(transient), ...(node && figuresOf(node)) };
+  return { id, node, cells, className: `transient ${transientCondition(transient)}${isSelf ? ' self' : ''}` };
+}
+
+function figuresOf({ storage, round_trip_ms: roundTripMs, lag_ms: lagMs, keys }: OverviewNode): Cells {
   return {
-    id: transient.id,
-    className,
-    state: transientText(transient),
-    place: '',
-    enclave: '',
-    zone: '',
-    voter: '',
-    root: '',
-    keys: '',
-    version: '',
+    storage: storage ? storageText(storage) : '',
+    'round-trip': milliseconds(roundTripMs),
+    lag: milliseconds(lagMs),
+    keys: keys === undefined ? '' : count(keys),
   };
+}
+
+function newHeading(column: Column): HTMLElement {
+  const heading = html('th', column, column.replace('-', ' '));
+  heading.setAttribute('scope', 'col');
+  heading.title = HINTS[column] ?? '';
+  return heading;
 }
 
 function newRow(id: string): HTMLElement {
   const head = html('th', 'id', html('span'), html('b'), html('span'));
   head.setAttribute('scope', 'row');
-  const cells = ['state', 'place', 'enclave', 'zone', 'voter', 'root', 'keys', 'version'].map((name) =>
-    html('td', name),
-  );
-  const row = html('tr', '', head, ...cells);
+  const row = html('tr', '', head, ...COLUMNS.map((column) => html('td', column)));
   row.dataset['id'] = id;
   return row;
 }
 
-function drawRow(
-  row: HTMLElement,
-  { id, className, state, place, enclave, zone, voter, root, keys, version }: NodeRow,
-  names: ShortNames,
-): void {
+function drawRow(row: HTMLElement, { id, className, cells, node }: NodeRow, names: ShortNames): void {
   if (row.className !== className) row.className = className;
   for (const [index, text] of names.partsOf(id).entries()) {
     const part = row.firstElementChild?.children[index];
     if (part !== undefined) setText(part, text);
   }
-  for (const [index, text] of [names.inText(state), place, enclave, zone, voter, root, keys, version].entries()) {
-    const cell = row.children[index + 1];
-    if (cell !== undefined) setText(cell, text);
+  for (const [index, column] of COLUMNS.entries()) {
+    const [cell, text = ''] = [row.children[index + 1], cells[column]];
+    if (cell !== undefined) setText(cell, column === 'state' ? names.inText(text) : text);
   }
+  drawLevels(row, node);
+}
+
+/** Sizes the storage bar, and highlights the figures that are too high. */
+function drawLevels(row: HTMLElement, { storage, problems = [] }: Partial<OverviewNode> = {}): void {
+  const share = storage?.max_bytes ? storage.bytes / storage.max_bytes : 0;
+  row.style.setProperty('--used', `${Math.round(100 * share)}%`);
+  row.querySelector('.storage')?.classList.toggle('high', share >= NEARLY_FULL || problems.includes('full'));
+  row.querySelector('.lag')?.classList.toggle('high', problems.includes('stalling'));
 }

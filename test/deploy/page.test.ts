@@ -2,8 +2,9 @@ import { once } from 'node:events';
 import { createServer, request, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import puppeteer, { type Browser, type Page } from 'puppeteer-core';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { freePorts, NodeProcess, untilComplete } from '../../scripts/lib/node-process.js';
+import type { Overview } from '../../src/node/status/overview-json.js';
 import { findChromium } from './support/programs.js';
 
 const chromium = findChromium();
@@ -87,6 +88,41 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
     await shows('#key-value', 'from another node');
     expect(await page.$$('img')).toEqual([]);
     expect(complaints).toEqual([]);
+  });
+
+  it.each([375, 1280])('shows the figures of all nodes on the first screen, %i pixels wide', async (width) => {
+    await page.setViewport({ width, height: 720 });
+    await shows('[data-id=second] .storage', 'B');
+    for (const column of ['round-trip', 'lag']) await shows(`[data-id=second] .${column}`, 'ms');
+    expect(await page.$eval('#nodes', (rows) => rows.getBoundingClientRect().bottom + scrollY)).toBeLessThan(720);
+    expect(await page.$eval('#scroll', (box) => box.scrollWidth - box.clientWidth)).toBe(0);
+  });
+
+  it.each(['dark', 'light'])('gives each kind of call its own colour in the %s theme', async (value) => {
+    await page.emulateMediaFeatures([{ name: 'prefers-color-scheme', value }]);
+    const fills = await page.$$eval('#chart path', (paths) => paths.map((path) => getComputedStyle(path).fill));
+    expect(new Set(fills).size).toBe(6);
+  });
+
+  it('shortens a long table, but never hides a failing node', async () => {
+    const overview = (await nodes[0]?.json<Overview>('/v1/overview')) as Overview;
+    const children = Array.from({ length: 20 }, (_, index) => `child-${index}`);
+    const [own, second, third] = overview.nodes;
+    const crowd = [{ ...own, children, problems: ['stalling'] }, { ...second, problems: ['full'] }, third];
+    const tab = await page.browser().newPage();
+    onTestFinished(() => tab.close());
+    await tab.setRequestInterception(true);
+    const body = JSON.stringify({ ...overview, nodes: crowd });
+    tab.on('request', (sent) => (sent.url().includes('/v1/overview') ? sent.respond({ body }) : sent.continue()));
+    await tab.goto(page.url());
+    await tab.waitForSelector('#ring .troubled', WITHIN);
+    const states = () =>
+      tab.$$eval('#nodes .state', (all) =>
+        all.filter((cell) => cell.checkVisibility()).map((cell) => cell.textContent),
+      );
+    expect(await states()).toEqual(['this node, stalling', ...Array(11).fill('attached to first'), 'full']);
+    await tab.click('#all-nodes');
+    expect(await states()).toHaveLength(23);
   });
 
   it('shows a queue once it has tasks, and fits the longest name', async () => {

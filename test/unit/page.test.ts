@@ -2,9 +2,10 @@ import { describe, expect, test } from 'vitest';
 import type { Overview, OverviewNode } from '../../src/node/status/overview-json.js';
 import { assess } from '../../src/operations/assessment.js';
 import { adviceOf } from '../../src/page/advice.js';
-import { clusterOf } from '../../src/page/cluster.js';
-import { idleText, Rates } from '../../src/page/figures.js';
+import { clusterOf, conditionOf } from '../../src/page/cluster.js';
+import { chartOf, idleText, Rates } from '../../src/page/figures.js';
 import { findingsOf } from '../../src/page/findings.js';
+import { stateText } from '../../src/page/format.js';
 import { textOf } from '../../src/page/happenings.js';
 import { shownValue } from '../../src/page/keys.js';
 import { CHARACTER, isLeft, LABEL_GAP, layoutOf, namedIn, namedTransientsIn } from '../../src/page/layout.js';
@@ -277,6 +278,29 @@ test('an empty chart is replaced by a note', () => {
   const idle = { reads: 0, writes: 0, counters: 0, queues: 0, failed: 0, pending: 0, received: 3, counts: CALM };
   expect(idleText([idle])).toBe('Client calls will appear here');
   for (const row of ['reads', 'writes', 'counters', 'queues']) expect(idleText([idle, { ...idle, [row]: 1 }])).toBe('');
+});
+
+test('the chart stacks the kinds of calls, and marks even a rare failure', () => {
+  const calls = { reads: 3000, writes: 2000, counters: 0, queues: 1000 };
+  expect(Object.fromEntries(chartOf([{ ...calls, failed: 1, pending: 0, received: 0, counts: CALM }]))).toEqual({
+    reads: 'M236 60.0h3v-30.0h-3z',
+    writes: 'M236 30.0h3v-20.0h-3z',
+    counters: '',
+    queues: 'M236 10.0h3v-10.0h-3z',
+    pending: '',
+    failed: 'M236 70.0h3v-4.0h-3z',
+  });
+});
+
+test.each([
+  ['full', 'full'],
+  ['stalling', 'slow'],
+  ['disk failing', undefined],
+])('a node that reports "%s" stands out, and is not treated as missing', (problem, topic) => {
+  const troubled = node('b', { problems: [problem] });
+  expect([conditionOf(troubled), stateText(troubled)]).toEqual(['troubled', problem]);
+  const seen = overview([node('a'), troubled], { assessment: { state: 'degraded', detail: '', advice: 'check b' } });
+  expect(findingsOf(seen, clusterOf(seen), CALM)[0]?.advice).toBe(topic);
 });
 
 test('rejected tasks count as rejected writes', () => {
