@@ -45,9 +45,7 @@ export const vitals = object({
   problems: z
     .array(z.string())
     .optional()
-    .describe(
-      'Any of `full`, `stalling`, `disk failing`, `not replicating` and `not ready`. Absent if there are none.',
-    ),
+    .describe('Any of `full`, `stalling`, `disk failing`, `not replicating`, `not ready` and `no report`.'),
 });
 
 const usage = object({

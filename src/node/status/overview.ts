@@ -22,6 +22,9 @@ import { Survey } from './survey.js';
 import { contentsFor, usageOf } from './usage.js';
 import { vitalsOf } from './vitals.js';
 
+/** No request waits for the poll, so a stalling node gets enough time to say that it stalls. */
+const POLL_TIMEOUT_MS = 4000;
+
 export interface OverviewParts {
   readonly metrics: PrometheusMetrics;
   readonly config: NodeConfig;
@@ -42,7 +45,7 @@ export class ClusterOverview {
   constructor(parts: OverviewParts, startedMs: number) {
     this.#parts = parts;
     this.#startedMs = startedMs;
-    this.#survey = new Survey(parts.core.clock, parts.askNode);
+    this.#survey = new Survey(parts.core.clock, parts.askNode, POLL_TIMEOUT_MS);
   }
 
   current(scope: Scope): Overview {
@@ -138,7 +141,7 @@ export class ClusterOverview {
       failed_probes: strikes,
       self: false,
       ...ownWord(answer),
-      ...(isLive(member) && vitalsOf(answer, gossip.latency.roundTripMs(member))),
+      ...(isLive(member) && vitalsOf(answer, this.#survey.isSilent(id), gossip.latency.roundTripMs(member))),
     };
   }
 
@@ -146,7 +149,7 @@ export class ClusterOverview {
   #candidateNode({ id, address, httpPort, enclave }: Candidate): OverviewNode {
     const state = this.#survey.isSilent(id) ? 'suspect' : 'alive';
     const answer = this.#survey.answerOf(id);
-    const word = { ...ownWord(answer), ...vitalsOf(answer) };
+    const word = { ...ownWord(answer), ...vitalsOf(answer, this.#survey.isSilent(id)) };
     return { id, address, http_port: httpPort, enclave, state, failed_probes: 0, self: false, ...word };
   }
 }

@@ -23,6 +23,7 @@ interface SurveyedNode {
 export class Survey {
   readonly #clock: Clock;
   readonly #askNode: AskNode;
+  readonly #timeoutMs: number;
   /** The latest response from each node, keyed by node id. It only contains nodes that were polled recently. */
   readonly #answers = new Map<string, { readonly answer: NodeAnswer; readonly atMs: number }>();
   /** Ids of the nodes that didn't respond to the last poll. */
@@ -30,9 +31,10 @@ export class Survey {
   #round: Promise<void> | undefined;
   #nextMs = Number.NEGATIVE_INFINITY;
 
-  constructor(clock: Clock, askNode: AskNode) {
+  constructor(clock: Clock, askNode: AskNode, timeoutMs: number = ANSWER_MS) {
     this.#clock = clock;
     this.#askNode = askNode;
+    this.#timeoutMs = timeoutMs;
   }
 
   /**
@@ -70,7 +72,7 @@ export class Survey {
     const left = [...nodes];
     const askOneByOne = async (): Promise<void> => {
       for (let node = left.pop(); node !== undefined; node = left.pop()) {
-        const answer = await this.#askNode(node.address, ANSWER_MS);
+        const answer = await this.#askNode(node.address, this.#timeoutMs);
         if (answer === undefined) {
           this.#silent.add(node.id);
           continue;

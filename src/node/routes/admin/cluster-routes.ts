@@ -238,7 +238,7 @@ function nodeJson({ answer, ...report }: NodeReport): ClusterNode {
     zone: report.zone,
     voter: report.isVoter,
     root: report.isRoot,
-    ...vitalsOf(answer, report.roundTripMs),
+    ...vitalsOf(answer, report.state === 'alive' && answer === undefined, report.roundTripMs),
     self: report.isSelf,
   };
 }
