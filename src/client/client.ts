@@ -26,7 +26,7 @@ import { type ClientAnswer, ReadEntry } from './entry.js';
 import { BadUsage } from './errors.js';
 import { increment, MIN_INCREMENTS } from './jobs/increment.js';
 import { MAX_ADDS, TaskQueue } from './jobs/queue.js';
-import { listQueues } from './jobs/stats.js';
+import { listQueues, listQueuesJson, type StatsJson } from './jobs/stats.js';
 import { MAX_POLLS } from './jobs/take.js';
 import { IF_ABSENT } from './session-format.js';
 import { Slots } from './slots.js';
@@ -114,13 +114,17 @@ export class Client implements Repram {
     this.#updates = new Updates(this.#updateCalls, this.#order);
   }
 
-  /** The node that answered last. Like `keyPage`, this is only for the commands. */
+  /** The node that answered last. Like `keyPage` and `queuesJson`, this is only for the commands. */
   get url(): string {
     return this.#nodes.urls[0] ?? '';
   }
 
   keyPage(prefix: string, after: string | undefined, limit: number): Promise<KeyListPage> {
     return keyPage(this.#nodes, { prefix, after, signal: undefined }, limit);
+  }
+
+  queuesJson(prefix: string): AsyncIterable<StatsJson> {
+    return listQueuesJson(this.#nodes, { prefix });
   }
 
   close(): Promise<void> {

@@ -155,7 +155,10 @@ const OUTCOMES = {
     leaseMs: optional(isNatural),
   },
   cleared: { count: isNatural, cursor: optional(isCursor) },
-  queues: { queues: listOf({ name: isQueueName, ...STATS }), cursor: optional(isQueueName) },
+  queues: {
+    queues: listOf({ name: isQueueName, ...STATS, dataBytes: optional(isNatural) }),
+    cursor: optional(isQueueName),
+  },
   /** A node's release lacks what the call needs. */
   outdated: { why: isText },
   /** The task isn't in the state that the call needs. For a worker, the lease is lost. */

@@ -7,23 +7,29 @@ import { queryOf } from './requests.js';
 export interface StatsJson extends Pick<QueueInfo, 'name' | 'waiting' | 'running' | 'delayed'> {
   readonly set_aside: number;
   readonly oldest_age: number | null;
+  /** Only in listings, and not from earlier releases. */
+  readonly data_bytes?: number;
 }
 
 export function statsOf({ waiting, running, delayed, set_aside: setAside, oldest_age: age }: StatsJson): QueueStats {
   return { waiting, running, delayed, setAside, oldestAge: age ?? undefined };
 }
 
-export async function* listQueues(
+export async function* listQueues(nodes: Nodes, options: QueuesOptions): AsyncGenerator<QueueInfo, void, undefined> {
+  for await (const queue of listQueuesJson(nodes, options)) yield { name: queue.name, ...statsOf(queue) };
+}
+
+export async function* listQueuesJson(
   nodes: Nodes,
   { prefix, signal }: QueuesOptions,
-): AsyncGenerator<QueueInfo, void, undefined> {
+): AsyncGenerator<StatsJson, void, undefined> {
   let cursor: string | undefined;
   do {
     const query = queryOf({ prefix, cursor });
     const job = { operation: OPERATIONS.QUEUES, subject: 'queues', query: () => query };
     const answer = await nodes.ask({ method: 'GET', path: '/v1/queues', job, signal });
     const page = jsonIn<{ readonly queues: readonly StatsJson[]; readonly next_cursor?: string }>(answer, 'queues');
-    for (const queue of page.queues) yield { name: queue.name, ...statsOf(queue) };
+    yield* page.queues;
     cursor = page.next_cursor;
   } while (cursor);
 }

@@ -189,7 +189,7 @@ export class Queues {
     for (const name of this.#index.namesFrom(cursor > prefix ? cursor : prefix)) {
       if (!name.startsWith(prefix)) break;
       if (queues.length === PAGE) return { kind: 'queues', queues, cursor: name };
-      queues.push({ name, ...this.#index.stats(name) });
+      queues.push({ name, ...this.#index.stats(name), dataBytes: this.#index.queue(name)?.dataBytes });
     }
     return { kind: 'queues', queues };
   }

@@ -5,7 +5,16 @@ import type { Clock, Counter, Metrics } from '../../gossip/ports/ports.js';
 import type { Store, StoreObserver } from '../../gossip/ports/store.js';
 import type { QueueStats } from '../calls.js';
 import { isReceipt } from './receipts.js';
-import { decodeTask, isTaskName, splitKey, stateOf, type TaskFacts, type TaskName, type TaskState } from './task.js';
+import {
+  decodeTask,
+  isTaskName,
+  splitKey,
+  stateOf,
+  type Task,
+  type TaskFacts,
+  type TaskName,
+  type TaskState,
+} from './task.js';
 
 /** The heap that a task takes in the index besides its id, and that a queue takes. Both count towards the storage cap. */
 const TASK_BYTES = 512;
@@ -17,6 +26,7 @@ export type IndexedStore = Pick<Store, 'countBeside'> & { readonly isFull: boole
 
 export interface IndexedTask extends TaskFacts {
   readonly id: string;
+  readonly dataBytes: number;
   /** `reserved` means that this node is voting on a lease for it. */
   state: TaskState | 'reserved';
   /** Set while the task is a suspect that this worker process has. */
@@ -80,6 +90,11 @@ export class QueueIndex {
   /** The running and delayed tasks. */
   readonly #timed = new BTree<IndexedTask, undefined>(undefined, (a, b) => a.dueMs - b.dueMs || byOrder(a, b));
   readonly #counts = { waiting: 0, running: 0, reserved: 0, delayed: 0, aside: 0, expired: 0 };
+  #dataBytes = 0;
+
+  get dataBytes(): number {
+    return this.#dataBytes;
+  }
 
   /** The waiting task that is next in line. */
   get first(): IndexedTask | undefined {
@@ -167,6 +182,7 @@ export class QueueIndex {
       this.#suspectsOf.set(task.worker, (this.#suspectsOf.get(task.worker) ?? new Set()).add(task));
     if (isIdle(task)) this.#byExpiry.set(task, undefined);
     this.#counts[task.state]++;
+    this.#dataBytes += task.dataBytes;
     this.#treeOf(task)?.set(task, undefined);
     if (task.state !== 'running') return;
     const twin = this.leases.get(task.leaseId);
@@ -179,6 +195,7 @@ export class QueueIndex {
     if (suspects?.delete(task) && suspects.size === 0) this.#suspectsOf.delete(task.worker);
     if (isIdle(task)) this.#byExpiry.delete(task);
     this.#counts[task.state]--;
+    this.#dataBytes -= task.dataBytes;
     this.#treeOf(task)?.delete(task);
     if (task.state !== 'running') return;
     this.#displaced.delete(task);
@@ -279,7 +296,7 @@ export class TaskIndex implements StoreObserver {
     this.set(name.queue, name.id, task);
   }
 
-  set(name: string, id: string, task: TaskFacts): void {
+  set(name: string, id: string, task: Task | IndexedTask): void {
     const queue = this.#queues.get(name) ?? new QueueIndex();
     const former = queue.tasks.get(id);
     if (former === undefined) this.#countBytes(bytesOf(queue, name, id));
@@ -293,6 +310,7 @@ export class TaskIndex implements StoreObserver {
     const state = stateOf(task, this.#clock.nowMs());
     queue.set({
       id,
+      dataBytes: 'data' in task ? task.data.byteLength : task.dataBytes,
       state,
       order,
       attempts,

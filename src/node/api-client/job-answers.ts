@@ -71,6 +71,10 @@ export const queueStats = object({
 });
 export type QueueStatsJson = Infer<typeof queueStats>;
 
+const listedQueue = queueStats.extend({
+  data_bytes: whole.optional().describe("Total size of the tasks' data. Missing if an earlier release coordinates."),
+});
+
 /** The answers to the calls on counters and queues, by their names in the OpenAPI description. */
 export const JOB_SCHEMAS = {
   Count: object({
@@ -102,7 +106,7 @@ export const JOB_SCHEMAS = {
   QueueTask: object({ task: taskStatus.nullable().describe("`null` if there is none, or its outcome isn't kept.") }),
   QueueCancelled: object({ cancelled: z.boolean().describe('False if the queue has no task with this id.') }),
   QueueCleared: object({ cleared: whole, next_cursor: z.string().optional().describe('Set if tasks are left.') }),
-  Queues: object({ queues: z.array(queueStats), next_cursor: z.string().optional() }),
+  Queues: object({ queues: z.array(listedQueue), next_cursor: z.string().optional() }),
   QueueStats: queueStats,
   QueueSetAside: object({ tasks: z.array(setAsideTask), next_cursor: z.string().optional() }),
 };

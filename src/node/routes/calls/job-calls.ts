@@ -385,7 +385,8 @@ export const JOB_CALLS = {
     async run({ prefix = '', cursor }, { run, scope }) {
       const outcome = await queuesUnder(scope.within('queue-prefix', prefix), cursor, run);
       if (outcome.kind !== 'queues') return failure(outcome);
-      return success({ queues: outcome.queues.map((each) => statsJson(each.name, each)), next_cursor: outcome.cursor });
+      const queues = outcome.queues.map((each) => ({ ...statsJson(each.name, each), data_bytes: each.dataBytes }));
+      return success({ queues, next_cursor: outcome.cursor });
     },
   }),
   stats: route('GET', QUEUE, {
