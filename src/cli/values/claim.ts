@@ -1,12 +1,13 @@
 import type { ChildProcess } from 'node:child_process';
-import type { Claim } from '../../client/types.js';
+import type { Claim, Repram } from '../../client/types.js';
 import { RepramError } from '../../gossip/basics/error.js';
 import { HAS_SIGNALS } from '../../node/runtime/process-tree.js';
 import { quoted } from '../../node/text.js';
 import type { ClientFlags } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
-import { type CliIo, onEachSignal, SIGNAL_EXIT, type StopSignal } from '../io.js';
+import { type CliIo, onEachSignal, SIGNAL_EXIT, type StopSignal, say } from '../io.js';
 import { sayLifetime } from './data-commands.js';
+import { describeHolder, ownName } from './holder.js';
 import { cannotRun, forwardSignals, pressOn, startCommand, superviseCommand } from './leased-command.js';
 
 export interface ClaimFlags extends Omit<ClientFlags, 'json'> {
@@ -15,6 +16,9 @@ export interface ClaimFlags extends Omit<ClientFlags, 'json'> {
   /** In milliseconds. Unlimited by default. */
   readonly wait?: number;
 }
+
+/** A shorter wait isn't worth a message, or the read that it takes. */
+const QUIET_MS = 1000;
 
 /** `claim`: runs a command while holding a claim, and returns the command's exit code. */
 export async function runClaim(
@@ -27,20 +31,26 @@ export async function runClaim(
   const waiting = new AbortController();
   let pass = (signal: StopSignal): void => waiting.abort(SIGNAL_EXIT[signal]);
   onEachSignal(io, (signal) => pass(signal));
-  const options = { ttl, wait: wait === undefined ? undefined : wait / 1000, signal: waiting.signal };
-  const claim = await client.claim(name, options).catch((error: unknown) => {
-    if (waiting.signal.aborted) return undefined;
-    throw error;
-  });
+  const answered = new AbortController();
+  if (wait === undefined || wait > QUIET_MS) void announceWait(io, client, name, answered.signal);
+  const options = { ttl, value: ownName(), wait: wait === undefined ? undefined : wait / 1000, signal: waiting.signal };
+  const claim = await client
+    .claim(name, options)
+    .catch((error: unknown) => {
+      if (waiting.signal.aborted) return undefined;
+      throw error;
+    })
+    .finally(() => answered.abort());
   if (waiting.signal.aborted) {
     await claim?.release();
     return waiting.signal.reason as number;
   }
   if (claim === undefined) {
     const after = wait ? ` after ${wait / 1000} s` : '';
+    const holder = (await describeHolder(client, name, waiting.signal)) ?? 'another client';
     throw new RepramError(
       'NOT_FOUND',
-      `${quoted(name)} is still claimed by another client${after}; the command was not run`,
+      `${quoted(name)} is still claimed by ${holder}${after}; the command was not run`,
     );
   }
   void sayLifetime(io, ttl, claim.ttl);
@@ -53,6 +63,14 @@ export async function runClaim(
   pass = () => io.exit(code);
   await claim.release();
   return code;
+}
+
+async function announceWait(io: CliIo, client: Repram, name: string, answered: AbortSignal): Promise<void> {
+  await io.pause(QUIET_MS, answered);
+  if (answered.aborted) return;
+  const holder = await describeHolder(client, name, answered);
+  if (holder !== undefined && !answered.aborted)
+    await say(io, `waiting for ${quoted(name)}, which is claimed by ${holder}`);
 }
 
 async function run(

@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { ClientError, NotReadable, withCode } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
 import type { Decided, Entry } from '../../client/index.js';
+import { claimIn } from '../claim-text.js';
 import { lockerOf } from './lock-ids.js';
 import {
   DEFAULT_LEASE_S,
@@ -21,9 +22,6 @@ const NOT_HELD = 'you do not hold this lock: it has expired or was unlocked, or 
 
 const OWN_KEY = 'A lock needs its own key, such as this key plus ".lock", because storing a note replaces the lock';
 
-/** How every client starts the text of a claim. */
-const CLAIM_START = /^\{"holder": ?"[\da-f]{32}"/;
-
 interface Lock {
   readonly key: string;
   /** Checks the value of a claim. */
@@ -42,15 +40,6 @@ interface Terms {
 
 function lockOf(key: string, lockId: string, { session }: ToolContext): Lock {
   return { key, isOwn: lockerOf(lockId, session).mayChange };
-}
-
-function claimIn(entry: Entry): { readonly value?: unknown } | undefined {
-  try {
-    const text = entry.text();
-    return CLAIM_START.test(text) ? JSON.parse(text) : undefined;
-  } catch {
-    return undefined;
-  }
 }
 
 /** Returns the reason for a failed call: `usual`, unless the key holds something other than a claim. */

@@ -1,0 +1,45 @@
+import { hostname } from 'node:os';
+import { isDeepStrictEqual } from 'node:util';
+import { NotEncrypted, NotReadable } from '../../client/errors.js';
+import { isEncrypted } from '../../client/http-api.js';
+import { within } from '../../client/time.js';
+import type { Entry, Repram } from '../../client/types.js';
+import { isJsonObject } from '../../gossip/wire/fields.js';
+import { claimIn } from '../../node/claim-text.js';
+import { printable, quoted } from '../../node/text.js';
+
+/** The name only improves a message, so a slow node must not delay the command for long. */
+const READ_MS = 2000;
+const MAX_NAME_CHARS = 200;
+
+/** What the `claim` command stores in its lock. */
+export function ownName(): { readonly host: string; readonly pid: number } {
+  return { host: hostname(), pid: process.pid };
+}
+
+/** Returns words that follow "claimed by", or `undefined` if the key is free, is ours by now, or can't be read. */
+export async function describeHolder(client: Repram, key: string, signal: AbortSignal): Promise<string | undefined> {
+  try {
+    const entry = await within(READ_MS, signal, (limited) => client.getEntry(key, { quorum: true, signal: limited }));
+    return entry && holderOf(entry);
+  } catch (error) {
+    if (error instanceof NotEncrypted) return 'a client without a secret';
+    return error instanceof NotReadable ? 'a client with another secret' : undefined;
+  }
+}
+
+function holderOf(entry: Entry): string | undefined {
+  if (isEncrypted(entry.bytes())) return 'a client that encrypts its values';
+  const claim = claimIn(entry);
+  if (claim === undefined) return `a plain value (it expires in ${entry.expiresIn} s)`;
+  return isDeepStrictEqual(claim.value, ownName()) ? undefined : nameOf(claim.value);
+}
+
+function nameOf(value: unknown): string {
+  if (value === undefined) return 'a client that gave no name';
+  if (typeof value === 'string') return quoted(value, MAX_NAME_CHARS);
+  if (isJsonObject(value) && typeof value['host'] === 'string' && Number.isInteger(value['pid']))
+    return `process ${value['pid']} on ${quoted(value['host'], MAX_NAME_CHARS)}`;
+  const json = JSON.stringify(value);
+  return printable(json.length > MAX_NAME_CHARS ? `${json.slice(0, MAX_NAME_CHARS)}…` : json);
+}
