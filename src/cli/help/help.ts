@@ -122,9 +122,22 @@ Exits with 1 if the condition isn't met, and with 5 if the outcome is unknown.`,
   rm: `
 Examples:
   repram-node rm greeting
+  repram-node rm --prefix thumbs/
   repram-node rm plan --if-match "$(repram-node get plan --json | jq -r .etag)"
 
-Exits with 1 if the key is missing or the ETag doesn't match, and with 5 if the outcome is unknown.`,
+Exits with 1 if the key is missing or the ETag doesn't match, and with 5 if the outcome is unknown.
+
+--prefix asks first, and exits with 0 even if no key matches. It keeps queues and locks, but recognizes an encrypted
+lock only with its secret. If it stops halfway, run it again.`,
+  du: `
+Examples:
+  repram-node du
+  repram-node du thumbs/           # One level down
+  repram-node du --separators _    # For keys like user_17
+  repram-node du --separators ''   # The largest keys
+
+Sizes include the node's overhead for each key and task. In a pipe, the columns are bytes, count, kind and name.
+To free memory, use "repram-node rm --prefix PREFIX" or "repram-node queue clear QUEUE".`,
   claim: `
 Examples:
   repram-node claim nightly-backup --wait 0 -- ./backup.sh --all
@@ -132,7 +145,9 @@ Examples:
 
 Exits with the command's exit code, with 1 if another client holds the claim, and with 126 or 127 if the
 command can't be run. If the claim is lost, the command gets SIGTERM, then SIGKILL after 5 seconds, and
-the exit code is non-zero.`,
+the exit code is non-zero.
+
+The claim stores this host's name and the process id. "repram-node get KEY" shows them.`,
   increment: `
 Examples:
   repram-node increment visits
@@ -180,9 +195,11 @@ The server exits when stdin is closed. The embedded node accepts the same option
   ls: `
 Examples:
   repram-node ls --prefix photos/
+  repram-node ls --long
   repram-node ls --all --json
 
-Control characters in keys are escaped. Use --json to get the exact keys.`,
+Control characters in keys are escaped. Use --json to get the exact keys. In a pipe, --long prints the size in
+bytes, the remaining TTL in seconds, and the key.`,
   watch: `
 Examples:
   repram-node watch

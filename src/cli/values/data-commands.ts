@@ -4,7 +4,7 @@ import { secretNeeded } from '../../client/errors.js';
 import type { Entry } from '../../client/types.js';
 import { RepramError } from '../../gossip/basics/error.js';
 import { MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
-import { printable, quoted } from '../../node/text.js';
+import { quoted } from '../../node/text.js';
 import { type ClientFlags, DEFAULT_TIMEOUT_MS, secretsOf } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
@@ -201,42 +201,5 @@ export async function runRm(io: CliIo, key: string, { ifMatch: etag, ...flags }:
       ? new RepramError('NOT_FOUND', `key ${quoted(key)} not found`, { meta: { code: 'no_value' } })
       : unmet(key, etag);
   await io.stdout.write(flags.json ? `${JSON.stringify({ key, outcome: 'deleted' })}\n` : 'deleted\n');
-  return EXIT.ok;
-}
-
-/** Default page sizes for `ls`: `ALL_LIMIT` with `--all`, and `DEFAULT_LIMIT` without it. */
-const ALL_LIMIT = 10_000;
-const DEFAULT_LIMIT = 1000;
-
-export interface LsFlags extends ClientFlags {
-  readonly prefix?: string;
-  readonly limit?: number;
-  readonly cursor?: string;
-  readonly all?: true;
-}
-
-/** `ls`: prints one page of keys in sorted order, or every page with `--all`. */
-export async function runLs(io: CliIo, flags: LsFlags): Promise<number> {
-  const { prefix = '', all, json, limit = all ? ALL_LIMIT : DEFAULT_LIMIT } = flags;
-  const client = await clusterClient(io, flags, { secret: false });
-  const found: string[] = [];
-  let header: readonly string[] | undefined = ['KEY'];
-  let { cursor } = flags;
-  do {
-    const page = await client.keyPage(prefix, cursor, limit);
-    const keys = page.keys as readonly string[];
-    cursor = page.next_cursor || undefined;
-    if (json) for (const key of keys) found.push(key);
-    else if (keys.length > 0) {
-      const rows = keys.map((key) => [key]);
-      await io.stdout.write(renderTable(io.stdout, header, rows));
-      header = undefined;
-    }
-    if (io.stdout.isClosed) return EXIT.ok;
-  } while (all && cursor !== undefined);
-  if (json) await io.stdout.write(`${JSON.stringify({ keys: found, next_cursor: cursor }, null, 2)}\n`);
-  else if (cursor !== undefined) {
-    await say(io, `more keys available: continue with --cursor '${printable(cursor)}', or use --all`);
-  }
   return EXIT.ok;
 }

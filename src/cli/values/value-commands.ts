@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander';
 import { DEFAULT_TTL_SECONDS } from '../../client/http-api.js';
+import { RepramError } from '../../gossip/basics/error.js';
 import { MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
 import { formatDuration } from '../../node/config/value-types.js';
 import { addAccessOptions, addClientOptions, addUrlOption, timeoutMs, upTo } from '../client-options.js';
@@ -7,9 +8,12 @@ import { CliOption } from '../help/help.js';
 import type { CliIo } from '../io.js';
 import type { BenchFlags } from './bench.js';
 import type { ClaimFlags } from './claim.js';
-import type { ExistsFlags, GetFlags, LsFlags, PutFlags, RmFlags, WaitFlags } from './data-commands.js';
+import type { ExistsFlags, GetFlags, PutFlags, RmFlags, WaitFlags } from './data-commands.js';
+import type { DuFlags } from './du.js';
 import { addExport, addImport } from './export-commands.js';
 import { addIncrement, addQueue, addWork } from './job-commands.js';
+import type { LsFlags } from './ls.js';
+import type { RmPrefixFlags } from './rm-prefix.js';
 import type { SecretFlags } from './secret.js';
 import { ANY_NODE, addExactTtl, seconds, secondsOrKeep, waitingMs } from './value-options.js';
 
@@ -74,11 +78,20 @@ function addPut(program: Command, io: CliIo, finish: Finish): void {
 }
 
 function addRm(program: Command, io: CliIo, finish: Finish): void {
-  const rm = program.command('rm').description('Delete a value').argument('<key>', 'Key to delete');
-  rm.option('--if-match <tag>', 'Delete only if the current ETag matches (see get --meta)');
-  rm.action(async (key: string, flags: RmFlags) =>
-    finish(await (await import('./data-commands.js')).runRm(io, key, flags)),
+  const rm = program.command('rm').description('Delete a value, or all values with a prefix');
+  rm.argument('[key]', 'Key to delete');
+  rm.addOption(
+    new Option('-p, --prefix <prefix>', 'Delete all values with this prefix, except locks').conflicts('ifMatch'),
   );
+  rm.option('-y, --yes', 'Skip the confirmation prompt of --prefix');
+  rm.option('--if-match <tag>', 'Delete only if the current ETag matches (see get --meta)');
+  rm.action(async (key: string | undefined, { prefix, ...flags }: RmFlags & RmPrefixFlags & { prefix?: string }) => {
+    if (key !== undefined && prefix !== undefined)
+      throw new RepramError('BAD_USAGE', 'pass a key or --prefix, not both');
+    if (key !== undefined) finish(await (await import('./data-commands.js')).runRm(io, key, flags));
+    else if (prefix !== undefined) finish(await (await import('./rm-prefix.js')).runRmPrefix(io, prefix, flags));
+    else throw new RepramError('BAD_USAGE', 'missing key: pass a key, or --prefix PREFIX');
+  });
   addClientOptions(rm, ANY_NODE);
 }
 
@@ -102,8 +115,20 @@ function addLs(program: Command, io: CliIo, finish: Finish): void {
   ls.option('-n, --limit <count>', 'Keys per page (default: 1000, or 10000 with --all)', upTo(MAX_LIMIT));
   ls.option('-c, --cursor <cursor>', 'Start after this key');
   ls.option('-a, --all', 'List all pages');
-  ls.action(async (flags: LsFlags) => finish(await (await import('./data-commands.js')).runLs(io, flags)));
+  ls.option('-l, --long', "Also show each value's size and remaining TTL");
+  ls.action(async (flags: LsFlags) => finish(await (await import('./ls.js')).runLs(io, flags)));
   addClientOptions(ls, ANY_NODE);
+}
+
+function addDu(program: Command, io: CliIo, finish: Finish): void {
+  const du = program.command('du').description('Show which prefixes and queues use the most memory');
+  du.argument('[prefix]', 'Show the next level below this prefix');
+  du.option('-n, --limit <count>', 'Rows to show; one more row sums up the rest', upTo(MAX_LIMIT), 20);
+  du.option('--separators <chars>', "Characters that end a level; '' lists single keys", '/:');
+  du.action(async (prefix: string | undefined, flags: DuFlags) =>
+    finish(await (await import('./du.js')).runDu(io, prefix ?? '', flags)),
+  );
+  addClientOptions(du, ANY_NODE);
 }
 
 function addBench(program: Command, io: CliIo, finish: Finish): void {
@@ -137,6 +162,7 @@ export function addValues(program: Command, io: CliIo, finish: Finish): void {
     addPut,
     addRm,
     addLs,
+    addDu,
     addExists,
     addWait,
     addClaim,

@@ -16,6 +16,7 @@ export const COMMANDS: readonly string[] = [
     'put',
     'mcp',
     'ls',
+    'du',
     'watch',
     'wait',
     'exists',

@@ -1,0 +1,98 @@
+import type { Client } from '../../client/client.js';
+import type { KeyInfo } from '../../client/types.js';
+import { printable } from '../../node/text.js';
+import { sizeText } from '../../operations/migration/progress.js';
+import type { ClientFlags } from '../client-options.js';
+import { clusterClient } from '../cluster-client.js';
+import { EXIT } from '../errors.js';
+import { type CliIo, type CliOutput, say } from '../io.js';
+
+/** Default page sizes for `ls`: `ALL_LIMIT` with `--all`, and `DEFAULT_LIMIT` without it. */
+const ALL_LIMIT = 10_000;
+const DEFAULT_LIMIT = 1000;
+
+export interface LsFlags extends ClientFlags {
+  readonly prefix?: string;
+  readonly limit?: number;
+  readonly cursor?: string;
+  readonly all?: true;
+  readonly long?: true;
+}
+
+type Item = string | KeyInfo;
+
+interface Page {
+  readonly items: readonly Item[];
+  readonly next: string | undefined;
+}
+
+/** `ls`: prints one page of keys in sorted order, or every page with `--all`. */
+export async function runLs(io: CliIo, flags: LsFlags): Promise<number> {
+  const { prefix = '', all, json, long, limit = all ? ALL_LIMIT : DEFAULT_LIMIT } = flags;
+  const client = await clusterClient(io, flags, { secret: false });
+  const found: unknown[] = [];
+  const pageOf = long ? longPage : plainPage;
+  const header = headerLines(io.stdout, flags);
+  let { cursor } = flags;
+  do {
+    const { items, next } = await pageOf(client, prefix, cursor, limit);
+    cursor = next;
+    if (json) for (const item of items) found.push(jsonOf(item));
+    else if (items.length > 0) {
+      const lines = [...header.splice(0), ...items.map((item) => lineOf(io.stdout, item))];
+      await io.stdout.write(`${lines.join('\n')}\n`);
+    }
+    if (io.stdout.isClosed) return EXIT.ok;
+  } while (all && cursor !== undefined);
+  if (json) await io.stdout.write(`${JSON.stringify({ keys: found, next_cursor: cursor }, null, 2)}\n`);
+  else if (cursor !== undefined) {
+    const escaped = printable(cursor).replaceAll("'", "'\\''");
+    await say(io, `more keys available: continue with --cursor '${escaped}', or use --all`);
+  }
+  return EXIT.ok;
+}
+
+async function plainPage(client: Client, prefix: string, after: string | undefined, limit: number): Promise<Page> {
+  const page = await client.keyPage(prefix, after, limit);
+  return { items: page.keys as readonly string[], next: page.next_cursor || undefined };
+}
+
+async function longPage(client: Client, prefix: string, after: string | undefined, limit: number): Promise<Page> {
+  const items: KeyInfo[] = [];
+  for await (const info of client.list(prefix, { after })) {
+    if (items.length === limit) return { items, next: items.at(-1)?.key };
+    items.push(info);
+  }
+  return { items, next: undefined };
+}
+
+function jsonOf(item: Item): string | object {
+  if (typeof item === 'string') return item;
+  const { key, size, ttl, expiresIn, version } = item;
+  // Older nodes send no ETag.
+  return { key, size, original_ttl: ttl, remaining_ttl: expiresIn, ...(version.startsWith('"') && { etag: version }) };
+}
+
+function headerLines({ isTty }: CliOutput, { long }: LsFlags): string[] {
+  if (!isTty) return [];
+  return [long ? longLine('SIZE', 'EXPIRES IN', 'KEY') : 'KEY'];
+}
+
+/** On a terminal, the fixed widths keep all pages aligned with the header. */
+function lineOf(output: CliOutput, item: Item): string {
+  if (typeof item === 'string') return printable(item);
+  const { key, size, expiresIn } = item;
+  return output.isTty
+    ? longLine(sizeText(size), timeLeft(expiresIn), printable(key))
+    : [size, expiresIn, printable(key)].join('\t');
+}
+
+function longLine(size: string, left: string, key: string): string {
+  return `${size.padEnd(10)}  ${left.padEnd(10)}  ${key}`;
+}
+
+function timeLeft(seconds: number): string {
+  const minutes = Math.floor(seconds / 60);
+  if (minutes >= 60) return `${Math.floor(minutes / 60)}h ${minutes % 60}m`;
+  return minutes > 0 ? `${minutes}m ${seconds % 60}s` : `${seconds}s`;
+}

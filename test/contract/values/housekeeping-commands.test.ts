@@ -1,0 +1,192 @@
+import { hostname } from 'node:os';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { createHttpRequest } from '../../../src/node/api-client/http.js';
+import type { HttpCall } from '../../../src/node/api-client/http-call.js';
+import type { RunningNode } from '../../../src/node/node.js';
+import { answer, FakeWorld, jsonAnswer, run, type World } from '../../unit/cli/harness.js';
+import { startTestNode } from '../support/test-node.js';
+
+const request = createHttpRequest();
+let node: RunningNode;
+let secret: string;
+
+const worldWith = (world: World) =>
+  new FakeWorld({ answer: request, ...world, env: { REPRAM_URL: `127.0.0.1:${node.port}`, ...world.env } });
+const cli = (line: string, world: World = {}) => worldWith(world).run(...line.split(' '));
+const fill = (prefix: string, count: number, size = 1) =>
+  Promise.all(Array.from({ length: count }, (_, i) => node.client.put(prefix + i, 'x'.repeat(size), { ttl: 600 })));
+
+beforeAll(async () => {
+  node = await startTestNode();
+  await node.ready;
+  secret = (await run({}, 'secret')).stdout.trim();
+  await Promise.all([fill('a:b/', 2), fill('a:c:', 1, 5000), fill('a:\n', 1), fill('flat_', 10)]);
+  await node.client.queue('a:mail').add('x'.repeat(1000));
+});
+afterAll(() => node.stop());
+
+describe('du', () => {
+  test('ranks prefixes, keys and queues together', async () => {
+    expect(await cli('du a:')).toMatchObject({
+      stderr: '',
+      stdout: '5533\t1\tprefix\ta:c:\n2024\t1\tqueue\ta:mail\n524\t2\tprefix\ta:b/\n261\t1\tkey\ta:\\x0a0\n',
+    });
+    expect((await cli('du')).stderr).toMatch(/ uses .* for \d+ keys/s);
+    expect(await cli('du none/')).toMatchObject({
+      code: 0,
+      stdout: '',
+      stderr: expect.stringContaining('found nothing'),
+    });
+  });
+
+  test('sums up a flat key space', async () => {
+    expect(await cli('du flat -n 1')).toMatchObject({
+      stdout: '263\t1\tkey\tflat_0\n2367\t9\trest\t\n',
+      stderr: expect.stringContaining('--separators'),
+    });
+    expect(JSON.parse((await cli('du flat --separators _ --json')).stdout)).toEqual({
+      prefix: 'flat',
+      bytes: 2630,
+      rows: [{ kind: 'prefix', name: 'flat_', bytes: 2630, count: 10 }],
+    });
+  });
+
+  test('counts a task until it is done', async () => {
+    const queue = node.client.queue('jobs');
+    for (const size of [100, 10]) await queue.add('x'.repeat(size));
+    const task = await queue.take();
+    expect((await cli('du jobs')).stdout).toBe('2158\t2\tqueue\tjobs\n');
+    await task.done();
+    expect((await cli('du jobs')).stdout).toBe('1034\t1\tqueue\tjobs\n');
+  });
+
+  test.each([
+    ['queues are left out', answer(403, 'no queues')],
+    ['queues are left out', answer(404, 'Not found')],
+    ['earlier release', jsonAnswer({ queues: [{ name: 'q', waiting: 1, running: 0, delayed: 0, set_aside: 0 }] })],
+  ])('still shows the keys, and warns: %s', async (warning, queues) => {
+    const ran = await cli('du a:', { answer: (call) => (call.path.startsWith('/v1/queues') ? queues : request(call)) });
+    expect(ran).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('a:c:'),
+      stderr: expect.stringContaining(warning),
+    });
+  });
+});
+
+test('ls --long shows sizes and TTLs, page by page', async () => {
+  expect((await cli('ls -l -p a: -n 1')).stdout).toMatch(/^1\t\d+\ta:\\x0a0\n$/);
+  expect((await cli('ls -la -p a:b -n 1', { tty: true })).stdout).toMatch(
+    /^SIZE +EXPIRES IN +KEY\n(.* \d+m \d+s +a:b\/\d\n){2}$/,
+  );
+  expect(JSON.parse((await cli('ls -l -p a:b -n 1 --json')).stdout)).toMatchObject({
+    keys: [{ key: 'a:b/0', size: 1, original_ttl: 600 }],
+    next_cursor: 'a:b/0',
+  });
+});
+
+test('ls quotes its cursor for a shell', async () => {
+  await fill("it's", 2);
+  expect((await cli('ls -p it -n 1')).stderr).toContain(`--cursor 'it'\\''s0'`);
+});
+
+describe('rm --prefix', () => {
+  test.each(['rm', 'rm k -p a -y', 'rm --prefix= -y', 'rm -p a', 'rm -p a -y --if-match *'])(
+    'rejects "%s" without a request',
+    async (line) => {
+      expect(await cli(line)).toMatchObject({ code: 2, calls: [] });
+    },
+  );
+
+  test('asks first, and deletes only under the prefix', async () => {
+    await Promise.all([fill('old/', 70), fill('old/large', 1, 40_000), fill('older', 1)]);
+    expect(await cli('rm -p old/', { tty: true, typed: 'n' })).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('71 keys under "old/"'),
+    });
+    expect(await cli('rm -p old/', { tty: true, typed: 'y' })).toMatchObject({
+      code: 0,
+      stdout: 'deleted 71 values\n',
+    });
+    expect(await node.client.keys('old')).toEqual(['older0']);
+    expect(await cli('rm -p old/ -y')).toMatchObject({ code: 0, stdout: 'deleted 0 values\n' });
+  });
+
+  test('keeps plain and encrypted locks', async () => {
+    const clients = [node.client, node.encryptedClient([secret])];
+    const claims = await Promise.all(clients.map((client, i) => client.claim(`mixed/lock${i}`)));
+    await Promise.all(clients.map((client, i) => client.put(`mixed/${i}`, 'x')));
+    const { stdout } = await cli('rm -p mixed/ -y --json', { env: { REPRAM_VALUE_SECRET: secret } });
+    expect(JSON.parse(stdout)).toEqual({ prefix: 'mixed/', deleted: 2, locks_kept: 2 });
+    expect(await node.client.keys('mixed/')).toEqual(['mixed/lock0', 'mixed/lock1']);
+    for (const claim of claims) await claim.release();
+  });
+
+  test('waits while the node is full, but not forever', async () => {
+    await fill('full/', 2);
+    let refusals = 35;
+    const world = {
+      answer: (call: HttpCall) =>
+        call.method === 'DELETE' && call.path.includes('full/1') && refusals-- > 0
+          ? answer(507, 'full')
+          : request(call),
+    };
+    expect(await cli('rm -p full/ -y', world)).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('deleted 1 value so far'),
+    });
+    expect(await cli('rm -p full/ -y', world)).toMatchObject({ code: 0, stdout: 'deleted 1 value\n' });
+  });
+
+  test('says how far it got after a signal', async () => {
+    await fill('cut/', 65);
+    const world = worldWith({
+      answer: (call) => {
+        if (call.method === 'DELETE' && call.path.includes('cut/0')) world.signal('SIGINT');
+        return request(call);
+      },
+    });
+    expect(await world.run('rm', '-p', 'cut/', '-y')).toMatchObject({
+      code: 130,
+      stderr: expect.stringContaining('deleted 64 values so far'),
+    });
+  });
+});
+
+describe('claim', () => {
+  test.each([
+    [{ host: 'web\u001b[2J', pid: 7 }, 'process 7 on "web\\x1b[2J"'],
+    ['x'.repeat(999), `"${'x'.repeat(200)}…"`],
+    [{ job: '\u202e' }, '{"job":"\\u202e"}'],
+    [undefined, 'a client that gave no name'],
+  ])('names holder %#', async (value, name) => {
+    const claim = await node.client.claim('named', { value });
+    expect(await cli('claim named -w 0 -- true')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining(`claimed by ${name};`),
+    });
+    await claim.release();
+  });
+
+  test('says why it has no name to show', async () => {
+    const env = { REPRAM_VALUE_SECRET: secret };
+    const claim = await node.encryptedClient([secret]).claim('hidden', { value: 'ada' });
+    expect((await cli('claim hidden -w 0 -- true', { env })).stderr).toContain('by "ada"');
+    expect((await cli('claim hidden -w 0 -- true')).stderr).toContain('encrypts its values');
+    expect((await cli('claim flat_0 -w 0 -- true', { env })).stderr).toContain('without a secret');
+    expect((await cli('claim flat_0 -w 0 -- true')).stderr).toContain('a plain value');
+    await claim.release();
+  });
+
+  test('names the holder while it waits, and itself once the lock is broken', async () => {
+    const claim = await node.client.claim('stuck', { value: 'ada' });
+    const world = worldWith({});
+    const ran = world.run('claim', 'stuck', '--', 'true');
+    await expect.poll(() => String(world.stderr.bytes())).toContain('waiting for "stuck", which is claimed by "ada"');
+    await cli('rm stuck');
+    const { code, calls } = await ran;
+    const { value } = JSON.parse(String(calls.findLast(({ method }) => method === 'PUT')?.body));
+    expect([code, value]).toEqual([0, { host: hostname(), pid: process.pid }]);
+    await claim.release();
+  });
+});
