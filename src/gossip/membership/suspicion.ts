@@ -1,6 +1,6 @@
 import { lastSignMs, type Member, supports } from '../peers/member.js';
 import type { MemberTable } from '../peers/member-table.js';
-import { type Clock, counters, type Ports, type Timer } from '../ports/ports.js';
+import type { Clock, Ports, Timer } from '../ports/ports.js';
 import type { RoundResult } from './probe.js';
 import {
   type DetectorTiming,
@@ -273,19 +273,18 @@ interface Outlook {
  */
 export class SuspicionWatch {
   readonly suspicions: Suspicions;
-  readonly #ports: Pick<Ports, 'clock' | 'rng' | 'metrics'>;
+  readonly #ports: Pick<Ports, 'clock' | 'rng'>;
   readonly #timing: DetectorTiming;
   readonly #members: MemberTable;
   readonly #health: LocalHealth;
   readonly #updates: Pick<UpdateSender, 'accuse'>;
-  readonly #counters;
   #timer: Timer | undefined;
   #dueMs = 0;
   #stopped = false;
   #taken: Outlook = { atMs: Number.NEGATIVE_INFINITY, isCutOff: false, able: 0 };
 
   constructor(
-    ports: Pick<Ports, 'clock' | 'rng' | 'metrics'>,
+    ports: Pick<Ports, 'clock' | 'rng'>,
     timing: DetectorTiming,
     members: MemberTable,
     health: LocalHealth,
@@ -297,10 +296,6 @@ export class SuspicionWatch {
     this.#health = health;
     this.#updates = updates;
     this.suspicions = new Suspicions(ports.clock, timing);
-    this.#counters = counters(ports.metrics, {
-      repram_detector_pauses_total:
-        'Times that this node was paused while it had suspects, and extended their deadlines.',
-    });
   }
 
   start(): void {
@@ -409,7 +404,6 @@ export class SuspicionWatch {
   #look(): void {
     const lateMs = this.#ports.clock.monotonicMs() - this.#dueMs;
     if (lateMs > LATE_MS && this.#health.isConsidered) {
-      this.#counters.repram_detector_pauses_total.inc();
       this.#health.degrade();
       this.suspicions.postpone(lateMs);
     }

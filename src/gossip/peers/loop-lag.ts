@@ -1,4 +1,4 @@
-import type { Clock, Log, Ports, Timer } from '../ports/ports.js';
+import type { Clock, Counter, Log, Ports, Timer } from '../ports/ports.js';
 import { untilTickMs } from '../ports/timers.js';
 import { NOTICEABLE_MS } from './latency.js';
 
@@ -10,6 +10,8 @@ const WINDOWS = 5;
 /** A process stalls once its lag has been this high for `LASTING_MS`. It recovers after as long below half of it. */
 const STALLING_MS = 100;
 const LASTING_MS = 5000;
+/** A beat that is later than this counts as a pause. */
+const PAUSE_MS = 100;
 
 export const STALLING_ADVICE = 'check its CPU limit, its load and whether it swaps';
 
@@ -19,6 +21,7 @@ export class LoopLag {
   onMeasured: (() => void) | undefined;
   readonly #clock: Clock;
   readonly #log: Log;
+  readonly #pauses: Counter;
   #timer: Timer | undefined;
   #windows: readonly number[] = Array(WINDOWS).fill(0);
   /** When the current window started, and the sum of its squared pauses. */
@@ -28,9 +31,13 @@ export class LoopLag {
   /** Since when the lag has contradicted `#isStalling`. */
   #changedMs: number | undefined;
 
-  constructor({ clock, log }: Pick<Ports, 'clock' | 'log'>) {
+  constructor({ clock, log, metrics }: Pick<Ports, 'clock' | 'log' | 'metrics'>) {
     this.#clock = clock;
     this.#log = log;
+    this.#pauses = metrics.counter(
+      'repram_detector_pauses_total',
+      `Times that this process noticed a stall of over ${PAUSE_MS} ms.`,
+    );
   }
 
   /** The mean wait of a request that arrives at a random time. */
@@ -62,6 +69,7 @@ export class LoopLag {
   #beat(dueMs: number): void {
     const nowMs = this.#clock.monotonicMs();
     const lateMs = Math.max(0, nowMs - dueMs);
+    if (lateMs > PAUSE_MS) this.#pauses.inc();
     if (lateMs >= NOTICEABLE_MS / 2) this.#lateAtMs = nowMs;
     this.#schedule();
     this.#window.squares += lateMs ** 2;

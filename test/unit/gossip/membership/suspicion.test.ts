@@ -190,7 +190,6 @@ describe('SuspicionWatch', () => {
   const TIMING: DetectorTiming = { ...PROFILES.lan, silencePeriods: 9, maxSilencePeriods: 27 };
 
   let clock: StallingClock;
-  let metrics: ReadableMetrics;
   let members: MemberTable;
   let suspicions: Suspicions;
   let health: LocalHealth;
@@ -202,12 +201,12 @@ describe('SuspicionWatch', () => {
 
   function build({ localHealth }: { readonly localHealth: boolean }): void {
     clock = new StallingClock();
-    metrics = new ReadableMetrics();
+    const metrics = new ReadableMetrics();
     members = new MemberTable({ clock, log: new RecordingLog(), metrics }, SELF);
     health = new LocalHealth({ metrics }, { enabled: localHealth });
     told = [];
     const accuse = (_kind: string, { id, strikes }: Member) => void told.push(`${id} ${strikes}`);
-    watch = new SuspicionWatch({ clock, metrics, rng: new SeededRng(1) }, TIMING, members, health, { accuse });
+    watch = new SuspicionWatch({ clock, rng: new SeededRng(1) }, TIMING, members, health, { accuse });
     suspicions = watch.suspicions;
   }
 
@@ -298,7 +297,7 @@ describe('SuspicionWatch', () => {
     expect(told).toEqual(['a 1', 'a 1']);
   });
 
-  it('extends the timeouts by a pause of this node, and counts the pause', () => {
+  it('extends the timeouts by a pause of this node', () => {
     prove('a');
     for (let second = 1; second <= 3; second++) {
       clock.advance(1000);
@@ -306,7 +305,7 @@ describe('SuspicionWatch', () => {
     }
     clock.standStill(8000);
     clock.advance(5500);
-    expect([member().state, metrics.value('repram_detector_pauses_total')]).toEqual(['suspect', 1]);
+    expect(member().state).toBe('suspect');
     expect(health.timeoutFactor).toBe(2);
     clock.advance(1000);
     expect(member().state).toBe('dead');
