@@ -39,6 +39,7 @@ import { createLog } from './runtime/log.js';
 import { type MemoryLimit, memoryLimit } from './runtime/memory-limit.js';
 import { planBudgets } from './runtime/memory-plan.js';
 import { PrometheusMetrics } from './runtime/metrics.js';
+import { registerProcessMetrics } from './runtime/process-metrics.js';
 import { Reloads } from './runtime/reloads.js';
 import { OpenFiles } from './runtime/resources.js';
 import { Standstill } from './runtime/standstill.js';
@@ -48,6 +49,7 @@ import { firstSeeds } from './seeds/first-seeds.js';
 import { JoinTokenSource } from './seeds/join-token-source.js';
 import { SeedDomains } from './seeds/seed-domains.js';
 import { drainAndStop, NodeStop } from './shutdown.js';
+import { registerPeerGauges } from './status/peer-gauges.js';
 import { PeerTls } from './tls/peer-tls.js';
 import { resolveName } from './transport/dialing.js';
 import { ForwardProxy } from './transport/forward-proxy.js';
@@ -387,7 +389,8 @@ function assemble(
   };
   metrics.gauge('repram_connections_open', 'Open client and peer connections.', () => server.openConnections);
   for (const [name, help] of RETIRED_COUNTERS) metrics.counter(name, help);
-  metrics.gauge('process_resident_memory_bytes', 'Resident memory size in bytes.', () => process.memoryUsage.rss());
+  registerProcessMetrics(metrics);
+  registerPeerGauges(metrics, core.gossip);
   const parts = {
     ...ports,
     ...core,

@@ -29,6 +29,7 @@ import { type Allowance, type PeerCertificates, RequestAdmission } from '../http
 import { countMalformed, parseTarget, type RequestTarget, requestFault } from '../http/request-target.js';
 import type { Omega } from '../omega-io/create-omega.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
+import { awakeMs } from '../runtime/real-time.js';
 import { SessionServer } from '../session/session-server.js';
 import { registerQueueGauges } from '../status/queue-gauges.js';
 import { readinessOf } from '../status/readiness.js';
@@ -255,7 +256,8 @@ export class Router {
     if (req.method === 'OPTIONS' && (target !== undefined || req.url === '*')) return this.#options(req, res, target);
     if (target === undefined) return this.#refuse(req, res, 'Bad request target');
     const meant = meantBy(req, target);
-    const count = (): void => this.#counts.countRequest(req.method ?? '', meant.path, res);
+    const startedMs = awakeMs();
+    const count = (): void => this.#counts.countRequest(req.method ?? '', meant.path, res, startedMs);
     this.#dispatch(req, res, meant).then(count, (error: unknown) => {
       logFailure(this.#log, req, error);
       replyText(req, res, 500, 'Internal error');

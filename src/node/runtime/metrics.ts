@@ -1,5 +1,6 @@
-import { Gauge, Counter as PromCounter, Histogram as PromHistogram, Registry } from 'prom-client';
+import { Gauge, Counter as PromCounter, Registry } from 'prom-client';
 import type { Counter, Histogram, Metrics } from '../../gossip/ports/ports.js';
+import { HistogramFamily } from './histogram.js';
 
 /** One series of a counter. It is a plain number that is read at scrape time, so counting costs a single addition. */
 class Series implements Counter {
@@ -16,7 +17,7 @@ export class PrometheusMetrics implements Metrics {
   /** Keyed by name, then by labels. Bounded, because names and labels are constants in the code. */
   readonly #series = new Map<string, Map<string, { labels: Readonly<Record<string, string>>; series: Series }>>();
   /** Keyed by name. Bounded, because names are constants in the code. */
-  readonly #histograms = new Map<string, PromHistogram>();
+  readonly #histograms = new Map<string, HistogramFamily>();
 
   get contentType(): string {
     return this.#registry.contentType;
@@ -44,6 +45,19 @@ export class PrometheusMetrics implements Metrics {
   /** Returns the current value of a counter series, or 0 if it doesn't exist. */
   valueOf(name: string, labels: Readonly<Record<string, string>> = {}): number {
     return this.#series.get(name)?.get(JSON.stringify(labels))?.series.value ?? 0;
+  }
+
+  /** Registers a counter that is kept elsewhere. `read` runs on every scrape. */
+  total(name: string, help: string, read: () => number): void {
+    new PromCounter({
+      name,
+      help,
+      registers: [this.#registry],
+      collect() {
+        this.reset();
+        this.inc(read());
+      },
+    });
   }
 
   gauge(name: string, help: string, read: () => number): void {
@@ -82,13 +96,9 @@ export class PrometheusMetrics implements Metrics {
     buckets: readonly number[],
     labels: Readonly<Record<string, string>> = {},
   ): Histogram {
-    let family = this.#histograms.get(name);
-    if (family === undefined) {
-      const labelNames = Object.keys(labels);
-      family = new PromHistogram({ name, help, labelNames, buckets: [...buckets], registers: [this.#registry] });
-      this.#histograms.set(name, family);
-    }
-    return family.labels(labels);
+    const family = this.#histograms.get(name) ?? new HistogramFamily(this.#registry, name, help, buckets);
+    this.#histograms.set(name, family);
+    return family.seriesOf(labels);
   }
 
   #register(

@@ -19,7 +19,7 @@ import { type ChangeAnswer, ifMatching } from '../http/conditions.js';
 import { clusterIdOf, parseDeadline } from '../http/deadlines.js';
 import type { RequestAdmission } from '../http/request-admission.js';
 import { countMalformed } from '../http/request-target.js';
-import type { CallCounts } from '../routes/calls/call-counts.js';
+import { type CallCounts, UNTIMED } from '../routes/calls/call-counts.js';
 import type { ClientAccess } from '../routes/calls/client-access.js';
 import { JOB_BY_CODE, type JobRoute } from '../routes/calls/job-calls.js';
 import { grantTtl } from '../routes/calls/ttls.js';
@@ -40,7 +40,7 @@ import {
   ttlRuleOf,
   type Unavailable,
 } from '../routes/calls/value-checks.js';
-import type { JobRoutes } from '../routes/data/job-routes.js';
+import type { JobRequest, JobRoutes } from '../routes/data/job-routes.js';
 import type { Waits } from '../routes/data/waits.js';
 import type { WatchRoutes } from '../routes/data/watch-routes.js';
 import { hasNews, valueIn } from '../store/entry-facts.js';
@@ -219,8 +219,8 @@ export class SessionCalls {
         ? keptExpiry('condition', condition)
         : grantTtl(ttlRuleOf(condition), this.#parts.core.ttl, call.ttlSeconds, isExact);
     if (!ttl.ok) return session.answer(operation, this.#invalid(call, ttl.detail ?? 'Invalid ttl'));
-    session.begin();
-    const pending = { session, id, operation, key };
+    const startedMs = session.begin();
+    const pending = { session, id, operation, key, startedMs };
     const variant = call.isCache && declared.takesValue ? CACHE_PUT : declared;
     const { address } = session;
     this.#parts.changes.start(variant, key, value, ttl.value, condition, session, address, pending, this.#endChange);
@@ -230,6 +230,7 @@ export class SessionCalls {
     call.session.end(
       call.operation,
       answer.status === 500 ? this.#failed(call, answer.error) : changeAnswer(call.id, answer, written),
+      call.startedMs,
     );
   };
 
@@ -242,9 +243,9 @@ export class SessionCalls {
       end = callback;
       session.onGone.add(callback);
     };
-    session.begin();
+    const startedMs = session.begin();
     try {
-      const answer = await this.#parts.jobs.answer(declared, {
+      const request: JobRequest = {
         subject,
         scope: this.#rightsOf(session).holder.scope,
         query,
@@ -253,13 +254,18 @@ export class SessionCalls {
         requestId: session.requestId,
         address: session.address,
         onGone,
-      });
+      };
+      const answer = await this.#parts.jobs.answer(declared, request);
       // The token may have been revoked or narrowed while a take waited.
       const refusal = end && this.#denialOf(session, call, declared, subject);
       const { status, code, retryAfter } = answer;
-      session.end(call.operation, refusal ?? { id, status, code, body: Buffer.from(answer.body), retryAfter });
+      session.end(
+        call.operation,
+        refusal ?? { id, status, code, body: Buffer.from(answer.body), retryAfter },
+        request.hasWaited ? UNTIMED : startedMs,
+      );
     } catch (error) {
-      session.end(call.operation, this.#failed(call, error));
+      session.end(call.operation, this.#failed(call, error), UNTIMED);
     }
     if (end !== undefined) session.onGone.delete(end);
   }
@@ -327,16 +333,16 @@ export class SessionCalls {
       .catch((error: unknown) => this.#failed(call, error))
       .then((answer) => {
         if (end !== undefined) session.onGone.delete(end);
-        session.end(call.operation, answer);
+        session.end(call.operation, answer, UNTIMED);
       });
   }
 
   #readElsewhere(session: Session, call: DecodedCall, declared: ReadCall, read: Promise<ReadOutcome | Lookup>): void {
-    session.begin();
+    const startedMs = session.begin();
     void read
       .then((outcome) => answerToRead(call, declared, outcome))
       .catch((error: unknown) => this.#failed(call, error))
-      .then((answer) => session.end(call.operation, answer));
+      .then((answer) => session.end(call.operation, answer, startedMs));
   }
 }
 
@@ -350,6 +356,7 @@ function detached(call: DecodedCall): DecodedCall {
 /** Omits the call's body, which would keep the whole message in memory. */
 interface PendingChange extends Pick<DecodedCall, 'id' | 'operation' | 'key'> {
   readonly session: Session;
+  readonly startedMs: number;
 }
 
 interface SessionChange {

@@ -103,8 +103,8 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
     if (this.#answered.length === 1) setImmediate(this.#flush);
   }
 
-  count(operation: number, { status, outcome }: CallAnswer): void {
-    this.#parts.counts.countSessionCall(operation, status, outcome);
+  count(operation: number, { status, outcome }: CallAnswer, startedMs: number): void {
+    this.#parts.counts.countSessionCall(operation, status, startedMs, outcome);
   }
 
   refused(): void {

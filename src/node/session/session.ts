@@ -32,8 +32,8 @@ export interface SessionOwner {
   make(session: Session, call: DecodedCall): void;
   /** Schedules the session to be flushed at the end of this event loop turn. */
   answered(session: Session): void;
-  /** Counts a call by its outcome. */
-  count(operation: number, answer: CallAnswer): void;
+  /** Counts a call by its outcome, and times it. */
+  count(operation: number, answer: CallAnswer, startedMs: number): void;
   /** Counts a protocol violation. */
   refused(): void;
 }
@@ -91,18 +91,19 @@ export class Session {
     return this.#underWay > 0;
   }
 
-  /** Registers a call that `end` will answer later. */
-  begin(): void {
+  /** Registers a call that `end` will answer later. Returns the call's start time. */
+  begin(): number {
     this.#underWay++;
+    return this.usedMs;
   }
 
-  end(operation: number, answer: CallAnswer): void {
+  end(operation: number, answer: CallAnswer, startedMs: number): void {
     this.#underWay--;
-    this.answer(operation, answer);
+    this.answer(operation, answer, startedMs);
   }
 
-  answer(operation: number, answer: CallAnswer): void {
-    this.#owner.count(operation, answer);
+  answer(operation: number, answer: CallAnswer, startedMs: number = this.usedMs): void {
+    this.#owner.count(operation, answer, startedMs);
     if (this.#answers.length === 0) this.#owner.answered(this);
     this.#answers.push(answer);
     this.#answerBytes += answer.body?.byteLength ?? 0;

@@ -16,7 +16,7 @@ import { CALL_BY_METHOD, VALUE_CALLS, type ValueCall } from '../../../src/node/r
 import { PlainRoutes } from '../../../src/node/routes/data/data-routes.js';
 import { MemoryStore } from '../../../src/node/store/memory-store.js';
 import { requestText } from '../hostile/input.js';
-import { ask } from '../support/ask.js';
+import { ask, metric } from '../support/ask.js';
 import { RawConnection, statusOf } from '../support/raw-connection.js';
 import { encodeCalls, openSession } from '../support/session-calls.js';
 import { startTestNode } from '../support/test-node.js';
@@ -108,6 +108,10 @@ async function countedDuring(action: () => Promise<unknown>): Promise<string[]> 
   );
 }
 
+async function timedCalls(name: string): Promise<number> {
+  return (await metric(node.port, `repram_call_duration_seconds_count{call="${name}"}`)) || 0;
+}
+
 function byFetch(method: string, path: string): Send {
   return async (token) => {
     const response = await fetch(node.url + path, {
@@ -133,13 +137,17 @@ test.each([
     [name, 'session', bySession(call, call.code)],
   ]),
   ...OTHER_ROUTES,
-])('%s is counted once, by its outcome: %s', async (name, _, send) => {
+])('%s is counted once, by its outcome, and timed if it runs: %s', async (name, path, send) => {
   vi.spyOn(Calls.prototype, 'change').mockResolvedValue({ kind: 'unmet' });
   vi.spyOn(Jobs.prototype, 'run').mockResolvedValue({ kind: 'full' });
   onTestFinished(() => void vi.restoreAllMocks());
   const statuses = [];
+  const before = await timedCalls(name);
   const counted = await countedDuring(async () => statuses.push(await send(undefined), await send(TOKENS.write)));
   expect(counted.sort()).toEqual(statuses.map((status) => `${name} ${OUTCOMES[status]}`).sort());
+  const isTimed = statuses[1] !== 400 && !['watch', 'turn'].includes(name);
+  // Whether this call waits depends on what earlier tests have stored.
+  if (path !== `session code ${OPERATIONS.WAIT}`) expect((await timedCalls(name)) - before).toBe(Number(isTimed));
 });
 
 test('a full cache has its own outcome in the fast lane, the router and sessions', async () => {

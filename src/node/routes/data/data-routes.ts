@@ -60,9 +60,10 @@ import {
   percentDecode,
   type RequestTarget,
 } from '../../http/request-target.js';
+import { awakeMs } from '../../runtime/real-time.js';
 import { entityTag, hasNews, isoTime, remainingSeconds, valueIn } from '../../store/entry-facts.js';
 import { accept, type Parsed, quoted, refuse } from '../../text.js';
-import { type CallCounts, countAs } from '../calls/call-counts.js';
+import { type CallCounts, countAs, countAsWait, UNTIMED } from '../calls/call-counts.js';
 import type { ClientAccess } from '../calls/client-access.js';
 import { requestIdIn, requestIdOf } from '../calls/repeats.js';
 import { readTtl } from '../calls/ttls.js';
@@ -252,6 +253,7 @@ export class DataRoutes {
       const refusal = this.waits.refusalOf(address);
       if (refusal !== undefined) return replyUnavailable(req, res, busy(refusal));
       const waiter = { key, address, isNews: isNews.bind(undefined, req), canFailOver: failover.value };
+      countAsWait(res);
       lacked = await this.waits.hold(waiter, seconds * 1000, (end) => {
         // A half-close almost always means that the client is gone. Otherwise we'd only notice when a write fails.
         onceHalfClosed(res, end);
@@ -459,7 +461,7 @@ export class PlainRoutes implements PlainHandler {
 
   failed(request: PlainRequest, error: unknown): HttpReply {
     logFailure(this.#parts.log, request, error);
-    this.#parts.counts.count(CALL_BY_METHOD.get(request.method), 500);
+    this.#parts.counts.count(CALL_BY_METHOD.get(request.method), 500, UNTIMED);
     return {
       status: 500,
       headers: ['Content-Type', 'text/plain; charset=utf-8', ...codeHeader('internal_error')],
@@ -473,11 +475,12 @@ export class PlainRoutes implements PlainHandler {
 
   #read(call: ReadCall, key: string, socket: Socket, onAnswer: OnAnswer): boolean {
     const { core, admission, data, counts } = this.#parts;
+    const startedMs = awakeMs();
     const entry = core.store.get(key);
     if (!core.gossip.calls.lookups.trusts(key, entry)) return false;
     const answer = data.answerTo(entry);
     if (answer.body.byteLength > MAX_COPIED_BYTES || !admission.admitsPlain(socket)) return false;
-    counts.count(call, answer.status);
+    counts.count(call, answer.status, startedMs);
     onAnswer(this.#marked(answer));
     return true;
   }
@@ -505,11 +508,12 @@ export class PlainRoutes implements PlainHandler {
     const attempt = { deadline: fields.deadline, requestId };
     const { call: variant, ttl, condition } = change.value;
     const address = networkOf(socket);
+    const startedMs = awakeMs();
     access.follow(socket, token, socket);
     data.changes.start(variant, key, body, ttl, condition, attempt, address, undefined, (answer, written) => {
       access.unfollow(socket);
       if (answer.status === 500) return onAnswer(this.failed(request, answer.error));
-      this.#parts.counts.count(call, answer.status, answer.outcome);
+      this.#parts.counts.count(call, answer.status, startedMs, answer.outcome);
       onAnswer(this.#marked(data.replyTo(answer, written, fields.deadline)));
     });
     return true;

@@ -19,6 +19,7 @@ import { codeHeader, markCutOff, reply, replyMethodNotAllowed, replyText } from 
 import { clientAddress } from '../../http/request-admission.js';
 import { countMalformed, type RequestTarget } from '../../http/request-target.js';
 import { accept, type Parsed } from '../../text.js';
+import { countAsWait } from '../calls/call-counts.js';
 import { failure, type JobAnswer, refusal } from '../calls/job-answers.js';
 import { JOB_BY_PATH, type JobRoute, jobAt } from '../calls/job-calls.js';
 import { type Arguments, parseArguments } from '../calls/job-parameters.js';
@@ -40,6 +41,8 @@ export interface JobRequest extends Partial<Attempt> {
   readonly address: string;
   /** Registers a callback to run when the client disconnects. */
   onGone(end: () => void): void;
+  /** Set by `answer` if the call has waited for a task, a result or a turn. */
+  hasWaited?: boolean;
 }
 
 interface TurnRequest {
@@ -94,7 +97,7 @@ export class JobRoutes {
       onceHalfClosed(res, end);
       onceClosed(res, end);
     };
-    const { status, code, body, isJson, retryAfter } = await this.answer(call, {
+    const request: JobRequest = {
       subject,
       scope,
       query,
@@ -103,10 +106,17 @@ export class JobRoutes {
       data: sent.ok ? sent.bytes : undefined,
       address,
       onGone,
-    });
+    };
+    const answer = await this.answer(call, request);
+    if (request.hasWaited) countAsWait(res);
+    this.#reply(req, res, request, answer);
+  }
+
+  #reply(req: IncomingMessage, res: ServerResponse, { deadline }: JobRequest, answer: JobAnswer): void {
+    const { status, code, body, isJson, retryAfter } = answer;
     const headers = retryAfter === undefined ? [] : ['Retry-After', String(retryAfter)];
     if (code !== undefined) headers.push(...codeHeader(code));
-    if (attempt.value.deadline !== undefined) headers.push(...timeHeaders(this.#core));
+    if (deadline !== undefined) headers.push(...timeHeaders(this.#core));
     markCutOff(res, this.#core.tree.sendsClientsAway);
     if (isJson) reply(req, res, status, Buffer.from(body), ['Content-Type', 'application/json', ...headers]);
     else replyText(req, res, status, body, headers);
@@ -165,31 +175,33 @@ export class JobRoutes {
   async #hold<Result>(
     { result, stopWaiting }: Waiting<Result>,
     waitMs: number,
-    { address, onGone }: Pick<JobRequest, 'address' | 'onGone'>,
+    request: JobRequest,
+    onGone?: JobRequest['onGone'],
   ): Promise<Result> {
+    request.hasWaited = true;
     const onEnd = (end: () => void): void => {
-      onGone(end);
+      onGone?.(end);
       void result.then(end);
     };
-    const waiter = { key: RESERVED_PREFIX, address, isNews: () => false, canFailOver: true };
+    const waiter = { key: RESERVED_PREFIX, address: request.address, isNews: () => false, canFailOver: true };
     await this.#data.waits.hold(waiter, waitMs, onEnd);
     stopWaiting();
     return result;
   }
 
   /** The call counts as a wait only if the task hasn't ended, and time is left after the coordinator's first answer. */
-  async #waitForEnd(name: TaskName, waitMs: number, { address, onGone }: JobRequest): Promise<JobOutcome> {
+  async #waitForEnd(name: TaskName, waitMs: number, request: JobRequest): Promise<JobOutcome> {
     const { clock, jobs } = this.#core;
     const endMs = clock.monotonicMs() + waitMs;
     let why: string | undefined;
     const wait: Waiting<JobOutcome> = jobs.outcomes.begin(name, () => {
       const leftMs = endMs - clock.monotonicMs();
       if (Math.round(leftMs) <= 1) return false;
-      why = this.#data.waits.refusalOf(address);
-      if (why === undefined) void this.#hold(wait, leftMs, { address, onGone: () => undefined });
+      why = this.#data.waits.refusalOf(request.address);
+      if (why === undefined) void this.#hold(wait, leftMs, request);
       return why === undefined;
     });
-    onGone(wait.stopWaiting);
+    request.onGone(wait.stopWaiting);
     const outcome = await wait.result;
     return why === undefined ? outcome : { kind: 'undecided', why };
   }
@@ -204,19 +216,22 @@ export class JobRoutes {
       turns.leave(key, requestId);
       return early;
     }
-    return (await this.#hold(turns.begin(key, requestId, waitedMs), waitMs, request)) || (this.#whyUnsure ?? false);
+    return (
+      (await this.#hold(turns.begin(key, requestId, waitedMs), waitMs, request, request.onGone)) ||
+      (this.#whyUnsure ?? false)
+    );
   }
 
   /** A take counts as a wait only once it has found the queue empty. */
-  async #take(call: CallOf<'take'>, waitMs: number, { address, onGone }: JobRequest): Promise<Taken> {
+  async #take(call: CallOf<'take'>, waitMs: number, request: JobRequest): Promise<Taken> {
     let why: string | undefined;
     const take: Waiting<Taken> = this.#core.jobs.takes.begin(call, () => {
       if (waitMs === 0) return false;
-      why = this.#data.waits.refusalOf(address);
-      if (why === undefined) void this.#hold(take, waitMs, { address, onGone: () => undefined });
+      why = this.#data.waits.refusalOf(request.address);
+      if (why === undefined) void this.#hold(take, waitMs, request);
       return why === undefined;
     });
-    if (waitMs > 0) onGone(take.stopWaiting);
+    if (waitMs > 0) request.onGone(take.stopWaiting);
     const taken = await take.result;
     const unsure = taken.outcome.kind === 'empty' ? (why ?? this.#whyUnsure) : undefined;
     return unsure === undefined ? taken : { outcome: { kind: 'undecided', why: unsure }, waitedMs: 0 };

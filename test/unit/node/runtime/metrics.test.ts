@@ -52,6 +52,13 @@ test('a histogram counts observations in buckets', async () => {
   ]);
 });
 
+test('a histogram starts at 0, and a bucket includes its bound', async () => {
+  const histogram = metrics.histogram('a_seconds', 'A.', [1], { call: 'x' });
+  expect(await samples()).toContain('a_seconds_bucket{le="1",call="x"} 0');
+  histogram.observe(1);
+  expect(await samples()).toContain('a_seconds_bucket{le="1",call="x"} 1');
+});
+
 test('a histogram has one series per label set', async () => {
   const histogram = (cause: string) => metrics.histogram('a_seconds', 'A.', [1], { cause });
   histogram('x').observe(0.5);
