@@ -1,6 +1,6 @@
 # promtool test rules deploy/prometheus/alerts.test.yaml
 rule_files: [alerts.yaml]
-evaluation_interval: 30s
+evaluation_interval: 15s
 
 tests:
   - name: a healthy cluster fires no alerts
@@ -63,6 +63,7 @@ tests:
   - name: alerts on a certificate that is overdue for renewal
     interval: 30s
     input_series:
+      - &up { series: 'up{job="repram", instance="a"}', values: 1x60 }
       - { series: 'repram_tls_certificate_expires_unix_seconds{job="repram", instance="a"}', values: 90000x20 }
       - { series: 'repram_tls_certificate_renew_by_unix_seconds{job="repram", instance="a"}', values: 60x20 }
     promql_expr_test:
@@ -75,6 +76,7 @@ tests:
   - name: alerts on a rejected file until it is fixed, but not on a brief rejection
     interval: 30s
     input_series:
+      - *up
       - { series: 'repram_reload_rejected{job="repram", instance="a", file="client_tokens"}', values: 1x6 0x6 }
       - { series: 'repram_reload_rejected{job="repram", instance="a", file="tls"}', values: 0x3 1 0x8 }
     promql_expr_test:
@@ -94,6 +96,7 @@ tests:
       - { series: 'up{job="repram", instance="b"}', values: 1x20 }
       - { series: 'repram_peers_active{job="repram", instance="a"}', values: 1x20 }
       - { series: 'repram_peers_active{job="repram", instance="b"}', values: 0x20 }
+      - { series: 'process_start_time_seconds{job="repram", instance="b"}', values: 0x20 }
     promql_expr_test:
       - expr: ALERTS
         eval_time: 5m
@@ -104,6 +107,7 @@ tests:
   - name: alerts on writes that miss their quorum and on rejected writes
     interval: 30s
     input_series:
+      - *up
       - { series: 'repram_writes_total{job="repram", instance="a", outcome="quorum"}', values: 0+900x40 }
       - { series: 'repram_writes_total{job="repram", instance="a", outcome="pending"}', values: 0+50x40 }
       - { series: 'repram_writes_total{job="repram", instance="a", outcome="full"}', values: 0+50x40 }
@@ -122,6 +126,7 @@ tests:
   - name: alerts on nearly full storage only if the node has a cap
     interval: 30s
     input_series:
+      - *up
       - { series: 'repram_store_bytes{job="repram", instance="a"}', values: 901x20 }
       - { series: 'repram_store_max_bytes{job="repram", instance="a"}', values: 1000x20 }
       - { series: 'repram_store_bytes{job="repram", instance="unlimited"}', values: 901x20 }
@@ -135,6 +140,7 @@ tests:
   - name: alerts on blocked claims, but not on the short wait after a crash
     interval: 30s
     input_series:
+      - *up
       - { series: 'repram_claims_blocked_seconds{job="repram", instance="all"}', values: 3600-30x10 }
       - { series: 'repram_claims_blocked_seconds{job="repram", instance="crashed"}', values: 0 0 70 40 10 0x6 }
       - { series: 'repram_claims_blocked_keys{job="repram", instance="some"}', values: 3x10 }
@@ -150,6 +156,7 @@ tests:
   - name: alerts on replicas that are out of sync, but not on a single node
     interval: 30s
     input_series:
+      - *up
       - { series: 'repram_quorum_basis{job="repram", instance="late"}', values: 3x40 }
       - { series: 'repram_repair_equal_age_seconds{job="repram", instance="late"}', values: 0+30x40 }
       - { series: 'repram_quorum_basis{job="repram", instance="never"}', values: 3x40 }
@@ -168,6 +175,7 @@ tests:
   - name: an incomplete group fires one alert, not one per remaining manager
     interval: 30s
     input_series:
+      - *up
       - { series: 'repram_group_managers{job="repram", instance="a"}', values: 2x20 }
       - { series: 'repram_group_managers{job="repram", instance="b"}', values: 2x20 }
       - { series: 'repram_group_size{job="repram", instance="a"}', values: 3x20 }
@@ -182,6 +190,7 @@ tests:
   - name: alerts on event loop stalls and on signature failures
     interval: 30s
     input_series:
+      - *up
       - { series: 'repram_event_loop_lag_seconds_bucket{job="repram", instance="a", le="0.25"}', values: 0+50x60 }
       - { series: 'repram_event_loop_lag_seconds_bucket{job="repram", instance="a", le="1"}', values: 0+60x60 }
       - { series: 'repram_event_loop_lag_seconds_bucket{job="repram", instance="a", le="+Inf"}', values: 0+60x60 }
@@ -199,6 +208,7 @@ tests:
   - name: alerts on stalls every 3 or 8 minutes, but not on a single stall
     interval: 30s
     input_series:
+      - *up
       - series: 'repram_event_loop_lag_seconds_bucket{job="repram", instance="3m", le="0.25"}'
         values: 0+30x5 150+30x5 300+30x5 450+30x5 600+30x5 750+30x5 900+30x5 1050+30x5
       - series: 'repram_event_loop_lag_seconds_bucket{job="repram", instance="3m", le="5"}'
@@ -227,6 +237,7 @@ tests:
   - name: alerts on stalled transfers
     interval: 30s
     input_series:
+      - *up
       - { series: 'repram_peers_stalled{job="repram", instance="a"}', values: 1x10 }
       - { series: 'repram_peers_stalled{job="repram", instance="b"}', values: 0x10 }
     promql_expr_test:
@@ -239,6 +250,7 @@ tests:
   - name: alerts on calls that keep failing, but not on a counter at its limit or a short outage
     interval: 30s
     input_series:
+      - *up
       - { series: 'repram_calls_total{job="repram", instance="a", call="add", outcome="full"}', values: 0+50x40 }
       - { series: 'repram_calls_total{job="repram", instance="a", call="take", outcome="unavailable"}', values: 0+50x40 }
       - { series: 'repram_calls_total{job="repram", instance="a", call="increment", outcome="unmet"}', values: 0+50x40 }
@@ -255,6 +267,7 @@ tests:
   - name: alerts once on an old backlog, and on tasks that are set aside or expire
     interval: 30s
     input_series:
+      - *up
       - { series: 'repram_queue_oldest_age_seconds{job="repram", instance="a", queue="mail"}', values: 0+30x40 }
       - { series: 'repram_queue_oldest_age_seconds{job="repram", instance="b", queue="mail"}', values: 0+30x40 }
       - { series: 'repram_queue_oldest_age_seconds{job="repram", instance="a", queue="busy"}', values: 20x40 }
@@ -272,3 +285,16 @@ tests:
             value: 1
           - labels: ALERTS{alertname="RepramTasksExpired", alertstate="firing", job="repram", severity="warning"}
             value: 1
+
+  - name: alerts if no node answers, and goes on after they have left service discovery
+    interval: 15s
+    input_series:
+      - { series: 'up{job="repram", instance="a"}', values: 1x4 0x8 stale }
+    promql_expr_test:
+      - expr: ALERTS{severity="critical"}
+        eval_time: 3m
+        exp_samples: &down
+          - labels: ALERTS{alertname="RepramClusterDown", alertstate="firing", job="repram", severity="critical"}
+            value: 1
+      - { expr: ALERTS, eval_time: 4m, exp_samples: *down }
+      - { expr: ALERTS, eval_time: 30m, exp_samples: *down }

@@ -2,6 +2,17 @@
 groups:
   - name: repram
     rules:
+      # If all nodes leave DNS, their series end, and every other alert resolves.
+      - alert: RepramClusterDown
+        expr: absent(up{job="repram"} == 1)
+        for: 1m
+        labels: { severity: critical, job: repram }
+        annotations:
+          summary: "Prometheus reaches no node"
+          description: >-
+            Run `repram-node status`. If no node answers, start the nodes together. If they are running, open the targets
+            page of Prometheus, and check the job's name, the DNS name with its namespace, TLS and the token.
+
       - alert: RepramNodeDown
         expr: up{job="repram"} == 0
         for: 1m
@@ -25,8 +36,11 @@ groups:
             `repram-node nodes ls`. Restart them, or remove any that are permanently gone with `repram-node nodes rm ID
             --yes`.
 
+      # A restart can fit between two scrapes, so `up` may miss it. Nodes therefore count only after two minutes.
       - alert: RepramMembersMissing
-        expr: repram_peers_active{job="repram"} + 1 < on (job) group_left () sum by (job) (up{job="repram"})
+        expr: >-
+          repram_peers_active{job="repram"} + 1 < on (job) group_left ()
+          sum by (job) (up{job="repram"} unless time() - process_start_time_seconds{job="repram"} < 120)
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -62,7 +76,7 @@ groups:
             "full" means storage has reached its cap. Give every node more memory and raise --max-storage-mb if you set
             it, or write less, or use shorter TTLs. Adding nodes doesn't help, because every node stores all the data.
             "overloaded" means too many writes are waiting for a quorum. Look for nodes that are down or stalling.
-            `repram-node status` says what fills the storage.
+            `repram-node du` shows what fills the storage.
 
       # `for` exceeds the window, so the failures of one restart don't fire the alert.
       - alert: RepramCallsFail
@@ -115,7 +129,7 @@ groups:
           summary: "{{ $labels.instance }} is using {{ $value | humanizePercentage }} of its storage"
           description: >-
             Once storage is full, the node rejects writes with 507. Give every node more memory and raise
-            --max-storage-mb if you set it, or write less, or use shorter TTLs.
+            --max-storage-mb if you set it, or write less, or use shorter TTLs. `repram-node du` shows what fills it.
 
       - alert: RepramReplicaBehind
         expr: >-

@@ -16,13 +16,46 @@ import { findPrometheus, run } from './support/programs.js';
 import { typeErrors } from './support/type-errors.js';
 
 interface ScrapeConfig {
-  readonly job_name: string;
+  readonly scrape_interval: string;
+}
+
+interface PrometheusConfig {
+  readonly global: { readonly evaluation_interval: string };
+  readonly scrape_configs: readonly [ScrapeConfig];
 }
 
 const programs = findPrometheus();
 const DASHBOARD = 'deploy/grafana/dashboard.json';
 const FOLDER = 'deploy/prometheus';
 const dashboard: Dashboard = JSON.parse(readFileSync(DASHBOARD, 'utf8'));
+const shipped = documentOf<PrometheusConfig>(join(FOLDER, 'prometheus.yaml'));
+const [scrape] = shipped.scrape_configs;
+/** What Grafana makes of `$__rate_interval` with a data source at its defaults. */
+const RATE_INTERVAL = '1m';
+/** Time limit for the next scrape of both nodes. */
+const SCRAPED_MS = 60_000;
+
+/** What Prometheus sees while seven nodes restart in turn. It scrapes each node at its own offset. */
+function rollingRestart(awayS: number, apartS: number): object[] {
+  const scrapeS = Number(/^(\d+)s$/.exec(scrape.scrape_interval)?.[1]);
+  expect(scrapeS).toBeGreaterThan(0);
+  const nodes = [10, 11, 12, 13, 14, 9, 2].map((offsetS, at) => ({ offsetS, backS: 150 + at * apartS + awayS }));
+  const upAt = (time: number) => nodes.filter(({ backS }) => time < backS - awayS || time >= backS);
+  return nodes.flatMap((node, at) => {
+    const series = (name: string, ifDown: string, valueAt: (time: number) => number) => ({
+      series: `${name}{job="repram", instance="${at}"}`,
+      values: Array.from({ length: 720 }, (_, time) => {
+        if (time % scrapeS !== node.offsetS) return '_';
+        return upAt(time).includes(node) ? valueAt(time) : ifDown;
+      }).join(' '),
+    });
+    return [
+      series('up', '0', () => 1),
+      series('repram_peers_active', 'stale', (time) => upAt(time).length - 1),
+      series('process_start_time_seconds', 'stale', (time) => (time < node.backS ? 0 : node.backS)),
+    ];
+  });
+}
 
 describe('monitoring', () => {
   it('the dashboard uses only valid Grafana fields', () => {
@@ -59,12 +92,9 @@ describe('monitoring', () => {
       await cluster.start(2, (number) => ({ ...group, REPRAM_LOGICAL_ID: `L${number}` }));
       const port = await freePort();
       url = `http://127.0.0.1:${port}`;
-      const [scrape] = documentOf<{ scrape_configs: readonly ScrapeConfig[] }>(
-        join(FOLDER, 'prometheus.yaml'),
-      ).scrape_configs;
       const targets = cluster.nodes.map((node) => node.endpoint);
       const config = {
-        global: { scrape_interval: '500ms', scrape_timeout: '500ms', evaluation_interval: '500ms' },
+        ...shipped,
         rule_files: [resolve(FOLDER, 'alerts.yaml')],
         scrape_configs: [{ ...scrape, dns_sd_configs: undefined, static_configs: [{ targets }] }],
       };
@@ -76,7 +106,11 @@ describe('monitoring', () => {
         process.env,
         'ignore',
       );
-      await eventually(async () => (await query('count(up == 1) == 2')).result.length > 0, 'both nodes to be scraped');
+      await eventually(
+        async () => (await query('count(up == 1) == 2')).result.length > 0,
+        'both nodes to be scraped',
+        SCRAPED_MS,
+      );
     });
     afterAll(async () => {
       if (prometheus?.kill()) await once(prometheus, 'exit');
@@ -90,6 +124,17 @@ describe('monitoring', () => {
       run(programs?.promtool, ['test', 'rules', join(FOLDER, 'alerts.test.yaml')]);
     });
 
+    it.for([
+      [25, 60],
+      [5, 15],
+    ] as const)('no alert fires if each node restarts in %i s, %i s apart', ([awayS, apartS]) => {
+      const quiet = { expr: 'count_over_time(ALERTS{alertstate="firing"}[12m])', eval_time: '12m' };
+      const tests = [{ interval: '1s', input_series: rollingRestart(awayS, apartS), promql_expr_test: [quiet] }];
+      const file = join(installation.folder, 'restart.yaml');
+      writeFileSync(file, stringify({ ...shipped.global, rule_files: [resolve(FOLDER, 'alerts.yaml')], tests }));
+      run(programs?.promtool, ['test', 'rules', file]);
+    });
+
     it('the alerts use series that a node exports', async () => {
       const selectors = readFileSync(join(FOLDER, 'alerts.yaml'), 'utf8').match(/\w+\{job=[^}]+\}/g) ?? [];
       expect(selectors.length).toBeGreaterThan(0);
@@ -101,8 +146,13 @@ describe('monitoring', () => {
       async ({ targets = [] }) => {
         expect(targets).not.toEqual([]);
         for (const { expr } of targets) {
-          const filled = String(expr).replaceAll('$job', 'repram').replaceAll('$__rate_interval', '10s');
-          await eventually(async () => (await query(filled)).result.length > 0, filled);
+          const filled = String(expr).replaceAll('$job', 'repram').replaceAll('$__rate_interval', RATE_INTERVAL);
+          const hasData = async (): Promise<boolean> => {
+            // An idle cluster has no durations.
+            await fetch(`http://${cluster.nodes[0]?.endpoint}/v1/data/k`, { method: 'HEAD' });
+            return (await query(filled)).result.length > 0;
+          };
+          await eventually(hasData, filled, SCRAPED_MS);
         }
       },
     );
