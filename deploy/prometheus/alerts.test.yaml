@@ -298,3 +298,27 @@ tests:
             value: 1
       - { expr: ALERTS, eval_time: 4m, exp_samples: *down }
       - { expr: ALERTS, eval_time: 30m, exp_samples: *down }
+
+  - name: alerts once before the root list expires, and then until it is renewed
+    interval: 30s
+    input_series:
+      - *up
+      - { series: 'repram_omega_list_expires_unix_seconds{job="repram", instance="a"}', values: 1200x50 9000x9 }
+      - { series: 'repram_omega_list_renew_by_unix_seconds{job="repram", instance="a"}', values: 600x50 8000x9 }
+      - { series: 'repram_omega_list_expires_unix_seconds{job="repram", instance="b"}', values: 1200x50 9000x9 }
+      - { series: 'repram_omega_list_renew_by_unix_seconds{job="repram", instance="b"}', values: 600x50 8000x9 }
+      - { series: 'repram_omega_list_expires_unix_seconds{job="repram", instance="no-list"}', values: 0x60 }
+      - { series: 'repram_omega_list_renew_by_unix_seconds{job="repram", instance="no-list"}', values: 0x60 }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 9m }
+      - expr: ALERTS
+        eval_time: 16m
+        exp_samples:
+          - labels: ALERTS{alertname="RepramRootListExpires", alertstate="firing", job="repram", severity="warning"}
+            value: 1
+      - expr: ALERTS
+        eval_time: 20m
+        exp_samples:
+          - labels: ALERTS{alertname="RepramRootListExpired", alertstate="firing", job="repram", severity="critical"}
+            value: 1
+      - { expr: ALERTS, eval_time: 27m }

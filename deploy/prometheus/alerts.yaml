@@ -162,11 +162,36 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "the TLS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          summary: "the TLS certificate of {{ $labels.instance }}, or its CA, expires in {{ $value | humanizeDuration }}"
           description: >-
             Other nodes will reject the certificate once it expires. Replace the certificate and key files; the node
             reloads them within 10 s without a restart. If you have already replaced them, check the node's log to see
-            why it cannot use them.
+            why it cannot use them. `repram-node status` says whether the CA is due. If so, first add a new CA to every
+            node.
+
+      # Both gauges are 0 without a list. `for` gives the node time to fetch a list that is already published.
+      - alert: RepramRootListExpires
+        expr: >-
+          min by (job) (
+          repram_omega_list_expires_unix_seconds{job="repram"} - time()
+          and (repram_omega_list_renew_by_unix_seconds{job="repram"} > 0) < time()
+          ) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the root list expires in {{ $value | humanizeDuration }}"
+          description: >-
+            Sign and publish a new list. If you already have, `repram-node status` names the nodes that lack it, and
+            `repram-node omega show` says why a node cannot fetch it.
+
+      - alert: RepramRootListExpired
+        expr: count by (job) ((repram_omega_list_expires_unix_seconds{job="repram"} > 0) <= time())
+        labels: { severity: critical }
+        annotations:
+          summary: "the root list has expired on {{ $value }} nodes"
+          description: >-
+            Running nodes keep working, but no node can join through the list, and a restarted node may stay down. Sign
+            and publish a new list before you restart any node.
 
       - alert: RepramReloadRejected
         expr: repram_reload_rejected{job="repram"} > 0

@@ -9,6 +9,7 @@ import { eventually, freePort, startGroup } from '../../scripts/lib/node-process
 import { OPTIONS } from '../../src/node/config/options.js';
 import { flagOf } from '../../src/node/config/value-types.js';
 import { Certificates } from '../support/certificates.js';
+import { loneRoot } from '../support/lone-root.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { documentOf } from './support/files.js';
 import { Installation } from './support/nodes.js';
@@ -32,7 +33,7 @@ const shipped = documentOf<PrometheusConfig>(join(FOLDER, 'prometheus.yaml'));
 const [scrape] = shipped.scrape_configs;
 /** What Grafana makes of `$__rate_interval` with a data source at its defaults. */
 const RATE_INTERVAL = '1m';
-/** Time limit for the next scrape of both nodes. */
+/** Time limit for the next scrape of all nodes. */
 const SCRAPED_MS = 60_000;
 
 /** What Prometheus sees while seven nodes restart in turn. It scrapes each node at its own offset. */
@@ -90,6 +91,10 @@ describe('monitoring', () => {
       writeFileSync(options, `tls_cert_file = "${tlsCertFile}"\ntls_key_file = "${tlsKeyFile}"\ntls_mode = "allow"\n`);
       const group = { REPRAM_GROUP: 'managers', REPRAM_GROUP_SIZE: '2', REPRAM_CONFIG: options };
       await cluster.start(2, (number) => ({ ...group, REPRAM_LOGICAL_ID: `L${number}` }));
+      // Only a node with a root list has the metrics for it.
+      const root = loneRoot(await freePort(), { HOME: installation.folder, XDG_STATE_HOME: installation.folder });
+      cluster.nodes.push(root.process);
+      await root.restart();
       const port = await freePort();
       url = `http://127.0.0.1:${port}`;
       const targets = cluster.nodes.map((node) => node.endpoint);
@@ -107,8 +112,8 @@ describe('monitoring', () => {
         'ignore',
       );
       await eventually(
-        async () => (await query('count(up == 1) == 2')).result.length > 0,
-        'both nodes to be scraped',
+        async () => (await query('count(up == 1) == 3')).result.length > 0,
+        'all nodes to be scraped',
         SCRAPED_MS,
       );
     });
