@@ -13,6 +13,7 @@ import { buildDiscovery } from '../omega/build.js';
 import type { ResolveName } from '../omega/seed-names.js';
 import { type SeedSource, Seeds } from '../omega/seeds.js';
 import { buildOperations, type ControlPlane, type OperationsPorts } from '../operations/build.js';
+import type { Outlook } from '../operations/expiries.js';
 import { type ConfiguredSlot, SPARE } from '../operations/healing/provisioning.js';
 import type { NodeAnswer } from '../operations/node-answer.js';
 import { buildTree } from '../tree/build.js';
@@ -46,6 +47,7 @@ export interface CorePorts extends OperationsPorts {
   readonly resolveName?: ResolveName | undefined;
   /** If omitted, the node never changes its address. */
   readonly localNetwork?: LocalNetwork | undefined;
+  readonly outlook?: () => Outlook;
   readonly reloads?: Pick<Reloads, 'rejected'>;
   /** Reports whether this process was paused a moment ago. */
   readonly standstill?: { readonly isRecent: boolean; readonly isThawing: boolean };
@@ -184,6 +186,7 @@ function buildDataPlane(
       client: (config.clientToken ?? config.clientTokensFile) !== undefined,
       admin: config.adminToken !== undefined,
     },
+    outlook: () => platform.outlook?.() ?? {},
     rejectedFiles: () => platform.reloads?.rejected ?? [],
   };
 }

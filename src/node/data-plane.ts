@@ -9,6 +9,7 @@ import type { Jobs } from '../jobs/jobs.js';
 import type { SeedSearch } from '../omega/seed-search.js';
 import type { Seeds } from '../omega/seeds.js';
 import type { AskedTokens } from '../operations/assessment.js';
+import type { Outlook } from '../operations/expiries.js';
 import type { RejectedFile } from '../operations/rejected-files.js';
 import type { TreeManager } from '../tree/tree-manager.js';
 import type { AgeBound, ClusterKeys } from './envelope/authentication.js';
@@ -33,5 +34,6 @@ export interface DataPlane {
   readonly seeds: Seeds;
   readonly formation: Formation;
   readonly askedTokens: AskedTokens;
+  readonly outlook: () => Outlook;
   readonly rejectedFiles: () => readonly RejectedFile[];
 }

@@ -7,6 +7,7 @@ import type { Clock, Log } from '../gossip/ports/ports.js';
 import { within } from '../gossip/ports/timers.js';
 import { whyNotReady } from '../gossip/state/node-state.js';
 import { BRANCHES } from '../gossip/wire/key-space.js';
+import { combined } from '../operations/expiries.js';
 import { createFetch } from './api-client/fetch.js';
 import { hasSeeds } from './config/checks.js';
 import { resolveOptions } from './config/embedded.js';
@@ -27,6 +28,7 @@ import { createNodeId, createSelf } from './identity.js';
 import { type Inputs, readInputs } from './inputs.js';
 import { systemNetwork } from './local-network.js';
 import { type Omega, refusalOf } from './omega-io/create-omega.js';
+import { ListRenewal } from './omega-io/list-renewal.js';
 import { createHttpGet } from './omega-io/list-sources.js';
 import { type ChosenAddress, chooseAddress, type KnownSeeds } from './own-address.js';
 import { OwnClients } from './own-clients.js';
@@ -49,6 +51,7 @@ import { firstSeeds } from './seeds/first-seeds.js';
 import { JoinTokenSource } from './seeds/join-token-source.js';
 import { SeedDomains } from './seeds/seed-domains.js';
 import { drainAndStop, NodeStop } from './shutdown.js';
+import { AssessmentLog, observe } from './status/assessment-log.js';
 import { registerPeerGauges } from './status/peer-gauges.js';
 import { PeerTls } from './tls/peer-tls.js';
 import { resolveName } from './transport/dialing.js';
@@ -271,6 +274,7 @@ function assemble(
   const isSeed = (host: string): boolean => core.seeds.current().some((seed) => seed.host === host);
   const proxy = new ForwardProxy(ports, env, isSeed);
   const omega: Omega | undefined = createOmega?.(config, self, ports, { http: createHttpGet(proxy) });
+  const listRenewal = omega && new ListRenewal(ports, config, omega);
   const dialTls = tls?.mode === 'allow' ? undefined : peerTls;
   const dialer = new WsDialer(links, attemptMs, dialTls, proxy);
   const proxyCheck: ProxyCheck = new ProxyCheck(ports, dialer, () => core.formation.reachability);
@@ -280,14 +284,7 @@ function assemble(
   const domains = seedDomains.length > 0 ? new SeedDomains(ports, seedDomains) : undefined;
   const tokenSource = joinToken && new JoinTokenSource(ports, joinToken.place);
   const sources = [omega, domains, tokenSource];
-  const unreadable = metrics.counter(
-    'repram_move_records_unreadable_total',
-    'Unusable migration records that were set aside at startup.',
-  );
-  if (dataDir?.migrations.remembered?.ok === false) unreadable.inc();
-  const { unlocked: reason } = dataDir ?? {};
-  if (reason !== undefined)
-    log.warn('cannot lock the data directory; make sure that no other node uses it', { reason });
+  reportDataDir(ports, dataDir);
   const askNode = createAskNode(config, dialTls);
   const standstill = new Standstill(ports, server, replaced.detectsThaw);
   const network = { dial, dialer, resolveName, askNode, localNetwork: systemNetwork };
@@ -298,6 +295,7 @@ function assemble(
     {
       ...ports,
       ...platform,
+      outlook: () => combined([listRenewal?.outlook, tls?.outlook(clock.nowMs())]),
       migrations: dataDir?.migrations,
       claimsFile: dataDir?.claims,
       clusterFile: dataDir?.cluster,
@@ -326,6 +324,8 @@ function assemble(
       await within(clock, closing, shareMs);
       leftMs -= Math.floor(Math.min(shareMs, clock.monotonicMs() - sinceMs));
     }
+    parts.assessmentLog.stop();
+    listRenewal?.stop();
     parts.openFiles.stop();
     parts.collector.stop();
     clientTokens.stop();
@@ -394,11 +394,15 @@ function assemble(
   const parts = {
     ...ports,
     ...core,
+    /** The core's clock ignores jumps of the system time, but a certificate's dates follow them. */
+    tlsPorts: ports,
     router,
     handlers,
     omega,
     self,
     openFiles,
+    listRenewal,
+    assessmentLog: new AssessmentLog(ports, () => observe(core)),
     collector: new Collector(ports, memory),
     standstill,
     server,
@@ -410,6 +414,17 @@ function assemble(
     ownClient,
   };
   return parts;
+}
+
+function reportDataDir({ log, metrics }: Pick<CorePorts, 'log' | 'metrics'>, dataDir: DataDir | undefined): void {
+  const unreadable = metrics.counter(
+    'repram_move_records_unreadable_total',
+    'Unusable migration records that were set aside at startup.',
+  );
+  if (dataDir?.migrations.remembered?.ok === false) unreadable.inc();
+  const { unlocked: reason } = dataDir ?? {};
+  if (reason !== undefined)
+    log.warn('cannot lock the data directory; make sure that no other node uses it', { reason });
 }
 
 function lazy<T>(create: () => T): () => T {
@@ -459,7 +474,7 @@ function run(config: NodeConfig, node: NodeParts, { tokensPollMs }: Replaced): R
   node.collector.start(config.maxStorageBytes);
   standstill.start();
   clientTokens.start(node, tokensPollMs);
-  tls?.start(node, () => (config.inbound === 'false' ? undefined : self.address.host));
+  tls?.start(node.tlsPorts, () => (config.inbound === 'false' ? undefined : self.address.host));
   if (config.clusterSecrets.length > 0) {
     log.info('message signing is enabled', { secrets: config.clusterSecrets.length, maxAgeMs: config.maxMessageAgeMs });
   }
@@ -479,6 +494,8 @@ function run(config: NodeConfig, node: NodeParts, { tokensPollMs }: Replaced): R
   const joined = isTransient ? attach() : joinThroughSeeds();
   healer?.start();
   node.autoRemoval.start();
+  node.listRenewal?.start();
+  node.assessmentLog.start();
   const refused = refusal(config, omega, firstRefresh);
   const ready = lazy(() => whenReady(node, refused));
   return {

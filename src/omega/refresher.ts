@@ -98,6 +98,11 @@ export class RootRefresher {
     return this.#lastRefreshS;
   }
 
+  /** Whether a restart would lose the list, because the sources fail and the cache has no valid list. */
+  get isOnlyInMemory(): boolean {
+    return this.#failures > 0 && (this.#cached?.expiresS ?? 0) * 1000 <= this.#ports.clock.nowMs();
+  }
+
   get isStopped(): boolean {
     return this.#isStopped;
   }

@@ -6,7 +6,9 @@ import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
 import type { Counted } from '../gossip/peers/voter-table.js';
 import type { VotersReport } from '../gossip/voting/list/voter-status.js';
 import { BEGIN_ADVICE, type Blocked, blockedText } from '../gossip/voting/memory/blocks.js';
+import type { Outlook } from './expiries.js';
 import type { OperationsGossip } from './gossip.js';
+import type { Groups, Healing } from './healing/cluster-groups.js';
 import type { RejectedFile } from './rejected-files.js';
 
 export const ASSESSMENT_STATES = ['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed'] as const;
@@ -26,7 +28,7 @@ export interface Assessment {
 }
 
 /** The problems that a node reports about itself. */
-export interface Problems {
+export interface Problems extends Outlook {
   /** Human-readable reason why the node isn't ready yet. */
   readonly waiting?: string;
   /** Set while the node's transfers to or from a peer keep timing out. Human-readable. */
@@ -69,6 +71,8 @@ export interface NodeFacts {
   readonly isRoot?: true;
   /** Older nodes don't answer quorum reads. */
   readonly isOlder?: boolean;
+  /** Set on a missing manager that its group should replace. */
+  readonly healing?: Healing;
   /** Set for the assessing node, if it knows a voter list. */
   readonly rules?: ListRules;
   /** What the node reported about itself. */
@@ -157,6 +161,14 @@ export function withVoters<Facts extends NodeFacts>(
   }));
 }
 
+/** Marks the missing managers that their groups should replace. */
+export function withHealing<Facts extends NodeFacts>(nodes: readonly Facts[], groups: Groups): readonly Facts[] {
+  return nodes.map((node) => {
+    const healing = isMissing(node) && groups.healingOf(node.id);
+    return healing ? { ...node, healing } : node;
+  });
+}
+
 /**
  * Assesses the cluster. The node's own problems come first, because its view of the others may then be wrong.
  *
@@ -175,7 +187,7 @@ export function assess(known: readonly NodeFacts[], replication: number, attachm
   const home = enclaves.find(({ name }) => name === self?.enclave);
   const blocked = mostBlocked(nodes)?.answer?.blocked;
   const tips = [
-    adviceOnRoots(nodes) ?? adviceOnMissing(nodes),
+    adviceOnRoots(nodes) ?? adviceOnHealing(nodes) ?? adviceOnMissing(nodes),
     adviceOnOlder(nodes, home, replication),
     adviceOnStorage(nodes),
     ...adviceOnMachines(nodes),
@@ -473,7 +485,8 @@ function adviceOnMachines(nodes: readonly NodeFacts[]): readonly (string | undef
 
 function adviceOnStorage(nodes: readonly NodeFacts[]): string | undefined {
   const [full] = reporting(nodes, 'contents');
-  return full && `store less, or add memory and raise --max-storage-mb; ${full.id} uses ${full.answer?.contents}`;
+  const advice = 'store less ("repram-node du" shows the largest prefixes), or add memory and raise --max-storage-mb';
+  return full && `${advice}; ${full.id} uses ${full.answer?.contents}`;
 }
 
 /** Whether the assessing node is a volunteer, and only a root can do something about `node`. */
@@ -499,6 +512,20 @@ function adviceOnRoots(nodes: readonly NodeFacts[]): string | undefined {
 function adviceOnBlocked(nodes: readonly NodeFacts[], self: NodeFacts | undefined): string | undefined {
   const blocked = mostBlocked(nodes);
   return blocked === undefined || isUpToRoots(blocked, self) ? undefined : BEGIN_ADVICE;
+}
+
+/** A removal by hand would race with healing, so it is only advised if healing is stuck. */
+function adviceOnHealing(nodes: readonly NodeFacts[]): string | undefined {
+  const missing = nodes.filter(isMissing);
+  if (!missing.some(({ healing }) => healing)) return undefined;
+  const replaced = missing.filter(({ healing }) => healing === 'under way').map(({ id }) => id);
+  if (replaced.length === 0) {
+    const state = missing.some(({ healing }) => healing === 'stuck') ? 'stuck' : 'paused';
+    return `healing is ${state} (see "repram-node group plan"); ${adviceOnMissing(nodes)}`;
+  }
+  const others = missing.map(({ id }) => id).filter((id) => !replaced.includes(id));
+  const rest = others.length === 0 ? '' : `; restart ${listed(others)} yourself`;
+  return `wait while healing replaces ${listed(replaced)}; "repram-node group plan" shows the next step${rest}`;
 }
 
 function adviceOnMissing(nodes: readonly NodeFacts[]): string | undefined {
@@ -530,8 +557,14 @@ function adviceOnStrayVoters(nodes: readonly NodeFacts[]): string | undefined {
   return `too many voters have left this enclave; ${BEGIN_ADVICE}`;
 }
 
+/** In a healthy cluster, only volunteers can be down. */
 function allUp(nodes: readonly NodeFacts[]): string {
   const up = nodes.filter(({ state }) => state === 'alive').length;
+  const absent = nodes.filter(({ state }) => state === 'dead' || state === 'suspect').length;
+  if (absent > 0) {
+    const volunteers = absent === 1 ? '1 missing volunteer is' : `${absent} missing volunteers are`;
+    return `${up} ${up === 1 ? 'node is' : 'nodes are'} up; ${volunteers} not needed`;
+  }
   if (up === 1) return 'the only node is up';
   return up === 2 ? 'both nodes are up' : `all ${up} nodes are up`;
 }

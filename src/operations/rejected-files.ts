@@ -13,7 +13,7 @@ const KINDS: Readonly<Record<ReloadedFile, { name: string; effect: string; preve
 };
 
 /** Other nodes choose the length of their reasons. */
-const MAX_REASON_LENGTH = 1000;
+export const MAX_REASON_LENGTH = 1000;
 
 export interface RejectedFile {
   /** A `ReloadedFile`. Later releases may add others. */

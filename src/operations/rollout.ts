@@ -6,7 +6,7 @@ import { assess, relevantNodes } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { sizeText } from './migration/progress.js';
 import type { NodeReport } from './operations.js';
-import { restartObjection } from './rejected-files.js';
+import { MAX_REASON_LENGTH, restartObjection } from './rejected-files.js';
 
 /** Whether it is safe to stop the next node in a rolling update. `detail` explains why, in one line. */
 export interface NextAnswer {
@@ -52,8 +52,10 @@ export function nextNode(
   const here = nodes.filter((node) => node.state === 'alive');
   const objection =
     firstOf(nodes, (node) => absence(node, nodes)) ??
-    firstOf(here, (node) => fault(node, here)) ??
+    // An expired certificate also keeps the other nodes from answering, so it comes before `fault`.
+    firstOf(here, startObjection) ??
     restartObjection(here) ??
+    firstOf(here, (node) => fault(node, here)) ??
     operationObjection(operations) ??
     firstOf(here, (node) => votersObjection(node, here));
   if (objection !== undefined) return { ok: false, detail: objection };
@@ -85,6 +87,11 @@ function absence({ id, state, address, silentMs }: NodeReport, nodes: readonly N
   if (state !== 'left' || silentMs === undefined || silentMs > RETURN_MS) return undefined;
   const isBack = nodes.some((node) => node.id !== id && node.state === 'alive' && sameHostPort(node.address, address));
   return isBack ? undefined : `${id} at ${formatHostPort(address)} has just stopped and is not back yet`;
+}
+
+function startObjection({ id, answer }: NodeReport): string | undefined {
+  const reason = answer?.unstartable?.slice(0, MAX_REASON_LENGTH);
+  return reason ? `${id} could not rejoin after a restart: ${reason}` : undefined;
 }
 
 function fault(node: NodeReport, here: readonly NodeReport[]): string | undefined {

@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
+import { observe } from '../../src/node/status/assessment-log.js';
 import { startLegacy } from './world/legacy-host.js';
 import { SimManagers, slotOf } from './world/managers.js';
 import { World } from './world/world.js';
@@ -52,6 +53,18 @@ describe('a group that has lost managers', () => {
       expect(startedPlaces(managers)).toEqual(missing);
     },
   );
+
+  test('advises a forced removal only while healing is paused or stuck', async () => {
+    const { managers, nodes } = await started(3);
+    const { core } = nodes[0];
+    const adviceAfter = (ms) => world.run(ms).then(() => observe(core).assessment.advice);
+    managers.provisioning = () => Promise.resolve({ kind: 'failed', detail: 'no machine is free' });
+    killAllBut(nodes, [1]);
+    expect(await adviceAfter(15 * SECOND_MS)).toMatch(/^wait while healing replaces \S+ and \S+; .* next step$/);
+    expect(await adviceAfter(30 * SECOND_MS)).toMatch(/^healing is stuck .* --force/);
+    void core.groups.pause(core.groups.all()[0].name);
+    expect(await adviceAfter(SECOND_MS)).toMatch(/^healing is paused .* --force/);
+  });
 
   test('does not replace a manager that returns quickly', async () => {
     const { managers, nodes } = await started(3);

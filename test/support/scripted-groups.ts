@@ -31,6 +31,10 @@ export class ScriptedGroups implements Groups {
     return this.#knows(name) ? { name, detail: '2 of 3 managers live', starts: this.starts } : undefined;
   }
 
+  healingOf(): undefined {
+    return undefined;
+  }
+
   pause(name: string): Promise<boolean> {
     return this.#order('pause', name, true);
   }

@@ -125,6 +125,7 @@ function readableRows({
   assessment,
   loss,
   rejected,
+  expiring,
   token_gaps: tokenGaps,
   attached_seeds: attachedSeeds,
   no_data_dir: noDataDir,
@@ -140,7 +141,7 @@ function readableRows({
   const rows: StatusRow[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
   if (assessment?.advice !== undefined) rows.push(['advice', assessment.advice]);
   if (rejected !== undefined) rows.push(['rejected', rejected.detail], ['file advice', rejected.advice]);
-  rows.push(...warningRows(tokenGaps, attachedSeeds, noDataDir));
+  rows.push(...warningRows(expiring, tokenGaps, attachedSeeds, noDataDir));
   if (loss !== undefined) rows.push(['loss', loss.detail]);
   if (members !== undefined) rows.push(['members', membersText(members)]);
   if (quorum !== undefined) rows.push(['quorum', quorumText(quorum, voters)]);

@@ -84,6 +84,11 @@ export const topology = openObject({
     .array(object({ file: z.string(), reason: z.string() }))
     .optional()
     .describe('The files that the node cannot reload.'),
+  expiring: z
+    .array(object({ what: z.string(), seconds: z.number() }))
+    .optional()
+    .describe('The root list and certificates whose renewal is overdue, with the time left.'),
+  unstartable: z.string().optional().describe('Why the node could not rejoin after a restart.'),
   tokens: object({ client: z.boolean(), admin: z.boolean() })
     .optional()
     .describe('Whether the node asks for a client token, and for an admin token.'),

@@ -76,6 +76,8 @@ export interface Omega {
    * 403.
    */
   admitsJoiners(): boolean;
+  /** Whether a restart would lose the list. */
+  isOnlyInMemory(): boolean;
   status(): OmegaStatus;
 }
 
@@ -160,6 +162,7 @@ export function createOmega(
       if (!isAdmitted) refreshThrottled();
       return isAdmitted;
     },
+    isOnlyInMemory: () => refresher.isOnlyInMemory,
     status: () => statusOf(config, root, refresher, poller),
   };
 }

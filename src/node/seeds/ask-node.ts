@@ -60,6 +60,8 @@ function problemsIn({
   blocked,
   loss,
   rejected,
+  expiring,
+  unstartable,
   tokens,
 }: Topology): Problems {
   return {
@@ -72,6 +74,8 @@ function problemsIn({
     ...(blocked && { blocked }),
     ...(loss && { loss }),
     ...(rejected && { rejected }),
+    ...(expiring && { expiring }),
+    ...(unstartable !== undefined && { unstartable }),
     ...(tokens && { tokens }),
   };
 }

@@ -4,9 +4,11 @@ import {
   assess,
   type NodeFacts,
   quorumFactsOf,
+  withHealing,
   withoutBystanders,
   withVoters,
 } from '../../operations/assessment.js';
+import { type ExpiryReport, expiryReport } from '../../operations/expiries.js';
 import { lostMembers, ownFacts } from '../../operations/operations.js';
 import { type RejectionReport, rejectionReport } from '../../operations/rejected-files.js';
 import { type TokenGaps, tokenGaps } from '../../operations/token-gaps.js';
@@ -30,6 +32,7 @@ export interface ClusterView {
   readonly assessment: Assessment;
   readonly loss: Loss | undefined;
   readonly rejected: RejectionReport | undefined;
+  readonly expiring: ExpiryReport | undefined;
   readonly tokenGaps: TokenGaps | undefined;
 }
 
@@ -78,12 +81,18 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
     };
   });
   const facts = withVoters([{ ...own, answer: { ...answer, voters: gossip.voters.report } }, ...others], gossip);
-  return { members, candidates: [], facts, assessment: assess(facts, gossip.replication), ...noticesOf(facts) };
+  const assessment = assess(withHealing(facts, core.groups), gossip.replication);
+  return { members, candidates: [], facts, assessment, ...noticesOf(facts) };
 }
 
-function noticesOf(nodes: readonly NodeFacts[]): Pick<ClusterView, 'loss' | 'rejected' | 'tokenGaps'> {
+function noticesOf(nodes: readonly NodeFacts[]): Pick<ClusterView, 'loss' | 'rejected' | 'expiring' | 'tokenGaps'> {
   const believed = withoutBystanders(nodes);
-  return { loss: latestLoss(believed), rejected: rejectionReport(believed), tokenGaps: tokenGaps(nodes) };
+  return {
+    loss: latestLoss(believed),
+    rejected: rejectionReport(believed),
+    expiring: expiryReport(believed),
+    tokenGaps: tokenGaps(nodes),
+  };
 }
 
 /** The view for a client, which names nothing outside its token's scope. */

@@ -218,6 +218,7 @@ export function problemsOf(core: DataPlane): Problems {
     ...(blocked && { blocked }),
     ...ownLoss(core),
     ...(rejected.length > 0 && { rejected }),
+    ...core.outlook(),
     tokens: core.askedTokens,
   };
 }

@@ -3,6 +3,7 @@ import { isLive } from '../../gossip/peers/member.js';
 import type { NodeState } from '../../gossip/state/node-state.js';
 import type { OmegaStatus } from '../../omega/refresher.js';
 import { ASSESSMENT_STATES, enclavesOf, type NodeFacts, votersIn } from '../../operations/assessment.js';
+import { expiryReport } from '../../operations/expiries.js';
 import { rejectionReport } from '../../operations/rejected-files.js';
 import { zoneReport } from '../../operations/zones.js';
 import type { TransientStatus } from '../../tree/transient/transient.js';
@@ -82,6 +83,23 @@ export const STATUS_FIELDS = {
       view
         ? view.rejected
         : rejectionReport([{ id: core.self.id, state: 'alive', answer: { rejected: core.rejectedFiles() } }]),
+  }),
+  expiring: field({
+    description:
+      'Present while the renewal of a root list or certificate is overdue. Never affects `assessment`. Without `verbose`, it covers only this node.',
+    schema: ({ object, list, text, number }) =>
+      object({
+        detail: text,
+        items: list(
+          object({
+            what: text.describe('`root_list`, `certificate` or `ca`.'),
+            seconds: number.describe('The shortest time left on any of `nodes`. Zero or negative after expiry.'),
+            nodes: list(text),
+          }),
+        ),
+      }),
+    value: ({ core, view }) =>
+      view ? view.expiring : expiryReport([{ id: core.self.id, state: 'alive', answer: core.outlook() }]),
   }),
   token_gaps: field({
     description:

@@ -36,7 +36,11 @@ export function usageOf({ store, jobs: { index } }: Pick<DataPlane, 'store' | 'j
 
 /** Removes the longest queue from a text of `usageOf`, if the token has a scope. Other nodes only send the text. */
 export function contentsFor(scope: Scope, detail: string): string {
-  return scope.limits ? detail.replace(/, \w+ in queue [^;]*/, '') : detail;
+  return scope.limits ? withoutQueueName(detail) : detail;
+}
+
+export function withoutQueueName(detail: string): string {
+  return detail.replace(/, \w+ in queue [^;]*/, '');
 }
 
 /** Applies `contentsFor` to what a node reports about itself. */

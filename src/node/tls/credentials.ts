@@ -8,12 +8,11 @@ import { flagOf } from '../config/value-types.js';
 import { isAwaited } from '../runtime/start-faults.js';
 import { type Parsed, quoted, reasonOf } from '../text.js';
 import { certificateFault } from './certificate-faults.js';
-import { type Certificates, certificatesIn, privateKeyIn } from './pem.js';
+import { certificatesIn, privateKeyIn } from './pem.js';
+import { type Validity, validitiesOf } from './validity.js';
 
 /** Maximum file size in bytes. Enough for a browser's full CA bundle. */
 const MAX_FILE_BYTES: number = 1024 * 1024;
-
-const DAY_MS = 24 * 60 * 60 * 1000;
 
 /** OpenSSL's codes for a certificate in the chain that isn't valid at this time. */
 const DATE_FAULTS = ['CERT_NOT_YET_VALID', 'CERT_HAS_EXPIRED'];
@@ -36,11 +35,10 @@ export interface Credentials extends Pems {
   readonly context: SecureContext;
   /** The node's own (leaf) certificate. */
   readonly certificate: X509Certificate;
-  /** When the certificate or the last CA expires, whichever is earlier, in milliseconds since the epoch. */
+  readonly validities: readonly Validity[];
+  /** The earliest `expiresMs` of `validities`. */
   readonly expiresMs: number;
-  /**
-   * When renewal becomes overdue: 30 days before `expiresMs`, or a quarter of the validity period if that is shorter.
-   */
+  /** The earliest `renewByMs` of `validities`. */
   readonly renewByMs: number;
 }
 
@@ -106,22 +104,25 @@ export async function checkedCredentials(config: TlsConfig, files: Pems, nowMs: 
     ca: cas?.join(''),
   };
   const context = contextOf(pems, certPlace);
-  const expiresMs = Math.min(endsMs, await endOfCas(config, pems, cas));
+  await checkChain(config, pems);
+  // Without a CA file, we can't tell which chain a client will use.
+  const validities = validitiesOf(certificate, cas ? [...others, ...cas] : []);
   return {
     ...pems,
     files,
     context,
     certificate,
-    expiresMs,
-    renewByMs: expiresMs - Math.min(30 * DAY_MS, (endsMs - beginsMs) / 4),
+    validities,
+    expiresMs: Math.min(...validities.map(({ expiresMs }) => expiresMs)),
+    renewByMs: Math.min(...validities.map(({ renewByMs }) => renewByMs)),
   };
 }
 
-/** Returns when the last CA expires. Throws if the CAs don't accept the node's certificate. */
-async function endOfCas(config: TlsConfig, { ca, ...own }: Pems, cas: Certificates | undefined): Promise<number> {
-  if (ca === undefined || cas === undefined) return Number.POSITIVE_INFINITY;
+/** Throws if the CAs don't accept the node's certificate. */
+async function checkChain(config: TlsConfig, { ca, ...own }: Pems): Promise<void> {
+  if (ca === undefined) return;
   const fault = await faultOfHandshake({ ...own, ca });
-  if (fault === undefined) return Math.max(...cas.map(({ validTo }) => Date.parse(validTo)));
+  if (fault === undefined) return;
   const [place, caPlace] = [placeOf(config, 'tlsCertFile'), placeOf(config, 'tlsCaFile')];
   const isDateWrong = DATE_FAULTS.some((code) => fault === certificateFault(code));
   throw new UnusableFile(`${place} cannot be verified with ${caPlace}: ${fault}`, isDateWrong);

@@ -2,6 +2,7 @@ import { checkServerIdentity } from 'node:tls';
 import { errorText } from '../../gossip/basics/error.js';
 import type { Clock, Log, Metrics, Timer } from '../../gossip/ports/ports.js';
 import type { Files } from '../../omega/ports.js';
+import { combined, type Outlook, overdue } from '../../operations/expiries.js';
 import type { NodeConfig, TlsMode } from '../config/node-config.js';
 import { OPTIONS } from '../config/options.js';
 import { flagOf } from '../config/value-types.js';
@@ -43,6 +44,8 @@ export class NodeTls {
   #timer: Timer | undefined;
   #warnedMs = Number.NEGATIVE_INFINITY;
   #hasExpired = false;
+  /** Set if a reload brought a certificate that no longer covers this address. Open connections hide that. */
+  #lostAddress: string | undefined;
 
   /** @throws RepramError `BAD_CONFIG` if the files cannot be used */
   static async open(
@@ -69,6 +72,15 @@ export class NodeTls {
     return this.#credentials;
   }
 
+  outlook(nowMs: number): Outlook {
+    const due = this.#credentials.validities.filter(({ renewByMs }) => nowMs >= renewByMs);
+    const lost = this.#lostAddress;
+    return combined([
+      ...due.map(({ what, expiresMs }) => overdue(what, expiresMs - nowMs)),
+      lost ? { unstartable: `its new TLS certificate does not cover ${lost}; issue one for that address` } : undefined,
+    ]);
+  }
+
   covers(host: string): boolean {
     return checkServerIdentity(host, this.#credentials.certificate.toLegacyObject()) === undefined;
   }
@@ -80,12 +92,12 @@ export class NodeTls {
   start(ports: TlsPorts, address: () => string | undefined): void {
     ports.metrics.gauge(
       'repram_tls_certificate_expires_unix_seconds',
-      'Expiry time of the node certificate or of its last trusted CA, whichever is earlier.',
+      'Expiry time of the node certificate or of a CA in its chain, whichever is earlier.',
       () => this.#credentials.expiresMs / 1000,
     );
     ports.metrics.gauge(
       'repram_tls_certificate_renew_by_unix_seconds',
-      'Time by which the node certificate should be renewed.',
+      'Time by which the node certificate or its CA should be renewed.',
       () => this.#credentials.renewByMs / 1000,
     );
     this.#warnOfName(ports.log, address());
@@ -122,7 +134,9 @@ export class NodeTls {
   }
 
   #take(credentials: Credentials, log: Log, address: string | undefined): void {
+    const wasCovered = address !== undefined && (address === this.#lostAddress || this.covers(address));
     this.#credentials = credentials;
+    this.#lostAddress = wasCovered && !this.covers(address) ? address : undefined;
     this.#warnedMs = Number.NEGATIVE_INFINITY;
     this.onChange?.(credentials);
     log.info('reloaded the TLS files', { expires: isoTime(credentials.expiresMs) });
@@ -130,17 +144,19 @@ export class NodeTls {
   }
 
   #warnOfExpiry({ clock, log }: TlsPorts): void {
-    const { expiresMs, renewByMs } = this.#credentials;
+    const { expiresMs, renewByMs, validities } = this.#credentials;
     const nowMs = clock.nowMs();
     const hadExpired = this.#hasExpired;
     this.#hasExpired = nowMs >= expiresMs;
     const isSaid = this.#hasExpired === hadExpired && clock.monotonicMs() - this.#warnedMs < DAY_MS;
     if (nowMs < renewByMs || isSaid) return;
     this.#warnedMs = clock.monotonicMs();
-    const expires = isoTime(expiresMs);
-    if (this.#hasExpired)
-      log.error("this node's TLS certificate has expired and peers will reject it; renew it", { expires });
-    else log.warn("this node's TLS certificate expires soon; renew it", { expires });
+    for (const due of validities.filter((validity) => nowMs >= validity.renewByMs)) {
+      const subject = `this node's ${due.what === 'ca' ? 'CA' : 'TLS'} certificate`;
+      const fields = { expires: isoTime(due.expiresMs) };
+      if (nowMs >= due.expiresMs) log.error(`${subject} has expired and peers will reject it; renew it`, fields);
+      else log.warn(`${subject} expires soon; renew it`, fields);
+    }
   }
 
   #warnOfName(log: Log, address: string | undefined): void {

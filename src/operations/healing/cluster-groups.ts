@@ -21,6 +21,9 @@ export const START = 'start';
 export const PAUSE = 'pause-healing';
 const RESUME = 'resume-healing';
 
+/** Ample time for the probes and the consent that precede a start. */
+const CONFIRMING_MS = 30_000;
+
 export interface GroupsParts {
   readonly clock: ClusterClock;
   readonly self: Self;
@@ -81,6 +84,30 @@ export class ClusterGroups implements Groups {
       inMs: Math.max(0, Math.round(atMs - nowMs)),
     }));
     return { name, detail: this.#detailOf(group, acts), starts };
+  }
+
+  healingOf(nodeId: string): Healing | undefined {
+    const { clock, gossip, healAfterMs } = this.#parts;
+    const heldSlot = gossip.members.get(nodeId)?.extension?.heldSlot;
+    const group = heldSlot?.slot ? this.now(heldSlot.group) : undefined;
+    if (group === undefined) return undefined;
+    const { name, size, holders } = group;
+    const nowMs = clock.monotonicMs();
+    const sinceMs = this.#lineups.get(name)?.sinceMs ?? Number.NEGATIVE_INFINITY;
+    // A complete group needs a moment to remove the replaced managers. It leaves those that may only be cut off.
+    if (holders.size === size) return nowMs - sinceMs < healAfterMs ? 'under way' : undefined;
+    if (this.isPaused(name)) return 'paused';
+    if (size === undefined || this.#mayBeLost(name)) return 'stuck';
+    const starts = this.#starts(name);
+    const hasFailed = starts.some(({ state, changedMs }) => state === 'failed' && changedMs >= sinceMs);
+    const isCapped = starts.filter(({ beganMs }) => beganMs > nowMs - HOUR_MS).length >= mostStartsAnHour(size);
+    // No start begins if the managers can't confirm the death, or get no consent.
+    const lastMs = Math.max(
+      sinceMs,
+      ...starts.map(({ state, changedMs }) => (state === 'running' ? nowMs : changedMs)),
+    );
+    const isIdle = nowMs - lastMs > 2 * healAfterMs + CONFIRMING_MS;
+    return hasFailed || isCapped || isIdle ? 'stuck' : 'under way';
   }
 
   pause(name: string): Promise<boolean> {
@@ -312,12 +339,16 @@ export interface GroupPlan {
   readonly starts: readonly PlannedStart[];
 }
 
+export type Healing = 'under way' | 'paused' | 'stuck';
+
 /** The cluster's manager groups, available on any node. The methods never throw or reject. */
 export interface Groups {
   /** Returns all groups, sorted by name. */
   all(): readonly GroupReport[];
   /** Returns the next healing steps, or `undefined` if the group is unknown. */
   plan(name: string): GroupPlan | undefined;
+  /** Says how the replacement of a missing node is going. Returns `undefined` if no group has anything to do. */
+  healingOf(nodeId: string): Healing | undefined;
   /**
    * Stops starting managers for the group until it is resumed, or for one day. Returns false if the group is unknown.
    */

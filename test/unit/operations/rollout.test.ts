@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { RETURN_MS } from '../../../src/gossip/formation/formation.js';
+import { overdue } from '../../../src/operations/expiries.js';
 import * as rollout from '../../../src/operations/rollout.js';
 
 const nextNode = (nodes, operations) => rollout.nextNode(nodes, operations, 3);
@@ -22,6 +23,12 @@ const answering = (parts) => ({ answer: { ...node('c').answer, ...parts } });
 
 test('yes if all nodes are up, ready and know each other', () => {
   expect(nextNode(three(), [])).toEqual({ ok: true, detail: 'all 3 nodes are ready' });
+});
+
+test.each(['root_list', 'certificate', 'ca'] as const)('no if the %s would not outlast a restart', (what) => {
+  const next = (leftMs) => nextNode(three(answering(overdue(what, leftMs))), []);
+  expect([next(3_600_000).ok, next(60_000).ok]).toEqual([true, false]);
+  expect(next(-1).detail).toMatch(/^c could not rejoin after a restart: its .* has expired; /);
 });
 
 test('yes if storage is full, because raising the limit takes a restart', () => {

@@ -26,6 +26,7 @@ describe('on a root', () => {
     { unwritable: true },
     { blocked: { seconds: 60 } },
     { peers: [] },
+    { unstartable: 'expired' },
     { storage: { values: 1, bytes: 1e12, maxBytes: 1 } },
     { rejected: [{ file: 'tls', reason: 'expired' }] },
     { voters: { list: 'false', seats: 7, running: ['v1', 'v2'], canVote: false } },
@@ -40,6 +41,11 @@ describe('on a root', () => {
     const theirs = [{}, DEAD, DEAD].map((parts, at) => report(`v${at}`, { enclave: 'theirs', ...parts }));
     expect(assess(onRoot(...theirs), 3).state).toBe('healthy');
     expect(nextNode(onRoot(...theirs), [], 3).ok).toBe(true);
+  });
+
+  test('does not say that all nodes are up if volunteers are down', () => {
+    const { detail } = assess(onRoot(volunteer('v1', DEAD), volunteer('v2', DEAD)), 3);
+    expect(detail).toBe('3 nodes are up; 2 missing volunteers are not needed');
   });
 
   test('a volunteer that votes still counts', () => {

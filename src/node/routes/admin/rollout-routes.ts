@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { parseHostPort } from '../../../gossip/basics/address.js';
-import { stopWarning } from '../../../operations/assessment.js';
+import { stopWarning, withHealing } from '../../../operations/assessment.js';
 import { type MergeAnswer, mergeWith } from '../../../operations/merge.js';
 import { type NextAnswer, nextNode } from '../../../operations/rollout.js';
 import type { Core } from '../../core.js';
@@ -20,7 +20,7 @@ const MERGE_STATUS: Readonly<Record<Exclude<MergeAnswer['kind'], 'merged' | 'sam
   'no-answer': 504,
 };
 
-type RolloutCore = Pick<Core, 'clock' | 'self' | 'gossip' | 'operations'>;
+type RolloutCore = Pick<Core, 'clock' | 'self' | 'gossip' | 'operations' | 'groups'>;
 
 /** Admin routes for rolling restarts, and for starting or merging clusters. */
 export class RolloutRoutes {
@@ -34,8 +34,8 @@ export class RolloutRoutes {
 
   async next(req: IncomingMessage, res: ServerResponse): Promise<void> {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
-    const { self, gossip, operations } = this.#core;
-    const nodes = await operations.nodes();
+    const { self, gossip, operations, groups } = this.#core;
+    const nodes = withHealing(await operations.nodes(), groups);
     const ofNodes = nextNode(nodes, operations.all(), gossip.replication);
     const answer = gossip.state.now.isDraining ? STOPPING : ofNodes.ok && gossip.repair.isMerging ? MERGING : ofNodes;
     // A transient's copies don't count towards a quorum, so stopping it can't break one.

@@ -8,7 +8,7 @@ import { answerTo } from './calls.js';
 
 const REMOVAL_MS = 60_000;
 
-/** Returns what `repram-node status` shows on the node, and the first command that it advises. */
+/** Returns what `repram-node status` shows on the node, and the first advised command that changes something. */
 export async function statusOf(world: World, { core }: SimNode) {
   const nodes = await answerTo(world, core.operations.nodes());
   const answerOf = (id: string) => {
@@ -29,7 +29,7 @@ export async function statusOf(world: World, { core }: SimNode) {
   const text = `${state}: ${detail}. ${advice}`;
   // The detail may quote why another node isn't ready. A command in that quote is meant for the other node.
   const own = `${detail.replace(/ is not ready \(.*\)/, '')}. ${advice}`;
-  return { state, text, command: /"repram-node ([^"]+)"/.exec(own)?.[1], voters: votersOf(facts) };
+  return { state, text, command: /"repram-node (?!du"|group plan")([^"]+)"/.exec(own)?.[1], voters: votersOf(facts) };
 }
 
 /** Runs a command that `status` advises. Returns why it failed, if it did. */

@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { defaultConfig } from '../../../../src/node/config/resolve.js';
 import { createOmega, type OmegaConfig, refusalOf } from '../../../../src/node/omega-io/create-omega.js';
+import { ListRenewal } from '../../../../src/node/omega-io/list-renewal.js';
 import { RETRY_MS, Reloads } from '../../../../src/node/runtime/reloads.js';
 import type { HttpGetAnswer, TxtAnswer } from '../../../../src/omega/ports.js';
 import type { OmegaStatus } from '../../../../src/omega/refresher.js';
@@ -44,6 +45,49 @@ describe('create omega', () => {
     await ready;
     return made;
   }
+
+  describe('ListRenewal', () => {
+    const MINUTE_MS = 60_000;
+    const publish = () => files.files.set('/list', signedLine({ expiresS: Math.floor(clock.nowMs() / 1000) + 3600 }));
+
+    async function renewing(config: Partial<OmegaConfig> = {}) {
+      publish();
+      const made = omega({ omegaFile: '/list', ...config });
+      if (made === undefined) throw new Error('no omega');
+      const ports = { clock, log, metrics: new ReadableMetrics() };
+      const renewal = new ListRenewal(ports, { ...defaultConfig(), ...config }, made);
+      renewal.start();
+      void made.start();
+      await clock.run(0);
+      return renewal;
+    }
+
+    it('never warns about short lists that are renewed with a quarter left', async () => {
+      const renewal = await renewing();
+      for (let minute = 1; minute < 200; minute++) {
+        await clock.run(MINUTE_MS);
+        if (minute % 45 === 0) publish();
+        expect(renewal.outlook).toEqual({});
+      }
+      expect(log.messages('warn')).toEqual([]);
+    });
+
+    it.each([
+      [{}, true],
+      [{ peers: [PEER] }, true],
+      [{ network: 'private', peers: [PEER] }, false],
+    ] as const)('warns until a new list is published, with %j', async (config, isNeeded) => {
+      const renewal = await renewing(config);
+      await clock.run(50 * MINUTE_MS);
+      expect(renewal.outlook).toEqual({ expiring: [{ what: 'root_list', seconds: 600 }] });
+      await clock.run(20 * MINUTE_MS);
+      expect('unstartable' in renewal.outlook).toBe(isNeeded);
+      expect(log.messages('warn').filter((text) => text.includes('expires soon'))).toHaveLength(1);
+      publish();
+      await clock.run(MINUTE_MS);
+      expect(renewal.outlook).toEqual({});
+    });
+  });
 
   describe('createOmega', () => {
     it.each([{}, { omegaDomain: 'net.test' }])('reports a rejected file until it is fixed, with %j', async (more) => {

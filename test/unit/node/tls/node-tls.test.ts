@@ -93,6 +93,28 @@ test('warns daily about an expiring certificate, and logs an error once it has e
   expect(log.messages('error')).toEqual(["this node's TLS certificate has expired and peers will reject it; renew it"]);
 });
 
+test('reports the CA in its chain that expires first, although another one lasts longer', async () => {
+  const long = await certificates.issue('between', 'long', { days: 100 });
+  const tlsCertFile = written('chain.pem', certificates.read('long.pem'), certificates.read('between.pem'));
+  const { tls, look } = await start({ ...long, tlsCertFile, tlsCaFile: first.tlsCaFile });
+  expect(tls.outlook(clock.nowMs())).toEqual({});
+  await look(8 * DAY_MS);
+  expect(tls.outlook(clock.nowMs())).toEqual({ expiring: [{ what: 'ca', seconds: expect.any(Number) }] });
+  expect(log.messages('warn')).toEqual(["this node's CA certificate expires soon; renew it"]);
+  expect(tls.outlook(clock.nowMs() + 2 * DAY_MS).unstartable).toContain('its CA certificate has expired');
+});
+
+test('objects to a restart while a reloaded certificate is for another address', async () => {
+  const wrong = await certificates.issue('ca', 'wrong', { names: ['other.test'] });
+  const { tls, look } = await start();
+  links.set(first.tlsCertFile, wrong.tlsCertFile).set(first.tlsKeyFile, wrong.tlsKeyFile);
+  await look();
+  expect(tls.outlook(clock.nowMs()).unstartable).toContain('does not cover 127.0.0.1');
+  links.clear();
+  await look();
+  expect(tls.outlook(clock.nowMs())).toEqual({});
+});
+
 test('reports a certificate that is not valid yet, until it is replaced', async () => {
   const tls = await NodeTls.open(first, files, clock.nowMs());
   const early = new VirtualClock(Date.parse('2001-01-01'));

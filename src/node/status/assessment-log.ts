@@ -1,0 +1,113 @@
+import type { Ports } from '../../gossip/ports/ports.js';
+import { Ticker } from '../../gossip/ports/timers.js';
+import { type UnreadyReason, whyNotReady } from '../../gossip/state/node-state.js';
+import { type Assessment, isMissing, relevantNodes } from '../../operations/assessment.js';
+import type { Core } from '../core.js';
+import { viewOf } from './cluster-view.js';
+import { problemsOf } from './readiness.js';
+import { withoutQueueName } from './usage.js';
+
+const LOOK_MS = 2000;
+/** How long a new node may be unready without a warning. Copying the data may take longer. */
+const START_MS = 60_000;
+/** The rate limit: `BURST` lines at once, and then one per `LINE_MS`. */
+const BURST = 5;
+const LINE_MS = 30_000;
+
+const SEVERITY: Readonly<Record<Assessment['state'], number>> = {
+  healthy: 0,
+  degraded: 1,
+  'not ready': 2,
+  stalled: 2,
+  'no quorum': 2,
+  removed: 3,
+};
+
+const OWN_PROBLEMS = ['stalled', 'full', 'unwritable', 'lagging', 'blocked'] as const;
+
+export interface Observation {
+  readonly assessment: Assessment;
+  /** A stable name for each problem. The assessment's text can't be compared, because it contains countdowns. */
+  readonly causes: readonly string[];
+  readonly unready: readonly UnreadyReason[];
+}
+
+/** Assesses the cluster without asking another node. Each node logs its own problems, such as full storage. */
+export function observe(core: Core): Observation {
+  const { contents, ...problems } = problemsOf(core);
+  const own = { ...problems, ...(contents && { contents: withoutQueueName(contents) }) };
+  const { assessment, facts } = viewOf(core, own, { answerOf: () => undefined });
+  const unready = whyNotReady(core.state.now);
+  if (assessment.state === 'healthy') return { assessment, causes: [], unready };
+  // These states hide the other nodes, so a change there would repeat the same line.
+  const isAboutSelf = assessment.state !== 'degraded' && assessment.state !== 'no quorum';
+  if (isAboutSelf) return { assessment, causes: unready, unready };
+  const absent = relevantNodes(facts, core.gossip.replication)
+    .filter((node) => isMissing(node) || node.state === 'suspect')
+    .map(({ id, state }) => `${id} ${state}`);
+  return { assessment, causes: [...absent, ...OWN_PROBLEMS.filter((name) => own[name])], unready };
+}
+
+/**
+ * Logs each change of the assessment, as a warning if it got worse.
+ *
+ * Every look compares the present with the last line, so a change that the rate limit holds back is logged later. A
+ * change must last for two looks, because the voters need a moment to adjust whenever a node joins or leaves.
+ */
+export class AssessmentLog {
+  readonly #ports: Pick<Ports, 'clock' | 'log'>;
+  readonly #ticker: Ticker;
+  /** When the node started, or was last seen copying its first data. */
+  #progressMs: number;
+  #logged: { readonly state: Assessment['state']; readonly causes: readonly string[] } = {
+    state: 'healthy',
+    causes: [],
+  };
+  #isStarting = true;
+  #wasDifferent = false;
+  #linesLeft = BURST;
+
+  constructor(ports: Pick<Ports, 'clock' | 'log'>, read: () => Observation) {
+    this.#ports = ports;
+    this.#progressMs = ports.clock.monotonicMs();
+    this.#ticker = new Ticker(ports.clock, LOOK_MS, () => this.#look(read()));
+  }
+
+  start(): void {
+    this.#ticker.start();
+  }
+
+  stop(): void {
+    this.#ticker.stop();
+  }
+
+  #look(now: Observation): void {
+    this.#linesLeft = Math.min(BURST, this.#linesLeft + LOOK_MS / LINE_MS);
+    this.#isStarting &&= this.#isNormalStart(now);
+    if (this.#isStarting || now.unready.includes('draining') || now.unready.includes('moved')) return;
+    const { state, causes } = this.#logged;
+    const isDifferent = now.assessment.state !== state || now.causes.join('\n') !== causes.join('\n');
+    const isDue = isDifferent && this.#wasDifferent && this.#linesLeft >= 1;
+    this.#wasDifferent = isDifferent && !isDue;
+    if (isDue) this.#write(now);
+  }
+
+  #isNormalStart({ assessment, unready }: Observation): boolean {
+    if (unready.length === 0) return false;
+    const isCopying = assessment.state === 'not ready' && unready.join() === 'catching-up';
+    if (isCopying) this.#progressMs = this.#ports.clock.monotonicMs();
+    return this.#ports.clock.monotonicMs() - this.#progressMs < START_MS;
+  }
+
+  #write({ assessment: { state, detail, advice }, causes }: Observation): void {
+    const before = this.#logged;
+    const isWorse =
+      state === before.state
+        ? causes.some((cause) => !before.causes.includes(cause))
+        : SEVERITY[state] >= SEVERITY[before.state];
+    this.#logged = { state, causes };
+    this.#linesLeft--;
+    const fields = { state, previous: before.state, ...(advice !== undefined && { advice }) };
+    this.#ports.log[isWorse ? 'warn' : 'info'](`status changed to ${state}: ${detail}`, fields);
+  }
+}
