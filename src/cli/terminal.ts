@@ -38,7 +38,7 @@ export function styled(style: Style, text: string): string {
 const STATES: readonly (readonly [Style, readonly string[]])[] = [
   ['green', ['alive', 'healthy', 'done', 'yes', 'joined', 'returned', 'cleared', 'healing-done']],
   ['yellow', ['suspect', 'silent', 'degraded', 'starting', 'running', 'recovery-started', 'healing-started']],
-  ['yellow', ['full', 'stalling', 'disk failing', 'not replicating']],
+  ['yellow', ['full', 'stalling', 'disk failing', 'not replicating', 'no report']],
   ['red', ['dead', 'missing', 'no quorum', 'stalled', 'not ready', 'failed', 'no', 'evicted', 'healing-failed']],
 ];
 

@@ -13,6 +13,7 @@ import type { RejectedFile } from './rejected-files.js';
 
 export const ASSESSMENT_STATES = ['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed'] as const;
 
+const STALLING = 'stalling repeatedly';
 const UNABLE = 'on the voter list, but unable to vote';
 
 /** How well the cluster works, as seen from one node. `status`, `next` and the status page all show it. */
@@ -366,9 +367,14 @@ function assessAttachment({ parent, isCutOff, members = [] }: ParentFacts): Asse
   return { state: 'degraded', detail };
 }
 
-/** Returns what keeps a transient's calls from being decided, if anything. Only a member can act on it. */
+/** Returns what delays or blocks a transient's calls, if anything. Only a member can act on it. */
 function assessVoting(parent: string, members: readonly NodeFacts[]): Assessment | undefined {
-  const problems = [...clause(members.filter(isUnable), UNABLE), ...blockedClause(members)];
+  const stalling = reporting(members, 'lagging').filter(({ id }) => id === parent);
+  const problems = [
+    ...clause(stalling, STALLING),
+    ...clause(members.filter(isUnable), UNABLE),
+    ...blockedClause(members),
+  ];
   if (problems.length === 0) return undefined;
   const blocked = mostBlocked(members)?.answer?.blocked;
   const advice = `the status of a member, such as ${parent}, says what to do`;
@@ -388,7 +394,7 @@ function problemsOf(nodes: readonly NodeFacts[]): readonly string[] {
       'stopped, but still on the voter list',
     ),
     ...clause(inState('suspect'), 'not answering'),
-    ...clause(reporting(nodes, 'lagging'), 'stalling repeatedly'),
+    ...clause(reporting(nodes, 'lagging'), STALLING),
     ...clause(waiting, 'not ready', waiting[0]?.answer?.waiting),
     ...clause(
       nodes.filter((node) => isUnable(node) && !waiting.includes(node)),

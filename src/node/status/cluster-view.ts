@@ -44,8 +44,13 @@ export function askOthers({ gossip, tree }: Core, survey: Survey): void {
   );
 }
 
+interface Reports extends Pick<Survey, 'answerOf'> {
+  /** Whether the node was asked for its status, and hasn't answered. */
+  isOverdue?(id: string): boolean;
+}
+
 /** @param answer this node's own problems */
-export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Survey, 'answerOf'>): ClusterView {
+export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Reports): ClusterView {
   const { self, gossip, tree } = core;
   const own = { ...ownFacts(self, gossip), answer };
   if (tree.role === 'transient') {
@@ -70,6 +75,8 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
   const members = [...gossip.members.all(), ...lostMembers(gossip, self, answers)].sort(byId);
   const others = members.map((member): NodeFacts => {
     const { id, enclave, state } = member;
+    // A node may stall so badly that it can't report it in time. Its gossip says so too.
+    const isStalling = member.extension?.stalls && survey.isOverdue?.(id);
     return {
       id,
       isSelf: false,
@@ -77,7 +84,7 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
       zone: member.extension?.zone,
       state,
       ...quorumFactsOf(member),
-      answer: survey.answerOf(id),
+      answer: isStalling ? { ...survey.answerOf(id), lagging: true } : survey.answerOf(id),
     };
   });
   const facts = withVoters([{ ...own, answer: { ...answer, voters: gossip.voters.report } }, ...others], gossip);
@@ -97,7 +104,10 @@ function noticesOf(nodes: readonly NodeFacts[]): Pick<ClusterView, 'loss' | 'rej
 
 /** The view for a client, which names nothing outside its token's scope. */
 export function viewFor(scope: Scope, core: Core, survey: Survey): ClusterView {
-  return viewOf(core, reportFor(scope, problemsOf(core)), { answerOf: (id) => reportFor(scope, survey.answerOf(id)) });
+  return viewOf(core, reportFor(scope, problemsOf(core)), {
+    answerOf: (id) => reportFor(scope, survey.answerOf(id)),
+    isOverdue: (id) => survey.isSilent(id) || survey.answerOf(id) === undefined,
+  });
 }
 
 /** Every release announces `canMigrate` if it has a data directory. */
