@@ -1,5 +1,6 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { viewOf } from '../../src/node/status/cluster-view.js';
+import { assess } from '../../src/operations/assessment.js';
 import { nextNode } from '../../src/operations/rollout.js';
 import type { SimNode } from './world/node.js';
 import { startMany, World } from './world/world.js';
@@ -51,4 +52,22 @@ test('the small side of a partition neither advises nor allows removing the othe
     await world.run(SETTLED_MS);
     expect(await answer).toMatchObject({ kind: 'below-quorum' });
   }
+});
+
+test('the status names a node that has announced a stall, if its own report is overdue', async () => {
+  const world = new World(3);
+  const [asked, slow] = (await startMany(world, 3)) as [SimNode, SimNode, SimNode];
+  vi.spyOn(slow.core.gossip.lag, 'isStalling', 'get').mockReturnValue(true);
+  await world.run(SETTLED_MS);
+  const detail = (isOverdue: boolean) =>
+    viewOf(asked.core, {}, { answerOf: () => undefined, isOverdue: () => isOverdue }).assessment.detail;
+  expect([true, false].map(detail)).toEqual(['n2 is stalling repeatedly; writes still work', 'all 3 nodes are up']);
+});
+
+test('an attached node is degraded while its own parent stalls', () => {
+  const node = { enclave: 'default', state: 'alive' } as const;
+  const members = [{ ...node, id: 'slow', isSelf: false, answer: { lagging: true } }];
+  const stateUnder = (parent: string) =>
+    assess([{ ...node, id: 'child', isSelf: true }], 3, { parent, isCutOff: false, members }).state;
+  expect(['slow', 'other'].map(stateUnder)).toEqual(['degraded', 'healthy']);
 });
