@@ -9,7 +9,7 @@ const MAX_NOTICE_MS: number = 7 * 24 * 60 * 60 * 1000;
 /** Owners are told to publish when a quarter of the lifetime is left. A fifth leaves time for DNS caches. */
 const NOTICE_SHARE = 0.2;
 
-const NO_COPY = 'it can neither fetch nor cache the root list; fix the source or --cache-dir';
+const NO_COPY = 'it can neither fetch nor cache the root list; repair the source, or make its cache directory writable';
 
 /**
  * Notices when the root list should have been renewed.
@@ -69,6 +69,8 @@ export class ListRenewal {
     if (clock.nowMs() < list.renewByMs) {
       // The clock may have been set back.
       list.isOverdue = false;
+      // Otherwise the refresher's backoff would block `next` for up to 10 minutes after a repair.
+      if (this.outlook.unstartable !== undefined) await this.#omega.refresh();
       return;
     }
     await this.#omega.refresh();

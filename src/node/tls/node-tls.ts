@@ -118,6 +118,8 @@ export class NodeTls {
   }
 
   async #look(ports: TlsPorts, address: string | undefined): Promise<void> {
+    // The node may have moved to the address that its new certificate is for.
+    if (address !== this.#lostAddress) this.#lostAddress = undefined;
     try {
       const { cert, key, ca } = await readPems(this.#config, this.#files);
       const { cert: formerCert, key: formerKey, ca: formerCa } = this.#credentials.files;

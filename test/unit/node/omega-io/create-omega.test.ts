@@ -62,6 +62,26 @@ describe('create omega', () => {
       return renewal;
     }
 
+    it.each(['source', 'cache'])('allows a restart within a minute after the %s is repaired', async (repaired) => {
+      files.broken.set('/cache', 'EROFS');
+      const working = txt;
+      const config = { ...defaultConfig(), omegaPublicKeys: [KEY], omegaDomain: 'net.test', cacheDir: '/cache' };
+      const made = omega(config);
+      if (made === undefined) throw new Error('no omega');
+      const renewal = new ListRenewal({ clock, log, metrics: new ReadableMetrics() }, config, made);
+      renewal.start();
+      void made.start();
+      await clock.run(MINUTE_MS);
+      txt = () => ({ kind: 'found', records: [] });
+      void made.refresh();
+      await clock.run(18 * MINUTE_MS);
+      expect(renewal.outlook.unstartable).toContain('neither fetch nor cache');
+      if (repaired === 'source') txt = working;
+      else files.broken.clear();
+      await clock.run(MINUTE_MS);
+      expect(renewal.outlook).toEqual({});
+    });
+
     it('never warns about short lists that are renewed with a quarter left', async () => {
       const renewal = await renewing();
       for (let minute = 1; minute < 200; minute++) {

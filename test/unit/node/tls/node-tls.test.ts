@@ -45,13 +45,14 @@ async function start(config: TlsFiles = first, address = '127.0.0.1') {
   const changes: Credentials[] = [];
   tls.onChange = (credentials) => void changes.push(credentials);
   const reloads = new Reloads(clock);
-  tls.start({ clock, log, metrics, reloads }, () => address);
+  const self = { address };
+  tls.start({ clock, log, metrics, reloads }, () => self.address);
   /** Advances to the next poll and waits for it to finish, which is when it sets a new timer. */
   const look = async (afterMs = LOOK_MS): Promise<void> => {
     clock.advance(afterMs);
     await expect.poll(() => clock.pendingTimers).toBe(1);
   };
-  return { tls, changes, look, metrics };
+  return { tls, changes, look, metrics, self };
 }
 
 test('loads new files once the certificate and key match', async () => {
@@ -111,6 +112,18 @@ test('objects to a restart while a reloaded certificate is for another address',
   await look();
   expect(tls.outlook(clock.nowMs()).unstartable).toContain('does not cover 127.0.0.1');
   links.clear();
+  await look();
+  expect(tls.outlook(clock.nowMs())).toEqual({});
+});
+
+test('allows a restart once the node has moved to the address of its new certificate', async () => {
+  const moved = await certificates.issue('ca', 'moved', { names: ['other.test'] });
+  const { tls, look, self } = await start();
+  links.set(first.tlsCertFile, moved.tlsCertFile).set(first.tlsKeyFile, moved.tlsKeyFile);
+  await look();
+  await look();
+  expect(tls.outlook(clock.nowMs())).toHaveProperty('unstartable');
+  self.address = 'other.test';
   await look();
   expect(tls.outlook(clock.nowMs())).toEqual({});
 });
