@@ -122,7 +122,12 @@ function topicOf({ assessment: { state, advice = '' }, role, nodes }: Overview):
   const isVolunteer = !nodes.some(({ self, root }) => self && root);
   const missesRoot = nodes.some((node) => node.root && (node.state === 'suspect' || node.state === 'dead'));
   if (isVolunteer && (missesRoot || advice.includes('needs no action'))) return 'roots';
-  return topicOfNodes(nodes);
+  // The article on missing nodes advises a removal, which would race with healing.
+  if (advice.includes('wait while healing')) return undefined;
+  if (advice.includes('nodes rm')) return 'down';
+  // Volunteers come and go, and may report anything.
+  const hasRoots = nodes.some(({ root }) => root);
+  return topicOfNodes(nodes.filter(({ self, root, voter }) => !hasRoots || self || root || voter));
 }
 
 function topicOfNodes(nodes: readonly OverviewNode[]): Topic | undefined {

@@ -303,6 +303,22 @@ test.each([
   expect(findingsOf(seen, clusterOf(seen), CALM)[0]?.advice).toBe(topic);
 });
 
+test.each<Partial<OverviewNode>>([{ state: 'dead' }, { problems: ['full'] }])(
+  'a volunteer with %j does not change the advice for a stalling root',
+  (volunteer) => {
+    const nodes = [node('a', { root: true, problems: ['stalling'] }), node('v', volunteer)];
+    const seen = overview(nodes, { assessment: { state: 'degraded', detail: '', advice: 'check a' } });
+    expect(findingsOf(seen, clusterOf(seen), CALM)[0]?.advice).toBe('slow');
+  },
+);
+
+test('advises no removal while healing is under way', () => {
+  const nodes = [node('a'), node('b'), node('c', { state: 'dead' })];
+  const facts = nodes.map((one) => ({ ...one, isSelf: one.self, healing: 'under way' as const }));
+  const seen = overview(nodes, { assessment: assess(facts, 3) });
+  expect(findingsOf(seen, clusterOf(seen), CALM)[0]?.advice).toBeUndefined();
+});
+
 test('rejected tasks count as rejected writes', () => {
   const rates = new Rates();
   const calls = { reads: 0, writes: 0, counters: 4, queues: 6, failed: 6, full: 6 };
