@@ -43,6 +43,7 @@ export function findingsOf(overview: Overview, cluster: DisplayedCluster, recent
   const all = [
     headline(overview),
     ...rejectedFiles(overview),
+    ...expiries(overview),
     // If the cluster is healthy, the missing nodes are volunteers.
     ...(isHealthy ? [] : deadFindings(cluster)),
     ...margin(overview),
@@ -59,6 +60,10 @@ export function findingsOf(overview: Overview, cluster: DisplayedCluster, recent
     ...lossFindings(overview),
     ...zoneFindings(overview),
   ];
+}
+
+function expiries({ expiring }: Overview): readonly HealthFinding[] {
+  return expiring ? [{ tone: 'warn', text: 'A renewal is due: ', time: `${expiring.detail}.` }] : [];
 }
 
 /** The detail is too long for a headline, and can contain the current time. */

@@ -244,7 +244,8 @@ export class Joiner {
     this.#learn(peers, there.length === 1 ? there[0] : undefined);
     // This node's writes must supersede earlier writes by other nodes, even if its wall clock is behind.
     if (atMs !== undefined) clock.follow({ ms: atMs, logical: 0 });
-    log.info('joined through a seed', { seed: formatSeed(seed), peers: peers.length });
+    const others = peers.filter(({ id }) => id !== this.#peers.self.id);
+    log.info('joined through a seed', { seed: formatSeed(seed), peers: others.length });
     return true;
   }
 

@@ -64,6 +64,7 @@ export class AssessmentLog {
     causes: [],
   };
   #isStarting = true;
+  #wasReady = false;
   #wasDifferent = false;
   #linesLeft = BURST;
 
@@ -83,6 +84,7 @@ export class AssessmentLog {
 
   #look(now: Observation): void {
     this.#linesLeft = Math.min(BURST, this.#linesLeft + LOOK_MS / LINE_MS);
+    this.#wasReady ||= now.unready.length === 0;
     this.#isStarting &&= this.#isNormalStart(now);
     if (this.#isStarting || now.unready.includes('draining') || now.unready.includes('moved')) return;
     const { state, causes } = this.#logged;
@@ -107,7 +109,8 @@ export class AssessmentLog {
         : SEVERITY[state] >= SEVERITY[before.state];
     this.#logged = { state, causes };
     this.#linesLeft--;
-    const fields = { state, previous: before.state, ...(advice !== undefined && { advice }) };
+    const previous = before.state === 'healthy' && !this.#wasReady ? 'starting' : before.state;
+    const fields = { state, previous, ...(advice !== undefined && { advice }) };
     this.#ports.log[isWorse ? 'warn' : 'info'](`status changed to ${state}: ${detail}`, fields);
   }
 }

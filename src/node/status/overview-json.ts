@@ -98,6 +98,7 @@ export const overview = z.object({
   assessment: assessment.describe('How well the cluster works.'),
   loss: loss.optional().describe('Present for an hour after most voters lost their memory.'),
   rejected: rejected.optional().describe('Present while a node cannot reload a file.'),
+  expiring: z.object(texts('detail')).optional().describe('Present if a certificate or root list needs renewal.'),
   /** See `EnclaveCount`. Starts with the node's own enclave. Empty on a transient, which doesn't track quorums. */
   enclaves: z.array(z.object({ name: z.string(), replicas: whole, live: whole, quorum: whole })),
   voters: voters.optional().describe("The voters of the node's enclave, if it knows them."),

@@ -52,7 +52,7 @@ export class ClusterOverview {
     const { config, self, core } = this.#parts;
     const { role, transient } = core.tree;
     askOthers(core, this.#survey);
-    const { members, candidates, facts, assessment, loss, rejected } = viewFor(scope, core, this.#survey);
+    const { members, candidates, facts, assessment, loss, rejected, expiring } = viewFor(scope, core, this.#survey);
     const others = [
       ...members.map((member) => this.#memberNode(member)),
       ...candidates.map((candidate) => this.#candidateNode(candidate)),
@@ -79,6 +79,7 @@ export class ClusterOverview {
       assessment,
       loss,
       rejected,
+      expiring: expiring && { detail: expiring.detail },
       enclaves: role === 'substrate' ? enclavesOf(facts, config.replication) : [],
       voters: votersOf(facts),
       zones: zoneReport(facts),

@@ -152,7 +152,7 @@ export class StorageUse {
     if (share < RELIEVED) this.#isNearlyFull = false;
     if (share < NEARLY_FULL || this.#isNearlyFull) return;
     this.#isNearlyFull = true;
-    this.#log.warn('storage is nearly full; writes will be rejected once the cap is reached', this.#facts());
+    this.#log.warn('storage is nearly full; writes will be rejected at 95 % of the cap', this.#facts());
   }
 
   remove(keyBytes: number, valueBytes: number): void {

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { Command } from 'commander';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { addCommands } from '../../../src/cli/all-commands.js';
@@ -14,7 +15,7 @@ const FAILING_OVER = [
   ...['get k', 'wait k', 'exists k', 'put k v', 'rm k', 'ls', 'claim k -- true', 'increment k', 'work q -- true'],
   ...['queue add q v', 'queue stats q', 'queue set-aside q', 'queue restore q t'],
   ...['queue get q t', 'queue wait q t', 'queue cancel q t', 'queue clear q', 'queue ls'],
-  ...['du', 'ls --long', 'rm --prefix p -y'],
+  ...['du', 'ls --long', 'rm --prefix p -y', 'export', 'import'],
   ...['status', 'peers', 'watch', 'omega show --url a,b', 'join-token', 'next'],
   ...[
     'nodes ls',
@@ -41,7 +42,8 @@ function namesWithUrl({ commands }: Command): string[] {
 function runWithFirstDead(line: string) {
   const reply = ({ origin }: { readonly origin: string }) =>
     origin === A ? failing('ECONNREFUSED')() : answer(403, 'rejected by b');
-  return run({ env, stdin: 'token', answer: reply }, ...line.split(' '));
+  const stdin = line === 'import' ? readFileSync('test/compat/export-v1.jsonl', 'utf8') : 'token';
+  return run({ env, stdin, answer: reply }, ...line.split(' '));
 }
 
 test('every command with --url is in one of the lists', () => {
