@@ -9,7 +9,7 @@ import { type ClientFlags, print } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, say } from '../io.js';
-import { withStatusLine } from './status-line.js';
+import { withProgressLine } from './progress-line.js';
 
 /** Roughly what a task counts towards the storage cap besides its data, in the store and in the queue's index. */
 const TASK_OVERHEAD_BYTES = 1024;
@@ -101,7 +101,7 @@ async function rankKeys(
     }
     if (row !== undefined) ranking.add(row);
   };
-  await withStatusLine(io, () => `counted ${counted(seen, 'key')}`, scan);
+  await withProgressLine(io.stderr, () => `counted ${counted(seen, 'key')}`, scan);
 }
 
 function emptyRow(key: string, prefix: string, separators: readonly string[]): Row {

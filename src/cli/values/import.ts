@@ -9,6 +9,7 @@ import { EXIT } from '../errors.js';
 import { type CliIo, say } from '../io.js';
 import { type NumberedValue, readExport } from './export-format.js';
 import { ProgressLine } from './progress-line.js';
+import { retryWhileFull } from './while-full.js';
 
 export interface ImportFlags extends ClientFlags {
   readonly file?: string;
@@ -17,9 +18,6 @@ export interface ImportFlags extends ClientFlags {
 /** A batch is written concurrently. It is small, because a conditional write must reach the voters within 1 s. */
 const BATCH_VALUES = 256;
 const BATCH_BYTES = 1024 * 1024;
-
-/** Voters keep about 1 KiB per conditional write for 15 s, so a fast import can fill them for that long. */
-const ROOM_WAIT_MS = 20_000;
 
 /** `import`: creates the exported values that haven't expired and whose keys don't exist. */
 export async function runImport(io: CliIo, { file, ...flags }: ImportFlags): Promise<number> {
@@ -54,7 +52,7 @@ class Importer {
   readonly #io: CliIo;
   readonly #client: Client;
   readonly #progress: ProgressLine;
-  #importedAtLastWait: number | undefined;
+  #wasFull = false;
 
   constructor(io: CliIo, client: Client) {
     this.#io = io;
@@ -96,20 +94,28 @@ class Importer {
   }
 
   async #createAll(values: readonly NumberedValue[]): Promise<void> {
-    const results = await Promise.all(
-      values.map((value) => this.#create(value).catch((error: unknown) => ({ value, error }))),
-    );
-    const failures = results.filter((result) => result !== undefined);
-    const failure = failures.find(({ error }) => !(error instanceof Full)) ?? failures[0];
-    if (failure === undefined) return;
-    if (!(failure.error instanceof Full) || this.#importedAtLastWait === this.counts.imported) {
-      await this.#say(`cannot import key ${quoted(failure.value.key)} from line ${failure.value.line}`);
-      throw failure.error;
+    let left = values;
+    let failed: NumberedValue | undefined;
+    const attempt = async (): Promise<void> => {
+      const results = await Promise.all(
+        left.map((value) => this.#create(value).catch((error: unknown) => ({ value, error }))),
+      );
+      const failures = results.filter((result) => result !== undefined);
+      const failure = failures.find(({ error }) => !(error instanceof Full)) ?? failures[0];
+      left = failures.map(({ value }) => value);
+      failed = failure?.value;
+      if (failure !== undefined) throw failure.error;
+    };
+    const onFull = (): void => {
+      if (!this.#wasFull) void this.#say(`the storage is full at line ${failed?.line}; waiting for room`);
+      this.#wasFull = true;
+    };
+    try {
+      await retryWhileFull(this.#io, { attempt, progress: () => this.counts.imported, onFull });
+    } catch (error) {
+      if (failed !== undefined) await this.#say(`cannot import key ${quoted(failed.key)} from line ${failed.line}`);
+      throw error;
     }
-    this.#importedAtLastWait = this.counts.imported;
-    await this.#say(`the storage is full at line ${failure.value.line}; waiting ${ROOM_WAIT_MS / 1000} s for room`);
-    await this.#io.pause(ROOM_WAIT_MS, new AbortController().signal);
-    await this.#createAll(failures.map(({ value }) => value));
   }
 
   async #create({ key, bytes, expiresAtMs }: NumberedValue): Promise<undefined> {

@@ -26,3 +26,15 @@ export class ProgressLine {
     this.#drawnMs = undefined;
   }
 }
+
+/** Keeps `text` up to date on a progress line while `work` runs. */
+export async function withProgressLine<T>(output: CliOutput, text: () => string, work: () => Promise<T>): Promise<T> {
+  const line = new ProgressLine(output);
+  const timer = setInterval(() => line.show(text()), 2 * REDRAW_MS);
+  try {
+    return await work();
+  } finally {
+    clearInterval(timer);
+    line.clear();
+  }
+}

@@ -1,5 +1,4 @@
 import type { Client } from '../../client/client.js';
-import { Full } from '../../client/errors.js';
 import type { Entry, KeyInfo } from '../../client/types.js';
 import { RepramError } from '../../gossip/basics/error.js';
 import { claimIn } from '../../node/claim-text.js';
@@ -9,17 +8,14 @@ import { isConfirmed } from '../cluster/operator-options.js';
 import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
-import { withStatusLine } from './status-line.js';
+import { withProgressLine } from './progress-line.js';
+import { retryWhileFull } from './while-full.js';
 
 /** Deletes that run at once. Each takes a vote, so many more would slow the cluster's other clients. */
 const BATCH = 64;
 
 /** A larger value isn't read to see whether it is a lock, because it would need its own request. */
 const MAX_LOCK_BYTES = 32 * 1024;
-
-/** A delete's vote takes memory for about 15 s, so a full node rejects more deletes until it has dropped those votes. */
-const FULL_PAUSE_MS = 2000;
-const MAX_FULL_PAUSES = 30;
 
 export interface RmPrefixFlags extends ClientFlags {
   readonly yes?: true;
@@ -38,8 +34,8 @@ export async function runRmPrefix(io: CliIo, prefix: string, flags: RmPrefixFlag
   const { signal } = endOnSignal(io);
   const progress = (): string => `deleted ${counted(sweep.deleted, 'value')}`;
   try {
-    await withStatusLine(
-      io,
+    await withProgressLine(
+      io.stderr,
       () => progress() + (sweep.wasFull ? ' (with pauses, because the storage is full)' : ''),
       () => sweep.run(prefix, signal),
     );
@@ -62,7 +58,7 @@ export async function runRmPrefix(io: CliIo, prefix: string, flags: RmPrefixFlag
 async function question(io: CliIo, client: Client, prefix: string): Promise<string> {
   let count = 0;
   const found = (): string => `Found ${counted(count, 'key')}`;
-  await withStatusLine(io, found, async () => {
+  await withProgressLine(io.stderr, found, async () => {
     for await (const _ of client.keys(prefix)) count++;
   });
   return `${found()} under ${quoted(prefix)} at ${client.url}. Delete on all nodes?`;
@@ -94,20 +90,15 @@ class Sweep {
     await this.#deletePatiently(batch, signal);
   }
 
-  /** Repeats the batch while the nodes are full. Gives up after a minute without progress. */
-  async #deletePatiently(batch: readonly KeyInfo[], signal: AbortSignal): Promise<void> {
-    for (let pauses = 0; ; pauses++) {
-      const before = this.deleted;
-      try {
-        return await this.#delete(batch);
-      } catch (error) {
-        if (this.deleted > before) pauses = 0;
-        if (!(error instanceof Full) || pauses === MAX_FULL_PAUSES) throw error;
-      }
+  #deletePatiently(batch: readonly KeyInfo[], signal: AbortSignal): Promise<void> {
+    const onFull = (): void => {
       this.wasFull = true;
-      await this.#io.pause(FULL_PAUSE_MS, signal);
-      signal.throwIfAborted();
-    }
+    };
+    return retryWhileFull(
+      this.#io,
+      { attempt: () => this.#delete(batch), progress: () => this.deleted, onFull },
+      signal,
+    );
   }
 
   async #delete(batch: readonly KeyInfo[]): Promise<void> {

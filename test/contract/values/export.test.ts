@@ -82,7 +82,11 @@ test('waits for room only as long as that helps', async () => {
   const { world } = await start({ maxStorageBytes: 1024 * 1024 });
   const line = valueLine({ key: 'large', bytes: new Uint8Array(1024 * 1024), expiresAtMs: Date.now() + 600_000 });
   const full = await run({ ...world, stdin: headerLine(0) + line + endLine(1) }, 'import');
-  expect(full).toMatchObject({ code: 1, pauses: [20_000], stderr: expect.stringContaining('"large" from line 2') });
+  expect(full).toMatchObject({
+    code: 1,
+    pauses: Array(30).fill(2000),
+    stderr: expect.stringContaining('"large" from line 2'),
+  });
 
   const fullAtFirst = (call: HttpCall) =>
     call.method === 'PUT' && waiting.pauses.length === 0 ? answer(507) : world.answer(call);
