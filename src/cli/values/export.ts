@@ -6,8 +6,9 @@ import type { Repram } from '../../client/types.js';
 import { RepramError } from '../../gossip/basics/error.js';
 import { syncDirectory } from '../../node/runtime/file-writes.js';
 import { platformCode } from '../../node/runtime/platform-code.js';
-import { counted, quoted, reasonOf } from '../../node/text.js';
+import { counted, printable, quoted, reasonOf } from '../../node/text.js';
 import { unwritable } from '../../omega/ports.js';
+import { clientsOf } from '../api-clients.js';
 import type { ClientFlags } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
@@ -37,7 +38,11 @@ export async function runExport(io: CliIo, prefix: string, flags: ExportFlags): 
   const { signal } = endOnSignal(io);
   const progress = new ProgressLine(io.stderr);
   let count = 0;
-  const texts = exportTexts(client, prefix, signal, (written) => {
+  // One entry for each URL that served a batch. We ask right away, because a node may have caught up by the end.
+  const warnings = new Map<string, string | undefined>();
+  const texts = exportTexts(client, prefix, signal, async (written) => {
+    const { url } = client;
+    if (!warnings.has(url)) warnings.set(url, await gapWarning(io, { ...flags, url }));
     count = written;
     if (file !== undefined || !io.stdout.isTty) progress.show(`exported ${counted(count, 'value')}`);
   });
@@ -57,14 +62,29 @@ export async function runExport(io: CliIo, prefix: string, flags: ExportFlags): 
   await say(io, "an export doesn't delete itself; delete it after the import");
   await say(io, 'locks must be released first, or they stay taken until they expire');
   await say(io, await tasksLeft(client, signal));
+  for (const warning of [...warnings.values()].filter((text) => text !== undefined)) await say(io, warning);
   return EXIT.ok;
+}
+
+/** A node lists its own copy, even if it is cut off or catching up. Returns nothing if a proxy hides the status. */
+async function gapWarning(io: CliIo, flags: ClientFlags): Promise<string | undefined> {
+  const [node] = clientsOf(io, flags);
+  const status = await node.status({ verbose: true }).catch(() => undefined);
+  if (status === undefined) return undefined;
+  const { waiting, stalled, alone, quorum, parent, attachment, parent_cut_off: isParentCutOff } = status;
+  const isCutOff = (quorum && quorum.live < quorum.needed) || isParentCutOff || (attachment && !parent);
+  const reason = waiting ?? stalled ?? alone?.detail ?? (isCutOff ? 'it cannot reach a majority' : undefined);
+  return (
+    reason &&
+    `warning: ${node.url} may lack values (${printable(reason)}); check "repram-node status" before you stop the nodes`
+  );
 }
 
 async function* exportTexts(
   client: Repram,
   prefix: string,
   signal: AbortSignal,
-  onWritten: (count: number) => void,
+  onWritten: (count: number) => Promise<void>,
 ): AsyncGenerator<string> {
   let batch = await readBatch(client, prefix, undefined, signal);
   yield headerLine(Date.now());
@@ -73,7 +93,7 @@ async function* exportTexts(
     const { lines, next, bytes } = batch;
     yield* bytes < MAX_JOINED_BYTES ? [lines.join('')] : lines;
     count += lines.length;
-    onWritten(count);
+    await onWritten(count);
     if (next === undefined) break;
     batch = await readBatch(client, prefix, next, signal);
   }

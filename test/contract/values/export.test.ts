@@ -124,3 +124,20 @@ test('an export succeeds if it may not count the tasks', async () => {
 test.each(['export', 'import'])('%s needs a file or a pipe on a terminal', async (command) => {
   expect(await run({ tty: true }, command)).toMatchObject({ code: 2, stderr: expect.stringContaining('--file FILE') });
 });
+
+test.each([
+  { waiting: 'catching up' },
+  { quorum: { needed: 2, live: 1 } },
+  { parent_cut_off: true },
+  { attachment: 'searching' },
+])('an export warns only if its node may lack values: %j', async (fields) => {
+  const { world } = await start();
+  expect((await run(world, 'export')).stderr).not.toContain('warning');
+  const status = JSON.parse((await run(world, 'status', '--json')).stdout);
+  const troubled = (call: HttpCall) =>
+    call.path.startsWith('/v1/status') ? jsonAnswer({ ...status, ...fields }) : world.answer(call);
+  expect(await run({ ...world, answer: troubled }, 'export')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('may lack values'),
+  });
+});
