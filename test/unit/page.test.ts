@@ -72,6 +72,11 @@ describe("the page's findings", () => {
     ]);
   });
 
+  test('warn about an expiry in a healthy cluster', () => {
+    const expiring = { detail: 'the CA of a expires in 3 days' };
+    expect(said(overview([node('a')], { expiring }))).toContain('A renewal is due: the CA of a expires in 3 days.');
+  });
+
   test('describe a healthy cluster', () => {
     expect(said(overview([node('a'), node('b', { children: ['laptop'] }), node('c')]))).toEqual([
       'Healthy: all 3 nodes are up.',
