@@ -126,14 +126,20 @@ export class Replicator {
     keep: (reached: boolean) => PutMessage,
     done: OnReplicated,
   ): boolean {
-    const { peers, quorums, spreader } = this.#parts;
+    const { clock, peers, quorums, spreader } = this.#parts;
     const roots = this.#countingPeers;
     if (peers.voters.isMixed || !peers.voters.hasVoters || roots.length < quorums.copiesFor(replication)) return false;
-    this.#check(message, roots, replication, (outcome, acks) => {
-      if (outcome !== 'full')
-        spreader.announce(keep(outcome === 'quorum'), (id) => !roots.some((root) => root.id === id));
-      done(outcome, acks);
-    });
+    const ids = roots.map(({ id }) => id);
+    const onSettled = (reached: boolean): void => {
+      this.#pending.delete(deadline);
+      if (check.isRefused) return done('full', waiter);
+      spreader.announce(keep(reached), (id) => !ids.includes(id));
+      done(reached ? 'quorum' : 'pending', waiter);
+    };
+    const waiter: PendingWrite = new PendingWrite(this.#parts, ids, onSettled, { isHeld: false, replication });
+    const check = new RoomCheck(clock, spreader, message, waiter, ids);
+    const deadline = this.#pending.add({ waiter, write: check.write });
+    spreader.sendNow(check.write, roots);
     return true;
   }
 
@@ -151,19 +157,6 @@ export class Replicator {
   get #countingPeers(): readonly Member[] {
     const { members, voters } = this.#parts.peers;
     return members.votingPeers().filter((member) => voters.countsCopyOf(member) && supports(member, 'lists'));
-  }
-
-  #check(message: PutMessage, members: readonly Member[], replication: number, done: OnReplicated): void {
-    const { clock, spreader } = this.#parts;
-    const ids = members.map(({ id }) => id);
-    const onSettled = (reached: boolean): void => {
-      this.#pending.delete(deadline);
-      done(check.isRefused ? 'full' : reached ? 'quorum' : 'pending', waiter);
-    };
-    const waiter: PendingWrite = new PendingWrite(this.#parts, ids, onSettled, { isHeld: false, replication });
-    const check = new RoomCheck(clock, spreader, message, waiter, ids);
-    const deadline = this.#pending.add({ waiter, write: check.write });
-    spreader.sendNow(check.write, members);
   }
 
   #memberChanged(event: MemberEvent): void {
