@@ -98,7 +98,7 @@ export class Spreader implements BatchListener {
     this.#start(writes, 0, this.#quorums.replication - 1 - wanted);
     // The relays may be volunteers, so the roots don't depend on them.
     const areRoots = members.roots.run(this.#peers.self.enclave);
-    this.#askVotersFirst(write, areRoots ? Math.max(wanted, route.voters) : wanted, route);
+    this.#askVotersFirst(write, areRoots ? Math.max(wanted, route.voters.length) : wanted, route);
   }
 
   /** Sends a write at once to these members, and to no others. */
@@ -115,8 +115,8 @@ export class Spreader implements BatchListener {
   askVoters(write: OutgoingWrite): void {
     const { list } = this.#peers.voters;
     if (list === undefined || this.#peers.voters.isMixed) return;
-    const { members, voters } = this.#routeFor(list);
-    this.#ask(write, voters, members.slice(0, voters));
+    const { voters } = this.#routeFor(list);
+    this.#ask(write, voters.length, voters);
   }
 
   /**
@@ -209,7 +209,7 @@ export class Spreader implements BatchListener {
       untilMs: nowMs + ROUTE_MS,
       nearest,
       members: [...voters, ...nearest.filter((member) => !isVoter(member))],
-      voters: voters.length,
+      voters,
       votes: majorityOf(list.voters.length) - Number(isIn(list.voters, self)),
     };
     return this.#route;
@@ -260,7 +260,7 @@ export class Spreader implements BatchListener {
 
   /** Other members can't stand in for a voter, so they come last. */
   #askVotersFirst(write: OutgoingWrite, count: number, { members, voters }: Route): void {
-    const missing = this.#ask(write, count, members.slice(0, voters));
+    const missing = this.#ask(write, count, voters);
     if (missing > 0) this.#ask(write, missing, members);
   }
 
@@ -351,8 +351,7 @@ interface Route {
   readonly nearest: readonly Member[];
   /** The same, with the voters in front. */
   readonly members: readonly Member[];
-  /** How many of `members` are voters. */
-  readonly voters: number;
+  readonly voters: readonly Member[];
   /** Number of voters that must acknowledge, apart from this node. */
   readonly votes: number;
 }
