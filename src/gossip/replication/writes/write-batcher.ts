@@ -24,8 +24,8 @@ const SOON_MS = 2;
  */
 const LATER_MS = 150;
 /**
- * After an idle period, this many messages are sent without delay, so that a client that writes a few values can read
- * them on any node immediately.
+ * This many messages may skip their queue's pause, so that a client that writes a few values can read them on any node
+ * immediately. The allowance refills whenever no queue is pausing.
  */
 const PROMPT_MESSAGES = 32;
 /** How long to wait for a member's ACK before resending a message. */
