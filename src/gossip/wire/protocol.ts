@@ -2,8 +2,8 @@ import type { FieldReader, JsonObject } from './fields.js';
 import type { NodeExtension } from './message.js';
 
 /**
- * The protocol version of 0.7.0. Until 0.7.0 is released, new features join this version, and its messages may change
- * freely. Raise it at most once per release, when peers must know about a feature before they use it.
+ * The protocol version of 0.7.0. Raise it at most once per release, when peers must know about a feature before they
+ * use it.
  */
 export const PROTOCOL = 16;
 
@@ -63,6 +63,8 @@ const SINCE = {
   writeOutcomes: 16,
   /** Helps to lower the list's TTL limit to less than twice the longest hold. */
   fineLimits: 16,
+  /** Skips slow voters when it picks the coordinator. */
+  slowVoters: 16,
 } as const;
 
 export type Feature = keyof typeof SINCE;

@@ -93,7 +93,9 @@ export class Coordinator {
         candidates.push({ instance, member });
     }
     const isSlow = ({ member }: Candidate): boolean => latency.isSlow(member ?? 'self');
-    return candidates.some(isSlow) ? candidates.sort((a, b) => Number(isSlow(a)) - Number(isSlow(b))) : candidates;
+    // An earlier release would still send its calls to the slow voter, which would then lose every race.
+    if (!candidates.some(isSlow) || !voterTable.allReplicasSupport('slowVoters')) return candidates;
+    return candidates.sort((a, b) => Number(isSlow(a)) - Number(isSlow(b)));
   }
 
   /** Never rejects. */

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { FEATURES, type Feature } from '../../../src/gossip/wire/protocol.js';
 import type { Case, EnclaveCase } from './case.js';
 import { Cluster } from './cluster.js';
-import { jobBatches, jobs, outcomes } from './jobs.js';
+import { jobBatches, jobs, outcomes, slowVoters } from './jobs.js';
 import { addressChecks, digests, membership } from './membership.js';
 import { shortfalls } from './shortfalls.js';
 import { deadlines, lines, linkBatches, outcomesOfChildren, writeOutcomes } from './transients.js';
@@ -42,6 +42,7 @@ const TABLE: Record<Feature, { readonly since: number; readonly cases: readonly 
   linkBatches: { since: 15, cases: linkBatches },
   writeOutcomes: { since: 16, cases: writeOutcomes },
   fineLimits: { since: 16, cases: fineLimits },
+  slowVoters: { since: 16, cases: slowVoters },
 };
 
 test('every feature has a case', () => {

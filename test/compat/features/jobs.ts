@@ -1,4 +1,4 @@
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
 import { PLACE_PREFIX } from '../../../src/gossip/basics/reserved-keys.js';
 import { adding, newId, queue, taking } from '../../sim/world/job-cluster.js';
 import type { Case } from './case.js';
@@ -131,5 +131,22 @@ export const jobBatches: Case[] = [
     },
     unused: { kind: 'leased', hasWaited: true },
     used: { kind: 'leased', hasWaited: false },
+  },
+];
+
+export const slowVoters: Case[] = [
+  {
+    name: 'takes the coordination away from a slow first voter',
+    async observe(version) {
+      const cluster = await Cluster.of('n1', version);
+      await cluster.join('n2 peer', version);
+      vi.spyOn(cluster.nodes.n1.core.gossip.lag, 'isStalling', 'get').mockReturnValue(true);
+      await cluster.run(10);
+      cluster.forgetTraffic();
+      await cluster.call('n2', adding('task'));
+      return { asksSlowVoter: cluster.requests('n2', 'n1', 'job').some(({ ticket }) => ticket !== undefined) };
+    },
+    unused: { asksSlowVoter: true },
+    used: { asksSlowVoter: false },
   },
 ];
