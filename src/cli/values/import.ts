@@ -2,6 +2,7 @@ import { createReadStream } from 'node:fs';
 import type { Client } from '../../client/client.js';
 import { Full } from '../../client/errors.js';
 import { RepramError } from '../../gossip/basics/error.js';
+import { platformCode } from '../../node/runtime/platform-code.js';
 import { counted, quoted } from '../../node/text.js';
 import type { ClientFlags } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
@@ -25,9 +26,18 @@ export async function runImport(io: CliIo, { file, ...flags }: ImportFlags): Pro
     throw new RepramError('BAD_USAGE', 'missing input: use --file FILE, or pipe an export into this command');
   const importer = new Importer(io, await clusterClient(io, flags, { secret: false, isLasting: true }));
   const isPiped = file === undefined || file === '-';
-  await importer.run(isPiped ? readExport(io.stdin, 'stdin') : readExport(createReadStream(file), quoted(file)));
+  await importer.run(isPiped ? readExport(io.stdin, 'stdin') : readExport(chunksOf(file), quoted(file)));
   await io.stdout.write(`${flags.json ? JSON.stringify(importer.counts) : importer.summary}\n`);
   return EXIT.ok;
+}
+
+async function* chunksOf(file: string): AsyncGenerator<Uint8Array> {
+  try {
+    yield* createReadStream(file);
+  } catch (error) {
+    const advice = 'expected a readable file from "repram-node export"';
+    throw new RepramError('BAD_USAGE', `cannot read ${quoted(file)} (${platformCode(error)}): ${advice}`);
+  }
 }
 
 /** Yields the values before a damaged line too, and throws afterwards. */

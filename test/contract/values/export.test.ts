@@ -141,3 +141,13 @@ test.each([
     stderr: expect.stringContaining('may lack values'),
   });
 });
+
+test.each([
+  ['test/missing.jsonl', 'ENOENT'],
+  ['test', 'EISDIR'],
+])('names the file %s if it cannot be read', async (file, code) => {
+  expect(await run({}, 'import', '--file', file)).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining(`cannot read "${file}" (${code}): expected a readable file`),
+  });
+});
