@@ -2,6 +2,7 @@ import { expect, test, vi } from 'vitest';
 import { viewOf } from '../../src/node/status/cluster-view.js';
 import { assess } from '../../src/operations/assessment.js';
 import { nextNode } from '../../src/operations/rollout.js';
+import { cluster } from './world/job-cluster.js';
 import type { SimNode } from './world/node.js';
 import { startMany, World } from './world/world.js';
 
@@ -70,4 +71,17 @@ test('an attached node is degraded while its own parent stalls', () => {
   const stateUnder = (parent: string) =>
     assess([{ ...node, id: 'child', isSelf: true }], 3, { parent, isCutOff: false, members }).state;
   expect(['slow', 'other'].map(stateUnder)).toEqual(['degraded', 'healthy']);
+});
+
+test('an attached node on an open network believes only the notices of roots and its parent', async () => {
+  const { site, nodes } = await cluster(3);
+  const { core } = site.start('child', 4, { seeds: [1], config: { inbound: 'false' } });
+  await site.run(3);
+  const answerOf = () => ({ expiring: [{ what: 'certificate', seconds: 60 }] });
+  const believed = () => viewOf(core, {}, { answerOf }).expiring.items[0].nodes.toSorted();
+  expect(believed()).toHaveLength(3);
+  const { parent } = core.tree.transient.status;
+  const root = nodes.map((node) => node.core.self).find(({ id }) => id !== parent.id);
+  core.gossip.members.roots.setList({ roots: [root.address], expiresS: 2 ** 32 });
+  expect(believed()).toEqual([parent.id, root.id].sort());
 });

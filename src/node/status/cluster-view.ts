@@ -63,12 +63,18 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Reports)
       isCutOff: isParentCutOff,
       members: known.filter(({ enclave }) => enclave === self.enclave),
     };
+    // Volunteers may report anything, so only the roots and the parent are believed.
+    const trusted = tree.transient.members
+      .filter(
+        ({ id, address: host, httpPort: port }) => id === parent?.id || gossip.members.roots.trusts({ host, port }),
+      )
+      .map(({ id }) => id);
     return {
       members: [],
       candidates: tree.transient.members.toSorted(byId),
       facts: [own],
       assessment: assess([own], gossip.replication, attachment),
-      ...noticesOf([own, ...known]),
+      ...noticesOf([own, ...known], [own, ...known.filter(({ id }) => trusted.includes(id))]),
     };
   }
   const answers = gossip.members.live().map(({ id, address }) => ({ address, answer: survey.answerOf(id) }));
@@ -89,11 +95,13 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Reports)
   });
   const facts = withVoters([{ ...own, answer: { ...answer, voters: gossip.voters.report } }, ...others], gossip);
   const assessment = assess(withHealing(facts, core.groups), gossip.replication);
-  return { members, candidates: [], facts, assessment, ...noticesOf(facts) };
+  return { members, candidates: [], facts, assessment, ...noticesOf(facts, withoutBystanders(facts)) };
 }
 
-function noticesOf(nodes: readonly NodeFacts[]): Pick<ClusterView, 'loss' | 'rejected' | 'expiring' | 'tokenGaps'> {
-  const believed = withoutBystanders(nodes);
+function noticesOf(
+  nodes: readonly NodeFacts[],
+  believed: readonly NodeFacts[],
+): Pick<ClusterView, 'loss' | 'rejected' | 'expiring' | 'tokenGaps'> {
   return {
     loss: latestLoss(believed),
     rejected: rejectionReport(believed),
