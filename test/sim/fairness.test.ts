@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { PLACE_PREFIX } from '../../src/gossip/basics/reserved-keys.js';
 import { IF_ABSENT } from '../../src/gossip/wire/conditional-change.js';
+import { VALUE_CALLS } from '../../src/node/routes/calls/value-calls.js';
 import { adding, cluster, counting, newId, queue, taking, taskIn, times } from './world/job-cluster.js';
 
 const claim = ({ core }, ttl = 30) => core.gossip.calls.writeIf('lock', Buffer.from('x'), ttl, IF_ABSENT);
@@ -191,10 +192,9 @@ test('a waiter that loses its turn to a rival is still first when it asks again'
   const [loser, rival, later] = nodes;
   const [{ turns }, requestId, served] = [loser.core.jobs, newId(), []];
   expect(await site.result(turns.begin('lock', requestId, 0).result)).toBe(true);
-  turns.tried(
-    'lock',
-    loser.clock.sleep(100).then(() => ({ kind: 'unmet' })),
-  );
+  const put = (core) => VALUE_CALLS.put.run(core, 'lock', Buffer.from('x'), 30, IF_ABSENT, undefined, {}, '');
+  const writeIf = () => loser.clock.sleep(100).then(() => ({ kind: 'unmet' }));
+  void put({ ...loser.core, gossip: { calls: { writeIf } } });
   await site.result(claim(rival));
   void turnOn(later).then(() => served.push('later'));
   await site.result(release(rival));
@@ -202,7 +202,7 @@ test('a waiter that loses its turn to a rival is still first when it asks again'
   void turns.begin('lock', requestId, 1000).result.then(() => served.push('loser'));
   await site.run(0.05);
   expect(served).toEqual(['loser']);
-  turns.tried('lock', claim(loser));
+  void put(loser.core);
   await site.result(release(loser));
   await site.run(0.05);
   expect(served).toEqual(['loser', 'later']);
