@@ -140,7 +140,7 @@ export class Gossip {
   /** Handles join requests from other nodes. */
   readonly joinAdmission: JoinAdmission;
   /** Merges entries from other replicas into the store. */
-  readonly applier: Pick<Applier, 'merge' | 'mergeExpired' | 'shortfall' | 'copySeconds'>;
+  readonly applier: Pick<Applier, 'merge' | 'mergeExpired' | 'missedWrites' | 'copySeconds'>;
   /**
    * Emits every local or remote write that is stored on arrival. Also emits remote writes that didn't fit in the store.
    */
@@ -240,7 +240,12 @@ export class Gossip {
     this.#writer = writer;
     const shared = { state: this.state, conditional: voting.writer };
     this.#asMember = new MemberBackend({ ...shared, writer, reader, lookups });
-    this.calls = new Calls(ports, options, { ...shared, formation, shortfall: applier.shortfall }, this.#asMember);
+    this.calls = new Calls(
+      ports,
+      options,
+      { ...shared, formation, missedWrites: applier.missedWrites },
+      this.#asMember,
+    );
     this.proxyWriter = new ProxyWriter(ports, parts, applier, this.receiver, timeoutMs);
 
     this.addressWatch = new AddressWatch(ports, peers, {
@@ -251,7 +256,7 @@ export class Gossip {
       hasOwnAddress: start?.hasOwnAddress === true,
       periodMs: options.timing.periodMs,
       giveUpVote: (signal, isWanted) => this.voters.giveUpVote(signal, isWanted),
-      onUnreachable: () => this.repair.shortfall.open(),
+      onUnreachable: () => this.repair.missedWrites.open(),
     });
 
     const help = 'Gossip messages received, by type.';
@@ -313,8 +318,8 @@ export class Gossip {
    * members and then forgets them. Never rejects.
    */
   async resign(uplink: Uplink): Promise<void> {
-    // Only a comparison that starts from now on may close the shortfall.
-    if (this.state.now.hasMissedWrites) this.repair.shortfall.open();
+    // Only a comparison that starts from now on may show that no write is missing.
+    if (this.state.now.hasMissedWrites) this.repair.missedWrites.open();
     // A member may have joined without a join request, because a root called it first.
     if (this.members.roots.isOpen && this.formation.isSettled && this.members.live().length > 0)
       this.#ports.clock.metRoots();

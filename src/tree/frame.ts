@@ -1,4 +1,5 @@
 import type { WriteEnd } from '../gossip/ports/uplink.js';
+import type { LossWarning } from '../gossip/wire/loss-warnings.js';
 import type {
   AckMessage,
   NodeInfo,
@@ -8,7 +9,6 @@ import type {
   PutsMessage,
   SyncMessage,
 } from '../gossip/wire/message.js';
-import type { Remark } from '../gossip/wire/remarks.js';
 
 /** Maximum number of alternatives in a goodbye. Older nodes ignore any beyond this. */
 export const MAX_ALTERNATIVES = 5;
@@ -147,7 +147,7 @@ export interface AckedWrite {
   readonly messageId: string;
   /** The ids of the members that have stored the write. */
   readonly holders: readonly string[];
-  readonly remark: Remark | undefined;
+  readonly lossWarning: LossWarning | undefined;
 }
 
 /** Maximum number of writes in a batch or its answer. Each counts as over 320 bytes towards `MAX_BATCH_BYTES`. */
@@ -161,7 +161,7 @@ export interface OutcomeFrame {
   readonly type: 'outcome';
   readonly outcome: WriteEnd | 'held';
   readonly messageIds: readonly string[];
-  readonly remark?: Remark | undefined;
+  readonly lossWarning?: LossWarning | undefined;
 }
 
 /** Confirms the writes of a 0.6.0 child. */

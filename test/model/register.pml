@@ -305,7 +305,7 @@ end:
   od
 }
 
-/* Without its data directory, a node blocks the key in any case. That is like a teacher that never answers. */
+/* Without its data directory, a node blocks the key in any case. That is like a previous voter that never answers. */
 inline crash(n) {
 #ifndef a_restart_of_all_ends_every_claim
   blocked = blocked | (R.accepted -> BIT(n) : 0);
@@ -330,7 +330,7 @@ end:
       FORGETS && R.accepted && !R.isForgotten && IS_STORED ->
       R.isForgotten = 1; reported = reported | HISTORY(R.accepted) & 6; check()
     }
-  /* An ACK counts only under the writer's list. After a promise it has a remark, and the writer checks again. */
+  /* An ACK counts only under the writer's list. After a promise it has a loss warning, and the writer checks again. */
   :: d_step {
       PLAIN && !HAS(hasPlain, n) ->
       hasPlain = hasPlain | BIT(n);

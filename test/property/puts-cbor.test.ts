@@ -106,17 +106,20 @@ describe('a CBOR-encoded ACK', () => {
     },
   );
 
-  forAll([sets, fc.nat()])('round-trips remarks', (overtaken, clusterMs) => {
+  forAll([sets, fc.nat()])('round-trips loss warnings', (overtaken, clusterMs) => {
     const message = { puts: Array.from({ length: 31 }) };
     const ack = decodeAckCbor(encodeAckCbor({ from: 'a', overtaken, clusterMs }, 31), message);
     expect([ack.overtaken ?? [], ack.clusterMs ?? 0]).toEqual([overtaken, clusterMs]);
   });
 
-  forAll([witnesses, sets, fc.nat()])('round-trips a witness next to remarks', (witness, overtaken, clusterMs) => {
-    const message = { puts: Array.from({ length: 31 }) };
-    const ack = decodeAckCbor(encodeAckCbor({ from: 'a', overtaken, clusterMs, witness }, 31), message);
-    expect([ack.witness, ack.overtaken ?? [], ack.clusterMs ?? 0]).toEqual([witness, overtaken, clusterMs]);
-  });
+  forAll([witnesses, sets, fc.nat()])(
+    'round-trips a witness next to loss warnings',
+    (witness, overtaken, clusterMs) => {
+      const message = { puts: Array.from({ length: 31 }) };
+      const ack = decodeAckCbor(encodeAckCbor({ from: 'a', overtaken, clusterMs, witness }, 31), message);
+      expect([ack.witness, ack.overtaken ?? [], ack.clusterMs ?? 0]).toEqual([witness, overtaken, clusterMs]);
+    },
+  );
 
   forAll([witnesses, fc.nat(), fc.nat(255)], { numRuns: 125 })(
     'with a witness is rejected if truncated or padded, and never throws if a byte changes',

@@ -32,9 +32,9 @@ forAll([lists, lists], { numRuns: 500 })(
     // A new voter has learned every decision. A voter that stays knows only the decisions that it voted for.
     const knowsAll = (group: Group): boolean =>
       group.some((node) => !before.includes(node)) || overlapsEveryMajority(group, before);
-    const mayTeach = groupsOf(next, overlapOf(next.length)).every(knowsAll);
+    const mayPassOn = groupsOf(next, overlapOf(next.length)).every(knowsAll);
     const mayVote = groupsOf(next, majorityOf(next.length)).every(knowsAll);
     const kept = keptUnder(listOf(before.join(' ')), listOf(next.join(' ')));
-    expect([kept === 'all', kept !== 'nothing']).toEqual([mayTeach, mayVote]);
+    expect([kept === 'all', kept !== 'nothing']).toEqual([mayPassOn, mayVote]);
   },
 );

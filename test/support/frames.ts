@@ -85,7 +85,9 @@ const ownFrames: fc.Arbitrary<Frame> = fc.oneof(
     type: fc.constant('outcome' as const),
     outcome: fc.constantFrom('quorum' as const, 'pending' as const, 'full' as const),
     messageIds: fc.array(fc.string({ minLength: 1 })),
-    remark: fc.option(fc.record({ isOvertaken: fc.boolean(), clusterMs: fc.integer({ min: 1 }) }), { nil: undefined }),
+    lossWarning: fc.option(fc.record({ isOvertaken: fc.boolean(), clusterMs: fc.integer({ min: 1 }) }), {
+      nil: undefined,
+    }),
   }),
   fc.record({
     type: fc.constant('answer' as const),
@@ -133,7 +135,7 @@ export const SAMPLES: readonly Frame[] = [
   { type: 'pong', message: { type: 'PONG', ...stamp, to: 'b', nodeInfo: node } },
   { type: 'topology_sync', message: { type: 'SYNC', ...stamp, nodeInfo: node, digest: [1, 2] } },
   { type: 'view', replicas: 3, members: [candidate] },
-  { type: 'outcome', outcome: 'quorum', messageIds: ['m1'], remark: { isOvertaken: true, clusterMs: 7 } },
+  { type: 'outcome', outcome: 'quorum', messageIds: ['m1'], lossWarning: { isOvertaken: true, clusterMs: 7 } },
   { type: 'ask', id: 7, kind: 'replica', body: Buffer.from([1, 2, 3]) },
   { type: 'answer', id: 7, status: 'ok', body: Buffer.from([4, 5]) },
 ];

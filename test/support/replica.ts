@@ -8,7 +8,7 @@ import {
 } from '../../src/gossip/replication/repair/anti-entropy-session.js';
 import type { Arrivals } from '../../src/gossip/replication/repair/arrivals.js';
 import { LocalReplica } from '../../src/gossip/replication/repair/local-replica.js';
-import { Shortfall } from '../../src/gossip/replication/repair/shortfall.js';
+import { MissedWrites } from '../../src/gossip/replication/repair/missed-writes.js';
 import { RepairAnswers } from '../../src/gossip/replication/replica-handler.js';
 import { OwnState } from '../../src/gossip/state/own-state.js';
 import type { QuestionOf, ReplicaOp, ReplicaQuestion, ReplicaReply } from '../../src/gossip/wire/requests.js';
@@ -38,11 +38,11 @@ export class Replica {
     this.store = new MemoryStore({ clock, metrics, log: new RecordingLog() }, { maxBytes: options.maxBytes ?? 0 });
     const own = new ClusterClock(clock);
     const { repairBandwidth = UNLIMITED } = options;
-    const shortfall = new Shortfall(
+    const missedWrites = new MissedWrites(
       { clock: own, log: new RecordingLog(), store: this.store },
       new OwnState(new RecordingLog()),
     );
-    const sink = { merge: this.merge, shortfall, copySeconds: TTL.maxSeconds };
+    const sink = { merge: this.merge, missedWrites, copySeconds: TTL.maxSeconds };
     this.#local = new LocalReplica({ clock: own, metrics, store: this.store }, sink, { repairBandwidth });
     this.#answers = new RepairAnswers(own, this.#local);
   }

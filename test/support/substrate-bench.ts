@@ -5,8 +5,8 @@ import { ClusterClock, mostOnItsWayMs } from '../../src/gossip/ports/cluster-clo
 import type { WriteEnd } from '../../src/gossip/ports/uplink.js';
 import type { ReadOutcome } from '../../src/gossip/replication/quorum-reader.js';
 import type { ProxyOutcome } from '../../src/gossip/replication/writes/proxy-writer.js';
+import type { LossWarning } from '../../src/gossip/wire/loss-warnings.js';
 import type { NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
-import type { Remark } from '../../src/gossip/wire/remarks.js';
 import type { ReplicaAnswer, ReplicaRequest } from '../../src/gossip/wire/requests.js';
 import type { VoterList } from '../../src/gossip/wire/voter-list.js';
 import type { HelloFrame } from '../../src/tree/frame.js';
@@ -21,7 +21,7 @@ interface Proxied {
   readonly put: PutMessage;
   readonly enclave: string;
   /** Ends the write, with these nodes as its holders. */
-  end(outcome: WriteEnd, holders?: string, remark?: Remark): void;
+  end(outcome: WriteEnd, holders?: string, lossWarning?: LossWarning): void;
 }
 
 /** The methods of one gossip component that the substrate calls. */
@@ -47,7 +47,7 @@ export class FakeCluster {
   /** The number of free child slots that each member has announced. */
   readonly rooms = new Map<string, number>();
   readonly proxied: Proxied[] = [];
-  remark: Remark | undefined;
+  lossWarning: LossWarning | undefined;
   proxyOutcome: ProxyOutcome = 'held';
   answerOf: (request: ReplicaRequest) => ReplicaAnswer | undefined = () => undefined;
   readOf: (key: string) => Promise<ReadOutcome> = () => Promise.resolve({ kind: 'absent' });
@@ -78,14 +78,14 @@ export class FakeCluster {
     otherClusters: { keptOut: ({ id }) => void this.foreigners.push(id) } satisfies Calls<'otherClusters', 'keptOut'>,
     proxyWriter: {
       write: (put, source) => {
-        const end: Proxied['end'] = (outcome, holders = 'self', remark = undefined) =>
-          source.ended(put, outcome, remark, { holders: holders.split(' ') });
+        const end: Proxied['end'] = (outcome, holders = 'self', lossWarning = undefined) =>
+          source.ended(put, outcome, lossWarning, { holders: holders.split(' ') });
         this.proxied.push({ put, enclave: source.enclave, end });
         if (this.proxyOutcome === 'held') source.held(put);
         return this.proxyOutcome;
       },
     } satisfies Calls<'proxyWriter', 'write'>,
-    receiver: { remarkOn: () => this.remark } satisfies Calls<'receiver', 'remarkOn'>,
+    receiver: { lossWarningFor: () => this.lossWarning } satisfies Calls<'receiver', 'lossWarningFor'>,
     replica: {
       receiveOfAttached: (request) => {
         const answer = this.answerOf(request);

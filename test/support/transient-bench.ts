@@ -6,7 +6,7 @@ import type { Self } from '../../src/gossip/peers/self.js';
 import { Stalls } from '../../src/gossip/peers/stalls.js';
 import { ClusterClock } from '../../src/gossip/ports/cluster-clock.js';
 import type { UplinkWrite } from '../../src/gossip/ports/uplink.js';
-import { Shortfall } from '../../src/gossip/replication/repair/shortfall.js';
+import { MissedWrites } from '../../src/gossip/replication/repair/missed-writes.js';
 import { OwnState } from '../../src/gossip/state/own-state.js';
 import type { NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
 import { PROTOCOL } from '../../src/gossip/wire/protocol.js';
@@ -266,17 +266,17 @@ export class TransientBench {
       remembered: [],
       attached: () => state.apply({ kind: 'formation', event: 'attached' }),
     };
-    const shortfall = new Shortfall(ports, state);
+    const missedWrites = new MissedWrites(ports, state);
     const gossip: ChildGossip = {
       state,
-      repair: { stalls: new Stalls(ports), shortfall } as ChildGossip['repair'],
+      repair: { stalls: new Stalls(ports), missedWrites } as ChildGossip['repair'],
       formation: formation as Formation,
       receive: (message) => {
         if (message.type === 'PUT') this.received.push(message);
         return { kind: 'ok' };
       },
       applier: {
-        shortfall,
+        missedWrites,
         copySeconds: Number.POSITIVE_INFINITY,
         merge: this.replica.merge,
         mergeExpired: (expired) => void this.mergedExpired.push(expired),

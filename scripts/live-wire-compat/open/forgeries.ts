@@ -190,7 +190,7 @@ export const voterLists: Forge = (cast) => {
   ];
 };
 
-export const lessons: Forge = (cast) => [
+export const learnRequests: Forge = (cast) => [
   replica('learn', cast.sender, { list: nextList(cast) }),
   replica('learn', cast.sender, { list: listOfNextEra(cast), merge: true }),
 ];

@@ -16,7 +16,7 @@ import {
   falseCopies,
   goodbyes,
   introductions,
-  lessons,
+  learnRequests,
   moves,
   operations,
   removalOf,
@@ -167,7 +167,7 @@ export const volunteersGroup = group<OpenNetwork>('A volunteer that lies', {
   ),
   'volunteer.voters: Roots adopt no voter list, rival, departure or wait from a volunteer (Open networks)':
     underEveryName(voterLists),
-  'volunteer.learn: Roots adopt no voter list from a request to learn (Open networks)': underEveryName(lessons),
+  'volunteer.learn: Roots adopt no voter list from a request to learn (Open networks)': underEveryName(learnRequests),
   "volunteer.succeed: A volunteer can't elect the next voter list (Open networks)": underEveryName(elections, [
     200,
     EARLY,

@@ -50,12 +50,12 @@ export class AttachedBackend implements Backend {
     const reservedBytes = isDraft ? this.#growthFor(write.message) : 0;
     store.countBeside(reservedBytes);
     if (!isDraft) this.#applier.apply(write.entry);
-    const onEnd: OnUplinkWrite = (outcome, remark) => {
+    const onEnd: OnUplinkWrite = (outcome, lossWarning) => {
       store.countBeside(-reservedBytes);
       if (outcome === 'full' || outcome === 'overloaded') return done(outcome, undefined);
       const entry = restamped(clock, write.entry, restamp);
       if (isDraft) this.#applier.apply(entry);
-      done(outcome, entry, remark);
+      done(outcome, entry, lossWarning);
     };
     this.parent.write(write.message, write.entry, onEnd, isDraft);
   }

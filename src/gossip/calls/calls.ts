@@ -5,7 +5,7 @@ import type { GossipPorts } from '../ports/gossip-ports.js';
 import { countersBy } from '../ports/ports.js';
 import type { ReadOutcome } from '../replication/quorum-reader.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
-import type { Shortfall } from '../replication/repair/shortfall.js';
+import type { MissedWrites } from '../replication/repair/missed-writes.js';
 import type { TtlRange } from '../replication/ttl-limits.js';
 import { PendingValues } from '../replication/writes/pending-values.js';
 import type { WriteOutcome, WriterOptions } from '../replication/writes/writer.js';
@@ -35,7 +35,7 @@ interface CallsOptions extends WriterOptions {
 interface CallsParts {
   readonly state: OwnState;
   readonly formation: Pick<Formation, 'arrival'>;
-  readonly shortfall: Shortfall;
+  readonly missedWrites: MissedWrites;
   readonly conditional: Pick<ConditionalWriter, 'isBacklogged'>;
 }
 
@@ -60,7 +60,7 @@ export class Calls {
   constructor(ports: GossipPorts, options: CallsOptions, parts: CallsParts, backend: Backend) {
     const { metrics } = ports;
     this.backend = backend;
-    this.lookups = new Lookups(ports, parts.state, parts.shortfall, this);
+    this.lookups = new Lookups(ports, parts.state, parts.missedWrites, this);
     this.#options = options;
     this.#parts = parts;
     this.#writes = new PlainWrites(ports, options, parts.formation, this);

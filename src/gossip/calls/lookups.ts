@@ -5,7 +5,7 @@ import type { GossipPorts } from '../ports/gossip-ports.js';
 import { countersBy } from '../ports/ports.js';
 import type { KeyPage } from '../ports/store.js';
 import { type NewestCopy, ownKeys, type PageQuery } from '../replication/member-lookups.js';
-import type { Shortfall } from '../replication/repair/shortfall.js';
+import type { MissedWrites } from '../replication/repair/missed-writes.js';
 import { maySayAbsent } from '../state/node-state.js';
 import type { OwnState } from '../state/own-state.js';
 import type { Backend, HasBackend } from './backend.js';
@@ -36,16 +36,16 @@ const OVERLOADED: Unsure = { kind: 'unsure', why: 'too many reads are waiting fo
 export class Lookups {
   readonly #ports: GossipPorts;
   readonly #state: OwnState;
-  readonly #shortfall: Shortfall;
+  readonly #missedWrites: MissedWrites;
   readonly #node: HasBackend;
   readonly #startedMs: number;
   readonly #outcomes;
   #pending = 0;
 
-  constructor(ports: GossipPorts, state: OwnState, shortfall: Shortfall, node: HasBackend) {
+  constructor(ports: GossipPorts, state: OwnState, missedWrites: MissedWrites, node: HasBackend) {
     this.#ports = ports;
     this.#state = state;
-    this.#shortfall = shortfall;
+    this.#missedWrites = missedWrites;
     this.#node = node;
     this.#startedMs = ports.clock.monotonicMs();
     this.#outcomes = countersBy(ports.metrics, {
@@ -63,7 +63,7 @@ export class Lookups {
 
   /** Whether to answer a read with what the store has returned for the key. Otherwise, call `find`. */
   trusts(key: string, stored: Entry | undefined): boolean {
-    return stored === undefined ? this.isSure : !this.#shortfall.isOutdated(key);
+    return stored === undefined ? this.isSure : !this.#missedWrites.isOutdated(key);
   }
 
   /** Returns the key's value from the store, or from another node if this one can't trust its store. Never rejects. */

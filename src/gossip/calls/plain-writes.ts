@@ -10,7 +10,7 @@ import { within } from '../ports/timers.js';
 import type { Lineage } from '../ports/uplink.js';
 import { PendingValues } from '../replication/writes/pending-values.js';
 import type { OnAttempt, PlainValue, WriteOutcome, WriterOptions } from '../replication/writes/writer.js';
-import type { Remark } from '../wire/remarks.js';
+import type { LossWarning } from '../wire/loss-warnings.js';
 import { MIN_FORMER } from '../wire/votes.js';
 import type { HasBackend } from './backend.js';
 
@@ -19,7 +19,7 @@ export type OnWritten = (outcome: WriteOutcome, entry: Entry | undefined) => voi
 
 /**
  * Takes clients' plain writes to the backend. It limits them, and holds them back while the node starts. If an ACK has
- * a `Remark`, it confirms that the write wasn't lost before it answers the client.
+ * a `LossWarning`, it confirms that the write wasn't lost before it answers the client.
  */
 export class PlainWrites {
   readonly #clock: ClusterClock;
@@ -87,9 +87,9 @@ export class PlainWrites {
 
   #begin(value: PlainValue, done: OnWritten): void {
     if (!this.#node.backend.hasCapacity(this.#held)) return done('overloaded', undefined);
-    const onAttempt: OnAttempt = (outcome, entry, remark) => {
-      if (outcome === 'quorum' && entry !== undefined && remark !== undefined)
-        void this.#confirm(value, entry, remark, done);
+    const onAttempt: OnAttempt = (outcome, entry, lossWarning) => {
+      if (outcome === 'quorum' && entry !== undefined && lossWarning !== undefined)
+        void this.#confirm(value, entry, lossWarning, done);
       else done(outcome, entry);
     };
     const arrival = this.#formation.arrival(this.#options.writeTimeoutMs);
@@ -102,12 +102,12 @@ export class PlainWrites {
   }
 
   /**
-   * Confirms that a write with a remark wasn't lost. The client gets `pending` if that takes longer than the write
+   * Confirms that a write with a loss warning wasn't lost. The client gets `pending` if that exceeds the write
    * timeout.
    */
-  async #confirm(value: PlainValue, entry: Entry, remark: Remark, done: OnWritten): Promise<void> {
+  async #confirm(value: PlainValue, entry: Entry, lossWarning: LossWarning, done: OnWritten): Promise<void> {
     const deadlineMs = entry.createdMs + this.#options.writeTimeoutMs;
-    const repeating = this.#repeatIfLost(value, entry, remark, deadlineMs);
+    const repeating = this.#repeatIfLost(value, entry, lossWarning, deadlineMs);
     this.#held++;
     const confirmed = await within(this.#clock, repeating, deadlineMs - this.#clock.nowMs());
     if (confirmed === 'late') done('late', undefined);
@@ -120,18 +120,18 @@ export class PlainWrites {
   async #repeatIfLost(
     value: PlainValue,
     entry: Entry,
-    remark: Remark,
+    lossWarning: LossWarning,
     deadlineMs: number,
   ): Promise<Entry | 'late' | undefined> {
-    const fate = await fateOf(this.#clock, entry, remark, (key) => this.#node.backend.lineage(key));
+    const fate = await fateOf(this.#clock, entry, lossWarning, (key) => this.#node.backend.lineage(key));
     if (fate === 'stands') return entry;
     if (fate === 'unknown' || this.#clock.nowMs() >= deadlineMs || !this.#node.backend.hasCapacity(0)) return undefined;
     this.#counters.repram_writes_rewritten_total.inc();
     return new Promise((resolve) => {
-      this.#node.backend.write(value, (outcome, next, nextRemark) => {
+      this.#node.backend.write(value, (outcome, next, nextWarning) => {
         if (outcome === 'late') resolve(outcome);
         else if (outcome !== 'quorum' || next === undefined) resolve(undefined);
-        else resolve(nextRemark === undefined ? next : this.#repeatIfLost(value, next, nextRemark, deadlineMs));
+        else resolve(nextWarning === undefined ? next : this.#repeatIfLost(value, next, nextWarning, deadlineMs));
       });
     });
   }
@@ -148,14 +148,14 @@ const ROUNDING_MS = 2;
 type Fate = 'stands' | 'lost' | 'unknown';
 
 /**
- * Determines whether a write that was acknowledged with a remark was lost. Advances the clock past any version that
+ * Determines whether a write with a loss warning was really lost. Advances the clock past any version that
  * beat the write.
  */
-async function fateOf(clock: ClusterClock, entry: Entry, remark: Remark, lineageOf: Lineage): Promise<Fate> {
+async function fateOf(clock: ClusterClock, entry: Entry, lossWarning: LossWarning, lineageOf: Lineage): Promise<Fate> {
   const { key, version, createdMs } = entry;
-  const wasBehind = remark.clusterMs > version.ms + (clock.nowMs() - createdMs) + ROUNDING_MS;
-  clock.follow({ ms: remark.clusterMs, logical: 0 });
-  const lineage = remark.isOvertaken || wasBehind ? await lineageOf(key) : [];
+  const wasBehind = lossWarning.clusterMs > version.ms + (clock.nowMs() - createdMs) + ROUNDING_MS;
+  clock.follow({ ms: lossWarning.clusterMs, logical: 0 });
+  const lineage = lossWarning.isOvertaken || wasBehind ? await lineageOf(key) : [];
   if (lineage === undefined) return 'unknown';
   // A conditional write saw this write and replaced it. Repeating the write would bring the old value back.
   if (lineage.some((each) => compareVersions(each, version) === 0)) return 'stands';

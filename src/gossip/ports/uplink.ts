@@ -1,9 +1,9 @@
 import type { Entry } from '../basics/entry.js';
 import type { Version } from '../basics/version.js';
 import type { ChangeOutcome, ConditionalChange } from '../wire/conditional-change.js';
+import type { LossWarning } from '../wire/loss-warnings.js';
 import type { PutMessage } from '../wire/message.js';
 import type { Feature } from '../wire/protocol.js';
-import type { Remark } from '../wire/remarks.js';
 import type { QuestionOf, ReplicaReply } from '../wire/requests.js';
 import type { KeyPage } from './store.js';
 
@@ -18,7 +18,7 @@ export type WriteEnd = 'quorum' | 'pending' | 'full';
 
 /** The result of a write that a transient forwards to the cluster. */
 export type UplinkWrite = WriteEnd | 'overloaded';
-export type OnUplinkWrite = (outcome: UplinkWrite, remark?: Remark) => void;
+export type OnUplinkWrite = (outcome: UplinkWrite, lossWarning?: LossWarning) => void;
 
 export type UplinkRead =
   | { readonly kind: 'found'; readonly entry: Entry }

@@ -113,7 +113,7 @@ export class MemberLookups {
     member: Member,
     question: QuestionOf<Op>,
   ): Promise<ReplicaReply<Op> | undefined> {
-    if (question.op === 'keys' && !supports(member, 'shortfalls')) return undefined;
+    if (question.op === 'keys' && !supports(member, 'missedWrites')) return undefined;
     const outcome = await this.#parts.client.ask<Op>(member, question, ASK_MS);
     const answer = outcome.kind === 'ok' ? outcome.answer : undefined;
     if (answer !== undefined && lacksNothing(answer)) this.#preferred = member.id;
@@ -125,7 +125,7 @@ export class MemberLookups {
   #askingOrder(): readonly Member[] {
     const rankOf = (member: Member): number =>
       4 * Number(member.state !== 'alive') +
-      2 * Number(!supports(member, 'shortfalls')) +
+      2 * Number(!supports(member, 'missedWrites')) +
       Number(member.id !== this.#preferred);
     const askable = this.#peers.members.votingPeers().filter((member) => supports(member, 'replicaRequests'));
     return shuffled(this.#ports.rng, askable).sort((a, b) => rankOf(a) - rankOf(b));

@@ -37,7 +37,7 @@ export type StateEvent =
   | Report<'role', 'isLearner' | 'isNonVoting'> // MemberTable
   | Report<'address', 'address'> // AddressWatch
   | Report<'room', 'lacksRoom'> // Repair
-  | Report<'shortfall', 'hasMissedWrites'> // Shortfall
+  | Report<'missed-writes', 'hasMissedWrites'> // MissedWrites
   | Report<'parent', 'parent' | 'majority'> // Transient
   | Report<'voters', 'majority' | 'list' | 'isVoteDue'> // VoterStatus
   | Report<'progress', 'isVoter' | 'lacksEarlierValues'>; // RightToVote

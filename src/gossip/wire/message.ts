@@ -246,7 +246,7 @@ export interface AckMessage extends MessageBase {
   readonly key: string;
   /** The positions of the writes that the sender did not store (`x.lacking`). */
   readonly lacking?: readonly number[];
-  /** Positions in the batch of any writes that may have lost to a conditional write (`x.overtaken`). See `Remark`. */
+  /** Positions in the batch of writes that may have lost to a conditional write (`x.overtaken`). See `LossWarning`. */
   readonly overtaken?: readonly number[];
   /** The sender's cluster time, if it has a higher version than one of the writes (`x.at`). */
   readonly clusterMs?: number;

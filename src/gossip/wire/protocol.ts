@@ -17,13 +17,13 @@ const SINCE = {
   replicaRequests: 1,
   /** Accepts batches of writes (PUTS) and relays them. */
   batches: 2,
-  /** Sends and reads remarks in ACKs. Lower versions reject a CBOR ACK that has one. */
-  remarks: 3,
+  /** Sends and reads loss warnings in ACKs. Lower versions reject a CBOR ACK that has one. */
+  lossWarnings: 3,
   /** Counts writes and quorum reads by the voter list, and names its list in ACKs and answers. */
   lists: 4,
   /** Can block individual keys until their old claims expire, instead of all keys, and tells new voters which keys. */
   blockedKeys: 5,
-  /** Says how much of the past its lessons cover, and accepts a lesson that covers only the teacher's own votes. */
+  /** Says how much of the past its history covers, and accepts a history of only the sender's own votes. */
   scopes: 6,
   /** Helps to lower the list's TTL limit. */
   lowerLimits: 6,
@@ -52,7 +52,7 @@ const SINCE = {
   /** Dials several addresses for a peer without admitting it, and names its process in the answer to a dial-back. */
   addressChecks: 15,
   /** Says in its replies whether it may lack values, and lists its keys for a node that does. */
-  shortfalls: 15,
+  missedWrites: 15,
   /** Changes data while keys are blocked for claims, and keeps a separate limit for leases in the list. */
   blockedData: 15,
   /** Knows request ids, and carries a key's receipts from each decision to the next. */
@@ -85,8 +85,8 @@ export function protocolOf(extension: NodeExtension | undefined): number {
  * forward, so their flags give a lower bound. An unknown, higher version is kept, so that it is forwarded unchanged.
  */
 export function readProtocol(x: FieldReader): Pick<NodeExtension, 'protocol'> {
-  const [spreads, remarks] = [x.flag('spreads'), x.flag('remarks')];
-  const implied = spreads ? (remarks ? SINCE.remarks : SINCE.batches) : 1;
+  const [spreads, warns] = [x.flag('spreads'), x.flag('remarks')];
+  const implied = spreads ? (warns ? SINCE.lossWarnings : SINCE.batches) : 1;
   const protocol = Math.max(implied, x.optionalCount('protocol', Number.MAX_SAFE_INTEGER));
   return protocol > 1 ? { protocol } : {};
 }
@@ -96,7 +96,7 @@ export function protocolJson({ protocol }: NodeExtension): JsonObject {
   if (protocol === undefined) return {};
   return {
     ...(hasFeature(protocol, 'batches') && { spreads: true }),
-    ...(hasFeature(protocol, 'remarks') && { remarks: true }),
+    ...(hasFeature(protocol, 'lossWarnings') && { remarks: true }),
     protocol,
   };
 }

@@ -23,7 +23,7 @@ import type { Witness } from './voter-list.js';
  *     author = [from, enclave, cluster, origin, instance]
  *     put = [author's position, ms, logical, at, age, ttl, key, value]
  *     ACK = [from, ranges], with two positions per range of stored puts: start (inclusive) and end (exclusive)
- *     ACK with remarks = [from, ranges, overtaken positions, at or 0]
+ *     ACK with loss warnings = [from, ranges, overtaken positions, at or 0]
  *     ACK with a witness = [from, ranges, overtaken positions, at or 0, instance, list]
  *     list = [] or [losses, since, by, number]
  *
@@ -42,7 +42,7 @@ interface Author {
 
 /** Maximum encoded size of a write without its key and value, in bytes. */
 const MAX_PUT_HEADS = 8 * HEAD_BYTES;
-const FIELDS = { message: 6, part: 2, author: 5, put: 8, ack: 2, remarkedAck: 4, witnessedAck: 6, list: 4 } as const;
+const FIELDS = { message: 6, part: 2, author: 5, put: 8, ack: 2, warningAck: 4, witnessedAck: 6, list: 4 } as const;
 
 /** Whether this format can represent the write. */
 export function fitsPutsCbor(put: PutMessage): boolean {
@@ -211,7 +211,7 @@ function readPut(input: CborInput, authors: readonly Author[]): PutMessage {
 /** @param count the number of writes in the acknowledged batch */
 export function encodeAckCbor(ack: AckMessage, count: number): Uint8Array {
   const { from, lacking = [], overtaken = [], clusterMs = 0, witness } = ack;
-  const hasRemarks = overtaken.length > 0 || clusterMs > 0 || witness !== undefined;
+  const hasWarnings = overtaken.length > 0 || clusterMs > 0 || witness !== undefined;
   const ranges: number[] = [];
   let begin = 0;
   for (const at of [...lacking, count]) {
@@ -220,11 +220,11 @@ export function encodeAckCbor(ack: AckMessage, count: number): Uint8Array {
   }
   const texts = maxTextBytes(from, witness?.instance ?? '', witness?.list?.era.by ?? '');
   const out = new CborOutput(texts + (ranges.length + overtaken.length + 8) * HEAD_BYTES);
-  out.list(witness ? FIELDS.witnessedAck : hasRemarks ? FIELDS.remarkedAck : FIELDS.ack);
+  out.list(witness ? FIELDS.witnessedAck : hasWarnings ? FIELDS.warningAck : FIELDS.ack);
   out.text(from);
   out.list(ranges.length);
   for (const at of ranges) out.count(at);
-  if (hasRemarks) {
+  if (hasWarnings) {
     out.list(overtaken.length);
     for (const at of overtaken) out.count(at);
     out.count(clusterMs);
@@ -260,7 +260,7 @@ function readWitness(input: CborInput): Witness {
 export function decodeAckCbor(bytes: Uint8Array, { messageId, from: to, puts }: PutsMessage): AckMessage | undefined {
   const input = new CborInput(bytes);
   const fields = input.list(FIELDS.witnessedAck);
-  if (fields !== FIELDS.ack && fields !== FIELDS.remarkedAck && fields !== FIELDS.witnessedAck) input.fault();
+  if (fields !== FIELDS.ack && fields !== FIELDS.warningAck && fields !== FIELDS.witnessedAck) input.fault();
   const from = input.name(MAX_ID_BYTES);
   const lacking: number[] = [];
   let at = 0;
@@ -274,12 +274,12 @@ export function decodeAckCbor(bytes: Uint8Array, { messageId, from: to, puts }: 
   while (at < puts.length) lacking.push(at++);
   const ack: Mutable<AckMessage> = { type: 'ACK', from, timestampS: 0, messageId, to, key: '' };
   if (lacking.length > 0) ack.lacking = lacking;
-  if (fields !== FIELDS.ack) readRemarks(input, puts.length, ack);
+  if (fields !== FIELDS.ack) readLossWarnings(input, puts.length, ack);
   if (fields === FIELDS.witnessedAck) ack.witness = readWitness(input);
   return input.isWhole ? ack : undefined;
 }
 
-function readRemarks(input: CborInput, count: number, ack: Mutable<AckMessage>): void {
+function readLossWarnings(input: CborInput, count: number, ack: Mutable<AckMessage>): void {
   const overtaken = input.items(MAX_PUTS, () => input.count(count));
   const clusterMs = input.count(MAX_TIMESTAMP_MS);
   if (overtaken.length > 0) ack.overtaken = overtaken;

@@ -143,8 +143,8 @@ export function follows(before: VoterList, next: VoterList): boolean {
  * What a voter that is on both lists can do before it has learned from the others. From three voters to four, any two
  * of them still know everything. From three to two, both together do, but one alone doesn't.
  *
- * - `all`: it can vote, and teach new voters.
- * - `votes`: it can vote, but must learn before it teaches.
+ * - `all`: it can vote, and pass its history to new voters.
+ * - `votes`: it can vote, but must learn before it passes on its history.
  * - `nothing`: it must learn first.
  */
 export function keptUnder(before: VoterList, next: VoterList): 'all' | 'votes' | 'nothing' {

@@ -93,13 +93,13 @@ function encodeAcks(writes: readonly AckedWrite[]): Uint8Array {
   out.list(ids.length);
   for (const id of ids) out.text(id);
   out.list(writes.length);
-  for (const { messageId, holders, remark } of writes) {
+  for (const { messageId, holders, lossWarning } of writes) {
     out.list(FIELDS.write);
     out.text(messageId);
     out.list(holders.length);
     for (const id of holders) out.count(ids.indexOf(id));
-    out.count(remark?.isOvertaken ? 1 : 0);
-    out.count(remark?.clusterMs ?? 0);
+    out.count(lossWarning?.isOvertaken ? 1 : 0);
+    out.count(lossWarning?.clusterMs ?? 0);
   }
   return out.take();
 }
@@ -115,7 +115,7 @@ function decodeAcks(payload: Uint8Array): readonly AckedWrite[] | undefined {
     const holders = input.items(ids.length, readHolder);
     const isOvertaken = input.count(1) === 1;
     const clusterMs = input.count(MAX_TIMESTAMP_MS);
-    return { messageId, holders, remark: isOvertaken || clusterMs > 0 ? { isOvertaken, clusterMs } : undefined };
+    return { messageId, holders, lossWarning: isOvertaken || clusterMs > 0 ? { isOvertaken, clusterMs } : undefined };
   });
   return input.isWhole ? writes : undefined;
 }

@@ -357,8 +357,8 @@ function readRoom(fields: FieldReader): { readonly room?: number } {
   return room === undefined ? {} : { room };
 }
 
-function outcomeFields({ outcome, messageIds, remark }: OutcomeFrame): PayloadFields {
-  return { outcome, ids: messageIds, overtaken: remark?.isOvertaken, at: remark?.clusterMs };
+function outcomeFields({ outcome, messageIds, lossWarning }: OutcomeFrame): PayloadFields {
+  return { outcome, ids: messageIds, overtaken: lossWarning?.isOvertaken, at: lossWarning?.clusterMs };
 }
 
 function readOutcome(payload: JsonObject): OutcomeFrame | undefined {
@@ -366,8 +366,8 @@ function readOutcome(payload: JsonObject): OutcomeFrame | undefined {
     const outcome = readWord(fields, 'outcome', OUTCOMES);
     const messageIds = fields.list('ids').filter(isMessageId);
     const [isOvertaken, clusterMs] = [fields.flag('overtaken'), fields.optionalCount('at', MAX_TIMESTAMP_MS)];
-    const remark = isOvertaken || clusterMs > 0 ? { isOvertaken, clusterMs } : undefined;
-    return outcome && { type: 'outcome', outcome, messageIds, remark };
+    const lossWarning = isOvertaken || clusterMs > 0 ? { isOvertaken, clusterMs } : undefined;
+    return outcome && { type: 'outcome', outcome, messageIds, lossWarning };
   });
 }
 

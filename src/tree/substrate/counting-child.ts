@@ -3,8 +3,8 @@ import type { Self } from '../../gossip/peers/self.js';
 import type { Clock } from '../../gossip/ports/ports.js';
 import type { WriteEnd } from '../../gossip/ports/uplink.js';
 import type { WriteSource } from '../../gossip/replication/writes/proxy-writer.js';
+import { type LossWarning, withLossWarning } from '../../gossip/wire/loss-warnings.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
-import { type Remark, withRemark } from '../../gossip/wire/remarks.js';
 import { type AckedWrite, type AckFrame, type AcksFrame, MAX_BATCH_WRITES } from '../frame.js';
 import type { ChildSocket } from './child-socket.js';
 import type { ParentGossip } from './gossip.js';
@@ -47,16 +47,16 @@ export class CountingChild implements WriteSource {
 
   held(put: PutMessage): void {
     const { self, gossip } = this.#parts;
-    if (this.#acksEarly) this.#acknowledge(put, [self.id], gossip.receiver.remarkOn(put));
+    if (this.#acksEarly) this.#acknowledge(put, [self.id], gossip.receiver.lossWarningFor(put));
   }
 
-  ended(put: PutMessage, outcome: WriteEnd, remark?: Remark, acks?: Pick<AckedWrite, 'holders'>): void {
+  ended(put: PutMessage, outcome: WriteEnd, lossWarning?: LossWarning, acks?: Pick<AckedWrite, 'holders'>): void {
     if (outcome !== 'quorum' || acks === undefined) return;
     // An older node would count this node's ACK twice.
     this.#acknowledge(
       put,
       acks.holders.filter((id) => !this.#acksEarly || id !== this.#parts.self.id),
-      remark,
+      lossWarning,
     );
   }
 
@@ -67,14 +67,17 @@ export class CountingChild implements WriteSource {
     return (id) => this.#acknowledge(withoutValue, [id], undefined);
   }
 
-  #acknowledge(put: PutMessage, holders: readonly string[], remark: Remark | undefined): void {
+  #acknowledge(put: PutMessage, holders: readonly string[], lossWarning: LossWarning | undefined): void {
     const { clock, self, composer } = this.#parts;
     if (this.#child.takesBatchesFrom(self) && put.writeId !== undefined) {
-      if (this.#batch.push({ messageId: put.messageId, holders, remark }) === 1) clock.setTimer(0, this.#flush);
+      if (this.#batch.push({ messageId: put.messageId, holders, lossWarning }) === 1) clock.setTimer(0, this.#flush);
       return;
     }
     for (const from of holders)
-      this.#send({ type: 'ack', message: withRemark({ ...composer.ack(put), from, to: this.#child.id }, remark) });
+      this.#send({
+        type: 'ack',
+        message: withLossWarning({ ...composer.ack(put), from, to: this.#child.id }, lossWarning),
+      });
   }
 
   readonly #flush = (): void => {

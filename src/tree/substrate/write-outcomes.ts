@@ -1,8 +1,8 @@
 import type { Clock, Timer } from '../../gossip/ports/ports.js';
 import type { WriteEnd } from '../../gossip/ports/uplink.js';
 import type { WriteSource } from '../../gossip/replication/writes/proxy-writer.js';
+import type { LossWarning } from '../../gossip/wire/loss-warnings.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
-import type { Remark } from '../../gossip/wire/remarks.js';
 import { MAX_BATCH_WRITES, type OutcomeFrame } from '../frame.js';
 import type { ChildSocket } from './child-socket.js';
 
@@ -34,9 +34,9 @@ export class WriteOutcomes implements WriteSource {
     this.#timer ??= this.#clock.setTimer(HELD_MS, this.#tellHeld);
   }
 
-  ended({ messageId }: PutMessage, outcome: WriteEnd, remark?: Remark): void {
+  ended({ messageId }: PutMessage, outcome: WriteEnd, lossWarning?: LossWarning): void {
     if (this.#held[0] === messageId) this.#held.shift();
-    this.#tell(messageId, outcome, remark);
+    this.#tell(messageId, outcome, lossWarning);
   }
 
   readonly #tellHeld = (): void => {
@@ -44,12 +44,16 @@ export class WriteOutcomes implements WriteSource {
     for (const messageId of this.#held.splice(0)) this.#tell(messageId, 'held');
   };
 
-  #tell(messageId: string, outcome: OutcomeFrame['outcome'], remark?: Remark): void {
+  #tell(messageId: string, outcome: OutcomeFrame['outcome'], lossWarning?: LossWarning): void {
     const next = this.#next;
     if (next === undefined) void Promise.resolve().then(this.#flush);
-    if (next?.outcome !== outcome || !isSame(next.remark, remark) || next.messageIds.length === MAX_BATCH_WRITES)
+    if (
+      next?.outcome !== outcome ||
+      !isSame(next.lossWarning, lossWarning) ||
+      next.messageIds.length === MAX_BATCH_WRITES
+    )
       this.#flush();
-    this.#next ??= { type: 'outcome', outcome, messageIds: [], remark };
+    this.#next ??= { type: 'outcome', outcome, messageIds: [], lossWarning };
     this.#next.messageIds.push(messageId);
   }
 
@@ -59,6 +63,6 @@ export class WriteOutcomes implements WriteSource {
   };
 }
 
-function isSame(a: Remark | undefined, b: Remark | undefined): boolean {
+function isSame(a: LossWarning | undefined, b: LossWarning | undefined): boolean {
   return a?.isOvertaken === b?.isOvertaken && a?.clusterMs === b?.clusterMs;
 }

@@ -2,7 +2,7 @@ import { majorityOf } from '../../gossip/basics/majority.js';
 import { quorumSize } from '../../gossip/peers/quorum.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { counters } from '../../gossip/ports/ports.js';
-import { OVERTAKEN } from '../../gossip/wire/remarks.js';
+import { OVERTAKEN } from '../../gossip/wire/loss-warnings.js';
 import { type AckedWrite, MAX_WELCOME_MEMBERS, type ViewFrame, type WelcomeFrame } from '../frame.js';
 import type { TreePorts } from '../ports.js';
 import type { Outbox } from './outbox.js';
@@ -78,12 +78,12 @@ export class AckCounter {
    *
    * @param former set if the ACKs come from a previous parent
    */
-  acked({ messageId, holders, remark }: AckedWrite, former?: ParentInfo): void {
+  acked({ messageId, holders, lossWarning }: AckedWrite, former?: ParentInfo): void {
     for (const from of holders) {
       const isTrusted = former === undefined || (former.isOurs && from !== former.id);
       if (!isTrusted || from === this.#self.id || this.#named?.has(from) === false)
         this.#counters.repram_tree_acks_ignored_total.inc();
-      else if (this.#outbox.copied(messageId, remark)) this.#add(messageId, from);
+      else if (this.#outbox.copied(messageId, lossWarning)) this.#add(messageId, from);
     }
   }
 

@@ -6,8 +6,8 @@ import { type Counter, counters } from '../../gossip/ports/ports.js';
 import { type Deadline, Deadlines } from '../../gossip/ports/timers.js';
 import type { OnUplinkWrite, UplinkWrite, WriteEnd } from '../../gossip/ports/uplink.js';
 import { forwarded, sizeOf } from '../../gossip/replication/writes/outgoing-write.js';
+import { bothWarnings, type LossWarning } from '../../gossip/wire/loss-warnings.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
-import { bothRemarks, type Remark } from '../../gossip/wire/remarks.js';
 import { costOf } from '../frame.js';
 import type { TreePorts } from '../ports.js';
 
@@ -33,7 +33,7 @@ interface OutboxWrite {
   wasSent: boolean;
   /** True while no node can have stored the write, except through the parent that is about to answer. */
   mayBeRefused: boolean;
-  remark: Remark | undefined;
+  lossWarning: LossWarning | undefined;
   /** These two are `undefined` once the client has its response. */
   answer: OnUplinkWrite | undefined;
   deadline: Deadline<OutboxWrite> | undefined;
@@ -135,7 +135,7 @@ export class Outbox {
       addedMs,
       wasSent: false,
       mayBeRefused,
-      remark: undefined,
+      lossWarning: undefined,
       answer,
       deadline: undefined,
     };
@@ -146,20 +146,20 @@ export class Outbox {
   }
 
   /** Answers the client. Without a quorum, the write stays, unless it was refused and no node has it. */
-  ended(messageId: string, outcome: WriteEnd, remark?: Remark): void {
+  ended(messageId: string, outcome: WriteEnd, lossWarning?: LossWarning): void {
     const write = this.#writes.get(messageId);
     if (write === undefined) return;
-    write.remark = bothRemarks(write.remark, remark);
+    write.lossWarning = bothWarnings(write.lossWarning, lossWarning);
     const isFinal = outcome === 'quorum' || (outcome === 'full' && write.mayBeRefused);
     if (isFinal) this.#remove(messageId, write);
     this.#answer(write, isFinal ? outcome : 'pending');
   }
 
   /** Records that some member has the write. Returns false if it has left the outbox. */
-  copied(messageId: string, remark?: Remark): boolean {
+  copied(messageId: string, lossWarning?: LossWarning): boolean {
     const write = this.#writes.get(messageId);
     if (write === undefined) return false;
-    write.remark = bothRemarks(write.remark, remark);
+    write.lossWarning = bothWarnings(write.lossWarning, lossWarning);
     this.#held.add(messageId);
     return true;
   }
@@ -297,6 +297,6 @@ export class Outbox {
     write.mayBeRefused = false;
     // The write stays, and must not keep the client's whole request in memory.
     if (outcome === 'pending') write.message = { ...write.message, data: ownedBytes(write.message.data) };
-    answer?.(outcome, write.remark);
+    answer?.(outcome, write.lossWarning);
   }
 }

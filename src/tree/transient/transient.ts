@@ -10,9 +10,9 @@ import { Ticker, within } from '../../gossip/ports/timers.js';
 import type { OnUplinkWrite, Uplink, UplinkJob, UplinkRead } from '../../gossip/ports/uplink.js';
 import type { RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
 import { type ChangeOutcome, type ConditionalChange, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
+import { lossWarningIn } from '../../gossip/wire/loss-warnings.js';
 import type { ClusterIdentity, PutMessage } from '../../gossip/wire/message.js';
 import { type Feature, hasFeature, protocolOf } from '../../gossip/wire/protocol.js';
-import { remarkIn } from '../../gossip/wire/remarks.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
 import { isRepeat } from '../../gossip/wire/request-id.js';
 import type { QuestionOf, ReplicaAnswer } from '../../gossip/wire/requests.js';
@@ -241,9 +241,9 @@ export class Transient implements Uplink, AttachmentListener {
 
   write(message: PutMessage, entry: Entry, done: OnUplinkWrite, isDraft: boolean): void {
     const stopWatching = this.watchParent();
-    const answer: OnUplinkWrite = (outcome, remark) => {
+    const answer: OnUplinkWrite = (outcome, lossWarning) => {
       stopWatching();
-      done(outcome, remark);
+      done(outcome, lossWarning);
     };
     this.#outbox.add(message, entry.expiresAtMs, answer, isDraft);
     // Without members in this node's enclave, no answer will come.
@@ -257,7 +257,7 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   async keys(query: Omit<QuestionOf<'keys'>, 'op'>): Promise<KeyPage | undefined> {
-    if (!hasFeature(this.#parentProtocol, 'shortfalls')) return undefined;
+    if (!hasFeature(this.#parentProtocol, 'missedWrites')) return undefined;
     const answer = await this.#askToRead({ op: 'keys', ...query });
     const page = answer?.status === 'ok' ? decodeReplicaAnswer(answer.body, 'keys', this.#ports.clock) : undefined;
     return page && { keys: page.keys, ...(page.cursor !== undefined && { nextCursor: page.cursor }) };
@@ -438,7 +438,7 @@ export class Transient implements Uplink, AttachmentListener {
         return;
       case 'ack': {
         const { messageId, from } = frame.message;
-        return this.#acks.acked({ messageId, holders: [from], remark: remarkIn(frame.message) }, former);
+        return this.#acks.acked({ messageId, holders: [from], lossWarning: lossWarningIn(frame.message) }, former);
       }
       case 'acks':
         for (const write of frame.writes) this.#acks.acked(write, former);
@@ -455,10 +455,10 @@ export class Transient implements Uplink, AttachmentListener {
     }
   }
 
-  #ended({ messageIds, outcome, remark }: OutcomeFrame): void {
+  #ended({ messageIds, outcome, lossWarning }: OutcomeFrame): void {
     for (const id of messageIds) {
       if (outcome === 'held' || outcome === 'pending') this.#outbox.copied(id);
-      if (outcome !== 'held') this.#outbox.ended(id, outcome, remark);
+      if (outcome !== 'held') this.#outbox.ended(id, outcome, lossWarning);
     }
   }
 
@@ -472,7 +472,7 @@ export class Transient implements Uplink, AttachmentListener {
     const majority = parent === undefined || isParentCutOff ? 'lost' : 'held';
     if (parent === undefined || this.#isAskable(parent.info)) {
       // An earlier release can't list keys, so asking it would only fail reads.
-      const isAhead = this.#repair.isBehind && hasFeature(this.#parentProtocol, 'shortfalls');
+      const isAhead = this.#repair.isBehind && hasFeature(this.#parentProtocol, 'missedWrites');
       return state.apply({ kind: 'parent', parent: isAhead ? 'ahead' : undefined, majority });
     }
     state.apply({ kind: 'parent', parent: 'unaskable', majority });

@@ -12,7 +12,7 @@ import type { SessionOutcome } from '../../gossip/replication/repair/anti-entrop
 import { LARGE_VALUE_BYTES } from '../../gossip/replication/repair/arrivals.js';
 import { CatchUp } from '../../gossip/replication/repair/catch-up.js';
 import { LocalReplica, type LocalReplicaOptions } from '../../gossip/replication/repair/local-replica.js';
-import type { Shortfall } from '../../gossip/replication/repair/shortfall.js';
+import type { MissedWrites } from '../../gossip/replication/repair/missed-writes.js';
 import type { OwnState } from '../../gossip/state/own-state.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply } from '../../gossip/wire/requests.js';
@@ -49,7 +49,7 @@ export class UpstreamRepair {
     this.#self = self;
     this.#answerTimeoutMs = options.answerTimeoutMs;
     this.#gossip = gossip;
-    this.#partner = new ParentPartner(ports.clock, gossip.repair.stalls, gossip.repair.shortfall, gossip.state);
+    this.#partner = new ParentPartner(ports.clock, gossip.repair.stalls, gossip.repair.missedWrites, gossip.state);
     this.#catchUp = new CatchUp(ports, gossip.state, this.#partner);
     this.#antiEntropy = new AntiEntropy(
       ports,
@@ -124,16 +124,16 @@ export class UpstreamRepair {
 class ParentPartner implements Partners {
   readonly #clock: Clock;
   readonly #stalls: Stalls;
-  readonly #shortfall: Shortfall;
+  readonly #missedWrites: MissedWrites;
   readonly #state: OwnState;
   #parent: Partner | undefined;
   #attachedMs = Number.NEGATIVE_INFINITY;
   #hasCompared = false;
   #isAhead = false;
 
-  constructor(clock: Clock, stalls: Stalls, shortfall: Shortfall, state: OwnState) {
+  constructor(clock: Clock, stalls: Stalls, missedWrites: MissedWrites, state: OwnState) {
     this.#state = state;
-    this.#shortfall = shortfall;
+    this.#missedWrites = missedWrites;
     this.#clock = clock;
     this.#stalls = stalls;
   }
@@ -169,8 +169,8 @@ class ParentPartner implements Partners {
 
   compared(_parent: Partner, outcome: SessionOutcome, { partnerMayLack, copiedUpToMs }: Comparison): void {
     if (outcome === 'failed') return;
-    if (partnerMayLack) this.#shortfall.open();
-    else this.#shortfall.hasAllUpTo(copiedUpToMs);
+    if (partnerMayLack) this.#missedWrites.open();
+    else this.#missedWrites.hasAllUpTo(copiedUpToMs);
     if (this.#isAhead && copiedUpToMs >= this.#attachedMs) {
       this.#isAhead = false;
       this.#state.reconcilers.wake();

@@ -4,11 +4,11 @@ import type { Case, EnclaveCase } from './case.js';
 import { Cluster } from './cluster.js';
 import { jobBatches, jobs, outcomes, slowVoters } from './jobs.js';
 import { addressChecks, digests, membership } from './membership.js';
-import { shortfalls } from './shortfalls.js';
+import { missedWrites } from './missed-writes.js';
 import { deadlines, lines, linkBatches, outcomesOfChildren, writeOutcomes } from './transients.js';
 import { authority, fineLimits, listsOfVoters, lowerLimits, rootVoters, scopes } from './voter-lists.js';
 import { blockedData, blockedKeys, holds, idleData, offers, receipts } from './votes.js';
-import { batches, listSizes, listsInWrites, remarks, replicaRequests } from './writes.js';
+import { batches, listSizes, listsInWrites, lossWarnings, replicaRequests } from './writes.js';
 
 /**
  * The versions come from "Protocol versions" in docs/wire.md. Released nodes rely on them, so they never change.
@@ -19,7 +19,7 @@ const TABLE: Record<Feature, { readonly since: number; readonly cases: readonly 
   digests: { since: 1, cases: digests },
   replicaRequests: { since: 1, cases: replicaRequests },
   batches: { since: 2, cases: batches },
-  remarks: { since: 3, cases: remarks },
+  lossWarnings: { since: 3, cases: lossWarnings },
   lists: { since: 4, cases: [...listsInWrites, ...listsOfVoters] },
   blockedKeys: { since: 5, cases: blockedKeys },
   scopes: { since: 6, cases: scopes },
@@ -36,7 +36,7 @@ const TABLE: Record<Feature, { readonly since: number; readonly cases: readonly 
   idleData: { since: 10, cases: idleData },
   authority: { since: 15, cases: authority },
   addressChecks: { since: 15, cases: addressChecks },
-  shortfalls: { since: 15, cases: shortfalls },
+  missedWrites: { since: 15, cases: missedWrites },
   blockedData: { since: 15, cases: blockedData },
   receipts: { since: 15, cases: receipts },
   linkBatches: { since: 15, cases: linkBatches },

@@ -3,8 +3,8 @@ import { at } from '../../sim/world/site.js';
 import type { Case } from './case.js';
 import { Cluster } from './cluster.js';
 
-/** The peer asks `n1` for a lesson under a list whose predecessor `n1` has missed. `n1` knows only its own votes. */
-async function lessonAfterMissedList(version: number) {
+/** The peer asks `n1` for its history under a list whose predecessor `n1` has missed. `n1` knows only its own votes. */
+async function historyAfterMissedList(version: number) {
   const cluster = await Cluster.of('n1 peer', version);
   const { list } = cluster;
   return cluster.ask('peer', 'n1', { op: 'learn', list: { ...list, number: list.number + 2, former: list.voters } });
@@ -33,9 +33,9 @@ export const listsOfVoters: Case[] = [
     used: { voters: ['n1', 'n2'], tieBreaker: 'peer' },
   },
   {
-    name: 'teaches its decisions although the learner must still wait',
+    name: 'passes on its decisions although the learner must still wait',
     async observe(version) {
-      const { page, waitMs } = await lessonAfterMissedList(version);
+      const { page, waitMs } = await historyAfterMissedList(version);
       return { hasPage: page !== undefined, mustWait: waitMs > 0 };
     },
     unused: { hasPage: false, mustWait: false },
@@ -45,9 +45,9 @@ export const listsOfVoters: Case[] = [
 
 export const scopes: Case[] = [
   {
-    name: 'teaches only its own votes, instead of making the learner wait',
+    name: 'passes on only its own votes, instead of making the learner wait',
     async observe(version) {
-      const { scope, waitMs } = await lessonAfterMissedList(version);
+      const { scope, waitMs } = await historyAfterMissedList(version);
       return { scope, mustWait: waitMs > 0 };
     },
     unused: { scope: undefined, mustWait: true },

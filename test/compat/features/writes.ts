@@ -53,9 +53,9 @@ export const batches: Case[] = [
   },
 ];
 
-export const remarks: Case[] = [
+export const lossWarnings: Case[] = [
   {
-    name: 'remarks on a write that is late and may have been overtaken',
+    name: 'warns about a write that is late and may have been overtaken',
     async observe(version) {
       const cluster = await Cluster.of('n1 n2 peer', version);
       cluster.link('peer', 'n1', { delay: { kind: 'uniform', minMs: 1500, maxMs: 1500 } });

@@ -1,7 +1,7 @@
 // Deliberate bugs for the checks of nodes that differ.
 
 import { Roots } from '../../../src/gossip/peers/roots.js';
-import { Shortfall } from '../../../src/gossip/replication/repair/shortfall.js';
+import { MissedWrites } from '../../../src/gossip/replication/repair/missed-writes.js';
 import { Applier } from '../../../src/gossip/replication/writes/receiver.js';
 import { RightToVote } from '../../../src/gossip/voting/learning/right-to-vote.js';
 import { RegisterTable } from '../../../src/gossip/voting/memory/register-table.js';
@@ -52,7 +52,7 @@ export const UNEQUAL: readonly Mutation[] = [
     caughtBy: INVARIANTS.absence,
     scenario: 'unequal',
     seed: 5,
-    plant: method(Shortfall, 'open', () => undefined),
+    plant: method(MissedWrites, 'open', () => undefined),
   },
   {
     name: 'full-voters-testify',

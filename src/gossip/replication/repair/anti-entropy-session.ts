@@ -235,7 +235,7 @@ export class AntiEntropySession {
   /** Call only once. Never rejects. */
   async run(): Promise<SessionOutcome> {
     const outcome = await this.#run();
-    if (this.unheld > 0) this.#local.shortfall.open();
+    if (this.unheld > 0) this.#local.missedWrites.open();
     return outcome;
   }
 
@@ -528,7 +528,7 @@ class Selection {
   unheld = 0;
   readonly #clock: ClusterClock;
   readonly #store: Store;
-  readonly #shortfall: LocalReplica['shortfall'];
+  readonly #missedWrites: LocalReplica['missedWrites'];
   readonly #settlingMs: number;
   readonly #only: OneWay | undefined;
   readonly #isUploading: SessionOptions['isUploading'];
@@ -536,14 +536,14 @@ class Selection {
 
   constructor(
     clock: ClusterClock,
-    { store, shortfall }: LocalReplica,
+    { store, missedWrites }: LocalReplica,
     { settlingMs = SETTLING_MS, only, isUploading, onUnheld }: SessionOptions,
   ) {
     this.#clock = clock;
     this.#store = store;
     this.#settlingMs = settlingMs;
     this.#only = only;
-    this.#shortfall = shortfall;
+    this.#missedWrites = missedWrites;
     this.#isUploading = isUploading;
     this.#onUnheld = onUnheld;
   }
@@ -559,7 +559,7 @@ class Selection {
     const fits = this.#fits(bytes, this.#store.capacity + (held?.bytes.byteLength ?? 0));
     if (fits) return true;
     this.unheld++;
-    if (held !== undefined) this.#shortfall.outdate(item);
+    if (held !== undefined) this.#missedWrites.outdate(item);
     this.#onUnheld?.(item);
     return false;
   }

@@ -10,7 +10,7 @@ import type { ExpiredKey, HeldKey, KeyVersion, Terms } from '../../wire/requests
 import type { Applier } from '../writes/receiver.js';
 import { Arrivals } from './arrivals.js';
 import { Bandwidth } from './bandwidth.js';
-import type { Shortfall } from './shortfall.js';
+import type { MissedWrites } from './missed-writes.js';
 
 /**
  * Maximum size of one repair request or reply, measured by `entryCost`. A larger entry is sent on its own. Encoding,
@@ -29,7 +29,7 @@ const TURN_MS = 4;
 export const MAX_PAUSE_MS = 30_000;
 
 /** Stores the entries of other replicas. */
-type Sink = Pick<Applier, 'merge' | 'shortfall' | 'copySeconds'>;
+type Sink = Pick<Applier, 'merge' | 'missedWrites' | 'copySeconds'>;
 
 export interface LocalReplicaOptions {
   /** Repair bandwidth limit in bytes per second, for each direction. 0 means no limit. */
@@ -44,7 +44,7 @@ export interface LocalReplicaOptions {
  */
 export class LocalReplica {
   readonly store: Store;
-  readonly shortfall: Shortfall;
+  readonly missedWrites: MissedWrites;
   readonly arrivals: Arrivals = new Arrivals();
   /** Whether a catch-up is exempt from the bandwidth limit, on this node or on a peer. */
   readonly allowsBulk: boolean;
@@ -65,7 +65,7 @@ export class LocalReplica {
     this.#clock = ports.clock;
     this.#sink = sink;
     this.#turns = new Turns(ports);
-    this.shortfall = sink.shortfall;
+    this.missedWrites = sink.missedWrites;
     this.#inbound = new Bandwidth(ports.clock, repairBandwidth);
     this.#outbound = new Bandwidth(ports.clock, repairBandwidth);
     this.allowsBulk = !isRepairBandwidthSet || repairBandwidth === 0;

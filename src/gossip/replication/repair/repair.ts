@@ -40,7 +40,7 @@ import type { Arrivals } from './arrivals.js';
 import { CatchUp, type CatchUpWait } from './catch-up.js';
 import { HandOver, RemovalHandOver } from './hand-over.js';
 import type { LocalReplica } from './local-replica.js';
-import type { Shortfall } from './shortfall.js';
+import type { MissedWrites } from './missed-writes.js';
 
 /** Member events after which a member may have missed writes. */
 const ALARMING: ReadonlySet<MemberEventKind> = new Set(['suspected', 'cleared', 'evicted', 'returned', 'restarted']);
@@ -68,7 +68,7 @@ export type CopyOutcome = 'copied' | 'partial' | 'failed';
  */
 export class Repair {
   readonly arrivals: Arrivals;
-  readonly shortfall: Shortfall;
+  readonly missedWrites: MissedWrites;
   readonly stalls: Stalls;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
@@ -96,11 +96,11 @@ export class Repair {
     this.#peers = peers;
     this.#local = local;
     this.arrivals = local.arrivals;
-    this.shortfall = local.shortfall;
+    this.missedWrites = local.missedWrites;
     this.stalls = peers.stalls;
     this.#client = client;
     this.#replication = replication;
-    this.#partners = new MemberPartners(ports, peers, client, local.shortfall);
+    this.#partners = new MemberPartners(ports, peers, client, local.missedWrites);
     this.#catchUp = new CatchUp(ports, peers.state, this.#partners);
     this.#antiEntropy = new AntiEntropy(ports, local, this.#partners, this.#catchUp);
     this.#hints = hints;
@@ -290,7 +290,7 @@ class MemberPartners implements Partners {
    */
   readonly #unheld = new Map<string, number>();
   #hasHeldAll = false;
-  readonly #shortfall: Shortfall;
+  readonly #missedWrites: MissedWrites;
   /** By member id: `copiedUpToMs` of the last finished session. Bounded by the size of the enclave. */
   readonly #copiedMs = new Map<string, number>();
   /** By root id: the cluster time before which the last complete session has covered all writes. */
@@ -304,9 +304,9 @@ class MemberPartners implements Partners {
     ports: Pick<GossipPorts, 'clock' | 'rng'>,
     { members, stalls, state }: Peers,
     client: ReplicaClient,
-    shortfall: Shortfall,
+    missedWrites: MissedWrites,
   ) {
-    this.#shortfall = shortfall;
+    this.#missedWrites = missedWrites;
     this.#clock = ports.clock;
     this.#rng = ports.rng;
     this.#members = members;
@@ -384,7 +384,7 @@ class MemberPartners implements Partners {
     if (outcome === 'failed') return;
     this.#copiedMs.set(id, copiedUpToMs);
     if (this.#state.now.hasMissedWrites)
-      this.#shortfall.hasAllUpTo(
+      this.#missedWrites.hasAllUpTo(
         partnerMayLack || this.#members.get(id)?.isNonVoting ? this.#copiedFromAllMs : copiedUpToMs,
       );
     this.#stalls.succeeded(id);

@@ -1,6 +1,6 @@
 import type { Member } from '../../peers/member.js';
+import type { LossWarning } from '../../wire/loss-warnings.js';
 import type { PutMessage, PutsMessage } from '../../wire/message.js';
-import type { Remark } from '../../wire/remarks.js';
 import type { Witness } from '../../wire/voter-list.js';
 
 /** Waits for the ACKs of a write. */
@@ -12,7 +12,7 @@ export interface AckWaiter {
   /** Called with 1 when the write is queued for a member, and with -1 if that send is skipped. */
   queued?(count: number): void;
   /** Called with each member's result. `isTaken` is true if the member accepted the write. */
-  settled(member: Member, isTaken: boolean, remark?: Remark, witness?: Witness): void;
+  settled(member: Member, isTaken: boolean, lossWarning?: LossWarning, witness?: Witness): void;
   /** Set by `OlderNodes` while it keeps this waiter. The waiter must call it when it no longer takes ACKs. */
   onEnd?: (() => void) | undefined;
 }

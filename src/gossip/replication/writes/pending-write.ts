@@ -2,7 +2,7 @@ import { holdsForMajority, majorityOf } from '../../basics/majority.js';
 import { countsOnceVerified, isAnotherProcess, type Member, type MemberEvent } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import { type Counted, isUp } from '../../peers/voter-table.js';
-import { bothRemarks, OVERTAKEN, type Remark } from '../../wire/remarks.js';
+import { bothWarnings, type LossWarning, OVERTAKEN } from '../../wire/loss-warnings.js';
 import { isIn, isLater, type Witness } from '../../wire/voter-list.js';
 import type { Quorums } from '../quorums.js';
 import type { AckWaiter } from './outgoing-write.js';
@@ -50,7 +50,7 @@ export class PendingWrite implements AckWaiter {
   readonly #terms: WriteTerms;
   /** This process, and the list that it had when the write started. */
   readonly #own: Witness;
-  #remark: Remark | undefined;
+  #lossWarning: LossWarning | undefined;
   /** Number of copies needed in addition to this node's own. */
   #copies: number;
   /** Whether the write started before this node knew the voter list, which may show that it needs more copies. */
@@ -81,9 +81,9 @@ export class PendingWrite implements AckWaiter {
     this.#onSettled = onSettled;
   }
 
-  /** The members' remarks so far and this node's own, combined. */
-  get remark(): Remark | undefined {
-    return this.#mayMissDecision ? bothRemarks(this.#remark, OVERTAKEN) : this.#remark;
+  /** The members' loss warnings so far and this node's own, combined. */
+  get lossWarning(): LossWarning | undefined {
+    return this.#mayMissDecision ? bothWarnings(this.#lossWarning, OVERTAKEN) : this.#lossWarning;
   }
 
   /** The ids of the nodes whose copies count, which may include this node. */
@@ -136,13 +136,13 @@ export class PendingWrite implements AckWaiter {
   }
 
   /** Records a member's reply. Duplicates are ignored. */
-  settled(member: Member, isTaken: boolean, remark?: Remark, witness?: Witness): void {
+  settled(member: Member, isTaken: boolean, lossWarning?: LossWarning, witness?: Witness): void {
     if (!this.isWaiting) {
       const { onLateCopy } = this.#terms;
       if (onLateCopy && isTaken && this.isReached && this.#addHolder(member, witness)) onLateCopy(member.id);
       return;
     }
-    this.#remark = bothRemarks(this.#remark, remark);
+    this.#lossWarning = bothWarnings(this.#lossWarning, lossWarning);
     if (!isTaken) return this.#refused(member, witness);
     this.#addHolder(member, witness);
     const { voters } = this.#context.peers;
@@ -194,7 +194,7 @@ export class PendingWrite implements AckWaiter {
   /**
    * Whether an earlier list may have decided the key without any of the nodes that have acknowledged. Say A and B store
    * the write while five nodes vote. C, D and E grant a lock on that key, and then leave. A and B are now a majority,
-   * but their ACKs are from before the lock, so they carry no remark.
+   * but their ACKs are from before the lock, so they carry no loss warning.
    */
   get #mayMissDecision(): boolean {
     const { peers, quorums } = this.#context;

@@ -3,8 +3,8 @@ import { budgetsOf } from '../../ports/budgets.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { counters } from '../../ports/ports.js';
 import type { WriteEnd } from '../../ports/uplink.js';
+import { bothWarnings, type LossWarning, OVERTAKEN } from '../../wire/loss-warnings.js';
 import type { PutMessage } from '../../wire/message.js';
-import { bothRemarks, OVERTAKEN, type Remark } from '../../wire/remarks.js';
 import { forwarded } from './outgoing-write.js';
 import type { PendingWrite } from './pending-write.js';
 import type { Applier, Receiver } from './receiver.js';
@@ -35,7 +35,7 @@ export interface WriteSource {
   /** Called if this node has stored the write, and its copy counts. */
   held(put: PutMessage): void;
   /** Called at most once for each write. `pending` is reported only if some member has the write. */
-  ended(put: PutMessage, outcome: WriteEnd, remark?: Remark, acks?: Pick<PendingWrite, 'holders'>): void;
+  ended(put: PutMessage, outcome: WriteEnd, lossWarning?: LossWarning, acks?: Pick<PendingWrite, 'holders'>): void;
   /** Returns what to call for each copy that is made after the quorum. It must not keep the value. */
   onLateCopies?(put: PutMessage): ((id: string) => void) | undefined;
 }
@@ -44,7 +44,7 @@ export interface WriteSource {
 export class ProxyWriter {
   readonly #parts: ReplicatorParts;
   readonly #applier: Applier;
-  readonly #receiver: Pick<Receiver, 'remarkOn'>;
+  readonly #receiver: Pick<Receiver, 'lossWarningFor'>;
   readonly #timeoutMs: number;
   /** Separate from the `Writer`'s, so that a child's backlog doesn't use up the room for this node's clients. */
   readonly #replicator: Replicator;
@@ -59,7 +59,7 @@ export class ProxyWriter {
     ports: Pick<GossipPorts, 'metrics' | 'budgets'>,
     parts: ReplicatorParts,
     applier: Applier,
-    receiver: Pick<Receiver, 'remarkOn'>,
+    receiver: Pick<Receiver, 'lossWarningFor'>,
     timeoutMs: number,
   ) {
     this.#parts = parts;
@@ -147,13 +147,15 @@ export class ProxyWriter {
     const terms = { isHeld, replication: source.replication, enclave: isOurs ? undefined : source.enclave, onLateCopy };
     const { clock } = this.#parts;
     const lastMs = clock.monotonicMs() + this.#timeoutMs - ALONE_MS;
-    const send = (remark?: Remark, isRepeat = false): void => {
-      const report = this.#reporter(message, source, isHeld, remark);
+    const send = (lossWarning?: LossWarning, isRepeat = false): void => {
+      const report = this.#reporter(message, source, isHeld, lossWarning);
       const done: OnReplicated = (outcome, acks) => {
         const isAlone = outcome === 'pending' && isHeld && this.#replicator.isAlone;
         if (!isAlone || this.#isOverfull || clock.monotonicMs() >= lastMs) return report(outcome, acks);
         // This node may soon be the only voter. The voters that have left may have decided the key meanwhile.
-        clock.setTimer(ALONE_MS, () => send(bothRemarks(OVERTAKEN, bothRemarks(remark, acks.remark)), true));
+        clock.setTimer(ALONE_MS, () =>
+          send(bothWarnings(OVERTAKEN, bothWarnings(lossWarning, acks.lossWarning)), true),
+        );
       };
       this.#replicator.send(message, terms, done, isRepeat);
     };
@@ -163,12 +165,12 @@ export class ProxyWriter {
     else void arrival.then(() => send());
   }
 
-  #reporter(message: PutMessage, source: WriteSource, isHeld: boolean, remark?: Remark): OnReplicated {
-    const ownRemark = isHeld ? bothRemarks(remark, this.#receiver.remarkOn(message)) : undefined;
+  #reporter(message: PutMessage, source: WriteSource, isHeld: boolean, lossWarning?: LossWarning): OnReplicated {
+    const ownWarning = isHeld ? bothWarnings(lossWarning, this.#receiver.lossWarningFor(message)) : undefined;
     return (outcome, acks) => {
       this.#count(message, -1);
       if (outcome !== 'pending' || acks.holders.length > 0)
-        source.ended(message, outcome, bothRemarks(ownRemark, acks.remark), acks);
+        source.ended(message, outcome, bothWarnings(ownWarning, acks.lossWarning), acks);
     };
   }
 

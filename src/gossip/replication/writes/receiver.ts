@@ -8,12 +8,12 @@ import { EventQueue } from '../../ports/event-queue.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { counters } from '../../ports/ports.js';
 import type { PutOutcome, Store } from '../../ports/store.js';
+import type { LossWarning } from '../../wire/loss-warnings.js';
+import { OVERTAKEN } from '../../wire/loss-warnings.js';
 import type { AckNotes, PutMessage, PutsMessage } from '../../wire/message.js';
-import type { Remark } from '../../wire/remarks.js';
-import { OVERTAKEN } from '../../wire/remarks.js';
 import type { ExpiredKey } from '../../wire/requests.js';
 import { UnversionedWrites } from '../older/unversioned-writes.js';
-import { Shortfall } from '../repair/shortfall.js';
+import { MissedWrites } from '../repair/missed-writes.js';
 import type { TtlLimits, TtlRange } from '../ttl-limits.js';
 import { Dedup } from './dedup.js';
 
@@ -36,7 +36,7 @@ export class Applier {
    * in the store.
    */
   readonly writes: EventQueue<PutMessage>;
-  readonly shortfall: Shortfall;
+  readonly missedWrites: MissedWrites;
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #ttl: TtlLimits;
@@ -44,7 +44,7 @@ export class Applier {
   readonly #counters;
 
   constructor(ports: Omit<GossipPorts, 'transport'>, peers: Peers, ttl: TtlLimits) {
-    this.shortfall = new Shortfall(ports, peers.state);
+    this.missedWrites = new MissedWrites(ports, peers.state);
     this.#unversioned = new UnversionedWrites(ports, peers);
     this.dedup = new Dedup(ports);
     this.writes = new EventQueue(ports.log, 'writes');
@@ -87,9 +87,9 @@ export class Applier {
     this.#clock.follow(entry.version);
     const outcome = this.#store.put(this.#bounded(entry));
     if (outcome !== 'full') return outcome;
-    if (this.#store.entry(entry.key) === undefined) this.shortfall.open();
-    else this.shortfall.outdate(entry);
-    if (!isCopy) this.shortfall.refusals.add(entry);
+    if (this.#store.entry(entry.key) === undefined) this.missedWrites.open();
+    else this.missedWrites.outdate(entry);
+    if (!isCopy) this.missedWrites.refusals.add(entry);
     return outcome;
   }
 
@@ -234,17 +234,17 @@ export class Receiver {
     const { members, voters } = this.#peers;
     const { lacking, overtaken } = positions;
     const sender = members.get(from);
-    const readsRemarks = sender !== undefined && supports(sender, 'remarks');
+    const readsWarnings = sender !== undefined && supports(sender, 'lossWarnings');
     return {
       ...(lacking.length > 0 && { lacking }),
-      ...(readsRemarks && overtaken.length > 0 && { overtaken }),
-      ...(readsRemarks && isOutdated && { clusterMs: this.#ports.clock.clusterMs() }),
+      ...(readsWarnings && overtaken.length > 0 && { overtaken }),
+      ...(readsWarnings && isOutdated && { clusterMs: this.#ports.clock.clusterMs() }),
       ...(sender !== undefined && supports(sender, 'lists') && { witness: voters.witness }),
     };
   }
 
-  /** Returns the remark (a possible-loss warning) for a write that this node applied for an attached node. */
-  remarkOn(put: PutMessage): Remark | undefined {
+  /** Returns the loss warning for a write that this node applied for an attached node. */
+  lossWarningFor(put: PutMessage): LossWarning | undefined {
     const isOutdated = writeIdOf(put) !== undefined && (!this.#applier.holds(put) || this.#seemsLate(put));
     const isOvertaken = this.#mayBeOvertaken(put);
     if (isOutdated) return { isOvertaken, clusterMs: this.#ports.clock.clusterMs() };

@@ -34,7 +34,7 @@ export interface ReplicatorParts extends WriteContext {
 }
 
 /** Called once, possibly synchronously. */
-export type OnReplicated = (outcome: WriteEnd, acks: Pick<PendingWrite, 'remark' | 'holders'>) => void;
+export type OnReplicated = (outcome: WriteEnd, acks: Pick<PendingWrite, 'lossWarning' | 'holders'>) => void;
 
 interface SentWrite {
   readonly waiter: PendingWrite;

@@ -1,7 +1,7 @@
 import type { Member } from '../../peers/member.js';
 import type { Clock } from '../../ports/ports.js';
+import type { LossWarning } from '../../wire/loss-warnings.js';
 import type { PutMessage } from '../../wire/message.js';
-import type { Remark } from '../../wire/remarks.js';
 import type { Witness } from '../../wire/voter-list.js';
 import type { AckWaiter, OutgoingWrite } from './outgoing-write.js';
 import type { PendingWrite } from './pending-write.js';
@@ -57,14 +57,14 @@ export class RoomCheck implements AckWaiter {
     this.#open += count;
   }
 
-  settled(member: Member, isTaken: boolean, remark?: Remark, witness?: Witness): void {
+  settled(member: Member, isTaken: boolean, lossWarning?: LossWarning, witness?: Witness): void {
     // Only an answer has a witness.
     const isFull = !isTaken && witness !== undefined;
     this.#open--;
     this.#mayBeStored ||= !isFull;
     if (isTaken) this.#holder ??= member;
     if (isFull) this.#full.push(member);
-    else this.#pending.settled(member, isTaken, remark, witness);
+    else this.#pending.settled(member, isTaken, lossWarning, witness);
     if (this.#open > 0 || this.#full.length === 0 || !this.isWaiting) return;
     if (this.#holder === undefined || this.#repeats === MAX_REPEATS) return this.#pending.settle(false);
     if (this.#repeats++ === 0) this.#spreader.relayThrough(this.#holder, this.write.message);

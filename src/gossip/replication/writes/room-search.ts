@@ -1,5 +1,5 @@
 import type { Member } from '../../peers/member.js';
-import type { Remark } from '../../wire/remarks.js';
+import type { LossWarning } from '../../wire/loss-warnings.js';
 import type { Witness } from '../../wire/voter-list.js';
 import type { AckWaiter } from './outgoing-write.js';
 
@@ -22,7 +22,7 @@ export class RoomSearch implements AckWaiter {
     this.#open += count;
   }
 
-  settled(_member: Member, isTaken: boolean, _remark?: Remark, witness?: Witness): void {
+  settled(_member: Member, isTaken: boolean, _lossWarning?: LossWarning, witness?: Witness): void {
     this.#open--;
     // Only an answer has a witness.
     this.#haveAllAnswered &&= witness !== undefined;

@@ -2,8 +2,8 @@ import type { Member } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import type { Ports, Timer } from '../../ports/ports.js';
 import type { SendOutcome } from '../../ports/transport.js';
+import { lossWarningIn } from '../../wire/loss-warnings.js';
 import type { AckMessage, Part, PutsMessage } from '../../wire/message.js';
-import { remarkIn } from '../../wire/remarks.js';
 import { askTimeoutMs } from '../replica-client.js';
 import { MAX_BATCH_BYTES, type OutgoingWrite, sizeOf } from './outgoing-write.js';
 
@@ -227,7 +227,7 @@ export class WriteBatcher {
     const lacking = new Set(ack === undefined ? writes.keys() : ack.lacking);
     if (outcome.kind === 'ok' && lacking.size > 0) onLate();
     for (let at = 0; at < writes.length; at++)
-      writes[at]?.waiter?.settled(member, !lacking.has(at), ack && remarkIn(ack, at), ack?.witness);
+      writes[at]?.waiter?.settled(member, !lacking.has(at), ack && lossWarningIn(ack, at), ack?.witness);
     if (lacking.size === 0) return;
     const missed = writes.filter((_, at) => lacking.has(at));
     this.#listener.missed({ member, part: ack === undefined ? part : undefined, writes: missed });

@@ -4,8 +4,8 @@ import type { ClusterClock, Restamp } from '../../ports/cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { within } from '../../ports/timers.js';
 import type { WriteEnd } from '../../ports/uplink.js';
+import type { LossWarning } from '../../wire/loss-warnings.js';
 import type { PutMessage } from '../../wire/message.js';
-import type { Remark } from '../../wire/remarks.js';
 import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import { OWN_WRITE } from './pending-write.js';
 import type { Applier } from './receiver.js';
@@ -30,7 +30,7 @@ export interface WriterOptions {
 export type WriteOutcome = WriteEnd | 'overloaded' | 'late';
 
 /** Receives the result of one write attempt. */
-export type OnAttempt = (outcome: WriteOutcome, entry: Entry | undefined, remark?: Remark) => void;
+export type OnAttempt = (outcome: WriteOutcome, entry: Entry | undefined, lossWarning?: LossWarning) => void;
 
 /** A client's write. */
 export interface PlainValue {
@@ -115,7 +115,7 @@ export class Writer {
     if (this.#peers.members.isNonVoting && this.#askFirst(write, done)) return;
     const { entry, message } = write;
     if (this.#applier.apply(entry) === 'stored') this.#applier.writes.add(message);
-    this.#replicator.send(message, OWN_WRITE, (outcome, { remark }) => done(outcome, entry, remark));
+    this.#replicator.send(message, OWN_WRITE, (outcome, { lossWarning }) => done(outcome, entry, lossWarning));
   }
 
   /** Gives a client's write its version, but doesn't store it yet. */
@@ -135,7 +135,7 @@ export class Writer {
       kept = reached ? entry : restamped(this.#clock, entry, restamp);
       return this.keep(kept);
     };
-    return this.#replicator.askFirst(message, 0, keep, (outcome, { remark }) => done(outcome, kept, remark));
+    return this.#replicator.askFirst(message, 0, keep, (outcome, { lossWarning }) => done(outcome, kept, lossWarning));
   }
 }
 

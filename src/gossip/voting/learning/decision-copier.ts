@@ -19,10 +19,10 @@ import type { Registers } from '../memory/registers.js';
 const LATE_MS = 2 * VOTE_TIMEOUT_MS;
 
 /** The part of `Repair` that a learner copies values with. */
-export type Source = Pick<Repair, 'isStopping' | 'takeFrom' | 'shortfall'>;
+export type Source = Pick<Repair, 'isStopping' | 'takeFrom' | 'missedWrites'>;
 
 /** What a member said when it was asked for its past decisions. */
-export interface Lesson {
+export interface VoteHistory {
   /** The process that answered. */
   readonly instance: string;
   /** The keys whose decisions the member couldn't pass on. `undefined` if it passed on nothing. */
@@ -83,7 +83,7 @@ export class DecisionCopier {
   }
 
   /** Whether this node may lack values because it was full or unreachable. */
-  get hasShortfall(): boolean {
+  get hasMissedWrites(): boolean {
     return this.#peers.state.now.hasMissedWrites;
   }
 
@@ -111,19 +111,19 @@ export class DecisionCopier {
    *
    * @param isMerge true if the member voted under a rival list
    */
-  async decisions(member: Member, list: VoterList, isMerge = false): Promise<Lesson | undefined> {
+  async decisions(member: Member, list: VoterList, isMerge = false): Promise<VoteHistory | undefined> {
     const question = { op: 'learn', list, ...(isMerge && { isMerge }) } as const;
     // The blocks come first, because the member drops a block once it has learned the key's decision.
     const byKey = supports(member, 'blockedKeys') ? await this.#blocks(member, question) : 'unknown';
     if (byKey === undefined) return undefined;
-    const lesson = await this.#records(member, question);
+    const history = await this.#records(member, question);
     // The rival may have gone on deciding since the merge started.
     if (isMerge) this.markLoss();
-    if (lesson === undefined || byKey === 'unknown') return lesson;
-    return lesson.scope === byKey.scope ? { ...lesson, blocks: lesson.blocks?.and(byKey.blocks) } : undefined;
+    if (history === undefined || byKey === 'unknown') return history;
+    return history.scope === byKey.scope ? { ...history, blocks: history.blocks?.and(byKey.blocks) } : undefined;
   }
 
-  async #records(member: Member, question: QuestionOf<'learn'>): Promise<Lesson | undefined> {
+  async #records(member: Member, question: QuestionOf<'learn'>): Promise<VoteHistory | undefined> {
     const { clock } = this.#ports;
     const instance = member.extension?.instance ?? '';
     for (let records = 0; ; ) {

@@ -8,12 +8,12 @@ import { isIn, type Voter } from '../../wire/voter-list.js';
 import { Blocks } from '../memory/blocks.js';
 import type { DecisionCopier } from './decision-copier.js';
 import { missingIn, withVotesOf } from './gaps.js';
+import { blocksFrom, judgeValues, type PreviousVoter, type Reach } from './previous-voters.js';
 import { coverOf, type Known, type Term } from './progress.js';
-import { blocksFrom, judgeValues, type Reach, type Teacher } from './teachers.js';
 
 /**
  * How often this node judges the answers while it is learning, and afterwards. The pause between two requests to a
- * teacher is `share` of the time since the first one, up to `mostMs`.
+ * previous voter is `share` of the time since the first one, up to `mostMs`.
  */
 const PACE = {
   learning: { tickMs: 25, share: 0.1, mostMs: 1000 },
@@ -23,19 +23,19 @@ const PACE = {
 /** Backoff between the announcements of a voter that lacks values. */
 const TELLING = { baseMs: 1000, capMs: 60_000 } as const;
 
-/** A teacher's new answer must shorten the wait by this much. Smaller differences may just be network latency. */
+/** A previous voter's new answer must shorten the wait by this much. Smaller differences may be network latency. */
 const SHORTER_MS = 1000;
 
 /** How long a restarted node that isn't a voter again yet waits for more of the previous voters to start. */
 const STARTING_MS = 5000;
 
-/** A teacher, and the monotonic times of this node's requests to it. */
-interface Asked extends Teacher {
-  /** When the first request went out. Unset while no node runs in the teacher's place. */
+/** A previous voter, and the monotonic times of this node's requests to it. */
+interface Asked extends PreviousVoter {
+  /** When the first request went out. Unset while no node runs in the previous voter's place. */
   sinceMs?: number | undefined;
   /** When the next request may go out. Infinite while a request is running. */
   dueMs: number;
-  /** When this node stops waiting for the teacher. Set only if the last attempt failed. */
+  /** When this node stops waiting for the previous voter. Set only if the last attempt failed. */
   giveUpMs?: number | undefined;
 }
 
@@ -60,12 +60,12 @@ export interface GapFillerParts {
  * - Its values may be lost. The new voter then copies what all running nodes have.
  */
 export class GapFiller {
-  /** Set if a rival list's values didn't fit. It survives list changes, because the teachers may lack them too. */
+  /** Set if a rival list's values didn't fit. It survives list changes, because previous voters may lack them too. */
   lacksOthers = false;
   readonly #parts: GapFillerParts;
   readonly #signal: AbortSignal;
-  readonly #teachers: readonly Asked[];
-  /** The teachers, and the voters of earlier lists that could fill a gap. */
+  readonly #previousVoters: readonly Asked[];
+  /** The previous voters, and the voters of earlier lists that could fill a gap. */
   readonly #sources: readonly Asked[];
   /** False if the list names a previous process of this node. The node then learns only decisions, to pass them on. */
   readonly #isVoter: boolean;
@@ -74,7 +74,7 @@ export class GapFiller {
   #term: Term;
   /** Monotonic time at which this node was last seen looking for its cluster. */
   #seekingMs: number;
-  /** Set when a teacher has said something that the term doesn't reflect yet. */
+  /** Set when a previous voter has said something that the term doesn't reflect yet. */
   #hasNews = true;
   /** How far this node has got with copying from all running members. */
   #fromAll: 'unasked' | 'copying' | 'partial' = 'unasked';
@@ -99,18 +99,18 @@ export class GapFiller {
     this.#parts = parts;
     this.#term = term;
     this.#signal = signal;
-    this.#teachers = former.map((voter) => {
-      const teacher = unasked(voter, term);
-      if (parts.peers.voters.nodeOf(voter, former) !== 'self') return teacher;
+    this.#previousVoters = former.map((voter) => {
+      const previousVoter = unasked(voter, term);
+      if (parts.peers.voters.nodeOf(voter, former) !== 'self') return previousVoter;
       const { blocks = term.guess, scope, cover } = own ?? {};
       const isSameProcess = voter.instance === self.instance;
       const values = cover ? 'copied' : 'none';
-      return { ...teacher, blocks, scope, cover, isSameProcess, isIntact: isSameProcess, values };
+      return { ...previousVoter, blocks, scope, cover, isSameProcess, isIntact: isSameProcess, values };
     });
     const earlier = (term.gaps ? missingIn(term.gaps) : []).filter(
       (voter) => !isIn(former, voter) && !parts.hasExited(voter),
     );
-    this.#sources = [...this.#teachers, ...earlier.map((voter) => unasked(voter, term))];
+    this.#sources = [...this.#previousVoters, ...earlier.map((voter) => unasked(voter, term))];
   }
 
   /** Updates the term until there is nothing left to learn. Never rejects. */
@@ -120,7 +120,8 @@ export class GapFiller {
     const { clock } = this.#parts;
     for (this.#judge(); !this.#isOver; this.#judge()) {
       if (!this.#term.isLearning && this.#term.cover === 'lacking') this.#tellVoters();
-      for (const teacher of this.#sources) if (teacher.dueMs <= clock.monotonicMs()) void this.#learnFrom(teacher);
+      for (const previousVoter of this.#sources)
+        if (previousVoter.dueMs <= clock.monotonicMs()) void this.#learnFrom(previousVoter);
       await clock.sleep(this.#pace.tickMs, this.#signal);
     }
     this.#isRunning = false;
@@ -132,7 +133,7 @@ export class GapFiller {
     void this.run();
   }
 
-  /** Called if the values of a rival list didn't fit. No teacher has them, so this voter must copy from all members. */
+  /** Called if a rival list's values didn't fit. No previous voter has them, so this voter copies from all members. */
   lackValues(): void {
     this.lacksOthers = true;
     this.#hasUnasked = true;
@@ -167,49 +168,50 @@ export class GapFiller {
     return isLearning || scope !== 'all' || blocks.endMs > this.#parts.clock.monotonicMs();
   }
 
-  async #learnFrom(teacher: Asked): Promise<void> {
+  async #learnFrom(previousVoter: Asked): Promise<void> {
     const { clock, copier } = this.#parts;
-    const member = this.#memberOf(teacher);
-    const sinceMs = teacher.sinceMs ?? clock.monotonicMs();
-    teacher.sinceMs = member && sinceMs;
+    const member = this.#memberOf(previousVoter);
+    const sinceMs = previousVoter.sinceMs ?? clock.monotonicMs();
+    previousVoter.sinceMs = member && sinceMs;
     if (member === undefined) return;
-    teacher.dueMs = Number.POSITIVE_INFINITY;
-    teacher.giveUpMs = copier.attempted(member, await this.#ask(teacher, member));
+    previousVoter.dueMs = Number.POSITIVE_INFINITY;
+    previousVoter.giveUpMs = copier.attempted(member, await this.#ask(previousVoter, member));
     this.#judge();
     const [nowMs, { share, mostMs }] = [clock.monotonicMs(), this.#pace];
-    teacher.dueMs = nowMs + Math.min(share * (nowMs - sinceMs), mostMs);
+    previousVoter.dueMs = nowMs + Math.min(share * (nowMs - sinceMs), mostMs);
   }
 
   /** Returns false if a request failed. */
-  async #ask(teacher: Teacher, member: Member): Promise<boolean> {
+  async #ask(previousVoter: PreviousVoter, member: Member): Promise<boolean> {
     const { clock, copier } = this.#parts;
     // This node may be voting by now, so it must not hear of a decision before it has the value.
-    const { instance } = teacher.voter;
-    const isLate = teacher.values === 'unknown' && !this.#term.isLearning && member.extension?.instance === instance;
+    const { instance } = previousVoter.voter;
+    const isLate =
+      previousVoter.values === 'unknown' && !this.#term.isLearning && member.extension?.instance === instance;
     if (isLate && (await copier.values(member, instance, this.#signal)) === 'failed') return false;
-    const isOpen = teacher.values === 'unknown' || teacher.blocks.allMs > clock.monotonicMs();
-    if (isOpen && !(await this.#askForDecisions(teacher, member))) return false;
-    if (teacher.values !== 'offered' || !this.#wantsValues || !copier.mayCopyValues) return true;
+    const isOpen = previousVoter.values === 'unknown' || previousVoter.blocks.allMs > clock.monotonicMs();
+    if (isOpen && !(await this.#askForDecisions(previousVoter, member))) return false;
+    if (previousVoter.values !== 'offered' || !this.#wantsValues || !copier.mayCopyValues) return true;
     const outcome = await copier.values(member, instance, this.#signal);
-    if (outcome !== 'failed') teacher.values = outcome;
+    if (outcome !== 'failed') previousVoter.values = outcome;
     return outcome !== 'failed';
   }
 
-  async #askForDecisions(teacher: Teacher, member: Member): Promise<boolean> {
-    const lesson = await this.#parts.copier.decisions(member, this.#term.list);
+  async #askForDecisions(previousVoter: PreviousVoter, member: Member): Promise<boolean> {
+    const history = await this.#parts.copier.decisions(member, this.#term.list);
     // A current release withholds its decisions only during a merge.
-    if (lesson === undefined || (lesson.blocks === undefined && supports(member, 'lists'))) return false;
-    const { blocks = teacher.blocks } = lesson;
-    const isNews = teacher.values === 'unknown' || blocks.allMs < teacher.blocks.allMs - SHORTER_MS;
-    const isSameProcess = lesson.instance === teacher.voter.instance;
-    const isIntact = isSameProcess && lesson.isIntact === true;
-    if (isNews) Object.assign(teacher, { blocks, scope: lesson.scope, isSameProcess, isIntact });
+    if (history === undefined || (history.blocks === undefined && supports(member, 'lists'))) return false;
+    const { blocks = previousVoter.blocks } = history;
+    const isNews = previousVoter.values === 'unknown' || blocks.allMs < previousVoter.blocks.allMs - SHORTER_MS;
+    const isSameProcess = history.instance === previousVoter.voter.instance;
+    const isIntact = isSameProcess && history.isIntact === true;
+    if (isNews) Object.assign(previousVoter, { blocks, scope: history.scope, isSameProcess, isIntact });
     const { gaps } = this.#term;
-    if (isIntact && gaps) this.#update({ gaps: withVotesOf(gaps, lesson.instance) });
+    if (isIntact && gaps) this.#update({ gaps: withVotesOf(gaps, history.instance) });
     this.#hasNews ||= isNews;
-    if (teacher.values !== 'copied' && teacher.values !== 'partial') {
-      teacher.cover = isSameProcess ? lesson.cover : undefined;
-      teacher.values = teacher.cover ? 'offered' : 'none';
+    if (previousVoter.values !== 'copied' && previousVoter.values !== 'partial') {
+      previousVoter.cover = isSameProcess ? history.cover : undefined;
+      previousVoter.values = previousVoter.cover ? 'offered' : 'none';
     }
     this.#judge();
     return true;
@@ -228,16 +230,21 @@ export class GapFiller {
   }
 
   #finish(): void {
-    const witnesses = this.#teachers.filter(({ isSameProcess, scope }) => isSameProcess && scope !== 'votes');
-    if (this.#term.isLearning && witnesses.length < overlapOf(this.#teachers.length)) this.#parts.copier.markLoss();
+    const witnesses = this.#previousVoters.filter(({ isSameProcess, scope }) => isSameProcess && scope !== 'votes');
+    if (this.#term.isLearning && witnesses.length < overlapOf(this.#previousVoters.length))
+      this.#parts.copier.markLoss();
     this.#update({ isLearning: false });
   }
 
   #judgeValues(): void {
     const { copier } = this.#parts;
     const { cover } = this.#term;
-    if (!copier.hasShortfall) this.#forgetPartialCopies();
-    const verdict = judgeValues(this.#teachers, (teacher) => this.#reachOf(teacher), cover !== undefined);
+    if (!copier.hasMissedWrites) this.#forgetPartialCopies();
+    const verdict = judgeValues(
+      this.#previousVoters,
+      (previousVoter) => this.#reachOf(previousVoter),
+      cover !== undefined,
+    );
     if (verdict.kind === 'whole' && !this.lacksOthers) return this.#update({ cover: 'whole', awaited: [] });
     if (this.#fromAll !== 'unasked' || !copier.mayCopyValues) return this.#update({ awaited: [] });
     this.#update({ awaited: verdict.kind === 'await' ? verdict.ids : [] });
@@ -248,7 +255,8 @@ export class GapFiller {
   }
 
   #forgetPartialCopies(): void {
-    for (const teacher of this.#teachers) if (teacher.values === 'partial') teacher.values = 'offered';
+    for (const previousVoter of this.#previousVoters)
+      if (previousVoter.values === 'partial') previousVoter.values = 'offered';
     if (this.#fromAll === 'partial') this.#fromAll = 'unasked';
   }
 
@@ -257,8 +265,8 @@ export class GapFiller {
     this.#hasUnasked = this.#hasUnreachableVoter;
     const outcome = await this.#parts.copier.valuesFromAll(this.#term.list, this.#signal);
     if (this.#signal.aborted) return;
-    // If this voter or a teacher lacks values, a node that wasn't asked may have the only copy.
-    const covers = [coverOf(this.#term), ...this.#teachers.map(({ cover }) => cover)];
+    // If this voter or a previous voter lacks values, a node that wasn't asked may have the only copy.
+    const covers = [coverOf(this.#term), ...this.#previousVoters.map(({ cover }) => cover)];
     const hasSkipped = outcome === 'failed' || (outcome === 'copied' && this.#hasUnasked);
     const mustRetry = hasSkipped && (this.lacksOthers || covers.includes('lacking'));
     const isWhole = outcome !== 'partial' && !mustRetry;
@@ -278,43 +286,43 @@ export class GapFiller {
   /** Updates the term's blocks from the answers so far. Returns true if there is no need to wait for more answers. */
   #judgeDecisions(): boolean {
     const { clock, peers } = this.#parts;
-    const [term, teachers, nowMs] = [this.#term, this.#teachers, clock.monotonicMs()];
-    const needed = overlapOf(teachers.length);
-    const isSure = ({ isSameProcess, scope, blocks }: Teacher): boolean =>
+    const [term, previousVoters, nowMs] = [this.#term, this.#previousVoters, clock.monotonicMs()];
+    const needed = overlapOf(previousVoters.length);
+    const isSure = ({ isSameProcess, scope, blocks }: PreviousVoter): boolean =>
       isSameProcess && scope !== 'votes' && blocks.allMs <= nowMs;
-    const silent = teachers.filter(({ values }) => values === 'unknown');
-    if (teachers.filter(isSure).length < needed && silent.some((each) => this.#mayAnswer(each))) return false;
-    const hasEnough = teachers.length - silent.length >= needed;
+    const silent = previousVoters.filter(({ values }) => values === 'unknown');
+    if (previousVoters.filter(isSure).length < needed && silent.some((each) => this.#mayAnswer(each))) return false;
+    const hasEnough = previousVoters.length - silent.length >= needed;
     const mustGuess = term.cover !== undefined && term.keptCover === undefined;
-    if (this.#hasNews && (hasEnough || mustGuess)) this.#adopt(blocksFrom(teachers, term.guess));
+    if (this.#hasNews && (hasEnough || mustGuess)) this.#adopt(blocksFrom(previousVoters, term.guess));
     if (peers.self.seeking) this.#seekingMs = nowMs;
     return this.#isVoter || hasEnough || nowMs - this.#seekingMs >= STARTING_MS;
   }
 
   /**
    * Stores the learned blocks in the term. If they are no better than the worst case, only a voter that needs them to
-   * start voting does so. Other nodes keep their more precise blocks, to teach the next list. So does a stopping voter.
+   * start voting does so. Other nodes keep their more precise blocks, for the next list. So does a stopping voter.
    */
-  #adopt(taught: Blocks): void {
+  #adopt(learned: Blocks): void {
     const { gaps, guess, keptCover } = this.#term;
-    const blocks = gaps?.open.length === 0 ? taught.and(gaps.blocks) : taught;
+    const blocks = gaps?.open.length === 0 ? learned.and(gaps.blocks) : learned;
     this.#hasNews = false;
     const needsGuess = this.#isVoter && keptCover === undefined && !this.#parts.copier.isStopping;
     if (blocks.allMs < guess.allMs || needsGuess) this.#update({ blocks: blocks.or(this.#formerVotes), scope: 'all' });
   }
 
-  #reachOf(teacher: Teacher): Reach {
-    if (this.#parts.hasExited(teacher.voter)) return 'exited';
-    return this.#mayAnswer(teacher) ? 'may-answer' : 'unreachable';
+  #reachOf(previousVoter: PreviousVoter): Reach {
+    if (this.#parts.hasExited(previousVoter.voter)) return 'exited';
+    return this.#mayAnswer(previousVoter) ? 'may-answer' : 'unreachable';
   }
 
-  #mayAnswer(teacher: Teacher & Pick<Asked, 'giveUpMs'>): boolean {
-    const { giveUpMs = Number.POSITIVE_INFINITY } = teacher;
-    return this.#memberOf(teacher) !== undefined && this.#parts.clock.monotonicMs() < giveUpMs;
+  #mayAnswer(previousVoter: PreviousVoter & Pick<Asked, 'giveUpMs'>): boolean {
+    const { giveUpMs = Number.POSITIVE_INFINITY } = previousVoter;
+    return this.#memberOf(previousVoter) !== undefined && this.#parts.clock.monotonicMs() < giveUpMs;
   }
 
   /** Returns the running member in the voter's place, if it can be asked. */
-  #memberOf({ voter }: Teacher): Member | undefined {
+  #memberOf({ voter }: PreviousVoter): Member | undefined {
     const node = this.#parts.peers.voters.nodeOf(voter, this.#term.list.former);
     return typeof node === 'object' && isLive(node) && supports(node, 'replicaRequests') ? node : undefined;
   }

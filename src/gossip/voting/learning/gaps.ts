@@ -9,7 +9,7 @@ import type { Blocks } from '../memory/blocks.js';
 export interface Gaps {
   /** What the voter had to block before the first gap. */
   readonly blocks: Blocks;
-  /** Set if the voter has taught the voters of a later list without these votes. */
+  /** Set if the voter has passed its history to the voters of a later list without these votes. */
   readonly isPassedOn: boolean;
   /** At most one per list. The voter drops them when its blocks end. */
   readonly open: readonly { readonly missing: readonly Voter[]; readonly spare: number }[];

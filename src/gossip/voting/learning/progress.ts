@@ -67,7 +67,7 @@ export const NEW_NODE: Progress = {
 
 /**
  * - `outside`: the node isn't on the list.
- * - `restarted`: the list names its previous process. It only teaches, and votes on the next list.
+ * - `restarted`: the list names its previous process. It only passes on its history, and votes on the next list.
  * - `learning`: it is a new voter that doesn't have the values yet.
  * - `merging`: it is learning from the voters of a rival list.
  * - `voting`: it votes and answers quorum reads. Keys may still be blocked for claims.
@@ -78,14 +78,14 @@ export type Phase = 'outside' | 'restarted' | 'learning' | 'merging' | 'voting';
  * - `restored`: the node has resumed with the list in its data directory.
  * - `listed`: it has adopted a list. `isRival` is true if that list doesn't descend from its last one.
  * - `learned`: `GapFiller` has updated the current term.
- * - `rival-met`, `rival-taught`, `rival-done`: the steps of learning from one voter of a rival list.
+ * - `rival-met`, `rival-learned`, `rival-done`: the steps of learning from one voter of a rival list.
  */
 export type ProgressEvent =
   | { readonly kind: 'restored'; readonly list: VoterList; readonly entry: ListEntry; readonly scopes: Scopes }
   | { readonly kind: 'listed'; readonly list: VoterList; readonly entry: ListEntry; readonly isRival: boolean }
   | { readonly kind: 'learned'; readonly term: Term }
   | { readonly kind: 'rival-met' | 'rival-done' }
-  | { readonly kind: 'rival-taught'; readonly blocks: Blocks };
+  | { readonly kind: 'rival-learned'; readonly blocks: Blocks };
 
 /**
  * - `learn`: start to fill the gaps of the new term.
@@ -120,7 +120,7 @@ export function nextProgress(progress: Progress, event: ProgressEvent, now: Situ
       return learned(progress, event.term);
     case 'rival-met':
       return { progress: { ...progress, merges: progress.merges + 1 }, effects: [] };
-    case 'rival-taught':
+    case 'rival-learned':
       return { progress: { ...progress, rivalBlocks: progress.rivalBlocks.or(event.blocks) }, effects: [] };
     case 'rival-done':
       return progressed({ ...progress, merges: progress.merges - 1, votingSinceMs: now.clusterMs });

@@ -33,7 +33,7 @@ import {
 import { Rivals } from './rivals.js';
 
 /**
- * Says whether this node may vote, answer quorum reads or teach a new voter. The rules are in `progress.ts`. This class
+ * Says if this node may vote, answer quorum reads or pass on its history. The rules are in `progress.ts`. This class
  * passes them the events, and runs their effects.
  */
 export class RightToVote {
@@ -193,12 +193,12 @@ export class RightToVote {
   }
 
   /**
-   * Returns what this node can teach a voter of `list`, or `undefined` if it must finish a merge first. The decisions
+   * Returns what this node can tell a voter of `list`, or `undefined` if it must finish a merge first. The decisions
    * themselves are in the registers.
    *
    * @param knowsScopes false if the learner runs an earlier release, which treats every answer as a `share`
    */
-  lessonFor(list: VoterList, knowsScopes: boolean): Known | undefined {
+  historyFor(list: VoterList, knowsScopes: boolean): Known | undefined {
     if (this.#progress.merges > 0) return undefined;
     const known = this.#knownBefore(list);
     if (known === undefined || (known.scope === 'votes' && !knowsScopes))
@@ -286,7 +286,7 @@ export class RightToVote {
     if (list === undefined) return;
     const term = termOf(this.#progress);
     const hasLearned = term?.scope === 'all';
-    // If all nodes crash before the voters have learned, this node must be able to teach them after its restart.
+    // If all nodes crash before the voters have learned, this node must still have its history after its restart.
     const previous =
       hasLearned || list.former.length === 0
         ? undefined

@@ -101,14 +101,14 @@ export class Rivals {
   async #copyFrom(member: Member, rival: VoterList, signal: AbortSignal): Promise<boolean> {
     const { clock, log } = this.#ports;
     const { list } = this.#peers.voters;
-    const lesson = list && (await this.#copier.decisions(member, list, true));
-    if (list === undefined || lesson?.blocks === undefined) return false;
-    const { instance, records, blocks } = lesson;
-    this.#report({ kind: 'rival-taught', blocks });
+    const history = list && (await this.#copier.decisions(member, list, true));
+    if (list === undefined || history?.blocks === undefined) return false;
+    const { instance, records, blocks } = history;
+    this.#report({ kind: 'rival-learned', blocks });
     const leftMs = blocks.endMs - clock.monotonicMs();
     // The rival may have raised its TTL limit since the report, so use the blocks' remaining time if that is longer.
     this.onClaims?.(leftMs > 0 ? Math.max(rival.longestSeconds, Math.floor(leftMs / 1000)) : 0);
-    if (records > 0 && !isIn([...list.voters, ...list.former], lesson))
+    if (records > 0 && !isIn([...list.voters, ...list.former], history))
       log.warn(TWO_LISTS_WARNING, { peer: member.id });
     const copy = this.#copying.then(() => this.#copier.values(member, instance, signal));
     this.#copying = copy;

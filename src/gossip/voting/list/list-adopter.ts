@@ -401,11 +401,11 @@ export class ListAdopter implements VotersView, ElectorView {
   receiveLearner({ from, list, position, isMerge, fromHash }: ReplicaRequest<'learn'>): ReplicaReply<'learn'> {
     this.heard(list);
     const { rightToVote } = this;
-    const lesson: Known | undefined = isMerge
+    const history: Known | undefined = isMerge
       ? { blocks: rightToVote.rivalBlocks, cover: 'share' }
-      : rightToVote.lessonFor(list, this.#supports(from, 'scopes'));
-    if (lesson === undefined || this.list === undefined || compareLists(this.list, list) < 0) return { op: 'learn' };
-    const { blocks, scope, cover } = lesson;
+      : rightToVote.historyFor(list, this.#supports(from, 'scopes'));
+    if (history === undefined || this.list === undefined || compareLists(this.list, list) < 0) return { op: 'learn' };
+    const { blocks, scope, cover } = history;
     const reply = { op: 'learn', ...(scope && { scope }) } as const;
     const nowMs = this.#ports.clock.monotonicMs();
     if (fromHash !== undefined) return { ...reply, ...pageOfBlocks(blocks, fromHash, nowMs) };

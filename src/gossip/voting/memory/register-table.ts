@@ -74,7 +74,7 @@ export class RegisterTable {
   mayForgetData: () => boolean = () => true;
   /** The ballot that is promised for every key without a register. */
   floor: Ballot = LOWEST;
-  /** The latest cluster time at which this voter or one of its teachers may have lost decisions and their receipts. */
+  /** The latest cluster time at which this voter or a previous voter may have lost decisions and their receipts. */
   lossMs = 0;
   readonly #clock: ClusterClock;
   readonly #store: Store;

@@ -123,7 +123,7 @@ export class DataRoutes {
     this.waits = new Waits(
       { clock: core.clock, metrics },
       core.store,
-      { lookups: core.gossip.calls.lookups, shortfall: core.gossip.repair.shortfall },
+      { lookups: core.gossip.calls.lookups, missedWrites: core.gossip.repair.missedWrites },
       () => whyNotServing(core.state.now) !== undefined,
       () => core.tree.isCutOff,
       () => core.tree.transient.watchParent(),

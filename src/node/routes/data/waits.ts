@@ -4,7 +4,7 @@ import { textBytes } from '../../../gossip/basics/text.js';
 import type { Lookups } from '../../../gossip/calls/lookups.js';
 import { type Clock, counters, type Ports } from '../../../gossip/ports/ports.js';
 import { Ticker } from '../../../gossip/ports/timers.js';
-import type { Shortfall } from '../../../gossip/replication/repair/shortfall.js';
+import type { MissedWrites } from '../../../gossip/replication/repair/missed-writes.js';
 import { queueMicrotask } from '../../runtime/real-time.js';
 import type { MemoryStore } from '../../store/memory-store.js';
 
@@ -51,7 +51,7 @@ interface Wait extends ValueWaiter {
 
 /** The sources of values that this node lacks. */
 interface Elsewhere {
-  readonly shortfall: Pick<Shortfall, 'refusals' | 'isOutdated'>;
+  readonly missedWrites: Pick<MissedWrites, 'refusals' | 'isOutdated'>;
   readonly lookups: Pick<Lookups, 'isSure' | 'findCurrent'>;
 }
 
@@ -93,7 +93,7 @@ export class Waits {
     this.#clock = clock;
     this.#store = store;
     this.#elsewhere = elsewhere;
-    elsewhere.shortfall.refusals.subscribe((entry) => this.#offer(entry));
+    elsewhere.missedWrites.refusals.subscribe((entry) => this.#offer(entry));
     this.#isNodeLeaving = isNodeLeaving;
     this.#isCutOff = isCutOff;
     this.#watchParent = watchParent;
@@ -111,7 +111,7 @@ export class Waits {
 
   /** Returns the key's value or deletion in the store, unless a newer value didn't fit. */
   currentEntry(key: string): Entry | undefined {
-    return this.#elsewhere.shortfall.isOutdated(key) ? undefined : this.#store.entry(key);
+    return this.#elsewhere.missedWrites.isOutdated(key) ? undefined : this.#store.entry(key);
   }
 
   /** Returns why another request from this address can't wait, or `undefined` if it can. */

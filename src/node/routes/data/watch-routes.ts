@@ -98,7 +98,7 @@ export class WatchRoutes {
     this.#changes = new KeyChanges(clock, store, () => {
       if (this.#isRead) this.#gather();
     });
-    gossip.repair.shortfall.refusals.subscribe((entry) => this.#changes.refused(entry));
+    gossip.repair.missedWrites.refusals.subscribe((entry) => this.#changes.refused(entry));
     const names = { readers: 'key changes', metric: 'repram_watch_streams' };
     this.#streams = new EventStreams(ports, names, options, () => this.#endIfUnread());
     this.limitConnections(Number.POSITIVE_INFINITY);

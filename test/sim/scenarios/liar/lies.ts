@@ -221,7 +221,7 @@ export const FRAMES: Readonly<Record<FrameType, FrameLie>> = {
   outcome: (lie) => ({ type: 'outcome', outcome: 'quorum', messageIds: [lie.put().messageId] }),
   acks: (lie) => ({
     type: 'acks',
-    writes: [{ messageId: lie.put().messageId, holders: [lie.subject().id], remark: undefined }],
+    writes: [{ messageId: lie.put().messageId, holders: [lie.subject().id], lossWarning: undefined }],
   }),
   ack: (lie, _, to) => ({ type: 'ack', message: MESSAGES.ACK(lie, lie.subject(), to) }),
   ping: (lie, child, to) => ({ type: 'ping', message: MESSAGES.PING(lie, lie.one(child, lie.subject()), to) }),

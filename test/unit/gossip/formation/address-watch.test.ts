@@ -201,8 +201,8 @@ test('a member may lack values after an outage, even if it ran a repair during i
   await open({ isFixed: true });
   allReach();
   await run(NOTICED_S);
-  const { shortfall } = bench.gossip.repair;
-  shortfall.hasAllUpTo(bench.clock.monotonicMs());
+  const { missedWrites } = bench.gossip.repair;
+  missedWrites.hasAllUpTo(bench.clock.monotonicMs());
   allReach('self.test');
   await run(1);
   expect([problem(), bench.gossip.state.now.hasMissedWrites]).toEqual([undefined, true]);

@@ -9,7 +9,7 @@ import { SELF } from '../../../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
-const FEATURES: readonly Feature[] = ['membership', 'digests', 'replicaRequests', 'batches', 'remarks', 'lists'];
+const FEATURES: readonly Feature[] = ['membership', 'digests', 'replicaRequests', 'batches', 'lossWarnings', 'lists'];
 const FLAGS = { spreads: true, remarks: true };
 
 /** Reads a description with the given fields in `x`, or without `x`. */
@@ -25,7 +25,7 @@ it.each([
   [0, []],
   [1, ['membership', 'digests', 'replicaRequests']],
   [2, ['membership', 'digests', 'replicaRequests', 'batches']],
-  [3, ['membership', 'digests', 'replicaRequests', 'batches', 'remarks']],
+  [3, ['membership', 'digests', 'replicaRequests', 'batches', 'lossWarnings']],
   [PROTOCOL, FEATURES],
   [PROTOCOL + 1, FEATURES],
 ])('version %i supports %j', (protocol, expected) => {
@@ -37,7 +37,7 @@ describe('the version in a description', () => {
     ['an older node', undefined, 0],
     ['a release without flags', {}, 1],
     ['a release with batches', { spreads: true }, 2],
-    ['a release with remarks', FLAGS, 3],
+    ['a release with loss warnings', FLAGS, 3],
     ['a later release', { ...FLAGS, protocol: 9 }, 9],
     ['a later release that sends no flags', { protocol: 9 }, 9],
     ['a version below what the flags show', { ...FLAGS, protocol: 0 }, 3],

@@ -12,8 +12,8 @@ const FRAMES = [
   {
     type: 'acks',
     writes: [
-      { messageId: 'm1', holders: ['a', 'é'], remark: undefined },
-      { messageId: 'm2', holders: ['é'], remark: { isOvertaken: true, clusterMs: 1_795_215_357_970 } },
+      { messageId: 'm1', holders: ['a', 'é'], lossWarning: undefined },
+      { messageId: 'm2', holders: ['é'], lossWarning: { isOvertaken: true, clusterMs: 1_795_215_357_970 } },
     ],
   },
 ];

@@ -23,8 +23,8 @@ const PUTS = [stampedPut('child', 0), stampedPut('child', 1)];
 const end = (at: number, ...how) => bench.cluster.proxied[at].end(...how);
 const confirmed = (link) => link.of('acks').map(({ writes }) => writes.map(({ holders }) => holders.join()));
 const told = (link) =>
-  link.of('outcome').map(({ outcome, messageIds, remark }) => [outcome, messageIds.length, remark]);
-const REMARK = { isOvertaken: true, clusterMs: 7 };
+  link.of('outcome').map(({ outcome, messageIds, lossWarning }) => [outcome, messageIds.length, lossWarning]);
+const LOSS_WARNING = { isOvertaken: true, clusterMs: 7 };
 
 describe('the batch of a 0.6.0 child', () => {
   it.each([
@@ -38,11 +38,13 @@ describe('the batch of a 0.6.0 child', () => {
       bench.cluster.proxyOutcome = proxyOutcome;
       link.receive(putsFrame(PUTS));
       bench.clock.advance(0);
-      end(0, 'quorum', holders, REMARK);
+      end(0, 'quorum', holders, LOSS_WARNING);
       end(1, 'pending', holders);
       bench.clock.advance(0);
       expect([confirmed(link), told(link)]).toEqual([frames, []]);
-      expect(link.of('acks').at(-1).writes).toMatchObject([{ messageId: PUTS[0].messageId, remark: REMARK }]);
+      expect(link.of('acks').at(-1).writes).toMatchObject([
+        { messageId: PUTS[0].messageId, lossWarning: LOSS_WARNING },
+      ]);
     },
   );
 });
@@ -53,12 +55,12 @@ describe("a child's batch", () => {
     link.receive(putsFrame([0, 1, 2, 3, 4].map((serial) => stampedPut('child', serial))));
     end(1, 'quorum');
     end(2, 'quorum');
-    end(3, 'quorum', 'self', REMARK);
+    end(3, 'quorum', 'self', LOSS_WARNING);
     end(4, 'full');
     await Promise.resolve();
     expect(told(link)).toEqual([
       ['quorum', 2, undefined],
-      ['quorum', 1, REMARK],
+      ['quorum', 1, LOSS_WARNING],
       ['full', 1, undefined],
     ]);
     expect([link.of('acks'), link.of('ack')]).toEqual([[], []]);

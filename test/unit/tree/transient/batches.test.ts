@@ -18,11 +18,11 @@ beforeEach(async () => {
 async function write(count: number, bytes = 1000) {
   const writes = Array.from({ length: count }, () => {
     const put = stampedPut('child', serials++, bytes);
-    const written = { messageId: put.messageId, outcome: undefined, remark: undefined };
+    const written = { messageId: put.messageId, outcome: undefined, lossWarning: undefined };
     bench.transient.write(
       put,
       { expiresAtMs: Number.POSITIVE_INFINITY },
-      (outcome, remark) => Object.assign(written, { outcome, remark }),
+      (outcome, lossWarning) => Object.assign(written, { outcome, lossWarning }),
       true,
     );
     return written;
@@ -41,12 +41,15 @@ it('the writes of one turn share a batch, and a single write waits for no timer'
 
 it('a confirmation counts only distinct members', async () => {
   const writes = await write(4);
-  const remark = { isOvertaken: true, clusterMs: 0 };
+  const lossWarning = { isOvertaken: true, clusterMs: 0 };
   const holders = [['a', 'b'], ['a'], ['a', 'a'], ['a', 'child']];
-  a.say({ type: 'acks', writes: writes.map(({ messageId }, at) => ({ messageId, holders: holders[at], remark })) });
+  a.say({
+    type: 'acks',
+    writes: writes.map(({ messageId }, at) => ({ messageId, holders: holders[at], lossWarning })),
+  });
   await bench.clock.run(5000);
   expect(writes.map(({ outcome }) => outcome)).toEqual(['quorum', 'pending', 'pending', 'pending']);
-  expect(writes[0].remark).toEqual(remark);
+  expect(writes[0].lossWarning).toEqual(lossWarning);
 });
 
 it("the parent's batch is applied", () => {
@@ -93,17 +96,17 @@ it('a parent that freezes during a large batch is left within a second, and an e
   expect([bench.parentId, b.got('put').length, b.got('puts')]).toEqual(['b', 110, []]);
 });
 
-const tell = (parent, outcome, { messageId }, remark) =>
-  parent.say({ type: 'outcome', outcome, messageIds: [messageId], remark });
+const tell = (parent, outcome, { messageId }, lossWarning) =>
+  parent.say({ type: 'outcome', outcome, messageIds: [messageId], lossWarning });
 
 it.each([
   ['quorum', 0],
   ['pending', 1],
   ['full', 0],
 ])('the outcome %s answers the client, and leaves %i writes in the outbox', async (outcome, writes) => {
-  const [[written], remark] = [await write(1), { isOvertaken: true, clusterMs: 7 }];
-  tell(a, outcome, written, remark);
-  expect(written).toMatchObject({ outcome, remark });
+  const [[written], lossWarning] = [await write(1), { isOvertaken: true, clusterMs: 7 }];
+  tell(a, outcome, written, lossWarning);
+  expect(written).toMatchObject({ outcome, lossWarning });
   expect([bench.transient.status.outbox.writes, bench.transient.leftBehind]).toEqual([writes, 0]);
 });
 

@@ -169,6 +169,6 @@ describe('a write whose ACKs are from an earlier list', () => {
     const { bench, write, ack, outcomes } = await writing({ others: 'a b c d x', voters: 'self a b c d' });
     bench.peers.voters.set(listOf(next, { number, former: five }));
     for (const id of ids) ack(id, { list: { era: ERA, number: 2 } });
-    expect([outcomes, write.remark?.isOvertaken]).toEqual([[true], isOvertaken]);
+    expect([outcomes, write.lossWarning?.isOvertaken]).toEqual([[true], isOvertaken]);
   });
 });

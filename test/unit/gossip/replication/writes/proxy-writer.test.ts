@@ -33,7 +33,7 @@ const write = (put: PutMessage, enclave = 'default') =>
     enclave,
     replication: 3,
     takesRefusals: false,
-    ended: (_put, outcome, _remark, { holders }) => {
+    ended: (_put, outcome, _lossWarning, { holders }) => {
       outcomes.push(outcome);
       acks.push(...holders.filter((id) => id !== SELF.id));
     },

@@ -151,7 +151,7 @@ describe('under a voter list', () => {
     bench.transport.onSend = witnessed;
   }
 
-  it('waits for a voter, since it may have a remark, even if another member has acknowledged', async () => {
+  it('waits for a voter, since it may have a loss warning, even if another member has acknowledged', async () => {
     await following('self a', ['a', 'x']);
     let letVoterAnswer = () => {};
     const released = new Promise<void>((resolve) => {

@@ -34,9 +34,9 @@ function term(parts: Partial<Term> = {}): Term {
 
 const seated = (entry: ListEntry, ...terms: Term[]): Progress => ({ ...NEW_NODE, entry, terms });
 const voter = (parts: Partial<Term> = {}): Progress => seated('own', term(parts));
-const UNTAUGHT = { scope: 'votes', cover: undefined, isLearning: true } as const;
+const NOT_LEARNED = { scope: 'votes', cover: undefined, isLearning: true } as const;
 const VOTER = voter();
-const LEARNER = voter(UNTAUGHT);
+const LEARNER = voter(NOT_LEARNED);
 const LACKING = voter({ cover: 'lacking' });
 
 const listed = (next: VoterList, entry: ListEntry = 'own', isRival = false): ProgressEvent => ({
@@ -85,9 +85,9 @@ describe('transitions', () => {
     ['a restart while learning', NEW_NODE, restored('inherited', { current: 'votes' }), 'restarted votes -/-', 'learn'],
     ['a restart without saved scopes', NEW_NODE, restored('inherited'), 'restarted share -/-', ''],
     ['a restart without a entry', NEW_NODE, restored('none', { current: 'votes' }), 'outside', ''],
-    ['nothing new is learned', LEARNER, learned(UNTAUGHT), 'learning votes -/-', ''],
-    ['only the values are learned', LEARNER, learned({ ...UNTAUGHT, cover: 'whole' }), 'voting votes whole/-', ''],
-    ['only the decisions are learned', LEARNER, learned({ ...UNTAUGHT, scope: 'all' }), 'learning all -/-', 'save'],
+    ['nothing new is learned', LEARNER, learned(NOT_LEARNED), 'learning votes -/-', ''],
+    ['only the values are learned', LEARNER, learned({ ...NOT_LEARNED, cover: 'whole' }), 'voting votes whole/-', ''],
+    ['only the decisions are learned', LEARNER, learned({ ...NOT_LEARNED, scope: 'all' }), 'learning all -/-', 'save'],
     ['everything is learned', LEARNER, learned({}), 'voting all whole/-', 'save announce'],
     ['learning ends without room', LEARNER, learned({ cover: 'lacking' }), 'voting all lacking/-', 'save announce'],
     ['the missing values fit', LACKING, learned({}), 'voting all whole/-', ''],
@@ -118,12 +118,12 @@ describe('blocks', () => {
     ['a voter that must learn first assumes the worst', BLOCKED, to('a'), 160],
     ['learned blocks replace the worst case', LEARNER, learned({ blocks: until(110) }), 110],
     ['a node without a entry blocks nothing', BLOCKED, to('bcd', 'none'), -Infinity],
-    ['a rival adds its block', BLOCKED, { kind: 'rival-taught', blocks: until(900) }, 900],
-    ['a rival shortens no block', MERGED, { kind: 'rival-taught', blocks: until(110) }, 900],
+    ['a rival adds its block', BLOCKED, { kind: 'rival-learned', blocks: until(900) }, 900],
+    ['a rival shortens no block', MERGED, { kind: 'rival-learned', blocks: until(110) }, 900],
     ["a rival's block outlasts the list", MERGED, to('abd'), 900],
     ["`begin` ends a rival's block", MERGED, listed(BEGUN), 160],
     ['a block carries over to the winning list', voter({ blocks: until(900) }), listed(RIVAL, 'own', true), 900],
-    ['an unfinished term carries nothing over', voter({ ...UNTAUGHT, blocks: until(900) }), listed(RIVAL, 'own', true), 160],
+    ['an unfinished term carries nothing over', voter({ ...NOT_LEARNED, blocks: until(900) }), listed(RIVAL, 'own', true), 160],
   ])('%s', (_, before, event, second) => {
     expect(blocksOf(stateAfter(before, event)).endMs / 1000).toBe(second);
   });
@@ -168,7 +168,7 @@ describe('gaps', () => {
     ['a voter that knew everything lacks only the last list', VOTER, '', 'bc'],
     ['a learner tracks none', LEARNER, '', undefined],
     ['a restarted node tracks none', seated('inherited', term()), '', undefined],
-    ['an open gap stays', voter({ ...UNTAUGHT, gaps }), 'x', 'xy bc'],
+    ['an open gap stays', voter({ ...NOT_LEARNED, gaps }), 'x', 'xy bc'],
     ['a blocked voter has passed its gap on', voter({ blocks: until(120), gaps }), '', 'xy bc passed on'],
     ['a gap ends with its block', voter({ blocks: until(100), gaps }), '', 'bc'],
     ['a gap ends if nobody can fill it', voter({ blocks: until(120), gaps }), 'xy', 'bc'],
@@ -180,7 +180,7 @@ describe('gaps', () => {
   });
 });
 
-describe('what a node teaches the voters of list 2', () => {
+describe('what a node passes on to the voters of list 2', () => {
   const SECOND = list(2, 'abc', 'abd');
   const first = (parts: Partial<Term> = {}): Term => term({ blocks: until(140), ...parts });
   const second = (parts: Partial<Term> = {}): Term => term({ list: SECOND, blocks: until(110), ...parts });
@@ -190,10 +190,10 @@ describe('what a node teaches the voters of list 2', () => {
     // case, terms, scope, cover and end of the block
     ['without a term', [], undefined],
     ['with a term of another era', [term({ list: { ...SECOND, era: { ...ERA, by: 'x' } } })], undefined],
-    ['as a learner of list 2', [second(UNTAUGHT)], undefined],
+    ['as a learner of list 2', [second(NOT_LEARNED)], undefined],
     ['as a voter of list 1', [first()], 'all whole 140'],
     ['as a lacking voter of list 1', [first({ cover: 'lacking' })], 'all lacking 140'],
-    ['as a learner of list 1', [first(UNTAUGHT)], 'votes undefined 140'],
+    ['as a learner of list 1', [first(NOT_LEARNED)], 'votes undefined 140'],
     ['with a share under list 2', [second({ scope: 'share', cover: 'share' }), first()], 'all whole 140'],
     ['after learning under list 2', [second(), first({ cover: 'lacking' })], 'all whole 110'],
     ['after running out of room under list 2', [second({ cover: 'lacking' }), first({ cover: 'share' })], 'all share 110'],

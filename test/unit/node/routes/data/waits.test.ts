@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Shortfall } from '../../../../../src/gossip/replication/repair/shortfall.js';
+import { MissedWrites } from '../../../../../src/gossip/replication/repair/missed-writes.js';
 import { Waits } from '../../../../../src/node/routes/data/waits.js';
 import { MemoryStore } from '../../../../../src/node/store/memory-store.js';
 import { entry } from '../../../../support/entries.js';
@@ -11,7 +11,7 @@ function setUp(isCutOff = () => false) {
   const ports = { clock: new VirtualClock(), log: new RecordingLog(), metrics: new ReadableMetrics() };
   const store = new MemoryStore(ports, { maxBytes: 0 });
   const watchParent = () => () => undefined;
-  const elsewhere = { lookups: { isSure: true }, shortfall: new Shortfall({ ...ports, store }) };
+  const elsewhere = { lookups: { isSure: true }, missedWrites: new MissedWrites({ ...ports, store }) };
   const waits = new Waits(ports, store, elsewhere, () => false, isCutOff, watchParent);
   const hold = (address: string, key: string, ms: number) =>
     waits.hold({ key, address, isNews: (found) => found !== undefined }, ms, () => undefined);

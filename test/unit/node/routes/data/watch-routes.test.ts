@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ClusterClock } from '../../../../../src/gossip/ports/cluster-clock.js';
-import { Shortfall } from '../../../../../src/gossip/replication/repair/shortfall.js';
+import { MissedWrites } from '../../../../../src/gossip/replication/repair/missed-writes.js';
 import type { Core } from '../../../../../src/node/core.js';
 import { WatchRoutes } from '../../../../../src/node/routes/data/watch-routes.js';
 import { LEAST_BUDGETS } from '../../../../../src/node/runtime/memory-plan.js';
@@ -20,7 +20,7 @@ function watching(budgets?) {
     return () => parent.watchers--;
   };
   const tree = { transient: { watchParent } };
-  const gossip = { repair: { shortfall: new Shortfall(ports) } };
+  const gossip = { repair: { missedWrites: new MissedWrites(ports) } };
   const core = { clock: ports.clock, store, state: { removals: { subscribe: () => undefined } }, tree, gossip };
   const routes = new WatchRoutes(ports, 'self', core as unknown as Core, { trustProxy: false });
   const poll = (since?: number) => routes.poll({ prefixes: [''], canFailOver: false }, since, 1000, () => undefined);

@@ -12,10 +12,10 @@ import type { KeyVersion } from '../../wire/requests.js';
 const MAX_OUTDATED = 16_384;
 
 /**
- * Records that this node may lack values that other replicas have, usually because it had no room for them. The
- * shortfall stays open until a comparison shows that nothing is missing.
+ * Tracks whether this node may lack values that other replicas have, usually because it had no room for them. The
+ * record stays open until a comparison shows that nothing is missing.
  */
-export class Shortfall {
+export class MissedWrites {
   /** Emits each new write that didn't fit, for the clients that wait for it. */
   readonly refusals: EventQueue<Entry>;
   readonly #clock: Ports['clock'];
@@ -36,7 +36,7 @@ export class Shortfall {
 
   open(): void {
     this.#missedMs = this.#clock.monotonicMs();
-    this.#state.apply({ kind: 'shortfall', hasMissedWrites: true });
+    this.#state.apply({ kind: 'missed-writes', hasMissedWrites: true });
   }
 
   /** Called if the newer version of a stored key doesn't fit. */
@@ -58,7 +58,7 @@ export class Shortfall {
   /** Called when this node has every value that was written up to this monotonic time. */
   hasAllUpTo(ms: number): void {
     if (this.#missedMs > ms) return;
-    this.#state.apply({ kind: 'shortfall', hasMissedWrites: false });
+    this.#state.apply({ kind: 'missed-writes', hasMissedWrites: false });
     this.#newer.clear();
   }
 }

@@ -2,16 +2,16 @@ import { describe, expect, test } from 'vitest';
 import {
   blocksFrom,
   judgeValues,
+  type PreviousVoter,
   type Reach,
-  type Teacher,
-} from '../../../../../src/gossip/voting/learning/teachers.js';
+} from '../../../../../src/gossip/voting/learning/previous-voters.js';
 import { Blocks } from '../../../../../src/gossip/voting/memory/blocks.js';
 import { voterNamed } from '../../../../support/voter-bench.js';
 
 const GUESS = Blocks.of(60);
 
-/** Names the teachers `a`, `b` and so on. Without further parts, a teacher hasn't answered. */
-function teachersOf<Parts extends Partial<Teacher>>(all: readonly Parts[]): (Teacher & Parts)[] {
+/** Names the previous voters `a`, `b` and so on. Without further parts, a previous voter hasn't answered. */
+function previousVotersOf<Parts extends Partial<PreviousVoter>>(all: readonly Parts[]): (PreviousVoter & Parts)[] {
   const silent = { blocks: GUESS, isSameProcess: false, values: 'unknown' } as const;
   return all.map((parts, at) => ({ voter: voterNamed('abcde'.charAt(at)), ...silent, ...parts }));
 }
@@ -28,13 +28,15 @@ describe('judgeValues', () => {
     silent: {},
     unreachable: { reach: 'unreachable' },
     exited: { reach: 'exited' },
-  } satisfies Record<string, Partial<Teacher> & { reach?: Reach }>;
+  } satisfies Record<string, Partial<PreviousVoter> & { reach?: Reach }>;
 
   function verdictOf(kinds: string, isVoting: boolean): string {
-    const teachers = teachersOf((kinds.match(/\w+/g) ?? []).map((kind) => KINDS[kind as keyof typeof KINDS]));
+    const previousVoters = previousVotersOf(
+      (kinds.match(/\w+/g) ?? []).map((kind) => KINDS[kind as keyof typeof KINDS]),
+    );
     const verdict = judgeValues(
-      teachers,
-      (teacher) => ('reach' in teacher ? (teacher.reach as Reach) : 'may-answer'),
+      previousVoters,
+      (previousVoter) => ('reach' in previousVoter ? (previousVoter.reach as Reach) : 'may-answer'),
       isVoting,
     );
     if (verdict.kind === 'await') return `await ${verdict.ids.join('')}`;
@@ -42,7 +44,7 @@ describe('judgeValues', () => {
   }
 
   test.each([
-    // teachers, the verdict for a new voter, and for one that already votes
+    // previous voters, the verdict for a new voter, and for one that already votes
     ['', 'ask-all', 'ask-all'],
     ['share', 'whole', 'whole'],
     ['lacking', 'whole', 'whole'],
@@ -78,7 +80,7 @@ describe('blocksFrom', () => {
   const FREE = -Infinity;
   const SILENT = {};
   /** The voter's own process, which blocks all keys until `ms`. */
-  const running = (scope: Teacher['scope'], ms = FREE) => ({
+  const running = (scope: PreviousVoter['scope'], ms = FREE) => ({
     scope,
     blocks: Blocks.of(ms),
     isSameProcess: true,
@@ -91,27 +93,27 @@ describe('blocksFrom', () => {
   });
 
   // biome-ignore format: one row per case
-  test.each<[string, Partial<Teacher>[], number]>([
-    // case, teachers, the end of the block on all keys
+  test.each<[string, Partial<PreviousVoter>[], number]>([
+    // case, previous voters, the end of the block on all keys
     ['the first list blocks nothing', [], FREE],
-    ['half of the teachers free all keys', [running('all'), running('all'), SILENT], FREE],
+    ['half of the previous voters free all keys', [running('all'), running('all'), SILENT], FREE],
     ['half of an even list is enough', [running('all'), SILENT], FREE],
     ['fewer leave the worst case', [running('all'), SILENT, SILENT], 60],
-    ['one teacher can cover the earlier lists', [running('all'), running('votes'), SILENT], FREE],
+    ['one previous voter can cover the earlier lists', [running('all'), running('votes'), SILENT], FREE],
     ['half can cover them with shares', [running('share'), running('share'), SILENT], FREE],
     ['one share does not', [running('share'), running('votes'), running('votes')], 60],
     ['an inherited block is passed on', [running('all', 30), running('all', 20), SILENT], 20],
-    ['one teacher can lift an inherited block', [running('all', 30), running('all'), SILENT], FREE],
+    ['one previous voter can lift an inherited block', [running('all', 30), running('all'), SILENT], FREE],
     ['a data directory stands in for its voter', [running('all'), saved(20), SILENT], 20],
     ['half of the processes outweigh a directory', [running('all'), running('all'), saved(50)], FREE],
     ['otherwise the latest directory counts', [saved(10), saved(20), saved(50)], 50],
     ['no block exceeds the worst case', [saved(10), saved(900), SILENT], 60],
-  ])('%s', (_, teachers, ms) => {
-    expect(blocksFrom(teachersOf(teachers), GUESS).allMs).toBe(ms);
+  ])('%s', (_, previousVoters, ms) => {
+    expect(blocksFrom(previousVotersOf(previousVoters), GUESS).allMs).toBe(ms);
   });
 
   test('a key stays blocked while any data directory blocks it', () => {
-    const blocks = blocksFrom(teachersOf([saved(5, [[1, 40]]), saved(5, [[2, 900]]), saved(5)]), GUESS);
+    const blocks = blocksFrom(previousVotersOf([saved(5, [[1, 40]]), saved(5, [[2, 900]]), saved(5)]), GUESS);
     expect([1, 2, 3].map((hash) => blocks.untilOf(hash))).toEqual([40, 60, 5]);
   });
 });

@@ -13,7 +13,7 @@ async function listOn(cluster: Cluster, id: string) {
   return keys ?? kind;
 }
 
-export const shortfalls: Case[] = [
+export const missedWrites: Case[] = [
   {
     name: 'asks a member for its keys while full',
     async observe(version) {

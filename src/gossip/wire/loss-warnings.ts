@@ -9,35 +9,35 @@ import type { AckMessage } from './message.js';
  * - A conditional write got a higher version without having seen this write.
  * - The writer's clock was behind cluster time, so an earlier write has the higher version, or the copy expires early.
  *
- * After a remark, the writer checks whether the write was lost, and if so repeats it under a new version.
+ * After a loss warning, the writer checks whether the write was lost, and if so repeats it under a new version.
  */
-export interface Remark {
+export interface LossWarning {
   /** True if a conditional write may have been ordered after this write without seeing it. */
   readonly isOvertaken: boolean;
   /** The cluster time reported by a replica that already has a higher version, or got the write late. Otherwise 0. */
   readonly clusterMs: number;
 }
 
-export const OVERTAKEN: Remark = { isOvertaken: true, clusterMs: 0 };
+export const OVERTAKEN: LossWarning = { isOvertaken: true, clusterMs: 0 };
 
 /**
- * Extracts the remark for one write from an ACK.
+ * Extracts the loss warning for one write from an ACK.
  *
  * @param position the write's index in the acknowledged batch
  */
-export function remarkIn({ overtaken, clusterMs = 0 }: AckMessage, position = 0): Remark | undefined {
+export function lossWarningIn({ overtaken, clusterMs = 0 }: AckMessage, position = 0): LossWarning | undefined {
   const isOvertaken = overtaken?.includes(position) === true;
   return isOvertaken || clusterMs > 0 ? { isOvertaken, clusterMs } : undefined;
 }
 
-/** The inverse of `remarkIn`, for the ACK of a single write. */
-export function withRemark(ack: AckMessage, remark: Remark | undefined): AckMessage {
-  if (remark === undefined) return ack;
-  const { isOvertaken, clusterMs } = remark;
+/** The inverse of `lossWarningIn`, for the ACK of a single write. */
+export function withLossWarning(ack: AckMessage, lossWarning: LossWarning | undefined): AckMessage {
+  if (lossWarning === undefined) return ack;
+  const { isOvertaken, clusterMs } = lossWarning;
   return { ...ack, ...(isOvertaken && { overtaken: [0] }), ...(clusterMs > 0 && { clusterMs }) };
 }
 
-export function bothRemarks(a: Remark | undefined, b: Remark | undefined): Remark | undefined {
+export function bothWarnings(a: LossWarning | undefined, b: LossWarning | undefined): LossWarning | undefined {
   if (a === undefined || b === undefined) return a ?? b;
   return { isOvertaken: a.isOvertaken || b.isOvertaken, clusterMs: Math.max(a.clusterMs, b.clusterMs) };
 }
