@@ -15,6 +15,7 @@ import { type SeedSource, Seeds } from '../omega/seeds.js';
 import { buildOperations, type ControlPlane, type OperationsPorts } from '../operations/build.js';
 import type { Outlook } from '../operations/expiries.js';
 import { type ConfiguredSlot, SPARE } from '../operations/healing/provisioning.js';
+import { ABORT_AFTER_MS } from '../operations/migration/parts.js';
 import type { NodeAnswer } from '../operations/node-answer.js';
 import { buildTree } from '../tree/build.js';
 import type { LinkDialer } from '../tree/ports.js';
@@ -32,9 +33,6 @@ import { MemoryStore } from './store/memory-store.js';
 import { HttpTransport } from './transport/http-transport.js';
 import type { DialPeer } from './transport/peer-link.js';
 import { VERSION } from './version.js';
-
-/** Default time after which an interrupted migration is aborted instead of resumed, in milliseconds. */
-const ABORT_AFTER_MS = 60 * 60 * 1000;
 
 export interface CorePorts extends OperationsPorts {
   readonly dial: DialPeer;

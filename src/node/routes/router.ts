@@ -4,6 +4,7 @@ import type { Repram } from '../../client/index.js';
 import { SESSION_PATH } from '../../client/session-format.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { Clock, Log } from '../../gossip/ports/ports.js';
+import { ABORT_AFTER_MS } from '../../operations/migration/parts.js';
 import type { AskNode } from '../../operations/node-answer.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { type Names, Scope } from '../config/scope.js';
@@ -221,10 +222,11 @@ export class Router {
     const invitations = new InvitationRoutes(core.invitations, this.#bodies);
     const relay = new RootRelay(core.gossip.members, ports.dialTls);
     const groups = new GroupRoutes(core.groups, relay);
-    const migrations = new MigrationRoutes(clock, core.migrations, this.#bodies, relay);
+    const timing = { clock, abortAfterMs: config.migrationAbortAfterMs ?? ABORT_AFTER_MS };
+    const migrations = new MigrationRoutes(timing, core.migrations, this.#bodies, relay);
     const rollout = new RolloutRoutes(core, relay);
     const routes = { invitations, groups, migrations, rollout, relay };
-    this.#cluster = new ClusterRoutes({ ...ports, clock }, config, operations, routes);
+    this.#cluster = new ClusterRoutes({ ...ports, timing }, config, operations, routes);
     this.#page = new PageRoutes({
       metrics: ports.metrics,
       askNode: ports.askNode,

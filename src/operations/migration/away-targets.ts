@@ -20,6 +20,11 @@ const AWAY_TEXTS: readonly (string | undefined)[] = [
   'the new node is away; the move is given up unless that comes back',
 ];
 
+/** Whether a step's detail reports that the migration's target is down. */
+export function saysTargetIsDown(detail: string | undefined): boolean {
+  return AWAY_TEXTS.includes(detail);
+}
+
 interface AwayTargetsParts {
   readonly clock: ClusterClock;
   readonly self: Self;
@@ -75,7 +80,7 @@ export class AwayTargets {
     // node lost contact with it.
     const lostMs = clock.monotonicMs() - (gossip.members.get(operation.by)?.sinceMs ?? Number.POSITIVE_INFINITY);
     const step = operation.steps.at(-1);
-    if (step?.state === 'running' && !AWAY_TEXTS.includes(step.detail) && unchangedMs >= lostMs) {
+    if (step?.state === 'running' && !saysTargetIsDown(step.detail) && unchangedMs >= lostMs) {
       runner.note(operation, [...operation.steps.slice(0, -1), { ...step, detail: AWAY }]);
     }
     return leftMs;

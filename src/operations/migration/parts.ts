@@ -30,3 +30,6 @@ export interface MigrationParts {
   /** Stops this node gracefully. */
   readonly stop: (why: string) => void;
 }
+
+/** The default for `abortAfterMs`. */
+export const ABORT_AFTER_MS: number = 60 * 60 * 1000;

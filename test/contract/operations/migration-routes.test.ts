@@ -42,6 +42,13 @@ test('migrations report their progress', async () => {
   expect(await client.migration('move-1')).toBeUndefined();
 });
 
+test('a migration whose target is down says when it will be aborted', async () => {
+  const detail = 'the new node is down; the migration will be aborted unless it comes back';
+  node.migrations.known = [moveOperation('move-1', { steps: [{ name: 'catch-up', state: 'running', detail }] })];
+  const { progress, changed_at } = await client.migration('move-1');
+  expect(progress).toBe(`${detail} by ${new Date(Date.parse(changed_at) + 3_600_000).toISOString()}`);
+});
+
 test('an accepted migration returns 202 and its location', async () => {
   node.migrations.answer = { kind: 'accepted', operation: moveOperation('move 3') };
   const answer = await askLocally('POST', PATH, JSON.stringify(WISH));

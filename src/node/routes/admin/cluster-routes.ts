@@ -25,7 +25,7 @@ import { vitalsOf } from '../../status/vitals.js';
 import { accept, type Parsed, quoted, refuse } from '../../text.js';
 import type { GroupRoutes } from './group-routes.js';
 import type { InvitationRoutes } from './invitation-routes.js';
-import { type MigrationRoutes, type OperationClock, operationJson } from './migration-routes.js';
+import { type MigrationRoutes, type OperationTiming, operationJson } from './migration-routes.js';
 import type { RolloutRoutes } from './rollout-routes.js';
 import type { RootRelay } from './root-relay.js';
 
@@ -48,14 +48,14 @@ export class ClusterRoutes {
     readonly pattern: RegExp;
     readonly answer: ClusterRouteHandler;
   }[];
-  readonly #clock: OperationClock;
+  readonly #timing: OperationTiming;
   readonly #malformed;
   readonly #access: AdminAccess;
   readonly #operations: Operations;
   readonly #relay: RootRelay;
 
   constructor(
-    ports: { readonly clock: OperationClock; readonly metrics: Metrics },
+    ports: { readonly timing: OperationTiming; readonly metrics: Metrics },
     { adminToken }: { readonly adminToken?: string | undefined },
     operations: Operations,
     {
@@ -72,7 +72,7 @@ export class ClusterRoutes {
       readonly relay: RootRelay;
     },
   ) {
-    this.#clock = ports.clock;
+    this.#timing = ports.timing;
     this.#malformed = countMalformed(ports.metrics);
     this.#access = new AdminAccess(adminToken);
     this.#operations = operations;
@@ -154,7 +154,7 @@ export class ClusterRoutes {
   #listOperations(req: IncomingMessage, res: ServerResponse): void {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
     replyJson(req, res, 200, {
-      tasks: this.#operations.all().map((operation) => operationJson(this.#clock, operation)),
+      tasks: this.#operations.all().map((operation) => operationJson(this.#timing, operation)),
     });
   }
 
@@ -163,7 +163,7 @@ export class ClusterRoutes {
     if (await this.#relay.follow(req, res, id)) return;
     const operation = this.#operations.get(id);
     if (operation === undefined) return replyText(req, res, 404, `Operation ${quoted(id)} not found`);
-    replyJson(req, res, 200, operationJson(this.#clock, operation));
+    replyJson(req, res, 200, operationJson(this.#timing, operation));
   }
 
   async #drain(req: IncomingMessage, res: ServerResponse, query: string): Promise<void> {
@@ -172,11 +172,11 @@ export class ClusterRoutes {
     if (!wait.ok) return this.#refuse(req, res, wait.detail);
     const operation = this.#operations.drain();
     if (!wait.value) return this.#accepted(req, res, operation);
-    replyJson(req, res, 200, operationJson(this.#clock, await this.#operations.drained));
+    replyJson(req, res, 200, operationJson(this.#timing, await this.#operations.drained));
   }
 
   #accepted(req: IncomingMessage, res: ServerResponse, operation: Operation): void {
-    replyJson(req, res, 202, operationJson(this.#clock, operation), [
+    replyJson(req, res, 202, operationJson(this.#timing, operation), [
       'Location',
       `${OPERATIONS_PATH}/${pathSegment(operation.id)}`,
     ]);

@@ -4,6 +4,7 @@ import { isName } from '../../../gossip/basics/text.js';
 import type { ClusterClock } from '../../../gossip/ports/cluster-clock.js';
 import { type JsonObject, parseJsonObject } from '../../../gossip/wire/fields.js';
 import type { Operation } from '../../../gossip/wire/message.js';
+import { saysTargetIsDown } from '../../../operations/migration/away-targets.js';
 import type {
   CancelAnswer,
   MigrationAnswer,
@@ -20,28 +21,33 @@ import { accept, type Parsed, quoted, refuse } from '../../text.js';
 import { replyToBadBody } from '../data/data-routes.js';
 import type { RootRelay } from './root-relay.js';
 
-/** Converts operation timestamps from cluster time to this machine's wall clock. */
-export type OperationClock = Pick<ClusterClock, 'ownAt' | 'wallAt'>;
+export interface OperationTiming {
+  /** Converts operation timestamps from cluster time to this machine's wall clock. */
+  readonly clock: Pick<ClusterClock, 'ownAt' | 'wallAt'>;
+  /** How long a migration's target may be down. */
+  readonly abortAfterMs: number;
+}
 
 /** Converts an operation to its JSON form for clients. */
 export function operationJson(
-  clock: OperationClock,
+  { clock, abortAfterMs }: OperationTiming,
   { id, kind, target, state, steps, by, beganMs, changedMs }: Operation,
 ): ClusterOperation {
+  const isoTime = (clusterMs: number, laterMs = 0): string =>
+    new Date(clock.wallAt(clock.ownAt(clusterMs)) + laterMs).toISOString();
+  // The deadline isn't part of the gossiped text, because earlier releases overwrite a text that they don't know.
+  const withDeadline = (detail: string): string =>
+    state === 'running' && saysTargetIsDown(detail) ? `${detail} by ${isoTime(changedMs, abortAfterMs)}` : detail;
   return {
     id,
     kind,
     target,
     state,
-    steps: steps.map(({ name, state, detail }) => ({ name, state, detail })),
+    steps: steps.map(({ name, state, detail }) => ({ name, state, detail: withDeadline(detail) })),
     by,
-    began_at: isoTime(clock, beganMs),
-    changed_at: isoTime(clock, changedMs),
+    began_at: isoTime(beganMs),
+    changed_at: isoTime(changedMs),
   };
-}
-
-function isoTime(clock: OperationClock, clusterMs: number): string {
-  return new Date(clock.wallAt(clock.ownAt(clusterMs))).toISOString();
 }
 
 /** The migration operations that the admin API uses. */
@@ -62,13 +68,18 @@ const REFUSAL_STATUS: Readonly<
 
 /** Admin routes for migrations, in which one node replaces another. `ClusterRoutes` has already checked access. */
 export class MigrationRoutes {
-  readonly #clock: OperationClock;
+  readonly #timing: OperationTiming;
   readonly #migrations: MigrationControl;
   readonly #bodies: Pick<BodyReader, 'read'>;
   readonly #relay: RootRelay;
 
-  constructor(clock: OperationClock, migrations: MigrationControl, bodies: Pick<BodyReader, 'read'>, relay: RootRelay) {
-    this.#clock = clock;
+  constructor(
+    timing: OperationTiming,
+    migrations: MigrationControl,
+    bodies: Pick<BodyReader, 'read'>,
+    relay: RootRelay,
+  ) {
+    this.#timing = timing;
     this.#migrations = migrations;
     this.#bodies = bodies;
     this.#relay = relay;
@@ -115,7 +126,7 @@ export class MigrationRoutes {
   }
 
   #json(operation: Operation): ClusterMigration {
-    return migrationOf(operationJson(this.#clock, operation));
+    return migrationOf(operationJson(this.#timing, operation));
   }
 }
 
