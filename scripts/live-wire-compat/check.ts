@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { errorText } from '../../src/gossip/basics/error.js';
 import { concurrently } from '../lib/concurrently.js';
 
-/** A failed `required` check fails the run. A failed `info` check is only reported. */
+/** A failed `required` check fails the run. A failed `info` check does so only if its subject is strict. */
 type Level = 'required' | 'info';
 
 /** Named values to include in the report. Each name includes its unit. */
@@ -42,7 +42,7 @@ export interface CheckGroup<Context> {
 const HEADING = /^(\S+?)( \[info\])?: (.+) \(([^()]+)\)$/s;
 
 /**
- * @param rules checks keyed by `id: title (reference)`. Add ` [info]` after the id if a failure shouldn't fail the run.
+ * @param rules checks keyed by `id: title (reference)`. Add ` [info]` after the id if other implementations may fail it.
  */
 export function group<Context>(
   title: string,
@@ -190,7 +190,8 @@ async function resultOf<Context>(
 ): Promise<CheckResult> {
   const startedMs = performance.now();
   const { kind, ...said } = await verdictOf(() => run(context));
-  const status = kind === 'noted' || (check.level === 'info' && kind !== 'skipped') ? 'info' : kind;
+  const isStrict = (context as { readonly strict?: boolean } | undefined)?.strict === true;
+  const status = kind === 'noted' || (check.level === 'info' && kind === 'failed' && !isStrict) ? 'info' : kind;
   return { ...check, group, status, ...said, durationMs: Math.round(performance.now() - startedMs) };
 }
 

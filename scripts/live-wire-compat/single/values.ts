@@ -1,17 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { eventually } from '../../lib/node-process.js';
-import {
-  Deviations,
-  deviation,
-  expect,
-  expectEqual,
-  expectOneOf,
-  group,
-  noted,
-  passed,
-  show,
-  skipped,
-} from '../check.js';
+import { Deviations, deviation, expect, expectEqual, expectOneOf, group, passed, show, skipped } from '../check.js';
 import { isObject, parseObject } from '../wire/message.js';
 import { dataPath, type Subject } from './subject.js';
 
@@ -108,7 +97,7 @@ export const valuesGroup = group<Subject>('Values', {
     if (answer.status === 507) return skipped('the node is out of space (507)');
     expectOneOf(answer.status, [201, 202], 'status');
     const got = await subject.read(subject.key('largest'));
-    if (got.status === 404) return noted('expired before it could be read');
+    if (got.status === 404) return skipped('expired before it could be read');
     expect(got.body.equals(bytes), `the value came back changed (${got.body.length} bytes)`);
     return passed(`${answer.status} in ${Math.round(answer.elapsedMs)} ms`);
   },
@@ -174,13 +163,13 @@ export const ttlGroup = group<Subject>('Time to live', {
       }
       return found.verdict(subject.strict);
     },
-  'ttl.garbage-query-with-header [info]: Reports how the node handles an invalid ?ttl= with a valid X-TTL (Client API: PUT)':
+  'ttl.garbage-query-with-header [info]: An invalid ?ttl= is rejected even with a valid X-TTL (Client API: PUT)':
     async (subject) => {
       const ttl = await subject.clampedTtl(900);
       const { status } = await subject.put(subject.key('ttl-mixed'), 'x', { 'X-TTL': String(ttl) }, '?ttl=abc');
-      if (status === 400) return passed('refused');
+      if (status === 400) return passed();
       const became = await subject.originalTtl(subject.key('ttl-mixed'));
-      return passed(became === ttl ? 'X-TTL is used' : `${became} s`, { seconds: became });
+      return deviation(subject.strict, became === ttl ? 'X-TTL is used' : `${became} s`, { seconds: became });
     },
   'ttl.expiry: An expired value disappears from GET and from key listings (Client API: GET)': async (subject) => {
     const { min } = await subject.ttlBounds();
@@ -281,12 +270,10 @@ export const keysGroup = group<Subject>('Keys and listings', {
       expectEqual(JSON.stringify(seen), JSON.stringify(expected), 'keys of all pages');
       expect(cursor === undefined || cursor === '', 'the last page has a cursor');
     },
-  'listing.exact-page [info]: Reports whether an exactly full last page has a cursor (Client API: /v1/keys)': async (
-    subject,
-  ) => {
+  'listing.exact-page [info]: An exactly full last page has no cursor (Client API: /v1/keys)': async (subject) => {
     for (const name of ['exact-1', 'exact-2']) await subject.store(subject.key(name), 'x');
     const page = await subject.json(`/v1/keys?prefix=${subject.key('exact-')}&limit=2`);
-    return passed(page['next_cursor'] === undefined ? 'no cursor' : 'a cursor');
+    return page['next_cursor'] === undefined ? passed() : deviation(subject.strict, 'it has a cursor');
   },
   'listing.cursor-between: A cursor that is not an existing key continues with the next key in order (Client API: /v1/keys)':
     async (subject) => {
