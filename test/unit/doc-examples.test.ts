@@ -1,0 +1,31 @@
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+
+const PAGES = ['README.md', ...readdirSync('docs').map((name) => `docs/${name}`)].filter((path) =>
+  path.endsWith('.md'),
+);
+
+const COMPILER = 'node_modules/typescript/bin/tsc';
+const CONFIG = {
+  compilerOptions: { strict: true, noEmit: true, skipLibCheck: true, module: 'nodenext', types: ['node'] },
+};
+
+// A program is a block that imports the package. The fragments in the client's reference have their own test.
+test("the manual's programs compile in strict TypeScript against the built package", () => {
+  mkdirSync('build', { recursive: true });
+  const folder = mkdtempSync(join('build', 'examples-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  for (const page of PAGES) {
+    const text = readFileSync(page, 'utf8');
+    for (const { 1: code = '', index } of text.matchAll(/^ *```[jt]s\n(.*?)^ *```$/gms)) {
+      const line = text.slice(0, index).split('\n').length;
+      if (code.includes("from 'repram-node")) writeFileSync(join(folder, `${basename(page)}-line-${line}.ts`), code);
+    }
+  }
+  expect(readdirSync(folder).length).toBeGreaterThan(10);
+  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(CONFIG));
+  const { stdout, status } = spawnSync(process.execPath, [COMPILER, '--project', folder], { encoding: 'utf8' });
+  expect({ stdout, status }).toEqual({ stdout: '', status: 0 });
+});
