@@ -95,7 +95,7 @@ const FROM_MEMBERS_ONLY: ReadonlySet<Message['type']> = new Set(['PUTS', 'NEWS',
  */
 export class Gossip {
   readonly members: MemberTable;
-  /** The configured number of copies of each value. */
+  /** A write waits for at least a majority of this many nodes. */
   readonly replication: number;
   /** Says what a write and a quorum read need. */
   readonly quorums: Quorums;

@@ -6,7 +6,7 @@ import type { Feature } from '../wire/protocol.js';
 import { areMostVoters, MAX_VOTERS, type Witness } from '../wire/voter-list.js';
 
 export interface ReplicationOptions {
-  /** The configured number of copies of each value. */
+  /** A write waits for at least a majority of this many nodes. */
   readonly replication: number;
   /** True if the operator set `replication`. It may then ask for less than a majority of the voters. */
   readonly isReplicationSet?: boolean | undefined;

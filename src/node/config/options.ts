@@ -240,7 +240,8 @@ export const OPTIONS: OptionsOf<SettingName> = {
   ...inGroup('Data', {
     replication: {
       name: 'replication',
-      summary: 'Copies of each value. Leave it unset: a value below the number of voters weakens quorums',
+      summary:
+        'A write waits for at least a majority of this many nodes. Every node still gets every value. Leave it unset: a number below the number of voters weakens quorums',
       type: wholeNumber({ min: 1, max: 1000 }),
       fallback: 3,
     },

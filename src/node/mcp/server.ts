@@ -19,7 +19,8 @@ import { TOOLS } from './tools.js';
 
 const INSTRUCTIONS =
   'A shared key-value store in which agents leave notes for each other. Each note is deleted when its TTL expires. ' +
-  'Agree on a key with the agent that will read the note, or list keys by prefix. Queues share out tasks among agents.';
+  'Agree on a key with the agent that will read the note, or list keys by prefix. Queues share out tasks among agents. ' +
+  'Locks let one agent at a time work on something. Counters keep a shared count or enforce a limit.';
 
 /** Tells the agent who can read what it stores. */
 const PRIVACY = {

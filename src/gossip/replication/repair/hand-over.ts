@@ -88,7 +88,7 @@ export class HandOver {
   /** Number of writes missed by whichever older node has missed the fewest. */
   #missed = Number.POSITIVE_INFINITY;
 
-  /** @param replication the configured number of copies of each value */
+  /** @param replication the value of `--replication` */
   constructor(
     ports: GossipPorts,
     local: LocalReplica,

@@ -83,7 +83,7 @@ export class Repair {
   #isStopping = false;
   #mergedMs = Number.NEGATIVE_INFINITY;
 
-  /** @param replication the configured number of copies of each value */
+  /** @param replication the value of `--replication` */
   constructor(
     ports: GossipPorts,
     peers: Peers,
