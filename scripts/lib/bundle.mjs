@@ -87,6 +87,8 @@ const CLIENT_FILES = [
   'key-paths.d.ts',
   'masking.js',
   'masking.d.ts',
+  'server-identity.js',
+  'server-identity.d.ts',
   'session-format.js',
   'session-format.d.ts',
   'time.js',

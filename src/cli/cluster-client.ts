@@ -1,5 +1,6 @@
 import type { Client } from '../client/client.js';
 import type { Exchange } from '../client/connection/exchange.js';
+import { checkServerIdentity } from '../client/server-identity.js';
 import { TimeUp } from '../client/time.js';
 import type { ConnectOptions, WebSocketClass } from '../client/types.js';
 import { authorization, followRedirects, headerText, reasonOf } from '../node/api-client/exchange.js';
@@ -43,9 +44,11 @@ export async function clusterClient(
 
 async function socketsTrusting(ca: string | undefined): Promise<WebSocketClass> {
   const { WebSocket } = await import('ws');
+  // The types of `ws` wrongly say that `checkServerIdentity` returns a boolean.
+  const tls: object = { checkServerIdentity, ...(ca !== undefined && { ca }) };
   return class extends WebSocket {
     constructor(url: string) {
-      super(url, { perMessageDeflate: false, ...(ca !== undefined && { ca }) });
+      super(url, { perMessageDeflate: false, ...tls });
     }
   };
 }

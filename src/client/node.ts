@@ -3,28 +3,46 @@
 
 import { connect as connectAnywhere } from './index.js';
 import { type MaskedSocket, Masking } from './masking.js';
+import { checkServerIdentity, hasIpv6Bug } from './server-identity.js';
 import type { ConnectOptions, Repram, WebSocketClass, WebSocketLike } from './types.js';
 
 export * from './index.js';
 
 /** Without this limit, a hung node would keep the program alive for 30 s. */
-const OPTIONS = { perMessageDeflate: false, closeTimeout: 1000 } as const;
+const OPTIONS = { perMessageDeflate: false, closeTimeout: 1000, checkServerIdentity } as const;
 
 type Properties = Readonly<Record<symbol, object | undefined>>;
 
 const platform = globalThis as Properties & { WebSocket?: WebSocketClass; navigator?: { userAgent?: string } };
+
+function globalDispatcher(): object | undefined {
+  return platform[Symbol.for('undici.globalDispatcher.2')] ?? platform[Symbol.for('undici.globalDispatcher.1')];
+}
 
 /**
  * Whether `fetch` connects as `ws` would. A program can give `fetch` a proxy, a CA or a mock through undici's global
  * dispatcher, which `ws` would bypass. A dispatcher that we don't recognize counts as changed.
  */
 function connectsByDefault(): boolean {
-  const agent = platform[Symbol.for('undici.globalDispatcher.2')] ?? platform[Symbol.for('undici.globalDispatcher.1')];
+  const agent = globalDispatcher();
   if (agent === undefined) return true;
   const key = Object.getOwnPropertySymbols(agent).find(({ description }) => description === 'options');
   const options = key && ((agent as Properties)[key] as { readonly connect?: unknown } | undefined);
   return agent.constructor.name === 'Agent' && options !== undefined && options.connect === undefined;
 }
+
+let ipv6Dispatcher: object | undefined;
+
+/** The global `fetch`, with the workaround for IPv6 addresses. A program's own dispatcher is never bypassed. */
+const nodeFetch: typeof fetch = (input, init) => {
+  if (!String(input).startsWith('https://[') || !hasIpv6Bug()) return fetch(input, init);
+  // The first use of `Headers` makes Node.js create its dispatcher, whose class it doesn't export.
+  const headers = new Headers(init?.headers);
+  const Agent = globalDispatcher()?.constructor as (new (options: object) => object) | undefined;
+  if (Agent === undefined || !connectsByDefault()) return fetch(input, init);
+  ipv6Dispatcher ??= new Agent({ connect: { checkServerIdentity } });
+  return fetch(input, { ...init, headers, dispatcher: ipv6Dispatcher } as RequestInit);
+};
 
 interface Ws extends WebSocketLike {
   once(
@@ -65,8 +83,8 @@ function NodeSocket(url: string): WebSocketLike {
 export function connect(nodes?: string | readonly string[], options: ConnectOptions = {}): Repram {
   // Deno, Bun, jsdom and bundles for Workers load this entry point too. Node.js 20 has no `navigator`.
   const isNode = platform.navigator?.userAgent?.startsWith('Node.js') ?? true;
-  const isLeftToUs =
-    typeof options === 'object' && options !== null && options.fetch === undefined && options.WebSocket === undefined;
-  const WebSocket = NodeSocket as unknown as WebSocketClass;
-  return connectAnywhere(nodes, isNode && isLeftToUs ? { ...options, WebSocket } : options);
+  const isLeftToUs = typeof options === 'object' && options !== null && options.fetch === undefined;
+  if (!isNode || !isLeftToUs || typeof fetch !== 'function') return connectAnywhere(nodes, options);
+  const { WebSocket = NodeSocket as unknown as WebSocketClass } = options;
+  return connectAnywhere(nodes, { ...options, WebSocket, fetch: nodeFetch });
 }

@@ -1,5 +1,6 @@
 import http, { type Agent, type IncomingMessage } from 'node:http';
 import { FAILURES } from '../../client/http-api.js';
+import { checkServerIdentity } from '../../client/server-identity.js';
 import { isProxyError } from '../transport/proxy-error.js';
 import type { HttpCall, HttpOptions, HttpStream } from './http-call.js';
 import type { TunnelOptions } from './proxied.js';
@@ -44,7 +45,13 @@ export function createSender(options: HttpOptions): Send {
 async function createAgent(protocol: string, { ca, rejectUnauthorized, proxyEnv }: HttpOptions): Promise<Agent> {
   // Load node:https only if it is needed. `import()` would fail under Jest.
   const { Agent } = protocol === 'https:' ? process.getBuiltinModule('node:https') : http;
-  const options = { keepAlive: true, timeout: IDLE_MS, autoSelectFamilyAttemptTimeout: ATTEMPT_MS, ca };
+  const options = {
+    keepAlive: true,
+    timeout: IDLE_MS,
+    autoSelectFamilyAttemptTimeout: ATTEMPT_MS,
+    ca,
+    checkServerIdentity,
+  };
   const agent = new Agent({ ...options, ...(rejectUnauthorized !== undefined && { rejectUnauthorized }) });
   return proxyEnv === undefined ? agent : (await import('./proxied.js')).proxied(agent, proxyEnv);
 }

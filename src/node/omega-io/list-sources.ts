@@ -1,4 +1,5 @@
 import type { Dispatcher } from 'undici';
+import { checkServerIdentity } from '../../client/server-identity.js';
 import { formatHostPort, type HostPort } from '../../gossip/basics/address.js';
 import type { HttpGet, HttpGetAnswer, Resolver, TxtAnswer } from '../../omega/ports.js';
 import { BodyTooLong, readBody } from '../api-client/http-call.js';
@@ -87,7 +88,7 @@ interface ListRequest {
 
 async function getDirectly(call: ListRequest, lost?: AbortSignal): Promise<HttpGetAnswer> {
   const { Agent } = await import('undici');
-  const agent = new Agent({ connect: { timeout: CALL_MS, ...connectOptions(ATTEMPT_MS.wan) } });
+  const agent = new Agent({ connect: { timeout: CALL_MS, checkServerIdentity, ...connectOptions(ATTEMPT_MS.wan) } });
   return getWith(agent, call, lost).catch(failure);
 }
 
@@ -101,7 +102,8 @@ async function getThroughTunnel(
   const tunnel = await proxy.tunnel(setting, call.to, Math.max(1, call.endMs - performance.now()), lost, true);
   if (tunnel === undefined || 'fault' in tunnel) return NOT_ASKED;
   const client = new Client(call.url.origin, {
-    connect: (options, done) => buildConnector({})({ ...options, httpSocket: tunnel.socket }, done),
+    connect: (options, done) =>
+      buildConnector({ checkServerIdentity })({ ...options, httpSocket: tunnel.socket }, done),
   });
   return getWith(client, call, lost)
     .catch(failure)

@@ -1,5 +1,6 @@
 import type { Readable } from 'node:stream';
 import type { Dispatcher } from 'undici';
+import { checkServerIdentity } from '../../client/server-identity.js';
 import { formatHostPort } from '../../gossip/basics/address.js';
 import type {
   ManagerOrder,
@@ -45,7 +46,10 @@ export class HttpHook implements Provisioner {
     const { Agent } = await import('undici');
     // The request's abort signal is the only timeout.
     const limits = { headersTimeout: 0, bodyTimeout: 0 };
-    const agent = new Agent({ ...limits, connect: { timeout: timeoutMs, ...connectOptions(ATTEMPT_MS.wan) } });
+    const agent = new Agent({
+      ...limits,
+      connect: { timeout: timeoutMs, checkServerIdentity, ...connectOptions(ATTEMPT_MS.wan) },
+    });
     try {
       const { statusCode: status, body } = await agent.request(this.#requestOf(verb, order));
       const answer = await beginningOf(body);

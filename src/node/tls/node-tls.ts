@@ -1,4 +1,4 @@
-import { checkServerIdentity } from 'node:tls';
+import { checkServerIdentity } from '../../client/server-identity.js';
 import { errorText } from '../../gossip/basics/error.js';
 import type { Clock, Log, Metrics, Timer } from '../../gossip/ports/ports.js';
 import type { Files } from '../../omega/ports.js';

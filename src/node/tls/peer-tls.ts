@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import { type SecureContext, TLSSocket } from 'node:tls';
+import { type ConnectionOptions, TLSSocket } from 'node:tls';
+import { checkServerIdentity } from '../../client/server-identity.js';
 import { formatHostPort, type HostPort } from '../../gossip/basics/address.js';
 import { type Clock, counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
 import { TLS_HEADER } from '../envelope/paths.js';
@@ -60,8 +61,8 @@ export class PeerTls {
   }
 
   /** `tls.connect` options with the current credentials. */
-  get dialOptions(): { readonly secureContext: SecureContext; readonly rejectUnauthorized: true } {
-    return { secureContext: this.#tls.credentials.context, rejectUnauthorized: true };
+  get dialOptions(): Readonly<Pick<ConnectionOptions, 'secureContext' | 'rejectUnauthorized' | 'checkServerIdentity'>> {
+    return { secureContext: this.#tls.credentials.context, rejectUnauthorized: true, checkServerIdentity };
   }
 
   /** Logs a failed dial if TLS was the cause. */

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Client } from 'undici';
+import { checkServerIdentity } from '../../client/server-identity.js';
 import { formatHostPort, type HostPort } from '../../gossip/basics/address.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { certificateFault, isTlsFault, isUntrusted } from '../tls/certificate-faults.js';
@@ -91,7 +92,7 @@ async function connect(
 export async function clientOfProxy({ origin }: ProxyServer, signal: AbortSignal): Promise<Client> {
   const { buildConnector, Client } = await import('undici');
   signal.throwIfAborted();
-  const connector = buildConnector({ signal } as Parameters<typeof buildConnector>[0]);
+  const connector = buildConnector({ signal, checkServerIdentity } as Parameters<typeof buildConnector>[0]);
   // undici would take the server name from the Host header, and expect the target's certificate from an HTTPS proxy.
   return new Client(origin, { connect: (options, done) => connector({ ...options, servername: '' }, done) });
 }
