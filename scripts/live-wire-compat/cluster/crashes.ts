@@ -3,10 +3,10 @@ import { cpuSeconds, eventually } from '../../lib/node-process.js';
 import {
   type CheckVerdict,
   Deviations,
+  deviation,
   expect,
   group,
   type Measurements,
-  noted,
   passed,
   quiet,
   remembered,
@@ -139,7 +139,9 @@ export const crashesGroup = group<Arena>('Crash and restart', {
     async (arena) => {
       const trials = await crashEachKind(arena);
       const behind = trials.filter((trial) => !trial.caughtUp).map((trial) => trial.victim.name);
-      return behind.length === 0 ? passed() : noted(`did not catch up: ${behind.join(', ')}`);
+      // A node can't catch up from older peers.
+      const isStrict = arena.options.kinds.every((kind) => arena.isStrictFor(kind));
+      return behind.length === 0 ? passed() : deviation(isStrict, `did not catch up: ${behind.join(', ')}`);
     },
 });
 
