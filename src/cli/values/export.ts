@@ -46,8 +46,9 @@ export async function runExport(io: CliIo, prefix: string, flags: ExportFlags): 
     count = written;
     if (file !== undefined || !io.stdout.isTty) progress.show(`exported ${counted(count, 'value')}`);
   });
+  const mayBePartial = (): boolean => [...warnings.values()].some(Boolean);
   try {
-    await (file === undefined ? printAll(io, texts) : save(file, texts)).finally(() => progress.clear());
+    await (file === undefined ? printAll(io, texts) : save(file, texts, mayBePartial)).finally(() => progress.clear());
   } catch (error) {
     if (signal.aborted) return signal.reason as number;
     if (file === undefined || !(error instanceof Error && 'syscall' in error)) throw error;
@@ -136,7 +137,7 @@ async function printAll({ stdout }: CliIo, texts: AsyncIterable<string>): Promis
 }
 
 /** Replaces an earlier file only with a complete export. Syncs it, because the machine may be switched off next. */
-async function save(file: string, texts: AsyncIterable<string>): Promise<void> {
+async function save(file: string, texts: AsyncIterable<string>, mayBePartial: () => boolean): Promise<void> {
   const earlier = await stat(file).catch(() => undefined);
   // A named pipe or a device must not be replaced.
   if (earlier?.isFile() === false) return writeFile(file, texts);
@@ -148,11 +149,11 @@ async function save(file: string, texts: AsyncIterable<string>): Promise<void> {
       .then(() => output.sync())
       .finally(() => output.close());
     // After the restart, typing export instead of import would destroy the only copy.
-    if ((await stat(partial)).size === EMPTY_EXPORT_BYTES && (earlier?.size ?? 0) > EMPTY_EXPORT_BYTES)
-      throw new RepramError(
-        'NOT_FOUND',
-        `found no values, so ${quoted(file)} was kept; delete it or choose another --file`,
-      );
+    const isEmpty = (await stat(partial)).size === EMPTY_EXPORT_BYTES;
+    if ((isEmpty || mayBePartial()) && (earlier?.size ?? 0) > EMPTY_EXPORT_BYTES) {
+      const why = isEmpty ? 'found no values' : 'the node may lack values';
+      throw new RepramError('NOT_FOUND', `${why}, so ${quoted(file)} was kept; delete it or choose another --file`);
+    }
     await rename(partial, path);
   } catch (error) {
     await unlink(partial).catch(() => undefined);

@@ -151,3 +151,13 @@ test.each([
     stderr: expect.stringContaining(`cannot read "${file}" (${code}): expected a readable file`),
   });
 });
+
+test('an export from a node that may lack values keeps an earlier file', async () => {
+  const [{ world, client }, file] = [await start(), earlierFile()];
+  await client.put('only', 'one');
+  const status = { ...JSON.parse((await run(world, 'status', '--json')).stdout), parent_cut_off: true };
+  const cutOff = (call: HttpCall) => (call.path.startsWith('/v1/status') ? jsonAnswer(status) : world.answer(call));
+  const { code, stderr } = await run({ ...world, answer: cutOff }, 'export', '--file', file);
+  expect([code, stderr]).toEqual([1, expect.stringContaining('may lack values')]);
+  expect(readFileSync(file, 'utf8')).toBe(V1);
+});
