@@ -15,7 +15,7 @@ export const UNEQUAL: readonly Mutation[] = [
     name: 'a-small-node-uses-half-its-room',
     caughtBy: INVARIANTS.replicas,
     scenario: 'mixed',
-    seed: 11,
+    seed: 36,
     plant: method(MemoryStore, 'put', (store, put, entry) =>
       store.held.bytes > store.maxBytes / 2 ? 'full' : put(entry),
     ),

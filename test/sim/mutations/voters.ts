@@ -76,7 +76,7 @@ export const VOTERS: readonly Mutation[] = [
     name: 'an-aborted-vote-hides-a-plain-write',
     caughtBy,
     scenario: 'claims-busy',
-    seed: 9,
+    seed: 18,
     plant: method(Registers, 'take', (_, take, ...args) => {
       const result = take(...args);
       if (result.kind !== 'told') return result;
