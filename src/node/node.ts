@@ -51,7 +51,7 @@ import { firstSeeds } from './seeds/first-seeds.js';
 import { JoinTokenSource } from './seeds/join-token-source.js';
 import { SeedDomains } from './seeds/seed-domains.js';
 import { drainAndStop, NodeStop } from './shutdown.js';
-import { AssessmentLog, observe } from './status/assessment-log.js';
+import { assessmentLogOf } from './status/assessment-log.js';
 import { registerPeerGauges } from './status/peer-gauges.js';
 import { PeerTls } from './tls/peer-tls.js';
 import { resolveName } from './transport/dialing.js';
@@ -402,7 +402,7 @@ function assemble(
     self,
     openFiles,
     listRenewal,
-    assessmentLog: new AssessmentLog(ports, () => observe(core)),
+    assessmentLog: assessmentLogOf(ports, core),
     collector: new Collector(ports, memory),
     standstill,
     server,

@@ -8,6 +8,8 @@ import { problemsOf } from './readiness.js';
 import { withoutQueueName } from './usage.js';
 
 const LOOK_MS = 2000;
+/** A look every 2 s would add a seventh to an idle node's CPU time. Changes without an event wait for this longer period. */
+const CALM_LOOK_MS = 20_000;
 /** How long a new node may be unready without a warning. Copying the data may take longer. */
 const START_MS = 60_000;
 /** The rate limit: `BURST` lines at once, and then one per `LINE_MS`. */
@@ -67,11 +69,15 @@ export class AssessmentLog {
   #wasReady = false;
   #wasDifferent = false;
   #linesLeft = BURST;
+  #calmUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(ports: Pick<Ports, 'clock' | 'log'>, read: () => Observation) {
     this.#ports = ports;
     this.#progressMs = ports.clock.monotonicMs();
-    this.#ticker = new Ticker(ports.clock, LOOK_MS, () => this.#look(read()));
+    this.#ticker = new Ticker(ports.clock, LOOK_MS, () => {
+      this.#linesLeft = Math.min(BURST, this.#linesLeft + LOOK_MS / LINE_MS);
+      if (ports.clock.monotonicMs() >= this.#calmUntilMs) this.#look(read());
+    });
   }
 
   start(): void {
@@ -82,8 +88,12 @@ export class AssessmentLog {
     this.#ticker.stop();
   }
 
+  /** Call this when the assessment may have changed. */
+  wake(): void {
+    this.#calmUntilMs = Number.NEGATIVE_INFINITY;
+  }
+
   #look(now: Observation): void {
-    this.#linesLeft = Math.min(BURST, this.#linesLeft + LOOK_MS / LINE_MS);
     this.#wasReady ||= now.unready.length === 0;
     this.#isStarting &&= this.#isNormalStart(now);
     if (this.#isStarting || now.unready.includes('draining') || now.unready.includes('moved')) return;
@@ -92,6 +102,7 @@ export class AssessmentLog {
     const isDue = isDifferent && this.#wasDifferent && this.#linesLeft >= 1;
     this.#wasDifferent = isDifferent && !isDue;
     if (isDue) this.#write(now);
+    if (!isDifferent && state === 'healthy') this.#calmUntilMs = this.#ports.clock.monotonicMs() + CALM_LOOK_MS;
   }
 
   #isNormalStart({ assessment, unready }: Observation): boolean {
@@ -113,4 +124,10 @@ export class AssessmentLog {
     const fields = { state, previous, ...(advice !== undefined && { advice }) };
     this.#ports.log[isWorse ? 'warn' : 'info'](`status changed to ${state}: ${detail}`, fields);
   }
+}
+
+export function assessmentLogOf(ports: Pick<Ports, 'clock' | 'log'>, core: Core): AssessmentLog {
+  const log = new AssessmentLog(ports, () => observe(core));
+  core.state.reconcilers.add(() => log.wake());
+  return log;
 }

@@ -4,10 +4,11 @@ import type { Assessment } from '../../../../src/operations/assessment.js';
 import { RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
-function watched() {
+function watched(hasEvents = true) {
   const [clock, log] = [new VirtualClock(), new RecordingLog()];
   let read: () => Observation;
-  new AssessmentLog({ clock, log }, () => read()).start();
+  const watcher = new AssessmentLog({ clock, log }, () => read());
+  watcher.start();
   const stay = (
     seconds: number,
     state: Assessment['state'],
@@ -15,6 +16,7 @@ function watched() {
     unready: Observation['unready'] = [],
   ) => {
     read = () => ({ assessment: { state, detail: `for ${clock.monotonicMs()} ms` }, causes, unready });
+    if (hasEvents) watcher.wake();
     return clock.run(1000 * seconds);
   };
   return { stay, lines: () => log.lines.map(({ level, fields }) => `${level} ${fields?.['state']}`) };
@@ -53,4 +55,13 @@ test('limits the rate, but logs the last state', async () => {
   expect(lines()).toHaveLength(8);
   await stay(32, 'no quorum');
   expect(lines().at(-1)).toBe('warn no quorum');
+});
+
+test.each([true, false])('a healthy node looks rarely, unless an event wakes it: %s', async (hasEvents) => {
+  const { stay, lines } = watched(hasEvents);
+  await stay(4, 'healthy');
+  await stay(4, 'degraded', ['full']);
+  expect(lines()).toHaveLength(hasEvents ? 1 : 0);
+  await stay(20, 'degraded', ['full']);
+  expect(lines()).toEqual(['warn degraded']);
 });
