@@ -135,7 +135,7 @@ export const crashesGroup = group<Arena>('Crash and restart', {
     }
     return passed(describe(measured), measured);
   },
-  'crash.caught-up [info]: Within five seconds of its restart, the node has the writes it missed (none: older nodes do not repair)':
+  'crash.caught-up: Within five seconds of its restart, the node has the writes it missed (none: older nodes do not repair)':
     async (arena) => {
       const trials = await crashEachKind(arena);
       const behind = trials.filter((trial) => !trial.caughtUp).map((trial) => trial.victim.name);
