@@ -46,9 +46,9 @@ export async function runExport(io: CliIo, prefix: string, flags: ExportFlags): 
     count = written;
     if (file !== undefined || !io.stdout.isTty) progress.show(`exported ${counted(count, 'value')}`);
   });
-  const mayBePartial = (): boolean => [...warnings.values()].some(Boolean);
+  const firstWarning = (): string | undefined => [...warnings.values()].find(Boolean);
   try {
-    await (file === undefined ? printAll(io, texts) : save(file, texts, mayBePartial)).finally(() => progress.clear());
+    await (file === undefined ? printAll(io, texts) : save(file, texts, firstWarning)).finally(() => progress.clear());
   } catch (error) {
     if (signal.aborted) return signal.reason as number;
     if (file === undefined || !(error instanceof Error && 'syscall' in error)) throw error;
@@ -137,7 +137,7 @@ async function printAll({ stdout }: CliIo, texts: AsyncIterable<string>): Promis
 }
 
 /** Replaces an earlier file only with a complete export. Syncs it, because the machine may be switched off next. */
-async function save(file: string, texts: AsyncIterable<string>, mayBePartial: () => boolean): Promise<void> {
+async function save(file: string, texts: AsyncIterable<string>, warning: () => string | undefined): Promise<void> {
   const earlier = await stat(file).catch(() => undefined);
   // A named pipe or a device must not be replaced.
   if (earlier?.isFile() === false) return writeFile(file, texts);
@@ -150,10 +150,9 @@ async function save(file: string, texts: AsyncIterable<string>, mayBePartial: ()
       .finally(() => output.close());
     // After the restart, typing export instead of import would destroy the only copy.
     const isEmpty = (await stat(partial)).size === EMPTY_EXPORT_BYTES;
-    if ((isEmpty || mayBePartial()) && (earlier?.size ?? 0) > EMPTY_EXPORT_BYTES) {
-      const why = isEmpty ? 'found no values' : 'the node may lack values';
-      throw new RepramError('NOT_FOUND', `${why}, so ${quoted(file)} was kept; delete it or choose another --file`);
-    }
+    const why = isEmpty ? 'found no values' : warning();
+    if (why !== undefined && (earlier?.size ?? 0) > EMPTY_EXPORT_BYTES)
+      throw new RepramError('NOT_FOUND', `${why}; ${quoted(file)} was kept, so try again or choose another --file`);
     await rename(partial, path);
   } catch (error) {
     await unlink(partial).catch(() => undefined);
