@@ -541,7 +541,7 @@ function adviceOnMissing(nodes: readonly NodeFacts[]): string | undefined {
   if (!needsForce(nodes)) return `restart the dead ${subject}, or remove ${them} with "repram-node nodes rm --dead"`;
   return (
     `restart the missing ${subject}, or check the network: this node may be cut off from ${them}. ` +
-    `If ${they} gone for good, run "repram-node nodes rm --dead --force". That may lose recent writes, ` +
+    `If ${they} gone for good, run "repram-node nodes rm --dead --force". That may lose recent data, ` +
     `and if ${they} still running, a lock can be granted twice`
   );
 }

@@ -1,7 +1,9 @@
 import { expect, test, vi } from 'vitest';
+import { assessmentLogOf } from '../../src/node/status/assessment-log.js';
 import { viewOf } from '../../src/node/status/cluster-view.js';
 import { assess } from '../../src/operations/assessment.js';
 import { nextNode } from '../../src/operations/rollout.js';
+import { RecordingLog } from '../support/ports.js';
 import { cluster } from './world/job-cluster.js';
 import type { SimNode } from './world/node.js';
 import { startMany, World } from './world/world.js';
@@ -84,4 +86,15 @@ test('an attached node on an open network believes only the notices of roots and
   const root = nodes.map((node) => node.core.self).find(({ id }) => id !== parent.id);
   core.gossip.members.roots.setList({ roots: [root.address], expiresS: 2 ** 32 });
   expect(believed()).toEqual([parent.id, root.id].sort());
+});
+
+test('a calm node logs a lost quorum within seconds', async () => {
+  const [world, log] = [new World(3), new RecordingLog()];
+  const [{ core }, ...others] = (await startMany(world, 3)) as [SimNode, SimNode, SimNode];
+  await world.run(SETTLED_MS);
+  assessmentLogOf({ clock: core.clock, log }, core).start();
+  await world.run(3000);
+  for (const node of others) world.kill(node);
+  await world.run(10_000);
+  expect(log.lines.at(-1)).toMatchObject({ level: 'warn', fields: { state: 'no quorum' } });
 });

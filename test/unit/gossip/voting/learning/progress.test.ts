@@ -65,7 +65,7 @@ describe('transitions', () => {
   // biome-ignore format: one row per case
   test.each<[string, Progress, ProgressEvent, string, string]>([
     // case, state, event, next state, effects
-    ['a new node gets a entry', NEW_NODE, to('abd'), 'learning votes -/-', 'learn save'],
+    ['a new node gets an entry', NEW_NODE, to('abd'), 'learning votes -/-', 'learn save'],
     ['a new node gets no entry', NEW_NODE, to('bcd', 'none'), 'outside', 'save'],
     ['a voter loses its entry', VOTER, to('bcd', 'none'), 'outside', 'save'],
     ['three voters become four', VOTER, to('abcd'), 'voting share share/share', 'learn save'],
@@ -78,13 +78,13 @@ describe('transitions', () => {
     ['a voter with only the decisions stays', voter({ cover: undefined }), to('abd'), 'learning share -/-', 'learn save'],
     ['a voter has missed a list', VOTER, listed(list(3, 'abc', 'abc')), 'learning votes -/-', 'learn save'],
     ['a list has no predecessor', VOTER, listed(list(2, '', 'abc')), 'learning votes -/-', 'learn save'],
-    ['a restarted node gets a entry', seated('inherited', term()), to('abc'), 'learning share -/-', 'learn save'],
+    ['a restarted node gets an entry', seated('inherited', term()), to('abc'), 'learning share -/-', 'learn save'],
     ['the previous process stays listed', seated('inherited', term()), to('abd', 'inherited'), 'restarted share -/-', 'save'],
     ['the previous process stays as one of two', seated('inherited', term()), to('ab', 'inherited'), 'restarted votes -/-', 'learn save'],
     ['a restart after learning', NEW_NODE, restored('inherited', { current: 'all' }), 'restarted all -/-', ''],
     ['a restart while learning', NEW_NODE, restored('inherited', { current: 'votes' }), 'restarted votes -/-', 'learn'],
     ['a restart without saved scopes', NEW_NODE, restored('inherited'), 'restarted share -/-', ''],
-    ['a restart without a entry', NEW_NODE, restored('none', { current: 'votes' }), 'outside', ''],
+    ['a restart without an entry', NEW_NODE, restored('none', { current: 'votes' }), 'outside', ''],
     ['nothing new is learned', LEARNER, learned(NOT_LEARNED), 'learning votes -/-', ''],
     ['only the values are learned', LEARNER, learned({ ...NOT_LEARNED, cover: 'whole' }), 'voting votes whole/-', ''],
     ['only the decisions are learned', LEARNER, learned({ ...NOT_LEARNED, scope: 'all' }), 'learning all -/-', 'save'],
@@ -117,7 +117,7 @@ describe('blocks', () => {
     ['a voter that keeps voting keeps its block', BLOCKED, to('ab'), 120],
     ['a voter that must learn first assumes the worst', BLOCKED, to('a'), 160],
     ['learned blocks replace the worst case', LEARNER, learned({ blocks: until(110) }), 110],
-    ['a node without a entry blocks nothing', BLOCKED, to('bcd', 'none'), -Infinity],
+    ['a node without an entry blocks nothing', BLOCKED, to('bcd', 'none'), -Infinity],
     ['a rival adds its block', BLOCKED, { kind: 'rival-learned', blocks: until(900) }, 900],
     ['a rival shortens no block', MERGED, { kind: 'rival-learned', blocks: until(110) }, 900],
     ["a rival's block outlasts the list", MERGED, to('abd'), 900],
@@ -140,7 +140,7 @@ describe('blocks', () => {
 });
 
 test.each<[string, Progress, ProgressEvent, boolean]>([
-  ['after it gets a entry', NEW_NODE, to('abd'), true],
+  ['after it gets an entry', NEW_NODE, to('abd'), true],
   ['if it must learn first', VOTER, to('a'), true],
   ['after a merge', { ...VOTER, merges: 1 }, { kind: 'rival-done' }, true],
   ['if it keeps voting', VOTER, to('ab'), false],
@@ -151,10 +151,10 @@ test.each<[string, Progress, ProgressEvent, boolean]>([
 
 test.each<[string, Progress, ProgressEvent, number[]]>([
   ['a new list drops the oldest', stateAfter(VOTER, to('abd')), listed(list(3, 'abd', 'abd')), [3, 2]],
-  ['a list without a entry adds none', VOTER, to('bcd', 'none'), [1]],
+  ['a list without an entry adds none', VOTER, to('bcd', 'none'), [1]],
   ['learning keeps the earlier one', stateAfter(VOTER, to('abd')), learned({ list: list(2, 'abc', 'abd') }), [2, 1]],
   ['a restart restores both', NEW_NODE, restored('inherited', { current: 'votes', previous: 'all' }), [2, 1]],
-  ['a restart without a entry restores the earlier one', NEW_NODE, restored('none', { previous: 'all' }), [1]],
+  ['a restart without an entry restores the earlier one', NEW_NODE, restored('none', { previous: 'all' }), [1]],
 ])('terms: %s', (_, before, event, numbers) => {
   expect(stateAfter(before, event).terms.map((each) => each.list.number)).toEqual(numbers);
 });
