@@ -61,6 +61,10 @@ export class Lookups {
     return maySayAbsent(this.#state.now);
   }
 
+  get #isOffline(): boolean {
+    return this.#state.now.parent === 'offline';
+  }
+
   /** Whether to answer a read with what the store has returned for the key. Otherwise, call `find`. */
   trusts(key: string, stored: Entry | undefined): boolean {
     return stored === undefined ? this.isSure : !this.#missedWrites.isOutdated(key);
@@ -87,10 +91,10 @@ export class Lookups {
     });
   }
 
-  /** Returns one page of the enclave's keys. Never rejects. */
+  /** Returns one page of the enclave's keys. An offline node lists its own, and is marked as cut off. Never rejects. */
   keys(query: PageQuery): Promise<Listing> {
     const own = (): Listing | undefined =>
-      this.isSure ? { kind: 'listed', ...ownKeys(this.#ports.store, query) } : undefined;
+      this.isSure || this.#isOffline ? { kind: 'listed', ...ownKeys(this.#ports.store, query) } : undefined;
     return this.#run(own, async (backend) => {
       const pages = await backend.keys(query);
       return pages && this.#withoutDeleted(joined([...pages, ownKeys(this.#ports.store, query)], query.limit));
@@ -111,7 +115,7 @@ export class Lookups {
     }
     this.#pending++;
     let outcome = await ask(this.#node.backend);
-    while (outcome === undefined && clock.monotonicMs() - this.#startedMs < STARTING_MS) {
+    while (outcome === undefined && !this.#isOffline && clock.monotonicMs() - this.#startedMs < STARTING_MS) {
       await clock.sleep(AGAIN_MS);
       outcome = own() ?? (await ask(this.#node.backend));
     }

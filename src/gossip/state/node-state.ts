@@ -47,9 +47,10 @@ export interface NodeState {
   readonly hasMissedWrites: boolean;
   /**
    * The parent is `ahead` until this node has copied from it, and `unaskable` if it is an older node or in another
-   * enclave. `undefined` if there is no parent, or this node is in sync with it.
+   * enclave. `offline` means that a search for a parent has failed. `undefined` during an ordinary reattach, or if
+   * this node is in sync with its parent.
    */
-  readonly parent: 'ahead' | 'unaskable' | undefined;
+  readonly parent: 'ahead' | 'unaskable' | 'offline' | undefined;
 
   // Its vote.
   /** Whether it knows a voter list. A `mixed` enclave has older nodes, so its list doesn't decide plain writes. */

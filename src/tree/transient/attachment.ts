@@ -42,6 +42,8 @@ const QUIET_FROM_START_MS = 2000;
 const STEADY_MS = 60_000;
 /** How long new calls wait for the next parent, in milliseconds from the start of a search. */
 export const HANDOVER_MS = 1000;
+/** A first search may fail although the network works, so a node is offline only after this many milliseconds. */
+const OFFLINE_MS = 2000;
 
 /**
  * Why this node left its parent.
@@ -66,7 +68,7 @@ export interface AttachmentListener {
   /** @param durationMs the time since the previous parent was lost or sent a goodbye */
   attached(parent: Parent, welcome: WelcomeFrame, cause: DetachCause, durationMs: number): void;
   detached(parent: Parent, cause: DetachCause): void;
-  /** The parent has lost or regained its majority. */
+  /** The parent has lost or regained its majority, or `isOffline` has changed. */
   cutOffChanged(): void;
   /** Called for frames from the current parent, and for writes and ACKs from a previous one. */
   heard(parent: Parent, frame: Frame): void;
@@ -106,6 +108,8 @@ export class Attachment implements ParentListener, SearchListener {
   #futileMoves = 0;
   #lastQuietMs = Number.NEGATIVE_INFINITY;
   #handover: { readonly over: Promise<void>; readonly end: () => void } | undefined;
+  #isOffline = false;
+  #offlineTimer: Timer | undefined;
   #isStopped = false;
 
   constructor(ports: TreePorts, self: Self, replication: number, seeds: SeedList, listener: AttachmentListener) {
@@ -142,6 +146,11 @@ export class Attachment implements ParentListener, SearchListener {
   /** True if the parent is quiet, and no other node has accepted this one within `HANDOVER_MS`. */
   get isStranded(): boolean {
     return this.#watch.isQuiet && this.#handover === undefined;
+  }
+
+  /** True if the parent has been missing or quiet for `OFFLINE_MS`, and a whole search has found no other. */
+  get isOffline(): boolean {
+    return this.#isOffline;
   }
 
   /** Set while a lost or quiet parent is likely to be replaced in a moment. Resolves within `HANDOVER_MS`. */
@@ -216,6 +225,7 @@ export class Attachment implements ParentListener, SearchListener {
   /** Leaves the parent, and stops searching. Resolves when the links to all parents have closed. Never rejects. */
   async stop(): Promise<void> {
     this.#isStopped = true;
+    this.#endOffline();
     this.#pause?.cancel();
     this.#search.stop();
     this.#watch.follow(undefined);
@@ -243,6 +253,7 @@ export class Attachment implements ParentListener, SearchListener {
     if (this.#watch.isQuiet) former?.abandon();
     this.#watch.follow(link);
     this.#handover?.end();
+    this.#endOffline();
     this.#attachedMs = nowMs;
     this.#departure = undefined;
     this.#hasSaidGoodbye = false;
@@ -262,6 +273,7 @@ export class Attachment implements ParentListener, SearchListener {
     const { clock, rng, log } = this.#ports;
     const isStuck = this.#departure?.cause === 'minority';
     this.#handover?.end();
+    if (this.#parent === undefined || this.#departure?.cause === 'quiet') this.#goOffline();
     if (isStuck) this.#warnOnce();
     else if (this.#failedSearches === 0 && !this.#watch.isQuiet) log.info('no node to attach to yet; retrying');
     this.#seeds.refresh();
@@ -329,6 +341,8 @@ export class Attachment implements ParentListener, SearchListener {
 
   /** Goes back to what this node was doing before its parent went quiet. */
   #respondsAgain(): void {
+    this.#endOffline();
+    this.#listener.cutOffChanged();
     if (this.#departure?.cause !== 'quiet') return;
     this.#handover?.end();
     if (this.#isParentCutOff) return this.#leaveMinority();
@@ -342,6 +356,21 @@ export class Attachment implements ParentListener, SearchListener {
     // A parent that welcomes this node again has closed the old link.
     if (current === undefined || next.id === current.id) return true;
     return this.#watch.isQuiet && (isAskable(next, this.#self) || !isAskable(current, this.#self));
+  }
+
+  #goOffline(): void {
+    const { clock } = this.#ports;
+    const leftMs = (this.#departure?.sinceMs ?? 0) + OFFLINE_MS - clock.monotonicMs();
+    this.#offlineTimer ??= clock.setTimer(Math.max(0, Math.ceil(leftMs)), () => {
+      this.#isOffline = true;
+      this.#listener.cutOffChanged();
+    });
+  }
+
+  #endOffline(): void {
+    this.#offlineTimer?.cancel();
+    this.#offlineTimer = undefined;
+    this.#isOffline = false;
   }
 
   #startHandover(): void {

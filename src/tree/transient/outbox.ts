@@ -237,6 +237,11 @@ export class Outbox {
    */
   end(): void {
     this.#isOver = true;
+    this.answerAll();
+  }
+
+  /** Responds `pending` to all waiting clients. Their writes stay. */
+  answerAll(): void {
     for (const write of this.#writes.values()) this.#answer(write, 'pending');
   }
 

@@ -56,6 +56,8 @@ export class Parent {
   readonly tellsOutcomes: boolean;
   /** Resolves when the link has closed. */
   readonly closed: Promise<void>;
+  /** When the last frame arrived, in local time. */
+  heardMs: number;
   readonly #clock: Clock;
   readonly #self: Self;
   readonly #link: UpstreamLink;
@@ -80,6 +82,7 @@ export class Parent {
     this.info = infoOf(link.target, welcome);
     this.takesBatches = usesBatches(self, link.codec, welcome.extension);
     this.tellsOutcomes = usesOutcomes(self, welcome.extension);
+    this.heardMs = ports.clock.nowMs();
     this.#clock = ports.clock;
     this.#self = self;
     this.#link = link;
@@ -158,6 +161,7 @@ export class Parent {
   }
 
   #heard(frame: Frame): void {
+    this.heardMs = this.#clock.nowMs();
     if (frame.type === 'answer') this.#requests.settle(frame.id, { status: frame.status, body: frame.body });
     else if (frame.type === 'put' || frame.type === 'ack' || isBatch(frame)) this.#listener.heard(this, frame);
     else if (this.#isLeft) return;

@@ -46,6 +46,10 @@ export interface TransientStatus {
   };
   /** True while the parent reports that it can't reach a majority of this node's enclave. */
   readonly isParentCutOff: boolean;
+  /** Set while the parent is missing, quiet or cut off: the wall-clock time since which writes may have been missed. */
+  readonly cutOffSinceMs?: number;
+  /** See `Attachment.isOffline`. `sinceMs` equals `cutOffSinceMs`. */
+  readonly offline?: { readonly sinceMs: number; readonly why: string };
   /** The most recent reason why a candidate rejected this node. Cleared on attachment. */
   readonly objection?: string;
   /** The number of addresses that this node could attach to. */
@@ -99,6 +103,8 @@ export class Transient implements Uplink, AttachmentListener {
   #lacksRepeats = false;
   #probing: Promise<void> | undefined;
   #isUsed = false;
+  /** The local time since which this node has had no parent with a majority. */
+  #cutOffMs: number | undefined;
   #leftBehind: number | undefined;
 
   constructor(ports: TreePorts, self: Self, options: TransientOptions, gossip: ChildGossip, seeds: SeedList) {
@@ -152,19 +158,28 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   get status(): TransientStatus {
-    const { objection } = this.#attachment;
+    const { objection, isOffline } = this.#attachment;
+    const sinceMs = this.#cutOffSinceMs;
     const info = this.#attachment.parent?.info;
     const parent = info && { id: info.id, address: info.address.host, httpPort: info.address.port, ours: info.isOurs };
     return {
       state: this.#attachment.state,
       ...(parent && { parent }),
       isParentCutOff: this.#attachment.isParentCutOff,
+      ...(sinceMs !== undefined && { cutOffSinceMs: sinceMs }),
+      ...(sinceMs !== undefined && isOffline && { offline: { sinceMs, why: objection ?? 'no member responds' } }),
       ...(objection !== undefined && { objection }),
       candidates: this.#attachment.candidates,
       reattachments: this.#reattachments.status,
       outbox: { writes: this.#outbox.size, bytes: this.#outbox.bytes },
       repair: this.#repair.status,
     };
+  }
+
+  get #cutOffSinceMs(): number | undefined {
+    const { clock } = this.#ports;
+    const localMs = this.#cutOffMs ?? (this.isStranded ? this.#attachment.parent?.heardMs : undefined);
+    return localMs === undefined || !this.#isUsed ? undefined : Math.round(clock.wallMs() - (clock.nowMs() - localMs));
   }
 
   /** The members that the parent has reported. */
@@ -189,6 +204,7 @@ export class Transient implements Uplink, AttachmentListener {
   start(): void {
     if (this.#isUsed) return;
     this.#isUsed = true;
+    this.#cutOffMs = this.#ports.clock.nowMs();
     this.#sweeper.start();
     this.#repair.start();
     this.#attachment.start(this.#gossip.formation.acquaintances);
@@ -246,8 +262,8 @@ export class Transient implements Uplink, AttachmentListener {
       done(outcome, lossWarning);
     };
     this.#outbox.add(message, entry.expiresAtMs, answer, isDraft);
-    // Without members in this node's enclave, no answer will come.
-    if (this.#acks.replicas === 0) this.#outbox.ended(message.messageId, 'pending');
+    // Without members in this node's enclave, or without a connection, no answer will come.
+    if (this.#acks.replicas === 0 || this.#attachment.isOffline) this.#outbox.ended(message.messageId, 'pending');
     this.#sender.added();
   }
 
@@ -272,7 +288,7 @@ export class Transient implements Uplink, AttachmentListener {
   async #askToRead(question: QuestionOf<'read' | 'keys'>, mayRepeat = true): Promise<ParentAnswer | undefined> {
     if (this.#attachment.handover) await this.#attachment.handover;
     const parent = this.#attachment.parent;
-    if (parent === undefined || !this.#isAskable(parent.info)) return undefined;
+    if (parent === undefined || this.#attachment.isOffline || !this.#isAskable(parent.info)) return undefined;
     const { id: from, enclave } = this.#self;
     const body = encodeReplicaRequest({ ...question, from, enclave, ...this.#ports.clock.sent() });
     const answer = await this.#ask(parent, body, this.#timeoutMs);
@@ -319,6 +335,7 @@ export class Transient implements Uplink, AttachmentListener {
   async #forward(change: ConditionalChange): Promise<ChangeOutcome> {
     // The deadline may have passed during a handover, and an earlier release wouldn't check it.
     if (this.#ports.clock.isPast(change.untilMs)) return { kind: 'late' };
+    if (this.#attachment.isOffline) return { kind: 'undecided', why: 'this node has no parent that responds' };
     const parent = this.#attachment.parent;
     if (parent === undefined || !this.#isAskable(parent.info)) {
       return { kind: 'undecided', why: 'this node has no parent that supports conditional writes' };
@@ -340,7 +357,7 @@ export class Transient implements Uplink, AttachmentListener {
     if (this.#attachment.handover) await this.#attachment.handover;
     if (this.#probing) await this.#probing;
     const parent = this.#attachment.parent;
-    if (parent === undefined) return 'detached';
+    if (parent === undefined || this.#attachment.isOffline) return 'detached';
     if (!this.#isAskable(parent.info)) return 'unsupported';
     if (needs !== undefined && !hasFeature(this.#parentProtocol, needs)) return 'outdated';
     const { id: from, enclave } = this.#self;
@@ -413,6 +430,7 @@ export class Transient implements Uplink, AttachmentListener {
 
   detached(parent: Parent, cause: DetachCause): void {
     const { info } = parent;
+    this.#cutOffMs ??= parent.heardMs;
     this.#sender.setParent(undefined);
     this.#repair.setParent(undefined);
     this.#acks.detached(info);
@@ -463,13 +481,16 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   cutOffChanged(): void {
+    if (this.#attachment.isOffline) this.#outbox.answerAll();
     this.#report();
   }
 
   #report(): void {
     const { state } = this.#gossip;
-    const { parent, isParentCutOff } = this.#attachment;
-    const majority = parent === undefined || isParentCutOff ? 'lost' : 'held';
+    const { parent, isParentCutOff, isOffline } = this.#attachment;
+    const majority = parent === undefined || isParentCutOff || isOffline ? 'lost' : 'held';
+    this.#cutOffMs = majority === 'held' ? undefined : (this.#cutOffMs ?? parent?.heardMs);
+    if (isOffline) return state.apply({ kind: 'parent', parent: 'offline', majority });
     if (parent === undefined || this.#isAskable(parent.info)) {
       // An earlier release can't list keys, so asking it would only fail reads.
       const isAhead = this.#repair.isBehind && hasFeature(this.#parentProtocol, 'missedWrites');
