@@ -74,6 +74,15 @@ export function distinctHostPorts(addresses: readonly Seed[]): readonly Seed[] {
 export interface Seed extends HostPort {
   /** The IP address to connect to, if `host` resolves to several. TLS still verifies the host name. */
   readonly ip?: string;
+  /**
+   * Set if the seed was given as a URL, such as `https://example.org/notes`. Has no trailing slash. It may lead to a
+   * proxy, and to a different member on each connection.
+   */
+  readonly url?: string;
+}
+
+export function hasUrl(seed: Seed): boolean {
+  return seed.url !== undefined;
 }
 
 /** @param host a host returned by `normaliseHost` */
@@ -82,6 +91,7 @@ export function isIp(host: string): boolean {
 }
 
 export function formatSeed(seed: Seed): string {
+  if (seed.url !== undefined) return seed.url;
   return seed.ip === undefined ? formatHostPort(seed) : `${formatHostPort(seed)} (${seed.ip})`;
 }
 

@@ -1,3 +1,4 @@
+import { hasUrl } from '../../gossip/basics/address.js';
 import { BLOCKED_PORTS } from './blocked-ports.js';
 import type { NodeConfig, Origins, ShownField } from './node-config.js';
 import { OPTIONS } from './options.js';
@@ -139,7 +140,7 @@ export function isAddressGiven({ address, isAddressSet }: NodeConfig): boolean {
 export function likelyMistakes(config: NodeConfig): readonly string[] {
   const remote = [...config.peers, ...(config.seedDomains ?? [])].some(({ host }) => !isLoopbackOrWildcard(host));
   const isLocal = isAddressGiven(config) ? isLoopbackOrWildcard(config.address) : isLoopback(config.host ?? '');
-  const unreachable = remote && isLocal;
+  const unreachable = remote && isLocal && !config.peers.some(hasUrl);
   const isShut = config.joinPolicy === 'token' && !hasSeeds(config) && !hasRootListSource(config);
   const hasTokens = (config.clientToken ?? config.clientTokensFile) !== undefined;
   const isBesideOpenDoor = hasTokens && config.clusterSecrets.length === 0 && !isLoopback(config.host ?? '');

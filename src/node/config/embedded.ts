@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort } from '../../gossip/basics/address.js';
+import { formatHostPort, type HostPort, hasUrl } from '../../gossip/basics/address.js';
 import { cannotStart } from '../runtime/start-faults.js';
 import { quoted, readTextFile } from '../text.js';
 import type { NodeConfig } from './node-config.js';
@@ -30,7 +30,9 @@ function flagText(type: ValueType<unknown>, value: unknown): string | undefined 
   if (typeof value === 'number') return String(value);
   if (typeof value === 'boolean') return Array.isArray(type.completion) ? String(value) : undefined;
   if (!Array.isArray(value) || !type.isList) return undefined;
-  const items = value.map((item) => (typeof item?.host === 'string' ? formatHostPort(item as HostPort) : item));
+  const items = value.map((item) =>
+    typeof item?.host === 'string' ? (item.url ?? formatHostPort(item as HostPort)) : item,
+  );
   return items.every((item) => typeof item === 'string') ? items.join(',') : undefined;
 }
 
@@ -164,7 +166,9 @@ export function resolveOptions(
     (env ?? options.config ?? options.omegaPublicKeyFile ?? Object.keys(defaults)[0]) !== undefined;
   if (isComplete && !hasOtherSources && [...values.values()].every(({ parsed }) => parsed !== undefined)) {
     const fields = Object.entries(options).filter(([, value]) => value !== undefined);
-    return resultOf({ ...defaultConfig(), ...Object.fromEntries(fields) });
+    const config = { ...defaultConfig(), ...Object.fromEntries(fields) };
+    // A URL affects other options.
+    if (!config.peers.some(hasUrl)) return resultOf(config);
   }
   const input = { flags: { config: options.config }, given: values, env: env ?? {}, readFile: readTextFile };
   const result = resolveConfig(input, defaults);

@@ -1,4 +1,4 @@
-import type { HostPort } from '../../gossip/basics/address.js';
+import type { HostPort, Seed } from '../../gossip/basics/address.js';
 import type { ProfileName } from '../../gossip/membership/timing.js';
 
 export const NETWORKS = ['public', 'private'] as const;
@@ -38,8 +38,8 @@ export interface NodeConfig {
   /** Generated if not set. */
   readonly nodeId: string | undefined;
   readonly network: NetworkKind;
-  /** Seeds, in the order they are tried. At most 1000. */
-  readonly peers: readonly HostPort[];
+  /** Seeds, in the order they are tried. At most 1000. If any has a `url`, the node attaches. */
+  readonly peers: readonly Seed[];
   /** Domains to look up more seeds in. At most 8. The port is used for DNS records that have no port of their own. */
   readonly seedDomains?: readonly HostPort[] | undefined;
   readonly enclave: string;

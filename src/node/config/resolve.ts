@@ -1,3 +1,4 @@
+import { hasUrl } from '../../gossip/basics/address.js';
 import { PROFILES } from '../../gossip/membership/timing.js';
 import { sizeText } from '../../operations/migration/progress.js';
 import { type MemoryLimit, memoryLimit } from '../runtime/memory-limit.js';
@@ -180,6 +181,19 @@ function applyNoDataDir({ settings, origins, problems }: Draft): void {
   }
 }
 
+/** Members dial each other directly, so a node with a URL among its seeds can only attach. Returns warnings. */
+function applyPeerUrls({ settings, origins, problems }: Draft): readonly string[] {
+  if (settings.inbound === 'false' || !settings.peers.some(hasUrl)) return [];
+  const rule = `a URL in ${origins.peers.name} makes this node attach; to join as a member, list the members as host:port`;
+  if (settings.inbound === 'true' || settings.group !== undefined) {
+    problems.push(`${origins[settings.inbound === 'true' ? 'inbound' : 'group'].name} needs a member, but ${rule}`);
+    return [];
+  }
+  settings.inbound = 'false';
+  origins.inbound = { kind: 'derived', name: 'a URL in peers' };
+  return [`${rule}. Otherwise set --inbound false`];
+}
+
 /** Merges the keys from the key file into the configured keys. `--print-config` shows them as one list. */
 function applyPublicKeys({ settings, origins, problems }: Draft, readFile: ConfigInput['readFile']): void {
   const { omegaPublicKeys: configured, omegaPublicKeyFile: path } = settings;
@@ -250,6 +264,7 @@ export function resolveConfig(input: ConfigInput, defaults: Partial<OptionValues
   applyProfile(sources, draft);
   applyTtlRange(sources, draft);
   applyNoDataDir(draft);
+  const urlWarnings = applyPeerUrls(draft);
   const secrets = collectSecrets(draft.settings, sources, readFile);
   applyPublicKeys(draft, readFile);
   applyBearerToken('adminToken', sources, draft, readFile);
@@ -272,7 +287,7 @@ export function resolveConfig(input: ConfigInput, defaults: Partial<OptionValues
     ...(secrets.problems.length === 0 ? missingSecretProblems(config, origins) : []),
     ...crossFieldProblems(config, origins, draft.faulty),
   ];
-  const warnings = [...sources.warnings, ...secrets.warnings];
+  const warnings = [...sources.warnings, ...secrets.warnings, ...urlWarnings];
   // A missing file can cause other problems, such as a missing secret. It can't cause an invalid value.
   if (problems.length > 0) return { ok: false, problems, isTemporary: awaitsFile && draft.faulty.size === 0, warnings };
   return {

@@ -1,5 +1,12 @@
 import { isIP } from 'node:net';
-import { formatHostPort, type HostPort, normaliseHost, parseHostPort } from '../../gossip/basics/address.js';
+import {
+  formatHostPort,
+  formatSeed,
+  type HostPort,
+  normaliseHost,
+  parseHostPort,
+  type Seed,
+} from '../../gossip/basics/address.js';
 import { MAX_ID_BYTES } from '../../gossip/basics/limits.js';
 import { DELETED } from '../../gossip/basics/version.js';
 import { isZone } from '../../gossip/basics/zone.js';
@@ -187,20 +194,32 @@ export const bindHost: ValueType<string> = {
   },
 };
 
+/** `URL` alone would silently repair or drop what this pattern rejects. */
+const PEER_URL = /^https?:\/\/(?<authority>[^/]+)(\/[^?#\\\s]*)?$/i;
+
+function parsePeerUrl(text: string): Seed | undefined {
+  const { authority = '' } = PEER_URL.exec(text)?.groups ?? {};
+  const address = parseHostPort(authority) ?? parseHostPort(`${authority}:${/^https/i.test(text) ? 443 : 80}`);
+  if (address === undefined || !URL.canParse(text)) return undefined;
+  return { ...address, url: new URL(text).href.replace(/\/+$/, '') };
+}
+
 /** Rejects `fd00::1:8080`. It is a valid IPv6 address, but more likely one with a port and without its brackets. */
-function parsePeer(text: string): HostPort | undefined {
+function parsePeer(text: string): Seed | undefined {
+  if (text.includes('://')) return parsePeerUrl(text);
   const host = normaliseHost(text);
   if (host === undefined) return parseHostPort(text);
   const [, beforePort = ''] = /^(.+):\d{2,}$/.exec(text) ?? [];
   return isIP(beforePort) === 6 ? undefined : { host, port: HTTP_PORT };
 }
 
-/** Seeds as `host[:port],…`. Empty items and surrounding whitespace are ignored. */
-export const peerList: ValueType<readonly HostPort[]> = {
+/** Seeds as `host[:port]` or URLs. Empty items and surrounding whitespace are ignored. */
+export const peerList: ValueType<readonly Seed[]> = {
   placeholder: 'host[:port],…',
-  allowed: `up to ${MAX_PEERS} comma-separated host[:port] addresses, with IPv6 as in [::1] or [::1]:8081; the port defaults to ${HTTP_PORT}`,
-  parse: (text) => parseAddresses(text, MAX_PEERS, 'a host with an optional port', parsePeer),
-  format: (peers) => peers.map(formatHostPort).join(','),
+  allowed: `up to ${MAX_PEERS} comma-separated host[:port] addresses, with IPv6 as in [::1] or [::1]:8081; the port defaults to ${HTTP_PORT}. To attach through a URL, use http[s]://host[:port][/prefix]`,
+  parse: (text) =>
+    parseAddresses(text, MAX_PEERS, 'a host with an optional port, or a URL without a login or query', parsePeer),
+  format: (peers) => peers.map(formatSeed).join(','),
   isList: true,
 };
 

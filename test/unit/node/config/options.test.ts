@@ -77,7 +77,7 @@ const BAD: Partial<Record<SettingName, readonly string[]>> = {
   address: ['a b', 'host:8080', 'http://host'],
   nodeId: ['a\u0000b', 'a\nb', 'a\u0085b', 'é'.repeat(129), '$(POD_NAME)'],
   network: ['secret'],
-  peers: ['8080', 'a:', '10.0.0', 'http://a', 'fd00::1:8080', 'a:0', 'a:80,::1:80', 'a:80;b:80', MANY_PEERS],
+  peers: ['8080', 'a:', '10.0.0', 'ftp://a', 'fd00::1:8080', 'a:0', 'a:80,::1:80', 'a:80;b:80', MANY_PEERS],
   seedDomains: ['10.0.0.1', '[::1]:80', 'a:0', `${'a.'.repeat(121)}test`],
   enclave: ['x'.repeat(257), 'Z\uFFFDrich', '$ENCLAVE'],
   replication: ['0', '1001'],
