@@ -4,6 +4,7 @@ import type { ConnectOptions, Repram } from '../client/types.js';
 import { RepramError } from '../gossip/basics/error.js';
 import { BodyTooLong, type HttpRequest, type OpenHttpStream, readBody } from '../node/api-client/http-call.js';
 import type { NodeConfig } from '../node/config/node-config.js';
+import type { Contact } from '../node/contact.js';
 import { printable } from '../node/text.js';
 import { fieldLines, type TableHeader, type TableRows, tableLines } from './table.js';
 
@@ -38,6 +39,7 @@ export interface StoppableNode {
   /** A client connected to this node. */
   readonly client: Repram;
   encryptedClient(secrets: readonly string[]): Repram;
+  readonly contact: Contact;
   /** Resolves with the reason if the node cannot join its network. */
   readonly refused?: Promise<Error>;
   stop(): Promise<void>;

@@ -13,6 +13,7 @@ import { hasSeeds } from './config/checks.js';
 import { resolveOptions } from './config/embedded.js';
 import type { NodeConfig } from './config/node-config.js';
 import type { NodeOptions } from './config/node-options.js';
+import { Contact } from './contact.js';
 import { type CorePorts, createCore } from './core.js';
 import { type DataDir, openDataDir } from './data-dir/data-dir.js';
 import { type DefaultDir, logDefaultDir, openDefaultDir } from './data-dir/default-dir.js';
@@ -191,7 +192,10 @@ export interface Replaced {
 }
 
 /** Starts a node with a resolved configuration. Not exported from the package. */
-export async function startNodeWith(config: NodeConfig, replaced: Replaced): Promise<RunningNode> {
+export async function startNodeWith(
+  config: NodeConfig,
+  replaced: Replaced,
+): Promise<RunningNode & { readonly contact: Contact }> {
   if (replaced.ownsProcess) collectLessOften(memoryLimit(), config.maxStorageBytes);
   const inputs = await readInputs(config);
   const seeds = lazy(() => firstSeeds(config, inputs, replaced.env ?? process.env));
@@ -220,7 +224,7 @@ export async function startNodeWith(config: NodeConfig, replaced: Replaced): Pro
   if (node === undefined) throw new TypeError('the server is listening but no node was created');
   if (chosen !== undefined) logAddress(node.log, chosen);
   if (byDefault !== undefined) logDefaultDir(node.log, byDefault);
-  return run(config, node, replaced);
+  return Object.assign(run(config, node, replaced), { contact: node.contact });
 }
 
 /** Returns `undefined` if the node needs no default data directory. */
@@ -349,7 +353,15 @@ function assemble(
   // anyone who can reach the node.
   const notes = (token: string | undefined): Repram => clientWith(false, token);
   const client = lazy(() => ownClient(false));
-  const router = new Router({ ...ports, clientTokens, askNode, notes, dialTls }, config, self, core, events, omega);
+  const contact = new Contact(self.enclave, core);
+  const router = new Router(
+    { ...ports, clientTokens, askNode, notes, contact, dialTls },
+    config,
+    self,
+    core,
+    events,
+    omega,
+  );
   const OwnSocket = ownSocket(router.sessions);
   const acceptor = new WsAcceptor(ports, links, router.admission, {
     get started() {
@@ -412,6 +424,7 @@ function assemble(
     tls,
     client,
     ownClient,
+    contact,
   };
   return parts;
 }

@@ -9,6 +9,8 @@ import type { Prefixes } from '../../node/config/scope.js';
 import type { ConfigInput } from '../../node/config/sources.js';
 import type { OptionValues } from '../../node/config/value-types.js';
 import { URL_VARIABLE, variableText } from '../../node/config/variables.js';
+import type { Contact } from '../../node/contact.js';
+import { runOnNode } from '../../node/mcp/node-runner.js';
 import { createMcpServer, type NotesAccess } from '../../node/mcp/server.js';
 import { ownUrl } from '../../node/own-url.js';
 import { readTextFile } from '../../node/text.js';
@@ -59,7 +61,8 @@ async function run(io: CliIo, flags: StartFlags, nodeFlags: ConfigInput['flags']
   return runConfigured(io, flags, config, (starting, config) =>
     serve(io, {
       notes: starting.then((node) => (secret ? node.encryptedClient(secret) : node.client)),
-      complete: starting.then(({ port }) => untilReady(io, ownUrl(config, port))),
+      run: async (call) => runOnNode((await starting).contact, call),
+      complete: starting.then(({ port, contact }) => untilReady(io, ownUrl(config, port), contact)),
       isEncrypted,
     }),
   );
@@ -84,7 +87,7 @@ function configOf(input: ConfigInput): ConfigResult {
 const READY_WITHIN_MS = 5000;
 const READY_PERIOD_MS = 50;
 
-async function untilReady(io: CliIo, url: string): Promise<void> {
+async function untilReady(io: CliIo, url: string, contact: Contact): Promise<void> {
   const signal = AbortSignal.timeout(READY_WITHIN_MS);
   // Skip verification: this is our own certificate, and it may only cover the name that other nodes use.
   const ask = createHttpRequest({ rejectUnauthorized: false });
@@ -93,7 +96,8 @@ async function untilReady(io: CliIo, url: string): Promise<void> {
       ({ status }) => status === 200,
       () => false,
     );
-  while (!signal.aborted && !(await isReady())) await io.pause(READY_PERIOD_MS, signal);
+  while (!signal.aborted && contact.outage?.kind !== 'offline' && !(await isReady()))
+    await io.pause(READY_PERIOD_MS, signal);
 }
 
 async function serve(io: CliIo, access: NotesAccess): Promise<void> {

@@ -3,8 +3,10 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { toNodeHandler } from '@modelcontextprotocol/node';
 import { createMcpHandler } from '@modelcontextprotocol/server';
 import type { Log } from '../../gossip/ports/ports.js';
+import type { Contact } from '../contact.js';
 import { onceHalfClosed } from '../http/connections.js';
 import { reasonOf } from '../text.js';
+import { runOnNode } from './node-runner.js';
 import { withoutEmptyFields } from './placeholders.js';
 import { createMcpServer, type NotesAccess } from './server.js';
 
@@ -46,6 +48,7 @@ export interface McpHttp {
  */
 export function createMcpHttp(
   callerOf: (token: string | undefined) => McpCaller,
+  contact: Contact,
   log: Log,
   stopping: AbortSignal,
   onRejected: (status: number) => void,
@@ -54,6 +57,7 @@ export function createMcpHttp(
     ({ authInfo }) =>
       createMcpServer({
         ...callerOf(authInfo?.token || undefined),
+        run: (call) => runOnNode(contact, call),
         stopping,
         onRejected,
         abandoned: authInfo?.extra?.['abandoned'] as AbortSignal | undefined,

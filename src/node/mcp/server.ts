@@ -15,6 +15,7 @@ import { describeScope, type Prefixes } from '../config/scope.js';
 import { reasonOf } from '../text.js';
 import { VERSION } from '../version.js';
 import type { Tool, ToolAnswer } from './tool.js';
+import { type Runner, runTool } from './tool-call.js';
 import { TOOLS } from './tools.js';
 
 const INSTRUCTIONS =
@@ -42,6 +43,7 @@ export interface NotesAccess {
    * right away.
    */
   readonly notes: Repram | Promise<Repram>;
+  readonly run?: Runner;
   /** Resolves when this node has received the data from other nodes. Read-only tools wait for this. */
   readonly complete?: Promise<void> | undefined;
   /** The prefixes that the caller's token is limited to. */
@@ -67,7 +69,7 @@ export interface NotesAccess {
 /** Creates an MCP server with all tools. The caller connects it to a transport. */
 export function createMcpServer(access: NotesAccess): Server {
   const { notes, complete, isEncrypted = false, refusalOf, onRejected, stopping, abandoned } = access;
-  const { scope, askScope, session, cancelled } = access;
+  const { scope, askScope, session, cancelled, run = runTool } = access;
   const limits = scope ? ` Your token may use ${describeScope(scope)}.` : '';
   const keyPrefix = async (): Promise<string> => ((await askScope?.()) ?? scope)?.keys[0] ?? '';
   const server = new Server(
@@ -114,7 +116,7 @@ export function createMcpServer(access: NotesAccess): Server {
       // `connect` always returns a `Client`. The tools need a few of its methods that aren't public.
       const context = { notes: (await notes) as Client, signal, abandoned, keyPrefix, session };
       if (tool.isReadOnly) await complete;
-      return resultOf(await tool.run(params.arguments ?? {}, context));
+      return resultOf(await run({ name: params.name, tool, args: tool.check(params.arguments ?? {}), context }));
     } catch (error) {
       reportRejection(access, error, refusal, mcpReq.signal);
       const code = codeOf(access, error, refusal);

@@ -38,6 +38,10 @@ export interface Tool {
   readonly isDestructive: boolean;
   /** Set for a tool that writes, but may wait too long for a shutdown. Tools that only read always end then. */
   readonly endsAtShutdown?: true;
+  /** Returns the arguments as the tool will use them, or throws. */
+  check(args: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>>;
+  /** Like `run`, for the result of `check`. */
+  runChecked(args: Readonly<Record<string, unknown>>, context: ToolContext): Promise<ToolAnswer>;
   /** On failure, rejects with the error from the node or the client. */
   run(args: Readonly<Record<string, unknown>>, context: ToolContext): Promise<ToolAnswer>;
 }
@@ -81,6 +85,8 @@ export function tool<Shape extends z.ZodRawShape>(
     isDestructive: effect === 'destroys',
     schema,
     inputSchema,
+    check: checked,
+    runChecked: (args, context) => run(args as Parameters<typeof run>[0], context),
     run: async (args, context) => run(checked(args), context),
   };
 }

@@ -8,6 +8,7 @@ import { ABORT_AFTER_MS } from '../../operations/migration/parts.js';
 import type { AskNode } from '../../operations/node-answer.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { type Names, Scope } from '../config/scope.js';
+import type { Contact } from '../contact.js';
 import type { Core } from '../core.js';
 import { BOOTSTRAP_PATH, CLUSTER_PREFIX, MESSAGE_PATH, REPLICA_PATH, TOPOLOGY_PATH } from '../envelope/paths.js';
 import type { EventLog } from '../events/event-log.js';
@@ -105,6 +106,7 @@ export interface RouterPorts {
   readonly askNode: AskNode;
   /** Returns a client that reads and writes through this node, with a caller's token. */
   readonly notes: (token: string | undefined) => Repram;
+  readonly contact: Contact;
   /** Set if peers use TLS. */
   readonly peerCertificates?: PeerCertificates | undefined;
   readonly dialTls?: DialTls | undefined;

@@ -158,6 +158,11 @@ export class Attachment implements ParentListener, SearchListener {
     return this.#handover?.over;
   }
 
+  /** See `ParentSearch.isRefused`. */
+  get isRefused(): boolean {
+    return this.#search.isRefused;
+  }
+
   /** See `ParentWatch.hold`. */
   watchParent(): () => void {
     return this.#watch.hold();

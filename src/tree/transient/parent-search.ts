@@ -72,6 +72,10 @@ class Objections {
     return this.#latest;
   }
 
+  has(reason: Objection): boolean {
+    return this.#logged.has(reason);
+  }
+
   /** @param reason arbitrary text if it comes from a goodbye. Unknown reasons are ignored. */
   add(reason: string, { address }: ParentTarget, detail?: string): void {
     if (!isObjection(reason)) return;
@@ -196,6 +200,11 @@ export class ParentSearch {
   /** The most recent reason why a candidate rejected this node. Cleared on attachment. */
   get objection(): string | undefined {
     return this.#objections.latest;
+  }
+
+  /** Whether any candidate has rejected the handshake. Cleared on attachment. */
+  get isRefused(): boolean {
+    return this.#objections.has('hello refused');
   }
 
   /**

@@ -144,6 +144,11 @@ export class Transient implements Uplink, AttachmentListener {
     return this.#attachment.isStranded;
   }
 
+  /** See `ParentSearch.isRefused`. */
+  get isRefused(): boolean {
+    return this.#attachment.isRefused;
+  }
+
   /** The last parent's `--max-ttl`, or `Infinity`. It still applies while detached, because writes wait for a parent. */
   get parentMaxTtlSeconds(): number {
     return this.#parentMaxTtlSeconds;

@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Repram } from '../../../client/index.js';
 import type { Self } from '../../../gossip/peers/self.js';
 import type { Log } from '../../../gossip/ports/ports.js';
+import type { Contact } from '../../contact.js';
 import { shownToken, whyForeignPage } from '../../http/admin-access.js';
 import type { BodyReader } from '../../http/bodies.js';
 import { hasTooManyValues, MAX_MESSAGE_BYTES, TOO_MANY_VALUES } from '../../http/mcp-limits.js';
@@ -29,6 +30,7 @@ interface McpRouteParts {
   readonly counts: Pick<CallCounts, 'countMcpRejection'>;
   /** Returns a client that reads and writes through this node, with a caller's token. */
   readonly notes: (token: string | undefined) => Repram;
+  readonly contact: Contact;
   readonly access: Pick<ClientAccess, 'refusalOf' | 'holderOf'>;
   readonly bodies: Pick<BodyReader, 'read' | 'largestBytes'>;
 }
@@ -111,9 +113,10 @@ export class McpRoutes {
 
   async #load(): Promise<McpHttp> {
     const { createMcpHttp } = await import('../../mcp/http-handler.js');
-    const { log, counts } = this.#parts;
+    const { contact, log, counts } = this.#parts;
     return createMcpHttp(
       (token) => this.#callerOf(token),
+      contact,
       log,
       this.#stopping.signal,
       (status) => counts.countMcpRejection(status),

@@ -1,0 +1,84 @@
+import type { Core } from './core.js';
+
+/** Says why a copy of the values may be outdated. */
+export interface Outage {
+  /** Wall-clock time. The copy may lack the changes since then. */
+  readonly sinceMs: number;
+  readonly why: string;
+}
+
+export interface NodeOutage extends Outage {
+  /** A node that has lost its parent is `searching` first, and `offline` if it finds no other. */
+  readonly kind: 'searching' | 'offline' | 'no-majority' | 'catching-up';
+}
+
+type ContactParts = Pick<Core, 'tree' | 'gossip'>;
+
+/** Long enough for `ParentWatch` to reach its verdict. */
+const CHECK_MS = 1500;
+
+/** A node's contact with its cluster, as the MCP tools need to know it. */
+export class Contact {
+  readonly #enclave: string;
+  readonly #core: ContactParts;
+  #sinceMs: number | undefined;
+  #hasAttached = false;
+
+  constructor(enclave: string, core: ContactParts) {
+    this.#enclave = enclave;
+    this.#core = core;
+    const noteStart = (): void => {
+      this.#sinceMs = this.outage?.sinceMs;
+    };
+    core.gossip.state.reconcilers.add(noteStart);
+    core.gossip.silent.changes.subscribe(noteStart);
+    core.tree.transient.subscribe(() => {
+      this.#hasAttached = true;
+    });
+  }
+
+  get outage(): NodeOutage | undefined {
+    const { tree, gossip } = this.#core;
+    const knownMs = this.#sinceMs ?? Date.now();
+    if (!this.needsParent) {
+      if (gossip.silent.majorityIn(this.#enclave) !== 'lost') return undefined;
+      return { kind: 'no-majority', sinceMs: knownMs, why: 'this node is cut off from the majority of its cluster' };
+    }
+    const { offline, cutOffSinceMs, isParentCutOff, parent } = tree.transient.status;
+    const sinceMs = Math.min(knownMs, cutOffSinceMs ?? knownMs);
+    if (offline) return { kind: 'offline', sinceMs, why: `this node is offline (${offline.why})` };
+    if (parent && isParentCutOff)
+      return { kind: 'no-majority', sinceMs, why: "this node's parent is cut off from the majority of its cluster" };
+    if (cutOffSinceMs !== undefined) return { kind: 'searching', sinceMs, why: 'this node is looking for a parent' };
+    if (gossip.state.now.parent !== 'ahead') return undefined;
+    return { kind: 'catching-up', sinceMs, why: 'this node is still catching up with its parent' };
+  }
+
+  get needsParent(): boolean {
+    return this.#core.tree.role === 'transient';
+  }
+
+  /** Whether this node has ever had a parent. Until then, it holds only its own writes. */
+  get hasAttached(): boolean {
+    return this.#hasAttached;
+  }
+
+  /** Whether a member has rejected the handshake since the last attachment, usually because of the cluster secret. */
+  get isRefused(): boolean {
+    return this.#core.tree.transient.isRefused;
+  }
+
+  get hasUnconfirmedWrites(): boolean {
+    return this.#core.tree.transient.status.outbox.writes > 0;
+  }
+
+  /** Makes the node notice within the next moments if its parent has gone quiet. A local read alone wouldn't. */
+  checkParent(): void {
+    setTimeout(this.#core.tree.transient.watchParent(), CHECK_MS).unref();
+  }
+
+  /** Stops looking for a parent and empties the outbox, for a caller that has delivered the writes in another way. */
+  abandon(): void {
+    this.#core.tree.transient.pause();
+  }
+}
