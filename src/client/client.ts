@@ -24,6 +24,7 @@ import { type NodeRequest, withQuery } from './connection/node-request.js';
 import type { Nodes } from './connection/nodes.js';
 import { type ClientAnswer, ReadEntry } from './entry.js';
 import { BadUsage } from './errors.js';
+import { HEALTH_PATH } from './http-api.js';
 import { increment, MIN_INCREMENTS } from './jobs/increment.js';
 import { MAX_ADDS, TaskQueue } from './jobs/queue.js';
 import { listQueues, listQueuesJson, type StatsJson } from './jobs/stats.js';
@@ -348,6 +349,11 @@ export class Client implements Repram {
   /** Requests `/v1/status`. Not public: the MCP server reads its token's scope from it. */
   askStatus(signal: AbortSignal): ReturnType<Nodes['ask']> {
     return this.#nodes.ask({ method: 'GET', path: '/v1/status', signal });
+  }
+
+  /** Not public: the MCP server learns from it whether a node responds, and whether that node is cut off. */
+  askHealth(): ReturnType<Nodes['ask']> {
+    return this.#nodes.ask({ method: 'GET', path: HEALTH_PATH, signal: undefined });
   }
 
   async #claim<T>(
