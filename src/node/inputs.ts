@@ -1,3 +1,4 @@
+import type { SecureContext } from 'node:tls';
 import { RepramError } from '../gossip/basics/error.js';
 import { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import { JoinTokens } from '../gossip/topology/join-tokens.js';
@@ -20,6 +21,7 @@ import { createLog } from './runtime/log.js';
 import { PrometheusMetrics } from './runtime/metrics.js';
 import { systemClock, systemRng } from './runtime/system-clock.js';
 import { JoinTokenSource, type TokenPlace, tokenPlaceOf } from './seeds/join-token-source.js';
+import { readTrust } from './tls/credentials.js';
 import { NodeTls } from './tls/node-tls.js';
 
 type CreateOmega = typeof import('./omega-io/create-omega.js')['createOmega'];
@@ -35,6 +37,8 @@ export interface GivenJoinToken {
 export interface Inputs {
   readonly clientTokens: ClientTokens;
   readonly tls: NodeTls | undefined;
+  /** The CAs for `https://` seeds, if the node has a CA file but no certificate. */
+  readonly trust: SecureContext | undefined;
   readonly createOmega: CreateOmega | undefined;
   readonly joinToken: GivenJoinToken | undefined;
 }
@@ -51,12 +55,13 @@ export async function readInputs(config: NodeConfig): Promise<Inputs> {
   const clientTokens = await ClientTokens.open(config, systemFiles);
   const isTls = config.tlsCertFile !== undefined;
   const tls = isTls ? await NodeTls.open(config, systemFiles, systemClock.nowMs()) : undefined;
+  const trust = isTls || config.tlsCaFile === undefined ? undefined : await readTrust(config, systemFiles);
   // The code for root lists is loaded only if a source is configured.
   const createOmega = hasRootListSource(config) ? (await import('./omega-io/create-omega.js')).createOmega : undefined;
   const place = tokenPlaceOf(config, systemFiles);
   const isOnlyWay =
     !hasSeeds({ ...config, joinToken: undefined, joinTokenFile: undefined }) && createOmega === undefined;
-  return { clientTokens, tls, createOmega, joinToken: place && { place, read: await place.read(), isOnlyWay } };
+  return { clientTokens, tls, trust, createOmega, joinToken: place && { place, read: await place.read(), isOnlyWay } };
 }
 
 /**

@@ -55,7 +55,7 @@ import { drainAndStop, NodeStop } from './shutdown.js';
 import { assessmentLogOf } from './status/assessment-log.js';
 import { registerPeerGauges } from './status/peer-gauges.js';
 import { PeerTls } from './tls/peer-tls.js';
-import { resolveName } from './transport/dialing.js';
+import { anonymousTls, resolveName } from './transport/dialing.js';
 import { ForwardProxy } from './transport/forward-proxy.js';
 import { dialPeer } from './transport/mux.js';
 import { ATTEMPT_MS, type DialPeer } from './transport/peer-link.js';
@@ -258,7 +258,7 @@ function assemble(
   config: NodeConfig,
   server: HttpServer,
   { host: address, port, ip: boundIp }: HostPort & { readonly ip: string },
-  { clientTokens, tls, createOmega, joinToken }: Inputs,
+  { clientTokens, tls, trust, createOmega, joinToken }: Inputs,
   dataDir: DataDir | undefined,
   replaced: Replaced,
 ) {
@@ -280,7 +280,7 @@ function assemble(
   const omega: Omega | undefined = createOmega?.(config, self, ports, { http: createHttpGet(proxy) });
   const listRenewal = omega && new ListRenewal(ports, config, omega);
   const dialTls = tls?.mode === 'allow' ? undefined : peerTls;
-  const dialer = new WsDialer(links, attemptMs, dialTls, proxy);
+  const dialer = new WsDialer(links, attemptMs, dialTls, proxy, peerTls ?? anonymousTls(trust));
   const proxyCheck: ProxyCheck = new ProxyCheck(ports, dialer, () => core.formation.reachability);
   const dial: DialPeer = (address, onLost) =>
     proxyCheck.watch(address, dialPeer(address, onLost, attemptMs, dialTls, budgets.peerQueue));

@@ -1,4 +1,4 @@
-import { type HostPort, isIp, type Seed } from '../gossip/basics/address.js';
+import { type HostPort, hasUrl, isIp, type Seed } from '../gossip/basics/address.js';
 import type { Clock } from '../gossip/ports/ports.js';
 
 /** Returns all addresses of a name: none if it doesn't exist, `undefined` if the resolver failed. Never rejects. */
@@ -36,7 +36,8 @@ export class SeedNames {
   /** Expands seeds using cached lookups, and refreshes stale ones in the background. */
   expand(seeds: readonly HostPort[]): readonly Seed[] {
     return seeds.flatMap((seed): readonly Seed[] => {
-      const addresses = isIp(seed.host) ? [] : this.#nameOf(seed.host).addresses;
+      // A URL's addresses are interchangeable, and a forward proxy may allow only its name.
+      const addresses = isIp(seed.host) || hasUrl(seed) ? [] : this.#nameOf(seed.host).addresses;
       return addresses.length > 1 ? addresses.map((ip) => ({ ...seed, ip })) : [seed];
     });
   }

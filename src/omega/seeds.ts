@@ -1,4 +1,4 @@
-import { distinctHostPorts, formatHostPort, type HostPort, type Seed } from '../gossip/basics/address.js';
+import { distinctHostPorts, formatSeed, type HostPort, hasUrl, type Seed } from '../gossip/basics/address.js';
 import type { ConfiguredSeeds, SeedGroup } from '../gossip/formation/seed-book.js';
 import type { Clock } from '../gossip/ports/ports.js';
 import type { VerifiedRootList } from './root-list.js';
@@ -71,13 +71,18 @@ export class Seeds implements ConfiguredSeeds {
     return this.#configured.length > 0 || this.#sources.length > 0 || this.#invited.length > 0;
   }
 
+  /** Whether a seed is a URL. The node then dials only its seeds. */
+  get includeUrl(): boolean {
+    return this.#configured.some(hasUrl);
+  }
+
   get roots(): RootSource | undefined {
     return this.#sources.find(({ roots }) => roots !== undefined)?.roots;
   }
 
   get options(): string {
     const labels = this.#sources.flatMap(({ label }) => label ?? []);
-    return [...this.#configured.map(formatHostPort).sort(), ...labels].join();
+    return [...this.#configured.map(formatSeed).sort(), ...labels].join();
   }
 
   /** Sets the seeds added at runtime, replacing any that were added before. */

@@ -1,4 +1,4 @@
-import type { HostPort } from '../gossip/basics/address.js';
+import type { Seed } from '../gossip/basics/address.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Ports } from '../gossip/ports/ports.js';
 import type { Store } from '../gossip/ports/store.js';
@@ -70,11 +70,13 @@ export type DialOutcome =
       readonly isUpgradeLost?: boolean;
       /** Why the forward proxy was of no use either. The dialer has already logged it. */
       readonly proxyFault?: string;
+      /** Why the dial failed, and what the user can do. Set if the address is a URL. */
+      readonly urlFault?: string;
     };
 
 /** Opens links to substrates, offering CBOR and falling back to JSON. `dial` never rejects. */
 export interface LinkDialer {
-  dial(address: HostPort, timeoutMs: number, signal: AbortSignal): Promise<DialOutcome>;
+  dial(address: Seed, timeoutMs: number, signal: AbortSignal): Promise<DialOutcome>;
 }
 
 /** Signs and verifies frames with the cluster's secrets. */
@@ -104,7 +106,7 @@ export interface FrameAge {
 
 /** The seed addresses that this node uses to find its cluster. */
 export interface SeedList {
-  current(): readonly HostPort[];
+  current(): readonly Seed[];
   /** Looks for new seeds. Called when no known node accepts this one. */
   refresh(): void;
 }

@@ -14,6 +14,7 @@ import { MAX_VALUE_BYTES } from '../../src/gossip/basics/limits.js';
 import type { NodeConfig } from '../../src/node/config/node-config.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { startTestNode } from '../contract/support/test-node.js';
+import { parentOf, status } from '../contract/support/tree-nodes.js';
 import { Certificates } from '../support/certificates.js';
 import { listening } from '../support/listening.js';
 import { type ProxyRoute, routesOf } from '../support/proxy-routes.js';
@@ -152,9 +153,9 @@ async function standIn(keepsAlive: boolean) {
   return { port, lost, kill };
 }
 
-async function launchWithStandIns(proxy: ReverseProxy, keepsAlive = false) {
+async function launchWithStandIns(proxy: ReverseProxy, letsNodesAttach = false, keepsAlive = false) {
   const nodes = await Promise.all([1, 2, 3].map(() => standIn(keepsAlive)));
-  const { port, stop } = await launch(proxy, nodes);
+  const { port, stop } = await launch(proxy, nodes, letsNodesAttach);
   onTestFinished(stop);
   return { port, nodes };
 }
@@ -330,6 +331,27 @@ for (const proxy of PROXIES) {
       expect(await laptop.client.put(`up/${port}`, 'from the laptop')).toMatchObject({ quorum: true });
       expect(await node.client.get(`up/${port}`)).toBe('from the laptop');
       await laptop.stop();
+    });
+
+    it('lets a node without a certificate attach to its URL, and leave a member that stops', async () => {
+      const first = await startReady();
+      const join = () => startReady({ peers: [{ host: '127.0.0.1', port: first.port }] });
+      const members = [first, ...(await Promise.all([join(), join()]))];
+      const { port, stop } = await launch(proxy, members, true);
+      onTestFinished(stop);
+      const peers = [{ host: '127.0.0.1', port, url: `https://127.0.0.1:${port}` }];
+      const laptop = await startReady({ inbound: 'false', peers, tlsCaFile: tls.tlsCaFile });
+      const parent = await parentOf(laptop);
+      await members.find(({ nodeId }) => nodeId === parent)?.stop();
+      expect(await laptop.client.put('k', 'v')).toMatchObject({ quorum: true });
+      expect(await status(laptop)).toMatchObject({ parent: { http_port: port } });
+      await laptop.stop();
+    });
+
+    it('spreads the attempts to attach from one address', async () => {
+      const { port } = await launchWithStandIns(proxy, true);
+      const answers = await Promise.all(Array.from({ length: 30 }, () => ask(port, '/v1/ws')));
+      expect(new Set(answers.map(({ text }) => text)).size).toBeGreaterThan(1);
     });
 
     // Only nginx treats reads and writes differently.

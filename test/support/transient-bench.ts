@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort, parseHostPort } from '../../src/gossip/basics/address.js';
+import { formatHostPort, type HostPort, parseHostPort, type Seed } from '../../src/gossip/basics/address.js';
 import type { Entry } from '../../src/gossip/basics/entry.js';
 import type { Formation } from '../../src/gossip/formation/formation.js';
 import { NO_IDENTITY } from '../../src/gossip/peers/identity.js';
@@ -239,7 +239,7 @@ export class TransientBench {
   readonly changes: TransientChange[] = [];
   readonly transient: Transient;
   readonly ownState: OwnState = new OwnState(this.log);
-  seeds: string[];
+  seeds: (string | Seed)[];
   /** The times at which the child refreshed its seeds. */
   readonly looks: number[] = [];
   /** Whether welcomes pass the message age check. */
@@ -247,7 +247,10 @@ export class TransientBench {
   readonly #substrates = new Map<string, FakeSubstrate>();
   #writes = 0;
 
-  constructor(seeds: readonly string[] = ['a'], options: Partial<TransientOptions> & { readonly seed?: number } = {}) {
+  constructor(
+    seeds: readonly (string | Seed)[] = ['a'],
+    options: Partial<TransientOptions> & { readonly seed?: number } = {},
+  ) {
     const { clock, metrics, log, dialer } = this;
     const { seed = 7, ...rest } = options;
     this.seeds = [...seeds];
@@ -283,7 +286,8 @@ export class TransientBench {
       },
     };
     const seedList: SeedList = {
-      current: () => this.seeds.map((id) => parseHostPort(id) ?? addressOf(id)),
+      current: () =>
+        this.seeds.map((seed) => (typeof seed === 'string' ? (parseHostPort(seed) ?? addressOf(seed)) : seed)),
       refresh: () => void this.looks.push(this.clock.monotonicMs()),
     };
     this.transient = new Transient(ports, CHILD, { ...OPTIONS, ...rest }, gossip, seedList);

@@ -85,6 +85,10 @@ export function hasUrl(seed: Seed): boolean {
   return seed.url !== undefined;
 }
 
+export function isHttps(seed: Seed): boolean {
+  return seed.url?.startsWith('https:') === true;
+}
+
 /** @param host a host returned by `normaliseHost` */
 export function isIp(host: string): boolean {
   return host.includes(':') || IPV4.test(host);

@@ -1,4 +1,4 @@
-import { hasUrl } from '../../gossip/basics/address.js';
+import { hasUrl, isHttps } from '../../gossip/basics/address.js';
 import { BLOCKED_PORTS } from './blocked-ports.js';
 import type { NodeConfig, Origins, ShownField } from './node-config.js';
 import { OPTIONS } from './options.js';
@@ -89,15 +89,23 @@ function joinTokenProblems({ joinToken, joinTokenFile }: NodeConfig, origins: Or
   return [`${origins.joinToken.name} and ${origins.joinTokenFile.name} both set the join token; use only one`];
 }
 
-/** Finds TLS options that are set without both a certificate and a key. */
+/** Finds TLS options that are set without both a certificate and a key. An `https://` seed needs only a CA. */
 export function tlsProblems(config: NodeConfig, origins?: Origins): readonly string[] {
+  const isCaEnough = config.peers.length > 0 && config.peers.every(isHttps);
   const needed = (['tlsCertFile', 'tlsKeyFile'] as const).filter((field) => config[field] === undefined);
   const given = (['tlsCertFile', 'tlsKeyFile', 'tlsCaFile', 'tlsMode'] as const).find(
-    (field) => config[field] !== undefined,
+    (field) => config[field] !== undefined && !(field === 'tlsCaFile' && isCaEnough),
   );
-  if (given === undefined || needed.length === 0) return [];
+  if (given === undefined) return [];
+  if (needed.length === 0) return plaintextUrlProblems(config, origins);
   const missing = needed.map((field) => `${flagOf(OPTIONS[field])} (${variableOf(OPTIONS[field])})`).join(' and ');
   return [`${nameOf(given, origins)} also requires ${missing}`];
+}
+
+function plaintextUrlProblems({ peers, tlsMode }: NodeConfig, origins: Origins | undefined): readonly string[] {
+  const url = peers.find((peer) => hasUrl(peer) && !isHttps(peer))?.url;
+  if (url === undefined || tlsMode === 'allow') return [];
+  return [`${nameOf('peers', origins)}: this node dials only with TLS, so ${url} must start with https://`];
 }
 
 /** An embedded node's options aren't parsed, and its peers would silently ignore a bad zone. */

@@ -37,8 +37,10 @@ export interface ClusterView {
 }
 
 /** Polls the live members. On a transient, those are its possible parents. */
-export function askOthers({ gossip, tree }: Core, survey: Survey): void {
+export function askOthers({ gossip, tree, seeds }: Core, survey: Survey): void {
   if (tree.role === 'substrate') return survey.ask(gossip.members.live());
+  // A poll would bypass the URL and its TLS.
+  if (seeds.includeUrl) return;
   survey.ask(
     tree.transient.members.map(({ id, address, httpPort }) => ({ id, address: { host: address, port: httpPort } })),
   );

@@ -51,6 +51,11 @@ export function isUntrusted(error: unknown): boolean {
   return /SELF_SIGNED|^UNABLE_/.test(tlsCodeOf(error) ?? '');
 }
 
+/** Whether the server may have missed a client certificate. Before TLS 1.3, there is no specific alert for that. */
+export function mayWantCertificate(error: unknown): boolean {
+  return /ALERT_(CERTIFICATE_REQUIRED|BAD_CERTIFICATE|HANDSHAKE_FAILURE)$/.test(tlsCodeOf(error) ?? '');
+}
+
 /** Explains why a certificate or handshake was rejected, given the error or its code. */
 export function certificateFault(error: Error | string): string {
   const code = typeof error === 'string' ? error : (tlsCodeOf(error) ?? '');

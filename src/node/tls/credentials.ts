@@ -5,7 +5,7 @@ import type { Files } from '../../omega/ports.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { OPTIONS } from '../config/options.js';
 import { flagOf } from '../config/value-types.js';
-import { isAwaited } from '../runtime/start-faults.js';
+import { cannotStart, isAwaited } from '../runtime/start-faults.js';
 import { type Parsed, quoted, reasonOf } from '../text.js';
 import { certificateFault } from './certificate-faults.js';
 import { certificatesIn, privateKeyIn } from './pem.js';
@@ -59,16 +59,32 @@ export class UnusableFile extends Error {
  * @throws UnusableFile
  */
 export async function readPems(config: TlsConfig, files: Pick<Files, 'read'>): Promise<Pems> {
-  const read = async (name: keyof TlsConfig): Promise<string> => {
-    const file = await files.read(config[name] ?? '', MAX_FILE_BYTES);
-    if (file.kind === 'read') return file.text;
-    throw new UnusableFile(`cannot read ${placeOf(config, name)}: ${file.reason}`, isAwaited(file));
-  };
+  const read = (name: keyof TlsConfig): Promise<string> => readPem(config, name, files);
   return {
     cert: await read('tlsCertFile'),
     key: await read('tlsKeyFile'),
     ca: config.tlsCaFile === undefined ? undefined : await read('tlsCaFile'),
   };
+}
+
+async function readPem(config: TlsConfig, name: keyof TlsConfig, files: Pick<Files, 'read'>): Promise<string> {
+  const file = await files.read(config[name] ?? '', MAX_FILE_BYTES);
+  if (file.kind === 'read') return file.text;
+  throw new UnusableFile(`cannot read ${placeOf(config, name)}: ${file.reason}`, isAwaited(file));
+}
+
+/**
+ * Reads the CA file of a node that has no certificate, and returns a context that trusts only those CAs.
+ *
+ * @throws RepramError `BAD_CONFIG` if the file cannot be used
+ */
+export async function readTrust(config: TlsConfig, files: Pick<Files, 'read'>): Promise<SecureContext> {
+  try {
+    const cas = heldBy(config, 'tlsCaFile', certificatesIn, await readPem(config, 'tlsCaFile', files));
+    return createSecureContext({ ca: cas.join('') });
+  } catch (error) {
+    throw error instanceof UnusableFile ? cannotStart(error.message, error.isTemporary) : error;
+  }
 }
 
 /**

@@ -1,8 +1,9 @@
 import type { LookupAddress, LookupOptions } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import { BlockList, isIP } from 'node:net';
-import type { ConnectionOptions } from 'node:tls';
+import type { ConnectionOptions, SecureContext } from 'node:tls';
 import { LRUCache } from 'lru-cache';
+import { checkServerIdentity } from '../../client/server-identity.js';
 import { type HostPort, normaliseHost, type Seed } from '../../gossip/basics/address.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { absoluteName } from './absolute-name.js';
@@ -161,4 +162,10 @@ export interface DialTls {
   readonly dialOptions: Readonly<Pick<ConnectionOptions, 'secureContext' | 'rejectUnauthorized'>>;
   /** Called whenever a connection can't be opened, whether or not TLS was the cause. */
   dialFailed(to: HostPort, error: unknown): void;
+}
+
+/** TLS without a client certificate. Without `trust`, it accepts the CAs that Node.js trusts. */
+export function anonymousTls(trust?: SecureContext): DialTls {
+  const dialOptions = { ...(trust && { secureContext: trust }), rejectUnauthorized: true, checkServerIdentity };
+  return { dialOptions, dialFailed: () => undefined };
 }

@@ -4,16 +4,17 @@ import { connect as connectTls } from 'node:tls';
 import { type ClientOptions, WebSocket } from 'ws';
 import { NODE_HEADER } from '../../client/http-api.js';
 import { Masking } from '../../client/masking.js';
-import { formatHostPort, type Seed } from '../../gossip/basics/address.js';
+import { formatHostPort, hasUrl, isHttps, type Seed } from '../../gossip/basics/address.js';
 import type { Ports } from '../../gossip/ports/ports.js';
 import { CBOR_SUBPROTOCOL, type ChildLink, CLOSE, type DialOutcome, type LinkDialer } from '../../tree/ports.js';
 import { TREE_PATH } from '../envelope/paths.js';
 import { isTlsFault } from '../tls/certificate-faults.js';
-import { connectOptions, type DialTls, mayDial } from './dialing.js';
+import { anonymousTls, connectOptions, type DialTls, mayDial } from './dialing.js';
 import { withFallback } from './fallback.js';
 import { DIRECT_FIRST_MS, type ForwardProxy } from './forward-proxy.js';
 import { ATTEMPT_MS, outcomeOfError } from './peer-link.js';
 import { WS_OPTIONS, type WsLinks } from './tree-links.js';
+import { connectionFault, statusFault } from './url-faults.js';
 import { type Opened, type UpgradeLimit, WebSocketEndpoint } from './websocket-endpoint.js';
 
 /**
@@ -89,6 +90,8 @@ interface Dialled {
   /** Whether a repram-node rejected the request itself. No other route would change that. */
   readonly isNodesAnswer?: boolean;
   readonly isProxied?: boolean;
+  /** What to tell the user if the address is a URL. */
+  readonly urlFault?: string;
 }
 
 function isFinal({ outcome: { kind }, isNodesAnswer = false }: Dialled): boolean {
@@ -101,8 +104,17 @@ export class WsDialer implements LinkDialer {
   readonly #attemptMs: number;
   readonly #tls: DialTls | undefined;
   readonly #proxy: ForwardProxy | undefined;
+  readonly #urlTls: DialTls;
 
-  constructor(links: WsLinks, attemptMs: number = ATTEMPT_MS.lan, tls?: DialTls, proxy?: ForwardProxy) {
+  /** @param urlTls applies to `https://` URLs, and `tls` to plain addresses */
+  constructor(
+    links: WsLinks,
+    attemptMs: number = ATTEMPT_MS.lan,
+    tls?: DialTls,
+    proxy?: ForwardProxy,
+    urlTls: DialTls = anonymousTls(),
+  ) {
+    this.#urlTls = urlTls;
     this.#links = links;
     this.#tls = tls;
     this.#attemptMs = attemptMs;
@@ -110,11 +122,12 @@ export class WsDialer implements LinkDialer {
   }
 
   async dial(address: Seed, timeoutMs: number, signal: AbortSignal): Promise<DialOutcome> {
-    return (await this.#dial(address, timeoutMs, signal)).outcome;
+    const { outcome, urlFault = 'it did not answer' } = await this.#dial(address, timeoutMs, signal);
+    return outcome.kind === 'open' || !hasUrl(address) ? outcome : { ...outcome, urlFault };
   }
 
   hasProxyFor(address: Seed): boolean {
-    return this.#proxy?.settingFor(address, this.#tls !== undefined) !== undefined;
+    return this.#proxy?.settingFor(address, this.#tlsFor(address) !== undefined) !== undefined;
   }
 
   /**
@@ -133,7 +146,7 @@ export class WsDialer implements LinkDialer {
     if (signal.aborted) return { outcome: { kind: 'aborted' } };
     if (!mayDial(address.host) || !URL.canParse(this.#urlOf(address))) return { outcome: { kind: 'refused' } };
     const proxy = this.#proxy;
-    const setting = proxy?.settingFor(address, this.#tls !== undefined);
+    const setting = proxy?.settingFor(address, this.#tlsFor(address) !== undefined);
     if (proxy === undefined || setting === undefined) return this.#handshake(address, timeoutMs, signal);
     const directly = (stop: AbortSignal): Promise<Dialled> => this.#handshake(address, timeoutMs, stop);
     const throughProxy = async (stop: AbortSignal, endMs: number): Promise<Dialled> => {
@@ -161,29 +174,36 @@ export class WsDialer implements LinkDialer {
   }
 
   #handshake(address: Seed, timeoutMs: number, signal: AbortSignal, tunnel?: Socket): Promise<Dialled> {
+    const tls = this.#tlsFor(address);
     const masking = new Masking();
     const options: ClientOptions = {
       ...WS_OPTIONS,
       ...connectOptions(this.#attemptMs, address),
-      ...(tunnel && { createConnection: () => this.#secured(tunnel, address) }),
+      ...(tunnel && { createConnection: () => this.#secured(tunnel, address, tls) }),
       followRedirects: false,
       generateMask: masking.generate,
     };
-    const ws = new WebSocket(this.#urlOf(address), OFFERED, { ...options, ...this.#tls?.dialOptions });
-    ws.on('error', (error) => this.#tls?.dialFailed(address, error));
+    const ws = new WebSocket(this.#urlOf(address), OFFERED, { ...options, ...tls?.dialOptions });
+    ws.on('error', (error) => tls?.dialFailed(address, error));
     // A tunnel's socket has the proxy's address, which says nothing about the rest of the path.
     if (tunnel === undefined) ws.once('upgrade', ({ socket }) => masking.decide(socket));
     const authority = formatHostPort(address);
     return new Promise((resolve) => new Dialling(this.#links, ws, authority, resolve).begin(timeoutMs, signal));
   }
 
-  /** Starts TLS inside a tunnel if this node uses TLS. The certificate must match the target, as without a proxy. */
-  #secured(socket: Socket, { host }: Seed): Socket {
-    if (this.#tls === undefined) return socket;
-    return connectTls({ socket, host, servername: isIP(host) === 0 ? host : '', ...this.#tls.dialOptions });
+  /** Starts TLS inside a tunnel if the link uses TLS. The certificate must match the target, as without a proxy. */
+  #secured(socket: Socket, { host }: Seed, tls: DialTls | undefined): Socket {
+    if (tls === undefined) return socket;
+    return connectTls({ socket, host, servername: isIP(host) === 0 ? host : '', ...tls.dialOptions });
+  }
+
+  #tlsFor(address: Seed): DialTls | undefined {
+    if (!hasUrl(address)) return this.#tls;
+    return isHttps(address) ? this.#urlTls : undefined;
   }
 
   #urlOf(address: Seed): string {
+    if (address.url !== undefined) return `${address.url.replace(/^http/, 'ws')}${TREE_PATH}`;
     return `${this.#tls === undefined ? 'ws' : 'wss'}://${formatHostPort(address)}${TREE_PATH}`;
   }
 }
@@ -230,8 +250,12 @@ class Dialling {
       signal.removeEventListener('abort', abort);
     };
     this.#ws.on('upgrade', (answer) => this.#upgraded(answer));
-    this.#ws.on('unexpected-response', (_request, answer) => this.#failWith(rejectionIn(answer)));
-    this.#ws.on('error', (error) => this.#fail(this.#kindOf(error)));
+    this.#ws.on('unexpected-response', (_request, answer) =>
+      this.#failWith({ ...rejectionIn(answer), urlFault: statusFault(answer.statusCode ?? 0) }),
+    );
+    this.#ws.on('error', (error) =>
+      this.#failWith({ outcome: { kind: this.#kindOf(error) }, urlFault: connectionFault(error) }),
+    );
     this.#ws.on('open', () => this.#opened());
     if (signal.aborted) abort();
   }

@@ -1,4 +1,4 @@
-import { formatSeed, type HostPort, type Seed, sameHostPort, seedIsAt } from '../../gossip/basics/address.js';
+import { formatSeed, type HostPort, hasUrl, type Seed, sameHostPort, seedIsAt } from '../../gossip/basics/address.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { counters, type Ports, type Rng, shuffledByWeight } from '../../gossip/ports/ports.js';
 import { type Candidate, MAX_ALTERNATIVES, MAX_VIEW_MEMBERS } from '../frame.js';
@@ -13,6 +13,11 @@ const UNKNOWN_ROOM = 1;
 
 /** Which candidates to consider: all of them, or only those known to be in this node's enclave. */
 export type Scope = 'any' | 'home';
+
+/** Whether dialling `address` is sure to reach the parent again. A URL may lead to another member. */
+export function leadsTo(address: Seed, parent: HostPort | undefined): boolean {
+  return parent !== undefined && !hasUrl(address) && sameHostPort(address, parent);
+}
 
 /** Tracks the nodes that this node could attach to, and the order in which to try them. */
 export class Candidates {
@@ -47,6 +52,14 @@ export class Candidates {
 
   get seeds(): readonly Seed[] {
     return this.#seeds.current();
+  }
+
+  /**
+   * True if a seed is a URL. The members' own addresses are then never dialled: they may lack TLS, and belong to
+   * strangers on this node's network.
+   */
+  get areSeedsOnly(): boolean {
+    return this.seeds.some(hasUrl);
   }
 
   /** The number of usable addresses. */
@@ -132,7 +145,7 @@ export class Candidates {
   #select(scope: Scope, targets: readonly ParentTarget[], except: HostPort | undefined): readonly ParentTarget[] {
     return this.#usable(targets)
       .filter(({ enclave }) => scope === 'any' || enclave === this.#self.enclave)
-      .filter(({ address }) => except === undefined || !sameHostPort(address, except));
+      .filter(({ address }) => !leadsTo(address, except));
   }
 
   #byEnclave(targets: readonly ParentTarget[]): [readonly ParentTarget[], readonly ParentTarget[]] {
@@ -142,9 +155,10 @@ export class Candidates {
 
   #usable(targets: readonly ParentTarget[]): readonly ParentTarget[] {
     const seen = new Set<string>();
+    const allowed = this.areSeedsOnly ? new Set(this.seeds.map(formatSeed)) : undefined;
     return targets.filter((target) => {
       const name = formatSeed(target.address);
-      const isNew = !seen.has(name) && this.#isUsable(target);
+      const isNew = !seen.has(name) && (allowed?.has(name) ?? true) && this.#isUsable(target);
       seen.add(name);
       return isNew;
     });

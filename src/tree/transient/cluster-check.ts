@@ -1,4 +1,4 @@
-import { distinctHostPorts, isIp, type Seed, seedIsAt } from '../../gossip/basics/address.js';
+import { distinctHostPorts, hasUrl, isIp, type Seed, seedIsAt } from '../../gossip/basics/address.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { addressOf } from '../../gossip/peers/transitions.js';
 import type { ClusterIdentity } from '../../gossip/wire/message.js';
@@ -81,7 +81,8 @@ export class ClusterCheck {
     if (!this.#passedBefore.has(theirs)) return false;
     const { seeds } = this.#candidates;
     const isAmong = (places: readonly Seed[]): boolean => places.some((place) => seedIsAt(place, address));
-    const hadLeft = isIp(address.host) && isAmong(this.#formerSeeds) && !isAmong(this.#memberAddresses);
+    const hadLeft =
+      isIp(address.host) && !hasUrl(address) && isAmong(this.#formerSeeds) && !isAmong(this.#memberAddresses);
     return id === parentId || (isAmong(seeds) && (!hadLeft || seeds.length === 1 || holdsMost(topology, seeds)));
   }
 }

@@ -1,4 +1,4 @@
-import { formatSeed, type HostPort, sameHostPort } from '../../gossip/basics/address.js';
+import { formatSeed, type HostPort, hasUrl, sameHostPort } from '../../gossip/basics/address.js';
 import { type Self, UNIQUE_IDS } from '../../gossip/peers/self.js';
 import { counters, type Log, type Timer } from '../../gossip/ports/ports.js';
 import {
@@ -10,7 +10,7 @@ import {
   type WelcomeFrame,
 } from '../frame.js';
 import { CLOSE, type DialOutcome, type TreePorts } from '../ports.js';
-import type { Candidates, Scope } from './candidates.js';
+import { type Candidates, leadsTo, type Scope } from './candidates.js';
 import { ClusterCheck } from './cluster-check.js';
 import { type ParentTarget, UpstreamLink } from './upstream-link.js';
 
@@ -39,6 +39,7 @@ const OBJECTIONS = {
     means:
       'a candidate parent answered the WebSocket request as plain HTTP; the likely cause is a proxy that strips the Upgrade header, or else a server without WebSockets',
   },
+  URL: { level: 'warn', means: 'cannot attach through a URL' },
   proxy: { level: 'debug', means: 'a candidate parent is unreachable, both directly and through the proxy' },
   TLS: {
     level: 'warn',
@@ -54,14 +55,16 @@ const OBJECTIONS = {
 
 type Objection = keyof typeof OBJECTIONS;
 
+const MAX_LOGGED = 32;
+
 /**
  * Logs why candidates reject this node. The search retries forever, so each reason is logged only once until the node
  * attaches.
  */
 class Objections {
   readonly #log: Log;
-  /** The reasons that have already been logged. Bounded by `OBJECTIONS`. */
-  readonly #logged = new Set<Objection>();
+  /** The reasons that have already been logged. Bounded by `MAX_LOGGED`. */
+  readonly #logged = new Set<string>();
   #latest: string | undefined;
 
   constructor(log: Log) {
@@ -81,9 +84,18 @@ class Objections {
     if (!isObjection(reason)) return;
     const { level, means } = OBJECTIONS[reason];
     this.#latest = detail === undefined ? means : `${means}: ${detail}`;
-    if (this.#logged.has(reason)) return;
-    this.#logged.add(reason);
-    this.#log[level](means, { host: address.host, port: address.port });
+    const line = reason === 'URL' ? this.#latest : means;
+    if (this.#logged.has(line) || this.#logged.size >= MAX_LOGGED) return;
+    this.#logged.add(line);
+    this.#log[level](line, { host: address.host, port: address.port });
+  }
+
+  addFailedDial(target: ParentTarget, outcome: Exclude<DialOutcome, { kind: 'open' }>): void {
+    const { kind, isUpgradeLost, proxyFault, urlFault } = outcome;
+    if (proxyFault !== undefined) this.add('proxy', target, proxyFault);
+    else if (urlFault !== undefined) this.add('URL', target, `${formatSeed(target.address)}: ${urlFault}`);
+    else if (kind === 'rejected') this.add(isUpgradeLost ? 'no upgrade' : 'no WebSocket', target);
+    else if (kind === 'tls') this.add('TLS', target);
   }
 
   clear(): void {
@@ -106,6 +118,8 @@ export const DIAL_TIMEOUT_MS = 5000;
 export const WELCOME_TIMEOUT_MS = 3000;
 /** Maximum number of dials per round. The limit is needed because every goodbye can add new candidates. */
 export const MAX_DIALS = 256;
+/** How often a round dials each URL. A load balancer may first pick members that are full, stopping or frozen. */
+export const DIALS_PER_URL = 4;
 
 /** One pass through the candidates. */
 interface SearchRound {
@@ -120,6 +134,8 @@ interface SearchRound {
   waiting: ParentTarget[];
   /** Addresses that were dialled. Bounded by `MAX_DIALS`. */
   readonly tried: Set<string>;
+  /** How often each URL was dialled. It counts as `tried` after its last dial. Bounded by the number of seeds. */
+  readonly urlDials: Map<string, number>;
   /** Addresses that have no majority, and get a second hello that doesn't ask for one. Bounded by `MAX_DIALS`. */
   readonly lastResorts: Set<string>;
   /** The last resorts that haven't been dialled again yet. They wait until `waiting` is empty. */
@@ -129,6 +145,17 @@ interface SearchRound {
   dialling: number;
   /** True while the search is waiting to make its first dial. */
   isDelayed: boolean;
+}
+
+function countDial({ tried, urlDials, waiting }: SearchRound, target: ParentTarget): void {
+  const name = formatSeed(target.address);
+  const dials = (urlDials.get(name) ?? 0) + 1;
+  if (hasUrl(target.address) && dials < DIALS_PER_URL) {
+    urlDials.set(name, dials);
+    waiting.push(target);
+  } else {
+    tried.add(name);
+  }
 }
 
 /** Steers a search, and receives its result synchronously. */
@@ -154,7 +181,7 @@ export interface SearchListener {
 }
 
 /**
- * Searches for a parent. Dials each candidate once, with staggered starts, but sends a hello to only one at a time.
+ * Searches for a parent. Dials the candidates with staggered starts, but sends a hello to only one at a time.
  * `Candidates` supplies the addresses, and `Attachment` decides when to search.
  *
  * The hello asks for a parent with a majority. A candidate without one refuses, and may be tried again last.
@@ -221,6 +248,7 @@ export class ParentSearch {
       abort: new AbortController(),
       waiting: [...this.#candidates.round(scope, parent)],
       tried: new Set(),
+      urlDials: new Map(),
       lastResorts: new Set(),
       deferred: [],
       reserves: [],
@@ -281,14 +309,14 @@ export class ParentSearch {
   #nextTarget(round: SearchRound): ParentTarget | undefined {
     for (let target = round.waiting.shift(); target !== undefined; target = round.waiting.shift()) {
       const name = formatSeed(target.address);
-      if (round.tried.has(name) || (round.parent && sameHostPort(target.address, round.parent))) continue;
+      if (round.tried.has(name) || leadsTo(target.address, round.parent)) continue;
       if (this.#listener.skips(target)) continue;
       if (round.tried.size >= MAX_DIALS) {
         this.#counters.repram_tree_rounds_cut_total.inc();
         round.waiting = [];
         return undefined;
       }
-      round.tried.add(name);
+      countDial(round, target);
       return target;
     }
     return round.deferred.shift();
@@ -300,11 +328,10 @@ export class ParentSearch {
       if (outcome.kind === 'open') outcome.link.terminate();
       return;
     }
-    if (outcome.kind === 'rejected')
-      this.#objections.add(outcome.isUpgradeLost ? 'no upgrade' : 'no WebSocket', target);
-    if (outcome.kind === 'refused' && outcome.proxyFault) this.#objections.add('proxy', target, outcome.proxyFault);
-    if (outcome.kind === 'tls') this.#objections.add('TLS', target);
-    if (outcome.kind !== 'open') return this.#dialNext();
+    if (outcome.kind !== 'open') {
+      this.#objections.addFailedDial(target, outcome);
+      return this.#dialNext();
+    }
     const link = new UpstreamLink(this.#ports.clock, outcome.link, this.#ports.codecs[outcome.link.codec], target);
     if (this.#greeted === undefined) this.#greet(link);
     else this.#reserve(round, link);
@@ -388,6 +415,12 @@ export class ParentSearch {
     round.deferred.push(target);
   }
 
+  /** A URL's remaining dials may still find a member with a majority. */
+  #isLastResort({ address }: ParentTarget): boolean {
+    const [round, name] = [this.#round, formatSeed(address)];
+    return round?.lastResorts.has(name) === true && (!hasUrl(address) || round.tried.has(name));
+  }
+
   #selfDialled(link: UpstreamLink): void {
     const { address } = link.target;
     this.#endGreeting();
@@ -445,8 +478,9 @@ export class ParentSearch {
         sentMs: clock.clusterMs(),
         clockMs: clock.wallMs(),
         ...(cluster !== undefined && { cluster }),
-        ...(this.#isRedirected && { isRedirected: true }),
-        ...(!this.#round?.lastResorts.has(formatSeed(target.address)) && { majority: true }),
+        // A node that dials only its seeds couldn't follow a redirect.
+        ...((this.#isRedirected || this.#candidates.areSeedsOnly) && { isRedirected: true }),
+        ...(!this.#isLastResort(target) && { majority: true }),
         ...(this.#listener.cutOffMs !== undefined && { cutOffMs: this.#listener.cutOffMs }),
       },
     };

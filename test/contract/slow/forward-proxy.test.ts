@@ -139,6 +139,14 @@ describe('TLS through a forward proxy', async () => {
   const files = await certificates.issue('ca', 'node', { names: ['hidden.test', '127.0.0.1'] });
   afterAll(() => certificates.remove());
 
+  it('attaches to an https:// URL without a certificate of its own', async () => {
+    const [{ node: parent }, { env }] = [await start({ ...files, tlsCaFile: undefined }), await mockProxy(200)];
+    const peers = [{ host: 'hidden.test', port: parent.port, url: `https://hidden.test:${parent.port}` }];
+    const { node } = await start({ inbound: 'false', peers, tlsCaFile: files.tlsCaFile }, env);
+    await node.joined;
+    expect(await put(node, 'k', 'v')).toBe(201);
+  });
+
   it("checks the certificate against the parent's name, not the proxy's", async () => {
     const [{ node: parent }, { env }] = [await start(files), await mockProxy(200)];
     await (await laptop('hidden.test', parent.port, env, files)).node.joined;
