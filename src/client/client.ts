@@ -29,6 +29,7 @@ import { increment, MIN_INCREMENTS } from './jobs/increment.js';
 import { MAX_ADDS, TaskQueue } from './jobs/queue.js';
 import { listQueues, listQueuesJson, type StatsJson } from './jobs/stats.js';
 import { MAX_POLLS } from './jobs/take.js';
+import { PrefixMirror } from './mirror/mirror.js';
 import { IF_ABSENT } from './session-format.js';
 import { Slots } from './slots.js';
 import {
@@ -57,6 +58,7 @@ import type {
   KeysOptions,
   Listing,
   ListOptions,
+  MirrorOptions,
   PlainPutOptions,
   Presence,
   PutOptions,
@@ -438,7 +440,7 @@ export class Client implements Repram {
   readEach(keys: readonly string[], options: CallOptions): AsyncIterable<Entry | undefined> {
     this.#checkCall('getMany', options, ['signal']);
     if (!Array.isArray(keys)) throw new BadUsage("getMany takes an array of keys, as in getMany(['a', 'b'])");
-    return this.#values.read(keys, options.signal);
+    return this.#values.read(keys, { signal: options.signal });
   }
 
   async getInfo(key: string, options?: ReadOptions): Promise<KeyInfo | undefined> {
@@ -512,6 +514,16 @@ export class Client implements Repram {
     this.#checkCall('watch', options, ['existing', 'values', 'signal']);
     const scope = { prefix, existing: options.existing === true, values: options.values ? this.#values : undefined };
     return watch(this.#nodes, this.#waits, scope, options.signal);
+  }
+
+  mirror(prefix = '', options: MirrorOptions = {}): PrefixMirror {
+    checkPrefix('mirror', prefix);
+    this.#checkCall('mirror', options, ['maxBytes']);
+    return new PrefixMirror(
+      { client: this, nodes: this.#nodes, cipher: this.#cipher, closers: this.#waits },
+      prefix,
+      options,
+    );
   }
 }
 

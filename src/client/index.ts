@@ -41,6 +41,8 @@ export type {
   KeysOptions,
   Listing,
   ListOptions,
+  Mirror,
+  MirrorOptions,
   PlainPutOptions,
   PostponeOptions,
   Presence,

@@ -457,6 +457,36 @@ export interface Queue {
   restore(id: string, options?: CallOptions): Promise<boolean>;
 }
 
+export interface MirrorOptions {
+  /** Limits the copy, counting keys, values and 512 bytes per key. Defaults to 64 MiB. The cluster serves the rest. */
+  readonly maxBytes?: number | undefined;
+}
+
+/**
+ * A local copy of the keys under a prefix, which keeps answering while the client is offline. Reads go to the cluster if
+ * the copy can't answer them, or if they ask for a quorum. `keys` and `list` default to the mirror's prefix.
+ */
+export interface Mirror
+  extends Pick<
+    Repram,
+    'get' | 'getJson' | 'getBytes' | 'getEntry' | 'getMany' | 'getInfo' | 'exists' | 'keys' | 'list'
+  > {
+  readonly prefix: string;
+  /** Whether there is a copy, and a node that reaches a majority has recently confirmed it. */
+  readonly isCurrent: boolean;
+  /** When the copy was last confirmed, by this machine's clock. `undefined` if it is current, or if there is no copy. */
+  readonly outdatedSince: Date | undefined;
+  /**
+   * Waits for the first copy, or until it is clear that the keys don't fit. Throws if the node refuses the token, or
+   * after the client's timeout. The mirror keeps trying in both cases.
+   */
+  ready(options?: CallOptions): Promise<void>;
+  /** Drops the copy, and lets the process exit. Later reads throw `BadUsage`. */
+  close(): void;
+  /** Supports `using`. */
+  [Symbol.dispose](): void;
+}
+
 /** A client for a REPRAM cluster. Each call goes to one node and fails over to the others. */
 export interface Repram {
   /**
@@ -543,8 +573,11 @@ export interface Repram {
   ): AsyncGenerator<ChangeWithValue, void, undefined>;
   watch(prefix?: string, options?: WatchOptions): AsyncGenerator<Change, void, undefined>;
 
+  /** Starts keeping a local copy of the keys under `prefix`. Its reads see this client's writes. */
+  mirror(prefix?: string, options?: MirrorOptions): Mirror;
+
   /**
-   * Ends watches, `work` and `keep`, waits for pending writes, releases claims and tasks, and closes the sessions.
+   * Ends watches, mirrors, `work` and `keep`, waits for pending writes, releases claims and tasks, and closes the sessions.
    * Pending `wait`, `claim` and `take` calls, and all later calls, throw `BadUsage`. Calling it again is harmless.
    */
   close(): Promise<void>;

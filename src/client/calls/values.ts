@@ -60,26 +60,34 @@ export class Values {
   }
 
   /** Yields one result for each key, in order. */
-  read(keys: readonly string[], signal: AbortSignal | undefined): AsyncGenerator<Entry | undefined, void, undefined> {
+  read(keys: readonly string[], limits: Limits): AsyncGenerator<Entry | undefined, void, undefined> {
     for (const key of keys) dataPath(key);
-    return this.#entriesOf(this.#itemsOf([...keys], signal), { signal });
+    return this.#entriesOf(this.#itemsOf([...keys], limits), limits);
   }
 
-  async *#itemsOf(keys: readonly string[], signal: AbortSignal | undefined): AsyncGenerator<Item, void, undefined> {
+  async *#itemsOf(keys: readonly string[], limits: Limits): AsyncGenerator<Item, void, undefined> {
     for (let from = 0; from < keys.length; ) {
-      const items = await this.#ask(keys.slice(from, from + MAX_KEYS), signal);
+      const items = await this.#ask(keys.slice(from, from + MAX_KEYS), limits);
       from += items.length;
       yield* items;
     }
   }
 
   /** Returns the items for as many of the first keys as fit into one response, and at least one. */
-  async #ask(keys: readonly string[], signal: AbortSignal | undefined): Promise<readonly Item[]> {
-    const request = { method: 'POST', path: '/v1/read', body: JSON.stringify({ keys }), signal } as const;
+  async #ask(keys: readonly string[], limits: Limits): Promise<readonly Item[]> {
+    const request = {
+      method: 'POST',
+      path: '/v1/read',
+      body: JSON.stringify({ keys }),
+      signal: limits.signal,
+    } as const;
     if (sizeOf(request.body, MAX_REQUEST_BYTES) > MAX_REQUEST_BYTES)
-      return this.#ask(keys.slice(0, keys.length / 2), signal);
+      return this.#ask(keys.slice(0, keys.length / 2), limits);
     try {
-      const page = jsonIn<{ readonly keys: readonly ValueMetadata[] }>(await this.#nodes.ask(request), 'keys');
+      const page = jsonIn<{ readonly keys: readonly ValueMetadata[] }>(
+        await this.#nodes.ask(request, limits.urls),
+        'keys',
+      );
       const found = new Map(page.keys.map((item) => [item.key, item]));
       const items = keys.map((key) => found.get(key));
       const end = items.findIndex((item) => item?.value_omitted === 'response_full');

@@ -1,15 +1,13 @@
 import { dataPath, isSendable } from '../arguments.js';
 import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
-import { eventIn, type ValueMetadata, type WatchEvent } from '../connection/stream.js';
+import { eventsOfPoll, type ValueMetadata, type WatchEvent } from '../connection/stream.js';
 import { Busy, ClientError, isPassing, Refused, sessionRefusal, stillBusy, unreachable } from '../errors.js';
-import { onAbort, pause, TimeUp } from '../time.js';
+import { onAbort } from '../time.js';
 import type { Change, KeyInfo } from '../types.js';
 import { askInfo, infoOf, listKeys } from './keys.js';
 import type { Values } from './values.js';
-
-/** Minimum interval between connection attempts to the same node. */
-const ROUND_MS = 2000;
+import { WatchNodes } from './watch-nodes.js';
 
 /** Tolerance for estimating when a value was written. TTLs are whole seconds, and node clocks differ slightly. */
 const ROUNDING_MS = 2000;
@@ -83,8 +81,7 @@ class Watch {
    * under the prefix.
    */
   readonly #known = new Map<string, { readonly version?: string; readonly endMs: number }>();
-  /** The earliest time to retry each node. Has at most one entry per configured node. */
-  readonly #readyMs = new Map<string, number>();
+  readonly #order: WatchNodes;
   /** The nodes whose last response at the start told us to retry. Has at most one entry per configured node. */
   readonly #busy = new Map<string, Busy>();
   /** The last event that was reported, and the node that sent it. */
@@ -98,6 +95,7 @@ class Watch {
   constructor(nodes: Nodes, { prefix, existing, values }: Scope, signal: AbortSignal) {
     this.#values = values;
     this.#nodes = nodes;
+    this.#order = new WatchNodes(nodes);
     this.#prefix = prefix;
     this.#signal = signal;
     this.#sinceMs = existing ? Number.NEGATIVE_INFINITY : performance.now();
@@ -113,9 +111,8 @@ class Watch {
     let better: string | undefined;
     try {
       for (;;) {
-        const url = better ?? this.#nextNode();
-        await pause(this.#waitMs(url), this.#signal);
-        this.#readyMs.set(url, performance.now() + ROUND_MS);
+        const url = better ?? this.#order.next(this.#last?.url);
+        await this.#order.takeTurn(url, this.#signal);
         try {
           better = yield* this.#follow(url);
         } catch (error) {
@@ -140,32 +137,17 @@ class Watch {
   #backOff(url: string, error: unknown): void {
     if (!isPassing(error)) throw error;
     if (!this.#signal.aborted) this.#failure = error;
-    this.#readyMs.set(url, performance.now() + Math.max(this.#waitMs(url), restMs(error)));
+    this.#order.failed(url, error);
   }
 
   /** Throws once every node has failed at the start. Like other calls, it waits for a busy node until `endMs`. */
   #checkStart(url: string, error: unknown, endMs: number): void {
     if (error instanceof Busy && Number.isFinite(error.retryAfterMs)) this.#busy.set(url, error);
     else this.#busy.delete(url);
-    if (!this.#nodes.urls.every((other) => this.#readyMs.has(other))) return;
-    if ([...this.#busy.keys()].some((other) => performance.now() + this.#waitMs(other) < endMs)) return;
+    if (!this.#order.hasTriedAll) return;
+    if ([...this.#busy.keys()].some((other) => performance.now() + this.#order.waitMs(other) < endMs)) return;
     const [busy] = this.#busy.values();
     throw busy === undefined ? error : stillBusy(busy, this.#nodes.timeoutMs);
-  }
-
-  #waitMs(url: string): number {
-    return Math.max(0, (this.#readyMs.get(url) ?? 0) - performance.now());
-  }
-
-  /**
-   * Picks the node that can be retried soonest. On a tie, prefers the previous node, which can replay missed events.
-   */
-  #nextNode(): string {
-    const nowMs = performance.now();
-    const { urls } = this.#nodes;
-    const inOrder = this.#last === undefined ? urls : [this.#last.url, ...urls];
-    const startMs = (url: string) => Math.max(nowMs, this.#readyMs.get(url) ?? 0);
-    return inOrder.reduce((best, url) => (startMs(url) < startMs(best) ? url : best));
   }
 
   /** Reports the changes from one connection. If the node is cut off and there is a better one, returns its URL. */
@@ -181,7 +163,10 @@ class Watch {
         withValues: this.#values !== undefined,
       };
       for await (const event of changesAt(this.#nodes, url, query)) {
-        const better = event.kind === 'cut-off' ? await this.#leave(url) : yield* this.#report(url, event, isBehind);
+        const better =
+          event.kind === 'cut-off'
+            ? await this.#order.leave(url, this.#signal)
+            : yield* this.#report(url, event, isBehind);
         if (better) return better;
       }
     } catch (error) {
@@ -192,15 +177,6 @@ class Watch {
       this.#failure = undefined;
     }
     return undefined;
-  }
-
-  /** Returns the node to move to from one that is cut off, or `undefined` to stay for now. */
-  async #leave(url: string): Promise<string | undefined> {
-    const better = await this.#nodes.betterThan(url, this.#signal);
-    if (better === undefined || this.#waitMs(better) > 0) return undefined;
-    // The node didn't fail, so we may return to it at once if the better node does.
-    this.#readyMs.delete(url);
-    return better;
   }
 
   /** @param isBehind whether the connection doesn't replay what we missed before it */
@@ -330,15 +306,6 @@ function isMissing(error: unknown): boolean {
   return error instanceof Refused && error.status === 404;
 }
 
-/**
- * Returns the extra backoff after a failure, in milliseconds. It is 0 for a dropped connection, since the node may be
- * back right away.
- */
-function restMs(error: unknown): number {
-  if (error instanceof Busy && Number.isFinite(error.retryAfterMs)) return error.retryAfterMs;
-  return (error as Error).cause instanceof TimeUp ? ROUND_MS : 0;
-}
-
 /** Sessions mark their answers instead of sending this event. */
 const CUT_OFF = { kind: 'cut-off' } as WatchEvent;
 
@@ -392,10 +359,7 @@ async function* changesBySession(
     const { status, body } = answer;
     if (status !== 200) throw sessionRefusal(url, answer);
     if (answer.isCutOff) yield CUT_OFF;
-    for (const event of new TextDecoder()
-      .decode(body)
-      .split('\n\n')
-      .flatMap(eventIn<WatchEvent>)) {
+    for (const event of eventsOfPoll(body)) {
       last = event.id;
       // Every answer starts with a `hello`. Pass on only the first.
       if (isFirst || event.kind !== 'hello') yield event;

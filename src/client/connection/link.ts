@@ -12,7 +12,7 @@ import { canShareWork } from './platform.js';
 import { hidesHealth, Report } from './report.js';
 import { answerOf } from './session-calls.js';
 import type { SessionAnswer } from './session-frames.js';
-import { needsHttp, type SessionParts, Sessions } from './sessions.js';
+import { needsHttp, type PollTerms, type SessionParts, Sessions } from './sessions.js';
 
 type Outcome = ClientAnswer | Error;
 
@@ -104,8 +104,8 @@ export class Link {
     this.#check.catch(() => undefined);
   }
 
-  askChanges(body: string, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
-    return this.#suspecting(this.#sessions.askChanges(body, signal), true);
+  askChanges(body: string, signal: AbortSignal | undefined, terms?: PollTerms): Promise<SessionAnswer | undefined> {
+    return this.#suspecting(this.#sessions.askChanges(body, signal, terms), true);
   }
 
   async *stream<T>(

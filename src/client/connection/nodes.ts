@@ -32,6 +32,8 @@ export class Nodes {
   readonly deadlines: Deadlines;
   readonly ids: RequestIds = new RequestIds();
   readonly cluster: OwnCluster;
+  /** One for each open mirror. Called before a call settles, without an answer if it has failed. */
+  readonly observers: Set<(request: NodeRequest, answer: ClientAnswer | undefined) => void> = new Set();
   readonly #links: ReadonlyMap<string, Link>;
   readonly #majority = new MajoritySearch((url) => this.#isWithMajority(this.linkTo(url)));
   #hasAnswered = false;
@@ -151,12 +153,18 @@ export class Nodes {
   async ask(request: NodeRequest, urls?: readonly string[]): Promise<ClientAnswer> {
     const [preferred] = this.#urls;
     const call = new Call(this, request, urls ?? this.#urls);
-    const answer = await call.run();
-    this.#hasAnswered = true;
-    this.cluster.answered(this.linkTo(call.url));
-    // A late answer from the node that we preferred at the start must not undo a move that happened since.
-    if (call.url !== preferred) this.#prefer(call.url);
-    return answer.isCutOff && urls === undefined ? this.#leave(call, request, answer) : answer;
+    let answer: ClientAnswer | undefined;
+    try {
+      answer = await call.run();
+      this.#hasAnswered = true;
+      this.cluster.answered(this.linkTo(call.url));
+      // A late answer from the node that we preferred at the start must not undo a move that happened since.
+      if (call.url !== preferred) this.#prefer(call.url);
+      if (answer.isCutOff && urls === undefined) answer = await this.#leave(call, request, answer);
+      return answer;
+    } finally {
+      for (const observe of this.observers) observe(request, answer);
+    }
   }
 
   /**

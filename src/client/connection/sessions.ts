@@ -35,6 +35,12 @@ interface SessionsOwner {
   readonly http: { readonly calls: number };
 }
 
+export interface PollTerms {
+  readonly waitMs?: number;
+  /** Asks the node to say if it is cut off, even if the client has no other node. */
+  readonly wantsCutOff?: boolean;
+}
+
 export interface SessionParts {
   readonly Socket: WebSocketClass | undefined;
   readonly token: string | undefined;
@@ -128,10 +134,14 @@ export class Sessions {
   }
 
   /** Long-polls for changes (see `OPERATIONS.WATCH`). Returns `undefined` if no session is available for that. */
-  async askChanges(body: string, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
-    const { canFailOver } = this.#parts;
-    const call = { operation: OPERATIONS.WATCH, key: '', body, isHeld: true, ttl: POLL_MS / 1000, canFailOver };
-    const answer = await this.#hold(POLL_MS, signal, (session) => session.ask(call, POLL_MS + FAIL_MS, signal));
+  async askChanges(
+    body: string,
+    signal: AbortSignal | undefined,
+    { waitMs = POLL_MS, wantsCutOff = false }: PollTerms = {},
+  ): Promise<SessionAnswer | undefined> {
+    const canFailOver = this.#parts.canFailOver || wantsCutOff;
+    const call = { operation: OPERATIONS.WATCH, key: '', body, isHeld: true, ttl: waitMs / 1000, canFailOver };
+    const answer = await this.#hold(POLL_MS, signal, (session) => session.ask(call, waitMs + FAIL_MS, signal));
     if (answer?.status === UNKNOWN) this.#holds = false;
     return this.#holds && answer?.status !== BY_HTTP ? answer : undefined;
   }

@@ -29,9 +29,17 @@ export interface ValueMetadata extends InlineValue {
 }
 
 /** Parses one block of an event stream. Returns an empty array if the block has no data. */
-export function eventIn<T>(block: string): readonly T[] {
+function eventIn<T>(block: string): readonly T[] {
   const data = dataIn(block);
   return data === undefined ? [] : [JSON.parse(data) as T];
+}
+
+/** Parses a session's answer to `OPERATIONS.WATCH`. */
+export function eventsOfPoll(body: Uint8Array): readonly WatchEvent[] {
+  return new TextDecoder()
+    .decode(body)
+    .split('\n\n')
+    .flatMap(eventIn<WatchEvent>);
 }
 
 /**

@@ -16,6 +16,7 @@ const CONFIG = {
 const OWNERS = {
   '': 'typeof client',
   'repram.': 'Repram',
+  'mirror.': 'Omit<Mirror, Exclude<keyof Repram, "close">>',
   'claim.': 'Claim',
   'queue.': 'Queue',
   'task.': 'Omit<Task, keyof TaskContent>',
@@ -85,7 +86,7 @@ test('the calls, signatures, fields and examples match the exported types', () =
     type Same<A, B, Label> = (<X>() => X extends A ? 1 : 2) extends <X>() => X extends B ? 1 : 2 ? true : Label;
     type Methods<O> = { [K in keyof O]: O[K] extends (...all: never) => unknown ? K : never }[keyof O & string];
     type T = unknown;
-    declare const repram: Repram, claim: Claim, queue: Queue, task: Task;
+    declare const repram: Repram, mirror: Mirror, claim: Claim, queue: Queue, task: Task;
     const { connect, createSecret } = client;
     ${[...signatureChecks(), ...fieldChecks()].join('\n')}
     ${CALLS.map(({ text }) => `{ ${blockIn(text, 'js')} }`).join('\n')}`;

@@ -1,0 +1,121 @@
+import { compareKeys, textBytes } from '../../gossip/basics/text.js';
+import type { Stopwatch } from '../time.js';
+import type { Bytes, KeyInfo } from '../types.js';
+
+/** Roughly the memory that an entry takes besides its key and value. */
+const OVERHEAD_BYTES = 512;
+
+/** A value as the nodes store it, so it may be encrypted. */
+interface StoredValue {
+  readonly bytes: Bytes;
+  readonly createdMs: number;
+}
+
+export interface Held {
+  readonly info: KeyInfo;
+  /** Missing if the value didn't fit, or isn't loaded yet. */
+  readonly value: StoredValue | undefined;
+  /** Started before the node computed `info.expiresIn`, so no other machine's clock is needed. */
+  readonly age: Stopwatch;
+}
+
+/** How long the value is sure to live. It may live a second longer, because nodes round down. */
+export function leftMs({ info, age }: Held): number {
+  return 1000 * info.expiresIn - age();
+}
+
+export function keyBytes(key: string): number {
+  return textBytes(key) + OVERHEAD_BYTES;
+}
+
+/** A mirror's data. It holds every key, and as many values as fit. */
+export class Copy {
+  readonly maxBytes: number;
+  /** Bounded by `maxBytes`. */
+  readonly #held = new Map<string, Held>();
+  /** The entries that have their value, oldest first. */
+  readonly #loaded = new Set<Held>();
+  #bytes = 0;
+  /** Only a `complete` copy may answer. It is `overflowed` if even the keys don't fit. */
+  state: 'incomplete' | 'complete' | 'overflowed' = 'incomplete';
+
+  constructor(maxBytes: number) {
+    this.maxBytes = maxBytes;
+  }
+
+  get room(): number {
+    return this.maxBytes - this.#bytes;
+  }
+
+  get(key: string): Held | undefined {
+    return this.#held.get(key);
+  }
+
+  all(): Iterable<Held> {
+    return this.#held.values();
+  }
+
+  /** Returns keys in the order in which nodes list them. */
+  keys(prefix: string, after: string): string[] {
+    return [...this.#held.keys()]
+      .filter((key) => key.startsWith(prefix) && compareKeys(key, after) > 0)
+      .sort(compareKeys);
+  }
+
+  /** Returns keys whose values are missing, as far as they fit together. */
+  loadable(): string[] {
+    if (this.#loaded.size === this.#held.size) return [];
+    const keys: string[] = [];
+    let { room } = this;
+    for (const { info, value } of this.all()) {
+      if (value !== undefined || info.size > room) continue;
+      keys.push(info.key);
+      room -= info.size;
+    }
+    return keys;
+  }
+
+  /** Keeps the value if the version is unchanged. A new key may displace other values, but a value may not. */
+  set({ info, value, age }: Held): void {
+    if (this.state === 'overflowed') return;
+    const before = this.get(info.key);
+    const kept = value ?? (before?.info.version === info.version ? before.value : undefined);
+    this.delete(info.key);
+    this.#add({ info, age, value: keyBytes(info.key) + info.size <= this.room ? kept : undefined });
+    if (this.room < 0) this.#makeRoom();
+  }
+
+  #makeRoom(): void {
+    for (const held of this.#loaded) {
+      this.delete(held.info.key);
+      this.#add({ ...held, value: undefined });
+      if (this.room >= 0) return;
+    }
+    this.clear('overflowed');
+  }
+
+  #add(held: Held): void {
+    this.#held.set(held.info.key, held);
+    if (held.value !== undefined) this.#loaded.add(held);
+    this.#bytes += bytesOf(held);
+  }
+
+  delete(key: string): void {
+    const held = this.get(key);
+    if (held === undefined) return;
+    this.#held.delete(key);
+    this.#loaded.delete(held);
+    this.#bytes -= bytesOf(held);
+  }
+
+  clear(state: 'incomplete' | 'overflowed' = 'incomplete'): void {
+    this.#held.clear();
+    this.#loaded.clear();
+    this.#bytes = 0;
+    this.state = state;
+  }
+}
+
+function bytesOf({ info, value }: Held): number {
+  return keyBytes(info.key) + (value === undefined ? 0 : info.size);
+}

@@ -1,0 +1,78 @@
+import { withFailover } from '../connection/node-request.js';
+import type { Nodes } from '../connection/nodes.js';
+import { eventsOfPoll, type WatchEvent } from '../connection/stream.js';
+import { NotReachable, sessionRefusal } from '../errors.js';
+import { later, onAbort } from '../time.js';
+
+/** Polls are short, because only an answer proves that nothing has changed. */
+const POLL_MS = 2000;
+
+/** Without a session, the stream is reopened at this interval. That gives the same proof, and retries the session. */
+const STREAM_MS = 15_000;
+
+export interface News {
+  readonly events: readonly WatchEvent[];
+  readonly isCutOff: boolean;
+  /** The next news is due within this time. */
+  readonly nextMs: number;
+}
+
+/** Watches a prefix on one node, and also reports when nothing has changed. Throws when the connection ends. */
+export async function* feed(
+  nodes: Nodes,
+  url: string,
+  prefix: string,
+  signal: AbortSignal,
+): AsyncGenerator<News, never, undefined> {
+  await nodes.admit(url, signal);
+  for (let since = '', hadSession = false; ; ) {
+    const answer = await nodes
+      .linkTo(url)
+      .askChanges(`${since}\n${prefix}`, signal, { waitMs: POLL_MS, wantsCutOff: true });
+    if (answer === undefined) {
+      if (hadSession) throw closedBy(url);
+      since = yield* stream(nodes, url, { prefix, since }, signal);
+      continue;
+    }
+    if (answer.status !== 200) throw sessionRefusal(url, answer);
+    const events = eventsOfPoll(answer.body);
+    [since, hadSession] = [String(events.at(-1)?.id ?? since), true];
+    yield { events, isCutOff: answer.isCutOff, nextMs: POLL_MS };
+  }
+}
+
+/** Returns the id of the last event. */
+async function* stream(
+  nodes: Nodes,
+  url: string,
+  { prefix, since }: Readonly<Record<'prefix' | 'since', string>>,
+  signal: AbortSignal,
+): AsyncGenerator<News, string, undefined> {
+  signal.throwIfAborted();
+  // The link adds the parameter itself if there are other nodes.
+  const path = withFailover(
+    `/v1/watch?${new URLSearchParams({ prefix, ...(since && { since }) })}`,
+    !nodes.canFailOver,
+  );
+  const ended = new AbortController();
+  const cleanups = [onAbort(signal, () => ended.abort()), later(STREAM_MS, () => ended.abort())];
+  let last: number | undefined;
+  let isCutOff = false;
+  try {
+    for await (const event of nodes.linkTo(url).stream<WatchEvent>(path, {}, ended.signal)) {
+      last = event.id;
+      isCutOff ||= event.kind === 'cut-off';
+      yield { events: [event], isCutOff, nextMs: STREAM_MS };
+    }
+    throw closedBy(url);
+  } catch (error) {
+    if (signal.aborted || !ended.signal.aborted || last === undefined) throw error;
+    return String(last);
+  } finally {
+    for (const cleanup of cleanups) cleanup();
+  }
+}
+
+function closedBy(url: string): NotReachable {
+  return new NotReachable(`the connection to ${url} was closed`);
+}

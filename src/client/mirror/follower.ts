@@ -1,0 +1,323 @@
+import { WatchNodes } from '../calls/watch-nodes.js';
+import type { NodeRequest } from '../connection/node-request.js';
+import type { Nodes } from '../connection/nodes.js';
+import type { ClientAnswer } from '../entry.js';
+import { ClientError, hasCode, isInterruption, isPassing, NotReachable, unreachable } from '../errors.js';
+import { every, onAbort, type Stopwatch, secondsText, stopwatch } from '../time.js';
+import { type Copy, leftMs } from './copy.js';
+import { feed, type News } from './feed.js';
+import { applyOwnWrite, changedKey, type OwnWrite } from './own-write.js';
+import { type Hint, Refresh } from './refresh.js';
+
+/** The copy counts as outdated once news is this late. */
+const LATE_MS = 2000;
+
+/** If news is this late, the machine has slept or its clock has jumped, so the keys are listed again. */
+const ASLEEP_MS = 10_000;
+
+/** The keys are also listed at this interval, because some changes have no event, such as a token's wider scope. */
+const RELIST_MS = 600_000;
+
+/** While the keys don't fit, a removal leads to a new listing. Listings rest for this multiple of their duration. */
+const REST = { factor: 100, minMs: 1000 } as const;
+
+/** If more keys wait for a read, a listing replaces them. */
+const MAX_PENDING = 10_000;
+
+const TICK_MS = 1000;
+
+/** Shows that a node with a majority had no further changes at one moment. */
+interface Proof {
+  readonly atMs: number;
+  readonly age: Stopwatch;
+  readonly nextMs: number;
+}
+
+/** A connection to one node, and the work for its next round. */
+interface Connection {
+  readonly url: string;
+  readonly ended: AbortController;
+  /** Bounded by `MAX_PENDING`. */
+  readonly changed: Map<string, Hint>;
+  /** From the latest news. Missing before the first news, and while the node is cut off. */
+  proof?: Proof | undefined;
+  mustList: boolean;
+  hasWork: boolean;
+  isWorking: boolean;
+}
+
+/**
+ * Keeps a copy current. Events and the client's own writes only name keys. One round at a time then reads those keys
+ * from the watched node, so a late event or a slow listing can't bring an old value back.
+ *
+ * Each connection and each gap starts with a listing. Versions have no order, and the node may be behind, so a quorum
+ * settles the differences. A quorum also confirms the client's own writes, which may have gone to another node.
+ */
+export class Follower {
+  readonly #nodes: Nodes;
+  readonly #order: WatchNodes;
+  readonly #prefix: string;
+  readonly #copy: Copy;
+  readonly #closed: AbortSignal;
+  /** The writes that no round has confirmed. Bounded by `MAX_PENDING`. */
+  readonly #own = new Map<string, OwnWrite>();
+  /** One for each waiting call. */
+  readonly #waiters = new Set<() => void>();
+  readonly #rounds = { started: 0, finished: 0 };
+  #connection: Connection | undefined;
+  /** The latest proof whose changes are all in the copy. */
+  #proof: Proof | undefined;
+  #isBehind = true;
+  #listing = { age: stopwatch(), restMs: 0, hasRemovals: false };
+  /** Why the last connection ended, unless a round has succeeded since. */
+  #failure: unknown;
+
+  constructor(nodes: Nodes, prefix: string, copy: Copy, closed: AbortSignal) {
+    this.#nodes = nodes;
+    this.#order = new WatchNodes(nodes);
+    this.#prefix = prefix;
+    this.#copy = copy;
+    this.#closed = closed;
+    nodes.observers.add(this.#observe);
+    const stopTicks = every(TICK_MS, () => this.#tick());
+    onAbort(closed, () => {
+      stopTicks();
+      nodes.observers.delete(this.#observe);
+      this.#connection?.ended.abort(closed.reason);
+      copy.clear();
+      this.#wake();
+    });
+    void this.#run();
+  }
+
+  get isCurrent(): boolean {
+    return this.#copy.state === 'complete' && !this.#isBehind && !isLate(this.#proof, LATE_MS);
+  }
+
+  get outdatedSince(): Date | undefined {
+    return this.#copy.state !== 'complete' || this.isCurrent ? undefined : this.#proof && new Date(this.#proof.atMs);
+  }
+
+  async ready(signal: AbortSignal | undefined): Promise<void> {
+    const [waited, { timeoutMs }] = [stopwatch(), this.#nodes];
+    const isReady = () => this.#copy.state !== 'incomplete';
+    const isRefused = () => this.#failure !== undefined && !isPassing(this.#failure);
+    await this.#until(() => isReady() || isRefused() || waited() >= timeoutMs, signal);
+    if (isReady()) return;
+    throw (
+      this.#failure ??
+      new NotReachable(`got no copy of '${this.#prefix}' from a node with a majority within ${secondsText(timeoutMs)}`)
+    );
+  }
+
+  /** The keys that this client may have changed since they were last read. */
+  get unconfirmed(): Iterable<string> {
+    return this.#own.keys();
+  }
+
+  /** Waits for a round if this client has just changed one of the keys, or if one may have expired. */
+  async settle(keys: readonly string[], signal: AbortSignal | undefined): Promise<void> {
+    const connection = this.#connection;
+    if (connection === undefined || !this.isCurrent) return;
+    const unsure = keys.filter((key) => this.#own.has(key) || this.#mayHaveExpired(key));
+    if (unsure.length === 0) return;
+    for (const key of unsure)
+      if (!this.#own.has(key) && !connection.changed.has(key)) this.#note(connection, key, undefined);
+    const round = this.#rounds.started + 1;
+    void this.#work(connection);
+    await this.#until(() => this.#rounds.finished >= round || !this.isCurrent, signal);
+  }
+
+  #mayHaveExpired(key: string): boolean {
+    const held = this.#copy.get(key);
+    return held !== undefined && leftMs(held) <= 0;
+  }
+
+  async #until(isDone: () => boolean, signal: AbortSignal | undefined): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const check = (): void => {
+        if (!(isDone() || signal?.aborted || this.#closed.aborted)) return;
+        this.#waiters.delete(check);
+        forget();
+        resolve();
+      };
+      const forget = onAbort(signal, check);
+      this.#waiters.add(check);
+      check();
+    });
+    signal?.throwIfAborted();
+    this.#closed.throwIfAborted();
+  }
+
+  #wake(): void {
+    for (const check of this.#waiters) check();
+  }
+
+  /** Frees expired values while no node reports them. The listing that is due then restores any that still live. */
+  #tick(): void {
+    if (this.#connection?.proof === undefined)
+      for (const held of this.#copy.all()) if (leftMs(held) <= 0) this.#copy.delete(held.info.key);
+    this.#wake();
+  }
+
+  readonly #observe = (request: NodeRequest, answer: ClientAnswer | undefined): void => {
+    const key = changedKey(request);
+    if (!key?.startsWith(this.#prefix)) return;
+    if (this.#own.size >= MAX_PENDING) {
+      this.#own.clear();
+      this.#connection?.ended.abort(new NotReachable("the mirror can't keep up with its client's writes"));
+      this.#fallBehind();
+    }
+    this.#own.set(key, applyOwnWrite(this.#copy, key, request, answer));
+    if (this.#connection?.proof !== undefined) void this.#work(this.#connection);
+  };
+
+  /** Never rejects. It goes on after a refusal, because a token can become valid again. */
+  async #run(): Promise<void> {
+    for (let better: string | undefined; !this.#closed.aborted; ) {
+      const url = better ?? this.#order.next();
+      try {
+        await this.#order.takeTurn(url, this.#closed);
+        better = await this.#follow(url);
+      } catch (error) {
+        if (url === better) this.#nodes.wasNoBetter();
+        better = undefined;
+        this.#failed(url, error);
+      }
+    }
+  }
+
+  #failed(url: string, error: unknown): void {
+    this.#failure = error instanceof ClientError || isInterruption(error) ? error : unreachable(url, error);
+    this.#order.failed(url, this.#failure);
+    if (hasCode(error, 'token_required', 'forbidden', 'out_of_scope')) {
+      this.#copy.clear();
+      this.#own.clear();
+    }
+    this.#wake();
+  }
+
+  /** Follows one node until the connection fails. If the node is cut off and there is a better one, returns its URL. */
+  async #follow(url: string): Promise<string | undefined> {
+    this.#closed.throwIfAborted();
+    const ended = new AbortController();
+    const connection: Connection = { url, ended, changed: new Map(), mustList: true, hasWork: false, isWorking: false };
+    this.#connection = connection;
+    try {
+      for await (const news of feed(this.#nodes, url, this.#prefix, ended.signal)) {
+        this.#hear(connection, news);
+        const better = news.isCutOff && (await this.#order.leave(url, ended.signal));
+        if (better) return better;
+      }
+      return undefined;
+    } catch (error) {
+      throw ended.signal.reason ?? error;
+    } finally {
+      ended.abort();
+      this.#connection = undefined;
+      this.#fallBehind();
+    }
+  }
+
+  #hear(connection: Connection, { events, isCutOff, nextMs }: News): void {
+    if (isCutOff || isLate(connection.proof, ASLEEP_MS)) this.#fallBehind();
+    connection.proof = isCutOff ? undefined : { atMs: Date.now(), age: stopwatch(), nextMs };
+    for (const { kind, key, etag, size } of events) {
+      if (kind === 'gap') this.#fallBehind();
+      if (kind === 'written') this.#note(connection, key, { version: etag, size });
+      if (kind === 'deleted' || kind === 'expired') this.#note(connection, key, undefined);
+    }
+    void this.#work(connection);
+  }
+
+  #note({ changed }: Connection, key: string, hint: Hint): void {
+    this.#listing.hasRemovals ||= hint === undefined;
+    if (changed.size >= MAX_PENDING) {
+      changed.clear();
+      this.#fallBehind();
+    }
+    changed.set(key, hint);
+  }
+
+  #fallBehind(): void {
+    this.#isBehind = true;
+    if (this.#connection !== undefined) this.#connection.mustList = true;
+    this.#wake();
+  }
+
+  /** Makes sure that another round starts. A failed round ends the connection. */
+  async #work(connection: Connection): Promise<void> {
+    connection.hasWork = true;
+    if (connection.isWorking) return;
+    connection.isWorking = true;
+    try {
+      while (connection.hasWork) {
+        connection.hasWork = false;
+        const round = ++this.#rounds.started;
+        await this.#round(connection);
+        this.#rounds.finished = round;
+        this.#wake();
+      }
+      connection.isWorking = false;
+    } catch (error) {
+      connection.ended.abort(error);
+    }
+  }
+
+  async #round(connection: Connection): Promise<void> {
+    const [
+      {
+        url,
+        proof,
+        ended: { signal },
+      },
+      copy,
+    ] = [connection, this.#copy];
+    const [changed, own] = [new Map(connection.changed), new Map(proof && this.#own)];
+    connection.changed.clear();
+    const isNewer = (key: string) => this.#own.get(key)?.isApplied === true && this.#own.get(key) !== own.get(key);
+    const refresh = new Refresh(copy, { nodes: this.#nodes, url, signal, isNewer });
+    // A node that is cut off can't confirm anything, but it may still get writes.
+    if (proof === undefined) return copy.state === 'complete' ? refresh.read(changed) : undefined;
+
+    const doubts = new Map(connection.mustList || this.#isListingDue ? await this.#list(connection, refresh) : []);
+    for (const [key, { hint }] of own) doubts.set(key, hint);
+    if (copy.state !== 'overflowed') await this.#apply(connection, refresh, changed, doubts);
+    signal.throwIfAborted();
+    for (const [key, write] of own) if (this.#own.get(key) === write) this.#own.delete(key);
+    if (copy.state === 'incomplete') copy.state = 'complete';
+    [this.#proof, this.#isBehind, this.#failure] = [proof, connection.mustList, undefined];
+  }
+
+  async #apply(
+    connection: Connection,
+    refresh: Refresh,
+    changed: Map<string, Hint>,
+    doubts: Map<string, Hint>,
+  ): Promise<void> {
+    const unmet = () => [...changed].filter(([key, hint]) => !doubts.has(key) && !refresh.holds(key, hint));
+    await refresh.read(new Map(unmet()));
+    // Behind a load balancer, the read may have reached a node that lacks the change.
+    for (const [key, hint] of unmet())
+      if (!connection.changed.has(key) && !(hint === undefined && this.#mayHaveExpired(key))) doubts.set(key, hint);
+    await refresh.confirm(doubts);
+    await refresh.fill();
+  }
+
+  get #isListingDue(): boolean {
+    const { age, restMs, hasRemovals } = this.#listing;
+    return age() >= (this.#copy.state === 'overflowed' && hasRemovals ? restMs : RELIST_MS);
+  }
+
+  async #list(connection: Connection, refresh: Refresh): Promise<ReadonlyMap<string, Hint>> {
+    const listing = { age: stopwatch(), restMs: 0, hasRemovals: false };
+    [this.#listing, connection.mustList] = [listing, false];
+    const differences = await refresh.compare(this.#prefix);
+    listing.restMs = Math.min(RELIST_MS, Math.max(REST.minMs, REST.factor * listing.age()));
+    return differences;
+  }
+}
+
+function isLate(proof: Proof | undefined, byMs: number): boolean {
+  return proof === undefined || proof.age() > proof.nextMs + byMs;
+}

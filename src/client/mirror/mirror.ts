@@ -1,0 +1,217 @@
+import { checkOptions, checkPrefix, dataPath, wholeNumber } from '../arguments.js';
+import { listing } from '../calls/keys.js';
+import type { Cipher } from '../cipher.js';
+import { type Closers, clientClosed, DISPOSE } from '../closing.js';
+import type { Nodes } from '../connection/nodes.js';
+import { ReadEntry } from '../entry.js';
+import { BadUsage, withCode } from '../errors.js';
+import type {
+  Bytes,
+  CallOptions,
+  Entry,
+  KeyInfo,
+  KeysOptions,
+  Listing,
+  ListOptions,
+  Mirror,
+  MirrorOptions,
+  ReadOptions,
+  Repram,
+} from '../types.js';
+import { Copy, type Held, leftMs } from './copy.js';
+import { Follower } from './follower.js';
+
+const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
+
+interface Context {
+  readonly client: Pick<Repram, 'getEntry' | 'getInfo' | 'keys' | 'list'> & {
+    readEach(keys: readonly string[], options: CallOptions): AsyncIterable<Entry | undefined>;
+  };
+  readonly nodes: Nodes;
+  readonly cipher: Cipher | undefined;
+  readonly closers: Closers;
+}
+
+/** What the copy knows about a key. */
+type Found = Held | 'absent' | 'unknown';
+
+/** Answers reads from a `Copy`, and passes the others to the client. A `Follower` keeps the copy current. */
+export class PrefixMirror implements Mirror {
+  readonly prefix: string;
+  readonly #client: Context['client'];
+  readonly #cipher: Cipher | undefined;
+  readonly #copy: Copy;
+  readonly #follower: Follower;
+  readonly #closed = new AbortController();
+  readonly #unregister: () => void;
+
+  constructor({ client, nodes, cipher, closers }: Context, prefix: string, { maxBytes }: MirrorOptions) {
+    this.prefix = prefix;
+    this.#client = client;
+    this.#cipher = cipher;
+    this.#copy = new Copy(wholeNumber('maxBytes', maxBytes, 1) ?? DEFAULT_MAX_BYTES);
+    this.#follower = new Follower(nodes, prefix, this.#copy, this.#closed.signal);
+    this.#unregister = closers.add(() => this.#closed.abort(clientClosed()));
+  }
+
+  get isCurrent(): boolean {
+    return this.#follower.isCurrent;
+  }
+
+  get outdatedSince(): Date | undefined {
+    return this.#follower.outdatedSince;
+  }
+
+  async ready(options: CallOptions = {}): Promise<void> {
+    this.#checkCall('ready', options, ['signal']);
+    await this.#follower.ready(options.signal);
+  }
+
+  close(): void {
+    this.#unregister();
+    this.#closed.abort(
+      withCode(new BadUsage('the mirror is closed; call mirror() to create a new one'), 'client_closed'),
+    );
+  }
+
+  [DISPOSE](): void {
+    this.close();
+  }
+
+  async get(key: string, options?: ReadOptions): Promise<string | undefined> {
+    return (await this.#readEntry('get', key, options))?.text();
+  }
+
+  async getJson<T = unknown>(key: string, options?: ReadOptions): Promise<T | undefined> {
+    return (await this.#readEntry('getJson', key, options))?.json<T>();
+  }
+
+  async getBytes(key: string, options?: ReadOptions): Promise<Bytes | undefined> {
+    return (await this.#readEntry('getBytes', key, options))?.bytes();
+  }
+
+  getEntry(key: string, options?: ReadOptions): Promise<Entry | undefined> {
+    return this.#readEntry('getEntry', key, options);
+  }
+
+  getInfo(key: string, options?: ReadOptions): Promise<KeyInfo | undefined> {
+    return this.#readInfo('getInfo', key, options);
+  }
+
+  async exists(key: string, options?: ReadOptions): Promise<boolean> {
+    return (await this.#readInfo('exists', key, options)) !== undefined;
+  }
+
+  async getMany(keys: readonly string[], options: CallOptions = {}): Promise<Map<string, Entry>> {
+    const entries = new Map<string, Entry>();
+    for await (const entry of this.readEach(keys, options)) if (entry !== undefined) entries.set(entry.key, entry);
+    return entries;
+  }
+
+  /** See `Client.readEach`. */
+  async *readEach(keys: readonly string[], options: CallOptions): AsyncGenerator<Entry | undefined, void, undefined> {
+    this.#checkCall('getMany', options, ['signal']);
+    // The client rejects anything but an array.
+    if (!Array.isArray(keys)) return yield* this.#client.readEach(keys, options);
+    for (const key of keys) dataPath(key);
+    await this.#settle(keys, options.signal);
+    const found = keys.map((key) => this.#find(key));
+    const others = keys.filter((_, at) => lacksValue(found[at] as Found));
+    const fetched = this.#client.readEach(others, options)[Symbol.asyncIterator]();
+    for (const held of found)
+      yield lacksValue(held) ? (await fetched.next()).value : await this.#entryOf(held, 'tryDecrypt');
+  }
+
+  keys(prefix: string = this.prefix, options: KeysOptions = {}): Listing<string> {
+    checkPrefix('keys', prefix);
+    this.#checkCall('keys', options, ['after', 'signal']);
+    return listing(() => this.#keys(prefix, options));
+  }
+
+  async *#keys(prefix: string, options: KeysOptions): AsyncGenerator<string, void, undefined> {
+    yield* (await this.#infosUnder(prefix, options))?.map(({ key }) => key) ?? this.#client.keys(prefix, options);
+  }
+
+  list(prefix: string, options: ListOptions & { readonly values: true }): Listing<Entry>;
+  list(prefix?: string, options?: ListOptions): Listing<KeyInfo>;
+  list(prefix: string = this.prefix, options: ListOptions = {}): Listing<KeyInfo> {
+    checkPrefix('list', prefix);
+    this.#checkCall('list', options, ['after', 'values', 'signal']);
+    return listing(() => this.#list(prefix, options));
+  }
+
+  async *#list(prefix: string, options: ListOptions): AsyncGenerator<KeyInfo, void, undefined> {
+    const infos = await this.#infosUnder(prefix, options);
+    if (infos === undefined || !options.values) return yield* infos ?? this.#client.list(prefix, options);
+    const keys = infos.map(({ key }) => key);
+    for await (const entry of this.readEach(keys, { signal: options.signal })) if (entry !== undefined) yield entry;
+  }
+
+  /** Returns `undefined` if the copy can't answer. */
+  async #infosUnder(prefix: string, { after = '', signal }: KeysOptions): Promise<KeyInfo[] | undefined> {
+    const known = [...this.#follower.unconfirmed, ...Array.from(this.#copy.all(), ({ info }) => info.key)];
+    await this.#settle(
+      known.filter((key) => key.startsWith(prefix)),
+      signal,
+    );
+    if (!this.#covers(prefix)) return undefined;
+    const found = this.#copy.keys(prefix, after).map((key) => this.#find(key));
+    return found.filter((held) => typeof held === 'object').map(infoNow);
+  }
+
+  async #readEntry(name: string, key: string, options: ReadOptions = {}): Promise<Entry | undefined> {
+    const found = await this.#read(name, key, options);
+    return lacksValue(found) ? this.#client.getEntry(key, options) : this.#entryOf(found, 'decrypt');
+  }
+
+  async #readInfo(name: string, key: string, options: ReadOptions = {}): Promise<KeyInfo | undefined> {
+    const found = await this.#read(name, key, options);
+    if (found === 'unknown') return this.#client.getInfo(key, options);
+    return found === 'absent' ? undefined : infoNow(found);
+  }
+
+  async #read(name: string, key: string, options: ReadOptions): Promise<Found> {
+    this.#checkCall(name, options, ['quorum', 'signal']);
+    dataPath(key);
+    if (options.quorum) return 'unknown';
+    await this.#settle([key], options.signal);
+    return this.#find(key);
+  }
+
+  #settle(keys: readonly string[], signal: AbortSignal | undefined): Promise<void> {
+    signal?.throwIfAborted();
+    return this.#follower.settle(keys, signal);
+  }
+
+  #covers(name: string): boolean {
+    return this.#copy.state === 'complete' && name.startsWith(this.prefix);
+  }
+
+  /** Call it after `#settle`. A value that may have expired counts as gone, unless a node has just confirmed it. */
+  #find(key: string): Found {
+    if (!this.#covers(key)) return 'unknown';
+    const held = this.#copy.get(key);
+    return held !== undefined && (leftMs(held) > 0 || this.isCurrent) ? held : 'absent';
+  }
+
+  /** Copies the bytes, because the caller may change them. */
+  async #entryOf(held: Found, decrypt: 'decrypt' | 'tryDecrypt'): Promise<Entry | undefined> {
+    if (typeof held === 'string' || held.value === undefined) return undefined;
+    const [{ key }, bytes] = [held.info, held.value.bytes.slice()];
+    const facts = { ...infoNow(held), createdMs: held.value.createdMs };
+    return new ReadEntry(key, { facts, bytes }, await this.#cipher?.[decrypt](key, bytes));
+  }
+
+  #checkCall(method: string, options: unknown, allowed: readonly string[]): void {
+    this.#closed.signal.throwIfAborted();
+    checkOptions(method, options, allowed);
+  }
+}
+
+function lacksValue(found: Found): boolean {
+  return found === 'unknown' || (found !== 'absent' && found.value === undefined);
+}
+
+function infoNow(held: Held): KeyInfo {
+  return { ...held.info, expiresIn: Math.max(0, Math.round(leftMs(held) / 1000)) };
+}

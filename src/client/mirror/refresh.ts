@@ -1,0 +1,169 @@
+import { dataPath } from '../arguments.js';
+import { askInfo, headInfo, keyPage } from '../calls/keys.js';
+import { Values } from '../calls/values.js';
+import type { Nodes } from '../connection/nodes.js';
+import { type Stopwatch, stopwatch } from '../time.js';
+import type { Entry, KeyInfo } from '../types.js';
+import { type Copy, type Held, keyBytes, leftMs } from './copy.js';
+
+/** Up to this many keys are read singly over the session. More plain reads than that share an HTTP request. */
+const READS_AT_A_TIME = 16;
+
+const KEYS_A_REQUEST = 1000;
+
+/** What a key is expected to hold, or `undefined` for nothing. A read has the last word. */
+export type Hint = Pick<KeyInfo, 'version' | 'size'> | undefined;
+
+type Hints = ReadonlyMap<string, Hint>;
+
+interface Read {
+  readonly key: string;
+  readonly method: 'GET' | 'HEAD';
+}
+
+interface Source {
+  readonly nodes: Nodes;
+  readonly url: string;
+  readonly signal: AbortSignal;
+  /** Whether the copy holds a write of this client that the current reads may have missed. */
+  isNewer(key: string): boolean;
+}
+
+/** Reads keys from one node into the copy. */
+export class Refresh {
+  readonly #copy: Copy;
+  readonly #source: Source;
+
+  constructor(copy: Copy, source: Source) {
+    this.#copy = copy;
+    this.#source = source;
+  }
+
+  /** Lists the keys. An incomplete copy takes them as they are. For a complete copy, returns the differences. */
+  async compare(prefix: string): Promise<Hints> {
+    const copy = this.#copy;
+    const differences = new Map<string, Hint>();
+    const listed = await this.#list(prefix);
+    this.#source.signal.throwIfAborted();
+    if (listed === undefined) {
+      copy.clear('overflowed');
+      return differences;
+    }
+    if (copy.state === 'overflowed') copy.clear();
+    const trustsNode = copy.state === 'incomplete';
+    for (const held of [...copy.all()].filter(({ info }) => !listed.has(info.key))) {
+      if (trustsNode || leftMs(held) <= 0) this.#store(held.info.key, undefined);
+      else differences.set(held.info.key, undefined);
+    }
+    for (const [key, held] of listed) {
+      if (trustsNode || this.holds(key, held.info)) this.#store(key, held);
+      else differences.set(key, held.info);
+    }
+    return differences;
+  }
+
+  /** Returns `undefined` if the keys don't fit. */
+  async #list(prefix: string): Promise<Map<string, Held> | undefined> {
+    const { nodes, url, signal } = this.#source;
+    const listed = new Map<string, Held>();
+    let bytes = 0;
+    let after: string | undefined;
+    do {
+      const [query, age] = [{ prefix, after, signal, urls: [url] }, stopwatch()];
+      const page = await keyPage(nodes, query, KEYS_A_REQUEST, true);
+      for (const item of page.keys) {
+        const info = await askInfo(nodes, item, query);
+        if (info === undefined) continue;
+        listed.set(info.key, { info, age, value: undefined });
+        bytes += keyBytes(info.key);
+      }
+      if (bytes > this.#copy.maxBytes) return undefined;
+      after = page.next_cursor;
+    } while (after);
+    return listed;
+  }
+
+  holds(key: string, hint: Hint): boolean {
+    return this.#copy.get(key)?.info.version === hint?.version;
+  }
+
+  /** Reads from a quorum. That also repairs the node, so its later answers can't be older. */
+  confirm(hints: Hints): Promise<void> {
+    return this.#readSingly(this.#plan(hints), true);
+  }
+
+  /** Reads the node's own values. */
+  async read(hints: Hints): Promise<void> {
+    const reads = this.#plan(hints);
+    const isShared = ({ key, method }: Read) => method === 'GET' || hints.get(key) === undefined;
+    await this.#readTogether(reads.filter(isShared).map(({ key }) => key));
+    await this.#readSingly(
+      reads.filter((read) => !isShared(read)),
+      false,
+    );
+  }
+
+  /** Loads the missing values that fit. */
+  fill(): Promise<void> {
+    return this.#readTogether(this.#copy.loadable());
+  }
+
+  /** Downloads only values that are new and fit. Removals come first, because they make room. */
+  #plan(hints: Hints): Read[] {
+    let { room } = this.#copy;
+    const inOrder = [...hints].sort(([, a], [, b]) => Number(a !== undefined) - Number(b !== undefined));
+    return inOrder.map(([key, hint]) => {
+      const growth = (hint?.size ?? 0) - (this.#copy.get(key)?.value?.bytes.length ?? 0);
+      if (hint === undefined || this.holds(key, hint) || growth > room) return { key, method: 'HEAD' };
+      room -= growth;
+      return { key, method: 'GET' };
+    });
+  }
+
+  async #readTogether(keys: readonly string[]): Promise<void> {
+    if (keys.length <= READS_AT_A_TIME)
+      return this.#readSingly(
+        keys.map((key) => ({ key, method: 'GET' })),
+        false,
+      );
+    const { nodes, url, signal } = this.#source;
+    const values = new Values(nodes, undefined);
+    for (let at = 0; at < keys.length; ) {
+      const age = stopwatch();
+      for await (const entry of values.read(keys.slice(at, at + KEYS_A_REQUEST), { signal, urls: [url] }))
+        this.#store(keys[at++] as string, entry && heldOf(entry, age));
+    }
+  }
+
+  async #readSingly(reads: readonly Read[], isQuorum: boolean): Promise<void> {
+    for (let at = 0; at < reads.length; at += READS_AT_A_TIME)
+      await Promise.all(reads.slice(at, at + READS_AT_A_TIME).map((read) => this.#readOne(read, isQuorum)));
+  }
+
+  async #readOne({ key, method }: Read, isQuorum: boolean): Promise<void> {
+    const [{ nodes, url, signal }, age] = [this.#source, stopwatch()];
+    const path = dataPath(key) + (isQuorum ? '?consistency=quorum' : '');
+    const answer = await nodes.ask({ method, path, value: { key, isQuorum }, signal }, [url]);
+    const info = headInfo(key, answer);
+    // The bytes may be a view of a larger buffer.
+    const value =
+      method === 'GET' ? { bytes: new Uint8Array(answer.bytes), createdMs: answer.facts.createdMs } : undefined;
+    this.#store(key, info && { info: { ...info, size: value?.bytes.length ?? info.size }, value, age });
+  }
+
+  #store(key: string, held: Held | undefined): void {
+    this.#source.signal.throwIfAborted();
+    if (this.#source.isNewer(key)) return;
+    if (held === undefined) this.#copy.delete(key);
+    else this.#copy.set(held);
+  }
+}
+
+function heldOf(entry: Entry, age: Stopwatch): Held {
+  const { key, size, ttl, expiresIn, version, createdAt } = entry;
+  return {
+    info: { key, size, ttl, expiresIn, version },
+    value: { bytes: new Uint8Array(entry.bytes()), createdMs: createdAt.getTime() },
+    age,
+  };
+}

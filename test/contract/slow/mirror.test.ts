@@ -1,0 +1,329 @@
+import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
+import { createConnection, createServer, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import fc from 'fast-check';
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Nodes } from '../../../src/client/connection/nodes.js';
+import {
+  type ConnectOptions,
+  connect,
+  createSecret,
+  type Mirror,
+  type MirrorOptions,
+  type Repram,
+} from '../../../src/client/node.js';
+import { RecentEvents } from '../../../src/node/events/event-log.js';
+import { listening } from '../../support/listening.js';
+import { forAll } from '../../support/property.js';
+import { startDivided } from '../support/divided-nodes.js';
+import { startTestNode } from '../support/test-node.js';
+
+vi.setConfig({ testTimeout: 30_000 });
+
+const node = await startTestNode();
+const other = node.client;
+await other.create('first-decision', 'x');
+afterAll(() => node.stop());
+
+const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 20_000, interval: 10 });
+
+function clientOf(urls: string | string[] = node.url, options: ConnectOptions = {}): Repram {
+  const client = connect(urls, options);
+  onTestFinished(() => client.close());
+  return client;
+}
+
+async function mirrorOf(client: Repram, prefix: string, options?: MirrorOptions): Promise<Mirror> {
+  const mirror = client.mirror(prefix, options);
+  await mirror.ready();
+  return mirror;
+}
+
+async function contentOf(reader: Pick<Repram, 'list'>, prefix: string): Promise<Record<string, string>> {
+  const entries = await reader.list(prefix, { values: true });
+  return Object.fromEntries(entries.map((entry) => [entry.key.slice(prefix.length), entry.text()]));
+}
+
+async function callsOf(read: () => Promise<unknown>): Promise<number> {
+  const ask = vi.spyOn(Nodes.prototype, 'ask');
+  await read();
+  const { length } = ask.mock.calls;
+  ask.mockRestore();
+  return length;
+}
+
+/** A laptop's network. If it is `down`, connections fail, and if it is `silent`, they hang. */
+async function lineTo(port: number) {
+  const sockets: Socket[] = [];
+  let state = 'up';
+  const server = createServer((near) => {
+    if (state === 'down') return void near.resetAndDestroy();
+    const far = createConnection(port, '127.0.0.1');
+    sockets.push(near, far);
+    const forward = (from: Socket, to: Socket) =>
+      from
+        .setNoDelay()
+        .on('error', () => {})
+        .on('data', (data) => state === 'up' && to.write(data))
+        .on('close', () => to.end());
+    forward(near, far);
+    forward(far, near);
+  });
+  const set = (next: 'up' | 'down' | 'silent'): void => {
+    state = next;
+    if (next !== 'silent') for (const socket of sockets.splice(0)) socket.destroy();
+  };
+  onTestFinished(() => {
+    set('down');
+    server.close();
+  });
+  return { url: `http://127.0.0.1:${await listening(server)}`, set };
+}
+
+describe.each([
+  ['session', {}],
+  ['stream', { WebSocket: false }],
+] as const)('over a %s', (name, options) => {
+  test('a mirror follows changes, answers offline, and catches up', async () => {
+    const [line, prefix] = [await lineTo(node.port), `${name}/`];
+    await Promise.all(['a', 'b', 'c'].map((key) => other.put(prefix + key, 'old')));
+    const client = clientOf(line.url, options);
+    const mirror = await mirrorOf(client, prefix);
+    await other.delete(`${prefix}c`);
+    await eventually(() => contentOf(mirror, prefix)).toEqual({ a: 'old', b: 'old' });
+    expect(mirror).toMatchObject({ isCurrent: true, outdatedSince: undefined });
+
+    await client.put(`${prefix}own`, 'last');
+    line.set('down');
+    await eventually(() => mirror.isCurrent).toBe(false);
+    expect(mirror.outdatedSince?.getTime()).toBeLessThanOrEqual(Date.now());
+    await Promise.all([other.put(`${prefix}a`, 'new'), other.delete(`${prefix}b`), other.put(`${prefix}d`, 'new')]);
+    expect(await contentOf(mirror, prefix)).toEqual({ a: 'old', b: 'old', own: 'last' });
+
+    line.set('up');
+    await eventually(() => mirror.isCurrent).toBe(true);
+    expect(await contentOf(mirror, prefix)).toEqual({ a: 'new', d: 'new', own: 'last' });
+  });
+
+  test('a mirror leaves a node that is cut off, or says that it is outdated', async () => {
+    const { nodes, state, stop } = await startDivided();
+    onTestFinished(stop);
+    state.isCutOff = false;
+    await Promise.all(nodes.map(({ client }, at) => client.put('k', at)));
+    const stuck = await mirrorOf(clientOf(nodes[0].url, options), 'k');
+    const moving = await mirrorOf(clientOf([nodes[0].url, nodes[1].url], options), 'k');
+    state.isCutOff = true;
+    await eventually(() => moving.isCurrent && moving.get('k')).toBe('1');
+    await eventually(() => stuck.outdatedSince).toBeDefined();
+    await nodes[0].client.put('k', 'unconfirmed');
+    await eventually(() => stuck.get('k')).toBe('unconfirmed');
+    expect(stuck.isCurrent).toBe(false);
+  });
+});
+
+test("reads match the client's, and send nothing", async () => {
+  const keys = [...Array(40).keys(), '\uffff', '😀'].map((name) => `same/${name}`);
+  await Promise.all(keys.map((key, at) => other.put(key, new Uint8Array(at * 1000).fill(at))));
+  const mirror = await mirrorOf(clientOf(), 'same/');
+  const read = async (from: Mirror | Repram) => [
+    await from.keys('same/', { after: 'same/3' }),
+    (await from.list('same/1')).map(({ expiresIn, ...rest }) => rest),
+    [...(await from.getMany(['same/none', ...keys]))].map(([key, entry]) => [key, entry.version, entry.bytes().join()]),
+    [await from.exists('same/0'), await from.get('same/0'), await from.getInfo('same/none')],
+  ];
+  (await mirror.getBytes('same/1'))?.fill(9);
+  expect(await read(mirror)).toEqual(await read(other));
+  expect(await callsOf(() => read(mirror))).toBe(0);
+  expect(await callsOf(() => mirror.get('same/1', { quorum: true }))).toBe(1);
+  expect([...(await mirror.getMany(['first-decision', 'same/1'])).keys()]).toEqual(['first-decision', 'same/1']);
+  expect(await mirror.keys('')).toContain('first-decision');
+});
+
+const CHANGES: Readonly<Record<string, (client: Repram, key: string, value: number) => Promise<unknown>>> = {
+  put: (client, key, value) => client.put(key, value),
+  create: (client, key, value) => client.create(key, value),
+  replace: (client, key, value) => client.replace(key, value, { etag: '*' }),
+  update: (client, key, value) => client.update(key, () => value),
+  increment: (client, key) => client.increment(key),
+  delete: (client, key) => client.delete(key),
+};
+const step = fc.tuple(fc.boolean(), fc.constantFrom(...Object.keys(CHANGES)), fc.constantFrom('a', 'b', 'c'), fc.nat());
+let runs = 0;
+
+forAll([fc.array(step, { minLength: 15 }), fc.constantFrom(600, 1580, 1e6)], { numRuns: 25 })(
+  'a mirror of any size sees its own changes at once, and all others in the end',
+  async (steps, maxBytes) => {
+    const [client, prefix] = [connect(node.url), `model${runs++}/`];
+    try {
+      const mirror = client.mirror(prefix, { maxBytes });
+      for (const [isOwn, change, name, value] of steps) {
+        await CHANGES[change]?.(isOwn ? client : other, prefix + name, value);
+        if (!isOwn) continue;
+        const [read, listed] = await Promise.all([mirror.get(prefix + name), contentOf(mirror, prefix)]);
+        expect([read, listed[name]]).toEqual(Array(2).fill(await other.get(prefix + name)));
+      }
+      await eventually(() => contentOf(mirror, prefix)).toEqual(await contentOf(other, prefix));
+    } finally {
+      await client.close();
+    }
+  },
+);
+
+test('a mirror sees its own claims', async () => {
+  const client = clientOf();
+  const mirror = await mirrorOf(client, 'lock');
+  const claim = await client.claim('lock');
+  expect(await mirror.keys()).toEqual(['lock']);
+  await claim.release();
+  expect(await mirror.keys()).toEqual([]);
+});
+
+test('a mirror sees a write whose answer was lost', async () => {
+  const lost = new AbortController();
+  const send: typeof fetch = async (input, init) => {
+    const response = await fetch(input, init);
+    if (init?.method === 'PUT') lost.abort();
+    init?.signal?.throwIfAborted();
+    return response;
+  };
+  const client = clientOf(node.url, { fetch: send });
+  const mirror = await mirrorOf(client, 'lost');
+  await expect(client.put('lost', 'x', { signal: lost.signal })).rejects.toThrow();
+  expect(await mirror.get('lost')).toBe('x');
+});
+
+test('a node that is behind brings no old value back', async () => {
+  const [line, behind] = [await lineTo(node.port), await startTestNode()];
+  onTestFinished(() => behind.stop());
+  await Promise.all(['changed', 'added'].map((key) => other.put(`lag/${key}`, 'new')));
+  await Promise.all(['changed', 'deleted'].map((key) => behind.client.put(`lag/${key}`, 'old')));
+  // The second URL has the right values only for a quorum.
+  const send: typeof fetch = (input, init) =>
+    fetch(/watch|health|quorum/.test(String(input)) ? input : String(input).replace(node.url, behind.url), init);
+  const mirror = await mirrorOf(clientOf([line.url, node.url], { fetch: send }), 'lag/');
+  line.set('down');
+  await behind.client.put('lag/last', 'old');
+  await other.put('lag/last', 'new');
+  await eventually(() => mirror.isCurrent && mirror.get('lag/last')).toBe('new');
+  expect(await contentOf(mirror, 'lag/')).toEqual({ added: 'new', changed: 'new', last: 'new' });
+});
+
+test('a mirror lists again after a gap', async () => {
+  const mirror = await mirrorOf(clientOf(), 'gap');
+  const after = vi.spyOn(RecentEvents.prototype, 'after').mockImplementation(function (this: RecentEvents<never>, id) {
+    return { from: this.lastId, hasGap: id < this.lastId, events: [] };
+  });
+  onTestFinished(() => after.mockRestore());
+  await other.put('gap', 'x');
+  await eventually(() => mirror.get('gap')).toBe('x');
+});
+
+test('a value expires with the original, and also on a silent line', async () => {
+  const line = await lineTo(node.port);
+  const mirror = await mirrorOf(clientOf(line.url), 'ttl/');
+  await other.put('ttl/a', 'x', { ttl: 1, exactTtl: true });
+  await eventually(() => mirror.get('ttl/a')).toBe('x');
+  await eventually(() => other.exists('ttl/a')).toBe(false);
+  expect(await mirror.keys()).toEqual([]);
+
+  await other.put('ttl/b', 'x', { ttl: 2, exactTtl: true });
+  await eventually(() => mirror.get('ttl/b')).toBe('x');
+  line.set('silent');
+  await eventually(() => other.exists('ttl/b')).toBe(false);
+  expect(await mirror.get('ttl/b')).toBeUndefined();
+  expect(mirror.outdatedSince?.getTime()).toBeLessThan(Date.now() - 2000);
+});
+
+test('a mirror is outdated when its machine wakes up', async () => {
+  await other.put('sleep', 'x', { ttl: '1h' });
+  const mirror = await mirrorOf(clientOf(), 'sleep');
+  vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 7_200_000 });
+  onTestFinished(() => void vi.useRealTimers());
+  expect([mirror.isCurrent, await mirror.get('sleep')]).toEqual([false, undefined]);
+  await eventually(() => mirror.get('sleep')).toBe('x');
+});
+
+test('a mirror that starts offline says nothing until it has a copy', async () => {
+  const line = await lineTo(node.port);
+  line.set('down');
+  const mirror = clientOf(line.url, { timeout: 1 }).mirror('first-');
+  for (const call of [() => mirror.ready(), () => mirror.get('first-x'), () => mirror.keys()])
+    await expect(call()).rejects.toMatchObject({ code: 'not_reachable' });
+  line.set('up');
+  await eventually(() => mirror.isCurrent).toBe(true);
+  expect(await mirror.keys()).toEqual(['first-decision']);
+});
+
+test('the cluster serves what exceeds the limit, until it fits again', async () => {
+  const large = 'x'.repeat(2000);
+  await Promise.all([other.put('big/a', large), other.put('big/b', large)]);
+  const mirror = await mirrorOf(clientOf(), 'big/', { maxBytes: 4000 });
+  expect(await contentOf(mirror, 'big/')).toEqual({ a: large, b: large });
+  expect([await callsOf(() => mirror.get('big/a')), await callsOf(() => mirror.get('big/b'))]).toEqual([0, 1]);
+  await other.delete('big/a');
+  await eventually(() => callsOf(() => mirror.get('big/b'))).toBe(0);
+
+  const many = Array.from({ length: 10 }, (_, at) => `big/${at}`);
+  await Promise.all(many.map((key) => other.put(key, '')));
+  await eventually(() => mirror.isCurrent).toBe(false);
+  expect([await mirror.keys(), mirror.outdatedSince]).toEqual([[...many, 'big/b'], undefined]);
+  await Promise.all(many.map((key) => other.delete(key)));
+  await eventually(() => mirror.isCurrent).toBe(true);
+  expect(await callsOf(() => mirror.get('big/b'))).toBe(0);
+});
+
+test('a mirror decrypts like its client', async () => {
+  const client = clientOf(node.url, { secret: createSecret() });
+  await Promise.all([client.put('secret/a', 'one'), other.put('secret/plain', 'x')]);
+  const mirror = await mirrorOf(client, 'secret/');
+  await client.put('secret/b', { n: 2 });
+  expect([await mirror.get('secret/a'), await mirror.getJson('secret/b')]).toEqual(['one', { n: 2 }]);
+  await expect(mirror.getEntry('secret/plain')).rejects.toMatchObject({ code: 'not_encrypted' });
+  expect(await mirror.list('secret/', { values: true })).toHaveLength(3);
+});
+
+test.each(['up', 'down'] as const)('a mirror drops what its token loses while the line is %s', async (state) => {
+  const directory = await mkdtemp(join(tmpdir(), 'mirror-'));
+  const [clientTokensFile, token] = [join(directory, 'tokens'), 'the-token-of-the-laptop'];
+  const save = async (line: string) => {
+    await writeFile(join(directory, 'new'), `the-token-of-someone-else other read\n${line}\n`);
+    await rename(join(directory, 'new'), clientTokensFile);
+  };
+  await save(`${token} laptop read keys=a keys=b`);
+  const secured = await startTestNode({ clientTokensFile });
+  onTestFinished(() => secured.stop().then(() => rm(directory, { recursive: true })));
+  await Promise.all(['a', 'b', 'c'].map((key) => secured.client.put(key, 'x')));
+  const [line, direct] = [await lineTo(secured.port), clientOf(secured.url, { token })];
+  const mirror = await mirrorOf(clientOf(line.url, { token }), '');
+  expect(await mirror.keys()).toEqual(['a', 'b']);
+  await expect(direct.mirror('c').ready()).rejects.toMatchObject({ code: 'out_of_scope' });
+
+  for (const [rights, visible] of [
+    [`${token} laptop read keys=a`, ['a']],
+    ['', 'forbidden'],
+  ] as const) {
+    await eventually(() => mirror.isCurrent).toBe(true);
+    if (state === 'down') line.set('down');
+    await save(rights);
+    await eventually(() => direct.keys().catch(({ code }) => code)).toEqual(visible);
+    if (state === 'down') line.set('up');
+    await eventually(() => mirror.keys().catch(({ code }) => code)).toEqual(visible);
+  }
+  line.set('down');
+  await expect(mirror.get('a')).rejects.toMatchObject({ code: 'not_reachable' });
+});
+
+test('bad arguments and closed mirrors throw', async () => {
+  const client = clientOf();
+  expect(() => client.mirror(['a'] as never)).toThrow('must be a prefix string');
+  expect(() => client.mirror('a', { maxBytes: '1MB' as never })).toThrow('must be a whole number');
+  expect(() => client.mirror('a', { limit: 1 } as never)).toThrow('valid options are maxBytes');
+  const [first, second] = [client.mirror('a'), client.mirror('b')];
+  const ready = first.ready();
+  first.close();
+  await expect(ready).rejects.toThrow('the mirror is closed');
+  await expect(second.get('')).rejects.toThrow('non-empty string');
+  await client.close();
+  await expect(second.get('b')).rejects.toThrow('the client is closed');
+});
