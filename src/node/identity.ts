@@ -29,6 +29,12 @@ export function createSelf(config: NodeConfig, boundPort: number, ports: Pick<Po
     protocol: PROTOCOL,
     ...(config.dataDir !== undefined && { canMigrate: true }),
     ...(config.nodeId !== undefined && { isNamed: true }),
+    access: accessOf(config),
     conflicts: new Map(),
   };
+}
+
+function accessOf({ clientToken, clientTokensFile, isPortPrivate }: NodeConfig): NonNullable<Self['access']> {
+  if ((clientToken ?? clientTokensFile) !== undefined) return 'tokens';
+  return isPortPrivate ? 'private' : 'open';
 }

@@ -386,10 +386,10 @@ function assemble(
   const malformed = countMalformed(metrics);
   const handlers: RequestHandlers = {
     request: router.handle,
-    ...(hasFastLane && { plain: router.plain }),
+    ...(hasFastLane && !config.isPortPrivate && { plain: router.plain }),
     expectation: router.handleExpectation,
     unknownExpectation: router.handleUnknownExpectation,
-    upgrade: upgrades(acceptor.upgrade, router.muxes.upgrade, router.sessions.upgrade),
+    upgrade: upgrades(acceptor.upgrade, router.muxes.upgrade, router.guard.upgrade, router.sessions.upgrade),
     failed: (req, error) => logFailure(log, req, error),
     malformed: () => malformed.inc(),
     handshakeFault: (address, error) => peerTls?.handshakeFailed(address, error),

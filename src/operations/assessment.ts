@@ -50,6 +50,10 @@ export interface Problems extends Outlook {
   readonly rejected?: readonly RejectedFile[];
   /** Earlier releases don't report this. */
   readonly tokens?: AskedTokens;
+  /** Ids of the node's children that ask for no client token, although the node does. */
+  readonly unguarded?: readonly string[];
+  /** A member's slots for attached nodes. Earlier releases don't report them. */
+  readonly slots?: { readonly used: number; readonly free: number };
 }
 
 /** Which tokens a node asks for. */
@@ -102,6 +106,8 @@ export interface VoterCount {
 export interface ParentFacts {
   readonly parent: string | undefined;
   readonly isCutOff: boolean;
+  /** Why the last candidate rejected it. */
+  readonly objection?: string | undefined;
   /** What the members of its enclave have reported. */
   readonly members?: readonly NodeFacts[];
 }
@@ -353,12 +359,12 @@ function ownProblem({ id, state, answer }: NodeFacts): Assessment | undefined {
   return undefined;
 }
 
-function assessAttachment({ parent, isCutOff, members = [] }: ParentFacts): Assessment {
+function assessAttachment({ parent, isCutOff, objection, members = [] }: ParentFacts): Assessment {
   if (parent === undefined) {
     return {
       state: 'no quorum',
       detail: 'this node has no parent, and queues writes until it finds one',
-      advice: 'check the network; if its seeds are gone for good, restart it with other seeds',
+      advice: objection ?? 'check the network; if its seeds are gone for good, restart it with other seeds',
     };
   }
   if (!isCutOff)

@@ -43,6 +43,7 @@ export interface NodeReport extends NodeFacts {
  * The response to a removal request. Only `accepted` changes anything.
  *
  * - `alive`: the node appears to be running; see `detail`. `force` overrides this.
+ * - `attached`: the node is a child of `parent`, so it has no membership to remove.
  * - `outside`: this node has been removed itself, so other nodes ignore it.
  * - `needs-root`: this node is a volunteer, and only a root may remove that node.
  * - `below-quorum`: only `live` other voters or nodes in the enclave answer, but `needed` make a majority. `force`
@@ -52,6 +53,7 @@ export type RemovalAnswer =
   | { readonly kind: 'accepted'; readonly operation: Operation }
   | { readonly kind: 'already-removed' | 'unknown' | 'self' | 'outside' | 'needs-root' }
   | { readonly kind: 'alive'; readonly detail: string }
+  | { readonly kind: 'attached'; readonly parent: string }
   | BelowQuorum;
 
 interface BelowQuorum {
@@ -145,7 +147,9 @@ export class ClusterOperations implements Operations {
   async remove(id: string, options: RemovalOptions): Promise<RemovalAnswer> {
     const answer = await this.#remove(id, options);
     if (answer.kind === 'accepted') await this.#parts.gossip.notices.share(answer.operation);
-    return answer;
+    if (answer.kind !== 'unknown') return answer;
+    const parent = (await this.nodes()).find((node) => node.answer?.children.includes(id));
+    return parent === undefined ? answer : { kind: 'attached', parent: parent.id };
   }
 
   async #remove(id: string, options: RemovalOptions): Promise<RemovalAnswer> {

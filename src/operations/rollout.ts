@@ -3,6 +3,7 @@ import { RETURN_MS } from '../gossip/formation/formation.js';
 import type { Operation } from '../gossip/wire/message.js';
 import { votersFor } from '../gossip/wire/voter-list.js';
 import { assess, relevantNodes } from './assessment.js';
+import { slotObjection } from './child-slots.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { sizeText } from './migration/progress.js';
 import type { NodeReport } from './operations.js';
@@ -17,7 +18,7 @@ export interface NextAnswer {
 /**
  * Decides whether a rolling update may stop the next node. That is safe if the cluster is healthy, every node answers,
  * knows all the others, has room for the data and could start again, every voter can vote, and no operation is running.
- * Volunteers that don't vote are ignored.
+ * Each node's children must also fit on the others. Volunteers that don't vote are ignored.
  *
  * @param known all nodes known to the reporting node, including itself
  */
@@ -57,7 +58,8 @@ export function nextNode(
     restartObjection(here) ??
     firstOf(here, (node) => fault(node, here)) ??
     operationObjection(operations) ??
-    firstOf(here, (node) => votersObjection(node, here));
+    firstOf(here, (node) => votersObjection(node, here)) ??
+    firstOf(here, (node) => slotObjection(node, known));
   if (objection !== undefined) return { ok: false, detail: objection };
   const [only] = here;
   if (here.length === 1 && only !== undefined) {

@@ -24,6 +24,15 @@ export function tokenGaps(nodes: readonly Pick<NodeFacts, 'id' | 'state' | 'answ
   };
   const client = gapOf('client', 'clients can read and write there without one');
   const admin = gapOf('admin', 'any local user can run admin commands there');
-  const detail = [...client.texts, ...admin.texts].join('; ');
-  return detail === '' ? undefined : { detail, client: client.ids, admin: admin.ids };
+  const attached = [...new Set(running.flatMap(({ answer }) => answer?.unguarded ?? []))].filter(
+    (id) => !client.ids.includes(id),
+  );
+  const detail = [...client.texts, ...attachedTexts(attached), ...admin.texts].join('; ');
+  return detail === '' ? undefined : { detail, client: [...client.ids, ...attached], admin: admin.ids };
+}
+
+function attachedTexts(ids: readonly string[]): readonly string[] {
+  if (ids.length === 0) return [];
+  const subject = ids.length === 1 ? `node ${listed(ids)} asks` : `nodes ${listed(ids)} ask`;
+  return [`the attached ${subject} for no client token, so programs can read and write everything there`];
 }

@@ -67,6 +67,8 @@ export interface FrameExtension {
   readonly protocol?: number;
   /** In a hello, the child's `--replication`. Its writes need at least a majority of that many copies. */
   readonly replication?: number;
+  /** Whether the sender refuses clients that have no token. Earlier releases don't send it. */
+  readonly asksForTokens?: boolean;
 }
 
 /** A potential parent. */

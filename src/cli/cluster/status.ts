@@ -127,6 +127,7 @@ function readableRows({
   rejected,
   expiring,
   token_gaps: tokenGaps,
+  no_slots: noSlots,
   attached_seeds: attachedSeeds,
   no_data_dir: noDataDir,
   members,
@@ -141,7 +142,7 @@ function readableRows({
   const rows: StatusRow[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
   if (assessment?.advice !== undefined) rows.push(['advice', assessment.advice]);
   if (rejected !== undefined) rows.push(['rejected', rejected.detail], ['file advice', rejected.advice]);
-  rows.push(...warningRows(expiring, tokenGaps, attachedSeeds, noDataDir));
+  rows.push(...warningRows(expiring, tokenGaps, noSlots, attachedSeeds, noDataDir));
   if (loss !== undefined) rows.push(['loss', loss.detail]);
   if (members !== undefined) rows.push(['members', membersText(members)]);
   if (quorum !== undefined) rows.push(['quorum', quorumText(quorum, voters)]);

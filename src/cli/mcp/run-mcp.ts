@@ -57,7 +57,7 @@ async function run(io: CliIo, flags: StartFlags, nodeFlags: ConfigInput['flags']
     await Promise.race([firstSignal(io), serve(io, { notes, isEncrypted, scope: await askScope(), askScope })]);
     return EXIT.ok;
   }
-  const config = configOf({ flags: nodeFlags, env: io.env, readFile: readTextFile });
+  const config = withPrivatePort(configOf({ flags: nodeFlags, env: io.env, readFile: readTextFile }));
   return runConfigured(io, flags, config, (starting, config) =>
     serve(io, {
       notes: starting.then((node) => (secret ? node.encryptedClient(secret) : node.client)),
@@ -78,6 +78,12 @@ function configOf(input: ConfigInput): ConfigResult {
   if (!given.ok || given.origins.address.kind !== 'default') return given;
   const hasPeers = hasSeeds(given.config) || hasRootListSource(given.config);
   return resolveConfig(input, { ...DEFAULTS, host: LOOPBACK, ...(hasPeers && { inbound: 'false' }) });
+}
+
+/** No other program expects a port that the system picks. */
+function withPrivatePort(result: ConfigResult): ConfigResult {
+  if (!result.ok || result.config.httpPort !== 0) return result;
+  return { ...result, config: { ...result.config, isPortPrivate: true } };
 }
 
 /**

@@ -27,6 +27,8 @@ export interface Self {
   readonly canMigrate?: true;
   /** The operator chose this node's id. */
   readonly isNamed?: true;
+  /** Who may use this node's client API. `private` is the port that `mcp` picks. Only its parent and children are told. */
+  readonly access?: 'open' | 'tokens' | 'private';
   readonly zone?: string;
   /** See `NodeExtension.rootListS`. */
   rootListS?: number | undefined;

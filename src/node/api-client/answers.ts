@@ -92,6 +92,11 @@ export const topology = openObject({
   tokens: object({ client: z.boolean(), admin: z.boolean() })
     .optional()
     .describe('Whether the node asks for a client token, and for an admin token.'),
+  unguarded: z
+    .array(z.string())
+    .optional()
+    .describe('Ids of the attached nodes that ask for no client token, although this node does.'),
+  slots: object({ used: whole, free: whole }).optional().describe("A member's slots for attached nodes."),
   /** Attached nodes omit this field. */
   voters: object({ list: z.string(), seats: whole, running: z.array(z.string()), can_vote: z.boolean() })
     .optional()

@@ -27,6 +27,8 @@ export type TlsMode = (typeof TLS_MODES)[number];
 export interface NodeConfig {
   /** HTTP port. 0 picks a free port. */
   readonly httpPort: number;
+  /** True if `mcp` picked the port for its own use. An attached node closes it if the cluster has client tokens. */
+  readonly isPortPrivate?: true;
   /** Advertised to older nodes, but never used for connections. */
   readonly gossipPort: number;
   /** Address to bind (IPv6 without brackets). Defaults to all IPv4 and IPv6 interfaces. */
@@ -96,6 +98,8 @@ export interface NodeConfig {
   readonly clientTokensFile?: string | undefined;
   /** Require a client token for the metrics. Defaults to false. */
   readonly protectMetrics?: boolean | undefined;
+  /** Websites that may call an attached node without a token, although its cluster has tokens. `*` allows all. */
+  readonly allowOrigins?: readonly string[] | undefined;
   /** This node's PEM certificate. Requires `tlsKeyFile`. TLS is off if not set. */
   readonly tlsCertFile?: string | undefined;
   readonly tlsKeyFile?: string | undefined;
@@ -196,7 +200,10 @@ export interface Origin {
  * accepted.
  */
 export type ShownField =
-  | Exclude<keyof NodeConfig, 'clusterSecrets' | 'isReplicationSet' | 'isAddressSet' | 'isRepairBandwidthSet'>
+  | Exclude<
+      keyof NodeConfig,
+      'clusterSecrets' | 'isReplicationSet' | 'isAddressSet' | 'isPortPrivate' | 'isRepairBandwidthSet'
+    >
   | 'clusterSecret'
   | 'alsoAcceptSecrets';
 

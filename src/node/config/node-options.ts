@@ -25,6 +25,7 @@ interface FlagForms {
   clusterSecretFile: string;
   alsoAcceptSecret: string;
   alsoAcceptSecretFile: List;
+  allowOrigin: List;
   adminTokenFile: string;
   healTokenFile: string;
   maxStorageMb: number | string;
@@ -50,7 +51,7 @@ interface FlagForms {
   drainTimeout: Duration;
 }
 
-type AllOptions = FlagForms & Omit<NodeConfig, keyof FlagForms>;
+type AllOptions = FlagForms & Omit<NodeConfig, keyof FlagForms | 'isPortPrivate'>;
 
 /** Any subset of a node's flags, in camel case: `--min-ttl 1s` is `minTtl: '1s'`. A `NodeConfig` also fits. */
 export type NodeOptions = { readonly [Name in keyof AllOptions]?: AllOptions[Name] | undefined };

@@ -14,6 +14,7 @@ import {
   TLS_MODES,
 } from './node-config.js';
 import { documentUrl, domainName, publicKeyList, resolverList, rootListLine } from './omega-types.js';
+import { originList } from './origin-list.js';
 import {
   advertisedHost,
   bindHost,
@@ -450,6 +451,11 @@ export const OPTIONS: OptionsOf<SettingName> = {
       summary: 'Require a client token for /v1/metrics',
       type: yesNo,
       fallback: false,
+    },
+    allowOrigins: {
+      name: 'allow-origin',
+      summary: 'Websites that may use an attached node without a token, although its cluster has tokens',
+      type: originList,
     },
     rateLimit: {
       name: 'rate-limit',

@@ -29,7 +29,7 @@ export interface SecretSettings {
 /** The values of all options, keyed by field name. An unset `rateLimit` becomes 0 in the configuration. */
 export type OptionValues = Omit<
   NodeConfig,
-  'clusterSecrets' | 'rateLimit' | 'isReplicationSet' | 'isAddressSet' | 'isRepairBandwidthSet'
+  'clusterSecrets' | 'rateLimit' | 'isReplicationSet' | 'isAddressSet' | 'isPortPrivate' | 'isRepairBandwidthSet'
 > &
   SecretSettings & { readonly rateLimit: number | undefined };
 export type SettingName = keyof OptionValues;

@@ -74,16 +74,30 @@ function whyNotLocal(req: IncomingMessage): string | undefined {
   return whyFromPage(headers, schemeOf(req));
 }
 
-/**
- * Returns a reason if the request comes from a web page that the node at `ownHost` did not serve.
- *
- * The Host header is checked too, because a page can point its own host name at this address (DNS rebinding) and then
- * appear to have the same origin.
- */
+/** Returns a reason if the request comes from a web page that the node at `ownHost` did not serve. */
 export function whyForeignPage(req: IncomingMessage, ownHost: string): string | undefined {
   const { headers } = req;
   // Browsers add Origin to every POST from a page. `none` marks a request that no page started, as in Electron apps.
   if (headers.origin === undefined && (headers['sec-fetch-site'] ?? 'none') === 'none') return undefined;
+  return whyOtherSite(req, ownHost);
+}
+
+/**
+ * Whether a request with these headers may come from a browser. A page's GET to its own plain HTTP site has neither
+ * Origin nor Sec-Fetch headers, but does have Accept-Language. Node.js's `fetch` sends that with Sec-Fetch-Mode.
+ */
+export function mayBeBrowser(has: (header: string) => boolean): boolean {
+  return has('origin') || has('sec-fetch-site') || (has('accept-language') && !has('sec-fetch-mode'));
+}
+
+/**
+ * Like `whyForeignPage`, for a request that is known to come from a browser.
+ *
+ * The Host header is checked too, because a page can point its own host name at this address (DNS rebinding) and then
+ * appear to have the same origin.
+ */
+export function whyOtherSite(req: IncomingMessage, ownHost: string): string | undefined {
+  const { headers } = req;
   const host = headers.host ?? '';
   const name = host.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
   const isOwn = LOOPBACK_HOST.test(host) || isIP(name) > 0 || name.toLowerCase() === ownHost.toLowerCase();

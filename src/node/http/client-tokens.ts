@@ -99,6 +99,10 @@ export class ClientTokens {
     return this.#entries.filter((entry) => timingSafeEqual(entry.digest, digest))[0];
   }
 
+  isOwn(token: string): boolean {
+    return timingSafeEqual(digestOf(token), digestOf(this.own));
+  }
+
   /** Starts polling the token file. */
   start(ports: TokenPorts, everyMs: number = LOOK_MS): void {
     const path = this.#path;

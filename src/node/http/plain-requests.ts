@@ -1,6 +1,7 @@
 import { TTL_HEADER } from '../../client/http-api.js';
 import { ownedText } from '../../gossip/basics/text.js';
 import type { Condition } from '../../gossip/wire/conditional-change.js';
+import { mayBeBrowser } from './admin-access.js';
 import { type Attempt, parseAttempt, REQUEST_ID_FIELD } from './attempts.js';
 import { conditionOf } from './conditions.js';
 import { DEADLINE_FIELD } from './deadlines.js';
@@ -27,7 +28,7 @@ export interface PlainFields extends Attempt {
   /** Parsed from `If-Match` and `If-None-Match`. */
   readonly condition: Condition | undefined;
 
-  /** True if the request's condition, deadline and id are valid and all of its headers are in `USUAL`. */
+  /** True if the request's condition, deadline and id are valid, all its headers are in `USUAL`, and no browser sent it. */
   readonly isUsual: boolean;
 }
 
@@ -120,7 +121,7 @@ function readFields(text: string): PlainFields | undefined {
     condition: condition.ok ? condition.value : undefined,
     deadline: attempt.ok ? attempt.value.deadline : undefined,
     requestId: attempt.ok ? attempt.value.requestId : undefined,
-    isUsual,
+    isUsual: isUsual && !mayBeBrowser((name) => fields.has(name)),
   };
 }
 

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { DATA_PREFIX, READY_PATH } from '../../client/http-api.js';
+import { DATA_PREFIX, HEALTH_PATH, READY_PATH } from '../../client/http-api.js';
 import type { Repram } from '../../client/index.js';
 import { SESSION_PATH } from '../../client/session-format.js';
 import type { Self } from '../../gossip/peers/self.js';
@@ -16,6 +16,7 @@ import { AnswerWriter, UnreadAnswers } from '../http/answers.js';
 import { BodyReader } from '../http/bodies.js';
 import type { ClientTokens } from '../http/client-tokens.js';
 import type { RequestHandler } from '../http/http-server.js';
+import { PortGuard } from '../http/port-guard.js';
 import {
   BASE_HEADERS,
   logFailure,
@@ -77,6 +78,9 @@ import { PeerHandler, PeerRoutes } from './peer-handler.js';
 /** What Prometheus, `status` and the status page read. Like the admin routes, these use the operators' rate limit. */
 const MONITORING: ReadonlySet<string> = new Set([METRICS_PATH, STATUS_PATH, TOPOLOGY_PATH, OVERVIEW_PATH, PAGE_PATH]);
 
+/** Health checks reveal no data, and the peers' routes have their own checks. */
+const UNGUARDED: ReadonlySet<string> = new Set([...PROBES, HEALTH_PATH, MESSAGE_PATH, BOOTSTRAP_PATH, REPLICA_PATH]);
+
 /** The methods that cross-origin pages may use. */
 const CORS_METHODS: string = [...new Set(['GET', 'HEAD', 'PUT', 'POST', ...CALL_BY_METHOD.keys(), 'OPTIONS'])].join(
   ', ',
@@ -118,6 +122,7 @@ export interface RouterPorts {
  */
 export class Router {
   readonly admission: RequestAdmission;
+  readonly guard: PortGuard;
   readonly data: DataRoutes;
   readonly plain: PlainRoutes;
   /** Closes the long-lived connections: event streams and sessions. */
@@ -153,6 +158,7 @@ export class Router {
     this.#unread = new UnreadAnswers(ports, config);
     core.store.onRelease((entry) => this.#unread.releasedByStore(entry));
     this.admission = new RequestAdmission(ports, config, core.state, ports.peerCertificates);
+    this.guard = new PortGuard(ports, config, core);
     const peers = new PeerHandler(ports.metrics, core, omega && (() => omega.admitsJoiners()));
     this.muxes = new MuxServer(ports, peers, this.admission, config);
     this.#peers = new PeerRoutes(peers, this.admission, this.#bodies, this.#unread);
@@ -257,9 +263,11 @@ export class Router {
     const fault = requestFault(req);
     if (fault !== undefined) return this.#refuse(req, res, fault, ['Connection', 'close']);
     const target = parseTarget(req.url ?? '');
+    const meant = target && meantBy(req, target);
+    if (meant !== undefined && !UNGUARDED.has(meant.path) && !this.guard.admit(req, res))
+      return this.#counts.countRequest(req.method ?? '', meant.path, res, awakeMs());
     if (req.method === 'OPTIONS' && (target !== undefined || req.url === '*')) return this.#options(req, res, target);
-    if (target === undefined) return this.#refuse(req, res, 'Bad request target');
-    const meant = meantBy(req, target);
+    if (meant === undefined) return this.#refuse(req, res, 'Bad request target');
     const startedMs = awakeMs();
     const count = (): void => this.#counts.countRequest(req.method ?? '', meant.path, res, startedMs);
     this.#dispatch(req, res, meant).then(count, (error: unknown) => {

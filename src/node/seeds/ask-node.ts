@@ -63,6 +63,8 @@ function problemsIn({
   expiring,
   unstartable,
   tokens,
+  unguarded,
+  slots,
 }: Topology): Problems {
   return {
     ...(waiting !== undefined && { waiting }),
@@ -77,6 +79,8 @@ function problemsIn({
     ...(expiring && { expiring }),
     ...(unstartable !== undefined && { unstartable }),
     ...(tokens && { tokens }),
+    ...(unguarded && { unguarded }),
+    ...(slots && { slots }),
   };
 }
 

@@ -8,6 +8,7 @@ import {
   withoutBystanders,
   withVoters,
 } from '../../operations/assessment.js';
+import { type SlotShortage, slotShortage } from '../../operations/child-slots.js';
 import { type ExpiryReport, expiryReport } from '../../operations/expiries.js';
 import { lostMembers, ownFacts } from '../../operations/operations.js';
 import { type RejectionReport, rejectionReport } from '../../operations/rejected-files.js';
@@ -34,6 +35,7 @@ export interface ClusterView {
   readonly rejected: RejectionReport | undefined;
   readonly expiring: ExpiryReport | undefined;
   readonly tokenGaps: TokenGaps | undefined;
+  readonly noSlots: SlotShortage | undefined;
 }
 
 /** Polls the live members. On a transient, those are its possible parents. */
@@ -56,13 +58,14 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Reports)
   const { self, gossip, tree } = core;
   const own = { ...ownFacts(self, gossip), answer };
   if (tree.role === 'transient') {
-    const { parent, isParentCutOff } = tree.transient.status;
+    const { parent, isParentCutOff, objection } = tree.transient.status;
     const known = tree.transient.members.map(
       ({ id, enclave }): NodeFacts => ({ id, isSelf: false, enclave, state: 'alive', answer: survey.answerOf(id) }),
     );
     const attachment = {
       parent: parent?.id,
       isCutOff: isParentCutOff,
+      objection,
       members: known.filter(({ enclave }) => enclave === self.enclave),
     };
     // Volunteers may report anything, so only the roots and the parent are believed.
@@ -103,12 +106,13 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Reports)
 function noticesOf(
   nodes: readonly NodeFacts[],
   believed: readonly NodeFacts[],
-): Pick<ClusterView, 'loss' | 'rejected' | 'expiring' | 'tokenGaps'> {
+): Pick<ClusterView, 'loss' | 'rejected' | 'expiring' | 'tokenGaps' | 'noSlots'> {
   return {
     loss: latestLoss(believed),
     rejected: rejectionReport(believed),
     expiring: expiryReport(believed),
     tokenGaps: tokenGaps(nodes),
+    noSlots: slotShortage(nodes),
   };
 }
 

@@ -9,6 +9,7 @@ import { BRANCHES } from '../../gossip/wire/key-space.js';
 import type { Problems } from '../../operations/assessment.js';
 import type { DataPlane } from '../data-plane.js';
 import { attachedSeedsOf } from './attached-seeds.js';
+import { childrenReport } from './children.js';
 import { ownLoss } from './loss.js';
 import { usageOf } from './usage.js';
 
@@ -220,5 +221,6 @@ export function problemsOf(core: DataPlane): Problems {
     ...(rejected.length > 0 && { rejected }),
     ...core.outlook(),
     tokens: core.askedTokens,
+    ...childrenReport(core),
   };
 }

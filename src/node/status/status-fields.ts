@@ -112,6 +112,14 @@ export const STATUS_FIELDS = {
       }),
     value: ({ view }) => view?.tokenGaps,
   }),
+  no_slots: field({
+    role: 'member',
+    description:
+      "Present if all of an enclave's slots for attached nodes are taken. Never affects `assessment`. Sent only with `verbose`.",
+    schema: ({ object, list, text }) =>
+      object({ detail: text, nodes: list(text).describe('Ids of the full members.') }),
+    value: ({ view }) => view?.noSlots,
+  }),
   attached_seeds: field({
     description: 'Present if seeds have attached instead of joining. Never affects `assessment`.',
     schema: ({ object, list, text }) =>

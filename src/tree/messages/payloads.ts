@@ -243,6 +243,7 @@ function extensionFields(extension: FrameExtension | undefined): PayloadFields |
       max_ttl: extension.maxTtlSeconds,
       protocol: extension.protocol,
       replication: extension.replication,
+      tokens: extension.asksForTokens,
     }
   );
 }
@@ -261,6 +262,7 @@ function readExtension(fields: FieldReader): { readonly extension?: FrameExtensi
     ...(x.flag('binding') && { isTimeBinding: true as const }),
     ...(x.has('protocol') && { protocol: x.count('protocol', Number.MAX_SAFE_INTEGER) }),
     ...(x.has('replication') && { replication: x.count('replication', Number.MAX_SAFE_INTEGER) }),
+    ...(x.has('tokens') && { asksForTokens: x.flag('tokens') }),
     ...(x.has('max_ttl') && { maxTtlSeconds: x.count('max_ttl', MAX_WIRE_TTL_S) }),
   }));
   return extension === undefined ? {} : { extension };

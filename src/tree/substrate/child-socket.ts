@@ -56,6 +56,8 @@ export interface ChildInfo {
   readonly sinceMs: number;
   /** The child's network address. */
   readonly remote: string;
+  /** Set if the child has said that it serves clients without a token. */
+  readonly isOpen?: true;
 }
 
 /** Receives the events of a socket synchronously. */
@@ -163,7 +165,9 @@ export class ChildSocket {
 
   get info(): ChildInfo {
     const { id, enclave, isOurs: ours } = this;
-    return { id, enclave, codec: this.#link.codec, ours, sinceMs: this.#sinceMs, remote: this.#link.remote };
+    const { codec, remote } = this.#link;
+    const isOpen = this.#hello?.extension?.asksForTokens === false;
+    return { id, enclave, codec, ours, sinceMs: this.#sinceMs, remote, ...(isOpen && { isOpen }) };
   }
 
   /** An upper bound for the part of `bytesQueued` that isn't shared with other children. */

@@ -237,6 +237,7 @@ export class Substrate implements ChildListener {
       extension: {
         ...extension,
         protocol: this.#self.protocol,
+        ...(this.#self.access && { asksForTokens: this.#self.access === 'tokens' }),
         ...(this.#gossip.members.roots.isOpen && { isTimeBinding: true }),
         ...(this.#ttl && { maxTtlSeconds: this.#ttl.maxSeconds }),
         ...(this.#admission.isInMajority(enclave) && { majority: true }),

@@ -27,7 +27,10 @@ const OBJECTIONS = {
     level: 'warn',
     means: 'a candidate parent is not in the cluster that this node was last attached to',
   },
-  'at capacity': { level: 'info', means: 'a candidate parent has no room for this node' },
+  'at capacity': {
+    level: 'info',
+    means: 'a candidate parent has no room for this node; all its slots are taken (see --max-children)',
+  },
   'no WebSocket': {
     level: 'info',
     means:
@@ -481,6 +484,7 @@ export class ParentSearch {
         // A node that dials only its seeds couldn't follow a redirect.
         ...((this.#isRedirected || this.#candidates.areSeedsOnly) && { isRedirected: true }),
         ...(!this.#isLastResort(target) && { majority: true }),
+        ...(this.#self.access && { asksForTokens: this.#self.access !== 'open' }),
         ...(this.#listener.cutOffMs !== undefined && { cutOffMs: this.#listener.cutOffMs }),
       },
     };

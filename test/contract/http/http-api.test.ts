@@ -163,6 +163,7 @@ describe('node information', () => {
       node_id: 'api',
       enclave: 'lab',
       tokens: { client: false, admin: false },
+      slots: { used: 0, free: 100 },
       lag_ms: expect.any(Number),
       peers: [],
       dead: [],

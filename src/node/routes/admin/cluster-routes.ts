@@ -195,6 +195,10 @@ function idOf(encoded: string): Parsed<string> {
   return isName(id) ? accept(id) : refuse(`Invalid id: must be 1 to ${MAX_ID_BYTES} bytes of printable UTF-8`);
 }
 
+const NOT_REMOVABLE =
+  'It cannot be removed, because the cluster secret makes it an administrator. ' +
+  'Stop it, or set a new secret on all other nodes. For access that you can revoke, give it only a client token';
+
 function unknownNode(id: string): string {
   return `Node ${quoted(id)} not found`;
 }
@@ -215,6 +219,8 @@ function refusalOf(
         `Removing ${quoted(id)} would leave enclave ${quoted(enclave)} with ${left}. ${risk}. Use force=true to remove it anyway`,
       ];
     }
+    case 'attached':
+      return [400, `${quoted(id)} is attached to ${quoted(answer.parent)}. ${NOT_REMOVABLE}`];
     case 'self':
       return [400, 'A node cannot remove itself: drain it with POST /v1/cluster/drain instead'];
     default:

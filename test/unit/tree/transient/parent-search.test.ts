@@ -198,7 +198,10 @@ describe('ParentSearch', () => {
       "a candidate parent belongs to another cluster; its --cluster differs from this node's",
       { onHello: 'goodbye', reason: 'of another cluster' },
     ],
-    ['a candidate parent has no room for this node', { onHello: 'goodbye', reason: 'at capacity' }],
+    [
+      'a candidate parent has no room for this node; all its slots are taken (see --max-children)',
+      { onHello: 'goodbye', reason: 'at capacity' },
+    ],
     [
       'a candidate parent rejected the WebSocket connection; it may be too busy, not a REPRAM node, or attached itself. ' +
         'If a seed has attached instead of joining, restart it with --address set to the address at which other nodes reach it',
