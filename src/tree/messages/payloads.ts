@@ -244,6 +244,7 @@ function extensionFields(extension: FrameExtension | undefined): PayloadFields |
       protocol: extension.protocol,
       replication: extension.replication,
       tokens: extension.asksForTokens,
+      rebalances: extension.rebalances,
     }
   );
 }
@@ -262,6 +263,7 @@ function readExtension(fields: FieldReader): { readonly extension?: FrameExtensi
     ...(x.flag('binding') && { isTimeBinding: true as const }),
     ...(x.has('protocol') && { protocol: x.count('protocol', Number.MAX_SAFE_INTEGER) }),
     ...(x.has('replication') && { replication: x.count('replication', Number.MAX_SAFE_INTEGER) }),
+    ...(x.flag('rebalances') && { rebalances: true as const }),
     ...(x.has('tokens') && { asksForTokens: x.flag('tokens') }),
     ...(x.has('max_ttl') && { maxTtlSeconds: x.count('max_ttl', MAX_WIRE_TTL_S) }),
   }));

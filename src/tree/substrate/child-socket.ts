@@ -151,6 +151,11 @@ export class ChildSocket {
     return this.#hello?.extension?.replication ?? 0;
   }
 
+  /** See `FrameExtension.rebalances`. */
+  get rebalances(): boolean {
+    return this.#hello?.extension?.rebalances === true;
+  }
+
   takesOutcomesFrom(self: Self): boolean {
     return usesOutcomes(self, this.#hello?.extension);
   }

@@ -14,6 +14,7 @@ export type ParentGossip = Pick<
   | 'replica'
   | 'rooms'
   | 'silent'
+  | 'state'
   | 'volunteers'
   | 'voterTable'
 >;

@@ -3,6 +3,7 @@ import { type MemberEvent, memberInfo } from '../../gossip/peers/member.js';
 import { type Self, selfInfo } from '../../gossip/peers/self.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Counter, Log, Metrics } from '../../gossip/ports/ports.js';
+import { whyNotReady } from '../../gossip/state/node-state.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
 import type { DecodedFrame, HelloFrame, WelcomeFrame } from '../frame.js';
 import { type ChildLink, CLOSE, type TreePorts } from '../ports.js';
@@ -14,6 +15,7 @@ import { Children, ChildrenRelease } from './children.js';
 import { ClusterView } from './cluster-view.js';
 import type { ParentGossip } from './gossip.js';
 import { QuestionHandler } from './question-handler.js';
+import { Rebalancer } from './rebalancer.js';
 
 /** Maximum number of unattached sockets, which are either waiting for a hello or still closing. */
 export const MAX_WAITING_SOCKETS = 256;
@@ -55,6 +57,7 @@ export class Substrate implements ChildListener {
   readonly #view: ClusterView;
   readonly #writes: ChildWrites;
   readonly #questions: QuestionHandler;
+  readonly #rebalancer: Rebalancer;
   /** Stays small: components subscribe only while the node is being set up. */
   readonly #listeners: ((event: SubstrateEvent) => void)[] = [];
   readonly #counters: SubstrateCounters;
@@ -76,6 +79,7 @@ export class Substrate implements ChildListener {
     this.#view = new ClusterView(ports, self, gossip, children, this.#composer);
     this.#writes = new ChildWrites(ports, self, gossip, children, this.#view, this.#composer);
     this.#questions = new QuestionHandler(ports, self, gossip, children);
+    this.#rebalancer = new Rebalancer(ports, self, gossip, children);
     this.#counters = countersOf(metrics);
     metrics.gauge(
       'repram_tree_sockets_waiting',
@@ -165,6 +169,7 @@ export class Substrate implements ChildListener {
     this.#contests.stop();
     this.#view.stop();
     this.#writes.stop();
+    this.#rebalancer.stop();
     for (const socket of this.#sockets) socket.abandon();
     this.#sockets.clear();
     this.#children.clear();
@@ -191,6 +196,7 @@ export class Substrate implements ChildListener {
     socket.send(this.#welcome(socket));
     this.#view.sendTo(socket);
     this.#view.start();
+    this.#rebalancer.wake();
     this.#emit('attached', socket, cause);
   }
 
@@ -225,7 +231,7 @@ export class Substrate implements ChildListener {
     return this.#sockets.size - this.#children.size;
   }
 
-  #welcome({ isOurs, enclave }: ChildSocket): WelcomeFrame {
+  #welcome({ isOurs, enclave, rebalances }: ChildSocket): WelcomeFrame {
     const { id: parentId, incarnation, instance } = this.#self;
     const { clock } = this.#ports;
     const topology = [selfInfo(this.#self), ...this.#gossip.members.live().map(memberInfo)];
@@ -241,6 +247,7 @@ export class Substrate implements ChildListener {
         ...(this.#gossip.members.roots.isOpen && { isTimeBinding: true }),
         ...(this.#ttl && { maxTtlSeconds: this.#ttl.maxSeconds }),
         ...(this.#admission.isInMajority(enclave) && { majority: true }),
+        ...(rebalances && whyNotReady(this.#gossip.state.now).length === 0 && { rebalances }),
       },
     };
   }

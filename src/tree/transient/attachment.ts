@@ -7,6 +7,7 @@ import {
   candidateOf,
   type Frame,
   type GoodbyeFrame,
+  MORE_ROOM_ELSEWHERE,
   type ViewFrame,
   type WelcomeFrame,
 } from '../frame.js';
@@ -55,12 +56,20 @@ const OFFLINE_MS = 2000;
  */
 export type DetachCause = LossCause | 'start' | 'goodbye' | 'homeward' | 'minority' | 'stopped';
 
-/** `quiet`: the parent doesn't respond, but its link is still open. If the node moves, it reports `silent`. */
-type SearchCause = DetachCause | 'quiet';
+/**
+ * - `quiet`: the parent doesn't respond, but its link is still open.
+ * - `balance`: the parent has suggested a member with more room.
+ */
+type SearchCause = DetachCause | 'quiet' | 'balance';
+
+function reportedAs(cause: SearchCause): DetachCause {
+  if (cause === 'balance') return 'goodbye';
+  return cause === 'quiet' ? 'silent' : cause;
+}
 
 /** Whether the node can keep its parent if it finds no better one. */
 function isOptional(cause: SearchCause): boolean {
-  return cause === 'homeward' || cause === 'minority' || cause === 'quiet';
+  return cause === 'homeward' || cause === 'minority' || cause === 'quiet' || cause === 'balance';
 }
 
 /** Receives attachment events synchronously. */
@@ -92,6 +101,8 @@ export class Attachment implements ParentListener, SearchListener {
   #parent: Parent | undefined;
   #attachedMs = Number.NEGATIVE_INFINITY;
   #hasSaidGoodbye = false;
+  /** The id of the only candidate in a `balance` search. */
+  #suggested: string | undefined;
   #isParentCutOff = false;
   /** True if this node has warned that its current parent is cut off. */
   #hasWarned = false;
@@ -170,6 +181,7 @@ export class Attachment implements ParentListener, SearchListener {
 
   /** A quiet parent may be listed under a second address. */
   skips({ id }: ParentTarget): boolean {
+    if (this.#departure?.cause === 'balance') return id !== this.#suggested;
     return this.#departure?.cause === 'quiet' && id === this.#parent?.info.id;
   }
 
@@ -193,6 +205,7 @@ export class Attachment implements ParentListener, SearchListener {
    */
   wants(target: ParentTarget, welcome: WelcomeFrame): boolean {
     const { parentId, extension } = welcome;
+    if (this.#departure?.cause === 'balance') return extension?.rebalances === true && this.#parent?.isIdle === true;
     if (this.#departure?.cause === 'quiet') return this.#beatsQuietParent(infoOf(target, welcome));
     if (this.#departure?.cause !== 'minority') return true;
     return extension?.majority === true || this.#candidates.isUnreached(parentId) || this.settlesFor(target);
@@ -249,7 +262,7 @@ export class Attachment implements ParentListener, SearchListener {
     const former = this.#parent;
     const nowMs = this.#ports.clock.monotonicMs();
     const { cause: reason, sinceMs } = this.#departure ?? { cause: 'start', sinceMs: nowMs };
-    const cause = reason === 'quiet' ? 'silent' : reason;
+    const cause = reportedAs(reason);
     // The duration of the search shows how slow the line is.
     const wasFutile = reason === 'quiet' && sinceMs - this.#attachedMs < QUIET_FROM_START_MS + 2 * (nowMs - sinceMs);
     this.#futileMoves = wasFutile ? this.#futileMoves + 1 : 0;
@@ -275,6 +288,7 @@ export class Attachment implements ParentListener, SearchListener {
 
   /** Schedules the next search after a failed one. */
   exhausted(isPromising: boolean): void {
+    if (this.#departure?.cause === 'balance') return this.#stay();
     const { clock, rng, log } = this.#ports;
     const isStuck = this.#departure?.cause === 'minority';
     this.#handover?.end();
@@ -393,7 +407,7 @@ export class Attachment implements ParentListener, SearchListener {
     this.#handover = { over, end };
   }
 
-  /** Ends the search because the parent responds again, or has regained its majority. */
+  /** Ends the search because the parent responds again or has regained its majority, or its suggestion has failed. */
   #stay(): void {
     if (this.#hasWarned) this.#ports.log.info('the parent reaches a majority again', { parent: this.#parent?.info.id });
     this.#hasWarned = false;
@@ -414,7 +428,8 @@ export class Attachment implements ParentListener, SearchListener {
   }
 
   /** Handles a goodbye from the parent. The link stays in use until another parent is found. */
-  #leave({ info }: Parent, { alternatives }: GoodbyeFrame): void {
+  #leave({ info }: Parent, { reason, alternatives }: GoodbyeFrame): void {
+    if (reason === MORE_ROOM_ELSEWHERE) return this.#trySuggestion(alternatives);
     const isSearching = this.#isSearchingForAny;
     this.#hasSaidGoodbye = true;
     this.#depart('goodbye');
@@ -423,10 +438,18 @@ export class Attachment implements ParentListener, SearchListener {
     else this.#searchAnew();
   }
 
+  #trySuggestion(alternatives: readonly Candidate[]): void {
+    if (this.#departure !== undefined) return;
+    this.#suggested = this.#candidates.setAlternatives(alternatives, 'home')[0]?.id;
+    if (this.#suggested === undefined) return;
+    this.#depart('balance');
+    this.#startSearch();
+  }
+
   /** A search for a majority has passed over nodes that will do once the parent is gone, so it can't be continued. */
   get #isSearchingForAny(): boolean {
     const cause = this.#departure?.cause;
-    return this.#search.state !== 'idle' && cause !== 'minority' && cause !== 'quiet';
+    return this.#search.state !== 'idle' && cause !== 'minority' && cause !== 'quiet' && cause !== 'balance';
   }
 
   /** Leaves a parent in another enclave as soon as a node in this node's enclave is known. */

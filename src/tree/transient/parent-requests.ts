@@ -59,6 +59,10 @@ export class ParentRequests {
     });
   }
 
+  get isIdle(): boolean {
+    return this.#questions.size === 0;
+  }
+
   /** Resolves with `unreached` if no response came, and with `overloaded` if the request was never sent. Never rejects. */
   ask(kind: AskKind, body: Uint8Array, timeoutMs: number): Promise<ParentAnswer> {
     if (this.#isOver) return Promise.resolve(UNREACHED);

@@ -484,6 +484,7 @@ export class ParentSearch {
         // A node that dials only its seeds couldn't follow a redirect.
         ...((this.#isRedirected || this.#candidates.areSeedsOnly) && { isRedirected: true }),
         ...(!this.#isLastResort(target) && { majority: true }),
+        ...(!this.#candidates.areSeedsOnly && { rebalances: true }),
         ...(this.#self.access && { asksForTokens: this.#self.access !== 'open' }),
         ...(this.#listener.cutOffMs !== undefined && { cutOffMs: this.#listener.cutOffMs }),
       },

@@ -122,6 +122,11 @@ export class Parent {
     return this.#uploads > 0 || this.#link.bytesQueued > 0;
   }
 
+  /** Whether leaving now would interrupt no request and no upload. */
+  get isIdle(): boolean {
+    return this.#requests.isIdle && this.#uploads === 0;
+  }
+
   /** True if the link ended without `leave`. */
   get isLost(): boolean {
     return this.#isLost;

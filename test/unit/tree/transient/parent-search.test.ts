@@ -44,6 +44,7 @@ describe('ParentSearch', () => {
         inbound: false,
         extension: {
           majority: true,
+          rebalances: true,
           protocol: PROTOCOL,
           replication: 3,
           incarnation: 1000,

@@ -1,0 +1,110 @@
+import { type Member, memberInfo } from '../../gossip/peers/member.js';
+import type { Self } from '../../gossip/peers/self.js';
+import { type Ports, sample, type Timer } from '../../gossip/ports/ports.js';
+import { candidateOf, MORE_ROOM_ELSEWHERE } from '../frame.js';
+import type { ChildSocket } from './child-socket.js';
+import type { Children } from './children.js';
+import type { ParentGossip } from './gossip.js';
+
+/** A parent may have this many more children than another member, or this share of its children if that is more. */
+const MIN_SLACK = 2;
+const SLACK_SHARE = 1 / 3;
+/**
+ * The average pause between two suggestions, per member of the cluster. With more members, news of a member's room takes
+ * longer to spread, and more parents may send it a child.
+ */
+const PAUSE_PER_MEMBER_MS = 1500;
+/** How long a child is left alone after it has attached, and after each suggestion. Then it stays for good. */
+const RESTS_MS: readonly number[] = [5000, 30_000, 120_000, 600_000];
+
+interface Load {
+  /** The number of children. */
+  readonly size: number;
+  readonly room: number;
+}
+
+/**
+ * Whether a child should move. Each move brings the two members' free slots closer, so the moves come to an end. The
+ * sizes keep a member with a higher `--max-children` from getting all the children.
+ */
+export function isWorthMoving(from: Load, to: Load): boolean {
+  return Math.min(to.room - from.room, from.size - to.size) > Math.max(MIN_SLACK, from.size * SLACK_SHARE);
+}
+
+/**
+ * Slowly evens out the children that are already attached, such as after a rolling restart. It sends one child at a time
+ * a goodbye that suggests another member. The child remains attached, and stays if it can't move there.
+ */
+export class Rebalancer {
+  readonly #ports: Pick<Ports, 'clock' | 'rng'>;
+  readonly #self: Self;
+  readonly #gossip: ParentGossip;
+  readonly #children: Children;
+  readonly #suggestions = new WeakMap<ChildSocket, { readonly count: number; readonly atMs: number }>();
+  /** The most room that each live member's process has announced. It stands in for the limit, which isn't announced. */
+  #limits = new Map<string | undefined, number>();
+  #timer: Timer | undefined;
+
+  constructor(ports: Pick<Ports, 'clock' | 'rng'>, self: Self, gossip: ParentGossip, children: Children) {
+    this.#ports = ports;
+    this.#self = self;
+    this.#gossip = gossip;
+    this.#children = children;
+  }
+
+  /** Call this when a child has attached. No timer runs while there are too few children to move one. */
+  wake(): void {
+    if (this.#timer !== undefined || this.#children.size <= MIN_SLACK) return;
+    if (!this.#children.attached().some((child) => this.#dueMs(child) < Number.POSITIVE_INFINITY)) return;
+    const { clock, rng } = this.#ports;
+    const pauseMs = (this.#gossip.members.live().length + 1) * PAUSE_PER_MEMBER_MS * (0.75 + rng.next() / 2);
+    this.#timer = clock.setTimer(Math.round(pauseMs), () => {
+      this.#timer = undefined;
+      this.#suggestMove();
+      this.wake();
+    });
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  #suggestMove(): void {
+    const { clock, rng } = this.#ports;
+    const lighter = this.#measure().filter((load) => this.#isFit(load.member) && isWorthMoving(this.#children, load));
+    const [target] = sample(rng, lighter, 1);
+    if (target === undefined) return;
+    const atMs = clock.monotonicMs();
+    const rested = this.#children.attached().filter((child) => this.#dueMs(child) <= atMs);
+    const [child] = sample(rng, rested, 1);
+    if (child === undefined) return;
+    this.#suggestions.set(child, { count: (this.#suggestions.get(child)?.count ?? 0) + 1, atMs });
+    const alternatives = [candidateOf(memberInfo(target.member), target.room)];
+    child.send({ type: 'goodbye', reason: MORE_ROOM_ELSEWHERE, alternatives });
+  }
+
+  /** Estimates the other members' loads, and updates their limits. */
+  #measure(): readonly (Load & { readonly member: Member })[] {
+    const { members, rooms } = this.#gossip;
+    const loads = members.live().map((member) => {
+      const room = rooms.of(member.id) ?? 0;
+      return { member, room, size: Math.max(0, (this.#limits.get(member.extension?.instance) ?? 0) - room) };
+    });
+    this.#limits = new Map(loads.map(({ member, room, size }) => [member.extension?.instance, room + size]));
+    return loads;
+  }
+
+  /** A volunteer could attract children by lying about its room. */
+  #isFit({ enclave, state, verified, address, extension }: Member): boolean {
+    if (enclave !== this.#self.enclave || state !== 'alive' || !verified || extension?.stalls) return false;
+    return (extension?.protocol ?? 0) >= this.#self.protocol && this.#gossip.members.roots.trusts(address);
+  }
+
+  /** When the child may get its next suggestion. Infinite if it gets no more. */
+  #dueMs(child: ChildSocket): number {
+    if (!child.rebalances || child.enclave !== this.#self.enclave) return Number.POSITIVE_INFINITY;
+    const { count, atMs } = this.#suggestions.get(child) ?? { count: 0, atMs: child.info.sinceMs };
+    return atMs + (RESTS_MS[count] ?? Number.POSITIVE_INFINITY);
+  }
+}
