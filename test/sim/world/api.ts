@@ -2,6 +2,7 @@ import { EventEmitter } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { ExchangeRequest, HttpReply } from '../../../src/client/connection/exchange.js';
+import { Contact } from '../../../src/node/contact.js';
 import { EventLog } from '../../../src/node/events/event-log.js';
 import { ClientTokens } from '../../../src/node/http/client-tokens.js';
 import { PlainRequests } from '../../../src/node/http/plain-requests.js';
@@ -38,6 +39,7 @@ export class SimApi {
       clientTokens: NO_TOKENS,
       askNode: notSimulated,
       notes: notSimulated,
+      contact: new Contact(self.enclave, core),
     };
     this.#router = new Router(ports, config, self, core, new EventLog(ports));
     this.#fastLane = hasFastLane ? new PlainRequests() : undefined;
