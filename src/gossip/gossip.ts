@@ -323,7 +323,7 @@ export class Gossip {
     // A member may have joined without a join request, because a root called it first.
     if (this.members.roots.isOpen && this.formation.isSettled && this.members.live().length > 0)
       this.#ports.clock.metRoots();
-    this.calls.backend = new AttachedBackend(this.#ports, uplink, this.#writer, this.#applier);
+    this.calls.backend = new AttachedBackend(this.#ports, uplink, this.#writer, this.#applier, this.state);
     this.#quit();
     await this.leave();
     if (this.state.now.role === 'attached') for (const { id } of this.members.live()) this.members.leave(id);

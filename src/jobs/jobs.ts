@@ -95,7 +95,7 @@ export class Jobs {
     this.#clock = ports.clock;
     this.#store = ports.store;
     this.#standstill = ports.standstill;
-    this.index = new TaskIndex(ports);
+    this.index = new TaskIndex(ports, () => gossip.state.now.isCache);
     const queues = new Queues(ports.clock, new TaskKeys(ports, gossip.conditional, maxTtlSeconds), this.index);
     this.queues = queues;
     this.#coordinator = new Coordinator(ports, self, gossip, this.index, queues);
@@ -114,10 +114,11 @@ export class Jobs {
       leastPatienceMs: pingTimeoutMs / 10,
       patienceMs: (id) => gossip.latency.patienceMs(gossip.members.get(id), 2),
     });
-    this.turns = new ClaimTurns(ports, this.#places, this.#lines, gossip.latency);
+    this.turns = new ClaimTurns(ports, this.#places, this.#lines, gossip.latency, gossip.calls.lookups);
     this.takes = new Takes(ports.clock, this.index, this.#lines, (call) => this.run(call));
     this.outcomes = new Outcomes(ports.clock, this.index, (call) => this.run(call));
     for (const observer of [this.index, this.outcomes, this.#places]) ports.store.observeReserved(observer);
+    gossip.repair.missedWrites.gaps.subscribe(() => this.outcomes.wakeAll());
     gossip.replica.onJob = (request, isAttached) => this.#receive(request, isAttached);
   }
 

@@ -49,8 +49,14 @@ test('a small parent uses its reserve if the quorum needs its copy', async () =>
   expect(await site.result(write(child, 'after it'))).toBe('quorum');
 });
 
-test('a small child stores every write of a burst that it has accepted', async () => {
-  const { site, child } = await withChild(3, undefined, SMALL);
+test('a small child passes on a burst that exceeds its size', async () => {
+  const { site, nodes, child } = await withChild(3, undefined, SMALL);
+  const outcomes = await site.result(Promise.all(Array.from({ length: 100 }, (_, at) => write(child, `k${at}`))));
+  expect([new Set(outcomes), nodes[0].core.store.held.values]).toEqual([new Set(['quorum']), 100]);
+});
+
+test('a small child with fair share stores every write of a burst that it has accepted', async () => {
+  const { site, child } = await withChild(3, undefined, { ...SMALL, fairShare: 'true' });
   const outcomes = await site.result(Promise.all(Array.from({ length: 100 }, (_, at) => write(child, `k${at}`))));
   expect(outcomes).toEqual(outcomes.map((_, at) => (child.core.store.get(`k${at}`) ? 'quorum' : 'full')));
   expect(new Set(outcomes).size).toBe(2);

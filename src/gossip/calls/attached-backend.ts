@@ -13,6 +13,7 @@ import {
   restamped,
   type Writer,
 } from '../replication/writes/writer.js';
+import type { OwnState } from '../state/own-state.js';
 import type { ChangeOutcome, ConditionalChange } from '../wire/conditional-change.js';
 import type { PutMessage } from '../wire/message.js';
 import type { Backend } from './backend.js';
@@ -26,28 +27,36 @@ export class AttachedBackend implements Backend {
   readonly #ports: Pick<GossipPorts, 'clock' | 'store'>;
   readonly #writer: Pick<Writer, 'draft'>;
   readonly #applier: Pick<Applier, 'merge' | 'apply'>;
+  readonly #state: OwnState;
 
   constructor(
     ports: Pick<GossipPorts, 'clock' | 'store'>,
     parent: Uplink,
     writer: Pick<Writer, 'draft'>,
     applier: Pick<Applier, 'merge' | 'apply'>,
+    state: OwnState,
   ) {
+    this.#state = state;
     this.#ports = ports;
     this.parent = parent;
     this.#writer = writer;
     this.#applier = applier;
   }
 
-  /** Stores the value only after the parent's answer, so that a refusal leaves no copy. Its room is reserved meanwhile. */
+  /**
+   * Stores the value only after the parent's answer, so that a refusal leaves no copy. If the write needs room on this
+   * node, that room is reserved meanwhile.
+   */
   write(value: PlainValue, done: OnAttempt): void {
+    const { clock, store } = this.#ports;
+    const needsRoom = !this.parent.passesWritesOn;
+    if (needsRoom && !store.hasRoomForNew(value.key, value.bytes.byteLength)) return done('full', undefined);
     const write = this.#writer.draft(value);
     if (typeof write === 'string') return done(write, undefined);
-    const { clock, store } = this.#ports;
     const { restamp } = clock;
     // Fair share charges an address only for stored values.
     const isDraft = this.parent.mayRefuse && !store.hasFairShare;
-    const reservedBytes = isDraft ? this.#growthFor(write.message) : 0;
+    const reservedBytes = isDraft && needsRoom ? this.#growthFor(write.message) : 0;
     store.countBeside(reservedBytes);
     if (!isDraft) this.#applier.apply(write.entry);
     const onEnd: OnUplinkWrite = (outcome, lossWarning) => {
@@ -70,7 +79,8 @@ export class AttachedBackend implements Backend {
     const outcome = await this.parent.read(key);
     if (outcome.kind === 'unreached') return { ...outcome, why: NO_PARENT };
     if (outcome.kind === 'overloaded') return outcome;
-    if (outcome.kind === 'found') this.#applier.merge(outcome.entry);
+    if (this.#state.now.isCache) this.#refreshCache(key, outcome);
+    else if (outcome.kind === 'found') this.#applier.merge(outcome.entry);
     const [held, version] = [this.#ports.store.entry(key), versionIn(outcome)];
     if (held && (version === undefined || compareVersions(held.version, version) > 0)) return outcomeOf(held);
     // A parent running an earlier release returns a deletion as if it were a value.
@@ -81,7 +91,20 @@ export class AttachedBackend implements Backend {
     const outcome = await this.parent.read(key);
     if (outcome.kind === 'overloaded') return 'overloaded';
     if (outcome.kind === 'unreached') return undefined;
+    if (this.#state.now.isCache) this.#refreshCache(key, outcome);
     return { version: versionIn(outcome), entry: outcome.kind === 'found' ? outcome.entry : undefined };
+  }
+
+  /** Keeps what a client has read, so that it doesn't get an older value once this node is offline. */
+  #refreshCache(key: string, outcome: ReadOutcome & { readonly kind: 'found' | 'absent' }): void {
+    const { store } = this.#ports;
+    const known = store.lastVersion(key);
+    if (outcome.kind === 'found') {
+      // A watcher would mistake the return of an evicted value for a write.
+      if (known !== undefined || !store.isObserved) this.#applier.merge(outcome.entry);
+    } else if (known && outcome.version && compareVersions(outcome.version, known) > 0) {
+      store.evict(key);
+    }
   }
 
   async keys(query: PageQuery): Promise<readonly KeyPage[] | undefined> {

@@ -1,4 +1,4 @@
-import type { Entry } from '../basics/entry.js';
+import { type Entry, expiredEntry } from '../basics/entry.js';
 import { compareKeys } from '../basics/text.js';
 import { compareVersions, isDeletion } from '../basics/version.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
@@ -6,7 +6,7 @@ import { countersBy } from '../ports/ports.js';
 import type { KeyPage } from '../ports/store.js';
 import { type NewestCopy, ownKeys, type PageQuery } from '../replication/member-lookups.js';
 import type { MissedWrites } from '../replication/repair/missed-writes.js';
-import { maySayAbsent } from '../state/node-state.js';
+import { maySayAbsent, trustsOwnCopies } from '../state/node-state.js';
 import type { OwnState } from '../state/own-state.js';
 import type { Backend, HasBackend } from './backend.js';
 
@@ -22,7 +22,11 @@ export interface Unsure {
   readonly why: string;
 }
 
-export type Lookup = { readonly kind: 'found'; readonly entry: Entry } | { readonly kind: 'absent' } | Unsure;
+/** Only a cache reports the `deletion`. Other nodes get it through repair. */
+export type Lookup =
+  | { readonly kind: 'found'; readonly entry: Entry }
+  | { readonly kind: 'absent'; readonly deletion?: Entry }
+  | Unsure;
 
 export type Listing = ({ readonly kind: 'listed' } & KeyPage) | Unsure;
 
@@ -30,8 +34,8 @@ const ABSENT: Lookup = { kind: 'absent' };
 const OVERLOADED: Unsure = { kind: 'unsure', why: 'too many reads are waiting for other nodes' };
 
 /**
- * Answers plain reads and listings for a node that may lack values, because it is catching up, full or unreachable.
- * It merges the backend's answer with the store, but doesn't store it: repair does that, within its limits.
+ * Answers plain reads and listings for a node that may lack values, because it is catching up, full, unreachable
+ * or a cache. It merges the backend's answer with the store, but doesn't store it: repair does that, within its limits.
  */
 export class Lookups {
   readonly #ports: GossipPorts;
@@ -61,20 +65,26 @@ export class Lookups {
     return maySayAbsent(this.#state.now);
   }
 
+  /** The opposite of `trustsOwnCopies`. */
+  get asksAlways(): boolean {
+    return !trustsOwnCopies(this.#state.now);
+  }
+
   get #isOffline(): boolean {
     return this.#state.now.parent === 'offline';
   }
 
   /** Whether to answer a read with what the store has returned for the key. Otherwise, call `find`. */
   trusts(key: string, stored: Entry | undefined): boolean {
-    return stored === undefined ? this.isSure : !this.#missedWrites.isOutdated(key);
+    return stored === undefined ? this.isSure : !this.asksAlways && !this.#missedWrites.isOutdated(key);
   }
 
   /** Returns the key's value from the store, or from another node if this one can't trust its store. Never rejects. */
   async find(key: string): Promise<Lookup> {
     const outcome = await this.findCurrent(key);
-    // An outdated value is better than none.
-    const entry = outcome.kind === 'unsure' ? this.#ports.store.get(key) : undefined;
+    // An outdated value is better than none. A cache's copy may be very old, so the answer must be marked as cut off.
+    const mayFallBack = !this.asksAlways || this.#state.now.majority === 'lost';
+    const entry = outcome.kind === 'unsure' && mayFallBack ? this.#ports.store.get(key) : undefined;
     return entry ? lookupOf(entry) : outcome;
   }
 
@@ -97,7 +107,7 @@ export class Lookups {
       this.isSure || this.#isOffline ? { kind: 'listed', ...ownKeys(this.#ports.store, query) } : undefined;
     return this.#run(own, async (backend) => {
       const pages = await backend.keys(query);
-      return pages && this.#withoutDeleted(joined([...pages, ownKeys(this.#ports.store, query)], query.limit));
+      return pages && this.#withoutDeleted(joined([...pages, ownKeys(this.#ports.store, query)], query.limit), pages);
     });
   }
 
@@ -131,16 +141,22 @@ export class Lookups {
     const known = store.lastVersion(key);
     const isNewer = version !== undefined && (known === undefined || compareVersions(version, known) > 0);
     const entry = isNewer ? found : store.get(key);
-    return entry && !isDeletion(entry.version) && clock.nowMs() < entry.expiresAtMs ? { kind: 'found', entry } : ABSENT;
+    if (entry && !isDeletion(entry.version) && clock.nowMs() < entry.expiresAtMs) return { kind: 'found', entry };
+    if (!this.asksAlways || version === undefined || !isDeletion(version)) return ABSENT;
+    return { kind: 'absent', deletion: expiredEntry(key, { version, expiresAtMs: clock.nowMs() }) };
   }
 
-  /** Another node may still list a key that this node has just deleted. */
-  async #withoutDeleted({ keys, nextCursor }: KeyPage): Promise<Listing> {
+  /** Another node may still list a key that this node has just deleted, and a cache may have missed a deletion. */
+  async #withoutDeleted({ keys, nextCursor }: KeyPage, theirs: readonly KeyPage[]): Promise<Listing> {
+    const confirmed = this.asksAlways ? new Set(theirs.flatMap((page) => page.keys)) : undefined;
     const { store } = this.#ports;
     const kept: string[] = [];
     for (const key of keys) {
-      const isDoubtful = store.lastVersion(key) !== undefined && store.get(key) === undefined;
-      if (!isDoubtful || (await this.find(key)).kind !== 'absent') kept.push(key);
+      const isOnlyCached = confirmed?.has(key) === false;
+      const isDoubtful = isOnlyCached || (store.lastVersion(key) !== undefined && store.get(key) === undefined);
+      const outcome = isDoubtful ? await this.find(key) : undefined;
+      if (isOnlyCached && outcome?.kind === 'unsure') return outcome;
+      if (outcome?.kind !== 'absent') kept.push(key);
     }
     return { kind: 'listed', keys: kept, ...(nextCursor !== undefined && { nextCursor }) };
   }

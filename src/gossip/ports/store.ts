@@ -25,6 +25,17 @@ export interface StoreObserver {
   removed(key: string, why: 'expired' | 'deleted'): void;
 }
 
+/** Lets a full store make room by dropping entries that other nodes have. */
+export interface EvictionPolicy {
+  readonly mayEvict: boolean;
+  /** This node's own writes are evicted last. */
+  isOwn(version: Version): boolean;
+  /** An own write is never evicted while it has no quorum. */
+  isUnconfirmed(version: Version): boolean;
+  /** Called during the write that needed the room. */
+  evicted(): void;
+}
+
 /** The arguments of `Store.keys`. */
 export interface KeyQuery {
   readonly prefix?: string;
@@ -73,6 +84,16 @@ export interface Store {
   keepVersion(key: string, untilMs: number): void;
   /** Drops the key and its version. Unlike a deletion, this isn't replicated, and any version may be stored next. */
   forget(key: string): void;
+  /** Drops this node's copy. The value hasn't changed, so clients aren't told. */
+  evict(key: string): void;
+  eviction: EvictionPolicy | undefined;
+  /** Notifies `observer` of every change to a client's key. Returns a function that unsubscribes it. */
+  observe(observer: StoreObserver): () => void;
+  readonly isObserved: boolean;
+  /** The storage cap in bytes, or infinity if there is none. */
+  readonly maxBytes: number;
+  /** The room that another node needs for all entries. */
+  readonly entryBytes: number;
   /** Corrects every version, including those of expired entries. Values and expiry times stay. Scans the whole store. */
   restamp(restamp: Restamp): void;
   /** Returns the key's expired version, if it is still remembered and nothing newer is stored. */

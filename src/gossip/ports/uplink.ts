@@ -37,6 +37,10 @@ export interface Uplink {
   readonly knowsRepeats: boolean;
   /** Whether the current parent says so if the members are full. */
   readonly mayRefuse: boolean;
+  /** Whether a write may go to the parent even if this node has no room for it. */
+  readonly passesWritesOn: boolean;
+  /** The fraction of the parent's storage that is in use, if the parent has more storage than this node. */
+  readonly parentShare: number | undefined;
   /**
    * Forwards a write to the cluster. Calls `done` once, possibly synchronously.
    *

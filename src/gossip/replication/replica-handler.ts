@@ -23,6 +23,7 @@ import type {
 import type { Cover } from '../wire/voter-list.js';
 import { ownKeys } from './member-lookups.js';
 import { entryCost, type LocalReplica, livesUnder, MAX_PAGE_BYTES, walkLeaves } from './repair/local-replica.js';
+import { UnsentChanges } from './repair/unsent-changes.js';
 import type { LaterReply, VolunteerRequests } from './volunteer-requests.js';
 import type { Applier } from './writes/receiver.js';
 
@@ -74,6 +75,7 @@ export class ReplicaHandler {
   readonly #voters: VoteAnswers;
   readonly #volunteers: VolunteerRequests;
   readonly #repair: RepairAnswers;
+  readonly #unsent: UnsentChanges;
   readonly #asked;
   readonly #counters;
 
@@ -93,6 +95,7 @@ export class ReplicaHandler {
     this.#local = local;
     this.#voters = voters;
     this.#repair = new RepairAnswers(ports.clock, local);
+    this.#unsent = new UnsentChanges(ports, applier);
     this.#asked = countersBy(ports.metrics, {
       name: 'repram_replica_questions_total',
       help: 'Requests from other replicas that were answered.',
@@ -166,7 +169,20 @@ export class ReplicaHandler {
       this.#counters.repram_replica_questions_refused_total.inc();
       return { kind: 'foreign' };
     }
+    if (request.op === 'digest') return this.#answer(this.#digestForAttached(request));
     return this.#answer(request.op === 'give' ? this.#giveOfAttached(request) : this.#replyTo(request));
+  }
+
+  #digestForAttached(request: ReplicaRequest<'digest'>): ReplicaReply<'digest'> {
+    const { entryBytes: bytes, maxBytes } = this.#store;
+    return {
+      ...(request.since === undefined ? this.#repair.answer(request) : this.#unsent.since(request.since)),
+      ...this.#admission,
+      ...this.#progress,
+      op: 'digest',
+      bytes,
+      ...(Number.isSafeInteger(maxBytes) && { maxBytes }),
+    };
   }
 
   /**

@@ -45,6 +45,8 @@ export interface NodeState {
   readonly lacksRoom: boolean;
   /** It was full or unreachable, and repair hasn't closed the gap yet. */
   readonly hasMissedWrites: boolean;
+  /** It is attached, and smaller than the data. It evicts copies and runs no repair, so any copy may be outdated. */
+  readonly isCache: boolean;
   /**
    * The parent is `ahead` until this node has copied from it, and `unaskable` if it is an older node or in another
    * enclave. `offline` means that a search for a parent has failed. `undefined` during an ordinary reattach, or if
@@ -118,11 +120,16 @@ export function whyNotReady(state: NodeState): readonly UnreadyReason[] {
 export function maySayAbsent(state: NodeState): boolean {
   if (state.role === 'attached') {
     // Asking a parent that is cut off would only fail the read.
-    const shouldAsk = state.hasMissedWrites || (state.parent === 'ahead' && state.majority !== 'lost');
+    const shouldAsk = state.isCache || state.hasMissedWrites || (state.parent === 'ahead' && state.majority !== 'lost');
     return !shouldAsk || state.parent === 'unaskable';
   }
   if (state.hasMissedWrites || state.lacksEarlierValues || state.address === 'unreachable') return false;
   return state.hasCaughtUp && !awaitsFirstVote(state) && !awaitsFirstMajority(state);
+}
+
+/** May it answer a read with a stored value? A cache does so only offline, when its answers are marked as cut off. */
+export function trustsOwnCopies({ isCache, parent }: NodeState): boolean {
+  return !isCache || parent === 'offline';
 }
 
 /** Has it ever had all of its enclave's values? It needs that to be ready, and to be picked as a new voter. */

@@ -16,6 +16,7 @@ export const STARTING_NODE: NodeState = {
   hasCaughtUp: false,
   lacksRoom: false,
   hasMissedWrites: false,
+  isCache: false,
   parent: undefined,
   list: 'none',
   isVoteDue: false,
@@ -38,6 +39,7 @@ export type StateEvent =
   | Report<'address', 'address'> // AddressWatch
   | Report<'room', 'lacksRoom'> // Repair
   | Report<'missed-writes', 'hasMissedWrites'> // MissedWrites
+  | Report<'cache', 'isCache'> // Cache
   | Report<'parent', 'parent' | 'majority'> // Transient
   | Report<'voters', 'majority' | 'list' | 'isVoteDue'> // VoterStatus
   | Report<'progress', 'isVoter' | 'lacksEarlierValues'>; // RightToVote

@@ -163,14 +163,34 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
     }),
   },
   digest: {
-    question: ({ root }) => ({ root }),
-    readQuestion: (fields) => ({ op: 'digest', root: fields.certain('root', digestsOf(1, 1)) ?? NO_BYTES }),
-    reply: ({ branches, mayLack, isCatchingUp }) => ({ branches, lacks: mayLack, behind: isCatchingUp }),
+    question: ({ root, since }) => ({ root, since }),
+    readQuestion: (fields) => ({
+      op: 'digest',
+      root: fields.certain('root', digestsOf(1, 1)) ?? NO_BYTES,
+      ...present({ since: readCount(fields, 'since') }),
+    }),
+    reply: ({ branches, mayLack, isCatchingUp, bytes, maxBytes, position, entries, expired }) => ({
+      branches,
+      lacks: mayLack,
+      behind: isCatchingUp,
+      used: bytes,
+      cap: maxBytes,
+      position,
+      entries: entries?.map(entryFields),
+      expired: expired?.map(expiredKeyFields),
+    }),
     readReply: (fields) => ({
       op: 'digest',
       ...readMayLack(fields),
       ...(fields.flag('behind') && { isCatchingUp: true }),
-      ...present({ branches: fields.parsed('branches', digestsOf(BRANCHES, BRANCHES)) }),
+      ...present({
+        branches: fields.parsed('branches', digestsOf(BRANCHES, BRANCHES)),
+        bytes: readCount(fields, 'used'),
+        maxBytes: readCount(fields, 'cap'),
+        position: readCount(fields, 'position'),
+      }),
+      ...(fields.has('entries') && { entries: readEntries(fields) }),
+      ...readExpired(fields),
     }),
   },
   leaves: {
@@ -379,6 +399,10 @@ function readCopies(fields: FieldReader): Copies {
 function readKeys(fields: FieldReader): readonly string[] {
   const readKey = (key: unknown): string | undefined => (isKey(key) ? key : undefined);
   return fields.certain('keys', listOf(MAX_REPLICA_ITEMS, readKey)) ?? [];
+}
+
+function readCount(fields: FieldReader, name: string): number | undefined {
+  return fields.parsed(name, upTo(Number.MAX_SAFE_INTEGER));
 }
 
 function readMayLack(fields: FieldReader): { readonly mayLack?: true } {

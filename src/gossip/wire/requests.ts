@@ -86,6 +86,7 @@ export interface Ticket {
  * - `give`: stores the entries. `expired` lists newer versions of the receiver's keys that recently expired on the
  *   sender.
  * - `digest`: checks whether both sides have the same data. `root` is the digest of all the sender's entries.
+ *   With `since`, an attached node asks for `ParentChanges` instead.
  * - `leaves`: returns the leaf digests of the given branches.
  * - `list`: lists the keys in the given leaves. With `maxTtl`, keys that would be expired on the sender are marked
  *   `gone`.
@@ -109,7 +110,7 @@ export type ReplicaQuestion =
   | { readonly op: 'read'; readonly key: string; readonly held?: Version; readonly lineage?: true }
   | { readonly op: 'keys'; readonly prefix: string; readonly cursor?: string; readonly limit: number }
   | { readonly op: 'give'; readonly entries: readonly Entry[]; readonly expired?: readonly ExpiredKey[] }
-  | { readonly op: 'digest'; readonly root: Uint8Array }
+  | { readonly op: 'digest'; readonly root: Uint8Array; readonly since?: number }
   | { readonly op: 'leaves'; readonly branches: readonly number[] }
   | ({ readonly op: 'list'; readonly leaves: readonly number[]; readonly cursor?: string } & Omit<Terms, 'capacity'> &
       Compact)
@@ -206,7 +207,9 @@ interface Replies {
     readonly expired?: readonly ExpiredKey[];
   };
   /** `branches` holds the digests of all branches, and is only set if the roots differ. */
-  readonly digest: { readonly isCatchingUp?: true; readonly branches?: Uint8Array } & Admission;
+  readonly digest: { readonly isCatchingUp?: true; readonly branches?: Uint8Array } & Admission &
+    ParentStorage &
+    ParentChanges;
   /** The leaf digests of the requested branches, in request order, plus the responder's size and TTL limits. */
   readonly leaves: { readonly leaves: Uint8Array } & Terms;
   readonly list: { readonly items: readonly HeldKey[]; readonly cursor?: string } & Compact;
@@ -282,3 +285,17 @@ export type ReplicaAnswer<Op extends ReplicaOp = ReplicaOp> = ReplicaReply<Op> &
   readonly sentMs: Sent['sentMs'];
   readonly clusterMs: Sent['clusterMs'];
 };
+
+/** The room that a parent's entries take, and its cap if it has one. Only attached nodes get these fields. */
+export interface ParentStorage {
+  readonly bytes?: number;
+  readonly maxBytes?: number;
+}
+
+/** See `UnsentChanges`. If `entries` is missing, the parent can't tell what has changed. */
+export interface ParentChanges {
+  /** The `since` of the next request. */
+  readonly position?: number;
+  readonly entries?: readonly Entry[];
+  readonly expired?: readonly ExpiredKey[];
+}

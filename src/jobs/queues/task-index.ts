@@ -226,10 +226,15 @@ export class TaskIndex implements StoreObserver {
   readonly #queues = new Map<string, QueueIndex>();
   readonly #names = new BTree<string, undefined>();
   readonly #expired: Counter;
+  readonly #isCache: () => boolean;
 
   #bytes = 0;
 
-  constructor(ports: { readonly clock: Clock; readonly metrics: Metrics; readonly store: IndexedStore }) {
+  constructor(
+    ports: { readonly clock: Clock; readonly metrics: Metrics; readonly store: IndexedStore },
+    isCache: () => boolean,
+  ) {
+    this.#isCache = isCache;
     this.#clock = ports.clock;
     this.#store = ports.store;
     const help = 'Tasks of queues that expired before they were done. Every node counts its own copy.';
@@ -238,7 +243,7 @@ export class TaskIndex implements StoreObserver {
 
   /** Whether other nodes may have tasks that this node lacks. */
   get isPartial(): boolean {
-    return this.lacksTasks || this.#store.isFull;
+    return this.lacksTasks || this.#store.isFull || this.#isCache();
   }
 
   /** The queue that has had tasks the longest comes first, so it keeps its place in the metrics and on the page. */

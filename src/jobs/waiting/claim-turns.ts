@@ -1,4 +1,5 @@
 import type { Entry } from '../../gossip/basics/entry.js';
+import type { Lookups } from '../../gossip/calls/lookups.js';
 import type { Latency } from '../../gossip/peers/latency.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Timer } from '../../gossip/ports/ports.js';
@@ -7,13 +8,14 @@ import type { ChangeOutcome } from '../../gossip/wire/conditional-change.js';
 import type { Lines, Supply } from './lines.js';
 import type { Waiting } from './outcomes.js';
 import { CLAIM_LINE, type Places } from './places.js';
+import { RemoteClaims } from './remote-claims.js';
 
 /** How long a client has to use its turn, besides the vote. That is all that a vanished waiter costs. */
 const TURN_MS = 500;
 
 export interface TurnPorts {
   readonly clock: ClusterClock;
-  readonly store: Store & { observe(observer: StoreObserver): () => void };
+  readonly store: Store;
 }
 
 interface Turn {
@@ -29,13 +31,15 @@ export class ClaimTurns implements StoreObserver {
   readonly #places: Places;
   readonly #lines: Lines;
   readonly #latency: Latency;
+  readonly #remote: RemoteClaims;
   /** What ends each wait, by request id and key. Bounded by the number of waits, which the callers limit. */
   readonly #waits = new Map<string, () => void>();
   /** The current turn, by key. */
   readonly #turns = new Map<string, Turn>();
   #stopObserving: (() => void) | undefined;
 
-  constructor(ports: TurnPorts, places: Places, lines: Lines, latency: Latency) {
+  constructor(ports: TurnPorts, places: Places, lines: Lines, latency: Latency, lookups: Lookups) {
+    this.#remote = new RemoteClaims(ports.clock, lookups, (key) => lines.get(lineOf(key))?.changed());
     this.#latency = latency;
     this.#ports = ports;
     this.#places = places;
@@ -58,6 +62,7 @@ export class ClaimTurns implements StoreObserver {
       if (this.#waits.get(id) !== end) return;
       if (turn !== undefined) this.#turns.delete(key);
       turn?.timer.cancel();
+      this.#remote.forget(key);
       spot.leave();
       resolve(false);
       this.#waits.delete(id);
@@ -70,7 +75,10 @@ export class ClaimTurns implements StoreObserver {
       return true;
     };
     const sinceMs = Math.max(0, Math.round(clock.clusterMs() - waitedMs));
-    const spot = this.#lines.join(lineOf(key), () => this.#supplyOf(key), { sinceMs, call });
+    const spot = this.#lines.join(lineOf(key), () => this.#remote.supplyOf(key) ?? this.#supplyOf(key), {
+      sinceMs,
+      call,
+    });
     if (this.#waits.size === 0) this.#stopObserving = store.observe(this);
     this.#waits.set(id, end);
     const result = new Promise<boolean>((settle) => {
@@ -112,6 +120,7 @@ export class ClaimTurns implements StoreObserver {
   removed(key: string, why: 'expired' | 'deleted'): void {
     const turn = this.#turns.get(key);
     if (why === 'deleted' && turn?.isTried === false) turn.end();
+    this.#remote.forget(key);
     this.#lines.get(lineOf(key))?.changed();
   }
 

@@ -79,6 +79,10 @@ export class Outcomes implements StoreObserver {
     for (const waiter of this.#waiters.get(key) ?? []) waiter.wake?.();
   }
 
+  wakeAll(): void {
+    for (const key of this.#waiters.keys()) this.removed(key);
+  }
+
   async #wait({ queue, id }: TaskName, waiter: Waiter, mayWait: () => boolean): Promise<JobOutcome> {
     for (;;) {
       const changed = new Promise<void>((wake) => {

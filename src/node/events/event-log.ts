@@ -145,6 +145,13 @@ export class RecentEvents<Event extends { readonly id: number }> {
     return { from, hasGap, events };
   }
 
+  /** Drops all events and skips an id, so that every reader gets a gap. */
+  skip(): void {
+    while (this.#oldestId <= this.#lastId) this.#dropOldest();
+    this.#lastId++;
+    this.#oldestId++;
+  }
+
   #dropOldest(): void {
     const slot = this.#slot(this.#oldestId++);
     this.#ring[slot] = undefined;

@@ -300,6 +300,12 @@ export const STATUS_FIELDS = {
     schema: ({ flag }) => flag,
     value: ({ core }) => core.tree.transient.status.isParentCutOff || undefined,
   }),
+  cache: field({
+    role: 'attached',
+    description: "True while the enclave's data doesn't fit, so that the node reads through its parent.",
+    schema: ({ flag }) => flag,
+    value: ({ core }) => core.state.now.isCache || undefined,
+  }),
   /** How often this transient has changed parents, by cause. `last` describes the most recent change. */
   reattachments: field({
     role: 'attached',

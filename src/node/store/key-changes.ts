@@ -32,6 +32,7 @@ export class KeyChanges {
   readonly #clock: Pick<ClusterClock, 'nowMs' | 'wallMs' | 'setTimer'>;
   readonly #store: Pick<MemoryStore, 'observe' | 'lastVersion'>;
   readonly #onChange: () => void;
+  readonly #isCache: () => boolean;
   #kept = emptyRecord();
   #stopObserving: (() => void) | undefined;
   #lingering: Timer | undefined;
@@ -42,7 +43,9 @@ export class KeyChanges {
     clock: Pick<ClusterClock, 'nowMs' | 'wallMs' | 'setTimer'>,
     store: Pick<MemoryStore, 'observe' | 'lastVersion'>,
     onChange: () => void,
+    isCache: () => boolean = () => false,
   ) {
+    this.#isCache = isCache;
     this.#clock = clock;
     this.#store = store;
     this.#onChange = onChange;
@@ -63,8 +66,18 @@ export class KeyChanges {
     this.#lingering = undefined;
     this.#stopObserving ??= this.#store.observe({
       stored: (entry) => this.#written(factsOf(entry, this.#clock.nowMs())),
-      removed: (key, kind) => this.#add({ id: this.lastId + 1, at: this.#now(), kind, key }),
+      // A cache's copy may expire although the value was renewed, so its parent reports the expiries.
+      removed: (key, kind) => (kind === 'deleted' || !this.#isCache()) && this.removed(key, kind),
     });
+  }
+
+  removed(key: string, kind: 'expired' | 'deleted'): void {
+    if (this.#stopObserving !== undefined) this.#add({ id: this.lastId + 1, at: this.#now(), kind, key });
+  }
+
+  /** Records that changes may have been missed. */
+  gap(): void {
+    this.#kept.skip();
   }
 
   /** Records a write that didn't fit in the store. Clients can still read its value here, through a lookup. */
@@ -73,7 +86,7 @@ export class KeyChanges {
     const known = this.#store.lastVersion(entry.key);
     if (this.#stopObserving === undefined || isReservedKey(entry.key)) return;
     if (known !== undefined && compareVersions(known, entry.version) >= 0) return;
-    if (isDeletion(entry.version)) this.#add({ id: this.lastId + 1, at: this.#now(), kind: 'deleted', key: entry.key });
+    if (isDeletion(entry.version)) this.removed(entry.key, 'deleted');
     else this.#written(factsOf(entry, this.#clock.nowMs()));
   }
 

@@ -4,9 +4,18 @@ import { ownedText } from '../../gossip/basics/text.js';
 import { compareVersions, type Version } from '../../gossip/basics/version.js';
 import type { Restamp } from '../../gossip/ports/cluster-clock.js';
 import { type Clock, counters, type Ports, type Timer } from '../../gossip/ports/ports.js';
-import type { Inventory, KeyPage, KeyQuery, PutOutcome, Store, StoreObserver } from '../../gossip/ports/store.js';
+import type {
+  EvictionPolicy,
+  Inventory,
+  KeyPage,
+  KeyQuery,
+  PutOutcome,
+  Store,
+  StoreObserver,
+} from '../../gossip/ports/store.js';
 import { Ticker } from '../../gossip/ports/timers.js';
 import { isReceipt } from '../../jobs/queues/receipts.js';
+import { EvictionOrder } from './eviction.js';
 import { ExpiredVersions, ExpiryIndex } from './expiry.js';
 import { FairShare } from './fair-share.js';
 import { KeyIndex } from './key-index.js';
@@ -80,11 +89,13 @@ const FREED_FOR_DIGESTS = 5000;
  * `RangeIndex` for anti-entropy. The clock must not jump (see `ClusterClock`).
  */
 export class MemoryStore implements Store {
+  eviction: EvictionPolicy | undefined;
   readonly #clock: Clock;
   readonly #use: StorageUse;
   readonly #slots = new Slots();
   readonly #keys = new KeyIndex(this.#slots);
   readonly #expiry = new ExpiryIndex(this.#slots);
+  readonly #evictionOrder = new EvictionOrder(this.#slots);
   readonly #ranges: RangeIndex;
   readonly #expiredVersions: ExpiredVersions;
   readonly #sweeper: Sweeper;
@@ -95,7 +106,7 @@ export class MemoryStore implements Store {
   #values = 0;
   readonly #bytesByKind = { values: 0, deletions: 0, tasks: 0, finishedTasks: 0 };
   #onRelease: ((entry: Entry) => void) | undefined;
-  /** At most three: for clients that wait for a value, watch keys or wait for a claim. */
+  /** At most four: for clients that wait for a value, watch keys or wait for a claim, and for attached caches. */
   #observers: readonly StoreObserver[] = [];
   #reservedObservers: readonly StoreObserver[] = [];
 
@@ -103,7 +114,7 @@ export class MemoryStore implements Store {
   constructor(ports: Pick<Ports, 'clock' | 'log' | 'metrics'>, caps: StorageCaps, maxTtlSeconds = 0) {
     const { clock, metrics } = ports;
     this.#clock = clock;
-    this.#use = new StorageUse(ports, caps);
+    this.#use = new StorageUse(ports, caps, () => this.eviction?.mayEvict === true);
     this.#shares = new FairShare(metrics);
     this.#hasFairShare = caps.hasFairShare;
     this.#expiredVersions = new ExpiredVersions(ports, maxTtlSeconds);
@@ -129,7 +140,10 @@ export class MemoryStore implements Store {
     this.#onRelease = listener;
   }
 
-  /** Notifies `observer` of every change to a client's key. Returns a function that unsubscribes it. */
+  get isObserved(): boolean {
+    return this.#observers.length > 0;
+  }
+
   observe(observer: StoreObserver): () => void {
     this.#observers = [...this.#observers, observer];
     return () => {
@@ -243,6 +257,11 @@ export class MemoryStore implements Store {
     this.#expiredVersions.delete(key);
   }
 
+  evict(key: string): void {
+    const slot = this.#slots.find(key);
+    if (slot !== undefined) this.#remove(slot, 'evicted');
+  }
+
   restamp(restamp: Restamp): void {
     this.#expiredVersions.restamp(restamp);
     for (const [key, slot] of this.#keys.after('', undefined)) {
@@ -330,7 +349,10 @@ export class MemoryStore implements Store {
     return this.#bytesByKind;
   }
 
-  /** The storage cap in bytes, or infinity if there is none. */
+  get entryBytes(): number {
+    return Object.values(this.#bytesByKind).reduce((sum, bytes) => sum + bytes);
+  }
+
   get maxBytes(): number {
     return this.#use.maxBytes;
   }
@@ -353,8 +375,13 @@ export class MemoryStore implements Store {
     return hasRoom;
   }
 
-  /** A full cache is normal, so it doesn't make the store count as full. */
-  hasRoomForCache(key: string, valueBytes: number): boolean {
+  /**
+   * A full cache is normal, so it doesn't make the store count as full.
+   *
+   * @param parentShare see `Uplink.parentShare`
+   */
+  hasRoomForCache(key: string, valueBytes: number, parentShare = 1): boolean {
+    if (parentShare < CACHE_SHARE) return true;
     const slot = this.#slots.find(key);
     const formerBytes = slot === undefined ? undefined : this.#slots.lengthOf(slot);
     return this.#use.hasRoomFor(Buffer.byteLength(key), valueBytes, formerBytes, CACHE_SHARE);
@@ -398,9 +425,17 @@ export class MemoryStore implements Store {
     const formerBytes = current === undefined ? undefined : this.#slots.lengthOf(current);
     while (!this.#use.hasRoomFor(keyBytes, valueBytes, formerBytes, share)) {
       const expired = this.#expiry.firstExpired(nowMs);
-      if (expired === NONE) return false;
-      this.#expire(expired);
+      if (expired !== NONE) this.#expire(expired);
+      else if (footprint(keyBytes, valueBytes) > this.maxBytes * share || !this.#evictOne(current)) return false;
     }
+    return true;
+  }
+
+  #evictOne(kept: number | undefined): boolean {
+    const slot = this.eviction?.mayEvict ? this.#evictionOrder.next(this.eviction, kept) : undefined;
+    if (slot === undefined) return false;
+    this.#remove(slot, 'evicted');
+    this.eviction?.evicted();
     return true;
   }
 
@@ -444,7 +479,7 @@ export class MemoryStore implements Store {
     return 'expired';
   }
 
-  #remove(slot: number, why: 'expired' | 'deleted' = 'expired'): void {
+  #remove(slot: number, why: 'expired' | 'deleted' | 'evicted' = 'expired'): void {
     const key = this.#slots.keyOf(slot);
     const isValue = this.#slots.isValue(slot);
     this.#onRelease?.(this.#slots.peekAt(slot, key));
@@ -452,7 +487,9 @@ export class MemoryStore implements Store {
     this.#unlink(slot, key);
     this.#shares.release(slot);
     this.#slots.remove(slot);
-    if (isValue) for (const observer of this.#observersOf(key)) observer.removed(key, why);
+    // The indexes of tasks and places must follow the store, even if nothing has changed for clients.
+    if (!isValue || (why === 'evicted' && !isReservedKey(key))) return;
+    for (const observer of this.#observersOf(key)) observer.removed(key, why === 'expired' ? why : 'deleted');
   }
 
   /** Adds an entry to the indexes that refer to it by slot. */

@@ -23,6 +23,9 @@ import { ValuePages, type ValuePlace } from './value-pages.js';
  */
 const KEPT_IN_DIGEST_MS = 1000;
 
+/** The value of `IS_MARKER` in a free slot. */
+const FREE = -1;
+
 const NO_VALUE: ValuePlace = { buffer: new ArrayBuffer(0), offset: 0, length: 0 };
 
 export type KeyedSlot = readonly [key: string, slot: number];
@@ -83,7 +86,16 @@ export class Slots {
     this.#hashes.remove(slot);
     this.#values.remove(slot);
     this.#origins.release(this.#rows.int32(slot, VERSION_ORIGIN));
+    this.#rows.setInt32(slot, IS_MARKER, FREE);
     this.#free.push(slot);
+  }
+
+  /** Returns the next slot in use, wrapping around at the end. There must be one. */
+  usedAfter(slot: number): number {
+    const count = this.size + this.#free.length;
+    let next = (slot + 1) % count;
+    while (this.#rows.int32(next, IS_MARKER) === FREE) next = (next + 1) % count;
+    return next;
   }
 
   /** Returns a 32-bit hash that clients can't predict. */

@@ -67,6 +67,7 @@ export class StorageUse {
   readonly #maxHeapBytes: number;
   readonly #clock: Clock;
   readonly #log: Log;
+  readonly #mayEvict: () => boolean;
   readonly #counters;
   #entries = 0;
   #bytes = 0;
@@ -75,7 +76,13 @@ export class StorageUse {
   #fullLoggedMs = Number.NEGATIVE_INFINITY;
   #lastRefusal: { readonly atMs: number; readonly share: number } | undefined;
 
-  constructor({ clock, log, metrics }: Pick<Ports, 'clock' | 'log' | 'metrics'>, caps: StorageCaps) {
+  /** @param mayEvict while this returns true, reaching the cap is normal */
+  constructor(
+    { clock, log, metrics }: Pick<Ports, 'clock' | 'log' | 'metrics'>,
+    caps: StorageCaps,
+    mayEvict: () => boolean,
+  ) {
+    this.#mayEvict = mayEvict;
     const { maxBytes, maxHeapBytes = heapCap() } = caps;
     this.maxBytes = maxBytes === 0 ? Number.POSITIVE_INFINITY : maxBytes;
     this.#maxHeapBytes = maxHeapBytes;
@@ -150,7 +157,7 @@ export class StorageUse {
   #warnIfNearlyFull(): void {
     const share = this.#share;
     if (share < RELIEVED) this.#isNearlyFull = false;
-    if (share < NEARLY_FULL || this.#isNearlyFull) return;
+    if (share < NEARLY_FULL || this.#isNearlyFull || this.#mayEvict()) return;
     this.#isNearlyFull = true;
     this.#log.warn('storage is nearly full; writes will be rejected at 95 % of the cap', this.#facts());
   }
@@ -164,6 +171,7 @@ export class StorageUse {
   /** Records a write that was rejected because the store is full. */
   refuse(): void {
     this.#counters.repram_store_rejected_full_total.inc();
+    if (this.#mayEvict()) return;
     const nowMs = this.#clock.monotonicMs();
     this.#lastRefusal = { atMs: nowMs, share: this.#share };
     if (nowMs - this.#fullLoggedMs < FULL_LOG_PERIOD_MS) return;

@@ -103,6 +103,10 @@ export class Outbox {
     return this.#bytes;
   }
 
+  has(messageId: string): boolean {
+    return this.#writes.has(messageId);
+  }
+
   /** The number of writes that no substrate has acknowledged. */
   get unacknowledged(): number {
     return this.#writes.size - this.#held.size;

@@ -20,6 +20,7 @@ import type { Candidate, Frame, OutcomeFrame, WelcomeFrame } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
 import { AckCounter } from './ack-counter.js';
 import { Attachment, type AttachmentListener, type DetachCause, type TransientState } from './attachment.js';
+import { Cache } from './cache.js';
 import { identityOf } from './cluster-check.js';
 import type { ChildGossip } from './gossip.js';
 import { Outbox, type OutboxOptions } from './outbox.js';
@@ -79,7 +80,7 @@ const CHECK_PERIOD_MS = 20;
 /**
  * The child side of the tree. A transient accepts no inbound connections, so it reads and writes through a parent.
  * `Attachment` finds the parent, `Outbox` keeps writes until they reach a quorum, and `UpstreamRepair` keeps the local
- * store in sync with the parent.
+ * store in sync with the parent. If the data doesn't fit, `Cache` takes over.
  */
 export class Transient implements Uplink, AttachmentListener {
   /** The members in the last welcome that run address checks. Bounded by that frame. */
@@ -92,6 +93,7 @@ export class Transient implements Uplink, AttachmentListener {
   readonly #acks: AckCounter;
   readonly #outbox: Outbox;
   readonly #sender: OutboxSender;
+  readonly #cache: Cache;
   readonly #repair: UpstreamRepair;
   readonly #reattachments: Reattachments;
   readonly #sweeper: Ticker;
@@ -115,7 +117,8 @@ export class Transient implements Uplink, AttachmentListener {
     this.#outbox = new Outbox(ports, options);
     this.#acks = new AckCounter(ports, self, this.#outbox, options.replication);
     this.#sender = new OutboxSender(ports.clock, self, this.#outbox);
-    this.#repair = new UpstreamRepair(ports, self, options, gossip);
+    this.#cache = new Cache(ports, self, gossip, this.#outbox);
+    this.#repair = new UpstreamRepair(ports, self, options, gossip, this.#cache);
     this.#reattachments = new Reattachments(ports);
     this.#sweeper = new Ticker(ports.clock, SWEEP_PERIOD_MS, () => {
       this.#outbox.sweep();
@@ -211,6 +214,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#isUsed = true;
     this.#cutOffMs = this.#ports.clock.nowMs();
     this.#sweeper.start();
+    this.#cache.start();
     this.#repair.start();
     this.#attachment.start(this.#gossip.formation.acquaintances);
   }
@@ -254,6 +258,17 @@ export class Transient implements Uplink, AttachmentListener {
     this.#outbox.clear();
     void this.#attachment.stop();
     void this.#repair.stop();
+    this.#cache.stop();
+  }
+
+  /** Offline, a write needs room, because its client couldn't read it otherwise. */
+  get passesWritesOn(): boolean {
+    return this.#cache.mayEvict && !this.#attachment.isOffline;
+  }
+
+  get parentShare(): number | undefined {
+    const { bytes, maxBytes = Number.POSITIVE_INFINITY } = this.#repair.parentStorage;
+    return bytes !== undefined && maxBytes > this.#ports.store.maxBytes ? bytes / maxBytes : undefined;
   }
 
   get mayRefuse(): boolean {
@@ -428,6 +443,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#remember(identityOf(welcome));
     if (cause === 'silent') this.#probeCoordinator();
     this.#sender.setParent(parent);
+    this.#cache.setSource(this.#isAskable(info) && hasFeature(this.#parentProtocol, 'missedWrites'));
     this.#repair.setParent(this.#isAskable(info) ? parent : undefined);
     this.#report();
     this.#emit({ kind: 'attached', parent: info, cause, durationMs });

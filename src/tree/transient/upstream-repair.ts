@@ -15,8 +15,10 @@ import { LocalReplica, type LocalReplicaOptions } from '../../gossip/replication
 import type { MissedWrites } from '../../gossip/replication/repair/missed-writes.js';
 import type { OwnState } from '../../gossip/state/own-state.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
-import type { QuestionOf, ReplicaOp, ReplicaReply } from '../../gossip/wire/requests.js';
+import type { ParentStorage, QuestionOf, ReplicaOp, ReplicaReply } from '../../gossip/wire/requests.js';
 import type { TreePorts } from '../ports.js';
+import type { Cache } from './cache.js';
+import { ChangePoller } from './change-poller.js';
 import type { ChildGossip } from './gossip.js';
 import type { Parent } from './parent.js';
 
@@ -34,8 +36,10 @@ export interface UpstreamRepairOptions extends LocalReplicaOptions {
   readonly answerTimeoutMs: number;
 }
 
-/** Keeps this node's data in sync with its parent by running anti-entropy over the tree link. */
+/** Keeps this node's data in sync with its parent by running anti-entropy over the tree link. A cache polls instead. */
 export class UpstreamRepair {
+  /** From the last digest. Empty for a parent of 0.7.0 or earlier. */
+  parentStorage: ParentStorage = {};
   readonly #ports: TreePorts;
   readonly #self: Self;
   readonly #answerTimeoutMs: number;
@@ -43,13 +47,18 @@ export class UpstreamRepair {
   readonly #partner: ParentPartner;
   readonly #antiEntropy: AntiEntropy;
   readonly #catchUp: CatchUp;
+  readonly #cache: Cache;
+  readonly #poller: ChangePoller;
+  #parent: Partner | undefined;
 
-  constructor(ports: TreePorts, self: Self, options: UpstreamRepairOptions, gossip: ChildGossip) {
+  constructor(ports: TreePorts, self: Self, options: UpstreamRepairOptions, gossip: ChildGossip, cache: Cache) {
     this.#ports = ports;
     this.#self = self;
     this.#answerTimeoutMs = options.answerTimeoutMs;
     this.#gossip = gossip;
-    this.#partner = new ParentPartner(ports.clock, gossip.repair.stalls, gossip.repair.missedWrites, gossip.state);
+    this.#cache = cache;
+    this.#poller = new ChangePoller(ports, gossip.applier);
+    this.#partner = new ParentPartner(ports.clock, gossip, cache);
     this.#catchUp = new CatchUp(ports, gossip.state, this.#partner);
     this.#antiEntropy = new AntiEntropy(
       ports,
@@ -57,11 +66,12 @@ export class UpstreamRepair {
       this.#partner,
       this.#catchUp,
     );
+    gossip.state.reconcilers.add(() => this.#reconcile());
   }
 
   /** True from each attachment until this node has copied what the parent had at that time. */
   get isBehind(): boolean {
-    return this.#partner.isAhead;
+    return this.#partner.isAhead && !this.#cache.isOn;
   }
 
   get status(): RepairStatus {
@@ -75,23 +85,37 @@ export class UpstreamRepair {
 
   /** Starts syncing with a new parent, or stops if there is none. */
   setParent(parent: Parent | undefined): void {
-    void this.#antiEntropy.stop();
-    this.#partner.set(
-      parent && {
-        id: parent.info.id,
-        instance: parent.info.id,
-        ask: (question, _bytes, tellWhy) => this.#ask(parent, question, tellWhy),
-        isUploading: () => parent.isUploading,
-        isParent: true,
-      },
-    );
+    this.#poller.stop();
+    if (parent !== undefined) this.parentStorage = {};
+    this.#parent = parent && {
+      id: parent.info.id,
+      instance: parent.info.id,
+      ask: (question, _bytes, tellWhy) => this.#ask(parent, question, tellWhy),
+      isUploading: () => parent.isUploading,
+      isParent: true,
+    };
+    this.#reconcile();
     // A node that loses its parent gets the full time to find the next one.
     this.#catchUp.start();
-    if (parent !== undefined) this.#antiEntropy.start();
+  }
+
+  #reconcile(): void {
+    const parent = this.#parent;
+    const partner = this.#cache.compares ? parent : undefined;
+    if (partner !== this.#partner.parent) {
+      void this.#antiEntropy.stop();
+      this.#partner.set(partner);
+      if (partner !== undefined) this.#antiEntropy.start();
+    }
+    if (parent === undefined || !this.#cache.isOn) return this.#poller.stop();
+    this.#poller.start(parent.ask, (reply) => this.#cache.polled(reply));
+    this.#gossip.state.apply({ kind: 'caught-up' });
   }
 
   /** Resolves when the current session has finished. */
   stop(): Promise<void> {
+    this.#parent = undefined;
+    this.#poller.stop();
     this.#catchUp.stop();
     return this.#antiEntropy.stop();
   }
@@ -116,6 +140,7 @@ export class UpstreamRepair {
     if ('entries' in answer && body.byteLength > LARGE_VALUE_BYTES) this.#gossip.repair.stalls.succeeded(ANY_PARENT);
     if (answer.clusterMs !== undefined) this.#ports.clock.follow({ ms: answer.clusterMs, logical: 0 });
     if ('expired' in answer) for (const expired of answer.expired ?? []) this.#gossip.applier.mergeExpired(expired);
+    if ('bytes' in answer) this.parentStorage = answer;
     return answer;
   }
 }
@@ -126,16 +151,22 @@ class ParentPartner implements Partners {
   readonly #stalls: Stalls;
   readonly #missedWrites: MissedWrites;
   readonly #state: OwnState;
+  readonly #cache: Cache;
   #parent: Partner | undefined;
   #attachedMs = Number.NEGATIVE_INFINITY;
   #hasCompared = false;
   #isAhead = false;
 
-  constructor(clock: Clock, stalls: Stalls, missedWrites: MissedWrites, state: OwnState) {
+  constructor(clock: Clock, { repair: { stalls, missedWrites }, state }: ChildGossip, cache: Cache) {
+    this.#cache = cache;
     this.#state = state;
     this.#missedWrites = missedWrites;
     this.#clock = clock;
     this.#stalls = stalls;
+  }
+
+  get parent(): Partner | undefined {
+    return this.#parent;
   }
 
   get exist(): boolean {
@@ -167,8 +198,10 @@ class ParentPartner implements Partners {
     return this.#parent && { ...this.#parent, ...(isNew && { rush: CATCH_UP }) };
   }
 
-  compared(_parent: Partner, outcome: SessionOutcome, { partnerMayLack, copiedUpToMs }: Comparison): void {
+  compared(_parent: Partner, outcome: SessionOutcome, session: Comparison): void {
     if (outcome === 'failed') return;
+    const { partnerMayLack, copiedUpToMs } = session;
+    this.#cache.compared(session);
     if (partnerMayLack) this.#missedWrites.open();
     else this.#missedWrites.hasAllUpTo(copiedUpToMs);
     if (this.#isAhead && copiedUpToMs >= this.#attachedMs) {

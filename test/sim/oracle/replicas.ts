@@ -182,6 +182,7 @@ export class StoredIsKept implements Invariant {
   }
 
   offered({ node, entry, outcome, before }: OfferedEntry): void {
+    if (node.core.state.now.isCache) CACHES.add(node);
     if (before === undefined || mayDrop(node, entry.key)) return;
     this.#touched.push({ node, key: entry.key, superseded: outcome === 'expired' ? before : undefined });
     if (
@@ -198,6 +199,7 @@ export class StoredIsKept implements Invariant {
     if (!isOurs(host)) return;
     const copy = this.#ledger.copy(host, key);
     if (copy === undefined || value === copy.value || !this.#ledger.isOwed(host, copy)) return;
+    if (value === undefined && mayDrop(host, key)) return;
     const read = value === undefined ? 'nothing' : `"${value.slice(0, 40)}"`;
     this.#world.violated(INVARIANTS.retention, `a read on ${host.id} returned ${read}${instead(host, copy)}`);
   }
@@ -244,9 +246,12 @@ export class StoredIsKept implements Invariant {
   }
 }
 
-/** An attached node drops its copy of a task if its parent lacks that version. It may then get an older one. */
+/** The processes that have been a cache. The ledger doesn't know which copies they have evicted. */
+const CACHES = new WeakSet<SimNode>();
+
+/** An attached node also drops its copy of a task if its parent lacks that version. It may then get an older one. */
 function mayDrop(node: SimNode, key: string): boolean {
-  return node.isTransient && isReservedKey(key);
+  return CACHES.has(node) || node.core.state.now.isCache || (node.isTransient && isReservedKey(key));
 }
 
 function instead(node: SimNode, copy: Copy): string {
@@ -289,7 +294,8 @@ export function firstDifference(world: World, ledger: Ledger): Difference | unde
 }
 
 function* differences(world: World, ledger: Ledger, isExcused: Excuse): Generator<Difference, void, undefined> {
-  const all = [...world.members, ...world.transients];
+  // A cache is no replica. `tree-small` checks its answers instead.
+  const all = [...world.members, ...world.transients.filter(({ core }) => !core.state.now.isCache)];
   for (const enclave of new Set(all.map((node) => node.enclave))) {
     const nodes = all.filter((node) => node.enclave === enclave);
     const keys = new Set<string>();

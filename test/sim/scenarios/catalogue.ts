@@ -36,6 +36,7 @@ import { FALSE_ACKS, unsigned, WRITERS } from './traps/writes.js';
 import { treeAbroad, treeCrowd, treeEarly, treeFaults, treeFull, treeLateCount, treeRough } from './tree.js';
 import { TREE_CUT_OFF } from './tree-cut-off.js';
 import { treeLosses } from './tree-losses.js';
+import { treeSmall } from './tree-small.js';
 import { unequal } from './unequal/unequal.js';
 import { lostZones } from './zones.js';
 
@@ -106,7 +107,15 @@ const SCRIPTED: readonly Scenario[] = [
 ];
 
 /** Scenarios with attached nodes, which accept no inbound connections. */
-const TREE: readonly Scenario[] = [treeLosses, treeCrowd, treeFaults, treeRough, treeAbroad, ...TREE_CUT_OFF];
+const TREE: readonly Scenario[] = [
+  treeLosses,
+  treeCrowd,
+  treeFaults,
+  treeRough,
+  treeSmall,
+  treeAbroad,
+  ...TREE_CUT_OFF,
+];
 
 /** Randomized scenarios, which differ for every seed. */
 export const DRAWN: readonly Scenario[] = [

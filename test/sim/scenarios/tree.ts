@@ -24,7 +24,7 @@ export const TREE_CHECKS = {
 } as const;
 
 /** A transient compares its data with its parent every 8 to 12 s, so it can lag behind by this much. */
-const CARRIED_MS = 12_000;
+export const CARRIED_MS = 12_000;
 
 /** `EQUAL_WITHIN_MS` plus the time that transients need to catch up. */
 export const EQUAL_AND_CARRIED_MS: number = EQUAL_WITHIN_MS + CARRIED_MS;

@@ -18,6 +18,10 @@ const MAX_OUTDATED = 16_384;
 export class MissedWrites {
   /** Emits each new write that didn't fit, for the clients that wait for it. */
   readonly refusals: EventQueue<Entry>;
+  /** Fires if a cache may have missed any change. Waiting clients must then read again. */
+  readonly gaps: EventQueue<void>;
+  /** Emits the keys that have expired on the parent of a cache. */
+  readonly expiries: EventQueue<string>;
   readonly #clock: Ports['clock'];
   readonly #state: OwnState;
   /** Monotonic time at which this node last missed a value. */
@@ -32,6 +36,8 @@ export class MissedWrites {
     this.#store = store;
     this.#clock = clock;
     this.refusals = new EventQueue(log, 'refused writes');
+    this.gaps = new EventQueue(log, 'gaps');
+    this.expiries = new EventQueue(log, 'expiries');
   }
 
   open(): void {

@@ -37,6 +37,8 @@ export class Applier {
    */
   readonly writes: EventQueue<PutMessage>;
   readonly missedWrites: MissedWrites;
+  /** Called for each entry that `merge` has stored. `writes` doesn't emit those. */
+  onCopy: ((key: string) => void) | undefined;
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #ttl: TtlLimits;
@@ -67,9 +69,13 @@ export class Applier {
     return this.holds(put) || this.#store.hasRoomForNew(put.key, put.data.byteLength);
   }
 
+  /** See `Store.hasRoomForNew`. */
+  hasRoomForNew(key: string, bytes: Uint8Array): boolean {
+    return this.#store.hasRoomForNew(key, bytes.byteLength);
+  }
+
   /** Gives a client's write a new version. `origin` is this node's id. Returns `late` after the cluster time `untilMs`. */
-  draft(origin: string, key: string, bytes: Uint8Array, ttlSeconds: number, untilMs?: number): Entry | 'late' | 'full' {
-    if (!this.#store.hasRoomForNew(key, bytes.byteLength)) return 'full';
+  draft(origin: string, key: string, bytes: Uint8Array, ttlSeconds: number, untilMs?: number): Entry | 'late' {
     const ttl = Math.min(ttlSeconds, this.#ttl.maxSeconds);
     const version = this.#clock.version(origin, this.#store.lastVersion(key));
     // Checked after the version is chosen, because the process can freeze between any two lines.
@@ -118,6 +124,7 @@ export class Applier {
       return 'stale';
     }
     const applied = this.apply(entry, true);
+    if (applied === 'stored') this.onCopy?.(entry.key);
     const outcome = applied === 'expired' && this.#store.entryOrMarker(entry.key) !== undefined ? 'stored' : applied;
     if (outcome === 'stored') this.#counters.repram_replica_entries_adopted_total.inc();
     return outcome;

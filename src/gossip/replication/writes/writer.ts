@@ -110,6 +110,7 @@ export class Writer {
 
   /** See `Backend.write`. */
   write(value: PlainValue, done: OnAttempt): void {
+    if (!this.#applier.hasRoomForNew(value.key, value.bytes)) return done('full', undefined);
     const write = this.draft(value);
     if (typeof write === 'string') return done(write, undefined);
     if (this.#peers.members.isNonVoting && this.#askFirst(write, done)) return;
@@ -119,7 +120,7 @@ export class Writer {
   }
 
   /** Gives a client's write its version, but doesn't store it yet. */
-  draft({ key, bytes, ttlSeconds, untilMs }: PlainValue): NewWrite | 'late' | 'full' {
+  draft({ key, bytes, ttlSeconds, untilMs }: PlainValue): NewWrite | 'late' {
     const { self, composer } = this.#peers;
     const entry = this.#applier.draft(self.id, key, bytes, ttlSeconds, untilMs);
     return typeof entry === 'string'

@@ -167,7 +167,7 @@ export const VALUE_CALLS = {
 export const CACHE_PUT: ChangeCall = {
   ...VALUE_CALLS.put,
   run: (core, key, value, ...rest) =>
-    core.store.hasRoomForCache(key, value.byteLength)
+    core.store.hasRoomForCache(key, value.byteLength, core.gossip.calls.backend.parent?.parentShare)
       ? VALUE_CALLS.put.run(core, key, value, ...rest)
       : Promise.resolve(CACHE_FULL),
 };

@@ -223,6 +223,7 @@ export class DataRoutes {
   }
 
   #answerWith(req: IncomingMessage, res: ServerResponse, outcome: ReadOutcome | Lookup): void {
+    markCutOff(res, this.#core.tree.sendsClientsAway);
     switch (outcome.kind) {
       case 'found':
         return this.#answer(req, res, outcome.entry, this.#isStored(outcome.entry));

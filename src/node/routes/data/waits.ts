@@ -51,8 +51,8 @@ interface Wait extends ValueWaiter {
 
 /** The sources of values that this node lacks. */
 interface Elsewhere {
-  readonly missedWrites: Pick<MissedWrites, 'refusals' | 'isOutdated'>;
-  readonly lookups: Pick<Lookups, 'isSure' | 'findCurrent'>;
+  readonly missedWrites: Pick<MissedWrites, 'refusals' | 'gaps' | 'isOutdated'>;
+  readonly lookups: Pick<Lookups, 'isSure' | 'asksAlways' | 'findCurrent'>;
 }
 
 /**
@@ -74,6 +74,9 @@ export class Waits {
   /** Waiters whose key changed or whose timeout passed, and that haven't been checked yet. */
   readonly #woken = new Set<Wait>();
   #isTurnComing = false;
+  /** The keys to look up after a gap. */
+  readonly #unchecked = new Set<string>();
+  #isChecking = false;
   #count = 0;
   /** The sum of `weightOf` over all waiters. `#byAddress` holds the same sum per address. */
   #weight = 0;
@@ -94,6 +97,7 @@ export class Waits {
     this.#store = store;
     this.#elsewhere = elsewhere;
     elsewhere.missedWrites.refusals.subscribe((entry) => this.#offer(entry));
+    elsewhere.missedWrites.gaps.subscribe(() => void this.#lookUpAll());
     this.#isNodeLeaving = isNodeLeaving;
     this.#isCutOff = isCutOff;
     this.#watchParent = watchParent;
@@ -109,9 +113,10 @@ export class Waits {
     this.#most = Math.min(MAX_WAITS, Math.ceil(connections / 2));
   }
 
-  /** Returns the key's value or deletion in the store, unless a newer value didn't fit. */
+  /** Returns the key's value or deletion in the store, unless it may be outdated. */
   currentEntry(key: string): Entry | undefined {
-    return this.#elsewhere.missedWrites.isOutdated(key) ? undefined : this.#store.entry(key);
+    const { lookups, missedWrites } = this.#elsewhere;
+    return lookups.asksAlways || missedWrites.isOutdated(key) ? undefined : this.#store.entry(key);
   }
 
   /** Returns why another request from this address can't wait, or `undefined` if it can. */
@@ -140,10 +145,35 @@ export class Waits {
       const wait: Wait = { ...waiter, untilMs: nowMs + ms, cutOffUntilMs: nowMs + cutOffMs, resolve };
       this.#add(wait);
       onGone(() => this.#end(wait));
-      const { lookups } = this.#elsewhere;
-      if (lookups.isSure || isReservedKey(wait.key)) return;
-      void lookups.findCurrent(wait.key).then((found) => 'entry' in found && this.#offer(found.entry));
+      if (!this.#elsewhere.lookups.isSure) void this.#lookUp(wait.key);
     });
+  }
+
+  async #lookUp(key: string): Promise<void> {
+    if (isReservedKey(key)) return;
+    const outcome = await this.#elsewhere.lookups.findCurrent(key);
+    if (outcome.kind === 'found') this.#offer(outcome.entry);
+    else if (outcome.kind === 'absent' && outcome.deletion) this.#offer(outcome.deletion);
+  }
+
+  /** Asks for a few keys at a time, which leaves room for the clients' reads. */
+  async #lookUpAll(): Promise<void> {
+    for (const key of this.#byKey.keys()) this.#unchecked.add(key);
+    if (this.#isChecking) return;
+    this.#isChecking = true;
+    while (this.#unchecked.size > 0) {
+      const keys = [...this.#unchecked].slice(0, SLICE);
+      for (const key of keys) this.#unchecked.delete(key);
+      await Promise.all(keys.map((key) => this.#lookUp(key)));
+    }
+    this.#isChecking = false;
+  }
+
+  /** A cache trusts an entry only at its arrival. */
+  #changed(key: string): void {
+    const entry = this.#elsewhere.lookups.asksAlways && this.#byKey.has(key) ? this.#store.entry(key) : undefined;
+    if (entry === undefined) this.#wake(key);
+    else this.#offer(entry);
   }
 
   #offer(entry: Entry): void {
@@ -160,8 +190,8 @@ export class Waits {
     this.#weight += weightOf(key);
     this.#count++;
     this.#stopObserving ??= this.#store.observe({
-      stored: (entry) => this.#wake(entry.key),
-      removed: (ofKey, why) => why === 'deleted' && this.#wake(ofKey),
+      stored: (entry) => this.#changed(entry.key),
+      removed: (ofKey, why) => why === 'deleted' && this.#changed(ofKey),
     });
     this.#stopWatchingParent ??= this.#watchParent();
     this.#ticker.start();
@@ -171,7 +201,10 @@ export class Waits {
     const { key, address } = wait;
     const ofKey = this.#byKey.get(key);
     if (!ofKey?.delete(wait)) return;
-    if (ofKey.size === 0) this.#byKey.delete(key);
+    if (ofKey.size === 0) {
+      this.#byKey.delete(key);
+      this.#unchecked.delete(key);
+    }
     this.#woken.delete(wait);
     const ofAddress = (this.#byAddress.get(address) ?? 0) - weightOf(key);
     if (ofAddress > 0) this.#byAddress.set(address, ofAddress);

@@ -95,10 +95,16 @@ export class WatchRoutes {
     this.#pollBytes = new Allowance(clock, budgetsOf(ports).sessions);
     this.#notices = new Ticker(clock, CUT_OFF_NOTICE_MS, () => this.#tellIfCutOff());
     this.#malformed = countMalformed(ports.metrics);
-    this.#changes = new KeyChanges(clock, store, () => {
-      if (this.#isRead) this.#gather();
-    });
-    gossip.repair.missedWrites.refusals.subscribe((entry) => this.#changes.refused(entry));
+    this.#changes = new KeyChanges(
+      clock,
+      store,
+      () => this.#isRead && this.#gather(),
+      () => state.now.isCache,
+    );
+    const { refusals, expiries, gaps } = gossip.repair.missedWrites;
+    refusals.subscribe((entry) => this.#changes.refused(entry));
+    expiries.subscribe((key) => this.#changes.removed(key, 'expired'));
+    gaps.subscribe(() => this.#tellGap());
     const names = { readers: 'key changes', metric: 'repram_watch_streams' };
     this.#streams = new EventStreams(ports, names, options, () => this.#endIfUnread());
     this.limitConnections(Number.POSITIVE_INFINITY);
@@ -200,6 +206,18 @@ export class WatchRoutes {
     this.#changes.end();
     this.#stopWatchingParent?.();
     this.#stopWatchingParent = undefined;
+  }
+
+  #tellGap(): void {
+    this.#gathering?.cancel();
+    this.#send();
+    this.#changes.gap();
+    this.#streams.broadcast((reader) => {
+      const after = reader.since;
+      reader.since = this.#changes.lastId;
+      return this.#gap(after, reader.since);
+    });
+    for (const { end } of this.#polls) end();
   }
 
   /** Sends a `cut-off` event to streams, and ends polls, whose answers carry the mark. */

@@ -77,7 +77,9 @@ class Bench {
     const voters = { list: { voters: [1, 2, 3] }, nodesOf: () => (setup.hasUnmetVoter ? [undefined] : []) };
     const parts = { client: { ask }, voters: { cover: setup.cover }, quorums: { readsAskVoters: true } };
     const lookups = new MemberLookups(ports, { members, voters, state }, parts);
-    const backend = setup.parent ? new AttachedBackend(ports, setup.parent) : new MemberBackend({ state, lookups });
+    const backend = setup.parent
+      ? new AttachedBackend(ports, setup.parent, undefined, undefined, state)
+      : new MemberBackend({ state, lookups });
     this.state = state;
     this.lookups = new Lookups(ports, state, { isOutdated: () => setup.isOutdated === true }, { backend });
     clock.advance(uptimeMs);

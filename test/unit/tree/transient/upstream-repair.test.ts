@@ -215,7 +215,7 @@ describe('UpstreamRepair', () => {
     const version = { ms: bench.clock.nowMs(), logical: 0, origin: 'x' };
     const answer = held.answer.bind(held) as (question: ReplicaQuestion) => ReplicaReply;
     const expired = [{ key: 'stale', version, expiresAtMs: version.ms }];
-    held.answer = (question) => ({ ...answer(question), expired }) as never;
+    held.answer = (question) => ({ ...answer(question), ...(question.op === 'give' && { expired }) }) as never;
     await bench.start();
     await settle();
     expect(bench.mergedExpired).toEqual([{ key: 'stale', version, expiresAtMs: version.ms }]);

@@ -1,0 +1,152 @@
+import { isReservedKey } from '../../gossip/basics/reserved-keys.js';
+import { formatMessageId, type Version } from '../../gossip/basics/version.js';
+import type { Self } from '../../gossip/peers/self.js';
+import { counters } from '../../gossip/ports/ports.js';
+import type { EvictionPolicy } from '../../gossip/ports/store.js';
+import { ceilingMs } from '../../gossip/ports/timers.js';
+import type { Comparison } from '../../gossip/replication/repair/anti-entropy.js';
+import { LEAVES } from '../../gossip/wire/key-space.js';
+import type { ReplicaReply } from '../../gossip/wire/requests.js';
+import type { TreePorts } from '../ports.js';
+import type { ChildGossip } from './gossip.js';
+import type { Outbox } from './outbox.js';
+
+/** The data fits again below this share of the cap. The margin keeps a node at its limit from switching all the time. */
+const FITTING_SHARE = 0.9;
+/** The pause between tries to catch up. It grows, because the heap may be the limit, or the parent may not tell its size. */
+const RETRY = { baseMs: 2000, capMs: 3_600_000 } as const;
+const BLIND_RETRY = { ...RETRY, baseMs: 600_000 } as const;
+
+/**
+ * Decides when an attached node is a cache (see `NodeState.isCache`), and which copies its store may evict.
+ *
+ * The node becomes a cache as soon as it evicts or refuses an entry. When the parent's data fits again, it compares once
+ * more. It stops being a cache if it has dropped nothing during that comparison.
+ */
+export class Cache implements EvictionPolicy {
+  readonly #ports: TreePorts;
+  readonly #self: Self;
+  readonly #gossip: ChildGossip;
+  readonly #outbox: Pick<Outbox, 'has'>;
+  readonly #counters;
+  /** Whether the last parent could answer reads and listings. */
+  #hasSource = false;
+  /** A former member may have the only copy of a value, until it has compared with a parent. */
+  #hasUnsharedValues = false;
+  #isCatchingUp = false;
+  #failedTries = 0;
+  /** Monotonic times. */
+  #droppedMs = 0;
+  #triedMs = 0;
+
+  constructor(ports: TreePorts, self: Self, gossip: ChildGossip, outbox: Pick<Outbox, 'has'>) {
+    this.#ports = ports;
+    this.#self = self;
+    this.#gossip = gossip;
+    this.#outbox = outbox;
+    this.#counters = counters(ports.metrics, {
+      repram_tree_cache_evictions_total: 'Copies that this attached node dropped to make room.',
+    });
+    ports.metrics.gauge('repram_tree_cache', 'Whether this attached node is smaller than the data: 0 or 1.', () =>
+      Number(this.isOn),
+    );
+    gossip.applier.missedWrites.refusals.subscribe(() => this.#dropped());
+  }
+
+  get isOn(): boolean {
+    return this.#gossip.state.now.isCache;
+  }
+
+  /** Whether anti-entropy should run. */
+  get compares(): boolean {
+    return !this.isOn || this.#isCatchingUp;
+  }
+
+  /** Fair share counts what each address has stored, so it needs the entries to stay. */
+  get mayEvict(): boolean {
+    return this.#isPossible && !this.#ports.store.hasFairShare;
+  }
+
+  get #isPossible(): boolean {
+    return this.#hasSource && !this.#hasUnsharedValues;
+  }
+
+  start(): void {
+    const { store } = this.#ports;
+    this.#hasUnsharedValues = store.entryBytes > 0;
+    store.eviction = this;
+  }
+
+  /** Called when the node becomes a member. It must not spread tasks that may have been finished. */
+  stop(): void {
+    const { store } = this.#ports;
+    for (let leaf = 0; this.isOn && leaf < LEAVES; leaf++)
+      for (const { key } of store.inventory.entries(leaf)) if (isReservedKey(key)) store.forget(key);
+    this.setSource(false);
+  }
+
+  setSource(hasSource: boolean): void {
+    this.#hasSource = hasSource;
+    if (!hasSource) this.#end();
+  }
+
+  isOwn({ origin }: Version): boolean {
+    return origin === this.#self.id;
+  }
+
+  isUnconfirmed(version: Version): boolean {
+    return this.#outbox.has(formatMessageId(version, this.#self.instance));
+  }
+
+  evicted(): void {
+    this.#counters.repram_tree_cache_evictions_total.inc();
+    this.#dropped();
+  }
+
+  /** Called with each reply to the `ChangePoller`. */
+  polled({ bytes, isCatchingUp }: ReplicaReply<'digest'>): void {
+    const { clock, store } = this.#ports;
+    const pauseMs = ceilingMs(this.#failedTries, bytes === undefined ? BLIND_RETRY : RETRY);
+    const mayFit = !isCatchingUp && (bytes ?? 0) <= store.maxBytes * FITTING_SHARE;
+    if (mayFit && clock.monotonicMs() - this.#triedMs >= pauseMs) this.#setCatchingUp(true);
+  }
+
+  /** Called after each complete session. */
+  compared({ unheld, copiedUpToMs }: Comparison): void {
+    this.#hasUnsharedValues = false;
+    if (unheld > 0) this.#dropped();
+    if (!this.#isCatchingUp) return;
+    if (copiedUpToMs > this.#droppedMs) {
+      this.#ports.log.info("the enclave's data fits again; this node reads from its own memory");
+      return this.#end();
+    }
+    this.#failedTries++;
+    this.#triedMs = this.#ports.clock.monotonicMs();
+    this.#setCatchingUp(false);
+  }
+
+  #dropped(): void {
+    if (!this.#isPossible) return;
+    this.#droppedMs = this.#ports.clock.monotonicMs();
+    this.#gossip.applier.missedWrites.open();
+    if (this.isOn) return;
+    this.#triedMs = this.#droppedMs;
+    this.#gossip.state.apply({ kind: 'cache', isCache: true });
+    this.#ports.log.info(
+      "the enclave's data exceeds --max-storage-mb; this node is a cache, and reads from its parent",
+    );
+  }
+
+  #end(): void {
+    // The changes since the last poll will never be reported.
+    if (this.isOn) this.#gossip.applier.missedWrites.gaps.add();
+    this.#isCatchingUp = false;
+    this.#failedTries = 0;
+    this.#gossip.state.apply({ kind: 'cache', isCache: false });
+  }
+
+  #setCatchingUp(isCatchingUp: boolean): void {
+    this.#isCatchingUp = isCatchingUp;
+    this.#gossip.state.reconcilers.wake();
+  }
+}

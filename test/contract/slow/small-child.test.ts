@@ -1,0 +1,44 @@
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { ask } from '../support/ask.js';
+import { EventReader } from '../support/event-reader.js';
+import { get, metricIs, parentOf, put, status, TreeNodes } from '../support/tree-nodes.js';
+
+const nodes = new TreeNodes();
+const VALUE = 'x'.repeat(4000);
+let members;
+let child;
+
+beforeAll(async () => {
+  members = await nodes.substrates('a', 'b', 'c');
+  for (let at = 0; at < 20; at++) await put(members[0], `other/${at}`, VALUE);
+  child = await nodes.child('laptop', members, { maxStorageBytes: 20_000 });
+  await metricIs(child, 'repram_tree_cache', 1);
+});
+afterAll(() => nodes.stop());
+
+test('a small attached node is ready, says that it is a cache, and has every value', async () => {
+  await child.caughtUp;
+  expect([(await ask(child.port, 'GET', '/readyz')).status, (await status(child)).cache]).toEqual([200, true]);
+  const entries = await child.client.list('other/', { values: true });
+  expect(entries.map(({ size }) => size)).toEqual(Array(20).fill(VALUE.length));
+});
+
+test("a write with cache=true depends on the parent's room", async () => {
+  expect(await put(child, 'page?cache=true', VALUE)).toBe(201);
+});
+
+test('a stream gets a gap when the parent changes, and then goes on', async () => {
+  const reader = await EventReader.open(child.port, '?prefix=n/', {}, '/v1/watch');
+  onTestFinished(() => reader.close());
+  const nextChange = async () => {
+    const event = await reader.next();
+    return event.key ?? nextChange();
+  };
+  await put(members[0], 'n/1', 'x');
+  expect(await nextChange()).toBe('n/1');
+  const [waited, parent] = [get(child, 'n/2', '?wait=1m'), await parentOf(child)];
+  await members.find(({ nodeId }) => nodeId === parent).stop();
+  expect((await reader.next()).kind).toBe('gap');
+  await put(child, 'n/2', 'y');
+  expect([await nextChange(), String((await waited).body)]).toEqual(['n/2', 'y']);
+});

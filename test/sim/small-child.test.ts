@@ -1,0 +1,187 @@
+import { describe, expect, test, vi } from 'vitest';
+import { Waits } from '../../src/node/routes/data/waits.js';
+import { WatchRoutes } from '../../src/node/routes/data/watch-routes.js';
+import { hasNews } from '../../src/node/store/entry-facts.js';
+import { ReadableMetrics } from '../support/ports.js';
+import { adding, cluster, taking, taskIn, times } from './world/job-cluster.js';
+
+const CAP = 50_000;
+const LARGE = 'x'.repeat(2000);
+const NOTHING = () => undefined;
+
+async function laptop({ fillSeconds = 3600, isEarlierParent = false } = {}) {
+  const { site, nodes, run } = await cluster(3);
+  if (isEarlierParent) for (const node of nodes) answerLikeEarlierRelease(node);
+  const child = site.start('child', 4, { seeds: [1], config: { inbound: 'false', maxStorageBytes: CAP } });
+  const { core } = child;
+  const { lookups } = core.gossip.calls;
+  const put = (node, key, text, ttl = 3600) => site.result(node.core.gossip.calls.write(key, Buffer.from(text), ttl));
+  let filled = 0;
+  const fill = async () => {
+    for (let at = 0; at < 60; at++) await put(nodes[0], `other/${filled++}`, LARGE, fillSeconds);
+    await site.run(2);
+  };
+  await fill();
+  expect([core.state.now.isCache, child.isReady]).toEqual([true, true]);
+  const ports = { clock: core.clock, metrics: new ReadableMetrics() };
+  const elsewhere = { lookups, missedWrites: core.gossip.repair.missedWrites };
+  const waits = new Waits(ports, core.store, elsewhere, NOTHING, NOTHING, () => NOTHING);
+  const until = async (isMet, ms = 30_000) => expect(await site.world.runUntil(isMet, ms)).toBe(true);
+  return {
+    ...{ site, nodes, child, core, run, put, fill, until },
+    remove: (key) => site.result(nodes[0].core.gossip.calls.delete(key)),
+    read: async (key) => {
+      const { kind, entry } = await site.result(lookups.find(key));
+      return entry ? Buffer.from(entry.bytes).toString() : kind;
+    },
+    list: async (prefix) => (await site.result(lookups.keys({ prefix, limit: 500 }))).keys,
+    wait: (key, known) => waits.hold({ key, address: '', isNews: (entry) => hasNews(known, entry) }, 300_000, NOTHING),
+    watch: async (prefix) => {
+      const events = follow(new WatchRoutes(ports, 'child', core, {}), prefix);
+      await site.run(6);
+      events.length = 0;
+      return events;
+    },
+    offline: async (during) => {
+      site.cut([4]);
+      await until(() => core.tree.transient.status.offline && !core.tree.transient.status.parent);
+      await during();
+      site.heal();
+      await until(() => !core.tree.isCutOff);
+    },
+  };
+}
+
+function follow(routes, prefix) {
+  const events = [];
+  const poll = async (since) => {
+    const text = String(await routes.poll({ prefixes: [prefix] }, since, 60_000, NOTHING));
+    const all = [...text.matchAll(/^data: (.*)$/gm)].map(([, json]) => JSON.parse(json));
+    events.push(...all.slice(1).map(({ kind, key = '' }) => `${kind} ${key}`.trim()));
+    void poll(all.at(-1).id);
+  };
+  void poll();
+  return events;
+}
+
+function answerLikeEarlierRelease({ core: { gossip } }) {
+  const receive = gossip.replica.receiveOfAttached.bind(gossip.replica);
+  gossip.replica.receiveOfAttached = (request) => {
+    const receipt = receive({ ...request, since: undefined });
+    return { ...receipt, answer: { ...receipt.answer, bytes: undefined, maxBytes: undefined } };
+  };
+}
+
+describe.each([false, true])('a cache (parent of 0.7.0: %s)', (isEarlierParent) => {
+  test('passes on writes of any size, and reads them back', async () => {
+    const { nodes, child, core, put, read } = await laptop({ isEarlierParent });
+    for (const text of ['hi', LARGE, 'y'.repeat(2 * CAP)]) {
+      expect(await put(child, 'note', text)).toBe('quorum');
+      expect([await read('note'), nodes[0].get('note').bytes.length]).toEqual([text, text.length]);
+    }
+    expect([core.store.held.bytes <= CAP, core.store.isFull]).toEqual([true, false]);
+  });
+
+  test('serves nothing that has changed while it was offline', async () => {
+    const { site, nodes, child, put, read, list, remove, offline, wait, watch } = await laptop({ isEarlierParent });
+    for (const key of ['n/changed', 'n/deleted', 'n/awaited']) await put(child, key, 'old');
+    const [events, created, deleted] = [await watch('n/'), wait('n/new'), wait('n/awaited', '*')];
+    await offline(async () => {
+      for (const key of ['n/changed', 'n/new']) await put(nodes[0], key, 'new');
+      for (const key of ['n/deleted', 'n/awaited']) await remove(key);
+      expect([await read('n/changed'), await read('n/new')]).toEqual(['old', 'unsure']);
+    });
+    expect(await list('n/')).toEqual(['n/changed', 'n/new']);
+    expect([await read('n/changed'), await read('n/deleted')]).toEqual(['new', 'absent']);
+    expect([(await site.result(created)).bytes.length, (await site.result(deleted)).bytes.length]).toEqual([3, 0]);
+    expect(events).toContain('gap');
+    await offline(async () => expect([await read('n/changed'), await read('n/deleted')]).toEqual(['new', 'unsure']));
+  });
+
+  test('compares nothing until the data fits, and then catches up', async () => {
+    const { site, nodes, child, core, put, fill, until } = await laptop({ isEarlierParent, fillSeconds: 100 });
+    await put(nodes[0], 'lasting', LARGE);
+    await fill();
+    const spies = nodes.map((node) => vi.spyOn(node.core.gossip.replica, 'receiveOfAttached'));
+    await site.run(60);
+    expect(new Set(spies.flatMap(({ mock }) => mock.calls.map(([{ op }]) => op)))).toEqual(new Set(['digest']));
+    expect(child.get('lasting')).toBeUndefined();
+    await until(() => core.gossip.calls.lookups.isSure, isEarlierParent ? 600_000 : 60_000);
+    expect(child.get('lasting')).toBeDefined();
+  });
+
+  test("reports expiries and the parent's repairs, but neither evictions nor reads", async () => {
+    const { site, nodes, put, read, fill, watch } = await laptop({ isEarlierParent });
+    await put(nodes[0], 'n/brief', LARGE, 30);
+    const events = await watch('n/');
+    await fill();
+    expect(await read('n/brief')).toBe(LARGE);
+    await site.run(30);
+    const entry = { ...nodes[0].get('other/1'), key: 'n/repaired', bytes: Buffer.from('copy') };
+    for (const { core } of nodes) core.gossip.applier.merge(entry);
+    await site.run(30);
+    if (isEarlierParent) expect(events.join()).toMatch(/^gap(,gap){2,3}$/);
+    else expect(events).toEqual(['expired n/brief', 'written n/repaired']);
+  });
+});
+
+test('a cache reports a gap if its parent has too many changes to tell', async () => {
+  const { site, nodes, watch } = await laptop();
+  const events = await watch('n/');
+  const entry = { ...nodes[0].get('other/1'), key: 'n/huge', bytes: Buffer.alloc(600_000) };
+  for (const { core } of nodes) core.gossip.applier.merge(entry);
+  await site.run(5);
+  expect(events).toEqual(['gap']);
+});
+
+test('an offline cache gives all its room to unconfirmed writes, answers at once, and loses none', async () => {
+  const { site, nodes, child, put, list, offline } = await laptop();
+  const keys = times(20, (at) => `n/${at + 10}`);
+  await offline(async () => {
+    const startMs = site.world.elapsedMs;
+    for (const key of keys) expect(await put(child, key, LARGE)).toBe('pending');
+    expect(await put(child, 'n/too much', LARGE.repeat(3))).toBe('full');
+    expect(await list('n/')).toEqual(keys);
+    expect(site.world.elapsedMs - startMs).toBeLessThan(2000);
+  });
+  await site.run(2);
+  expect(nodes[1].core.store.keys({ prefix: 'n/' }).keys).toEqual(keys);
+});
+
+test('a cache evicts its own notes last', async () => {
+  const { child, put, fill } = await laptop();
+  await put(child, 'note', LARGE);
+  await fill();
+  expect(child.get('note')).toBeDefined();
+});
+
+test('a cache offers a turn only when the claim is free, whatever its store says', async () => {
+  const { site, nodes, child, core, put, fill, remove } = await laptop();
+  await put(nodes[0], 'lock', 'held');
+  await fill();
+  expect(child.get('lock')).toBeUndefined();
+  const onTurn = vi.fn();
+  void core.jobs.turns.begin('lock', 'request', 0).result.then(onTurn);
+  await site.run(10);
+  expect(onTurn).not.toHaveBeenCalled();
+  await remove('lock');
+  await site.run(0.5);
+  expect(onTurn).toHaveBeenCalledWith(true);
+});
+
+test('a worker on a cache gets a delayed task that was evicted', async () => {
+  const { site, core, run, fill } = await laptop();
+  await run(adding('late', { delayMs: 20_000 }));
+  await fill();
+  expect(taskIn((await site.result(core.jobs.takes.begin(taking()).result)).outcome).id).toBe('late');
+});
+
+test('a node that starts offline lists its own notes, and says since when it is offline', async () => {
+  const { site } = await cluster(1);
+  const { core } = site.start('child', 4, { seeds: [9], config: { inbound: 'false' } });
+  const sinceMs = core.clock.wallMs();
+  await site.run(10);
+  expect(await core.gossip.calls.write('note', Buffer.from('hi'), 600)).toBe('pending');
+  expect(await core.gossip.calls.lookups.keys({ prefix: '', limit: 9 })).toEqual({ kind: 'listed', keys: ['note'] });
+  expect(core.tree.transient.status.offline.sinceMs).toBeCloseTo(sinceMs, -2);
+});
