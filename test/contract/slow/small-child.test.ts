@@ -1,20 +1,21 @@
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
+import type { RunningNode } from '../../../src/node/node.js';
 import { ask } from '../support/ask.js';
 import { EventReader } from '../support/event-reader.js';
 import { get, metricIs, parentOf, put, status, TreeNodes } from '../support/tree-nodes.js';
 
 const nodes = new TreeNodes();
 const VALUE = 'x'.repeat(4000);
-let members;
-let child;
+let members: RunningNode[];
+let child: RunningNode;
 
-beforeAll(async () => {
+beforeEach(async () => {
   members = await nodes.substrates('a', 'b', 'c');
   for (let at = 0; at < 20; at++) await put(members[0], `other/${at}`, VALUE);
   child = await nodes.child('laptop', members, { maxStorageBytes: 20_000 });
   await metricIs(child, 'repram_tree_cache', 1);
 });
-afterAll(() => nodes.stop());
+afterEach(() => nodes.stop());
 
 test('a small attached node is ready, says that it is a cache, and has every value', async () => {
   await child.caughtUp;
