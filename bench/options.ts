@@ -21,6 +21,7 @@ import { site } from './site/site.js';
 import { slow } from './slow/slow.js';
 import { tls } from './tls.js';
 import { CATCH_UP } from './transients/catch-up.js';
+import { fleet } from './transients/fleet.js';
 import { LINK } from './transients/link.js';
 import { watchers } from './watchers.js';
 
@@ -52,6 +53,7 @@ const TARGETS: readonly TargetMeasurement[] = [
   ...FAILOVER,
   slow,
   ...LINK,
+  fleet,
   ...CATCH_UP,
   ...RAW_TARGETS,
 ];

@@ -46,13 +46,19 @@ export const withOurSite: WithSite = (count, use) =>
     return withJoiners(members, count, 'transient', (transients) => use({ members, transients }));
   });
 
-export const withNatsSite: WithSite = async (count, use) => {
+/** @param relay returns the ports at which the leaf nodes reach the members */
+export async function withNatsSite<T>(
+  count: number,
+  use: (site: Site) => Promise<T>,
+  relay?: (ports: readonly number[]) => Promise<readonly number[]>,
+): Promise<T> {
   const hubs = await freePorts(SERVERS);
-  const withLeaves = (members: Servers): ReturnType<typeof use> =>
+  const withLeaves = (members: Servers): Promise<T> =>
     withFolder(async (folder) => {
+      const dialled = (await relay?.(hubs)) ?? hubs;
       const ports = await freePorts(count);
       const commands = ports.map((port, at) => {
-        const [file, url] = [join(folder, `${port}.conf`), `nats://${LOOPBACK}:${hubs[parentOf(members, at)]}`];
+        const [file, url] = [join(folder, `${port}.conf`), `nats://${LOOPBACK}:${dialled[parentOf(members, at)]}`];
         writeFileSync(file, JSON.stringify({ listen: `${LOOPBACK}:${port}`, leafnodes: { remotes: [{ url }] } }));
         return [nats.template, '--config', file];
       });
@@ -63,8 +69,8 @@ export const withNatsSite: WithSite = async (count, use) => {
       );
     });
   return withBucket(withLeaves, (config, at) => ({
-    leafnodes: { listen: `${LOOPBACK}:${hubs[at]}` },
+    leafnodes: { listen: `${LOOPBACK}:${hubs[at]}`, no_advertise: relay !== undefined },
     ...config,
     jetstream: { domain: NATS_DOMAIN, ...config.jetstream },
   }));
-};
+}
