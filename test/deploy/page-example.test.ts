@@ -14,7 +14,7 @@ const FILES: Readonly<Record<string, string>> = {
   '/dist/client/index.js': 'text/javascript',
 };
 
-test.skipIf(chromium === undefined)('a cross-origin page reads, writes and encrypts', async ({ onTestFinished }) => {
+test.skipIf(chromium === undefined)('a cross-origin page reads, encrypts and mirrors', async ({ onTestFinished }) => {
   const node = await startTestNode();
   const site = createServer(async ({ url = '' }, res) => {
     const path = url.replace(/\?.*/, '');
@@ -43,4 +43,15 @@ test.skipIf(chromium === undefined)('a cross-origin page reads, writes and encry
     await repram.put('answer', (await repram.get('question')) + ' too');
   })`);
   expect(await node.encryptedClient(secret).get('answer')).toBe('private too');
+
+  await Promise.all(Array.from({ length: 50 }, (_, at) => node.encryptedClient(secret).put(`team/${at}`, 'old')));
+  await page.evaluate(`import('/dist/client/index.js').then(({ connect }) => {
+    globalThis.team = connect('http://127.0.0.1:${node.port}', { secret: '${secret}' }).mirror('team/');
+    return team.ready();
+  })`);
+  await node.encryptedClient(secret).put('team/1', 'new');
+  await page.waitForFunction("team.get('team/1').then((value) => value === 'new')");
+  await node.stop();
+  await page.waitForFunction('team.outdatedSince !== undefined');
+  expect(await page.evaluate("Promise.all([team.get('team/1'), team.get('team/2')])")).toEqual(['new', 'old']);
 });

@@ -15,7 +15,7 @@ const LATE_MS = 2000;
 /** If news is this late, the machine has slept or its clock has jumped, so the keys are listed again. */
 const ASLEEP_MS = 10_000;
 
-/** The keys are also listed at this interval, because some changes have no event, such as a token's wider scope. */
+/** The keys are also listed at this interval, because earlier releases don't report a token's new scope. */
 const RELIST_MS = 600_000;
 
 /** While the keys don't fit, a removal leads to a new listing. Listings rest for this multiple of their duration. */
@@ -64,6 +64,8 @@ export class Follower {
   /** One for each waiting call. */
   readonly #waiters = new Set<() => void>();
   readonly #rounds = { started: 0, finished: 0 };
+  /** The parts of the prefix that the token may read. */
+  #scope: readonly string[];
   #connection: Connection | undefined;
   /** The latest proof whose changes are all in the copy. */
   #proof: Proof | undefined;
@@ -76,6 +78,7 @@ export class Follower {
     this.#nodes = nodes;
     this.#order = new WatchNodes(nodes);
     this.#prefix = prefix;
+    this.#scope = [prefix];
     this.#copy = copy;
     this.#closed = closed;
     nodes.observers.add(this.#observe);
@@ -96,6 +99,17 @@ export class Follower {
 
   get outdatedSince(): Date | undefined {
     return this.#copy.state !== 'complete' || this.isCurrent ? undefined : this.#proof && new Date(this.#proof.atMs);
+  }
+
+  follows(key: string): boolean {
+    return this.#scope.some((part) => key.startsWith(part));
+  }
+
+  /** Whether a node would list only followed keys for this prefix, and wouldn't refuse it. */
+  followsAllUnder(prefix: string): boolean {
+    return (
+      this.follows(prefix) || (prefix.startsWith(this.#prefix) && this.#scope.some((part) => part.startsWith(prefix)))
+    );
   }
 
   async ready(signal: AbortSignal | undefined): Promise<void> {
@@ -162,7 +176,7 @@ export class Follower {
 
   readonly #observe = (request: NodeRequest, answer: ClientAnswer | undefined): void => {
     const key = changedKey(request);
-    if (!key?.startsWith(this.#prefix)) return;
+    if (key === undefined || !this.follows(key)) return;
     if (this.#own.size >= MAX_PENDING) {
       this.#own.clear();
       this.#connection?.ended.abort(new NotReachable("the mirror can't keep up with its client's writes"));
@@ -222,12 +236,19 @@ export class Follower {
   #hear(connection: Connection, { events, isCutOff, nextMs }: News): void {
     if (isCutOff || isLate(connection.proof, ASLEEP_MS)) this.#fallBehind();
     connection.proof = isCutOff ? undefined : { atMs: Date.now(), age: stopwatch(), nextMs };
-    for (const { kind, key, etag, size } of events) {
+    for (const { kind, key, etag, size, prefixes } of events) {
+      if (kind === 'hello') this.#setScope(prefixes);
       if (kind === 'gap') this.#fallBehind();
       if (kind === 'written') this.#note(connection, key, { version: etag, size });
       if (kind === 'deleted' || kind === 'expired') this.#note(connection, key, undefined);
     }
     void this.#work(connection);
+  }
+
+  #setScope(scope: readonly string[] = [this.#prefix]): void {
+    if (JSON.stringify(scope) === JSON.stringify(this.#scope)) return;
+    this.#scope = scope;
+    this.#fallBehind();
   }
 
   #note({ changed }: Connection, key: string, hint: Hint): void {
@@ -281,7 +302,9 @@ export class Follower {
     if (proof === undefined) return copy.state === 'complete' ? refresh.read(changed) : undefined;
 
     const doubts = new Map(connection.mustList || this.#isListingDue ? await this.#list(connection, refresh) : []);
-    for (const [key, { hint }] of own) doubts.set(key, hint);
+    // A write that the node has reported itself needs no quorum.
+    for (const [key, { hint }] of own)
+      if (hint === undefined || changed.get(key)?.version !== hint.version) doubts.set(key, hint);
     if (copy.state !== 'overflowed') await this.#apply(connection, refresh, changed, doubts);
     signal.throwIfAborted();
     for (const [key, write] of own) if (this.#own.get(key) === write) this.#own.delete(key);

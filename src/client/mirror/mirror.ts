@@ -154,7 +154,7 @@ export class PrefixMirror implements Mirror {
       known.filter((key) => key.startsWith(prefix)),
       signal,
     );
-    if (!this.#covers(prefix)) return undefined;
+    if (this.#copy.state !== 'complete' || !this.#follower.followsAllUnder(prefix)) return undefined;
     const found = this.#copy.keys(prefix, after).map((key) => this.#find(key));
     return found.filter((held) => typeof held === 'object').map(infoNow);
   }
@@ -183,13 +183,9 @@ export class PrefixMirror implements Mirror {
     return this.#follower.settle(keys, signal);
   }
 
-  #covers(name: string): boolean {
-    return this.#copy.state === 'complete' && name.startsWith(this.prefix);
-  }
-
   /** Call it after `#settle`. A value that may have expired counts as gone, unless a node has just confirmed it. */
   #find(key: string): Found {
-    if (!this.#covers(key)) return 'unknown';
+    if (this.#copy.state !== 'complete' || !this.#follower.follows(key)) return 'unknown';
     const held = this.#copy.get(key);
     return held !== undefined && (leftMs(held) > 0 || this.isCurrent) ? held : 'absent';
   }

@@ -17,7 +17,14 @@ const keyValue = entryFacts.extend({
 export const VALUE_SCHEMAS = {
   KeyEvent: z.union([
     ...keyEvent.options,
-    z.object({ id: whole, at: time, kind: z.literal('hello'), node_id: z.string(), max_value_size }),
+    z.object({
+      id: whole,
+      at: time,
+      kind: z.literal('hello'),
+      node_id: z.string(),
+      prefixes: z.array(z.string()).optional(),
+      max_value_size,
+    }),
     z.object({ id: whole, at: time, kind: z.literal('written'), ...keyValue.shape }),
   ]),
   KeyValue: keyValue,

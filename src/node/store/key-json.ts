@@ -27,7 +27,7 @@ const keyChange = z.union([
 export type KeyChange = Infer<typeof keyChange>;
 
 export const keyEvent = z.union([
-  z.object({ ...change, kind: z.literal('hello'), node_id: z.string() }),
+  z.object({ ...change, kind: z.literal('hello'), node_id: z.string(), prefixes: z.array(z.string()).optional() }),
   z.object({ ...change, kind: z.literal('gap'), after: whole }),
   z.object({ ...change, kind: z.literal('cut-off') }),
   keyChange,

@@ -283,7 +283,7 @@ test('a mirror decrypts like its client', async () => {
   expect(await mirror.list('secret/', { values: true })).toHaveLength(3);
 });
 
-test.each(['up', 'down'] as const)('a mirror drops what its token loses while the line is %s', async (state) => {
+test.each(['up', 'down'] as const)('a mirror follows the changes of its token while the line is %s', async (state) => {
   const directory = await mkdtemp(join(tmpdir(), 'mirror-'));
   const [clientTokensFile, token] = [join(directory, 'tokens'), 'the-token-of-the-laptop'];
   const save = async (line: string) => {
@@ -297,9 +297,12 @@ test.each(['up', 'down'] as const)('a mirror drops what its token loses while th
   const [line, direct] = [await lineTo(secured.port), clientOf(secured.url, { token })];
   const mirror = await mirrorOf(clientOf(line.url, { token }), '');
   expect(await mirror.keys()).toEqual(['a', 'b']);
+  await expect(mirror.get('c')).rejects.toMatchObject({ code: 'out_of_scope' });
+  await expect(mirror.keys('c')).rejects.toMatchObject({ code: 'out_of_scope' });
   await expect(direct.mirror('c').ready()).rejects.toMatchObject({ code: 'out_of_scope' });
 
   for (const [rights, visible] of [
+    [`${token} laptop read`, ['a', 'b', 'c']],
     [`${token} laptop read keys=a`, ['a']],
     ['', 'forbidden'],
   ] as const) {

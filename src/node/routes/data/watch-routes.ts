@@ -265,7 +265,14 @@ export class WatchRoutes {
       }
       missed.push(event);
     }
-    const hello = { id: begin, at: this.#now(), kind: 'hello', node_id: this.#nodeId, max_value_size: maxValueBytes };
+    const hello = {
+      id: begin,
+      at: this.#now(),
+      kind: 'hello',
+      node_id: this.#nodeId,
+      prefixes,
+      max_value_size: maxValueBytes,
+    };
     const isGapReported = (hasGap || after !== from) && since !== 0;
     const gap = isGapReported ? [this.#gap(begin, after)] : [];
     return [formatEvent(hello), ...gap, ...missed.reverse()];
