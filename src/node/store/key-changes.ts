@@ -10,6 +10,7 @@ import { jsonLine } from '../text.js';
 import { factsOf } from './entry-facts.js';
 import type { EntryFacts, KeyChange } from './key-json.js';
 import type { MemoryStore } from './memory-store.js';
+import { WatchedPrefixes } from './watched-prefixes.js';
 
 /** Maximum number of changes kept for slow or reconnecting readers. They take about 12 MiB, plus their keys. */
 export const MAX_KEPT_CHANGES = 16_384;
@@ -34,6 +35,7 @@ export class KeyChanges {
   readonly #onChange: () => void;
   readonly #isCache: () => boolean;
   #kept = emptyRecord();
+  #watched = new WatchedPrefixes();
   #stopObserving: (() => void) | undefined;
   #lingering: Timer | undefined;
   #time: { readonly ms: number; readonly text: string } | undefined;
@@ -60,12 +62,13 @@ export class KeyChanges {
     return this.#kept.after(id);
   }
 
-  /** Starts recording, unless it is already running. */
-  begin(): void {
+  /** Starts recording the changes under these prefixes too. Recording every write would cost a tenth more CPU. */
+  begin(prefixes: readonly string[] = ['']): void {
+    for (const prefix of prefixes) this.#watched.add(prefix);
     this.#lingering?.cancel();
     this.#lingering = undefined;
     this.#stopObserving ??= this.#store.observe({
-      stored: (entry) => this.#written(factsOf(entry, this.#clock.nowMs())),
+      stored: (entry) => this.#watched.covers(entry.key) && this.#written(factsOf(entry, this.#clock.nowMs())),
       // A cache's copy may expire although the value was renewed, so its parent reports the expiries.
       removed: (key, kind) => (kind === 'deleted' || !this.#isCache()) && this.removed(key, kind),
     });
@@ -97,6 +100,7 @@ export class KeyChanges {
       this.#stopObserving?.();
       this.#stopObserving = undefined;
       this.#kept = emptyRecord();
+      this.#watched = new WatchedPrefixes();
     });
   }
 
@@ -114,6 +118,7 @@ export class KeyChanges {
   }
 
   #add(change: KeyChange): void {
+    if (!this.#watched.covers(change.key)) return;
     this.#kept.add(change, keptBytesOf(change.key));
     this.#onChange();
   }

@@ -133,6 +133,8 @@ export class WatchRoutes {
     const prefixes = scope.within(this.names, prefix);
     const reader = { prefixes, canFailOver: failover.value, since: 0, maxValueBytes: values.value };
     this.#streams.serve(req, res, reader, () => {
+      // A stream's ids are public, and may be used to resume any prefix.
+      this.#changes.begin();
       const events = this.#missed(prefixes, since.value, values.value);
       reader.since = this.#changes.lastId;
       // The notice comes first, so that the client can leave before it relies on this node's keys.
@@ -240,7 +242,7 @@ export class WatchRoutes {
   }
 
   #missed(prefixes: readonly string[], since: number | undefined, maxValueBytes?: number): readonly Buffer[] {
-    this.#changes.begin();
+    this.#changes.begin(prefixes);
     this.#stopWatchingParent ??= this.#tree.transient.watchParent();
     this.#notices.start();
     return this.#eventsAfter(prefixes, since, maxValueBytes);
