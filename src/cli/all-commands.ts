@@ -1,6 +1,7 @@
 import { Argument, Command, InvalidArgumentError, Option } from 'commander';
 import { RepramError } from '../gossip/basics/error.js';
 import { didYouMean } from '../node/config/similar-names.js';
+import { FOLLOW_VARIABLE } from '../node/config/variables.js';
 import { isNodeEventKind, NODE_EVENT_KINDS, type NodeEventKind } from '../node/events/node-event.js';
 import { quoted } from '../node/text.js';
 import { addClientOptions, type ClientFlags, joined, timeoutOption, upTo } from './client-options.js';
@@ -10,6 +11,7 @@ import type { HealthyFlags } from './healthy.js';
 import { SHELLS, type Shell } from './help/completion.js';
 import { CliOption, commandNamed } from './help/help.js';
 import type { CliIo, Finish } from './io.js';
+import type { McpFlags } from './mcp/run-mcp.js';
 import { addOmega } from './omega-commands.js';
 import { addNodeOptions, givenFlags, runStart, type StartFlags } from './start.js';
 import type { TlsFlags } from './tls/tls-init.js';
@@ -72,7 +74,12 @@ function addMcp(program: Command, io: CliIo, finish: Finish): void {
   const mcp = program.command('mcp').description('Run an MCP server for agents over stdio');
   addNodeOptions(mcp);
   for (const option of mcp.options) option.hideHelp();
-  mcp.action(async (flags: StartFlags, command: Command) =>
+  mcp.option(
+    '--follow <prefix>',
+    `Read the keys with this prefix from a local copy (repeatable) [${FOLLOW_VARIABLE}]`,
+    (prefix, previous: readonly string[] = []) => [...previous, prefix],
+  );
+  mcp.action(async (flags: McpFlags, command: Command) =>
     finish(await (await import('./mcp/run-mcp.js')).runMcp(io, flags, givenFlags(command))),
   );
 }

@@ -63,7 +63,7 @@ export class Contact {
     return this.#hasAttached;
   }
 
-  /** Whether a member has rejected the handshake since the last attachment, usually because of the cluster secret. */
+  /** See `ParentSearch.isRefused`. */
   get isRefused(): boolean {
     return this.#core.tree.transient.isRefused;
   }

@@ -188,6 +188,7 @@ Examples:
   repram-node mcp                                  # Use an embedded node
   REPRAM_URL=http://10.0.0.1:8080 repram-node mcp  # Use an existing node
   REPRAM_PEERS=10.0.0.1:8080 repram-node mcp       # Embed a node that joins a cluster
+  repram-node mcp --peers 10.0.0.1 --follow team/  # Copy only team/, without a node
 
 Configure your agent with: {"command": "repram-node", "args": ["mcp"]}
 

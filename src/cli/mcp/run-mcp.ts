@@ -1,26 +1,32 @@
 import { randomUUID } from 'node:crypto';
 import { serveStdio } from '@modelcontextprotocol/server/stdio';
-import type { Client } from '../../client/client.js';
-import { jsonIn } from '../../client/json-answers.js';
+import { RepramError } from '../../gossip/basics/error.js';
 import { createHttpRequest } from '../../node/api-client/http.js';
 import { hasRootListSource, hasSeeds } from '../../node/config/checks.js';
+import type { NodeConfig } from '../../node/config/node-config.js';
 import { type ConfigResult, resolveConfig } from '../../node/config/resolve.js';
-import type { Prefixes } from '../../node/config/scope.js';
 import type { ConfigInput } from '../../node/config/sources.js';
-import type { OptionValues } from '../../node/config/value-types.js';
-import { URL_VARIABLE, variableText } from '../../node/config/variables.js';
+import { itemsOf, type OptionValues } from '../../node/config/value-types.js';
+import { FOLLOW_VARIABLE, URL_VARIABLE, variableText } from '../../node/config/variables.js';
 import type { Contact } from '../../node/contact.js';
 import { runOnNode } from '../../node/mcp/node-runner.js';
 import { createMcpServer, type NotesAccess } from '../../node/mcp/server.js';
 import { ownUrl } from '../../node/own-url.js';
 import { readTextFile } from '../../node/text.js';
 import { clientTokenOf, secretsOf } from '../client-options.js';
-import { clusterClient } from '../cluster-client.js';
 import { EXIT, reportError } from '../errors.js';
-import { type CliIo, endSoon } from '../io.js';
+import { type CliIo, endSoon, type StoppableNode, say } from '../io.js';
 import { firstSignal } from '../process-io.js';
 import { runConfigured, type StartFlags } from '../start.js';
+import { connectTo, runnerOf, scopeOf } from './as-client.js';
 import { LineTransport } from './line-transport.js';
+import { TokenFallback } from './token-fallback.js';
+
+export interface McpFlags extends StartFlags {
+  readonly follow?: readonly string[];
+}
+
+type Secret = ReturnType<typeof secretsOf>;
 
 const LOOPBACK = '127.0.0.1';
 
@@ -37,35 +43,77 @@ const DEFAULTS: Partial<OptionValues> = {
 };
 
 /**
- * `mcp`: serves the MCP tools until stdin closes or a signal arrives. Uses the nodes in `REPRAM_URL` if set, otherwise
- * an embedded node.
+ * `mcp`: serves the MCP tools until stdin closes or a signal arrives. With `REPRAM_URL` or `--follow`, it is a client.
+ * Otherwise it embeds a node.
  */
-export async function runMcp(io: CliIo, flags: StartFlags, nodeFlags: ConfigInput['flags']): Promise<number> {
+export async function runMcp(io: CliIo, flags: McpFlags, nodeFlags: ConfigInput['flags']): Promise<number> {
   return endSoon(io, await run(io, flags, nodeFlags).catch((error) => reportError(io, error)));
 }
 
-/** Timeout for each call to the nodes in `REPRAM_URL`. */
-const TIMEOUT_MS = 30_000;
-
-async function run(io: CliIo, flags: StartFlags, nodeFlags: ConfigInput['flags']): Promise<number> {
-  const urls = variableText(io.env, URL_VARIABLE);
+async function run(io: CliIo, flags: McpFlags, nodeFlags: ConfigInput['flags']): Promise<number> {
   const secret = secretsOf(io);
-  const isEncrypted = secret !== false;
-  if (urls) {
-    const notes = await clusterClient(io, { timeout: TIMEOUT_MS }, { secret, isLasting: true });
-    const askScope = async (): Promise<Prefixes | undefined> => (clientTokenOf(io) ? scopeOf(notes) : undefined);
-    await Promise.race([firstSignal(io), serve(io, { notes, isEncrypted, scope: await askScope(), askScope })]);
-    return EXIT.ok;
-  }
-  const config = withPrivatePort(configOf({ flags: nodeFlags, env: io.env, readFile: readTextFile }));
-  return runConfigured(io, flags, config, (starting, config) =>
-    serve(io, {
-      notes: starting.then((node) => (secret ? node.encryptedClient(secret) : node.client)),
-      run: async (call) => runOnNode((await starting).contact, call),
+  const prefixes = flags.follow ?? itemsOf(variableText(io.env, FOLLOW_VARIABLE) ?? '');
+  if (variableText(io.env, URL_VARIABLE)) return runAsClient(io, undefined, secret, prefixes);
+  const result = withPrivatePort(configOf({ flags: nodeFlags, env: io.env, readFile: readTextFile }));
+  if (prefixes.length === 0 || !result.ok || flags.printConfig) return runWithNode(io, flags, result, secret);
+  for (const warning of result.warnings) void say(io, `warning: ${warning}`);
+  if (result.config.peers.length > 0) return runAsClient(io, result.config, secret, prefixes);
+  const name = flags.follow ? '--follow' : FOLLOW_VARIABLE;
+  throw new RepramError('BAD_USAGE', `${name} needs a cluster; set ${URL_VARIABLE} or REPRAM_PEERS`);
+}
+
+async function runAsClient(
+  io: CliIo,
+  config: NodeConfig | undefined,
+  secret: Secret,
+  prefixes: readonly string[],
+): Promise<number> {
+  const notes = await connectTo(io, config, secret);
+  const access = { notes, run: runnerOf(io, notes, prefixes), isEncrypted: secret !== false };
+  await Promise.race([firstSignal(io), serve(io, { ...access, scope: await scopeOf(io, notes) })]);
+  // Mirrors keep the process alive.
+  if (prefixes.length > 0) void notes.close();
+  return EXIT.ok;
+}
+
+async function runWithNode(io: CliIo, flags: StartFlags, result: ConfigResult, secret: Secret): Promise<number> {
+  const nodeEnded = new AbortController();
+  let fallback: TokenFallback | undefined;
+  let served: Promise<void> | undefined;
+  const code = await runConfigured(io, flags, result, (starting, config) => {
+    const notes = starting.then((node) => {
+      fallback = fallbackOf(io, node, config, secret);
+      void fallback?.watch(nodeEnded.signal);
+      return secret ? node.encryptedClient(secret) : node.client;
+    });
+    const serving = serve(io, {
+      notes,
+      run: async (call) => fallback?.run(call) ?? runOnNode((await starting).contact, call),
       complete: starting.then(({ port, contact }) => untilReady(io, ownUrl(config, port), contact)),
-      isEncrypted,
+      isEncrypted: secret !== false,
+    });
+    served = Promise.race([serving, firstSignal(io)]);
+    return served.finally(() => nodeEnded.abort());
+  }).finally(() => nodeEnded.abort());
+  if (fallback?.isClient) await served;
+  if (code !== EXIT.leftBehind && !fallback?.hasLostNotes) return code;
+  void say(io, 'some notes may be lost, because the cluster has not confirmed them');
+  return EXIT.leftBehind;
+}
+
+/** Returns `undefined` if `mcp` can't work as a client of the node's peers. */
+function fallbackOf(io: CliIo, node: StoppableNode, config: NodeConfig, secret: Secret): TokenFallback | undefined {
+  if (config.inbound !== 'false' || config.peers.length === 0 || clientTokenOf(io) === undefined) return undefined;
+  // With a secret, a refusal may pass, such as during a rotation.
+  if (config.clusterSecrets.length > 0) return undefined;
+  return new TokenFallback({
+    node,
+    connect: async () => ({
+      cluster: await connectTo(io, config, false),
+      run: runnerOf(io, await connectTo(io, config, secret)),
     }),
-  );
+    say: (line) => void say(io, line),
+  });
 }
 
 /**
@@ -102,8 +150,8 @@ async function untilReady(io: CliIo, url: string, contact: Contact): Promise<voi
       ({ status }) => status === 200,
       () => false,
     );
-  while (!signal.aborted && contact.outage?.kind !== 'offline' && !(await isReady()))
-    await io.pause(READY_PERIOD_MS, signal);
+  const mayAttach = () => !contact.isRefused && contact.outage?.kind !== 'offline';
+  while (!signal.aborted && mayAttach() && !(await isReady())) await io.pause(READY_PERIOD_MS, signal);
 }
 
 async function serve(io: CliIo, access: NotesAccess): Promise<void> {
@@ -113,17 +161,4 @@ async function serve(io: CliIo, access: NotesAccess): Promise<void> {
   const server = serveStdio(() => createMcpServer({ ...access, session }), { transport });
   await transport.ended;
   await server.close();
-}
-
-/** The server must start even if no node answers. */
-const SCOPE_WITHIN_MS = 3000;
-
-/** Returns `undefined` if the token has no scope, or no node says so. A rejected call still names the prefixes. */
-async function scopeOf(notes: Client): Promise<Prefixes | undefined> {
-  try {
-    return jsonIn<{ readonly scope: Prefixes }>(await notes.askStatus(AbortSignal.timeout(SCOPE_WITHIN_MS)), 'scope')
-      .scope;
-  } catch {
-    return undefined;
-  }
 }

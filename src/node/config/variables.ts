@@ -2,6 +2,8 @@
 export const URL_VARIABLE = 'REPRAM_URL';
 /** Equivalent to `--ca-file` in the client commands. */
 export const CA_FILE_VARIABLE = 'REPRAM_CA_FILE';
+/** Equivalent to `--follow` in `mcp`. */
+export const FOLLOW_VARIABLE = 'REPRAM_FOLLOW';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 

@@ -1,7 +1,7 @@
-import type { Client } from '../../client/client.js';
 import { readableBytes } from '../../client/entry.js';
 import type { Entry } from '../../client/index.js';
 import { PART_BYTES, partOf } from './parts.js';
+import type { Reader } from './tool.js';
 
 /** Maximum number of values per result. */
 export const MAX_VALUES = 100;
@@ -16,7 +16,7 @@ interface Reading {
 }
 
 /** Reads keys in order until the result is full. The first key always fits. */
-export async function readMany(notes: Client, keys: readonly string[], signal: AbortSignal): Promise<Reading[]> {
+export async function readMany(notes: Reader, keys: readonly string[], signal: AbortSignal): Promise<Reading[]> {
   const readings: Reading[] = [];
   let size = 0;
   for await (const entry of notes.readEach(keys, { signal })) {

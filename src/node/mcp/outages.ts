@@ -1,5 +1,6 @@
 // What an agent reads about an outage.
 
+import type { ErrorCode } from '../../client/error-codes.js';
 import { ClientError, hasCode, OutcomeUnknown, withCode } from '../../client/errors.js';
 import type { Outage } from '../contact.js';
 import type { ToolAnswer } from './tool.js';
@@ -36,13 +37,13 @@ export function marked(call: ToolCall, answer: ToolAnswer, outage: Outage | unde
 }
 
 /** The error of a call that has changed nothing. */
-export function needsCluster(outage: Outage): ClientError {
-  return withCode(new ClientError(`this call needs the cluster, but ${describe(outage)}`), 'unavailable');
+export function needsCluster(outage: Outage, code: ErrorCode = 'unavailable'): ClientError {
+  return withCode(new ClientError(`this call needs the cluster, but ${describe(outage)}`), code);
 }
 
 /** The error of a call that was running when the cluster went out of reach. */
-export function interrupted({ tool }: ToolCall, outage: Outage): ClientError {
-  if (tool.isReadOnly) return needsCluster(outage);
+export function interrupted({ tool }: ToolCall, outage: Outage, code?: ErrorCode): ClientError {
+  if (tool.isReadOnly) return needsCluster(outage, code);
   return new OutcomeUnknown(`this call may or may not have taken effect: ${describe(outage)}`);
 }
 

@@ -48,8 +48,6 @@ export interface NotesAccess {
   readonly complete?: Promise<void> | undefined;
   /** The prefixes that the caller's token is limited to. */
   readonly scope?: Prefixes | undefined;
-  /** Looks them up again, for a server that may outlive a change of the token. */
-  readonly askScope?: () => Promise<Prefixes | undefined>;
   /** Whether `notes` has a secret. */
   readonly isEncrypted?: boolean;
   /** Returns why the caller may not use a tool, or `undefined` if it may. */
@@ -69,9 +67,9 @@ export interface NotesAccess {
 /** Creates an MCP server with all tools. The caller connects it to a transport. */
 export function createMcpServer(access: NotesAccess): Server {
   const { notes, complete, isEncrypted = false, refusalOf, onRejected, stopping, abandoned } = access;
-  const { scope, askScope, session, cancelled, run = runTool } = access;
+  const { scope, session, cancelled, run = runTool } = access;
   const limits = scope ? ` Your token may use ${describeScope(scope)}.` : '';
-  const keyPrefix = async (): Promise<string> => ((await askScope?.()) ?? scope)?.keys[0] ?? '';
+  const keyPrefix = async (): Promise<string> => scope?.keys[0] ?? '';
   const server = new Server(
     { name: 'repram', version: VERSION },
     {

@@ -1,6 +1,7 @@
 import { isPassing, NotReadable } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
-import type { Entry, Repram } from '../../client/index.js';
+import type { Entry } from '../../client/index.js';
+import type { Reader } from './tool.js';
 
 /** No more skipped keys are reported once their list has this many characters. */
 const MAX_SKIPPED = 1000;
@@ -12,7 +13,7 @@ const MAX_SKIPPED = 1000;
  * @param skipped collects the keys whose values can't be decrypted. They would otherwise block an inbox.
  */
 export async function waitForPrefix(
-  notes: Repram,
+  notes: Reader,
   prefix: string,
   ms: number,
   signal: AbortSignal,
@@ -38,14 +39,14 @@ export async function waitForPrefix(
   }
 }
 
-async function* writtenKeys(notes: Repram, prefix: string, signal: AbortSignal): AsyncGenerator<string> {
+async function* writtenKeys(notes: Reader, prefix: string, signal: AbortSignal): AsyncGenerator<string> {
   for await (const change of notes.watch(prefix, { existing: true, signal })) {
     if (change.kind === 'written') yield change.key;
   }
 }
 
 async function firstEntry(
-  notes: Repram,
+  notes: Reader,
   keys: AsyncIterable<string>,
   signal: AbortSignal,
   skipped: Set<string>,

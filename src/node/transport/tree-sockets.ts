@@ -92,6 +92,7 @@ interface Dialled {
   readonly isProxied?: boolean;
   /** What to tell the user if the address is a URL. */
   readonly urlFault?: string;
+  readonly status?: number | undefined;
 }
 
 function isFinal({ outcome: { kind }, isNodesAnswer = false }: Dialled): boolean {
@@ -122,8 +123,9 @@ export class WsDialer implements LinkDialer {
   }
 
   async dial(address: Seed, timeoutMs: number, signal: AbortSignal): Promise<DialOutcome> {
-    const { outcome, urlFault = 'it did not answer' } = await this.#dial(address, timeoutMs, signal);
-    return outcome.kind === 'open' || !hasUrl(address) ? outcome : { ...outcome, urlFault };
+    const { outcome, status, urlFault = 'it did not answer' } = await this.#dial(address, timeoutMs, signal);
+    if (outcome.kind === 'open' || !hasUrl(address)) return outcome;
+    return { ...outcome, urlFault, ...((status === 403 || status === 404) && { isClosedToNodes: true }) };
   }
 
   hasProxyFor(address: Seed): boolean {
@@ -251,7 +253,11 @@ class Dialling {
     };
     this.#ws.on('upgrade', (answer) => this.#upgraded(answer));
     this.#ws.on('unexpected-response', (_request, answer) =>
-      this.#failWith({ ...rejectionIn(answer), urlFault: statusFault(answer.statusCode ?? 0) }),
+      this.#failWith({
+        ...rejectionIn(answer),
+        status: answer.statusCode,
+        urlFault: statusFault(answer.statusCode ?? 0),
+      }),
     );
     this.#ws.on('error', (error) =>
       this.#failWith({ outcome: { kind: this.#kindOf(error) }, urlFault: connectionFault(error) }),

@@ -65,6 +65,8 @@ const MAX_LOGGED = 32;
  * attaches.
  */
 class Objections {
+  /** See `ParentSearch.isRefused`. */
+  isRefused = false;
   readonly #log: Log;
   /** The reasons that have already been logged. Bounded by `MAX_LOGGED`. */
   readonly #logged = new Set<string>();
@@ -78,13 +80,10 @@ class Objections {
     return this.#latest;
   }
 
-  has(reason: Objection): boolean {
-    return this.#logged.has(reason);
-  }
-
   /** @param reason arbitrary text if it comes from a goodbye. Unknown reasons are ignored. */
   add(reason: string, { address }: ParentTarget, detail?: string): void {
     if (!isObjection(reason)) return;
+    this.isRefused ||= reason === 'hello refused';
     const { level, means } = OBJECTIONS[reason];
     this.#latest = detail === undefined ? means : `${means}: ${detail}`;
     const line = reason === 'URL' ? this.#latest : means;
@@ -95,6 +94,7 @@ class Objections {
 
   addFailedDial(target: ParentTarget, outcome: Exclude<DialOutcome, { kind: 'open' }>): void {
     const { kind, isUpgradeLost, proxyFault, urlFault } = outcome;
+    this.isRefused ||= outcome.isClosedToNodes === true;
     if (proxyFault !== undefined) this.add('proxy', target, proxyFault);
     else if (urlFault !== undefined) this.add('URL', target, `${formatSeed(target.address)}: ${urlFault}`);
     else if (kind === 'rejected') this.add(isUpgradeLost ? 'no upgrade' : 'no WebSocket', target);
@@ -103,6 +103,7 @@ class Objections {
 
   clear(): void {
     this.#logged.clear();
+    this.isRefused = false;
     this.#latest = undefined;
   }
 }
@@ -232,9 +233,9 @@ export class ParentSearch {
     return this.#objections.latest;
   }
 
-  /** Whether any candidate has rejected the handshake. Cleared on attachment. */
+  /** Whether any candidate has rejected the handshake, or a URL is closed to nodes. Cleared on attachment. */
   get isRefused(): boolean {
-    return this.#objections.has('hello refused');
+    return this.#objections.isRefused;
   }
 
   /**

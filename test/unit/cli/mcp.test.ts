@@ -55,6 +55,11 @@ describe('mcp on stdin and stdout', () => {
     expect([code, stderr]).toEqual([1, expect.stringContaining('no port is free')]);
   });
 
+  test('says that following needs a cluster', async () => {
+    for (const result of [await run({}, 'mcp', '--follow', 'a/'), await run({ env: { REPRAM_FOLLOW: 'a/' } }, 'mcp')])
+      expect(result).toMatchObject({ code: 2, stderr: expect.stringMatching(/^.*needs a cluster; set REPRAM_URL/) });
+  });
+
   const settings = async (env: Record<string, string>, ...flags: string[]) => {
     const { stdout } = await run({ env }, 'mcp', '--print-config', '--json', ...flags);
     const entries = Object.entries(JSON.parse(stdout) as Record<string, { value: unknown }>);

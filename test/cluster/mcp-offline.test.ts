@@ -1,0 +1,187 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, request as httpRequest } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { expect, onTestFinished, test } from 'vitest';
+import { CLI, freePorts } from '../../scripts/lib/node-process.js';
+import { connect } from '../../src/client/index.js';
+import { listening } from '../support/listening.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+
+const [OPS, ADA] = ['o'.repeat(32), 'a'.repeat(32)];
+const OUTDATED = { outdated_since: expect.stringMatching(/^\d{4}-.*Z$/), warning: expect.stringContaining('outdated') };
+const SOON = { timeout: 30_000 };
+
+function request(id: number, name: string, args: object): string {
+  return JSON.stringify({
+    jsonrpc: '2.0',
+    id,
+    method: 'tools/call',
+    params: { name: `repram_${name}`, arguments: args },
+  });
+}
+
+function resultIn(message: string) {
+  const [{ text }] = JSON.parse(message).result.content;
+  return text.startsWith('{') ? JSON.parse(text) : text;
+}
+
+/** Starts `repram-node mcp`. The SDK's client wouldn't show its exit code. */
+function startAgent(env: Readonly<Record<string, string>>, ...flags: string[]) {
+  const child = spawn(process.execPath, [CLI, 'mcp', ...flags], { env });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  const [stderr, closed] = [child.stderr.toArray(), once(child, 'close')];
+  const calls: ((line: string) => void)[] = [];
+  createInterface(child.stdout).on('line', (line) => calls[JSON.parse(line).id - 1](line));
+  return {
+    call: (name: string, args: object = {}) =>
+      new Promise<string>((resolve) => child.stdin.write(`${request(calls.push(resolve), name, args)}\n`)).then(
+        resultIn,
+      ),
+    async exit() {
+      child.stdin.end();
+      return { code: (await closed)[0], stderr: (await stderr).join('') };
+    },
+  };
+}
+
+async function callOverHttp(url: string, name: string, args: object) {
+  const headers = { 'content-type': 'application/json' };
+  const response = await fetch(`${url}/mcp`, { method: 'POST', headers, body: request(1, name, args) });
+  return resultIn(/^data: (.*)$/m.exec(await response.text())[1]);
+}
+
+function newCluster(env: Readonly<Record<string, string>> = {}): ProcessCluster {
+  const cluster = new ProcessCluster({ REPRAM_PROFILE: 'local', ...env });
+  onTestFinished(() => cluster.stop());
+  return cluster;
+}
+
+/** Returns a member that needs a secret or a token. It isn't started yet. */
+async function securedMember() {
+  const folder = mkdtempSync(join(tmpdir(), 'repram-mcp-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const tokens = join(folder, 'tokens');
+  const grant = (line: string) => writeFileSync(tokens, `${OPS} ops read,write\n${line}\n`, { mode: 0o600 });
+  grant(`${ADA} ada read,write keys=ada/`);
+  const env = { REPRAM_CLUSTER_SECRET: 's'.repeat(64), REPRAM_CLIENT_TOKENS_FILE: tokens };
+  const member = newCluster(env).add('member', (await freePorts(1))[0]);
+  const ops = connect(member.url, { token: OPS });
+  onTestFinished(() => ops.close());
+  return { member, ops, revoke: () => grant('') };
+}
+
+test('an agent survives the loss of a parent, and is told when the majority or the cluster is gone', async () => {
+  const cluster = await newCluster().start(3);
+  const [first, second, last] = cluster.nodes;
+  const [attached, client] = [startAgent({ REPRAM_PEERS: first.endpoint }), startAgent({ REPRAM_URL: last.url })];
+  const plan = { key: 'plan' };
+  await attached.call('store', { ...plan, data: 'old' });
+  await expect.poll(() => attached.call('retrieve', plan), SOON).not.toHaveProperty('warning');
+
+  await first.kill();
+  expect(await attached.call('increment', { key: 'count' })).toMatchObject({ value: 1 });
+
+  await second.kill();
+  const cutOff = { data: 'old', ...OUTDATED, warning: expect.stringContaining('cut off from the majority') };
+  await expect.poll(() => callOverHttp(last.url, 'retrieve', plan), SOON).toMatchObject(cutOff);
+  for (const agent of [attached, client])
+    await expect.poll(() => agent.call('retrieve', plan), SOON).toMatchObject(cutOff);
+
+  await last.kill();
+  await expect
+    .poll(() => attached.call('retrieve', { key: 'other' }), SOON)
+    .toMatch(/^null .*outdated.*offline.*since/);
+  for (const name of ['delete', 'lock', 'increment'])
+    expect(await attached.call(name, plan)).toEqual({ code: 'unavailable', error: expect.stringContaining('offline') });
+  expect(await attached.call('delete')).toMatchObject({ code: 'bad_usage' });
+  const unconfirmed = { quorum: false, warning: expect.stringContaining('offline') };
+  expect(await attached.call('store', { ...plan, data: 'new' })).toMatchObject(unconfirmed);
+  expect(await attached.exit()).toEqual({ code: 75, stderr: expect.stringContaining('some notes may be lost') });
+});
+
+test('an agent that starts offline becomes a client, delivers its notes, and names those that were rejected', async () => {
+  const { member, ops } = await securedMember();
+  const ada = startAgent({ REPRAM_PEERS: member.endpoint, REPRAM_CLIENT_TOKEN: ADA });
+  for (const key of ['ada/note', 'payroll'])
+    expect(await ada.call('store', { key, data: 'offline', ttl_seconds: 600 })).toMatchObject({ quorum: false });
+  expect(await ada.call('list_keys')).toEqual({ keys: ['ada/note', 'payroll'], ...OUTDATED });
+  expect(await ada.call('retrieve', { key: 'ada/reply' })).toMatchObject({ code: 'unavailable' });
+  const waiting = ada.call('wait', { key: 'ada/reply', timeout_seconds: 60 });
+
+  await member.start();
+  const note = await ops.wait('ada/note');
+  expect([note.text(), note.ttl < 600]).toEqual(['offline', true]);
+  await ops.put('ada/reply', 'thanks');
+  expect(await waiting).toMatchObject({ data: 'thanks', lost_notes: ['payroll'] });
+  expect(await ada.call('delete', { key: 'payroll' })).toMatchObject({ code: 'out_of_scope' });
+  expect(await ada.call('store', { data: 'x' })).toMatchObject({ key: expect.stringMatching(/^ada\//) });
+  expect(await ada.exit()).toEqual({ code: 75, stderr: expect.stringMatching(/lost the note .payroll/) });
+});
+
+test('behind a proxy that serves only clients, the later write wins over a note that was stored offline', async () => {
+  const { member, ops } = await securedMember();
+  let isOpen = false;
+  const proxy = createServer((req, res) => {
+    const { method, headers, url } = req;
+    if (!isOpen || headers.upgrade) return void res.writeHead(404).end();
+    const far = httpRequest(member.url + url.replace('/notes', ''), { method, headers });
+    req.pipe(far).on('response', (answer) => answer.pipe(res.writeHead(answer.statusCode, answer.headers)));
+    far.on('error', () => res.destroy());
+  });
+  onTestFinished(() => void proxy.close());
+  const ada = startAgent({
+    REPRAM_PEERS: `http://127.0.0.1:${await listening(proxy)}/notes`,
+    REPRAM_CLIENT_TOKEN: ADA,
+  });
+  await member.start();
+  await ops.put('ada/a', 'earlier');
+  for (const key of ['ada/a', 'ada/b']) await ada.call('store', { key, data: 'offline' });
+  // The two processes' clocks may differ by a few milliseconds.
+  const storedMs = Date.now();
+  await expect.poll(() => Date.now(), SOON).toBeGreaterThan(storedMs + 100);
+  await ops.put('ada/b', 'later');
+
+  isOpen = true;
+  const entries = [{ data: 'offline' }, { data: 'later' }];
+  await expect.poll(() => ada.call('list_keys', { prefix: 'ada/', values: true }), SOON).toMatchObject({ entries });
+  expect(await ada.exit()).toMatchObject({ code: 0 });
+});
+
+test('followed prefixes stay readable offline, until the token is revoked', async () => {
+  const { member, ops, revoke } = await securedMember();
+  await member.start();
+  await expect.poll(() => member.isReady(), SOON).toBe(true);
+  const env = { REPRAM_PEERS: member.endpoint, REPRAM_CLIENT_TOKEN: ADA };
+  const ada = startAgent(env, '--follow', 'ada/in/', '--follow', 'ada/out/');
+  const [incoming, outgoing] = [{ key: 'ada/in/1' }, { key: 'ada/out/1' }];
+  await ada.call('store', { ...outgoing, data: 'question' });
+  expect(await ada.call('retrieve', outgoing)).toMatchObject({ data: 'question' });
+  const waits = [ada.call('wait', { prefix: 'ada/in/' }), ada.call('wait', incoming)];
+  await ops.put(incoming.key, 'answer');
+  for (const wait of waits) expect(await wait).toMatchObject({ data: 'answer' });
+
+  // The tools don't show when the mirrors have their first copy, so this may take several attempts.
+  const readOffline = async () => {
+    member.signal('SIGCONT');
+    await expect.poll(() => ada.call('exists', { key: 'ada/other' }), SOON).toEqual({ exists: false });
+    member.signal('SIGSTOP');
+    const read = () => ada.call('retrieve_many', { keys: [incoming.key, outgoing.key] });
+    await expect.poll(read, SOON).toSatisfy((answer: object) => 'warning' in answer || 'error' in answer);
+    return read();
+  };
+  await expect
+    .poll(readOffline, SOON)
+    .toMatchObject({ entries: [{ data: 'answer' }, { data: 'question' }], ...OUTDATED });
+  const unreachable = { code: 'not_reachable', error: expect.stringContaining('needs the cluster') };
+  expect(await Promise.all([ada.call('delete', incoming), ada.call('list_keys')])).toEqual([unreachable, unreachable]);
+
+  member.signal('SIGCONT');
+  await expect.poll(() => ada.call('list_keys', { prefix: 'ada/in/' }), SOON).toEqual({ keys: [incoming.key] });
+  revoke();
+  await expect.poll(() => ada.call('retrieve', incoming), SOON).toMatchObject({ code: 'forbidden' });
+  expect(await ada.exit()).toMatchObject({ code: 0 });
+});
