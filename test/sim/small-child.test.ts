@@ -65,6 +65,7 @@ function follow(routes, prefix) {
 }
 
 function answerLikeEarlierRelease({ core: { gossip } }) {
+  gossip.proxyWriter.isOutdated = () => false;
   const receive = gossip.replica.receiveOfAttached.bind(gossip.replica);
   gossip.replica.receiveOfAttached = (request) => {
     const receipt = receive({ ...request, since: undefined });
@@ -80,6 +81,7 @@ describe.each([false, true])('a cache (parent of 0.7.0: %s)', (isEarlierParent) 
       expect([await read('note'), nodes[0].get('note').bytes.length]).toEqual([text, text.length]);
     }
     expect([core.store.held.bytes <= CAP, core.store.isFull]).toEqual([true, false]);
+    expect(child.get('note')).toBeUndefined();
   });
 
   test('serves nothing that has changed while it was offline', async () => {
@@ -96,6 +98,24 @@ describe.each([false, true])('a cache (parent of 0.7.0: %s)', (isEarlierParent) 
     expect([(await site.result(created)).bytes.length, (await site.result(deleted)).bytes.length]).toEqual([3, 0]);
     expect(events).toContain('gap');
     await offline(async () => expect([await read('n/changed'), await read('n/deleted')]).toEqual(['new', 'unsure']));
+  });
+
+  test("doesn't report another laptop's write that has lost to an evicted one", async () => {
+    const { site, nodes, child, put, fill, watch, until } = await laptop({ isEarlierParent });
+    const other = site.start('other', 5, { seeds: [1], config: { inbound: 'false' } });
+    await site.run(3);
+    site.cut([5]);
+    await until(() => !other.core.tree.transient.status.parent);
+    await put(other, 'n/k', 'old');
+    await put(nodes[0], 'n/k', 'new');
+    await fill();
+    const events = await watch('n/');
+    site.heal();
+    const strangers = nodes.filter(({ id }) => id !== child.core.tree.transient.status.parent.id);
+    site.world.network.partition([[other.machine], strangers.map(({ machine }) => machine)]);
+    await until(() => other.core.tree.transient.status.outbox.writes === 0);
+    await site.run(6);
+    expect([child.get('n/k'), events]).toEqual([undefined, isEarlierParent ? ['gap'] : []]);
   });
 
   test('compares nothing until the data fits, and then catches up', async () => {
@@ -146,6 +166,14 @@ test('an offline cache gives all its room to unconfirmed writes, answers at once
   });
   await site.run(2);
   expect(nodes[1].core.store.keys({ prefix: 'n/' }).keys).toEqual(keys);
+});
+
+test('a cache answers more waits than it can look up at once', async () => {
+  const { site, nodes, wait } = await laptop();
+  const keys = times(1100, (at) => `n/${at}`);
+  await site.result(Promise.all(keys.map((key) => nodes[0].core.gossip.calls.write(key, Buffer.from('x'), 600))));
+  await site.run(2);
+  expect((await site.result(Promise.all(keys.map((key) => wait(key))))).map(({ key }) => key)).toEqual(keys);
 });
 
 test('a cache evicts its own notes last', async () => {

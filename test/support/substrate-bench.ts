@@ -84,7 +84,8 @@ export class FakeCluster {
         if (this.proxyOutcome === 'held') source.held(put);
         return this.proxyOutcome;
       },
-    } satisfies Calls<'proxyWriter', 'write'>,
+      isOutdated: () => false,
+    } satisfies Calls<'proxyWriter', 'write' | 'isOutdated'>,
     receiver: { lossWarningFor: () => this.lossWarning } satisfies Calls<'receiver', 'lossWarningFor'>,
     replica: {
       receiveOfAttached: (request) => {

@@ -101,7 +101,8 @@ export class AttachedBackend implements Backend {
     const known = store.lastVersion(key);
     if (outcome.kind === 'found') {
       // A watcher would mistake the return of an evicted value for a write.
-      if (known !== undefined || !store.isObserved) this.#applier.merge(outcome.entry);
+      if (known === undefined && store.isObserved) return;
+      if (this.#applier.merge(outcome.entry) === 'full') store.evict(key);
     } else if (known && outcome.version && compareVersions(outcome.version, known) > 0) {
       store.evict(key);
     }

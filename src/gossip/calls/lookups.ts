@@ -15,6 +15,8 @@ export const MAX_PENDING_LOOKUPS = 1000;
 /** For this long after the start, a lookup waits for the node to find its cluster. A lone node needs 3 s for that. */
 const STARTING_MS = 5000;
 const AGAIN_MS = 50;
+/** How many keys a listing checks at once. */
+const READS_AT_A_TIME = 8;
 
 /** This node may lack values, and no other node could answer for it. */
 export interface Unsure {
@@ -35,7 +37,7 @@ const OVERLOADED: Unsure = { kind: 'unsure', why: 'too many reads are waiting fo
 
 /**
  * Answers plain reads and listings for a node that may lack values, because it is catching up, full, unreachable
- * or a cache. It merges the backend's answer with the store, but doesn't store it: repair does that, within its limits.
+ * or a cache. It merges the backend's answer with the store. Only a cache keeps the answer; other nodes leave that to repair.
  */
 export class Lookups {
   readonly #ports: GossipPorts;
@@ -150,14 +152,17 @@ export class Lookups {
   async #withoutDeleted({ keys, nextCursor }: KeyPage, theirs: readonly KeyPage[]): Promise<Listing> {
     const confirmed = this.asksAlways ? new Set(theirs.flatMap((page) => page.keys)) : undefined;
     const { store } = this.#ports;
-    const kept: string[] = [];
-    for (const key of keys) {
-      const isOnlyCached = confirmed?.has(key) === false;
-      const isDoubtful = isOnlyCached || (store.lastVersion(key) !== undefined && store.get(key) === undefined);
-      const outcome = isDoubtful ? await this.find(key) : undefined;
-      if (isOnlyCached && outcome?.kind === 'unsure') return outcome;
-      if (outcome?.kind !== 'absent') kept.push(key);
+    const isDoubtful = (key: string): boolean =>
+      confirmed?.has(key) === false || (store.lastVersion(key) !== undefined && store.get(key) === undefined);
+    const [doubtful, absent] = [keys.filter(isDoubtful), new Set<string>()];
+    while (doubtful.length > 0) {
+      const reads = doubtful.splice(0, READS_AT_A_TIME).map(async (key) => ({ key, outcome: await this.find(key) }));
+      for (const { key, outcome } of await Promise.all(reads)) {
+        if (outcome.kind === 'unsure' && confirmed?.has(key) === false) return outcome;
+        if (outcome.kind === 'absent') absent.add(key);
+      }
     }
+    const kept = keys.filter((key) => !absent.has(key));
     return { kind: 'listed', keys: kept, ...(nextCursor !== undefined && { nextCursor }) };
   }
 }

@@ -376,7 +376,7 @@ export class MemoryStore implements Store {
   }
 
   /**
-   * A full cache is normal, so it doesn't make the store count as full.
+   * For writes with `cache=true`. Reaching their limit is normal, so it doesn't make the store count as full.
    *
    * @param parentShare see `Uplink.parentShare`
    */

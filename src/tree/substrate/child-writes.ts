@@ -114,7 +114,7 @@ export class ChildWrites {
     proxied.data = ownedBytes(put.data);
     const outcome = this.#gossip.proxyWriter.write(proxied, source);
     if (outcome === 'asked') return 'passed';
-    if (outcome !== 'dropped') this.sendDown(proxied, id);
+    if (outcome !== 'dropped' && !this.#gossip.proxyWriter.isOutdated(proxied)) this.sendDown(proxied, id);
     return outcome;
   }
 

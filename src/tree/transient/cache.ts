@@ -1,12 +1,12 @@
 import { isReservedKey } from '../../gossip/basics/reserved-keys.js';
-import { formatMessageId, type Version } from '../../gossip/basics/version.js';
+import { compareVersions, formatMessageId, type Version } from '../../gossip/basics/version.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { counters } from '../../gossip/ports/ports.js';
 import type { EvictionPolicy } from '../../gossip/ports/store.js';
 import { ceilingMs } from '../../gossip/ports/timers.js';
 import type { Comparison } from '../../gossip/replication/repair/anti-entropy.js';
 import { LEAVES } from '../../gossip/wire/key-space.js';
-import type { ReplicaReply } from '../../gossip/wire/requests.js';
+import type { KeyVersion, ReplicaReply } from '../../gossip/wire/requests.js';
 import type { TreePorts } from '../ports.js';
 import type { ChildGossip } from './gossip.js';
 import type { Outbox } from './outbox.js';
@@ -50,7 +50,7 @@ export class Cache implements EvictionPolicy {
     ports.metrics.gauge('repram_tree_cache', 'Whether this attached node is smaller than the data: 0 or 1.', () =>
       Number(this.isOn),
     );
-    gossip.applier.missedWrites.refusals.subscribe(() => this.#dropped());
+    gossip.applier.missedWrites.refusals.subscribe((entry) => this.#refused(entry));
   }
 
   get isOn(): boolean {
@@ -104,9 +104,9 @@ export class Cache implements EvictionPolicy {
   }
 
   /** Called with each reply to the `ChangePoller`. */
-  polled({ bytes, isCatchingUp }: ReplicaReply<'digest'>): void {
+  polled({ bytes, branches, isCatchingUp }: ReplicaReply<'digest'>): void {
     const { clock, store } = this.#ports;
-    const pauseMs = ceilingMs(this.#failedTries, bytes === undefined ? BLIND_RETRY : RETRY);
+    const pauseMs = ceilingMs(this.#failedTries, branches === undefined ? RETRY : BLIND_RETRY);
     const mayFit = !isCatchingUp && (bytes ?? 0) <= store.maxBytes * FITTING_SHARE;
     if (mayFit && clock.monotonicMs() - this.#triedMs >= pauseMs) this.#setCatchingUp(true);
   }
@@ -123,6 +123,13 @@ export class Cache implements EvictionPolicy {
     this.#failedTries++;
     this.#triedMs = this.#ports.clock.monotonicMs();
     this.#setCatchingUp(false);
+  }
+
+  /** Offline, a read would return the older copy. */
+  #refused({ key, version }: KeyVersion): void {
+    const { store } = this.#ports;
+    this.#dropped();
+    if (this.isOn && compareVersions(store.lastVersion(key) ?? version, version) < 0) store.evict(key);
   }
 
   #dropped(): void {

@@ -1,5 +1,6 @@
 import { compareVersions } from '../../gossip/basics/version.js';
-import type { AskReplica } from '../../gossip/replication/repair/anti-entropy-session.js';
+import { type AskReplica, SETTLING_MS } from '../../gossip/replication/repair/anti-entropy-session.js';
+import type { PutMessage } from '../../gossip/wire/message.js';
 import type { ReplicaReply } from '../../gossip/wire/requests.js';
 import type { TreePorts } from '../ports.js';
 import type { ChildGossip } from './gossip.js';
@@ -16,6 +17,8 @@ export class ChangePoller {
   readonly #ports: Pick<TreePorts, 'clock' | 'store'>;
   readonly #applier: ChildGossip['applier'];
   #stopping: AbortController | undefined;
+  /** The current parent's last reply. Without one, the next reply reports a gap. */
+  #last: ReplicaReply<'digest'> | undefined;
 
   constructor(ports: Pick<TreePorts, 'clock' | 'store'>, applier: ChildGossip['applier']) {
     this.#ports = ports;
@@ -32,20 +35,31 @@ export class ChangePoller {
   stop(): void {
     this.#stopping?.abort();
     this.#stopping = undefined;
+    this.#last = undefined;
+  }
+
+  /**
+   * A parent of 0.7.0 also pushes another child's old write that has lost to a newer one, which this node may have
+   * evicted. Returns true if the write may be of that kind, and reports a gap instead.
+   */
+  skips({ key, ageMs = 0 }: PutMessage): boolean {
+    if (this.#stopping === undefined || this.#last?.position !== undefined) return false;
+    const mayHaveLost = ageMs > SETTLING_MS && this.#ports.store.lastVersion(key) === undefined;
+    if (mayHaveLost) this.#last = undefined;
+    return mayHaveLost;
   }
 
   async #poll(ask: AskReplica, onReply: (reply: ReplicaReply<'digest'>) => void, signal: AbortSignal): Promise<void> {
     const { clock, store } = this.#ports;
-    let last: ReplicaReply<'digest'> | undefined;
     while (!signal.aborted) {
       // Reads ask the parent anyway, so only waiting clients need the changes.
-      const since = store.isObserved ? (last?.position ?? 0) : 0;
+      const since = store.isObserved ? (this.#last?.position ?? 0) : 0;
       const reply = await ask({ op: 'digest', root: store.inventory.root(), since });
       if (signal.aborted) return;
       if (reply !== undefined) {
-        this.#apply(reply, last);
+        this.#apply(reply, this.#last);
         onReply(reply);
-        last = reply;
+        this.#last = reply;
       }
       await clock.sleep(reply?.branches === undefined ? PERIOD_MS : DIGEST_PERIOD_MS, signal);
     }

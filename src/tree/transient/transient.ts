@@ -467,10 +467,9 @@ export class Transient implements Uplink, AttachmentListener {
     const former = parent === this.#attachment.parent ? undefined : parent.info;
     switch (frame.type) {
       case 'put':
-        this.#gossip.receive(frame.message);
-        return;
+        return this.#receive(frame.message);
       case 'puts':
-        for (const put of frame.message.puts) this.#gossip.receive(put);
+        for (const put of frame.message.puts) this.#receive(put);
         return;
       case 'outcome':
         if (former === undefined) this.#ended(frame);
@@ -492,6 +491,10 @@ export class Transient implements Uplink, AttachmentListener {
         this.#acks.named(frame.message.nodeInfo);
         break;
     }
+  }
+
+  #receive(put: PutMessage): void {
+    if (!this.#repair.poller.skips(put)) this.#gossip.receive(put);
   }
 
   #ended({ messageIds, outcome, lossWarning }: OutcomeFrame): void {

@@ -40,6 +40,7 @@ export interface UpstreamRepairOptions extends LocalReplicaOptions {
 export class UpstreamRepair {
   /** From the last digest. Empty for a parent of 0.7.0 or earlier. */
   parentStorage: ParentStorage = {};
+  readonly poller: ChangePoller;
   readonly #ports: TreePorts;
   readonly #self: Self;
   readonly #answerTimeoutMs: number;
@@ -48,7 +49,6 @@ export class UpstreamRepair {
   readonly #antiEntropy: AntiEntropy;
   readonly #catchUp: CatchUp;
   readonly #cache: Cache;
-  readonly #poller: ChangePoller;
   #parent: Partner | undefined;
 
   constructor(ports: TreePorts, self: Self, options: UpstreamRepairOptions, gossip: ChildGossip, cache: Cache) {
@@ -57,7 +57,7 @@ export class UpstreamRepair {
     this.#answerTimeoutMs = options.answerTimeoutMs;
     this.#gossip = gossip;
     this.#cache = cache;
-    this.#poller = new ChangePoller(ports, gossip.applier);
+    this.poller = new ChangePoller(ports, gossip.applier);
     this.#partner = new ParentPartner(ports.clock, gossip, cache);
     this.#catchUp = new CatchUp(ports, gossip.state, this.#partner);
     this.#antiEntropy = new AntiEntropy(
@@ -85,7 +85,7 @@ export class UpstreamRepair {
 
   /** Starts syncing with a new parent, or stops if there is none. */
   setParent(parent: Parent | undefined): void {
-    this.#poller.stop();
+    this.poller.stop();
     if (parent !== undefined) this.parentStorage = {};
     this.#parent = parent && {
       id: parent.info.id,
@@ -107,15 +107,15 @@ export class UpstreamRepair {
       this.#partner.set(partner);
       if (partner !== undefined) this.#antiEntropy.start();
     }
-    if (parent === undefined || !this.#cache.isOn) return this.#poller.stop();
-    this.#poller.start(parent.ask, (reply) => this.#cache.polled(reply));
+    if (parent === undefined || !this.#cache.isOn) return this.poller.stop();
+    this.poller.start(parent.ask, (reply) => this.#cache.polled(reply));
     this.#gossip.state.apply({ kind: 'caught-up' });
   }
 
   /** Resolves when the current session has finished. */
   stop(): Promise<void> {
     this.#parent = undefined;
-    this.#poller.stop();
+    this.poller.stop();
     this.#catchUp.stop();
     return this.#antiEntropy.stop();
   }

@@ -43,3 +43,15 @@ test('a stream gets a gap when the parent changes, and then goes on', async () =
   await put(child, 'n/2', 'y');
   expect([await nextChange(), String((await waited).body)]).toEqual(['n/2', 'y']);
 });
+
+test('a watch gets the values that were evicted before their events were sent', async () => {
+  const keys = Array.from({ length: 40 }, (_, at) => `n/${at}`);
+  const missing = new Set(keys);
+  await put(members[0], 'n/start', 'x');
+  let written: Promise<unknown> | undefined;
+  for await (const { key } of child.client.watch('n/', { values: true, existing: true })) {
+    written ??= Promise.all(keys.map((each) => members[0].client.put(each, VALUE)));
+    if (missing.delete(key) && missing.size === 0) break;
+  }
+  expect(await written).toHaveLength(keys.length);
+});

@@ -93,9 +93,9 @@ export class ClientsSeeOneOrder implements Invariant {
   }
 
   #readOf(read: ReadOperation): Operation {
-    const { host, value, atMs } = read;
+    const { host, value, atMs, answeredMs = atMs } = read;
     const [node, instance] = [host.id, this.#instanceOf(host)];
-    return { kind: 'read', node, instance, key: nameOf(read), value, invokedMs: atMs, completedMs: atMs };
+    return { kind: 'read', node, instance, key: nameOf(read), value, invokedMs: atMs, completedMs: answeredMs };
   }
 
   #instanceOf(host: SimHost): string {

@@ -51,6 +51,7 @@ export class ExpiredIsGone implements Invariant {
   }
 
   drafted(node: SimNode, entry: OfferedEntry['entry']): void {
+    this.#ledger.clockGaps.received(node, entry);
     const write = this.#world.clients.writeOf(entry);
     if (write?.host === node) this.#noteExpiry(write, this.#atMs(node, entry));
   }
@@ -195,11 +196,10 @@ export class StoredIsKept implements Invariant {
     this.#world.violated(INVARIANTS.retention, detail);
   }
 
-  read({ host, key, value }: ReadOperation): void {
-    if (!isOurs(host)) return;
+  read({ host, key, value, answeredMs }: ReadOperation): void {
+    if (!isOurs(host) || answeredMs !== undefined) return;
     const copy = this.#ledger.copy(host, key);
     if (copy === undefined || value === copy.value || !this.#ledger.isOwed(host, copy)) return;
-    if (value === undefined && mayDrop(host, key)) return;
     const read = value === undefined ? 'nothing' : `"${value.slice(0, 40)}"`;
     this.#world.violated(INVARIANTS.retention, `a read on ${host.id} returned ${read}${instead(host, copy)}`);
   }

@@ -1,6 +1,7 @@
 import type { HostPort } from '../../../src/gossip/basics/address.js';
 import type { Entry } from '../../../src/gossip/basics/entry.js';
 import type { Version } from '../../../src/gossip/basics/version.js';
+import type { Lookup } from '../../../src/gossip/calls/lookups.js';
 import { compareVersions } from '../../support/history/version-order.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';
 import type { SimConnections } from './connections.js';
@@ -31,6 +32,8 @@ export interface SimHost extends SimListener {
   readonly peers: readonly string[];
   put(key: string, bytes: Uint8Array, ttlSeconds: number): Promise<PutStatus>;
   get(key: string): HeldValue | undefined;
+  /** Starts a read on an attached node with a storage limit, if its store can't answer. */
+  askParent?(key: string): Promise<Lookup> | undefined;
   start(): void;
   /** Shuts down gracefully. */
   shutDown(): Promise<void>;
@@ -65,6 +68,8 @@ export interface WriteOperation {
 
 /** A client read from one node. Reads take no time. */
 export interface ReadOperation {
+  /** Set if the read didn't come from the store. */
+  readonly answeredMs?: number;
   readonly host: SimHost;
   readonly key: string;
   readonly value: string | undefined;
@@ -126,9 +131,11 @@ export class SimClients {
     return operation;
   }
 
-  /** Reads synchronously. Returns `undefined` if the process is stalled or has exited. */
+  /** Reads synchronously. Returns `undefined` if the process is stalled, has exited or must ask its parent. */
   get(host: SimHost, key: string): ReadOperation | undefined {
     if (host.process.hasEnded || host.process.isStalled) return undefined;
+    const lookup = host.askParent?.(key);
+    if (lookup !== undefined) return void this.#awaitLookup(host, key, lookup);
     const held = host.get(key);
     const operation: ReadOperation = {
       host,
@@ -138,6 +145,14 @@ export class SimClients {
     };
     this.#observer.read?.(operation);
     return operation;
+  }
+
+  async #awaitLookup(host: SimHost, key: string, lookup: Promise<Lookup>): Promise<void> {
+    const atMs = this.#clock.nowMs();
+    const outcome = await lookup;
+    if (outcome.kind === 'unsure') return;
+    const value = outcome.kind === 'found' ? textOf(outcome.entry.bytes) : undefined;
+    this.#observer.read?.({ host, key, value, atMs, answeredMs: this.#clock.nowMs() });
   }
 
   drafted(host: SimHost, entry: Entry): void {

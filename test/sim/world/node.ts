@@ -1,4 +1,5 @@
 import type { HostPort } from '../../../src/gossip/basics/address.js';
+import type { Lookup } from '../../../src/gossip/calls/lookups.js';
 import type { ClusterFile, ClusterRecord } from '../../../src/gossip/formation/memory.js';
 import { memberInfo } from '../../../src/gossip/peers/member.js';
 import type { Self } from '../../../src/gossip/peers/self.js';
@@ -353,6 +354,12 @@ export class SimNode implements SimHost {
 
   get(key: string): HeldValue | undefined {
     return this.core.store.get(key);
+  }
+
+  askParent(key: string): Promise<Lookup> | undefined {
+    const { lookups } = this.core.gossip.calls;
+    const isSmall = this.isTransient && this.config.maxStorageBytes > 0;
+    return isSmall && !lookups.trusts(key, this.core.store.get(key)) ? lookups.find(key) : undefined;
   }
 
   /** Performs a conditional write or a deletion. Returns `undefined` if the node is rejecting clients. */

@@ -86,6 +86,12 @@ export class ProxyWriter {
     return outcome;
   }
 
+  /** Such a write must not go to the other children. A cache may have evicted the newer version, and would accept it. */
+  isOutdated(put: PutMessage): boolean {
+    const { enclave } = this.#parts.peers.self;
+    return (put.enclave ?? enclave) === enclave && this.#applier.knowsNewer(put);
+  }
+
   get #isOverfull(): boolean {
     return this.#open > MAX_PROXIED_WRITES || this.#bytes > this.#maxBytes;
   }
@@ -126,7 +132,7 @@ export class ProxyWriter {
   #storeLater(message: PutMessage, { enclave }: WriteSource): { kept: PutMessage; outcome: ProxyOutcome } {
     const kept = this.#asOwn(message, enclave);
     const outcome = this.#store(kept);
-    if (outcome !== 'dropped') this.#applier.writes.add(kept);
+    if (outcome !== 'dropped' && !this.isOutdated(kept)) this.#applier.writes.add(kept);
     return { kept, outcome };
   }
 

@@ -111,6 +111,12 @@ export class Applier {
     return this.#store.entry(key) !== undefined;
   }
 
+  /** Whether this node knows a later version of the key. Always false for the writes of older nodes. */
+  knowsNewer(message: PutMessage): boolean {
+    const [known, id] = [this.#store.lastVersion(message.key), writeIdOf(message)];
+    return known !== undefined && id !== undefined && compareVersions(known, id.version) > 0;
+  }
+
   /**
    * Merges an entry or marker from another replica. If this node already knows the same or a later version, even an
    * expired one, it only updates how long to remember that version. A new marker counts as `stored`.

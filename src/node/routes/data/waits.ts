@@ -74,7 +74,7 @@ export class Waits {
   /** Waiters whose key changed or whose timeout passed, and that haven't been checked yet. */
   readonly #woken = new Set<Wait>();
   #isTurnComing = false;
-  /** The keys to look up after a gap. */
+  /** The keys to look up again, after a gap or a failed lookup. */
   readonly #unchecked = new Set<string>();
   #isChecking = false;
   #count = 0;
@@ -97,11 +97,16 @@ export class Waits {
     this.#store = store;
     this.#elsewhere = elsewhere;
     elsewhere.missedWrites.refusals.subscribe((entry) => this.#offer(entry));
-    elsewhere.missedWrites.gaps.subscribe(() => void this.#lookUpAll());
+    elsewhere.missedWrites.gaps.subscribe(() => {
+      for (const key of this.#byKey.keys()) this.#unchecked.add(key);
+    });
     this.#isNodeLeaving = isNodeLeaving;
     this.#isCutOff = isCutOff;
     this.#watchParent = watchParent;
-    this.#ticker = new Ticker(clock, PERIOD_MS, () => this.#wakeOverdue());
+    this.#ticker = new Ticker(clock, PERIOD_MS, () => {
+      this.#wakeOverdue();
+      if (!this.#isChecking && this.#unchecked.size > 0) void this.#lookUpUnchecked();
+    });
     this.#counters = counters(metrics, {
       repram_waits_refused_total: 'Requests to wait for a value, rejected because too many were waiting.',
     });
@@ -154,22 +159,20 @@ export class Waits {
     const outcome = await this.#elsewhere.lookups.findCurrent(key);
     if (outcome.kind === 'found') this.#offer(outcome.entry);
     else if (outcome.kind === 'absent' && outcome.deletion) this.#offer(outcome.deletion);
+    else if (outcome.kind === 'unsure' && this.#elsewhere.lookups.asksAlways && this.#byKey.has(key))
+      this.#unchecked.add(key);
   }
 
   /** Asks for a few keys at a time, which leaves room for the clients' reads. */
-  async #lookUpAll(): Promise<void> {
-    for (const key of this.#byKey.keys()) this.#unchecked.add(key);
-    if (this.#isChecking) return;
+  async #lookUpUnchecked(): Promise<void> {
+    const keys = [...this.#unchecked];
+    this.#unchecked.clear();
     this.#isChecking = true;
-    while (this.#unchecked.size > 0) {
-      const keys = [...this.#unchecked].slice(0, SLICE);
-      for (const key of keys) this.#unchecked.delete(key);
-      await Promise.all(keys.map((key) => this.#lookUp(key)));
-    }
+    while (keys.length > 0) await Promise.all(keys.splice(0, SLICE).map((key) => this.#lookUp(key)));
     this.#isChecking = false;
   }
 
-  /** A cache trusts an entry only at its arrival. */
+  /** `currentEntry` hides a cache's copies, but an entry that has just arrived is current. */
   #changed(key: string): void {
     const entry = this.#elsewhere.lookups.asksAlways && this.#byKey.has(key) ? this.#store.entry(key) : undefined;
     if (entry === undefined) this.#wake(key);

@@ -65,6 +65,7 @@ export class WatchRoutes {
   readonly #nodeId: string;
   readonly #clock: Core['clock'];
   readonly #store: Pick<Core['store'], 'get'>;
+  readonly #state: Core['state'];
   readonly #tree: Pick<Core['tree'], 'isCutOff' | 'transient'>;
   /** Runs while clients are watching. */
   readonly #notices: Ticker;
@@ -90,6 +91,7 @@ export class WatchRoutes {
     this.#nodeId = nodeId;
     this.#clock = clock;
     this.#store = store;
+    this.#state = state;
     this.#tree = tree;
     this.#streamBytes = new Allowance(clock, budgetsOf(ports).unread);
     this.#pollBytes = new Allowance(clock, budgetsOf(ports).sessions);
@@ -290,8 +292,9 @@ export class WatchRoutes {
     // Sizes are checked first, because an ETag may need a checksum of the whole value.
     if (size > maxBytes) return { value_omitted: 'too_large' };
     const entry = this.#store.get(key);
-    if (entry?.bytes.byteLength !== size || entityTag(entry) !== etag) return { value_omitted: 'changed' };
-    return inlineValue(entry, maxBytes, this.#clock);
+    if (entry?.bytes.byteLength === size && entityTag(entry) === etag) return inlineValue(entry, maxBytes, this.#clock);
+    // If the value was evicted or didn't fit, no later event follows. `too_large` makes clients read the key.
+    return { value_omitted: this.#state.now.hasMissedWrites ? 'too_large' : 'changed' };
   }
 
   #gather(): void {
