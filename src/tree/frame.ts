@@ -69,11 +69,10 @@ export interface FrameExtension {
   readonly replication?: number;
   /** Whether the sender refuses clients that have no token. Earlier releases don't send it. */
   readonly asksForTokens?: boolean;
-  /**
-   * In a hello, the child takes `MORE_ROOM_ELSEWHERE` from its parent as a suggestion. In the welcome to such a hello, the
-   * parent is ready, and so worth moving to.
-   */
+  /** In a hello, the child takes `MORE_ROOM_ELSEWHERE` from its parent as a suggestion. */
   readonly rebalances?: true;
+  /** In the welcome to such a hello, the parent's remaining free slots. Absent while the parent isn't ready. */
+  readonly room?: number;
 }
 
 /** A potential parent. */

@@ -47,6 +47,13 @@ it('children even out without a needless move, and come to rest', async () => {
   expect([spread(), moves()]).toEqual([settled, settled[2]]);
 });
 
+it('many parents with old news do not flood an empty member', async () => {
+  const { world, spread, moves } = await fleet([...Array(9).fill(3), 0]);
+  await world.run(45_000);
+  expect(spread().at(-1)).toBeOneOf([1, 2, 3]);
+  expect(moves()).toBe(spread().at(-1));
+});
+
 it('a member with a higher limit gets only its share', async () => {
   const { world, spread } = await fleet([8, 0], { lastLimit: 1000 });
   await world.run(40_000);

@@ -245,6 +245,7 @@ function extensionFields(extension: FrameExtension | undefined): PayloadFields |
       replication: extension.replication,
       tokens: extension.asksForTokens,
       rebalances: extension.rebalances,
+      room: extension.room,
     }
   );
 }
@@ -264,6 +265,7 @@ function readExtension(fields: FieldReader): { readonly extension?: FrameExtensi
     ...(x.has('protocol') && { protocol: x.count('protocol', Number.MAX_SAFE_INTEGER) }),
     ...(x.has('replication') && { replication: x.count('replication', Number.MAX_SAFE_INTEGER) }),
     ...(x.flag('rebalances') && { rebalances: true as const }),
+    ...readRoom(x),
     ...(x.has('tokens') && { asksForTokens: x.flag('tokens') }),
     ...(x.has('max_ttl') && { maxTtlSeconds: x.count('max_ttl', MAX_WIRE_TTL_S) }),
   }));

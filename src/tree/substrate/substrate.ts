@@ -247,7 +247,7 @@ export class Substrate implements ChildListener {
         ...(this.#gossip.members.roots.isOpen && { isTimeBinding: true }),
         ...(this.#ttl && { maxTtlSeconds: this.#ttl.maxSeconds }),
         ...(this.#admission.isInMajority(enclave) && { majority: true }),
-        ...(rebalances && whyNotReady(this.#gossip.state.now).length === 0 && { rebalances }),
+        ...(rebalances && whyNotReady(this.#gossip.state.now).length === 0 && { room: this.room }),
       },
     };
   }

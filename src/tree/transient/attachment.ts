@@ -101,8 +101,8 @@ export class Attachment implements ParentListener, SearchListener {
   #parent: Parent | undefined;
   #attachedMs = Number.NEGATIVE_INFINITY;
   #hasSaidGoodbye = false;
-  /** The id of the only candidate in a `balance` search. */
-  #suggested: string | undefined;
+  /** The only candidate in a `balance` search. */
+  #suggested: ParentTarget | undefined;
   #isParentCutOff = false;
   /** True if this node has warned that its current parent is cut off. */
   #hasWarned = false;
@@ -181,7 +181,7 @@ export class Attachment implements ParentListener, SearchListener {
 
   /** A quiet parent may be listed under a second address. */
   skips({ id }: ParentTarget): boolean {
-    if (this.#departure?.cause === 'balance') return id !== this.#suggested;
+    if (this.#departure?.cause === 'balance') return id !== this.#suggested?.id;
     return this.#departure?.cause === 'quiet' && id === this.#parent?.info.id;
   }
 
@@ -205,7 +205,7 @@ export class Attachment implements ParentListener, SearchListener {
    */
   wants(target: ParentTarget, welcome: WelcomeFrame): boolean {
     const { parentId, extension } = welcome;
-    if (this.#departure?.cause === 'balance') return extension?.rebalances === true && this.#parent?.isIdle === true;
+    if (this.#departure?.cause === 'balance') return this.#mayRebalance(extension?.room);
     if (this.#departure?.cause === 'quiet') return this.#beatsQuietParent(infoOf(target, welcome));
     if (this.#departure?.cause !== 'minority') return true;
     return extension?.majority === true || this.#candidates.isUnreached(parentId) || this.settlesFor(target);
@@ -438,9 +438,14 @@ export class Attachment implements ParentListener, SearchListener {
     else this.#searchAnew();
   }
 
+  /** The suggestion may rest on old news. It holds if only this node and one other have taken a slot since. */
+  #mayRebalance(room: number | undefined): boolean {
+    return room !== undefined && room + 2 >= (this.#suggested?.room ?? 0) && this.#parent?.isIdle === true;
+  }
+
   #trySuggestion(alternatives: readonly Candidate[]): void {
     if (this.#departure !== undefined) return;
-    this.#suggested = this.#candidates.setAlternatives(alternatives, 'home')[0]?.id;
+    this.#suggested = this.#candidates.setAlternatives(alternatives, 'home')[0];
     if (this.#suggested === undefined) return;
     this.#depart('balance');
     this.#startSearch();

@@ -16,6 +16,8 @@ interface Sockets {
   welcomed: SimLink[];
   /** Total number of welcomes received. */
   welcomes: number;
+  /** Total number of goodbyes received from a parent. */
+  goodbyes: number;
   /** Open links on which the process welcomed a child. */
   children: SimLink[];
 }
@@ -51,6 +53,7 @@ export class TreeWatch implements WorldObserver {
     const sockets = this.#of(link);
     if (sockets === undefined) return;
     sockets.greeted = sockets.greeted.filter((other) => other !== link);
+    if (type === 'goodbye' && sockets.welcomed.includes(link)) sockets.goodbyes++;
     if (type !== 'welcome') return;
     sockets.welcomes++;
     sockets.welcomed = [...sockets.welcomed.filter(isOpen), link];
@@ -76,6 +79,11 @@ export class TreeWatch implements WorldObserver {
     return this.#sockets.get(node)?.welcomes ?? 0;
   }
 
+  /** Returns how many times a parent asked the process to move. */
+  goodbyes(node: SimNode): number {
+    return this.#sockets.get(node)?.goodbyes ?? 0;
+  }
+
   /** Returns the node's parent, if both ends consider the link open. */
   parentOf(node: SimNode): SimNode | undefined {
     const link = this.welcomed(node).find(({ far }) => far?.isOpen);
@@ -92,7 +100,7 @@ export class TreeWatch implements WorldObserver {
     if (!isOurs(node)) return undefined;
     let sockets = this.#sockets.get(node);
     if (sockets === undefined) {
-      sockets = { greeted: [], welcomed: [], welcomes: 0, children: [] };
+      sockets = { greeted: [], welcomed: [], welcomes: 0, goodbyes: 0, children: [] };
       this.#sockets.set(node, sockets);
     }
     return sockets;

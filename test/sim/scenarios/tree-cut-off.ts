@@ -25,10 +25,12 @@ function split(cluster: SimCluster, groups: readonly (readonly Seat[])[]): void 
   cluster.world.network.partition(groups.map((seats) => seats.map((seat) => cluster.machine(seat))));
 }
 
+/** The children start on one parent, which evens them out. Each of its goodbyes accounts for one more welcome. */
 function expectWelcomes({ world, transients }: SimCluster, oracle: Oracle, most: number): void {
   for (const node of transients) {
     const welcomes = oracle.tree.welcomes(node);
-    if (welcomes > most) world.violated(TREE_CHECKS.flaps, `${node.id} attached ${welcomes} times`);
+    if (welcomes > most + oracle.tree.goodbyes(node))
+      world.violated(TREE_CHECKS.flaps, `${node.id} attached ${welcomes} times`);
   }
 }
 
