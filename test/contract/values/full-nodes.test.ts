@@ -136,5 +136,6 @@ test('a full transient without a parent does not report its outdated copy as a c
   const refused = await after(stored, '5m');
   await parent.stop();
   expect((await after(refused, '1s')).status).toBe(503);
-  expect((await get(child, 'k')).body.toString()).toBe('stored');
+  // Its client has already read the newer value.
+  expect((await get(child, 'k')).status).toBe(503);
 });
