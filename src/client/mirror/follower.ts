@@ -129,6 +129,11 @@ export class Follower {
     return this.#own.keys();
   }
 
+  /** Whether the copy may lack this client's change, although a node could tell. `settle` doesn't wait for a listing. */
+  lacksOwnChange(key: string): boolean {
+    return this.#own.get(key)?.isApplied === false && !isLate(this.#connection?.proof, LATE_MS);
+  }
+
   /** Waits for a round if this client has just changed one of the keys, or if one may have expired. */
   async settle(keys: readonly string[], signal: AbortSignal | undefined): Promise<void> {
     const connection = this.#connection;

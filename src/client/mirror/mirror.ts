@@ -155,6 +155,8 @@ export class PrefixMirror implements Mirror {
       signal,
     );
     if (this.#copy.state !== 'complete' || !this.#follower.followsAllUnder(prefix)) return undefined;
+    for (const key of this.#follower.unconfirmed)
+      if (key.startsWith(prefix) && this.#follower.lacksOwnChange(key)) return undefined;
     const found = this.#copy.keys(prefix, after).map((key) => this.#find(key));
     return found.filter((held) => typeof held === 'object').map(infoNow);
   }
@@ -186,6 +188,7 @@ export class PrefixMirror implements Mirror {
   /** Call it after `#settle`. A value that may have expired counts as gone, unless a node has just confirmed it. */
   #find(key: string): Found {
     if (this.#copy.state !== 'complete' || !this.#follower.follows(key)) return 'unknown';
+    if (this.#follower.lacksOwnChange(key)) return 'unknown';
     const held = this.#copy.get(key);
     return held !== undefined && (leftMs(held) > 0 || this.isCurrent) ? held : 'absent';
   }
