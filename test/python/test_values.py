@@ -68,7 +68,7 @@ class Values(unittest.TestCase):
         extras = {repram.Repram: {"close", "try_claim"}, repram.Queue: set(), repram.AsyncQueue: set()}
         for kind, extra in extras.items():
             interface = types.split(f"export interface {kind.__name__.removeprefix('Async')} {{")[1].split("\n}")[0]
-            names = re.findall(r"^  (\w+)[(<]", interface, re.M)
+            names = set(re.findall(r"^  (\w+)[(<]", interface, re.M)) - {"mirror"}  # Only JavaScript has mirrors.
             expected = {re.sub("[A-Z]", r"_\g<0>", name).lower() for name in names} | extra
             self.assertEqual({name for name in vars(kind) if name[0] != "_"}, expected)
 
