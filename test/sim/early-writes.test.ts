@@ -65,12 +65,17 @@ describe.each([
 
 test('a client that is still waiting when the node attaches gets the version that the roots store', async () => {
   const site = await network(ROOTS, []);
-  const { core } = await startOffline(site, { ...ATTACHED, writeTimeoutMs: 60_000 }, HOUR_MS);
+  site.world.network.machineAt(at(4)).wall.offsetMs = HOUR_MS;
+  // The line is slow rather than cut, because no client waits on an offline node.
+  const { network: links } = site.world;
+  links.setMachine(links.machineAt(at(4)), { delay: { kind: 'uniform', minMs: 400, maxMs: 400 } });
+  const { core } = site.start('n4', 4, { config: { ...ATTACHED, writeTimeoutMs: 60_000 } });
+  await site.world.runUntil(() => core.tree.transient.isUsed, 10_000);
   const written = new Promise((resolve) =>
     core.gossip.calls.begin('key', Buffer.from('x'), 600, (outcome, entry) => resolve([outcome, entry?.version])),
   );
-  await site.run(1);
-  site.heal();
+  await site.run(1.1);
+  expect(core.store.lastVersion('key').ms).toBeGreaterThan(site.world.trueMs + HOUR_MS / 2);
   await site.run(60);
   expect(await site.result(written)).toEqual(['quorum', site.node(1).core.store.lastVersion('key')]);
   expect(core.tree.transient.status.outbox).toEqual({ writes: 0, bytes: 0 });

@@ -235,6 +235,8 @@ export class Attachment implements ParentListener, SearchListener {
   /** Adds the new seeds to the running search, or starts the next search immediately. */
   seedsChanged(): void {
     if (this.#departure === undefined) return;
+    // The last search may have failed only because the root list hadn't arrived yet.
+    if (!this.#isOffline) this.#endOffline();
     this.#failedSearches = 0;
     if (this.#search.state === 'idle') this.#startSearch();
     else this.#search.extend(this.#scope, this.#parent?.info.address);
