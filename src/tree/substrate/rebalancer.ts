@@ -14,8 +14,10 @@ const SLACK_SHARE = 1 / 3;
  * longer to spread, and more parents may send it a child.
  */
 const PAUSE_PER_MEMBER_MS = 1500;
+/** A new child counts towards this node's load after this long. */
+const SETTLED_MS = 5000;
 /** How long a child is left alone after it has attached, and after each suggestion. Then it stays for good. */
-const RESTS_MS: readonly number[] = [5000, 30_000, 120_000, 600_000];
+const RESTS_MS: readonly number[] = [SETTLED_MS, 30_000, 120_000, 600_000];
 
 interface Load {
   /** The number of children. */
@@ -72,10 +74,13 @@ export class Rebalancer {
 
   #suggestMove(): void {
     const { clock, rng } = this.#ports;
-    const lighter = this.#measure().filter((load) => this.#isFit(load.member) && isWorthMoving(this.#children, load));
+    const atMs = clock.monotonicMs();
+    // After a member's crash, the others have new children too, and may not have announced that yet.
+    const recent = this.#children.attached().filter(({ info }) => atMs - info.sinceMs < SETTLED_MS).length;
+    const own = { size: this.#children.size - recent, room: this.#children.room + recent };
+    const lighter = this.#measure().filter((load) => this.#isFit(load.member) && isWorthMoving(own, load));
     const [target] = sample(rng, lighter, 1);
     if (target === undefined) return;
-    const atMs = clock.monotonicMs();
     const rested = this.#children.attached().filter((child) => this.#dueMs(child) <= atMs);
     const [child] = sample(rng, rested, 1);
     if (child === undefined) return;
