@@ -84,7 +84,8 @@ export class EvictionTakesEvidence implements Invariant {
     // A late message may be from a previous process on that machine, which says nothing about the present one.
     if (sender?.id !== message.from || exchange.sentMs < this.#cast.startedMs(sender)) return;
     if (!isSignOfLife(node, sender, { ...message, type: exchange.type })) return;
-    this.#of(node, sender.id).heardMs = this.#world.elapsedMs;
+    const evidence = this.#of(node, sender.id);
+    evidence.heardMs = Math.max(evidence.heardMs, exchange.readMs ?? this.#world.elapsedMs);
   }
 
   settled(post: Post, result: PostResult): void {

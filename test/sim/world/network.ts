@@ -26,6 +26,8 @@ export interface RequestInTransit {
   readonly type: string;
   readonly request: HostRequest;
   readonly sentMs: number;
+  /** When the receiver last read it. An answer that needs a dial-back comes later. */
+  readMs?: number;
 }
 
 export type ExchangeResult = { readonly answer: HostAnswer } | { readonly failure: SendOutcome };
@@ -237,6 +239,7 @@ export class Network {
     };
     this.#whenServed(target, () =>
       listener.process.input(() => {
+        exchange.readMs = this.#clock.monotonicMs();
         const answer = listener.answer({ ...received, address: exchange.from.name, ip: route.sourceIp });
         if (answer instanceof Promise) void answer.then(answered);
         else if (answer !== undefined) answered(answer);
