@@ -118,6 +118,14 @@ describe.each([false, true])('a cache (parent of 0.7.0: %s)', (isEarlierParent) 
     expect([child.get('n/k'), events]).toEqual([undefined, isEarlierParent ? ['gap'] : []]);
   });
 
+  test('replaces an older value with a write that has expired offline', async () => {
+    const { site, nodes, child, put, offline } = await laptop({ isEarlierParent });
+    await put(nodes[0], 'note', 'old');
+    await offline(() => put(child, 'note', 'brief', 1).then(() => site.run(2)));
+    await site.run(30);
+    expect(site.holders('note')).toBe('');
+  });
+
   test('compares nothing until the data fits, and then catches up', async () => {
     const { site, nodes, child, core, put, fill, until } = await laptop({ isEarlierParent, fillSeconds: 100 });
     await put(nodes[0], 'lasting', LARGE);

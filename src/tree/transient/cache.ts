@@ -5,6 +5,8 @@ import { counters } from '../../gossip/ports/ports.js';
 import type { EvictionPolicy } from '../../gossip/ports/store.js';
 import { ceilingMs } from '../../gossip/ports/timers.js';
 import type { Comparison } from '../../gossip/replication/repair/anti-entropy.js';
+import type { AskReplica } from '../../gossip/replication/repair/anti-entropy-session.js';
+import { batches, entryCost } from '../../gossip/replication/repair/local-replica.js';
 import { LEAVES } from '../../gossip/wire/key-space.js';
 import type { KeyVersion, ReplicaReply } from '../../gossip/wire/requests.js';
 import type { TreePorts } from '../ports.js';
@@ -27,7 +29,7 @@ export class Cache implements EvictionPolicy {
   readonly #ports: TreePorts;
   readonly #self: Self;
   readonly #gossip: ChildGossip;
-  readonly #outbox: Pick<Outbox, 'has'>;
+  readonly #outbox: Pick<Outbox, 'has' | 'expiredWrites'>;
   readonly #counters;
   /** Whether the last parent could answer reads and listings. */
   #hasSource = false;
@@ -39,7 +41,7 @@ export class Cache implements EvictionPolicy {
   #droppedMs = 0;
   #triedMs = 0;
 
-  constructor(ports: TreePorts, self: Self, gossip: ChildGossip, outbox: Pick<Outbox, 'has'>) {
+  constructor(ports: TreePorts, self: Self, gossip: ChildGossip, outbox: Pick<Outbox, 'has' | 'expiredWrites'>) {
     this.#ports = ports;
     this.#self = self;
     this.#gossip = gossip;
@@ -109,6 +111,14 @@ export class Cache implements EvictionPolicy {
     const pauseMs = ceilingMs(this.#failedTries, branches === undefined ? RETRY : BLIND_RETRY);
     const mayFit = !isCatchingUp && (bytes ?? 0) <= store.maxBytes * FITTING_SHARE;
     if (mayFit && clock.monotonicMs() - this.#triedMs >= pauseMs) this.#setCatchingUp(true);
+  }
+
+  /** Sends one batch of the writes that expired in the outbox. A node with all the data leaves that to anti-entropy. */
+  async sendExpired(ask: AskReplica): Promise<void> {
+    const { expiredWrites } = this.#outbox;
+    const [expired] = batches(expiredWrites.values(), ({ key }) => entryCost(key, 0));
+    if (expired === undefined || (await ask({ op: 'give', entries: [], expired })) === undefined) return;
+    for (const write of expired) if (expiredWrites.get(write.key) === write) expiredWrites.delete(write.key);
   }
 
   /** Called after each complete session. */

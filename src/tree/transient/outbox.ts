@@ -1,5 +1,6 @@
 import { ownedBytes } from '../../gossip/basics/entry.js';
-import { formatMessageId } from '../../gossip/basics/version.js';
+import { ownedText } from '../../gossip/basics/text.js';
+import { compareVersions, formatMessageId, versionOf } from '../../gossip/basics/version.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { ClusterClock, Restamp } from '../../gossip/ports/cluster-clock.js';
 import { type Counter, counters } from '../../gossip/ports/ports.js';
@@ -8,11 +9,15 @@ import type { OnUplinkWrite, UplinkWrite, WriteEnd } from '../../gossip/ports/up
 import { forwarded, sizeOf } from '../../gossip/replication/writes/outgoing-write.js';
 import { bothWarnings, type LossWarning } from '../../gossip/wire/loss-warnings.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
+import type { ExpiredKey } from '../../gossip/wire/requests.js';
 import { costOf } from '../frame.js';
 import type { TreePorts } from '../ports.js';
 
 /** The outbox is full when it has this many writes, or has used up its memory budget. */
 export const MAX_OUTBOX_WRITES = 16_384;
+
+/** Beyond this many expired writes, the oldest is forgotten. */
+const MAX_EXPIRED_WRITES = 4096;
 
 /** The minimum interval between scans of a full outbox for expired writes, in milliseconds. */
 const SWEEP_PERIOD_MS = 1000;
@@ -53,6 +58,8 @@ function restamped(message: PutMessage, restamp: Restamp): PutMessage {
  */
 export class Outbox {
   onRemoved: ((messageId: string) => void) | undefined;
+  /** The writes that expired without a quorum, by key. They must still replace older values on the members. */
+  readonly expiredWrites: Map<string, ExpiredKey> = new Map();
   readonly #clock: ClusterClock;
   readonly #maxWrites: number;
   readonly #maxBytes: number;
@@ -170,6 +177,8 @@ export class Outbox {
 
   /** Gives the writes their corrected versions and ids, and restarts sending. ACKs for the old ids no longer count. */
   restamp(restamp: Restamp): void {
+    for (const [key, write] of this.expiredWrites)
+      this.expiredWrites.set(key, { ...write, version: restamp(write.version) });
     const writes = [...this.#writes.values()];
     for (const [id, write] of this.#writes) this.#remove(id, write);
     for (const write of writes) {
@@ -284,6 +293,12 @@ export class Outbox {
   }
 
   #expire(id: string, write: OutboxWrite): void {
+    const [key, { version }] = [ownedText(write.message.key), versionOf(write.message)];
+    const known = this.expiredWrites.get(key);
+    if (known === undefined || compareVersions(version, known.version) > 0)
+      this.expiredWrites.set(key, { key, version, expiresAtMs: write.expiresAtMs });
+    const [oldest = key] = this.expiredWrites.keys();
+    if (this.expiredWrites.size > MAX_EXPIRED_WRITES) this.expiredWrites.delete(oldest);
     this.#expired.inc();
     this.#remove(id, write);
     this.#answer(write, 'pending');

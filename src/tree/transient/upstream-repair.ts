@@ -108,7 +108,10 @@ export class UpstreamRepair {
       if (partner !== undefined) this.#antiEntropy.start();
     }
     if (parent === undefined || !this.#cache.isOn) return this.poller.stop();
-    this.poller.start(parent.ask, (reply) => this.#cache.polled(reply));
+    this.poller.start(parent.ask, (reply) => {
+      this.#cache.polled(reply);
+      void this.#cache.sendExpired(parent.ask);
+    });
     this.#gossip.state.apply({ kind: 'caught-up' });
   }
 
