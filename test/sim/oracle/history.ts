@@ -41,7 +41,12 @@ export class ClientsSeeOneOrder implements Invariant {
   }
 
   read(read: ReadOperation): void {
-    if (isOurs(read.host)) this.#reads.push(read);
+    // A cache doesn't keep what it has seen, so it loses a value if all members do.
+    const isGone =
+      read.answeredMs !== undefined &&
+      read.value === undefined &&
+      this.#world.members.every((member) => member.get(read.key) === undefined);
+    if (isOurs(read.host) && !isGone) this.#reads.push(read);
   }
 
   /** If `isComplete` is set, every node must have every key, so this first reads all keys on all nodes. */

@@ -200,6 +200,7 @@ export class StoredIsKept implements Invariant {
     if (!isOurs(host) || answeredMs !== undefined) return;
     const copy = this.#ledger.copy(host, key);
     if (copy === undefined || value === copy.value || !this.#ledger.isOwed(host, copy)) return;
+    if (value === undefined && CACHES.has(host)) return;
     const read = value === undefined ? 'nothing' : `"${value.slice(0, 40)}"`;
     this.#world.violated(INVARIANTS.retention, `a read on ${host.id} returned ${read}${instead(host, copy)}`);
   }

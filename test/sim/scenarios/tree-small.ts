@@ -34,6 +34,9 @@ export const treeSmall: Scenario = {
     workload.stop();
     await faults.stop();
     await oracle.atRest({ withinMs: AFTER_FAULTS_MS, equalWithinMs: EQUAL_AFTER_FAULTS_MS + CARRIED_MS });
+    // The faults may have replaced most voters for good, which needs an operator.
+    const stuck = world.members.find(({ core }) => core.tree.isCutOff);
+    stuck?.process.input(() => stuck.begin());
     // Lets the short TTLs pass, so that nothing expires during the comparison.
     await world.run(61_000);
     for (const laptop of cluster.transients) await expectTrueAnswers(world, laptop);
