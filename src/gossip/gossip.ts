@@ -50,6 +50,7 @@ import { TopologySync } from './topology/sync.js';
 import type { ConditionalWriter } from './voting/conditional-writer.js';
 import { LatencyAnnouncer } from './voting/latency-announcer.js';
 import type { ListChanger } from './voting/list/list-changer.js';
+import type { ClaimsFile } from './voting/memory/claims-memory.js';
 import { Voting, type VotingOptions } from './voting/voting.js';
 import type {
   ConsentMessage,
@@ -121,6 +122,8 @@ export class Gossip {
   readonly conditional: Pick<ConditionalWriter, 'update' | 'finishVotes'>;
   /** Maintains the voter list. */
   readonly voters: ListChanger;
+  /** For a data directory that opens after the start. Saves the votes so far in an empty file, and all later ones. */
+  readonly keepClaimsIn: (file: ClaimsFile) => Promise<boolean>;
   readonly ttl: TtlLimits;
   /** Forwards the writes of attached nodes to the cluster. */
   readonly proxyWriter: ProxyWriter;
@@ -213,6 +216,7 @@ export class Gossip {
     });
     this.conditional = voting.writer;
     this.voters = voting.changer;
+    this.keepClaimsIn = (file) => voting.voters.memory.keepIn(file, [...voting.registers.table.current()]);
     this.polls = voting.polls;
     this.filter = peers.filter;
     this.volunteers = new VolunteerRequests(ports, peers, this.repair, voting.changer, this.ttl);
