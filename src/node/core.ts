@@ -96,7 +96,10 @@ function buildDataPlane(
   const keys = new ClusterKeys(ports, config.clusterSecrets, config.alsoAcceptUnsigned);
   const tokens = new JoinTokens(ports, self, keys);
   const ageBound = new AgeBound(ports, { maxAgeMs: keys.areRequired ? config.maxMessageAgeMs : 0 });
-  const roots = new Roots(ports.log, self, seeds.roots?.isRequired);
+  const rootSource = seeds.roots?.isPublic
+    ? { isRequired: seeds.roots.isRequired, seeds: () => seeds.current() }
+    : undefined;
+  const roots = new Roots(ports.log, self, rootSource);
   if (platform.claimsFile === undefined) warnOnceIfRoot(roots, ports.log);
   const transport = new HttpTransport(ports.metrics, ports.dial, { keys, ageBound, roots, tlsMode: config.tlsMode });
 

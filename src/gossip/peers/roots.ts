@@ -12,6 +12,13 @@ export interface RootList {
   readonly expiresS: number;
 }
 
+interface RootListSource {
+  /** Whether this node must trust nobody while it has no list. */
+  isRequired(): boolean;
+  /** The addresses that the operator has named as seeds. */
+  seeds(): readonly HostPort[];
+}
+
 type Located = Pick<Member, 'address' | 'enclave'>;
 
 /**
@@ -27,19 +34,19 @@ export class Roots {
   readonly #self: Self;
   #address: string;
   #list: RootList | undefined;
-  readonly #isRequired: () => boolean;
+  readonly #source: RootListSource | undefined;
   #listed: ReadonlySet<string> = new Set();
   /** The voters of this node's enclave. */
   #voters: readonly Voter[] = [];
   /** The enclaves that the roots run. `any` means that this node knows no root's enclave yet. */
   #enclaves: readonly string[] | 'any' = [];
 
-  /** @param isRequired whether this node must trust nobody while it has no list */
-  constructor(log: Log, self: Self, isRequired: () => boolean = () => false) {
+  /** @param source set if this node expects a list */
+  constructor(log: Log, self: Self, source?: RootListSource) {
     this.changes = new EventQueue(log, 'roots');
     this.#self = self;
     this.#address = formatHostPort(self.address);
-    this.#isRequired = isRequired;
+    this.#source = source;
   }
 
   /** The newest list. It stays in force after it has expired, so that the roots keep their authority. */
@@ -49,12 +56,22 @@ export class Roots {
 
   /** Whether only roots have authority. */
   get isOpen(): boolean {
-    return (this.#list !== undefined || this.#isRequired()) && hasFeature(this.#self.protocol, 'authority');
+    return (this.#list !== undefined || this.#source?.isRequired() === true) && hasFeature(this.#self.protocol, 'authority');
   }
 
   /** True while this node waits for its first list. It may be a root, but can't yet tell whom to trust. */
   get isPending(): boolean {
     return this.#list === undefined && this.isOpen;
+  }
+
+  /** True while this node expects a list and has none, even if it has joined through its other seeds. */
+  get isAwaited(): boolean {
+    return this.#list === undefined && this.#source !== undefined;
+  }
+
+  /** Whether this is the node's own address or one of its seeds. */
+  isConfigured(address: string): boolean {
+    return address === this.#address || (this.#source?.seeds() ?? []).some((seed) => formatHostPort(seed) === address);
   }
 
   get includesSelf(): boolean {

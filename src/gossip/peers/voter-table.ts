@@ -186,12 +186,14 @@ export class VoterTable {
 
   /**
    * Whether the node at this address may get a vote. If the voters were picked under a newer root list than this node has,
-   * it must not undo that, so it only keeps the votes that they gave out.
+   * it must not undo that, so it only keeps the votes that they gave out. A node that still waits for its root list can't
+   * tell roots from volunteers, so it adds only the nodes that its operator has named.
    */
   isEligible(address: string): boolean {
     const { roots } = this.#members;
-    if (this.#newerRootListS !== undefined)
-      return (this.#list ? electorsOf(this.#list) : []).some((voter) => voter.address === address);
+    const hasVote = (this.#list ? electorsOf(this.#list) : []).some((voter) => voter.address === address);
+    if (this.#newerRootListS !== undefined) return hasVote;
+    if (roots.isAwaited) return hasVote || roots.isConfigured(address);
     const parsed = parseHostPort(address);
     return !roots.run(this.#self.enclave) || (parsed !== undefined && roots.has(parsed));
   }

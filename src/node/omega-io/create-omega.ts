@@ -89,7 +89,7 @@ const PEERS_FIRST =
   'root list still decides which nodes are roots';
 const NO_LIST =
   'found no valid root list, so this node joins through its other seeds and trusts every node until a list arrives; ' +
-  'to wait for the list instead, remove the other seeds';
+  'meanwhile only those seeds can get a new vote; to wait for the list instead, remove the other seeds';
 
 /**
  * Sets up root list discovery for a node. Returns `undefined` if no source is configured.
