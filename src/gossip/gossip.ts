@@ -344,7 +344,9 @@ export class Gossip {
   }
 
   /** Changes this node's description, and announces the change with a higher incarnation. */
-  become(change: Pick<Self, 'heldSlot' | 'learner' | 'rootListS' | 'maxTtlSeconds' | 'majorityMs' | 'stalls'>): void {
+  become(
+    change: Pick<Self, 'heldSlot' | 'learner' | 'canMigrate' | 'rootListS' | 'maxTtlSeconds' | 'majorityMs' | 'stalls'>,
+  ): void {
     const { self } = this.#peers;
     Object.assign(self, change);
     this.members.reportRole();

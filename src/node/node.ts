@@ -16,10 +16,8 @@ import type { NodeOptions } from './config/node-options.js';
 import { Contact } from './contact.js';
 import { type CorePorts, createCore } from './core.js';
 import { type DataDir, openDataDir } from './data-dir/data-dir.js';
-import { type DefaultDir, logDefaultDir, openDefaultDir } from './data-dir/default-dir.js';
+import { DefaultKeeper } from './data-dir/default-keeper.js';
 import { stateFolder } from './data-dir/default-path.js';
-import { allowsDefault, locate, needsDefault, seedNames } from './data-dir/default-rule.js';
-import { thisMachine } from './data-dir/machine.js';
 import { EventLog, type NodeEvents } from './events/event-log.js';
 import { observeCore } from './events/member-events.js';
 import { HttpServer, type RequestHandlers, type UpgradeHandler } from './http/http-server.js';
@@ -31,7 +29,7 @@ import { systemNetwork } from './local-network.js';
 import { type Omega, refusalOf } from './omega-io/create-omega.js';
 import { ListRenewal } from './omega-io/list-renewal.js';
 import { createHttpGet } from './omega-io/list-sources.js';
-import { type ChosenAddress, chooseAddress, type KnownSeeds } from './own-address.js';
+import { type ChosenAddress, chooseAddress } from './own-address.js';
 import { OwnClients } from './own-clients.js';
 import { ownSocket } from './own-socket.js';
 import { ownUrl } from './own-url.js';
@@ -202,7 +200,8 @@ export async function startNodeWith(
   const chosen = await chooseAddress(config, { seeds, isCertified: (host) => inputs.tls?.covers(host) ?? true });
   const server = new HttpServer(config, inputs.tls);
   const identity = { given: config.nodeId, create: () => createNodeId(systemRng) };
-  const byDefault = replaced.ownsProcess ? await defaultDirFor(config, seeds, identity.create) : undefined;
+  const keeper = replaced.ownsProcess ? new DefaultKeeper(config, stateFolder(process.env), systemNetwork) : undefined;
+  const byDefault = await keeper?.openAtStart(seeds, identity.create);
   const dataDir = config.dataDir === undefined ? byDefault?.dataDir : await openDataDir(config.dataDir, identity);
   let node: NodeParts | undefined;
   const listening = server.listen(config.httpPort, config.host, (port, ip) => {
@@ -212,7 +211,7 @@ export async function startNodeWith(
       server,
       bound,
       inputs,
-      dataDir,
+      { dataDir, keeper },
       replaced,
     );
     return node.handlers;
@@ -223,21 +222,8 @@ export async function startNodeWith(
   });
   if (node === undefined) throw new TypeError('the server is listening but no node was created');
   if (chosen !== undefined) logAddress(node.log, chosen);
-  if (byDefault !== undefined) logDefaultDir(node.log, byDefault);
+  keeper?.start(node);
   return Object.assign(run(config, node, replaced), { contact: node.contact });
-}
-
-/** Returns `undefined` if the node needs no default data directory. */
-async function defaultDirFor(
-  config: NodeConfig,
-  seeds: () => Promise<KnownSeeds>,
-  createId: () => string,
-): Promise<DefaultDir | undefined> {
-  if (!allowsDefault(config)) return undefined;
-  const located = await locate(await seeds(), systemNetwork);
-  if (!needsDefault(config, located)) return undefined;
-  const owner = { machine: thisMachine(), seeds: seedNames(config, located), nodeId: config.nodeId };
-  return openDefaultDir(stateFolder(process.env), config.httpPort, owner, createId);
 }
 
 /** Counters from earlier releases. They stay at 0 so that existing dashboards keep working. */
@@ -259,7 +245,7 @@ function assemble(
   server: HttpServer,
   { host: address, port, ip: boundIp }: HostPort & { readonly ip: string },
   { clientTokens, tls, trust, createOmega, joinToken }: Inputs,
-  dataDir: DataDir | undefined,
+  { dataDir, keeper }: { readonly dataDir: DataDir | undefined; readonly keeper: DefaultKeeper | undefined },
   replaced: Replaced,
 ) {
   const { clock = systemClock, reached, hasFastLane = true, env = process.env } = replaced;
@@ -300,7 +286,7 @@ function assemble(
       ...ports,
       ...platform,
       outlook: () => combined([listRenewal?.outlook, tls?.outlook(clock.nowMs())]),
-      migrations: dataDir?.migrations,
+      migrations: dataDir?.migrations ?? keeper?.lateMigrations,
       claimsFile: dataDir?.claims,
       clusterFile: dataDir?.cluster,
       ...(reached && { reached }),
@@ -336,7 +322,7 @@ function assemble(
     reloads.stop();
     proxyCheck.stop();
     tls?.stop();
-    return drainAndStop(parts, leftMs, onStep).finally(() => dataDir?.close());
+    return drainAndStop(parts, leftMs, onStep).finally(() => Promise.all([dataDir?.close(), keeper?.close()]));
   });
   core.operations.stopBy((onStep) => void stop.begin(onStep));
   const clientWith = (secret: ConnectOptions['secret'], token = clientTokens.own): Repram =>

@@ -33,6 +33,14 @@ test('--no-data-dir turns off the default, and overrides REPRAM_DATA_DIR', async
   expect(readdirSync(home)).not.toContain('repram-node');
 });
 
+test('a root starts as a new node after it has run without its default directory', async () => {
+  const { root, node } = await rootAtHome();
+  const id = await root.restart();
+  await root.restart({ command: [process.execPath, CLI, '--no-data-dir'] });
+  await expect.poll(() => node.log).toContain('"set aside an outdated');
+  expect(await root.restart({ command: [process.execPath, CLI] })).not.toBe(id);
+});
+
 test('a node warns and runs if it cannot create the default directory', async () => {
   const { root, node } = await rootAtHome();
   await root.restart({ env: { XDG_STATE_HOME: CLI } });

@@ -61,6 +61,27 @@ describe.runIf(hasNamespaces)('without --address', () => {
     expect(a.log).toMatch(/"address":"10\.0\.0\.1.*routes to the seed 10\.0\.0\.2:8080/);
   });
 
+  test('a first node without --peers gets a data directory when another machine joins', async () => {
+    const claim = (key: string): Promise<string> => {
+      const request = "{ method: 'PUT', body: 'x', headers: { 'if-none-match': '*' } }";
+      const url = `http://localhost:8080/v1/data/${key}?ttl=3600`;
+      return a.run(process.execPath, '-e', `fetch('${url}', ${request}).then(({ status }) => console.log(status))`);
+    };
+    a.startNode();
+    await expect.poll(() => claim('held'), SLOWLY).toBe('201');
+    expect(a.log).not.toContain('default data directory');
+    b.startNode('--peers', '10.0.0.1');
+    await untilVoters(2, a, b);
+    await expect.poll(() => a.log).toContain('using the default data directory');
+    await expect.poll(() => b.cli('status'), SLOWLY).not.toContain('no data directory');
+
+    await Promise.all([a.killNodes(), b.killNodes()]);
+    a.startNode();
+    b.startNode('--peers', '10.0.0.1');
+    await expect.poll(() => claim('free'), SLOWLY).toBe('201');
+    expect(await claim('held')).toBe('503');
+  });
+
   test('REPRAM_PEERS may list IPv6 addresses', async () => {
     for (const [at, machine] of [a, b, c].entries()) {
       await machine.sh(`ip address add fd00::${at + 1}/64 dev eth0 nodad`);

@@ -37,7 +37,7 @@ export class ClusterMemory {
   readonly #log: Log;
   readonly #self: Self;
   readonly #settings: RememberedSettings;
-  readonly #file: ClusterFile | undefined;
+  #file: ClusterFile | undefined;
   #written: string | undefined;
   #next: ClusterRecord | undefined;
   #isWriting = false;
@@ -56,6 +56,11 @@ export class ClusterMemory {
 
   get saved(): Promise<void> {
     return this.#saved;
+  }
+
+  /** For a node that gets its data directory after its start. */
+  keepIn(file: ClusterFile): void {
+    this.#file = file;
   }
 
   /** Writes the record if it has changed, or if the last write failed. */

@@ -23,8 +23,8 @@ export interface Self {
   heldSlot?: HeldSlot | undefined;
   /** Neither this node nor its copy of a value counts towards a quorum. */
   learner?: true | undefined;
-  /** This node supports migration. */
-  readonly canMigrate?: true;
+  /** This node has a data directory, and so supports migration. */
+  canMigrate?: true;
   /** The operator chose this node's id. */
   readonly isNamed?: true;
   /** Who may use this node's client API. `private` is the port that `mcp` picks. Only its parent and children are told. */

@@ -522,7 +522,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
       name: 'data-dir',
       summary: 'Directory for the node ID, membership and votes; never holds values',
       type: path('directory'),
-      unset: "in the user's state directory, for a root or with a seed on another machine",
+      unset: "in the user's state directory, for a root or with a peer on another machine",
     },
     noDataDir: {
       name: 'no-data-dir',

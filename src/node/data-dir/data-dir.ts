@@ -37,6 +37,9 @@ const KEYS_FILE = 'claims.keys';
 /** The identity and members of the node's cluster. Absent until the node has been in a cluster. */
 const CLUSTER_FILE = 'cluster.json';
 
+/** In the order of deletion. The id goes first, so that a crash can't leave a known node without its votes. */
+const STATE_FILES = [ID_FILE, MIGRATION_FILE, CLAIMS_FILE, KEYS_FILE, CLUSTER_FILE];
+
 /** Matches the temporary files that an interrupted write leaves behind. */
 const UNFINISHED = /^(node-id|move\.json|claims\.json|claims\.keys|cluster\.json|owner\.json)\.\d+$/;
 
@@ -62,19 +65,28 @@ interface Identity {
   readonly create: () => string;
 }
 
+interface Opening {
+  readonly takeLock?: typeof lockDirectory;
+  /** Runs under the lock, before any file is read. */
+  readonly prepare?: () => Promise<void>;
+}
+
 /**
  * Opens and locks the data directory, creating it if necessary.
  *
- * @param prepare runs under the lock, before any file is read
  * @throws RepramError `BAD_CONFIG` if the directory is unusable or its id or cluster file is corrupt, `CANNOT_BIND` if
  * another process is using it
  */
-export async function openDataDir(path: string, identity: Identity, prepare?: () => Promise<void>): Promise<DataDir> {
+export async function openDataDir(
+  path: string,
+  identity: Identity,
+  { takeLock = lockDirectory, prepare }: Opening = {},
+): Promise<DataDir> {
   const directory = resolve(path);
   await orRefuse(directory, makeDirectory(directory));
   // The trailing separator makes the check fail if the path is a regular file.
   await orRefuse(directory, access(directory + sep, constants.R_OK | constants.W_OK | constants.X_OK));
-  const lock = await lockDirectory(directory);
+  const lock = await takeLock(directory);
   if (lock.kind === 'taken') {
     throw new RepramError(
       'CANNOT_BIND',
@@ -136,9 +148,13 @@ export async function readSaved(directory: string): Promise<Saved | undefined> {
   }
 }
 
-/** Deletes the saved state. The id goes first, so that a crash can't leave a known node without its votes. */
+export function hasSaved(directory: string): boolean {
+  return STATE_FILES.some((name) => existsSync(join(directory, name)));
+}
+
+/** Deletes the saved state. */
 export async function emptyDataDir(directory: string): Promise<void> {
-  for (const name of [ID_FILE, MIGRATION_FILE, CLAIMS_FILE, KEYS_FILE, CLUSTER_FILE]) {
+  for (const name of STATE_FILES) {
     await rm(join(directory, name), { force: true });
   }
   await syncDirectory(directory);

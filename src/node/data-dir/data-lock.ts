@@ -19,6 +19,9 @@ const CANDIDATE = /^~[\da-z]{3}$/;
 const PAUSE_MS = 100;
 const ATTEMPTS = 40;
 
+const FREE_ATTEMPTS = 10;
+const FREE_PAUSE_MS = 200;
+
 const IS_WINDOWS = process.platform === 'win32';
 
 export type DataLock =
@@ -38,6 +41,15 @@ export async function lockDirectory(directory: string): Promise<DataLock> {
   const link = await shortLinkTo(directory);
   if (link === undefined) return { kind: 'impossible', reason: 'ENAMETOOLONG' };
   return lockThrough(link, directory).finally(() => unlink(link).catch(() => undefined));
+}
+
+/** A stopping node frees its port a moment before its directory, so its successor retries the lock. */
+export async function lockWhenFree(directory: string): Promise<DataLock> {
+  for (let attempt = 1; ; attempt++) {
+    const lock = await lockDirectory(directory);
+    if (lock.kind !== 'taken' || attempt === FREE_ATTEMPTS) return lock;
+    await sleep(FREE_PAUSE_MS);
+  }
 }
 
 function fitsSocket(directory: string): boolean {

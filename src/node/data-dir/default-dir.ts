@@ -1,15 +1,12 @@
 import { formatHostPort } from '../../gossip/basics/address.js';
 import { RepramError } from '../../gossip/basics/error.js';
 import type { Log } from '../../gossip/ports/ports.js';
-import { sleep } from '../runtime/real-time.js';
 import { reasonOf } from '../text.js';
-import { type DataDir, emptyDataDir, openDataDir, readSaved } from './data-dir.js';
+import { type DataDir, emptyDataDir, hasSaved, openDataDir, readSaved } from './data-dir.js';
+import { lockWhenFree } from './data-lock.js';
 import { defaultPath } from './default-path.js';
+import type { Machine } from './machine.js';
 import { type Owner, readOwner, writeOwner } from './owner-file.js';
-
-/** A stopping node frees its port a moment before its directory, so its successor retries the lock. */
-const LOCK_ATTEMPTS = 10;
-const LOCK_PAUSE_MS = 200;
 
 /** `emptied` says why the saved state was deleted, and `fault` why the node has no directory. */
 export type DefaultDir =
@@ -20,31 +17,41 @@ export type DefaultDir =
  * Opens the default data directory. Nobody asked for it, so no fault may keep the node from starting: this never rejects.
  *
  * @param folder see `stateFolder`
+ * @param options `isLate` if the node is already running, and so can't use any saved state
  */
 export async function openDefaultDir(
   folder: string | undefined,
   port: number,
   owner: Owner,
   createId: () => string,
+  { isLate = false }: { readonly isLate?: boolean } = {},
 ): Promise<DefaultDir> {
   if (folder === undefined) return { fault: 'this user has no home directory' };
   const path = await defaultPath(folder, port, owner.machine);
   let emptied: string | undefined;
   const prepare = async (): Promise<void> => {
-    emptied = await whyUnfit(path, owner);
+    emptied = isLate && hasSaved(path) ? 'this node has started without it' : await whyUnfit(path, owner);
     if (emptied !== undefined) await emptyDataDir(path);
     await writeOwner(path, owner);
   };
-  for (let attempt = 1; ; attempt++) {
-    try {
-      const dataDir = await openDataDir(path, { given: owner.nodeId, create: createId }, prepare);
-      return { dataDir, path, emptied };
-    } catch (error) {
-      if (!(error instanceof RepramError)) return { fault: `cannot write to ${path}: ${reasonOf(error)}` };
-      if (error.code !== 'CANNOT_BIND' || attempt === LOCK_ATTEMPTS) return { fault: error.message };
-    }
-    await sleep(LOCK_PAUSE_MS);
+  try {
+    const dataDir = await openDataDir(
+      path,
+      { given: owner.nodeId, create: createId },
+      { takeLock: lockWhenFree, prepare },
+    );
+    return { dataDir, path, emptied };
+  } catch (error) {
+    return { fault: error instanceof RepramError ? error.message : `cannot write to ${path}: ${reasonOf(error)}` };
   }
+}
+
+/**
+ * Whether a node without seeds on other machines has left a directory. If the directory's node had such seeds, a start
+ * without them is probably a trial, which must not wait for that cluster or join it.
+ */
+export async function wasOpenedLate(folder: string | undefined, port: number, machine: Machine): Promise<boolean> {
+  return folder !== undefined && (await readOwner(await defaultPath(folder, port, machine)))?.seeds.length === 0;
 }
 
 /** Says why the saved state would keep this node from starting, or make it wait for members that never return. */

@@ -24,14 +24,32 @@ export function stateFolder(env: Environment, platform: string = process.platfor
  * because that machine may be running with the same home, over NFS.
  */
 export async function defaultPath(folder: string, port: number, machine: Machine): Promise<string> {
-  const own = `${port}-${tagOf(machine)}`;
-  const names = await readdir(folder).catch((): string[] => []);
-  if (names.includes(own)) return join(folder, own);
+  return (await pathsOfPort(folder, port, machine))[0] ?? newPath(folder, port, machine);
+}
+
+/** Returns this machine's existing directories for a port, the best match first. */
+export async function pathsOfPort(folder: string, port: number, machine: Machine): Promise<readonly string[]> {
+  const own = newPath(folder, port, machine);
+  const all = await defaultPaths(folder, port);
+  const paths = all.filter((path) => path === own);
   // The tag changes with any of the machine's marks, but the directory keeps its first name.
-  const pattern = new RegExp(`^${port}-[\\da-f]{8}$`);
-  for (const name of names.filter((each) => pattern.test(each)).sort()) {
-    const owner = await readOwner(join(folder, name));
-    if (owner !== undefined && isSameMachine(owner.machine, machine)) return join(folder, name);
+  for (const path of all.filter((each) => each !== own)) {
+    const owner = await readOwner(path);
+    if (owner !== undefined && isSameMachine(owner.machine, machine)) paths.push(path);
   }
-  return join(folder, own);
+  return paths;
+}
+
+/** Returns the directories of all machines, for one port or for all. */
+export async function defaultPaths(folder: string, port?: number): Promise<readonly string[]> {
+  const pattern = new RegExp(`^${port ?? '\\d+'}-[\\da-f]{8}$`);
+  const names = await readdir(folder).catch((): string[] => []);
+  return names
+    .filter((name) => pattern.test(name))
+    .sort()
+    .map((name) => join(folder, name));
+}
+
+function newPath(folder: string, port: number, machine: Machine): string {
+  return join(folder, `${port}-${tagOf(machine)}`);
 }

@@ -1,6 +1,6 @@
 import { isIP } from 'node:net';
 import { formatHostPort, type HostPort } from '../../gossip/basics/address.js';
-import { hasRootListSource, hasSeeds, isLoopbackOrWildcard } from '../config/checks.js';
+import { hasRootListSource, hasSeeds, isAddressGiven, isLoopback, isLoopbackOrWildcard } from '../config/checks.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { LocalNetwork } from '../local-network.js';
 import { isElsewhere, type KnownSeeds } from '../own-address.js';
@@ -8,11 +8,19 @@ import { isElsewhere, type KnownSeeds } from '../own-address.js';
 /** Lookups share a few threads, so a long list of names would delay the start. */
 const MAX_RESOLVED = 16;
 
-/** Whether the options allow a default data directory. If they do, `needsDefault` decides. */
+/** Whether the options allow a default data directory. */
 export function allowsDefault(config: NodeConfig): boolean {
   const { dataDir, noDataDir, httpPort, inbound } = config;
-  const isLone = !hasSeeds(config) && !hasRootListSource(config);
-  return dataDir === undefined && !noDataDir && httpPort !== 0 && inbound !== 'false' && !isLone;
+  return dataDir === undefined && !noDataDir && httpPort !== 0 && inbound !== 'false';
+}
+
+export function isLone(config: NodeConfig): boolean {
+  return !hasSeeds(config) && !hasRootListSource(config);
+}
+
+/** Whether the options keep nodes on other machines from becoming members. */
+export function staysOnLoopback(config: NodeConfig): boolean {
+  return isLoopback(isAddressGiven(config) ? config.address : (config.host ?? '::'));
 }
 
 export interface LocatedSeeds extends KnownSeeds {
@@ -38,11 +46,21 @@ export async function locate(
  * may come back later than the node.
  */
 export function needsDefault(config: NodeConfig, { all, roots, own }: LocatedSeeds): boolean {
+  if (isLone(config)) return false;
   const mayBeRoot = roots.length === 0 || roots.some(({ port }) => port === config.httpPort);
   if (all.length === 0 || (hasRootListSource(config) && mayBeRoot)) return true;
   const external = all.filter(({ ips }) => ips.length === 0 || !ips.every(isLoopbackOrWildcard));
   // A name or domain that lists only this machine may list others later.
   return external.some(({ host }) => !own.includes(host) || (config.seedDomains ?? []).length > 0);
+}
+
+/** Whether one of these members may be on another machine. */
+export async function isAnyElsewhere(
+  members: readonly HostPort[],
+  network: Omit<LocalNetwork, 'sourceFor'>,
+): Promise<boolean> {
+  const { all, own } = await locate({ all: members, roots: [] }, network);
+  return all.some(({ ips }) => ips.every((ip) => isElsewhere(ip, own)));
 }
 
 /**

@@ -53,6 +53,10 @@ export class Machine {
     this.#nodes.push(node);
   }
 
+  async killNodes(): Promise<void> {
+    await Promise.all(this.#nodes.splice(0).map((child) => child.kill('SIGKILL') && once(child, 'exit')));
+  }
+
   async remove(): Promise<void> {
     await Promise.all([...this.#nodes, this.#holder].map((child) => child.kill('SIGKILL') && once(child, 'exit')));
     rmSync(this.#home, { recursive: true });

@@ -1,9 +1,10 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
-import { openDefaultDir } from '../../../../src/node/data-dir/default-dir.js';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { openDefaultDir, wasOpenedLate } from '../../../../src/node/data-dir/default-dir.js';
 import { stateFolder } from '../../../../src/node/data-dir/default-path.js';
+import { pathsOfNode, setAside } from '../../../../src/node/data-dir/outdated-dirs.js';
 import { type Owner, readOwner } from '../../../../src/node/data-dir/owner-file.js';
 
 const machine = { id: ['i'], name: ['n'], cards: ['c', 'd'], ips: ['p'] };
@@ -38,7 +39,17 @@ test.each<[string, Partial<Owner>, object]>([
   ['the host name', { machine: { ...machine, name: ['x'] } }, KEPT],
   ['the machine id', { machine: { ...machine, id: ['x'] } }, KEPT],
   ['all cards', { machine: { ...machine, cards: ['x'] } }, KEPT],
-  ['the name and one card', { machine: { ...machine, name: ['x'], cards: ['c', 'x'] } }, KEPT],
+  ['the name and one card', { machine: { ...machine, name: ['x'], cards: ['c', 'x'] } }, EMPTY],
+  ['the name, and adds a card', { machine: { ...machine, name: ['x'], cards: ['c', 'd', 'x'] } }, KEPT],
+  ['the name, and omits a bridge that 0.7.0 saved', { machine: { ...machine, name: ['x'], cards: ['c'] } }, KEPT],
+  ['one card and the IP address', { machine: { ...machine, cards: ['c', 'x'], ips: ['x'] } }, EMPTY],
+  ['the IP address, without id and cards', { machine: { ...machine, id: [], cards: [], ips: ['x'] } }, KEPT],
+  [
+    'the IP address and the name, without id and cards',
+    { machine: { id: [], name: ['x'], cards: [], ips: ['x'] } },
+    EMPTY,
+  ],
+  ['the only known mark', { machine: { id: [], name: ['x'], cards: [], ips: [] } }, EMPTY],
   ['the name, while the network is down', { machine: { ...machine, name: ['x'], cards: [] } }, KEPT],
   ['the name and all cards', { machine: { ...machine, name: ['x'], cards: ['x'] } }, EMPTY],
   ['the IP address and the name', { machine: { ...machine, name: ['x'], ips: ['x'] } }, KEPT],
@@ -71,12 +82,41 @@ test.each([
   expect(await run()).toMatchObject(expected);
 });
 
-test('a second node on the port gets no directory, and does not empty it', async () => {
-  await run();
+test('a second node on the port gets no directory, and does not empty or move it', async () => {
+  const { path } = await run();
   const { dataDir } = await open();
-  expect(await open({ seeds: ['x:1'] })).toEqual({ fault: expect.stringContaining('in use') });
+  const [second] = await Promise.all([open({ seeds: ['x:1'] }), setAside(console, path, undefined)]);
+  expect(second).toEqual({ fault: expect.stringContaining('in use') });
   await dataDir?.close();
   expect(await run()).toMatchObject(KEPT);
+});
+
+test('a running node never takes over saved state, and its next start finds the directory', async () => {
+  await run();
+  expect(await wasOpenedLate(folder, 80, machine)).toBe(false);
+  const { dataDir } = await openDefaultDir(folder, 80, { ...OWNER, seeds: [] }, () => 'running', { isLate: true });
+  await dataDir?.close();
+  expect(dataDir).toMatchObject({ nodeId: 'running', claims: { former: undefined }, cluster: { former: undefined } });
+  expect(await wasOpenedLate(folder, 80, machine)).toBe(true);
+});
+
+test('finds the directories of a node on any port, but only in its cluster', async () => {
+  const [generated, named] = [await run(), await run({ nodeId: 'n1' }, 81)];
+  expect(await pathsOfNode(folder, 'id-1', 'c1')).toEqual([generated.path]);
+  expect(await pathsOfNode(folder, 'n1', 'c1')).toEqual([named.path]);
+  expect(await pathsOfNode(folder, 'n1', 'c2')).toEqual([]);
+});
+
+test('sets a directory aside with a warning, unless --data-dir names it', async () => {
+  const log = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+  const { path } = await run();
+  await setAside(log, path, `${path}/.`);
+  expect(await run()).toMatchObject(KEPT);
+  await setAside(log, path, undefined);
+  expect(await run()).toMatchObject(EMPTY);
+  await setAside(log, path, folder);
+  expect(readFileSync(join(`${path}.outdated`, 'node-id'), 'utf8')).toBe('id-2\n');
+  expect(log.warn).toHaveBeenCalledTimes(2);
 });
 
 test('reads owner.json in format 1', async () => {

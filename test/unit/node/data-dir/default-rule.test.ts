@@ -1,7 +1,14 @@
 import { expect, test } from 'vitest';
 import type { NodeConfig } from '../../../../src/node/config/node-config.js';
 import { defaultConfig, resolveConfig } from '../../../../src/node/config/resolve.js';
-import { allowsDefault, locate, needsDefault, seedNames } from '../../../../src/node/data-dir/default-rule.js';
+import {
+  allowsDefault,
+  isAnyElsewhere,
+  locate,
+  needsDefault,
+  seedNames,
+  staysOnLoopback,
+} from '../../../../src/node/data-dir/default-rule.js';
 
 const NAMES: Record<string, string[]> = { here: ['127.0.1.1'], there: ['10.0.0.2'], service: ['10.0.0.1'] };
 const network = { addresses: () => ['10.0.0.1'], resolve: async (name: string) => NAMES[name] ?? [] };
@@ -31,6 +38,21 @@ test.each<[boolean, Partial<NodeConfig>, string[]]>([
   const config = { ...defaultConfig(), ...options };
   const seeds = { all: [...config.peers, ...at(...hosts)], roots: config.omegaFile ? at(...hosts) : [] };
   expect(allowsDefault(config) && needsDefault(config, await locate(seeds, network))).toBe(expected);
+});
+
+test('a member is elsewhere unless its address or name leads to this machine', async () => {
+  expect(await isAnyElsewhere(at('localhost', '127.0.0.2', 'here', 'service', '10.0.0.1'), network)).toBe(false);
+  for (const host of ['10.0.0.2', 'there', 'unresolved'])
+    expect(await isAnyElsewhere(at('here', host), network)).toBe(true);
+});
+
+test.each<[boolean, Partial<NodeConfig>]>([
+  [false, {}],
+  [true, { host: '127.0.0.1' }],
+  [true, { address: '127.0.0.1', isAddressSet: true }],
+  [false, { host: '127.0.0.1', address: 'proxy', isAddressSet: true }],
+])('a node stays on loopback (%s) with %j', (expected, options) => {
+  expect(staysOnLoopback({ ...defaultConfig(), ...options })).toBe(expected);
 });
 
 test('seeds are saved by name and by address, except for this machine', async () => {
