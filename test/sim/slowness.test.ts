@@ -98,7 +98,7 @@ test.each([
   expect((await runScenario(scenario, 1)).violation?.invariant).toBe(expected);
 });
 
-test.each([{}, { replication: 3, isReplicationSet: true }])(
+test.each([{}, { replication: 2, isReplicationSet: true }])(
   'a steady flow of plain writes does not wait for a distant one of five voters: %j',
   async (config) => {
     const { site, nodes } = await cluster(5, () => config);

@@ -7,7 +7,7 @@ import { at, Site } from './world/site.js';
 
 const DAY_S = 86_400;
 /** With five nodes, two copies are then enough for a write. */
-const SMALL_QUORUM = { replication: 3, isReplicationSet: true };
+const SMALL_QUORUM = { replication: 2, isReplicationSet: true };
 const SLOW_REPAIR = { repairBandwidth: 50_000 };
 
 let site: Site;

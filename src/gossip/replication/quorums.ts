@@ -3,12 +3,12 @@ import { supports } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { quorumSize } from '../peers/quorum.js';
 import type { Feature } from '../wire/protocol.js';
-import { areMostVoters, MAX_VOTERS, type Witness } from '../wire/voter-list.js';
+import { areMostVoters, MAX_VOTERS, MIN_TOLERANT_VOTERS, type Witness } from '../wire/voter-list.js';
 
 export interface ReplicationOptions {
   /** A write waits for at least a majority of this many nodes. */
   readonly replication: number;
-  /** True if the operator set `replication`. It may then ask for less than a majority of the voters. */
+  /** True if the operator set `replication`. A value of 1 or 2 may then ask for less than a majority of the voters. */
   readonly isReplicationSet?: boolean | undefined;
 }
 
@@ -17,7 +17,7 @@ export interface ReplicationOptions {
  * Normally both also need a majority of the voter list. There are two exceptions, in which a write needs only its
  * copies, and a read must reach nearly all replicas:
  *
- * - The operator set `--replication` so low that its majority is smaller than the list's.
+ * - The operator set `--replication` to 1 or 2, and its majority is smaller than the list's.
  * - The enclave has older nodes or earlier releases.
  */
 export class Quorums {
@@ -59,7 +59,10 @@ export class Quorums {
 
   /** Whether a majority of the voters is enough for a quorum read. */
   get readsAskVoters(): boolean {
-    return this.#peers.voters.list !== undefined && this.writesNeedVoters;
+    const { self, voters } = this.#peers;
+    if (voters.list === undefined || !this.writesNeedVoters) return false;
+    // With the same setting, an earlier release writes to fewer nodes.
+    return !this.#asksForLess(voters.list.voters.length) || this.#allSupport(self.enclave, 'fullQuorums');
   }
 
   /** Whether these ACKs are a quorum of another enclave. This node doesn't know its list, so the voters name it. */
@@ -90,7 +93,11 @@ export class Quorums {
 
   /** Whether `--replication` allows a quorum that is a majority of this many voters. */
   #covers(voters: number): boolean {
-    const { replication, isReplicationSet } = this.#options;
-    return !isReplicationSet || majorityOf(replication) >= majorityOf(Math.min(voters, MAX_VOTERS));
+    return this.replication >= MIN_TOLERANT_VOTERS || !this.#asksForLess(voters);
+  }
+
+  #asksForLess(voters: number): boolean {
+    const { replication, isReplicationSet = false } = this.#options;
+    return isReplicationSet && majorityOf(replication) < majorityOf(Math.min(voters, MAX_VOTERS));
   }
 }

@@ -65,6 +65,10 @@ const SINCE = {
   fineLimits: 16,
   /** Skips slow voters when it picks the coordinator. */
   slowVoters: 16,
+  /** Grants no lock under an unproven list, and says which list it knew before. */
+  proofs: 17,
+  /** Writes to a majority of the voters if `--replication` is 3 or more. */
+  fullQuorums: 17,
 } as const;
 
 export type Feature = keyof typeof SINCE;

@@ -242,7 +242,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
     replication: {
       name: 'replication',
       summary:
-        'A write waits for at least a majority of this many nodes. Every node still gets every value. Leave it unset: a number below the number of voters weakens quorums',
+        'A write waits for at least a majority of this many nodes. Every node still gets every value. Leave it unset: 1 and 2 can weaken quorums',
       type: wholeNumber({ min: 1, max: 1000 }),
       fallback: 3,
     },

@@ -92,7 +92,7 @@ describe('in a cluster of three nodes', () => {
 
 test.each([
   ['the default replication', {}, 3],
-  ['--replication 3', { isReplicationSet: true }, 2],
+  ['--replication 3', { isReplicationSet: true }, 3],
   ['a replication of 2 that a program passed in', { replication: 2 }, 2],
 ] as const)('on four nodes with %s, a write needs the right number of copies', async (_, settings, needed) => {
   const first = await startTestNode(settings);

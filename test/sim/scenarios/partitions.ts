@@ -72,7 +72,7 @@ const SHARED_KEYS = 50;
 const PAUSE_MS = 20;
 
 /**
- * With `--replication 3`, both halves have a quorum. Each shared key is written in one half and a second
+ * With `--replication 2`, both halves have a quorum. Each shared key is written in one half and a second
  * later in the other, in alternating order. The later write must win.
  */
 function twoHalves(path: 'silent' | 'refused'): Scenario {
@@ -80,8 +80,8 @@ function twoHalves(path: 'silent' | 'refused'): Scenario {
     name: `two-halves-${path}`,
     summary: `6 nodes split in half for 5 minutes (${path}) with writes to both; they reunite in 15 s, are equal 10 s later, and newer writes win`,
     play: async (world, oracle) => {
-      const cluster = await running(new SimCluster(world, { config: { replication: 3, isReplicationSet: true } }), 6);
-      // While the list has at most three voters, `--replication 3` still needs a majority of them.
+      const cluster = await running(new SimCluster(world, { config: { replication: 2, isReplicationSet: true } }), 6);
+      // While the list has at most three voters, `--replication 2` still needs a majority of them.
       const allVote = (): boolean => cluster.nodes.every(({ core }) => core.gossip.voters.report.running.length === 6);
       await reached(world, 'all nodes vote', allVote, ONE_CLUSTER_MS);
       const [left, right] = [cluster.seats.slice(0, 3), cluster.seats.slice(3)];

@@ -70,8 +70,13 @@ describe('a write that needs only its copies', () => {
     expect(await play(script)).toEqual([reached]);
   });
 
-  it('takes one ACK on five nodes if --replication 3 was given', async () => {
-    const { play } = await writing({ others: 'a b c d', voters: 'self a b c d', isReplicationSet: true });
+  it('takes one ACK on five nodes if --replication 2 was given', async () => {
+    const { play } = await writing({
+      others: 'a b c d',
+      voters: 'self a b c d',
+      replication: 2,
+      isReplicationSet: true,
+    });
     expect(await play('ack a')).toEqual([true]);
   });
 });
@@ -147,7 +152,7 @@ it.each([
   ['a learner', { learner: true }, []],
   ['another process', { instance: 'other' }, []],
 ])('whether the ACK of %s counts once the member is a verified replica', async (_, parts, expected) => {
-  const setting = { others: 'a b c d', voters: 'self a b c d', isReplicationSet: true };
+  const setting = { others: 'a b c d', voters: 'self a b c d', replication: 2, isReplicationSet: true };
   const { bench, ack, outcomes } = await writing(setting);
   bench.peers.members.admit(currentInfoOf('x', parts));
   ack('x', parts);
