@@ -70,6 +70,7 @@ export interface GossipOptions extends MembershipOptions, WriterOptions, Replica
   readonly hashOf: VotingOptions['hashOf'];
   /** The file that records when this node's votes expire, so that the expiry survives a restart. */
   readonly claimsFile?: VotingOptions['claimsFile'];
+  readonly removeDeadAfterMs?: VotingOptions['removeDeadAfterMs'];
   /** Set if unknown nodes need a join token. */
   readonly invited?: InvitedOnly | undefined;
   /** Defaults to a network without a root list. */
@@ -213,6 +214,7 @@ export class Gossip {
       tagOf: options.tagOf,
       hashOf: options.hashOf,
       claimsFile: options.claimsFile,
+      removeDeadAfterMs: options.removeDeadAfterMs,
     });
     this.conditional = voting.writer;
     this.voters = voting.changer;

@@ -1,7 +1,7 @@
 /** One exhaustive search. The models explain their bounds. */
 export interface Search {
   readonly title: string;
-  readonly model: 'register' | 'succession' | 'repeats';
+  readonly model: 'register' | 'succession' | 'restart-rule' | 'repeats';
   readonly bounds: Readonly<Record<string, number>>;
   /** Deliberate defects that this search must find. Those of the simulation have the same names. */
   readonly defects?: readonly string[];
@@ -31,6 +31,10 @@ function succession(VOTERS: number, N: number, ...defects: string[]): Search {
   return { title, model: 'succession', bounds: { VOTERS, N }, defects };
 }
 
+function restartRule(N: number, ...defects: string[]): Search {
+  return { title: `${N} electors come back`, model: 'restart-rule', bounds: { N }, defects };
+}
+
 /** @param OTHER the ballot of another caller. The call's attempts have 2 and 4 */
 function repeats(OTHER: number, ...defects: string[]): Search {
   return { title: `a repeated call, another caller at ballot ${OTHER}`, model: 'repeats', bounds: { OTHER }, defects };
@@ -45,6 +49,8 @@ export const QUICK: readonly Search[] = [
     'repeats-ignore-a-loss',
   ),
   succession(2, 3, 'one-node-alone-changes-the-voters', 'wiped-electors-count'),
+  restartRule(2, 'a-reused-address-breaks-a-tie'),
+  restartRule(3, 'wiped-voters-prove-that-no-lock-is-held', 'witnesses-hide-an-accepted-list'),
   register(
     'abc',
     ['offers', 'plain write'],
@@ -65,6 +71,8 @@ export const LARGE: readonly Search[] = [
   repeats(5),
   succession(3, 3),
   succession(4, 5),
+  restartRule(4, 'a-reused-address-breaks-a-tie'),
+  restartRule(5),
   register('abcd', ['crash', 'offers'], 'restarted-voters-keep-their-seat'),
   register('abcd', ['offers', 'plain write']),
   register('abcde', ['offers'], 'five-voters-take-offers'),

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { SimDisk } from './world/node.js';
-import { network, OpenSite } from './world/open-site.js';
+import { network, OPEN, OpenSite } from './world/open-site.js';
 import { ALL_WORK, NONE_WORK } from './world/operated-site.js';
 import { isReady } from './world/site.js';
 
@@ -41,6 +41,24 @@ test.each(['stops', 'dies'])('no volunteer takes the seat of a root that %s', as
   expect(await site.calls(site.node(7))).toEqual(ALL_WORK);
   await site.join([3]);
   await site.expectHealthy(5);
+  expect(site.votersOf(1)).toBe('n1 n2 n3');
+});
+
+test('roots that restart without their root list give no volunteer a vote', async () => {
+  const site = await network([1, 2, 3], [4]);
+  site.world.discovery.weather = 'down';
+  for (const machine of [1, 2, 3]) {
+    await site.stop(site.node(machine));
+    await site.join([machine], { seeds: [1, 2, 3], config: { ...OPEN, cacheDir: '/empty' } });
+    await site.run(10);
+    expect(site.node(machine).core.gossip.members.roots.isAwaited).toBe(true);
+  }
+  await site.run(30);
+  // No node knows that it is a root, so none admits the last one.
+  expect(site.votersOf(1)).toBe('n1 n2');
+  site.world.discovery.weather = 'truth';
+  await site.result(Promise.all(site.world.nodes.map((node) => node.omega.refresh())));
+  await site.run(45);
   expect(site.votersOf(1)).toBe('n1 n2 n3');
 });
 

@@ -1,9 +1,9 @@
 import { formatHostPort, parseHostPort } from '../basics/address.js';
-import { holdsForMajority, type Majority } from '../basics/majority.js';
+import { holdsForMajority, type Majority, overlapOf } from '../basics/majority.js';
 import { EventQueue } from '../ports/event-queue.js';
 import type { Log } from '../ports/ports.js';
 import { type Feature, hasFeature } from '../wire/protocol.js';
-import { electorsOf, isIn, isNamed, type Voter, type VoterList, type Witness } from '../wire/voter-list.js';
+import { electorsOf, isIn, isNamed, type Voter, type VoterList, voterOf, type Witness } from '../wire/voter-list.js';
 import { countsForQuorum, countsOnceVerified, isGone, isLive, type Member, supports } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { Self } from './self.js';
@@ -157,12 +157,48 @@ export class VoterTable {
     return voters.map((voter) => this.nodeOf(voter, voters));
   }
 
+  /** Returns the node that now runs in a voter's place. */
+  nodeOf(voter: Voter, voters: readonly Voter[]): Counted {
+    const node = this.#sameNodeAs(voter, voters);
+    return isUp(node) ? node : (this.replacementOf(voter, voters) ?? node);
+  }
+
   /**
-   * Returns the node that now runs in a voter's place. That is the node with its id. An unnamed node gets a new id at
+   * Returns the node that may be the voter without its data directory: it has the voter's address, a generated id and a
+   * new directory. The voter may also have moved, so such a node counts only if the `voters` have no majority otherwise.
+   */
+  replacementOf(voter: Voter, voters: readonly Voter[]): Counted {
+    const isHere = (each: Voter): boolean => isUp(this.#sameNodeAs(each, voters));
+    if (!voter.isNamed || isHere(voter) || holdsForMajority(voters, isHere)) return undefined;
+    if (this.isWrittenOff(voter) || !this.allReplicasSupport('proofs')) return undefined;
+    const fits = ({ id, address }: Self | Member, process: Self | Member['extension']): boolean =>
+      process?.canMigrate === true &&
+      // A manager gets a voter's place by healing.
+      !(process.isNamed || process.returning || process.heldSlot) &&
+      // Voters that have had one address in turn can't share one node.
+      voters.find((each) => each.address === formatHostPort(address) && !isHere(each))?.id === voter.id &&
+      !voters.some((each) => each.id === id);
+    if (fits(this.#self, this.#self)) return 'self';
+    return this.#members.enclavePeers().find((member) => fits(member, member.extension));
+  }
+
+  /**
+   * Whether half of the voters keep data directories. Fewer could never prove anything after a restart. A named voter that
+   * this node hasn't met is assumed to be set up like the others.
+   */
+  haveDirectories(voters: readonly Voter[]): boolean {
+    const processes = this.nodesOf(voters).map((node) => (node === 'self' ? this.#self : node?.extension));
+    const hasAny = processes.some((process) => process?.canMigrate);
+    const keeping = voters.filter((voter, at) => voter.isNamed && (processes[at] ? processes[at].canMigrate : hasAny));
+    return keeping.length >= overlapOf(voters.length);
+  }
+
+  /**
+   * Returns the node with the voter's id. An unnamed node gets a new id at
    * every restart, so an unnamed voter's place goes to the unnamed node at its address, unless that is another of the
    * `voters`.
    */
-  nodeOf(voter: Voter, voters: readonly Voter[]): Counted {
+  #sameNodeAs(voter: Voter, voters: readonly Voter[]): Counted {
     const { id, address } = voter;
     if (id === this.#self.id) return 'self';
     const known = this.#members.get(id);
@@ -209,19 +245,20 @@ export class VoterTable {
     return this.#list?.voters.filter(isRoot).map(({ id }) => id) ?? [];
   }
 
-  /** Whether a voter has changed its address since the list was decided. */
-  get hasOldAddresses(): boolean {
+  /** Whether a voter has changed its address, or opened a data directory, since the list was decided. */
+  get hasOldRows(): boolean {
     return this.#list?.voters.some((voter) => this.#located(voter) !== voter) ?? false;
   }
 
-  /** Returns the voter with its current address. The incarnation keeps a node with older news from undoing that. */
+  /** Returns the voter as it is now. The incarnation keeps a node with older news from undoing that. */
   #located(voter: Voter): Voter {
     const member = this.#members.get(voter.id);
     const [node, process] = voter.id === this.#self.id ? [this.#self, this.#self] : [member, member?.extension];
     if (node === undefined || process?.instance !== voter.instance || process.incarnation <= voter.incarnation)
       return voter;
     const address = formatHostPort(node.address);
-    return address === voter.address ? voter : { ...voter, address, incarnation: process.incarnation };
+    const isSame = address === voter.address && (voter.isNamed || !isNamed(process) || !this.allSupport('proofs'));
+    return isSame ? voter : { ...voter, ...voterOf(node, process) };
   }
 
   /** Returns the voter for the next list. A root's row names the root list that gives it its vote. */

@@ -310,10 +310,11 @@ export class ConditionalWriter {
     const seconds = Math.ceil(Math.max(waitMs, ownMs) / 1000);
     // If only a minority waits, the next attempt may reach the others.
     const blockedMs = (isMinority ? 1 : seconds) * 1000;
-    const isAll = !isOneKey && ownMs <= this.#voters.waitMs;
+    const missing = isReservedKey(key) ? undefined : this.#voters.blocked?.missing;
+    const isAll = missing !== undefined || (!isOneKey && ownMs <= this.#voters.waitMs);
     const all = isReservedKey(key)
       ? `taking tasks is blocked for ${waitText(seconds, 'leases')}`
-      : blockedText({ seconds });
+      : blockedText({ seconds, missing });
     const what = isAll ? all : `this key is blocked for ${waitText(seconds)}`;
     return { kind: 'undecided', why: `${what}; ${BEGIN_ADVICE}`, blockedMs, ...(isOneKey && { isOneKey }) };
   }

@@ -24,6 +24,8 @@ export interface VotingOptions extends ConditionalOptions {
   readonly timeoutMs: number;
   readonly claimsFile: ClaimsFile | undefined;
   readonly hashOf: KeyHash;
+  /** The operator vouches that voters which are missing for this long have stopped. */
+  readonly removeDeadAfterMs: number | undefined;
 }
 
 /**
@@ -63,7 +65,7 @@ export class Voting {
       repair,
       options.hashOf,
     );
-    this.changer = new ListChanger(ports, peers, client, this.voters, formation.isFirstRun);
+    this.changer = new ListChanger(ports, peers, client, this.voters, formation.isFirstRun, options.removeDeadAfterMs);
     this.polls = new Polls(ports.clock, peers, this.voters);
     const { table } = this.registers;
     table.mayForgetData = () => this.polls.forgetsData;

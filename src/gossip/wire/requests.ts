@@ -2,7 +2,7 @@ import type { Entry } from '../basics/entry.js';
 import type { Version } from '../basics/version.js';
 import type { ChangeOutcome, ConditionalChange } from './conditional-change.js';
 import type { JsonObject } from './fields.js';
-import type { Cover, ListName, VoterList, Witness } from './voter-list.js';
+import type { Cover, ListName, Testimony, VoterList, Witness } from './voter-list.js';
 import type { Ballot, BlockedKey, RegisterPage, Scope, StepResult, VoteStep } from './votes.js';
 
 /**
@@ -239,6 +239,8 @@ interface Replies {
     readonly isChanging?: true;
     /** The responder has given up another list that may still decide, or has yet to tell the voters about it. */
     readonly hasRival?: true;
+    /** Set if the responder has saved the list of the question, and that list is unproven. */
+    readonly testimony?: Testimony;
     readonly cover?: Cover;
     readonly waitMs?: number;
   };

@@ -38,7 +38,15 @@ import {
   type VoteRow,
 } from './vote-rows.js';
 import { type Era, type ListName, readCover, type VoterList } from './voter-list.js';
-import { eraRow, MAX_LISTED_VOTERS, readEra, readVoterList, voterListFields } from './voter-list-codec.js';
+import {
+  eraRow,
+  MAX_LISTED_VOTERS,
+  readEra,
+  readTestimony,
+  readVoterList,
+  testimonyRow,
+  voterListFields,
+} from './voter-list-codec.js';
 import {
   type Ballot,
   type Decided,
@@ -144,7 +152,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
         waitMs: readWait(fields),
       }),
     }),
-    reply: ({ isReady, list, gone, isLeaving, isChanging, hasRival, waitMs, cover }) => ({
+    reply: ({ isReady, list, gone, isLeaving, isChanging, hasRival, waitMs, cover, testimony }) => ({
       cover,
       ready: isReady,
       list: list && voterListFields(list),
@@ -152,6 +160,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       leaving: isLeaving,
       changing: isChanging,
       merging: hasRival,
+      past: testimony && testimonyRow(testimony),
       wait: waitMs,
     }),
     readReply: (fields) => ({
@@ -162,6 +171,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       ...(fields.flag('changing') && { isChanging: true }),
       ...(fields.flag('merging') && { hasRival: true }),
       ...present({
+        testimony: fields.parsed('past', readTestimony),
         list: fields.parsed('list', readVoterList),
         waitMs: readWait(fields),
         cover: fields.parsed('cover', readCover),

@@ -2,12 +2,13 @@ import { MAX_INSTANCE_BYTES, MAX_TIMESTAMP_MS, MAX_WIRE_TTL_S } from '../basics/
 import { isName } from '../basics/text.js';
 import { isCount } from './fields.js';
 import { listOf } from './replica-fields.js';
-import type { Era, Voter, VoterList, Witness } from './voter-list.js';
+import type { Era, Origin, Testimony, Voter, VoterList, Witness } from './voter-list.js';
 
 /** Maximum number of voters in a list that another node sends. */
 export const MAX_LISTED_VOTERS = 15;
 /** Maximum length of an address in bytes: the longest host name, a colon and a port. */
 const MAX_ADDRESS_BYTES = 262;
+const MAX_INSTANCES = 64;
 
 export function eraRow({ losses, sinceMs, by }: Era): readonly unknown[] {
   return [losses, sinceMs, by];
@@ -27,14 +28,16 @@ export function voterListFields({
   longestSeconds,
   leaseSeconds,
   tieBreaker,
+  unproven,
 }: VoterList): readonly unknown[] {
   const fields = [eraRow(era), number, voters.map(voterRow), former.map(voterRow), longestSeconds];
-  if (leaseSeconds !== undefined) return [...fields, tieBreaker ? voterRow(tieBreaker) : [], leaseSeconds];
-  return tieBreaker === undefined ? fields : [...fields, voterRow(tieBreaker)];
+  const extras = [tieBreaker && voterRow(tieBreaker), leaseSeconds, unproven && originRow(unproven)];
+  const used = extras.findLastIndex((extra) => extra !== undefined) + 1;
+  return [...fields, ...extras.slice(0, used).map((extra) => extra ?? [])];
 }
 
 export function readVoterList(value: unknown): VoterList | undefined {
-  const [eraOf, number, votersOf, formerOf, longestSeconds, tieBreakerOf, leaseSeconds] = Array.isArray(value)
+  const [eraOf, number, votersOf, formerOf, longestSeconds, tieBreakerOf, leaseSeconds, originOf] = Array.isArray(value)
     ? value
     : [];
   const era = readEra(eraOf);
@@ -44,8 +47,39 @@ export function readVoterList(value: unknown): VoterList | undefined {
   const isWhole = isCount(number, Number.MAX_SAFE_INTEGER) && isCount(longestSeconds, MAX_WIRE_TTL_S);
   const tieBreaker = readVoter(tieBreakerOf);
   const breaksTies = tieBreaker && voters.length % 2 === 0 && !voters.some(({ id }) => id === tieBreaker.id);
-  const extras = { ...(breaksTies && { tieBreaker }), ...(isCount(leaseSeconds, MAX_WIRE_TTL_S) && { leaseSeconds }) };
+  const unproven = readOrigin(originOf);
+  const extras = {
+    ...(unproven && { unproven }),
+    ...(breaksTies && { tieBreaker }),
+    ...(isCount(leaseSeconds, MAX_WIRE_TTL_S) && { leaseSeconds }),
+  };
   return isWhole ? { era, number, voters, former, longestSeconds, ...extras } : undefined;
+}
+
+function originRow({ era, number, hasReplaced }: Origin): readonly unknown[] {
+  return [eraRow(era), number, hasReplaced];
+}
+
+function readOrigin(row: unknown): Origin | undefined {
+  const [eraOf, number, hasReplaced] = Array.isArray(row) ? row : [];
+  const era = readEra(eraOf);
+  return era && isCount(number, Number.MAX_SAFE_INTEGER)
+    ? { era, number, hasReplaced: hasReplaced === true }
+    : undefined;
+}
+
+export function testimonyRow({ instances, last, accepted }: Testimony): readonly unknown[] {
+  return [instances, ...[last, accepted].flatMap((list) => (list ? [voterListFields(list)] : []))];
+}
+
+export function readTestimony(row: unknown): Testimony | undefined {
+  const [instancesOf, ...listsOf] = Array.isArray(row) ? row : [];
+  const [instances, lists] = [readInstances(instancesOf), listOf(2, readVoterList)(listsOf)];
+  return instances && lists && { instances, last: lists[0], accepted: lists[1] };
+}
+
+export function readInstances(row: unknown): readonly string[] | undefined {
+  return listOf(MAX_INSTANCES, (item) => (isName(item) ? item : undefined))(row);
 }
 
 function voterRow({ id, instance, incarnation, address, isNamed, rootListS }: Voter): readonly unknown[] {

@@ -14,7 +14,7 @@ export interface Voter {
   readonly incarnation: number;
   /** Formatted as `host:port`. If any other process appears at this address, this voter has exited. */
   readonly address: string;
-  /** Set if the node keeps its id when it restarts. No other node can then take its place by using its address. */
+  /** Set if the node keeps its id when it restarts. Another node at its address then doesn't prove that it has exited. */
   readonly isNamed?: true;
   /** Set for a root: the expiry of the root list that the proposer of this voter list had, in Unix seconds. */
   readonly rootListS?: number | undefined;
@@ -40,6 +40,24 @@ export interface VoterList {
    * majority is as large with it as without it. A node that doesn't know this field therefore still counts safely.
    */
   readonly tieBreaker?: Voter | undefined;
+  /** Set while the voters can't rule out an unknown list after this origin. They grant no lock meanwhile. */
+  readonly unproven?: Origin | undefined;
+}
+
+/** The list that an era has replaced. */
+export interface Origin extends ListName {
+  /** Whether a node stood in for a voter only because it had its address. */
+  readonly hasReplaced: boolean;
+}
+
+/** What a node knew when it joined its current era. */
+export interface Testimony {
+  /** Its last list before that era. */
+  readonly last?: VoterList | undefined;
+  /** The successor of `last` that it had accepted. */
+  readonly accepted?: VoterList | undefined;
+  /** The processes whose promises it remembers. */
+  readonly instances: readonly string[];
 }
 
 /** Returns the nodes that vote on the next list. */

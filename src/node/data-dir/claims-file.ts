@@ -2,15 +2,22 @@ import { MAX_TIMESTAMP_MS } from '../../gossip/basics/limits.js';
 import { isName } from '../../gossip/basics/text.js';
 import { type ClaimsRecord, type Clocks, leftSince, type Promised } from '../../gossip/voting/memory/claims-memory.js';
 import { isCount, isJsonObject, parseJsonText } from '../../gossip/wire/fields.js';
-import { listOf, readVersion, versionFields } from '../../gossip/wire/replica-fields.js';
-import { eraRow, readEra, readVoterList, voterListFields } from '../../gossip/wire/voter-list-codec.js';
+import { readVersion, versionFields } from '../../gossip/wire/replica-fields.js';
+import {
+  eraRow,
+  readEra,
+  readInstances,
+  readTestimony,
+  readVoterList,
+  testimonyRow,
+  voterListFields,
+} from '../../gossip/wire/voter-list-codec.js';
 import { readScope } from '../../gossip/wire/votes.js';
 
-/** Maximum size of `claims.json`. It has room for two lists with the longest ids and addresses. */
-export const MAX_CLAIMS_BYTES: number = 64 * 1024;
+/** Maximum size of `claims.json`. It has room for five lists with the longest ids and addresses. */
+export const MAX_CLAIMS_BYTES: number = 160 * 1024;
 
 const FORMAT = 1;
-const MAX_INSTANCES = 64;
 
 /**
  * Serializes a record as `claims.json`. `at` and `until` are wall-clock times, `up` is the machine's uptime, and `time`
@@ -19,7 +26,7 @@ const MAX_INSTANCES = 64;
  * them when they write the file.
  */
 export function claimsFileText(record: ClaimsRecord, { wallMs: at, upMs: up }: Clocks): string {
-  const { leftMs, voters, clusterMs, list, instances, promised, scopes, gone, journal } = record;
+  const { leftMs, voters, clusterMs, list, instances, promised, scopes, gone, journal, testimony } = record;
   const json = {
     ...{ format: FORMAT, at, until: at + Math.round(leftMs), up, voters },
     time: clusterMs,
@@ -28,6 +35,7 @@ export function claimsFileText(record: ClaimsRecord, { wallMs: at, upMs: up }: C
     [scopes?.current === 'votes' ? 'learners' : 'instances']: instances,
     scopes,
     gone,
+    past: testimony && testimonyRow(testimony),
     journal: journal && { all: journal.allMs, until: journal.endMs, serial: journal.serial },
     promised: promised && {
       era: eraRow(promised.after.era),
@@ -35,6 +43,7 @@ export function claimsFileText(record: ClaimsRecord, { wallMs: at, upMs: up }: C
       ballot: versionFields(promised.ballot),
       accepted: versionFields(promised.accepted?.ballot),
       next: promised.accepted && voterListFields(promised.accepted.next),
+      overruled: promised.overruled && voterListFields(promised.overruled),
     },
   };
   return `${JSON.stringify(json)}\n`;
@@ -50,7 +59,6 @@ export function readClaimsFile(text: string, now: Clocks): ClaimsRecord | undefi
   // Records written by earlier releases have no `up` field.
   const upMs = isCount(up, MAX_TIMESTAMP_MS) ? up : Number.POSITIVE_INFINITY;
   const promised = readPromised(rest['promised']);
-  const readInstances = listOf(MAX_INSTANCES, (item) => (isName(item) ? item : undefined));
   const instances = readInstances(rest['instances'] ?? rest['learners']);
   return {
     leftMs: leftSince(until - at, { wallMs: at, upMs }, now),
@@ -61,6 +69,7 @@ export function readClaimsFile(text: string, now: Clocks): ClaimsRecord | undefi
     // If the promise is damaged, the node must not claim to remember it.
     instances: promised === undefined && rest['promised'] !== undefined ? undefined : instances,
     promised,
+    testimony: readTestimony(rest['past']),
     scopes: readScopes(rest['scopes']),
     journal: readJournalTimes(rest['journal']),
   };
@@ -89,5 +98,7 @@ function readPromised(value: unknown): Promised | undefined {
   const after = { era, number };
   if (value['next'] === undefined) return { after, ballot };
   const [accepted, next] = [readVersion(value['accepted']), readVoterList(value['next'])];
-  return accepted && next && { after, ballot, accepted: { ballot: accepted, next } };
+  const overruled = readVoterList(value['overruled']);
+  if (overruled === undefined && value['overruled'] !== undefined) return undefined;
+  return accepted && next && { after, ballot, accepted: { ballot: accepted, next }, ...(overruled && { overruled }) };
 }

@@ -61,10 +61,10 @@ export const STATUS_FIELDS = {
         detail: text,
         /** What to do about missing nodes and blocked claims. Human-readable. */
         advice: text.optional(),
-        blocked: object({ seconds: whole, keys: whole.optional() })
+        blocked: object({ seconds: whole, keys: whole.optional(), missing: text.array().optional() })
           .optional()
           .describe(
-            'Present while conditional writes wait for old claims to expire. Without `keys`, every key is blocked.',
+            'Present while conditional writes wait for old claims to expire. Without `keys`, every key is blocked. With `missing`, waiting does not help: those voters must return, or an operator must run `begin`.',
           ),
       }),
     value: ({ view }) => view?.assessment,

@@ -6,7 +6,16 @@ import { jobBatches, jobs, outcomes, slowVoters } from './jobs.js';
 import { addressChecks, digests, membership } from './membership.js';
 import { missedWrites } from './missed-writes.js';
 import { deadlines, lines, linkBatches, outcomesOfChildren, writeOutcomes } from './transients.js';
-import { authority, fineLimits, listsOfVoters, lowerLimits, rootVoters, scopes } from './voter-lists.js';
+import {
+  authority,
+  fineLimits,
+  fullQuorums,
+  listsOfVoters,
+  lowerLimits,
+  proofs,
+  rootVoters,
+  scopes,
+} from './voter-lists.js';
 import { blockedData, blockedKeys, holds, idleData, offers, receipts } from './votes.js';
 import { batches, listSizes, listsInWrites, lossWarnings, replicaRequests } from './writes.js';
 
@@ -43,6 +52,8 @@ const TABLE: Record<Feature, { readonly since: number; readonly cases: readonly 
   writeOutcomes: { since: 16, cases: writeOutcomes },
   fineLimits: { since: 16, cases: fineLimits },
   slowVoters: { since: 16, cases: slowVoters },
+  proofs: { since: 17, cases: proofs },
+  fullQuorums: { since: 17, cases: fullQuorums },
 };
 
 test('every feature has a case', () => {

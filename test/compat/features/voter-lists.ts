@@ -1,4 +1,5 @@
 import { DOMAIN, PUBLIC_KEY } from '../../sim/world/discovery.js';
+import { SimDisk } from '../../sim/world/node.js';
 import { at } from '../../sim/world/site.js';
 import type { Case } from './case.js';
 import { Cluster } from './cluster.js';
@@ -126,5 +127,35 @@ export const authority: Case[] = [
     },
     unused: { voters: 'volunteers vote too', isSteady: true },
     used: { voters: ['n1', 'n2', 'peer'], isSteady: true },
+  },
+];
+
+export const proofs: Case[] = [
+  {
+    name: 'blocks locks after two of three voters have lost their disks',
+    async observe(version) {
+      const cluster = await Cluster.of('n1 n2 peer', version);
+      for (const id of ['n2', 'peer']) cluster.world.kill(cluster.nodes[id]);
+      cluster.launch('n2', undefined, { disk: new SimDisk() });
+      cluster.launch('peer', version, { disk: new SimDisk() });
+      await cluster.run(75);
+      return (await cluster.claim('n1', 'lock')).kind;
+    },
+    unused: 'written',
+    used: 'undecided',
+  },
+];
+
+export const fullQuorums: Case[] = [
+  {
+    name: 'reads from only three of five voters with --replication 3',
+    async observe(version) {
+      const cluster = await Cluster.of('n1 n2 n3 n4 peer', version, { config: { isReplicationSet: true } });
+      await cluster.run(5);
+      cluster.cut([4, 5]);
+      return (await cluster.result(cluster.nodes.n1.readOnQuorum('key'))).kind !== 'unreached';
+    },
+    unused: false,
+    used: true,
   },
 ];

@@ -2,6 +2,7 @@
 import { compareVersions } from '../../../src/gossip/basics/version.js';
 import { Calls } from '../../../src/gossip/calls/calls.js';
 import { MemberTable } from '../../../src/gossip/peers/member-table.js';
+import { VoterTable } from '../../../src/gossip/peers/voter-table.js';
 import { EventQueue } from '../../../src/gossip/ports/event-queue.js';
 import { OwnState } from '../../../src/gossip/state/own-state.js';
 import { Reconcilers } from '../../../src/gossip/state/reconcilers.js';
@@ -106,6 +107,12 @@ export const VOTERS: readonly Mutation[] = [
       const { value } = change;
       return make({ ...change, value: value && { ...value, ttlSeconds: Math.ceil(Number(value.ttlSeconds) / 2) } });
     }),
+  },
+  {
+    name: 'wiped-voters-prove-that-no-lock-is-held',
+    caughtBy,
+    scenario: 'lock-on-a-lost-disk',
+    plant: method(VoterTable, 'haveDirectories', () => false),
   },
   {
     name: 'a-restart-of-all-ends-every-claim',

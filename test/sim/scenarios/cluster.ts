@@ -21,7 +21,7 @@ export interface Seat {
   readonly enclave: string;
   readonly seeds: readonly HostPort[];
   readonly config: Partial<SimConfig>;
-  readonly disk: SimDisk | undefined;
+  disk: SimDisk | undefined;
   /** The current or most recent process. */
   node: SimNode | undefined;
 }

@@ -10,7 +10,17 @@
 import { isReservedKey } from '../../basics/reserved-keys.js';
 import type { Peers } from '../../peers/peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import { type Cover, follows, isIn, isLater, type Voter, type VoterList } from '../../wire/voter-list.js';
+import {
+  type Cover,
+  compareEras,
+  type Era,
+  FIRST_LONGEST_S,
+  follows,
+  isIn,
+  isLater,
+  type Voter,
+  type VoterList,
+} from '../../wire/voter-list.js';
 import { BEGIN_ADVICE, type Blocked, Blocks, blockedText, type KeyHash, LOSS_TEXT } from '../memory/blocks.js';
 import type { ClaimsMemory } from '../memory/claims-memory.js';
 import type { DecisionCopier } from './decision-copier.js';
@@ -31,6 +41,12 @@ import {
   worstCaseUnder,
 } from './progress.js';
 import { Rivals } from './rivals.js';
+
+/** An unproven list first waits for the `missing` voters, and then until the monotonic time `freeMs`. */
+interface ProofWait {
+  readonly missing?: readonly string[];
+  readonly freeMs?: number;
+}
 
 /**
  * Says if this node may vote, answer quorum reads or pass on its history. The rules are in `progress.ts`. This class
@@ -53,6 +69,7 @@ export class RightToVote {
   #running = new AbortController();
   /** The end of the wait that was last logged, in monotonic time. */
   #loggedMs = Number.NEGATIVE_INFINITY;
+  #proof: (ProofWait & { readonly era: Era }) | undefined;
 
   /** @param hasExited whether a voter's process is known to have exited or left the cluster */
   constructor(
@@ -91,7 +108,7 @@ export class RightToVote {
 
   /** Whether this node has the earlier values and decisions. Individual keys may still be blocked. */
   get isComplete(): boolean {
-    return this.#peers.state.now.isVoter && this.#blocks.allMs <= this.#ports.clock.monotonicMs();
+    return this.#peers.state.now.isVoter && this.waitMs === 0;
   }
 
   /** Whether this voter itself has learned the decisions of all earlier lists, and has its share of their values. */
@@ -112,20 +129,20 @@ export class RightToVote {
 
   /** Time until the block on all keys ends. It is 0 while this voter is still copying the values. */
   get waitMs(): number {
-    return this.#peers.state.now.isVoter ? this.#leftUntil(this.#blocks.allMs) : 0;
+    return this.#peers.state.now.isVoter ? Math.max(this.#leftUntil(this.#blocks.allMs), this.#unprovenMs) : 0;
   }
 
   /** Like `waitMs`, but includes the wait for single keys. */
   get longestWaitMs(): number {
-    return this.#peers.state.now.isVoter ? this.#leftUntil(this.#blocks.endMs) : 0;
+    return this.#peers.state.now.isVoter ? Math.max(this.#leftUntil(this.#blocks.endMs), this.#unprovenMs) : 0;
   }
 
   /** How long somebody may still hold the key through a decision that this voter doesn't know. */
   waitMsOf(key: string): number {
-    if (this.#leftUntil(this.#blocks.endMs) === 0) return 0;
+    if (this.#leftUntil(this.#blocks.endMs) === 0 && this.#unprovenMs === 0) return 0;
     const hash = this.#hashOf(key);
     const untilMs = this.#blocks.untilOf(hash);
-    if (!isReservedKey(key)) return this.#leftUntil(untilMs);
+    if (!isReservedKey(key)) return Math.max(this.#leftUntil(untilMs), this.#unprovenMs);
     // Only a lease can hold a task.
     const leasesEndMs = Math.max(this.#term?.leasesEndMs ?? untilMs, this.rivalBlocks.untilOf(hash));
     return this.#leftUntil(Math.min(untilMs, leasesEndMs));
@@ -133,9 +150,33 @@ export class RightToVote {
 
   get blocked(): Blocked | undefined {
     const { waitMs, longestWaitMs } = this;
+    const missing = this.#proofWait?.missing;
+    if (missing !== undefined) return { seconds: Math.max(FIRST_LONGEST_S, Math.ceil(waitMs / 1000)), missing };
     if (waitMs > 0) return { seconds: Math.ceil(waitMs / 1000) };
     if (longestWaitMs === 0) return undefined;
     return { seconds: Math.ceil(longestWaitMs / 1000), keys: this.#blocks.countAfter(this.#ports.clock.monotonicMs()) };
+  }
+
+  /** Called by `ProofSearch` with what the current list waits for. */
+  awaitProof(wait: ProofWait): void {
+    const { list } = this.#peers.voters;
+    const isKnown = this.#proof === this.#proofWait && this.#proof?.missing?.join() === wait.missing?.join();
+    this.#proof = list && { ...wait, era: list.era };
+    const isOver = wait.freeMs !== undefined && this.#leftUntil(wait.freeMs) === 0;
+    if (!isOver && !isKnown) this.#logBlock();
+  }
+
+  get #proofWait(): ProofWait | undefined {
+    const { list } = this.#peers.voters;
+    if (list?.unproven === undefined) return undefined;
+    return this.#proof && compareEras(this.#proof.era, list.era) === 0 ? this.#proof : { missing: [] };
+  }
+
+  /** Only the next list ends this wait, so it never reaches 0 before. */
+  get #unprovenMs(): number {
+    const wait = this.#proofWait;
+    if (wait === undefined) return 0;
+    return wait.freeMs === undefined ? FIRST_LONGEST_S * 1000 : Math.max(1, this.#leftUntil(wait.freeMs));
   }
 
   /** See `Progress.votingSinceMs`. */
@@ -275,8 +316,14 @@ export class RightToVote {
     this.#peers.voters.doubts.add(undefined);
     const { blocked } = this;
     const { endMs } = this.#blocks;
-    if (blocked === undefined || Math.abs(endMs - this.#loggedMs) < 1000) return;
+    if (blocked === undefined || this.#proofWait !== undefined || Math.abs(endMs - this.#loggedMs) < 1000) return;
     this.#loggedMs = endMs;
+    this.#logBlock();
+  }
+
+  #logBlock(): void {
+    const { blocked } = this;
+    if (blocked === undefined) return;
     const keys = this.#blocks.countAfter(this.#ports.clock.monotonicMs());
     this.#ports.log.warn(`${blockedText(blocked)}; ${BEGIN_ADVICE}`, { seconds: blocked.seconds, keys });
   }

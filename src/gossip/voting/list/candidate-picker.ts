@@ -79,13 +79,15 @@ export class CandidatePicker {
     const able = [...staying, ...joining];
     const steady = await this.#steadyOf(joining, staying, list);
     const { overdue, dueMs } = this.#overdueOf(those('away'));
+    const isReplaced = (voter: Voter): boolean => table.replacementOf(voter, voters) !== undefined;
     const roll = {
       overdue,
       isEligible: ({ address }: Voter) => table.isEligible(address),
       steady,
       zoneOf: this.#zoneOf,
       staying,
-      away: those('away'),
+      // A newcomer takes the last of these votes first.
+      away: those('away').toSorted((a, b) => Number(isReplaced(a)) - Number(isReplaced(b))),
       joining,
       writtenOff: this.writtenOff(list),
       departed: this.#departed,

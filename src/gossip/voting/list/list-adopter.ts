@@ -338,7 +338,7 @@ export class ListAdopter implements VotersView, ElectorView {
   /** Whether a voter is waiting for old claims to expire. */
   get isAnyWaiting(): boolean {
     const nowMs = this.#ports.clock.monotonicMs();
-    return this.rightToVote.longestWaitMs > 0 || [...this.#waits.values()].some((untilMs) => untilMs > nowMs);
+    return this.rightToVote.blocked !== undefined || [...this.#waits.values()].some((untilMs) => untilMs > nowMs);
   }
 
   doubted(): void {
@@ -376,8 +376,10 @@ export class ListAdopter implements VotersView, ElectorView {
     if (rival !== undefined) this.rightToVote.merge(rival, question.instance);
     const known = this.list;
     const isKnown = known === undefined || (list !== undefined && compareLists(known, list) === 0);
+    const testimony = isKnown && known?.unproven ? this.memory.testimony : undefined;
     return {
       op: 'voters',
+      ...(testimony && { testimony }),
       isReady: known === undefined ? this.hasAsked : (list === undefined || isKnown) && this.#isReady(known),
       gone: this.gone,
       ...(!isKnown && { list: known }),

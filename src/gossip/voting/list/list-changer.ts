@@ -24,6 +24,7 @@ import { Leaving } from './leaving.js';
 import type { ListAdopter } from './list-adopter.js';
 import { ListProposer, type Plan } from './list-proposer.js';
 import { ListSearch } from './list-search.js';
+import { ProofSearch } from './proof-search.js';
 import { FIRST_REVIEW, nextReview, type ReviewEvent } from './review.js';
 import { VoterStatus, type VotersReport } from './voter-status.js';
 
@@ -46,7 +47,15 @@ export class ListChanger {
   /** While most voters are missing: the list's number, and the members that this node could ask for a later one. */
   #outage: string | undefined;
 
-  constructor(ports: GossipPorts, peers: Peers, client: ReplicaClient, voters: ListAdopter, isFirstRun: boolean) {
+  /** @param giveUpMs see `ProofSearch` */
+  constructor(
+    ports: GossipPorts,
+    peers: Peers,
+    client: ReplicaClient,
+    voters: ListAdopter,
+    isFirstRun: boolean,
+    giveUpMs: number = Number.POSITIVE_INFINITY,
+  ) {
     this.#ports = ports;
     this.#peers = peers;
     this.#voters = voters;
@@ -54,7 +63,8 @@ export class ListChanger {
     const search = new ListSearch(ports, peers, voters, picker);
     this.#search = search;
     this.#first = new FirstList(ports, peers, voters, picker, search, isFirstRun);
-    this.#proposer = new ListProposer(ports, peers, voters, picker, search, this.#first);
+    const proofs = new ProofSearch(ports, peers, voters, picker, giveUpMs);
+    this.#proposer = new ListProposer(ports, peers, voters, picker, search, this.#first, proofs);
     this.#leaving = new Leaving(ports, peers, voters, picker, search, this.#proposer);
     this.#status = new VoterStatus(ports, peers, voters, search);
     const doubt = (): void => this.#handle({ kind: 'doubted' });

@@ -20,9 +20,10 @@ import type { CandidatePicker } from './candidate-picker.js';
 import type { FirstList } from './first-list.js';
 import type { ListAdopter } from './list-adopter.js';
 import { type ListSearch, PATIENCE_MS } from './list-search.js';
+import type { ProofSearch } from './proof-search.js';
 import { AGAIN_MS, type Finding } from './review.js';
 
-type ListChange = Partial<Pick<VoterList, 'voters' | 'tieBreaker' | 'longestSeconds' | 'leaseSeconds'>>;
+type ListChange = Partial<Pick<VoterList, 'voters' | 'tieBreaker' | 'longestSeconds' | 'leaseSeconds' | 'unproven'>>;
 
 /** A finding, with the change that it calls for. */
 export type Plan = Finding & { readonly before?: VoterList; readonly change?: ListChange };
@@ -37,6 +38,7 @@ export class ListProposer {
   readonly #picker: CandidatePicker;
   readonly #search: ListSearch;
   readonly #first: FirstList;
+  readonly #proofs: ProofSearch;
   /** The monotonic time since which only a new era could replace a list. */
   #short: { readonly list: VoterList; readonly sinceMs: number } | undefined;
   #raising: Promise<void> | undefined;
@@ -48,6 +50,7 @@ export class ListProposer {
     picker: CandidatePicker,
     search: ListSearch,
     first: FirstList,
+    proofs: ProofSearch,
   ) {
     this.#ports = ports;
     this.#peers = peers;
@@ -55,6 +58,7 @@ export class ListProposer {
     this.#picker = picker;
     this.#search = search;
     this.#first = first;
+    this.#proofs = proofs;
   }
 
   /** Finds out whether voters should be replaced or added, or a limit should change. */
@@ -81,9 +85,11 @@ export class ListProposer {
     const electionMs =
       this.#peers.latency.patienceMs('self', 2) + 4 * Math.max(0, this.#voters.memory.disk.writeMs - NOTICEABLE_MS);
     const hasLimits = limits.longestSeconds === list.longestSeconds && limits.leaseSeconds === leaseLimitOf(list);
-    if (electors !== undefined || !hasLimits || table.hasOldAddresses || isUnfinished)
-      return { kind: 'change', rank, electionMs, before: list, change: { ...limits, ...electors } };
-    return isLater ? { kind: 'retry' } : { kind: 'later', ms: mayLower ? UNUSED_MS / 2 : dueMs };
+    const proofMs = this.#proofs.review(list);
+    const proven = proofMs === 0 && { unproven: undefined };
+    if (electors !== undefined || !hasLimits || table.hasOldRows || isUnfinished || proven)
+      return { kind: 'change', rank, electionMs, before: list, change: { ...limits, ...electors, ...proven } };
+    return isLater ? { kind: 'retry' } : { kind: 'later', ms: Math.min(proofMs, mayLower ? UNUSED_MS / 2 : dueMs) };
   }
 
   /** Raises the list's limits to allow a hold of `seconds`. Resolves with whether the list then allows it. */

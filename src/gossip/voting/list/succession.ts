@@ -1,4 +1,4 @@
-import { majorityOf } from '../../basics/majority.js';
+import { holdsForMajority } from '../../basics/majority.js';
 import { compareVersions } from '../../basics/version.js';
 import { supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
@@ -13,13 +13,15 @@ import {
   isIn,
   isLater,
   type ListName,
+  leaseLimitOf,
   type Voter,
   type VoterList,
 } from '../../wire/voter-list.js';
 import type { Ballot } from '../../wire/votes.js';
 import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import type { TtlLimit } from '../deciding/ttl-limit.js';
-import type { ClaimsMemory, Promised } from '../memory/claims-memory.js';
+import { type ClaimsMemory, type Promised, provenProposalOf } from '../memory/claims-memory.js';
+import { type Allowed, judgeRestart, type WayBack } from './restart-rule.js';
 
 type Question = QuestionOf<'succeed'>;
 type SuccessionReply = ReplicaReply<'succeed'>;
@@ -53,6 +55,13 @@ export interface ElectionOptions {
   readonly isForced?: boolean;
 }
 
+/** The node in the place of the elector at this position. */
+interface Elector {
+  readonly at: number;
+  readonly node: Counted;
+  readonly isReplacement: boolean;
+}
+
 /** Counts the replies to one round of requests. */
 class Votes {
   /** The replies that agreed. */
@@ -65,33 +74,41 @@ class Votes {
   known: VoterList | undefined;
   readonly #list: VoterList | undefined;
   readonly #ballot: Ballot;
-  readonly #needed: number;
+  /** How each elector has agreed, in the order of the list. */
+  readonly #ways: WayBack[];
 
   /** @param electors number of nodes that have a vote */
   constructor(list: VoterList | undefined, ballot: Ballot, electors: number) {
     this.#list = list;
     this.#ballot = ballot;
-    this.#needed = majorityOf(electors);
+    this.#ways = Array.from({ length: electors }, () => 'missing');
   }
 
   /** Whether a majority agreed, without counting nodes that have forgotten their promises. */
   get isMajority(): boolean {
-    return this.replies.filter(({ hasForgotten }) => !hasForgotten).length >= this.#needed;
+    return holdsForMajority(this.#ways, (way) => way === 'remembers');
   }
 
-  /**
-   * Whether enough voters agreed to start an era. Restarted nodes count as voters, and the `writtenOff` are left out.
-   */
-  isEnoughForEra(writtenOff: readonly Voter[]): boolean {
-    if (this.#list === undefined || this.isRefused) return false;
-    const left = this.#list.voters.length - writtenOff.length;
-    return left === 0 || this.replies.length >= majorityOf(left);
+  get hasReplaced(): boolean {
+    return this.#ways.includes('replaced');
   }
 
-  add(node: Counted, reply: SuccessionReply | undefined): void {
+  /** Returns what a new era could do with these votes. The `writtenOff` are left out. */
+  allowForEra(writtenOff: readonly Voter[]): Allowed {
+    if (this.#list === undefined || this.isRefused) return { data: false, locks: false };
+    const electors = electorsOf(this.#list);
+    const left = this.#ways.filter((_, at) => !writtenOff.some((voter) => voter === electors[at]));
+    // A tie-breaker must not enlarge the majority of the remaining voters.
+    const isSpare = this.#list.tieBreaker !== undefined && writtenOff.length > 0 && left.includes('missing');
+    return judgeRestart(isSpare ? left.toSpliced(left.indexOf('missing'), 1) : left);
+  }
+
+  add({ at, node, isReplacement }: Elector, reply: SuccessionReply | undefined): void {
     const order = reply?.promised === undefined ? -1 : compareVersions(reply.promised, this.#ballot);
-    if (reply !== undefined && order === 0) this.replies.push(reply);
-    else if (couldAgree(node, this.#list)) this.isComplete = false;
+    if (reply !== undefined && order === 0) {
+      this.replies.push(reply);
+      this.#ways[at] = reply.hasForgotten ? (isReplacement ? 'replaced' : 'wiped') : 'remembers';
+    } else if (couldAgree(node, this.#list)) this.isComplete = false;
     this.isRefused ||= order > 0;
     if (isLater(reply?.list, this.#list)) this.known = reply?.list;
   }
@@ -107,7 +124,8 @@ const FAILED: Election = { kind: 'failed' };
  * tells a proposer with an outdated list about the later one.
  *
  * If that gives no majority, the next list starts a new era. Nodes that restarted without a data directory then count
- * too, and voters that were written off are left out. Such a list can have a rival behind a partition.
+ * too, and voters that were written off are left out. Such a list can have a rival behind a partition, so
+ * `judgeRestart` decides whether it may grant locks.
  */
 export class Succession {
   readonly #ports: GossipPorts;
@@ -152,15 +170,15 @@ export class Succession {
 
   /** Handles a prepare or accept request for the successor of `after`. Never rejects. */
   async receive(question: Question): Promise<SuccessionReply> {
-    const { after, ballot, next } = question;
+    const { after, ballot } = question;
     const { list } = this.#peers.voters;
     if (!this.#mayElect(after)) return { op: 'succeed', ...(list && { list }) };
     const isFirst = after.number === 0;
     const known = isFirst ? this.#first : this.#next;
     const before = known && compareLists(known.after, after) === 0 ? known : undefined;
     if (before && compareVersions(ballot, before.ballot) < 0) return { op: 'succeed', promised: before.ballot };
-    const accepted = next === undefined ? before?.accepted : { ballot, next };
-    const promised = { after: { era: after.era, number: after.number }, ballot, accepted };
+    const promised = promiseFor(question, before);
+    const { accepted } = promised;
     const longestSeconds = question.longestSeconds && this.#view.ttlLimit.promise(question.longestSeconds);
     if (isFirst) this.#first = promised;
     else if (!(await this.#save(promised, before === undefined))) return { op: 'succeed' };
@@ -188,15 +206,54 @@ export class Succession {
     const promises = await this.#ask(before, { op: 'succeed', after, ballot, ...lowering(before, next) });
     if (promises.known !== undefined) return { kind: 'decided', list: promises.known };
     const isShort = !promises.isMajority;
-    if (isShort && !promises.isEnoughForEra(writtenOff)) return FAILED;
+    if (isShort && !promises.allowForEra(writtenOff).data) return FAILED;
     if (isShort && !isForced) return { kind: 'short', isComplete: promises.isComplete };
-    const proposal = latestAccepted(promises.replies) ?? withPromisedLimit(before, next, promises.replies);
-    const era = { losses: after.era.losses + 1, sinceMs: clock.clusterMs(), by: self.instance };
-    const chosen = isShort && compareEras(proposal.era, after.era) === 0 ? { ...proposal, era } : proposal;
+    const own = withPromisedLimit(before, next, promises.replies);
+    const chosen =
+      isShort && before
+        ? this.#startingEra(before, own, promises, writtenOff)
+        : (latestAccepted(promises.replies) ?? own);
     const votes = await this.#ask(before, { op: 'succeed', after, ballot, next: chosen });
-    const isDecided = votes.isMajority || (isShort && votes.isEnoughForEra(writtenOff));
+    const isDecided = votes.isMajority || (isShort && before && this.#mayStart(before, chosen, votes, writtenOff));
     const list = votes.known ?? (isDecided ? chosen : undefined);
     return list === undefined ? FAILED : { kind: 'decided', list };
+  }
+
+  /** Returns the first list of an era. It is unproven, unless the promises rule out another successor. */
+  #startingEra(before: VoterList, own: VoterList, promises: Votes, writtenOff: readonly Voter[]): VoterList {
+    const proposal = latestAccepted(promises.replies) ?? own;
+    const isInEra = (list: VoterList | undefined): boolean => !!list && compareEras(list.era, before.era) === 0;
+    if (!isInEra(proposal) && this.#mayStart(before, proposal, promises, writtenOff)) return proposal;
+    const era = {
+      losses: before.era.losses + 1,
+      sinceMs: this.#ports.clock.clusterMs(),
+      by: this.#peers.self.instance,
+    };
+    // The other voters may have elected a proposal that one of these has accepted. A removal vouches that they haven't.
+    const mayBeElected = writtenOff.length === 0 && promises.replies.some(({ next }) => isInEra(next));
+    const hasProof = promises.allowForEra(writtenOff).locks && !mayBeElected;
+    if (hasProof || !this.#needsProof(before, promises)) return { ...proposal, era };
+    // An accepted proposal may name only processes that have exited. It would then take a second era to replace them.
+    return {
+      ...own,
+      longestSeconds: Math.max(own.longestSeconds, proposal.longestSeconds),
+      leaseSeconds: Math.max(leaseLimitOf(own), leaseLimitOf(proposal)),
+      era,
+      unproven: { era: before.era, number: before.number, hasReplaced: promises.hasReplaced },
+    };
+  }
+
+  /** Whether these votes are enough to start an era with the list `first`. */
+  #mayStart(before: VoterList, first: VoterList, votes: Votes, writtenOff: readonly Voter[]): boolean {
+    const [{ data, locks }, { unproven }] = [votes.allowForEra(writtenOff), first];
+    const isMarked = !!unproven && compareLists(unproven, before) === 0 && (unproven.hasReplaced || !votes.hasReplaced);
+    return data && (locks || isMarked || !this.#needsProof(before, votes));
+  }
+
+  /** Without data directories, or beside an earlier release, a new era trusts that it knows the latest list. */
+  #needsProof(before: VoterList, { hasReplaced }: Votes): boolean {
+    const { voters } = this.#peers;
+    return hasReplaced || (voters.allReplicasSupport('proofs') && voters.haveDirectories(electorsOf(before)));
   }
 
   /** Returns false if the promise can't be saved. An unsaved proposal is dropped, so that this node keeps voting. */
@@ -222,17 +279,21 @@ export class Succession {
   /** Resolves as soon as a majority agrees, a node reports a later list, or all nodes have answered. */
   #ask(before: VoterList | undefined, question: Question): Promise<Votes> {
     const { self, voters } = this.#peers;
-    const nodes = before === undefined ? voters.replicasIn(self.enclave) : voters.nodesOf(electorsOf(before));
-    const running = nodes.filter(isUp);
+    const electors = before === undefined ? [] : electorsOf(before);
+    const nodes = before === undefined ? voters.replicasIn(self.enclave) : voters.nodesOf(electors);
+    const replacements = electors.map((voter) => voters.replacementOf(voter, electors));
+    const running = nodes
+      .map((node, at) => ({ at, node, isReplacement: replacements[at] !== undefined }))
+      .filter(({ node }) => isUp(node));
     const votes = new Votes(before, question.ballot, nodes.length);
     let open = running.length;
     return new Promise((resolve) => {
-      const count = (node: Counted, reply: SuccessionReply | undefined): void => {
+      const count = (elector: Elector, reply: SuccessionReply | undefined): void => {
         if (reply?.promised) this.#ports.clock.follow(reply.promised);
-        votes.add(node, reply);
+        votes.add(elector, reply);
         if (--open === 0 || votes.known !== undefined || votes.isMajority) resolve(votes);
       };
-      for (const node of running) void this.#askOne(node, question).then((reply) => count(node, reply));
+      for (const elector of running) void this.#askOne(elector.node, question).then((reply) => count(elector, reply));
       if (open === 0) resolve(votes);
     });
   }
@@ -243,6 +304,12 @@ export class Succession {
     const outcome = await this.#client.ask<'succeed'>(node, question, VOTE_TIMEOUT_MS);
     return outcome.kind === 'ok' ? outcome.answer : undefined;
   }
+}
+
+function promiseFor({ after, ballot, next }: Question, before: Promised | undefined): Promised {
+  const accepted = next === undefined ? before?.accepted : { ballot, next };
+  const overruled = accepted?.next.unproven && provenProposalOf(before);
+  return { after: { era: after.era, number: after.number }, ballot, accepted, overruled };
 }
 
 /** A node of an earlier release loses its vote when it restarts. */

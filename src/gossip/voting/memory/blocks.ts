@@ -103,6 +103,11 @@ export interface Blocked {
   readonly seconds: number;
   /** Number of blocked keys. Absent if all keys are blocked. */
   readonly keys?: number | undefined;
+  /**
+   * Set if waiting doesn't end the block, so `seconds` only says when to try again. Has the ids of the voters whose return
+   * could end it.
+   */
+  readonly missing?: readonly string[] | undefined;
 }
 
 export const BEGIN_ADVICE =
@@ -110,10 +115,14 @@ export const BEGIN_ADVICE =
 
 export const LOSS_TEXT = 'values and tasks may be lost, counters may start again, and finished tasks may run again';
 
+const ALL_CLAIMS = 'claims, and conditional writes and deletes with a hold,';
+
 /** Says what is blocked, for how long and why. Clients recognize a block by the words "blocked for". */
-export function blockedText({ seconds, keys }: Blocked): string {
-  if (keys === undefined)
-    return `claims, and conditional writes and deletes with a hold, are blocked for ${waitText(seconds)}`;
+export function blockedText({ seconds, keys, missing }: Blocked): string {
+  const without = missing?.length ? ` without ${missing.join(', ')}` : '';
+  if (missing !== undefined)
+    return `${ALL_CLAIMS} are blocked for now, because too few voters have their old data directories to rule out an unknown holder${without}`;
+  if (keys === undefined) return `${ALL_CLAIMS} are blocked for ${waitText(seconds)}`;
   const named = keys === 1 ? '1 key' : `${keys} keys`;
   return `claims, conditional writes and deletes of ${named} are blocked for up to ${waitText(seconds)}`;
 }

@@ -11,7 +11,17 @@
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Clock, Log, Timer } from '../../ports/ports.js';
 import { Ticker } from '../../ports/timers.js';
-import { electorsOf, FIRST_LONGEST_S, isIn, type ListName, type Voter, type VoterList } from '../../wire/voter-list.js';
+import {
+  compareEras,
+  compareLists,
+  electorsOf,
+  FIRST_LONGEST_S,
+  isIn,
+  type ListName,
+  type Testimony,
+  type Voter,
+  type VoterList,
+} from '../../wire/voter-list.js';
 import { type Ballot, type Decided, holdLeftMs, type Scope } from '../../wire/votes.js';
 import { Blocks, type KeyHash } from './blocks.js';
 import { DiskHealth } from './disk-health.js';
@@ -31,6 +41,13 @@ export interface Promised {
   readonly after: ListName;
   readonly ballot: Ballot;
   readonly accepted?: { readonly ballot: Ballot; readonly next: VoterList } | undefined;
+  /** The proposal that the node had accepted before an unproven one. Missing voters may have elected it. */
+  readonly overruled?: VoterList | undefined;
+}
+
+/** Returns the last accepted proposal under which locks could be granted. */
+export function provenProposalOf(promised: Promised | undefined): VoterList | undefined {
+  return promised?.accepted?.next.unproven ? promised.overruled : promised?.accepted?.next;
 }
 
 /**
@@ -55,6 +72,8 @@ export interface ClaimsRecord {
   /** The instances of the processes whose promises are in this record, the latest first. */
   readonly instances?: readonly string[] | undefined;
   readonly promised?: Promised | undefined;
+  /** Kept while the list is unproven. */
+  readonly testimony?: Testimony | undefined;
   readonly scopes?: Scopes | undefined;
   /** The instances of the voters that had exited or were stopping when this node stopped. */
   readonly gone?: readonly string[] | undefined;
@@ -184,6 +203,9 @@ export class ClaimsMemory {
   #unknown: readonly Blocks[];
   #instances: readonly string[];
   #promised: Promised | undefined;
+  #testimony: Testimony | undefined;
+  /** The value of `#changes` from which the record has the current era. */
+  #eraAt = 0;
   #scopes: Scopes = {};
   #gone: ClaimsRecord['gone'];
   /** Counts the changes to the list and the promise. `#savedChanges` of them are on disk. */
@@ -226,10 +248,11 @@ export class ClaimsMemory {
 
   /** Takes over the previous process's list and promise, and returns them. Call it only if the cluster is the same. */
   restore(): Pick<ClaimsRecord, 'list' | 'promised' | 'instances' | 'gone'> {
-    const { list, promised, instances = [], gone } = this.#file?.former ?? {};
+    const { list, promised, instances = [], gone, testimony } = this.#file?.former ?? {};
     this.#list = list;
     this.#isRestored = list !== undefined;
     this.#promised = promised;
+    this.#testimony = testimony;
     this.#instances = [...this.#instances, ...instances];
     this.#scopes = this.formerScopes;
     this.#gone = gone;
@@ -251,6 +274,11 @@ export class ClaimsMemory {
   /** Whether the voter is this process, or an earlier process whose promises this one has taken over. */
   isOwn({ instance }: Voter): boolean {
     return this.#instances.includes(instance);
+  }
+
+  /** `undefined` until the current era is on disk, because a restart would take this node back to its last list. */
+  get testimony(): Testimony | undefined {
+    return this.hasFile && this.#savedChanges < this.#eraAt ? undefined : (this.#testimony ?? { instances: [] });
   }
 
   get hasFile(): boolean {
@@ -323,12 +351,20 @@ export class ClaimsMemory {
    * @param isWhole true if this node has learned all other decisions, so the previous process's votes no longer matter
    */
   knows(list: VoterList, blocks: readonly Blocks[], isWhole = false, scopes: Scopes = {}): void {
+    if (list.unproven === undefined) this.#testimony = undefined;
+    else if (this.#list !== undefined && compareEras(this.#list.era, list.era) !== 0) this.#testify(this.#list);
     this.#scopes = scopes;
     this.#list = list;
     if (isWhole && this.#isRestored) this.#formerBlocks = Blocks.NONE;
     // Keep the previous process's blocks on disk, in case this process also exits before they end.
     this.#unknown = [this.#formerBlocks, ...blocks];
     void this.#save();
+  }
+
+  #testify(last: VoterList): void {
+    const promised = this.#promised && compareLists(this.#promised.after, last) === 0 ? this.#promised : undefined;
+    this.#testimony = { last, accepted: provenProposalOf(promised), instances: this.#instances };
+    this.#eraAt = ++this.#changes;
   }
 
   /**
@@ -481,7 +517,7 @@ export class ClaimsMemory {
 
   /** Captures what to save. The returned function builds the record at the moment at which it is written. */
   #record(ownEndMs: number, ownAllMs: number): (nowMs: number) => ClaimsRecord {
-    const [list, promised, scopes] = [this.#list, this.#promised, this.#scopes];
+    const [list, promised, scopes, testimony] = [this.#list, this.#promised, this.#scopes, this.#testimony];
     const listed = [list, promised?.accepted?.next].flatMap((each) => (each ? electorsOf(each) : []));
     const voters = list?.voters.map(({ id, address }) => ({ id, address })) ?? this.formerVoters;
     const instances = this.#instances.filter((instance, at) => at < RECENT_INSTANCES || isIn(listed, { instance }));
@@ -497,6 +533,7 @@ export class ClaimsMemory {
         list,
         instances,
         promised,
+        testimony,
         scopes,
         gone: this.#gone,
         journal,

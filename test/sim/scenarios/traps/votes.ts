@@ -1,4 +1,4 @@
-import type { SimNode } from '../../world/node.js';
+import { SimDisk, type SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
 import { NEXT_IS_SAFE, nextAt } from '../careful-operator.js';
 import { reached, running, SimCluster } from '../cluster.js';
@@ -153,6 +153,29 @@ const lockAcrossRestart: Scenario = {
   },
 };
 
+const lockOnLostDisk: Scenario = {
+  name: 'lock-on-a-lost-disk',
+  summary: 'a wiped voter and an outdated one return without the third; a lock that neither knows stays held',
+  play: async (world, oracle) => {
+    const cluster = await votersWithDisks(world, 3);
+    const [outdated, wiped, missing] = cluster.seats;
+    world.kill(outdated.node);
+    world.contenders.create(missing.node, LOCK, 300);
+    await world.run(5000);
+    for (const node of cluster.nodes) world.kill(node);
+    wiped.disk = new SimDisk();
+    for (const seats of [[outdated, wiped], [missing]]) {
+      for (const seat of seats) cluster.start(seat);
+      await world.run(90_000);
+      for (const node of cluster.nodes) world.contenders.create(node, LOCK, TTL_SECONDS);
+      await world.run(5000);
+    }
+    const isFree = (): boolean => cluster.nodes.every(({ core }) => core.gossip.voters.blocked === undefined);
+    await reached(world, 'locks work again', isFree, 300_000);
+    await oracle.atRest();
+  },
+};
+
 const overtakenWrite: Scenario = {
   name: 'overtaken-write',
   summary: 'a create overtakes a plain write on slow links; the plain write is not lost',
@@ -229,6 +252,7 @@ export const VOTES: readonly Scenario[] = [
   uncommittedLock(5),
   inheritedLock,
   lockAcrossRestart,
+  lockOnLostDisk,
   overtakenWrite,
   stopAfterNext,
   spareVotes,
