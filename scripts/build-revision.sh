@@ -4,10 +4,11 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 git archive "$1" | tar -x -C "$2"
+download=$PWD/scripts/download.mjs
 cd "$2"
 # The revision gets its own runtime packages. Its development packages would take half a minute to install, so it uses
 # ours, which Node.js finds in a parent folder. Our typings may not fit its code, so we skip the type check.
-npm ci --omit=dev --ignore-scripts --prefer-offline --no-audit --silent
+"$download" npm ci --omit=dev --ignore-scripts --prefer-offline --no-audit --silent
 ln -s ../../../node_modules/typescript node_modules/typescript
 mv tsconfig.json tsconfig.checked.json
 echo '{ "extends": "./tsconfig.checked.json", "compilerOptions": { "noCheck": true } }' >tsconfig.json

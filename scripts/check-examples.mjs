@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { build, install, ROOT } from './lib/prepare.mjs';
+import { build, DOWNLOAD, install, ROOT } from './lib/prepare.mjs';
 
 const examples = readdirSync(join(ROOT, 'examples')).filter((name) =>
   existsSync(join(ROOT, 'examples', name, 'package.json')),
@@ -31,7 +31,8 @@ for (const name of args.length > 0 ? args : examples) {
   const home = join(folder, name);
   mkdirSync(home);
   run(home, 'tar', '-xzf', tarball, '--strip-components=3', `package/examples/${name}`);
-  run(home, 'npm', 'install', '--no-audit', '--no-fund', '--loglevel=error', `repram-node@file:${tarball}`);
+  const command = ['npm', 'install', '--no-audit', '--no-fund', '--loglevel=error', `repram-node@file:${tarball}`];
+  run(home, process.execPath, DOWNLOAD, '--clean', 'node_modules', ...command);
   run(home, 'npm', 'test');
 }
 

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { freePort, isRunning, peersOf } from './lib/local-nodes.mjs';
-import { build, install, ROOT } from './lib/prepare.mjs';
+import { build, DOWNLOAD, install, ROOT } from './lib/prepare.mjs';
 
 const READY_WITHIN_MS = 60_000;
 
@@ -63,7 +63,7 @@ async function installed(spec, home) {
   await step(['init', '--yes'], home);
   // npm 12 rejects a git URL by default.
   const flags = spec.startsWith('git+') ? ['--allow-git=root'] : [];
-  await step(['install', '--silent', '--no-audit', '--no-fund', ...flags, spec], home);
+  await npmInstall([...flags, spec], home);
   // If the command were missing, npx would look for it elsewhere and hide the problem.
   if (!existsSync(join(home, 'node_modules', '.bin', 'repram-node')))
     fail(`the repram-node command is missing after installing from ${spec}`);
@@ -76,7 +76,7 @@ async function installed(spec, home) {
 }
 
 async function checkGlobalInstall(prefix) {
-  await step(['install', '--global', '--install-links', '--prefix', prefix, '.'], ROOT);
+  await npmInstall(['--global', '--install-links', '--prefix', prefix, '.'], ROOT, prefix);
   await promisify(execFile)(join(prefix, 'bin', 'repram-node'), ['--version']);
 }
 
@@ -86,7 +86,7 @@ async function checkAdapters(home) {
     if (existsSync(join(home, 'node_modules', name))) fail(`installing the package also installed ${name}`);
   const lock = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'));
   const specs = libraries.map((name) => `${name}@${lock.packages[`node_modules/${name}`].version}`);
-  await step(['install', '--silent', '--no-audit', '--no-fund', '--prefer-offline', ...specs], home);
+  await npmInstall(['--prefer-offline', ...specs], home);
   copyFileSync(join(ROOT, 'scripts', 'lib', 'packed-adapters.mjs'), join(home, 'app.mjs'));
   await promisify(execFile)(process.execPath, ['app.mjs', `http://127.0.0.1:${ports[0]}`], { cwd: home });
 }
@@ -121,6 +121,16 @@ async function untilClusterIsReady() {
 
 async function isReady(port) {
   return (await fetch(`http://127.0.0.1:${port}/readyz`, { method: 'HEAD' })).ok;
+}
+
+async function npmInstall(args, cwd, target = 'node_modules') {
+  const command = ['npm', 'install', '--loglevel=error', '--no-audit', '--no-fund', ...args];
+  const child = spawn(process.execPath, [DOWNLOAD, '--clean', target, ...command], {
+    cwd,
+    stdio: ['ignore', 'ignore', 'inherit'],
+  });
+  const [code] = await once(child, 'exit');
+  if (code !== 0) fail(`${command.join(' ')} failed in ${cwd}`);
 }
 
 async function step(args, cwd) {

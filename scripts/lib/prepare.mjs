@@ -9,8 +9,7 @@ export const CLI = join(ROOT, 'dist', 'node', 'cli', 'main.js');
 /** Written only when a build completes. An interrupted build leaves files in dist but no stamp. */
 export const BUILD_STAMP = join(ROOT, 'build', 'dist.stamp');
 export const COMPILER = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc');
-
-const NPM = process.env.npm_execpath;
+export const DOWNLOAD = join(ROOT, 'scripts', 'download.mjs');
 
 /**
  * Installs the packages in a folder's lock file if they are out of date. Does nothing if node_modules is a symlink,
@@ -26,8 +25,14 @@ export function install(folder = '.') {
   process.stderr.write(folder === '.' ? 'installing packages …\n' : `installing packages for ${folder} …\n`);
   // Override inherited npm options. Flags such as `--global` in an outer `npm install` aren't meant for this install.
   const args = ['ci', '--no-global', '--include=dev', '--no-audit', '--no-fund'];
-  if (NPM?.endsWith('.js')) run(process.execPath, [NPM, ...args], { cwd });
-  else run('npm', args, { cwd, shell: process.platform === 'win32' });
+  run(process.execPath, [DOWNLOAD, ...npmCommand(), ...args], { cwd });
+}
+
+function npmCommand() {
+  const { npm_execpath: script, ComSpec: shell = 'cmd.exe' } = process.env;
+  if (script?.endsWith('.js')) return [process.execPath, script];
+  // On Windows, npm is a batch file.
+  return process.platform === 'win32' ? [shell, '/d', '/c', 'npm'] : ['npm'];
 }
 
 function isLink(path) {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePort, NodeProcess } from '../../scripts/lib/node-process.js';
-import { INSTALL_MS } from './support/programs.js';
+import { INSTALL_MS, npmInstall } from './support/programs.js';
 
 /** Scenarios that need features this server lacks, grouped by reason. All others must pass. */
 const NOT_HERE = {
@@ -50,9 +50,9 @@ const folder = mkdtempSync(join(tmpdir(), 'conformance-'));
 let node: NodeProcess;
 
 beforeAll(async () => {
-  const install = ['install', '--prefix', folder, '--no-save', '--no-audit', '--no-fund'];
   node = new NodeProcess('node-1', await freePort(), {});
-  await Promise.all([node.start(), promisify(execFile)('npm', [...install, ...PACKAGES])]);
+  await node.start();
+  npmInstall(folder, PACKAGES);
 }, INSTALL_MS);
 afterAll(async () => {
   await node.stop();

@@ -1,9 +1,11 @@
-import { spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 
-/** Time limit for a hook that downloads and installs programs. */
-export const INSTALL_MS = 600_000;
+/** Time limit for a hook that downloads and installs programs. It leaves time to retry a download twice. */
+export const INSTALL_MS = 900_000;
+
+const DOWNLOAD = resolve('scripts', 'download.mjs');
 
 /** Runs a program and returns its output. If the program fails, throws an error containing the output. */
 export function run(program = '', args: readonly string[], cwd = '.'): string {
@@ -16,15 +18,34 @@ function isThere(program: string): boolean {
   return spawnSync('which', [program]).status === 0;
 }
 
-/** Runs apt-get, retrying once after `apt-get update`. A lock serialises concurrent test files. */
-function apt(args: readonly string[], cwd = '.'): void {
-  const inTurn = [resolve('build', 'apt.lock'), 'apt-get'];
+/** Runs a program that downloads. Its standard error is shown, so that a retry appears in the log. */
+function download(program: string, args: readonly string[], cwd = '.'): void {
+  execFileSync(program, args, { cwd, stdio: ['ignore', 'ignore', 'inherit'] });
+}
+
+export function npmInstall(folder: string, args: readonly string[]): void {
+  const command = ['npm', 'install', '--prefix', folder, '--no-save', '--no-audit', '--no-fund', '--loglevel=error'];
+  download(DOWNLOAD, ['--clean', join(folder, 'node_modules'), ...command, ...args]);
+}
+
+/** Runs a command that uses apt-get, retrying once after `apt-get update`. A lock serialises concurrent test files. */
+function apt(command: readonly string[], cwd = '.'): void {
+  const lock = resolve('build', 'apt.lock');
   try {
-    run('flock', [...inTurn, ...args], cwd);
+    download('flock', [lock, ...command], cwd);
   } catch {
-    run('flock', [...inTurn, 'update']);
-    run('flock', [...inTurn, ...args], cwd);
+    download('flock', [lock, DOWNLOAD, 'apt-get', 'update']);
+    download('flock', [lock, ...command], cwd);
   }
+}
+
+/**
+ * Only the download has a time limit, because killing dpkg would leave the system's packages broken. Both steps share
+ * one lock, because another apt-get may delete the downloaded files.
+ */
+function aptInstall(packages: readonly string[]): void {
+  const install = ['apt-get', 'install', '--yes', '--no-install-recommends', ...packages];
+  apt(['sh', '-c', '"$0" "$@" --download-only && "$@" --no-download', DOWNLOAD, ...install]);
 }
 
 /**
@@ -38,7 +59,7 @@ function unpack(name: string, libraries: readonly string[] = []): string | undef
   if (!isThere('apt-get')) return undefined;
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
-  apt(['download', name, ...libraries], folder);
+  apt([DOWNLOAD, 'apt-get', 'download', name, ...libraries], folder);
   run('sh', ['-ec', 'for deb in *.deb; do dpkg-deb --extract $deb new; done; mv new unpacked; rm *.deb'], folder);
   return unpacked;
 }
@@ -86,7 +107,7 @@ export function findSystemdAnalyze(): string | undefined {
   const program = 'systemd-analyze';
   if (isThere(program)) return program;
   if (!isThere('apt-get') || process.getuid?.() !== 0) return missing('systemd');
-  apt(['install', '--yes', '--no-install-recommends', 'systemd']);
+  aptInstall(['systemd']);
   return program;
 }
 
@@ -97,7 +118,7 @@ export function findChromium(): string | undefined {
   if (found !== undefined) return pathOf(found);
   if (!isThere('apt-get') || process.getuid?.() !== 0) return missing('Chromium');
   const startedMs = performance.now();
-  apt(['install', '--yes', '--no-install-recommends', 'chromium-headless-shell']);
+  aptInstall(['chromium-headless-shell']);
   process.stderr.write(`installed Chromium in ${Math.round((performance.now() - startedMs) / 1000)} s\n`);
   return pathOf('chromium-headless-shell');
 }
@@ -119,7 +140,7 @@ function need(programs: readonly string[], packages: readonly string[]): void {
     const command = `apt-get install ${packages.join(' ')}`;
     throw new Error(`${lacking} is missing. Install it (on Debian: ${command}), or run this as root`);
   }
-  apt(['install', '--yes', '--no-install-recommends', ...packages]);
+  aptInstall(packages);
 }
 
 function pathOf(program: string): string {
