@@ -52,6 +52,7 @@ import { SeedDomains } from './seeds/seed-domains.js';
 import { drainAndStop, NodeStop } from './shutdown.js';
 import { assessmentLogOf } from './status/assessment-log.js';
 import { registerPeerGauges } from './status/peer-gauges.js';
+import { comparisonHeaders } from './status/token-comparison.js';
 import { PeerTls } from './tls/peer-tls.js';
 import { anonymousTls, resolveName } from './transport/dialing.js';
 import { ForwardProxy } from './transport/forward-proxy.js';
@@ -275,7 +276,9 @@ function assemble(
   const tokenSource = joinToken && new JoinTokenSource(ports, joinToken.place);
   const sources = [omega, domains, tokenSource];
   reportDataDir(ports, dataDir);
-  const askNode = createAskNode(config, dialTls);
+  const askNode: CorePorts['askNode'] = createAskNode(config, dialTls, (to) =>
+    comparisonHeaders(core, clientTokens.hash, to),
+  );
   const standstill = new Standstill(ports, server, replaced.detectsThaw);
   const network = { dial, dialer, resolveName, askNode, localNetwork: systemNetwork };
   const platform = { ...network, standstill, provisioner: createProvisioner(config) };

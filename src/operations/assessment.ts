@@ -60,6 +60,8 @@ export interface Problems extends Outlook {
 export interface AskedTokens {
   readonly client: boolean;
   readonly admin: boolean;
+  /** Whether its client tokens are the same as the asking node's. Absent if they weren't compared. */
+  readonly same?: boolean | undefined;
 }
 
 /** What the assessment needs to know about one node. */

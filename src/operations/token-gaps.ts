@@ -1,19 +1,23 @@
 import { listed } from '../gossip/basics/text.js';
-import type { AskedTokens, NodeFacts } from './assessment.js';
+import type { NodeFacts } from './assessment.js';
 
-/** The nodes that lack a token that others require. Not part of `Assessment`, because all calls still work. */
+/** The nodes whose tokens differ from the others'. Not part of `Assessment`, because all calls still work. */
 export interface TokenGaps {
   readonly detail: string;
   /** Ids of the nodes that ask for no client token, although others do. */
   readonly client: readonly string[];
   /** The same for the admin token. */
   readonly admin: readonly string[];
+  /** Ids of the members whose client tokens differ from this node's. */
+  readonly different?: readonly string[];
 }
 
-/** Finds the running nodes that don't ask for a token that others ask for. Earlier releases are left out. */
-export function tokenGaps(nodes: readonly Pick<NodeFacts, 'id' | 'state' | 'answer'>[]): TokenGaps | undefined {
+type TokenFacts = Pick<NodeFacts, 'id' | 'isSelf' | 'state' | 'answer'>;
+
+/** Finds the running nodes that lack a token, or have different ones. Earlier releases are left out. */
+export function tokenGaps(nodes: readonly TokenFacts[]): TokenGaps | undefined {
   const running = nodes.filter(({ state }) => state === 'alive' || state === 'suspect');
-  const gapOf = (kind: keyof AskedTokens, risk: string) => {
+  const gapOf = (kind: 'client' | 'admin', risk: string) => {
     const idsWith = (asks: boolean) =>
       running.filter(({ answer }) => answer?.tokens?.[kind] === asks).map(({ id }) => id);
     const [guarded, open] = [idsWith(true), idsWith(false)];
@@ -27,8 +31,24 @@ export function tokenGaps(nodes: readonly Pick<NodeFacts, 'id' | 'state' | 'answ
   const attached = [...new Set(running.flatMap(({ answer }) => answer?.unguarded ?? []))].filter(
     (id) => !client.ids.includes(id),
   );
-  const detail = [...client.texts, ...attachedTexts(attached), ...admin.texts].join('; ');
-  return detail === '' ? undefined : { detail, client: [...client.ids, ...attached], admin: admin.ids };
+  const different = running.filter(({ answer }) => answer?.tokens?.same === false).map(({ id }) => id);
+  const detail = [
+    ...client.texts,
+    ...differenceTexts(different, running),
+    ...attachedTexts(attached),
+    ...admin.texts,
+  ].join('; ');
+  if (detail === '') return undefined;
+  return { detail, client: [...client.ids, ...attached], admin: admin.ids, ...(different.length > 0 && { different }) };
+}
+
+function differenceTexts(ids: readonly string[], nodes: readonly TokenFacts[]): readonly string[] {
+  if (ids.length === 0) return [];
+  const same = nodes.filter(({ isSelf, answer }) => isSelf || answer?.tokens?.same).map(({ id }) => id);
+  return [
+    `${listed(ids)} ${ids.length === 1 ? 'has' : 'have'} different client tokens or permissions than ${listed(same)}, ` +
+      'so a token may work on only some nodes. Give them all the same tokens',
+  ];
 }
 
 function attachedTexts(ids: readonly string[]): readonly string[] {

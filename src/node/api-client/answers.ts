@@ -91,7 +91,11 @@ export const topology = openObject({
     .optional()
     .describe('The root list and certificates whose renewal is overdue, with the time left.'),
   unstartable: z.string().optional().describe('Why the node could not rejoin after a restart.'),
-  tokens: object({ client: z.boolean(), admin: z.boolean() })
+  tokens: object({
+    client: z.boolean(),
+    admin: z.boolean(),
+    same: z.boolean().optional().describe('Only for other members: whether they have the same client tokens.'),
+  })
     .optional()
     .describe('Whether the node asks for a client token, and for an admin token.'),
   unguarded: z

@@ -64,6 +64,7 @@ export class ClientTokens {
   /** The file content that was last loaded. Starts as `undefined` so that an empty file is parsed and rejected too. */
   #text: string | undefined;
   #ticker: Ticker | undefined;
+  #hash: string | undefined;
 
   /** @throws RepramError `BAD_CONFIG` if the file cannot be used */
   static async open(config: TokenConfig, files: Pick<Files, 'read'>): Promise<ClientTokens> {
@@ -97,6 +98,11 @@ export class ClientTokens {
   holderOf(token: string): TokenHolder | undefined {
     const digest = digestOf(token);
     return this.#entries.filter((entry) => timingSafeEqual(entry.digest, digest))[0];
+  }
+
+  /** A hash of the configured tokens and their rights, without their names and order. No client may see it. */
+  get hash(): string | undefined {
+    return this.#hash;
   }
 
   isOwn(token: string): boolean {
@@ -143,6 +149,8 @@ export class ClientTokens {
       return { name, may: mayWrite ? 'write' : 'read', scope, digest: digestOf(token) };
     };
     this.#entries = [...this.#lasting, ...tokens.map(entryOf)];
+    const lines = tokens.map(({ token, mayWrite, scope }) => JSON.stringify([token, mayWrite, scope?.limits]));
+    this.#hash = lines.length === 0 ? undefined : digestOf(lines.sort().join('\n')).toString('hex');
     this.onChange?.();
   }
 

@@ -36,6 +36,7 @@ import { awakeMs } from '../runtime/real-time.js';
 import { SessionServer } from '../session/session-server.js';
 import { registerQueueGauges } from '../status/queue-gauges.js';
 import { readinessOf } from '../status/readiness.js';
+import { hasSameTokens } from '../status/token-comparison.js';
 import type { DialTls } from '../transport/dialing.js';
 import { MuxServer } from '../transport/mux-server.js';
 import { ClusterRoutes } from './admin/cluster-routes.js';
@@ -243,7 +244,14 @@ export class Router {
       core,
     });
     const description = descriptionRoute(config, () => this.#paths);
-    this.#control = controlRoutes(ports, config, self, core, description, omega);
+    this.#control = controlRoutes(
+      { ...ports, compareTokens: (req) => this.#compareTokens(req, ports.clientTokens) },
+      config,
+      self,
+      core,
+      description,
+      omega,
+    );
   }
 
   /** Keeps requests that wait from using up the node's connections. */
@@ -304,6 +312,13 @@ export class Router {
     }
     markCutOff(res, this.#tree.sendsClientsAway);
     return PROBES.has(path) ? this.#toControl(req, res, target, Scope.ALL) : this.#toClient(req, res, target);
+  }
+
+  #compareTokens(req: IncomingMessage, { hash }: ClientTokens): boolean | undefined {
+    const { admission } = this;
+    return hasSameTokens(req, hash, (guess) =>
+      admission.countGuessOf(admission.addressOf(req), guess, allowanceOf(TOPOLOGY_PATH)),
+    );
   }
 
   async #toClient(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {

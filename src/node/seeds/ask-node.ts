@@ -1,4 +1,5 @@
 import { NODE_HEADER } from '../../client/http-api.js';
+import type { HostPort } from '../../gossip/basics/address.js';
 import { DEFAULT_ENCLAVE } from '../../gossip/wire/fields.js';
 import type { NodeInfo } from '../../gossip/wire/message.js';
 import type { Problems } from '../../operations/assessment.js';
@@ -19,12 +20,18 @@ const MAX_BYTES: number = 4 * 1024 * 1024;
  *
  * While the cluster secret is being rotated, the other node may not know our signing secret, so every token is tried.
  */
-export function createAskNode(config: Parameters<typeof nodeTokensOf>[0], tls?: DialTls): AskNode {
+export function createAskNode(
+  config: Parameters<typeof nodeTokensOf>[0],
+  tls?: DialTls,
+  headersFor?: (address: HostPort) => Readonly<Record<string, string>>,
+): AskNode {
   const tokens = nodeTokensOf(config);
   return async (address, timeoutMs) => {
     const connections = new PeerConnections(address, () => undefined, ATTEMPT_MS.wan, tls);
     const call = { method: 'GET', path: TOPOLOGY_PATH, body: new Uint8Array(0), timeoutMs, lane: 'join' } as const;
-    const result = await askWith(tokens, (headers) => connections.post({ ...call, headers }, MAX_BYTES));
+    const result = await askWith(tokens, (headers) =>
+      connections.post({ ...call, headers: { ...headersFor?.(address), ...headers } }, MAX_BYTES),
+    );
     if ('failure' in result || result.answer.status !== 200) return undefined;
     const { headers, body } = result.answer;
     try {

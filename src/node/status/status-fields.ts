@@ -103,12 +103,13 @@ export const STATUS_FIELDS = {
   }),
   token_gaps: field({
     description:
-      'Present if some nodes ask for a token and others do not. Never affects `assessment`. Sent only with `verbose`.',
+      'Present if some nodes ask for a token and others do not, or if their client tokens differ. Never affects `assessment`. Sent only with `verbose`.',
     schema: ({ object, list, text }) =>
       object({
         detail: text,
         client: list(text).describe('Ids of the nodes that ask for no client token, although others do.'),
         admin: list(text).describe('Ids of the nodes that have no admin token, although others do.'),
+        different: list(text).optional().describe("Ids of the members whose client tokens differ from this node's."),
       }),
     value: ({ view }) => view?.tokenGaps,
   }),

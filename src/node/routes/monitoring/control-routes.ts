@@ -47,13 +47,16 @@ export interface ControlRoutes {
   readonly handle: Handler;
 }
 
+interface ControlPorts {
+  readonly clock: Clock;
+  readonly metrics: PrometheusMetrics;
+  readonly askNode: AskNode;
+  readonly compareTokens: (req: IncomingMessage) => boolean | undefined;
+}
+
 /** Builds the health, status, topology, metrics and OpenAPI routes. Unknown paths also end up here and get a 404. */
 export function controlRoutes(
-  {
-    clock,
-    metrics,
-    askNode,
-  }: { readonly clock: Clock; readonly metrics: PrometheusMetrics; readonly askNode: AskNode },
+  { clock, metrics, askNode, compareTokens }: ControlPorts,
   config: Pick<NodeConfig, 'network' | 'rateLimit' | 'trustProxy'>,
   { id: nodeId, enclave }: Self,
   core: Core,
@@ -115,7 +118,10 @@ export function controlRoutes(
     [
       TOPOLOGY_PATH,
       async (req, res, target, scope) => {
-        if (!new URLSearchParams(target.query).has('children')) return json(topologyOf)(req, res, target, scope);
+        if (!new URLSearchParams(target.query).has('children')) {
+          const tokens = { ...core.askedTokens, same: compareTokens(req) };
+          return json(() => ({ ...topologyOf(target, scope), tokens }))(req, res, target, scope);
+        }
         askOthers(core, survey);
         await survey.answered();
         return json(() => withChildren(topologyOf(target, scope), survey))(req, res, target, scope);
