@@ -61,6 +61,7 @@ export class IsolationRecovery {
   /** Rounds that are still waiting for a seed. Bounded, because every request times out. */
   readonly #rounds = new Set<AbortController>();
   #isRunning = false;
+  #hadPeers = false;
   /** The single cycle in flight. */
   #cycle: Cycle | undefined;
 
@@ -104,6 +105,7 @@ export class IsolationRecovery {
   /** Starts or ends a cycle as needed. Resolves once the node has peers or stops, or at once if it has no seeds. */
   check(): Promise<void> {
     const isAlone = this.#gossip.members.live().length === 0;
+    this.#hadPeers ||= !isAlone;
     if (!isAlone) this.#endCycle('recovered');
     else if (this.#isRunning && this.#gossip.formation.hasSeeds) this.#beginCycle();
     return this.#cycle?.over ?? Promise.resolve();
@@ -138,7 +140,8 @@ export class IsolationRecovery {
     void this.check();
     if (this.#cycle !== cycle || !this.#seeds.areComplete) return;
     if (!cycle.hasFailed && seeds.length > 0) {
-      this.#ports.log.info('not admitted by any seed yet; serving alone and retrying');
+      const what = this.#hadPeers ? 'all peers have stopped or are unreachable' : 'not admitted by any seed yet';
+      this.#ports.log.info(`${what}; serving alone and retrying`);
     }
     cycle.hasFailed = true;
     this.#gossip.formation.look();

@@ -80,6 +80,8 @@ export interface NodeFacts {
   readonly isOlder?: boolean;
   /** Set on a missing manager that its group should replace. */
   readonly healing?: Healing;
+  /** Set for the assessing node, if it hasn't joined. Its own copy is then no quorum. */
+  readonly needsPeer?: true;
   /** Set for the assessing node, if it knows a voter list. */
   readonly rules?: ListRules;
   /** What the node reported about itself. */
@@ -291,7 +293,8 @@ export function enclavesOf(nodes: readonly NodeFacts[], replication: number): re
     const replicas = nodes.filter((node) => node.enclave === name && (isReplica(node) || (voters && node.isVoter)));
     const live = replicas.filter(isUp).length;
     const copies = rulesIn(nodes, name)?.copies ?? quorumSize(replicas.length, replication);
-    const quorum = Math.max(voters?.needed ?? 0, copies);
+    const least = replicas.some(({ needsPeer }) => needsPeer) ? 2 : 1;
+    const quorum = Math.max(voters?.needed ?? 0, copies, least);
     return {
       name,
       replicas: replicas.length,

@@ -360,7 +360,7 @@ function removalIdOf(target: string, { isAutomatic }: Pick<RemovalOptions, 'isAu
 
 export function ownFacts(
   self: Self,
-  { state: { now }, members }: Pick<OperationsGossip, 'state' | 'members'>,
+  { state: { now }, members, formation }: Pick<OperationsGossip, 'state' | 'members' | 'formation'>,
 ): NodeFacts {
   const { id, enclave, zone } = self;
   const state = now.removal === undefined ? 'alive' : 'removed';
@@ -370,6 +370,7 @@ export function ownFacts(
     enclave,
     state,
     ...(zone && { zone }),
+    ...(!formation.mayBeAlone && { needsPeer: true }),
     ...(now.isLearner && { uncounted: 'learner' }),
     ...(now.isNonVoting && now.role === 'member' && { uncounted: 'non-voting' }),
     ...(members.roots.includesSelf && { isRoot: true }),

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type HostPort, sameHostPort } from '../../gossip/basics/address.js';
 import { MAX_BOOTSTRAP_REQUEST_BYTES, MAX_MESSAGE_BYTES, MAX_REPLICA_BYTES } from '../../gossip/basics/limits.js';
-import { counters, type Metrics } from '../../gossip/ports/ports.js';
+import { counters, type Metrics, type Ports } from '../../gossip/ports/ports.js';
 import type { ReplicaReceipt } from '../../gossip/replication/replica-handler.js';
 import { DIAL_BACK_MS } from '../../gossip/topology/dial-backs.js';
 import type { JoinDecision } from '../../gossip/topology/join-admission.js';
@@ -425,6 +425,15 @@ function answerTo(admission: JoinDecision, clock: Pick<BootstrapAnswer, 'clockMs
   }
 }
 
+/** Why a joiner was rejected, for the seed's log. */
+const SECRET_FAULTS: ReadonlyMap<PeerReply, string> = new Map([
+  [MISSING_SIGNATURE, 'it has no cluster secret'],
+  [INVALID_SIGNATURE, 'it has a different cluster secret'],
+  [SIGNED, 'it has a cluster secret, but this node has none'],
+]);
+/** Minimum time between those log lines. Joiners keep retrying, and anybody can send a join request. */
+const WARNING_MS = 60_000;
+
 const ALLOW = 'POST, OPTIONS';
 
 /** Tells the peer that it can open a WebSocket to multiplex its messages. */
@@ -440,12 +449,21 @@ const MAX_BYTES: Readonly<Record<PeerPath, number>> = {
  * Serves the peer routes over node:http. It admits each request, reads the body and sends the reply from `PeerHandler`.
  */
 export class PeerRoutes {
+  readonly #ports: Pick<Ports, 'clock' | 'log'>;
   readonly #handler: PeerHandler;
   readonly #admission: RequestAdmission;
   readonly #bodies: BodyReader;
   readonly #unread: UnreadAnswers;
+  #warnedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(handler: PeerHandler, admission: RequestAdmission, bodies: BodyReader, unread: UnreadAnswers) {
+  constructor(
+    ports: Pick<Ports, 'clock' | 'log'>,
+    handler: PeerHandler,
+    admission: RequestAdmission,
+    bodies: BodyReader,
+    unread: UnreadAnswers,
+  ) {
+    this.#ports = ports;
     this.#handler = handler;
     this.#admission = admission;
     this.#bodies = bodies;
@@ -457,7 +475,10 @@ export class PeerRoutes {
     if (!this.#admission.admitCertificate(req, res, path === BOOTSTRAP_PATH)) return;
     const signature = signatureOf(req);
     const refusal = this.#handler.refusalOf(signature);
-    if (refusal !== undefined) return this.#answer(req, res, refusal);
+    if (refusal !== undefined) {
+      this.#warnOfJoiner(req, path, refusal);
+      return this.#answer(req, res, refusal);
+    }
     if (!this.#admission.admitPeer(req, res)) return;
     const sinceMs = performance.now();
     const stopReports = reportProgress(req, res);
@@ -472,11 +493,20 @@ export class PeerRoutes {
       const ip = path === BOOTSTRAP_PATH ? this.#admission.ipOf(req) : undefined;
       const origin = { address: this.#admission.addressOf(req), ip, headers: req.headers };
       const answer = await this.#handler.answer(path, body.bytes, signature, performance.now() - sinceMs, origin);
+      this.#warnOfJoiner(req, path, answer);
       this.#answer(req, res, answer, path === MESSAGE_PATH && answer.status === 200 ? MUX_OFFER : undefined);
     } finally {
       stopReports?.();
       if (typeof expected === 'function') expected();
     }
+  }
+
+  #warnOfJoiner(req: IncomingMessage, path: PeerPath, answer: PeerReply): void {
+    const { clock, log } = this.#ports;
+    const fault = path === BOOTSTRAP_PATH ? SECRET_FAULTS.get(answer) : undefined;
+    if (fault === undefined || clock.monotonicMs() - this.#warnedMs < WARNING_MS) return;
+    this.#warnedMs = clock.monotonicMs();
+    log.warn(`rejected a joining node: ${fault}`, { address: this.#admission.ipOf(req) ?? 'unknown' });
   }
 
   /** Sends the reply. A sender without a valid signature isn't a peer, so the client rate limit applies to it. */

@@ -162,7 +162,7 @@ export class Router {
     this.guard = new PortGuard(ports, config, core);
     const peers = new PeerHandler(ports.metrics, core, omega && (() => omega.admitsJoiners()));
     this.muxes = new MuxServer(ports, peers, this.admission, config);
-    this.#peers = new PeerRoutes(peers, this.admission, this.#bodies, this.#unread);
+    this.#peers = new PeerRoutes(ports, peers, this.admission, this.#bodies, this.#unread);
     const answers = new AnswerWriter(ports, this.#unread);
     this.data = new DataRoutes(ports.metrics, core, config, this.#bodies, answers);
     const keys = new KeyRoutes(ports.metrics, core, answers);
