@@ -7,6 +7,7 @@ import { printable } from '../node/text.js';
 import { isUntrusted } from '../node/tls/certificate-faults.js';
 import { isProxyError } from '../node/transport/proxy-error.js';
 import { faultText } from '../omega/ports.js';
+import { withUrl } from '../operations/advised-commands.js';
 import { type CliIo, say } from './io.js';
 
 /** Exit codes. 65, 69, 75 and 78 come from sysexits.h (EX_DATAERR, EX_UNAVAILABLE, EX_TEMPFAIL, EX_CONFIG). */
@@ -135,13 +136,13 @@ function translated(error: unknown): unknown {
 }
 
 /** Prints an error and returns its exit code. Doesn't wait for the output to be flushed. */
-export function reportError(io: CliIo, thrown: unknown, isJson = false): number {
-  const [exitCode, code] = [reportText(io, thrown), requestCodeOf(thrown)];
+export function reportError(io: CliIo, thrown: unknown, isJson = false, url?: string): number {
+  const [exitCode, code] = [reportText(io, thrown, url), requestCodeOf(thrown)];
   if (isJson && code !== undefined) void io.stderr.write(`${JSON.stringify({ code })}\n`);
   return exitCode;
 }
 
-function reportText(io: CliIo, thrown: unknown): number {
+function reportText(io: CliIo, thrown: unknown, url: string | undefined): number {
   if (thrown instanceof NotReadable) {
     void say(io, printable(thrown.message));
     return EXIT.notReadable;
@@ -153,7 +154,7 @@ function reportText(io: CliIo, thrown: unknown): number {
   const error = translated(thrown);
   // Errors from the client library already include this hint.
   const needsHelp = isForbidden(error) && error === thrown;
-  void say(io, messageOf(error) + (needsHelp ? ' (set the token in REPRAM_CLIENT_TOKEN)' : ''));
+  void say(io, withUrl(messageOf(error), url) + (needsHelp ? ' (set the token in REPRAM_CLIENT_TOKEN)' : ''));
   return isLate(thrown) ? EXIT.noAnswer : exitCodeOf(error);
 }
 

@@ -123,8 +123,15 @@ export async function runCli(args: readonly string[], io: CliIo): Promise<number
     if (io.stdout.failure !== undefined) throw io.stdout.failure;
     return code;
   } catch (error) {
-    return reportError(io, error, wantsJson(args));
+    return reportError(io, error, wantsJson(args), givenUrl(args));
   }
+}
+
+/** Returns the last `--url`, for the commands that an error advises. */
+function givenUrl(args: readonly string[]): string | undefined {
+  const own = args.includes('--') ? args.slice(0, args.indexOf('--')) : args;
+  const url = own.findLast((word, at) => own[at - 1] === '--url' || word.startsWith('--url='));
+  return url && withoutSecrets(url.replace(/^--url=/, ''));
 }
 
 function wantsJson(args: readonly string[]): boolean {

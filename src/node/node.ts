@@ -32,7 +32,7 @@ import { createHttpGet } from './omega-io/list-sources.js';
 import { type ChosenAddress, chooseAddress } from './own-address.js';
 import { OwnClients } from './own-clients.js';
 import { ownSocket } from './own-socket.js';
-import { ownUrl } from './own-url.js';
+import { commandUrl, ownUrl } from './own-url.js';
 import { createProvisioner } from './provisioner/create-provisioner.js';
 import { Router } from './routes/router.js';
 import { Collector, collectLessOften } from './runtime/collector.js';
@@ -252,7 +252,13 @@ function assemble(
   const { clock = systemClock, reached, hasFastLane = true, env = process.env } = replaced;
   const [rng, metrics] = [systemRng, new PrometheusMetrics()];
   const self = createSelf({ ...config, address, nodeId: dataDir?.nodeId ?? config.nodeId }, port, { clock, rng });
-  const log = replaced.log ?? createLog({ level: config.logLevel, format: config.logFormat }, self.id, metrics);
+  const log =
+    replaced.log ??
+    createLog(
+      { level: config.logLevel, format: config.logFormat, url: commandUrl(config, self.address) },
+      self.id,
+      metrics,
+    );
   for (const warning of replaced.warnings ?? []) log.warn(warning);
   const peerTls = tls && new PeerTls({ clock, log, metrics }, tls);
   const { memory = memoryLimit() } = replaced;

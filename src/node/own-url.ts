@@ -1,4 +1,4 @@
-import { formatHostPort } from '../gossip/basics/address.js';
+import { formatHostPort, type HostPort } from '../gossip/basics/address.js';
 import type { NodeConfig } from './config/node-config.js';
 
 /** Returns the URL at which programs on the same machine reach a node that listens on `port`. */
@@ -8,6 +8,12 @@ export function ownUrl(
 ): string {
   const scheme = tlsCertFile === undefined || tlsMode === 'allow' ? 'http' : 'https';
   return `${scheme}://${formatHostPort({ host: reachedAt(host), port })}`;
+}
+
+/** Like `ownUrl`, for commands. They check the certificate, which may name only the advertised address. */
+export function commandUrl(config: NodeConfig, address: HostPort): string {
+  const url = ownUrl(config, address.port);
+  return url.startsWith('https:') ? `https://${formatHostPort(address)}` : url;
 }
 
 /** Returns the local address for reaching a server that is bound to `host`. */

@@ -6,6 +6,7 @@ import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
 import type { Counted } from '../gossip/peers/voter-table.js';
 import type { VotersReport } from '../gossip/voting/list/voter-status.js';
 import { BEGIN_ADVICE, type Blocked, blockedText } from '../gossip/voting/memory/blocks.js';
+import { withUrl } from './advised-commands.js';
 import type { Outlook } from './expiries.js';
 import type { OperationsGossip } from './gossip.js';
 import type { Groups, Healing } from './healing/cluster-groups.js';
@@ -30,6 +31,8 @@ export interface Assessment {
 
 /** The problems that a node reports about itself. */
 export interface Problems extends Outlook {
+  /** Where the node was asked. Absent in the assessing node's own report. */
+  readonly url?: string;
   /** Human-readable reason why the node isn't ready yet. */
   readonly waiting?: string;
   /** Set while the node's transfers to or from a peer keep timing out. Human-readable. */
@@ -388,7 +391,8 @@ function assessVoting(parent: string, members: readonly NodeFacts[]): Assessment
   ];
   if (problems.length === 0) return undefined;
   const blocked = mostBlocked(members)?.answer?.blocked;
-  const advice = `the status of a member, such as ${parent}, says what to do`;
+  const member = members.find(({ id }) => id === parent);
+  const advice = `the status of a member, such as ${parent}, says what to do${statusCommand(member)}`;
   return { state: 'degraded', detail: problems.join('; '), advice, ...(blocked && { blocked }) };
 }
 
@@ -473,8 +477,13 @@ function adviceOnUnable(nodes: readonly NodeFacts[]): string | undefined {
   const unable = nodes.find((node) => isUnable(node) && node.answer?.waiting === undefined);
   return (
     unable &&
-    `a new voter must first copy the previous voters' data; if this takes too long, check the status of ${unable.id}`
+    `a new voter must first copy the previous voters' data; if this takes too long, check the status of ${unable.id}${statusCommand(unable)}`
   );
+}
+
+function statusCommand(node: NodeFacts | undefined): string {
+  const url = node?.answer?.url;
+  return url === undefined ? '' : withUrl(' ("repram-node status")', url);
 }
 
 function olderIn(nodes: readonly NodeFacts[], name: string): readonly string[] {
@@ -503,7 +512,7 @@ function adviceOnMachines(nodes: readonly NodeFacts[]): readonly (string | undef
 function adviceOnStorage(nodes: readonly NodeFacts[]): string | undefined {
   const [full] = reporting(nodes, 'contents');
   const advice = 'store less ("repram-node du" shows the largest prefixes), or add memory and raise --max-storage-mb';
-  return full && `${advice}; ${full.id} uses ${full.answer?.contents}`;
+  return full && `${withUrl(advice, full.answer?.url)}; ${full.id} uses ${full.answer?.contents}`;
 }
 
 /** Whether the assessing node is a volunteer, and only a root can do something about `node`. */
@@ -528,7 +537,9 @@ function adviceOnRoots(nodes: readonly NodeFacts[]): string | undefined {
 
 function adviceOnBlocked(nodes: readonly NodeFacts[], self: NodeFacts | undefined): string | undefined {
   const blocked = mostBlocked(nodes);
-  return blocked === undefined || isUpToRoots(blocked, self) ? undefined : BEGIN_ADVICE;
+  if (blocked === undefined || isUpToRoots(blocked, self)) return undefined;
+  const isBlockedHere = blocked.enclave === self?.enclave && self.answer?.blocked !== undefined;
+  return withUrl(BEGIN_ADVICE, isBlockedHere ? undefined : blocked.answer?.url);
 }
 
 /** A removal by hand would race with healing, so it is only advised if healing is stuck. */

@@ -61,7 +61,7 @@ function draw(overview: Overview): void {
   table.show(cluster, names);
   queues.show(overview);
   happenings.useNames(names);
-  for (const [id, text] of Object.entries(adviceOf(overview))) setText(byId(id), text);
+  for (const [id, text] of Object.entries(adviceOf(overview, urlOf('')))) setText(byId(id), text);
   figures.show(overview, rates);
   const {
     node_id: id,

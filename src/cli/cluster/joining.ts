@@ -2,6 +2,7 @@ import { createReadStream } from 'node:fs';
 import { MAX_TOKEN_TEXT_BYTES } from '../../gossip/basics/limits.js';
 import type { Next } from '../../node/api-client/answers.js';
 import { counted, printable, quoted } from '../../node/text.js';
+import { withUrl } from '../../operations/advised-commands.js';
 import { askInTurn, type NodeClients, reach } from '../api-clients.js';
 import type { ClientFlags } from '../client-options.js';
 import { EXIT, isTransient, messageOf } from '../errors.js';
@@ -9,7 +10,7 @@ import { type CliIo, readInput } from '../io.js';
 import { colored } from '../terminal.js';
 import type { ChangeFlags } from './following.js';
 import { isConfirmed, operatorClients, tell } from './operator-options.js';
-import { withUrl } from './status.js';
+import { needsUrl } from './status.js';
 
 export interface TokenFlags extends ClientFlags {
   readonly ttl?: string;
@@ -67,7 +68,7 @@ async function ask(clients: NodeClients, flags: ClientFlags): Promise<Next> {
     clients.map(async (client): Promise<Next> => {
       try {
         const verdict = await client.next();
-        return { ...verdict, detail: withUrl(verdict.detail, client.url, flags) };
+        return { ...verdict, detail: withUrl(verdict.detail, needsUrl(clients, flags) ? client.url : undefined) };
       } catch (error) {
         if (!isTransient(error)) throw error;
         return { ok: false, detail: messageOf(error) };
@@ -103,6 +104,11 @@ export async function runMerge(io: CliIo, address: string, flags: ChangeFlags): 
     answer.status === 'merged' ? `merged into cluster ${cluster}` : `both nodes are already in cluster ${cluster}`;
   if (answer.complete !== false) return tell(io, flags, answer, text);
   const advice = 'check "repram-node status" for missing nodes, then run the command again';
-  await tell(io, flags, answer, `${text}, but some nodes may still grant claims on their own; ${advice}`);
+  await tell(
+    io,
+    flags,
+    answer,
+    `${text}, but some nodes may still grant claims on their own; ${withUrl(advice, flags.url && client.url)}`,
+  );
   return EXIT.failure;
 }

@@ -4,8 +4,9 @@ import { DEFAULT_ENCLAVE } from '../../gossip/wire/fields.js';
 import type { NodeStatus, Topology, TopologyPeer } from '../../node/api-client/answers.js';
 import type { EventMember } from '../../node/events/event-json.js';
 import { counted } from '../../node/text.js';
+import { withUrl } from '../../operations/advised-commands.js';
 import { sizeText } from '../../operations/migration/progress.js';
-import { clientsOf, reach } from '../api-clients.js';
+import { clientsOf, type NodeClients, reach } from '../api-clients.js';
 import { type ClientFlags, print } from '../client-options.js';
 import { EXIT } from '../errors.js';
 import type { CliIo } from '../io.js';
@@ -66,11 +67,9 @@ function zoneRows({ detail, advice, list }: NonNullable<NodeStatus['zones']>): S
   return [['zones', detail], ...rows, ...(advice === undefined ? [] : [['zone advice', advice]])];
 }
 
-/** Adds `--url` to the commands that a node advises. Without it, they would go to the default node. */
-export function withUrl(text: string, url: string, flags: ClientFlags): string {
-  if (flags.url === undefined) return text;
-  const word = /^[\w.:/-]+$/.test(url) ? url : `'${url.replaceAll("'", '%27')}'`;
-  return text.replace(/"(repram-node [^"]+)"/g, (_, command) => `"${command} --url ${word}"`);
+/** Whether an advised command needs `--url` to reach the node that has answered. */
+export function needsUrl(clients: NodeClients, flags: ClientFlags): boolean {
+  return flags.url !== undefined || clients.length > 1;
 }
 
 function warningRows(...warnings: readonly ({ readonly detail: string } | undefined)[]): StatusRow[] {
@@ -192,7 +191,8 @@ export async function runStatus(io: CliIo, flags: StatusFlags): Promise<number> 
   const { answer: status, clients } = await reach(io, clientsOf(io, flags), (node) => node.status({ verbose: true }));
   const judged = { ...status, status: stateOf(status) };
   const rows = io.stdout.isTty ? [...readableRows(judged), ...ownRows(judged)] : fieldRows(judged);
-  const shown = rows.map((row) => row.map((cell) => withUrl(cell, clients[0].url, flags)));
+  const url = needsUrl(clients, flags) ? clients[0].url : undefined;
+  const shown = rows.map((row) => row.map((cell) => withUrl(cell, url)));
   await print(io, flags, status, undefined, flags.header ? [['FIELD', 'VALUE'], ...shown] : shown);
   // A separate table, because the long field names would squeeze the summary.
   if (flags.all && io.stdout.isTty && !flags.json)

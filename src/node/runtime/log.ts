@@ -3,6 +3,7 @@ import { pino } from 'pino';
 import type pinoPretty from 'pino-pretty';
 import type { Log, Metrics } from '../../gossip/ports/ports.js';
 import { faultText } from '../../omega/ports.js';
+import { withUrl } from '../../operations/advised-commands.js';
 import { printable } from '../text.js';
 import { inSource } from './stack.js';
 import { type LineEvents, standardError } from './standard-error.js';
@@ -11,6 +12,8 @@ export interface LogOptions {
   readonly level: 'debug' | 'info' | 'warn' | 'error';
   /** `auto` means pretty if standard error is a terminal, and JSON otherwise. */
   readonly format: 'auto' | 'json' | 'pretty';
+  /** The node's own URL, for the commands that the log advises. */
+  readonly url?: string;
 }
 
 /** Creates a logger that writes to standard error. Standard output is reserved for data. */
@@ -23,20 +26,21 @@ export function createLog(options: LogOptions, nodeId: string, metrics: Metrics)
     onResumed: (lines, reason) =>
       log.warn('logging resumed; some lines were dropped', { lines, reason: faultText(reason) }),
   };
+  const addressed = (text: string): string => withUrl(text, options.url);
   const logger = pino(
     {
       level: options.level,
       base: { node: nodeId },
       timestamp: pino.stdTimeFunctions.isoTime,
-      serializers: { stack: inSource },
+      serializers: { stack: inSource, advice: addressed },
     },
     { write: (line: string) => void standardError.write(render(line), events) },
   );
   const log: Log = {
     debug: (message, fields) => logger.debug(fields ?? {}, message),
-    info: (message, fields) => logger.info(fields ?? {}, message),
-    warn: (message, fields) => logger.warn(fields ?? {}, message),
-    error: (message, fields) => logger.error(fields ?? {}, message),
+    info: (message, fields) => logger.info(fields ?? {}, addressed(message)),
+    warn: (message, fields) => logger.warn(fields ?? {}, addressed(message)),
+    error: (message, fields) => logger.error(fields ?? {}, addressed(message)),
   };
   return log;
 }

@@ -1,7 +1,8 @@
 import { NODE_HEADER } from '../../client/http-api.js';
-import type { HostPort } from '../../gossip/basics/address.js';
+import { formatHostPort, type HostPort } from '../../gossip/basics/address.js';
 import { DEFAULT_ENCLAVE } from '../../gossip/wire/fields.js';
 import type { NodeInfo } from '../../gossip/wire/message.js';
+import { quotedFrom } from '../../operations/advised-commands.js';
 import type { Problems } from '../../operations/assessment.js';
 import type { AskNode, Storage } from '../../operations/node-answer.js';
 import type { Topology, TopologyPeer } from '../api-client/answers.js';
@@ -39,7 +40,9 @@ export function createAskNode(
       const { success, data } = topology.safeParse(JSON.parse(Buffer.from(body).toString()));
       if (!success) return undefined;
       const version = headers[NODE_HEADER.toLowerCase()];
+      const url = `${tls ? 'https' : 'http'}://${formatHostPort(address)}`;
       return {
+        url,
         role: data.role === 'transient' ? 'transient' : 'substrate',
         children: (data.children ?? []).map(({ id }) => id),
         ...(data.children && { attached: data.children }),
@@ -49,6 +52,7 @@ export function createAskNode(
         ...(data.storage && { storage: storageOf(data.storage) }),
         lagMs: data.lag_ms,
         ...problemsIn(data),
+        ...(data.waiting !== undefined && { waiting: quotedFrom(data.waiting, data.node_id, url) }),
         ...(data.voters && { voters: { ...data.voters, canVote: data.voters.can_vote } }),
       };
     } catch {
@@ -58,7 +62,6 @@ export function createAskNode(
 }
 
 function problemsIn({
-  waiting,
   stalled,
   full,
   contents,
@@ -74,7 +77,6 @@ function problemsIn({
   slots,
 }: Topology): Problems {
   return {
-    ...(waiting !== undefined && { waiting }),
     ...(stalled !== undefined && { stalled }),
     ...(full && { full }),
     ...(contents !== undefined && { contents }),
