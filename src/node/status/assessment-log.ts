@@ -12,6 +12,8 @@ const LOOK_MS = 2000;
 const CALM_LOOK_MS = 20_000;
 /** How long a new node may be unready without a warning. Copying the data may take longer. */
 const START_MS = 60_000;
+/** The same, if it waits for the nodes in its data directory. Somebody may have to start them. */
+const RETURN_MS = 4000;
 /** The rate limit: `BURST` lines at once, and then one per `LINE_MS`. */
 const BURST = 5;
 const LINE_MS = 30_000;
@@ -32,6 +34,8 @@ export interface Observation {
   /** A stable name for each problem. The assessment's text can't be compared, because it contains countdowns. */
   readonly causes: readonly string[];
   readonly unready: readonly UnreadyReason[];
+  /** Whether the node waits for the nodes that its data directory remembers. */
+  readonly awaitsFormer?: boolean;
 }
 
 /** Assesses the cluster without asking another node. Each node logs its own problems, such as full storage. */
@@ -41,6 +45,8 @@ export function observe(core: Core): Observation {
   const { assessment, facts } = viewOf(core, own, { answerOf: () => undefined });
   const unready = whyNotReady(core.state.now);
   if (assessment.state === 'healthy') return { assessment, causes: [], unready };
+  const doubt = core.state.now.cluster === 'returning' ? core.formation.doubt : undefined;
+  if (doubt !== undefined) return { assessment, causes: [...unready, doubt], unready, awaitsFormer: true };
   // These states hide the other nodes, so a change there would repeat the same line.
   const isAboutSelf = assessment.state !== 'degraded' && assessment.state !== 'no quorum';
   if (isAboutSelf) return { assessment, causes: unready, unready };
@@ -105,11 +111,11 @@ export class AssessmentLog {
     if (!isDifferent && state === 'healthy') this.#calmUntilMs = this.#ports.clock.monotonicMs() + CALM_LOOK_MS;
   }
 
-  #isNormalStart({ assessment, unready }: Observation): boolean {
+  #isNormalStart({ assessment, unready, awaitsFormer }: Observation): boolean {
     if (unready.length === 0) return false;
     const isCopying = assessment.state === 'not ready' && unready.join() === 'catching-up';
     if (isCopying) this.#progressMs = this.#ports.clock.monotonicMs();
-    return this.#ports.clock.monotonicMs() - this.#progressMs < START_MS;
+    return this.#ports.clock.monotonicMs() - this.#progressMs < (awaitsFormer ? RETURN_MS : START_MS);
   }
 
   #write({ assessment: { state, detail, advice }, causes }: Observation): void {

@@ -15,6 +15,10 @@ const LEAVE_MS = 2000;
 /** Nodes that get their stop signals within this time count as stopping together. */
 const TOGETHER_MS = 2000;
 
+const LAST_VOTER =
+  "this node is the last voter, so the other nodes of its enclave can't start again without it: only it knows which locks are held. " +
+  'Start it with them. To retire it, stop it again once they are ready';
+
 /** Takes this node off the voter list, and waits until the remaining voters can do without it. */
 export class Leaving {
   readonly #ports: GossipPorts;
@@ -62,7 +66,22 @@ export class Leaving {
       }
       await pause();
     }
+    if (this.#isNeededForRestart) this.#ports.log.warn(LAST_VOTER);
     await this.#voters.memory.flush();
+  }
+
+  /** Whether nodes with data directories have left this node as the only voter. They will wait for it when they start. */
+  get #isNeededForRestart(): boolean {
+    const { self, members, voters } = this.#peers;
+    const { list, memory } = this.#voters;
+    if (list?.voters.length !== 1 || !isIn(list.voters, self)) return false;
+    const others = [...members.all()].filter(({ enclave, isNonVoting }) => enclave === self.enclave && !isNonVoting);
+    if (others.length > 0) return others.some(({ state, extension }) => state !== 'removed' && extension?.canMigrate);
+    // The member table forgets nodes that have left. They were probably set up like this one.
+    return (
+      memory.hasFile &&
+      list.former.some((voter) => voter.id !== self.id && voter.isNamed && !voters.isWrittenOff(voter))
+    );
   }
 
   /** Whether this node is on the list, or was on the previous one. */
