@@ -55,6 +55,8 @@ export interface Problems extends Outlook {
   readonly tokens?: AskedTokens;
   /** Ids of the node's children that ask for no client token, although the node does. */
   readonly unguarded?: readonly string[];
+  /** The node's `--replication`. Earlier releases don't report it. */
+  readonly replication?: number;
   /** A member's slots for attached nodes. Earlier releases don't report them. */
   readonly slots?: { readonly used: number; readonly free: number };
 }

@@ -129,6 +129,7 @@ function readableRows({
   no_slots: noSlots,
   attached_seeds: attachedSeeds,
   no_data_dir: noDataDir,
+  low_replication: lowReplication,
   members,
   quorum,
   voters,
@@ -141,7 +142,7 @@ function readableRows({
   const rows: StatusRow[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
   if (assessment?.advice !== undefined) rows.push(['advice', assessment.advice]);
   if (rejected !== undefined) rows.push(['rejected', rejected.detail], ['file advice', rejected.advice]);
-  rows.push(...warningRows(expiring, tokenGaps, noSlots, attachedSeeds, noDataDir));
+  rows.push(...warningRows(expiring, tokenGaps, noSlots, attachedSeeds, noDataDir, lowReplication));
   if (loss !== undefined) rows.push(['loss', loss.detail]);
   if (members !== undefined) rows.push(['members', membersText(members)]);
   if (quorum !== undefined) rows.push(['quorum', quorumText(quorum, voters)]);

@@ -75,6 +75,7 @@ function problemsIn({
   tokens,
   unguarded,
   slots,
+  replication,
 }: Topology): Problems {
   return {
     ...(stalled !== undefined && { stalled }),
@@ -90,6 +91,7 @@ function problemsIn({
     ...(tokens && { tokens }),
     ...(unguarded && { unguarded }),
     ...(slots && { slots }),
+    ...(replication !== undefined && { replication }),
   };
 }
 

@@ -221,6 +221,7 @@ export function problemsOf(core: DataPlane): Problems {
     ...(rejected.length > 0 && { rejected }),
     ...core.outlook(),
     tokens: core.askedTokens,
+    replication: core.gossip.replication,
     ...childrenReport(core),
   };
 }

@@ -2,8 +2,15 @@ import type { z } from 'zod';
 import { isLive } from '../../gossip/peers/member.js';
 import type { NodeState } from '../../gossip/state/node-state.js';
 import type { OmegaStatus } from '../../omega/refresher.js';
-import { ASSESSMENT_STATES, enclavesOf, type NodeFacts, votersIn } from '../../operations/assessment.js';
+import {
+  ASSESSMENT_STATES,
+  enclavesOf,
+  type NodeFacts,
+  votersIn,
+  withoutBystanders,
+} from '../../operations/assessment.js';
 import { expiryReport } from '../../operations/expiries.js';
+import { lowReplication } from '../../operations/low-replication.js';
 import { rejectionReport } from '../../operations/rejected-files.js';
 import { zoneReport } from '../../operations/zones.js';
 import type { TransientStatus } from '../../tree/transient/transient.js';
@@ -136,6 +143,13 @@ export const STATUS_FIELDS = {
     schema: ({ object, list, text }) =>
       object({ detail: text, voters: list(text).describe('The ids of those voters.') }),
     value: ({ core, view }) => view && noDataDirOf(view.facts, disksOf(core, view)),
+  }),
+  low_replication: field({
+    role: 'member',
+    description:
+      'Present if members have `--replication` 1 or 2. Never affects `assessment`. Sent only with `verbose`.',
+    schema: ({ object, list, text }) => object({ detail: text, nodes: list(text).describe('Ids of those members.') }),
+    value: ({ view }) => view && lowReplication(withoutBystanders(view.facts)),
   }),
   uptime: field({
     schema: ({ text }) => text,

@@ -1,0 +1,34 @@
+import { listed } from '../gossip/basics/text.js';
+import type { NodeFacts } from './assessment.js';
+
+/** The members whose `--replication` can confirm a write without a majority of the voters. */
+export interface LowReplication {
+  readonly detail: string;
+  readonly nodes: readonly string[];
+}
+
+const COSTS = [
+  [1, 'a write there returns 201 with one copy, and a single crash or a concurrent conditional write can lose it'],
+  [
+    2,
+    'a write there returns 201 with two copies. With four or more voters that is no majority, and a concurrent conditional write can lose it',
+  ],
+] as const;
+
+const REST =
+  'Both sides of a partition may then confirm writes, and quorum reads need more nodes. Unset the option to avoid this';
+
+/** Says what `--replication` 1 and 2 give up. A lone node gives up nothing. */
+export function lowReplication(facts: readonly NodeFacts[]): LowReplication | undefined {
+  const hasPeer = ({ id, enclave }: NodeFacts) => facts.some((other) => other.id !== id && other.enclave === enclave);
+  const groups = COSTS.flatMap(([setting, cost]) => {
+    const ids = facts
+      .filter((node) => node.state === 'alive' && node.answer?.replication === setting && hasPeer(node))
+      .map(({ id }) => id)
+      .sort();
+    const text = `${listed(ids)} ${ids.length === 1 ? 'has' : 'have'} --replication ${setting}, so ${cost}`;
+    return ids.length === 0 ? [] : { ids, text };
+  });
+  if (groups.length === 0) return undefined;
+  return { detail: [...groups.map(({ text }) => text), REST].join('. '), nodes: groups.flatMap(({ ids }) => ids) };
+}
