@@ -277,6 +277,8 @@ test('the advice names the nodes, but puts no shell syntax into a command', () =
   for (const id of ['b; true', '--force']) expect(adviceOf(dead(id))['down-id']).toBe('--dead');
   const met = overview([node('a')], { other_clusters: [{ id: 'c2', address: '[fd00::7]:8080' }] });
   expect(adviceOf(met)['other-address']).toBe("'[fd00::7]:8080'");
+  const assessment = { ...met.assessment, advice: '"repram-node begin --url http://b:1" ends the wait' };
+  expect(adviceOf({ ...met, assessment }, 'own')).toMatchObject({ 'begin-url': 'http://b:1', 'du-url': 'own' });
 });
 
 test('an empty chart is replaced by a note', () => {

@@ -4,7 +4,7 @@ import { DEFAULT_ENCLAVE } from '../../gossip/wire/fields.js';
 import type { NodeInfo } from '../../gossip/wire/message.js';
 import { quotedFrom } from '../../operations/advised-commands.js';
 import type { Problems } from '../../operations/assessment.js';
-import type { AskNode, Storage } from '../../operations/node-answer.js';
+import type { AskNode, NodeAnswer, Storage } from '../../operations/node-answer.js';
 import type { Topology, TopologyPeer } from '../api-client/answers.js';
 import { nodeTokensOf } from '../envelope/authentication.js';
 import { TOPOLOGY_PATH } from '../envelope/paths.js';
@@ -41,23 +41,26 @@ export function createAskNode(
       if (!success) return undefined;
       const version = headers[NODE_HEADER.toLowerCase()];
       const url = `${tls ? 'https' : 'http'}://${formatHostPort(address)}`;
-      return {
-        url,
-        role: data.role === 'transient' ? 'transient' : 'substrate',
-        children: (data.children ?? []).map(({ id }) => id),
-        ...(data.children && { attached: data.children }),
-        peers: data.peers.map(({ id }) => id),
-        dead: (data.dead ?? []).map(infoOf),
-        ...(typeof version === 'string' && { version }),
-        ...(data.storage && { storage: storageOf(data.storage) }),
-        lagMs: data.lag_ms,
-        ...problemsIn(data),
-        ...(data.waiting !== undefined && { waiting: quotedFrom(data.waiting, data.node_id, url) }),
-        ...(data.voters && { voters: { ...data.voters, canVote: data.voters.can_vote } }),
-      };
+      return { ...answerIn(data, url), ...(typeof version === 'string' && { version }) };
     } catch {
       return undefined;
     }
+  };
+}
+
+function answerIn(data: Topology, url: string): NodeAnswer {
+  return {
+    url,
+    role: data.role === 'transient' ? 'transient' : 'substrate',
+    children: (data.children ?? []).map(({ id }) => id),
+    ...(data.children && { attached: data.children }),
+    peers: data.peers.map(({ id }) => id),
+    dead: (data.dead ?? []).map(infoOf),
+    ...(data.storage && { storage: storageOf(data.storage) }),
+    lagMs: data.lag_ms,
+    ...problemsIn(data),
+    ...(data.waiting !== undefined && { waiting: quotedFrom(data.waiting, data.node_id, url) }),
+    ...(data.voters && { voters: { ...data.voters, canVote: data.voters.can_vote } }),
   };
 }
 

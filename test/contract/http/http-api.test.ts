@@ -164,6 +164,7 @@ describe('node information', () => {
       enclave: 'lab',
       tokens: { client: false, admin: false },
       slots: { used: 0, free: 100 },
+      replication: 3,
       lag_ms: expect.any(Number),
       peers: [],
       dead: [],

@@ -9,20 +9,21 @@ import { VirtualClock } from '../../support/virtual-clock.js';
 /** A started node without peers, whose only seed doesn't answer. */
 function isolatedNode() {
   const clock = new VirtualClock();
+  const log = new RecordingLog();
   const places = [{ host: 'a.test', port: 8080 }];
   const peers: Member[] = [];
   const ticksMs: number[] = [];
   const events: string[] = [];
   const join = (_seeds: unknown, { signal }: JoinOptions = {}) => clock.sleep(5000, signal).then(() => false);
   const recovery = new IsolationRecovery(
-    { clock, rng: new SeededRng(1), log: new RecordingLog(), metrics: new ReadableMetrics() },
+    { clock, rng: new SeededRng(1), log, metrics: new ReadableMetrics() },
     { intervalMs: 30_000, onTick: () => void ticksMs.push(clock.monotonicMs()) },
     { members: { live: () => peers }, joiner: { join }, formation: { hasSeeds: true, places, look: () => undefined } },
     new Seeds(places, []),
   );
   recovery.subscribe((event) => void events.push(event.kind === 'ended' ? event.outcome : event.kind));
   recovery.start();
-  return { clock, peers, ticksMs, events, recovery };
+  return { clock, log, peers, ticksMs, events, recovery };
 }
 
 test('recovery is single-flight: all callers share one cycle until the node has a peer', async () => {
@@ -35,6 +36,18 @@ test('recovery is single-flight: all callers share one cycle until the node has 
   peers.pop();
   expect(recovery.check()).not.toBe(cycle);
   expect(events).toEqual(['started', 'recovered', 'started']);
+});
+
+test('the log tells lost peers from a first join', async () => {
+  const { clock, log, peers, recovery } = isolatedNode();
+  for (let cycles = 0; cycles < 2; cycles++) {
+    void recovery.check();
+    await Promise.all([recovery.runRound(), clock.run(6000)]);
+    peers.push({} as Member);
+    await recovery.check();
+    peers.pop();
+  }
+  expect(log.lines.map(({ message }) => message).join()).toMatch(/^not admitted.*all peers have stopped/);
 });
 
 test('the ticker fires every 30 s, with or without peers', async () => {

@@ -76,3 +76,16 @@ test.each([
     message: expect.stringContaining(`--client-tokens-file "tokens": ${why}`),
   });
 });
+
+test('the hash covers tokens, permissions and scopes, but not names, comments or order', async () => {
+  const [a, b] = ['a'.repeat(16), 'b'.repeat(16)];
+  const hashOf = async (text: string) => {
+    const read = () => Promise.resolve({ kind: 'ok', text } as const);
+    return (await ClientTokens.open({ clientTokensFile: 'tokens', clusterSecrets: [] }, { read })).hash;
+  };
+  expect(await hashOf(`${a} x read keys=p keys=q\n${b} y read`)).toBe(
+    await hashOf(`${b} v read # new\n${a} w read keys=q keys=p`),
+  );
+  const files = [`${a} x read`, `${b} x read`, `${a} x read,write`, `${a} x read keys=p`, `${a} x read\n${b} y read`];
+  expect(new Set(await Promise.all(files.map(hashOf))).size).toBe(files.length);
+});

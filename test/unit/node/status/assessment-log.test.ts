@@ -65,3 +65,16 @@ test.each([true, false])('a healthy node looks rarely, unless an event wakes it:
   await stay(20, 'degraded', ['full']);
   expect(lines()).toEqual(['warn degraded']);
 });
+
+test('warns early if the node waits for its former peers', async () => {
+  const [clock, log] = [new VirtualClock(), new RecordingLog()];
+  const assessment = { state: 'not ready', detail: 'waiting for n3' } as const;
+  new AssessmentLog({ clock, log }, () => ({
+    assessment,
+    causes: [],
+    unready: ['no-cluster'],
+    awaitsFormer: true,
+  })).start();
+  await clock.run(7000);
+  expect(log.lines).toMatchObject([{ level: 'warn', message: expect.stringContaining('n3') }]);
+});
