@@ -57,6 +57,8 @@ export interface Problems extends Outlook {
   readonly unguarded?: readonly string[];
   /** The node's `--replication`. Earlier releases don't report it. */
   readonly replication?: number;
+  /** Set while the node expects a root list and has none. */
+  readonly rootless?: boolean;
   /** A member's slots for attached nodes. Earlier releases don't report them. */
   readonly slots?: { readonly used: number; readonly free: number };
 }

@@ -129,6 +129,7 @@ function readableRows({
   no_slots: noSlots,
   attached_seeds: attachedSeeds,
   no_data_dir: noDataDir,
+  no_root_list: noRootList,
   low_replication: lowReplication,
   members,
   quorum,
@@ -142,7 +143,7 @@ function readableRows({
   const rows: StatusRow[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
   if (assessment?.advice !== undefined) rows.push(['advice', assessment.advice]);
   if (rejected !== undefined) rows.push(['rejected', rejected.detail], ['file advice', rejected.advice]);
-  rows.push(...warningRows(expiring, tokenGaps, noSlots, attachedSeeds, noDataDir, lowReplication));
+  rows.push(...warningRows(expiring, tokenGaps, noSlots, attachedSeeds, noDataDir, noRootList, lowReplication));
   if (loss !== undefined) rows.push(['loss', loss.detail]);
   if (members !== undefined) rows.push(['members', membersText(members)]);
   if (quorum !== undefined) rows.push(['quorum', quorumText(quorum, voters)]);

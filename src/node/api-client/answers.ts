@@ -103,6 +103,7 @@ export const topology = openObject({
     .optional()
     .describe('Ids of the attached nodes that ask for no client token, although this node does.'),
   replication: whole.optional().describe("The node's `--replication`."),
+  rootless: z.boolean().optional().describe('True while the node expects a root list and has none.'),
   slots: object({ used: whole, free: whole }).optional().describe("A member's slots for attached nodes."),
   /** Attached nodes omit this field. */
   voters: object({ list: z.string(), seats: whole, running: z.array(z.string()), can_vote: z.boolean() })

@@ -78,6 +78,7 @@ function problemsIn({
   tokens,
   unguarded,
   slots,
+  rootless,
   replication,
 }: Topology): Problems {
   return {
@@ -94,6 +95,7 @@ function problemsIn({
     ...(tokens && { tokens }),
     ...(unguarded && { unguarded }),
     ...(slots && { slots }),
+    ...(rootless && { rootless }),
     ...(replication !== undefined && { replication }),
   };
 }

@@ -220,6 +220,7 @@ export function problemsOf(core: DataPlane): Problems {
     ...ownLoss(core),
     ...(rejected.length > 0 && { rejected }),
     ...core.outlook(),
+    ...(core.gossip.members.roots.isAwaited && { rootless: true }),
     tokens: core.askedTokens,
     replication: core.gossip.replication,
     ...childrenReport(core),

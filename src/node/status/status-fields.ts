@@ -11,6 +11,7 @@ import {
 } from '../../operations/assessment.js';
 import { expiryReport } from '../../operations/expiries.js';
 import { lowReplication } from '../../operations/low-replication.js';
+import { noRootList } from '../../operations/no-root-list.js';
 import { rejectionReport } from '../../operations/rejected-files.js';
 import { zoneReport } from '../../operations/zones.js';
 import type { TransientStatus } from '../../tree/transient/transient.js';
@@ -150,6 +151,13 @@ export const STATUS_FIELDS = {
       'Present if members have `--replication` 1 or 2. Never affects `assessment`. Sent only with `verbose`.',
     schema: ({ object, list, text }) => object({ detail: text, nodes: list(text).describe('Ids of those members.') }),
     value: ({ view }) => view && lowReplication(withoutBystanders(view.facts)),
+  }),
+  no_root_list: field({
+    role: 'member',
+    description:
+      'Present while members expect a root list and have none. Never affects `assessment`. Sent only with `verbose`.',
+    schema: ({ object, list, text }) => object({ detail: text, nodes: list(text).describe('Ids of those members.') }),
+    value: ({ view }) => view && noRootList(withoutBystanders(view.facts)),
   }),
   uptime: field({
     schema: ({ text }) => text,

@@ -19,7 +19,7 @@ export function comparisonHeaders(
 ): Readonly<Record<string, string>> {
   if (ownHash === undefined || tree.role !== 'substrate') return {};
   const { roots } = members;
-  if (!roots.trusts(self.address) || !roots.trusts(address)) return {};
+  if (roots.isAwaited || !roots.trusts(self.address) || !roots.trusts(address)) return {};
   const isPeer = members.enclavePeers().some((peer) => peer.verified && sameHostPort(peer.address, address));
   return isPeer ? { [TOKENS_HEADER]: ownHash } : {};
 }

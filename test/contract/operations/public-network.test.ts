@@ -37,11 +37,13 @@ function refusal(status: number, text: string) {
 test("a volunteer passes commands on to a root, which asks for the roots' admin token", async () => {
   // The list names the ports that the system has picked, so it appears after the roots have started.
   const roots = [await start('r1', TOKEN), await start('r2', TOKEN), await start('r3', TOKEN)] as const;
+  expect((await clientOf(roots[0]).status({ verbose: true })).no_root_list?.nodes).toEqual(['r1']);
   const nodes = roots.map(({ port }) => `127.0.0.1:${port}`);
   writeFileSync(`${omegaFile}.new`, signedLine({ nodes, expiresS: Math.floor(Date.now() / 1000) + DAY_S }));
   renameSync(`${omegaFile}.new`, omegaFile);
   const atRoot = clientOf(roots[0], TOKEN);
   await expect.poll(() => atRoot.next()).toMatchObject({ ok: true, detail: 'all 3 roots are ready' });
+  expect((await atRoot.status({ verbose: true })).no_root_list).toBeUndefined();
   const [volunteer, other] = [await start('v1'), await start('v2')];
   const [stranger, owner] = [clientOf(volunteer), clientOf(volunteer, TOKEN)];
   await Promise.all([volunteer.ready, other.ready]);
