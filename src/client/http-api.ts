@@ -43,6 +43,9 @@ export const REPEATS_HEADER = 'X-REPRAM-Repeats';
 /** Sent with the cluster time once the node knows its cluster. */
 export const CLUSTER_ID_HEADER = 'X-REPRAM-Cluster-Id';
 
+/** The node's enclave, percent-encoded. Sent with the cluster time, but not by releases up to 0.7.0. */
+export const ENCLAVE_HEADER = 'X-REPRAM-Enclave';
+
 /** Names the cause of a refusal with one of `ERROR_CODES`. */
 export const ERROR_HEADER = 'X-REPRAM-Error';
 

@@ -97,6 +97,7 @@ const FROM_MEMBERS_ONLY: ReadonlySet<Message['type']> = new Set(['PUTS', 'NEWS',
  */
 export class Gossip {
   readonly members: MemberTable;
+  readonly enclave: string;
   /** A write waits for at least a majority of this many nodes. */
   readonly replication: number;
   /** Says what a write and a quorum read need. */
@@ -225,6 +226,7 @@ export class Gossip {
     this.quorums = new Quorums(peers, options);
     const lookups = new MemberLookups(ports, peers, { client, quorums: this.quorums, voters: voting.changer });
     this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters, this.volunteers);
+    this.enclave = self.enclave;
     this.replication = options.replication;
     this.voterTable = peers.voters;
 

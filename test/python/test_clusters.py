@@ -7,6 +7,7 @@ import socket
 import unittest
 from contextlib import ExitStack
 from unittest import mock
+from urllib.parse import quote
 
 import repram
 from repram import connect, connect_async
@@ -18,12 +19,17 @@ from support import URLS, Silent, dead_node, patience, relay, result, run_progra
 class Node:
     """A stand-in whose cluster can change. It answers a read with its own URL."""
 
-    def __init__(self, stack, cluster):
+    def __init__(self, stack, cluster, enclave="", is_old=False):
+        self.enclave, self.is_old = enclave, is_old
         self.cluster, self.status, self.peers, self.calls = cluster, 200, [], []
-        self.url = stack.enter_context(served(stand_in(self.respond, lambda: (200, self.headers(), ""))))
+        self.url = stack.enter_context(served(stand_in(self.respond, self.health)))
+
+    def health(self):
+        return 200, self.headers(), json.dumps({"enclave": self.enclave})
 
     def headers(self):
-        return {"X-REPRAM-Repeats": "true", **({"X-REPRAM-Cluster-Id": self.cluster} if self.cluster else {})}
+        names = {"X-REPRAM-Cluster-Id": self.cluster, "X-REPRAM-Enclave": "" if self.is_old else quote(self.enclave)}
+        return {"X-REPRAM-Repeats": "true", **{header: name for header, name in names.items() if name}}
 
     def respond(self, method, path):
         if path == "/v1/topology":
@@ -117,6 +123,38 @@ class StandIns(unittest.TestCase):
     def test_a_short_program_exits_at_once(self):
         program = f"import repram; repram._nodes._SURVEY = 600; print(repram.connect({URLS}).get('nothing'))"
         self.assertEqual(run_program(program), "None\n")
+
+
+class Enclaves(unittest.TestCase):
+    setUp = StandIns.setUp
+
+    def start(self, *enclaves, is_old=False):
+        nodes = [Node(self.stack, "one", enclave, is_old) for enclave in enclaves]
+        return self.stack.enter_context(connect([node.url for node in nodes], timeout=3)), *nodes
+
+    def test_skips_a_peer_in_another_enclave_and_warns_once(self):
+        client, first, foreign, ours = self.start("öst", "west", "öst")
+        client.put("a", 1)
+        first.status, foreign.peers, ours.is_old = 503, [first], True
+        self.assertEqual(client.get("a"), ours.url)
+        ours.status = 503
+        self.assertRaises(repram.ClientError, next, client.watch())
+        self.assertEqual((foreign.calls, self.warning.call_count), ([], 1))
+
+    def test_does_not_repeat_a_first_call_in_another_enclave(self):
+        client, first, foreign = self.start("east", "west", is_old=True)
+        first.status = 503
+        self.assertRaises(repram.Busy, client.increment, "a")
+        self.assertEqual(foreign.calls, [])
+
+    def test_changes_its_enclave_only_after_all_urls(self):
+        client, first, second = self.start("east", "east")
+        client.put("a", 1)
+        for node in (first, second):
+            node.enclave = "west"
+            client.put("a", 1)
+            self.assertEqual(client.get("a"), second.url)
+        self.assertIn("now leads to the enclave 'west'", self.warning.call_args[0][1])
 
 
 class TwoClusters(unittest.IsolatedAsyncioTestCase):

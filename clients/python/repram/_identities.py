@@ -9,6 +9,7 @@ from math import inf
 from typing import Dict, Iterable, NamedTuple, Set
 
 from ._clock import now
+from ._enclave import OwnEnclave
 from ._errors import NotReachable
 from ._request import Answer
 from ._retry_policy import Repeats
@@ -34,6 +35,7 @@ class Identities:
 
     def __init__(self, urls: Iterable[str]):
         self.of = dict.fromkeys(urls, Identity())
+        self.enclave = OwnEnclave(self.of)
         self._used: Set[str] = set()
         # The first URL that became ours, under the key 0. `setdefault` lets only one thread choose it.
         self._first: Dict[int, str] = {}
@@ -47,10 +49,13 @@ class Identities:
         repeats: Repeats = "yes" if answer.headers.get("x-repram-repeats") == "true" else "no"
         cluster = answer.headers.get("x-repram-cluster-id", "")
         self.of[url] = Identity(repeats, cluster, now())
+        if enclave := answer.headers.get("x-repram-enclave"):
+            self.enclave.heard(url, urllib.parse.unquote(enclave))
         if cluster != before:
             self._update()
 
     def use(self, url: str) -> None:
+        self.enclave.use(url)
         if url not in self._used:
             self._used.add(url)
             self._update()
@@ -64,9 +69,11 @@ class Identities:
 
     def needs_check(self, url: str) -> bool:
         """Whether the node must say who it is before it gets a call."""
+        identity = self.of[url]
+        if self.enclave.is_unknown(url) or (self.enclave.is_outside(url) and identity.said_at < now() - _RECHECK):
+            return True
         if url in self._ours or not self._first:
             return False
-        identity = self.of[url]
         return identity.repeats == "unknown" or (identity.cluster != "" and identity.said_at < now() - _RECHECK)
 
     def is_foreign(self, url: str) -> bool:

@@ -29,6 +29,7 @@ from ._retries import Retries
 from ._sessions import Sessions
 
 _HEALTH = "/v1/health"
+_TOPOLOGY = "/v1/topology"
 
 # A key is fragile if it matches either of these: proxies would rewrite or reject it in a URL path.
 _ODD_SEGMENT = re.compile(r"(^|/)\.{0,2}(/|\Z)")
@@ -185,7 +186,7 @@ class Nodes:
             sessions.join()
 
     def responds(self, url: str, limits: Limits, needs_new_connection: bool) -> bool:
-        """Sends a health check, and blocks until it ends. A node of another cluster doesn't count."""
+        """Sends a health check, and blocks until it ends. A node of another cluster or enclave doesn't count."""
         call = Call("GET", _HEALTH, limits)
         attempt = Attempt(call, now() + FAIL / 2, stays=not self.can_fail_over)
         attempt.needs_new_connection = needs_new_connection
@@ -239,8 +240,7 @@ class Nodes:
         if is_checked:
             health = attempt.call.aside(_HEALTH)
             answer = await self._exchange(url, health, attempt)
-            # A proxy may reject health checks, and pass other calls.
-            if not (answer.status == 200 if answer.is_from_node else answer.status in range(400, 500)):
+            if not _passes_check(answer):
                 raise refusal(url, answer)
             if must_check and answer.is_cut_off and await self.better_than(url, health.limits) is not None:
                 raise NotReachable(f"{url} is cut off from its cluster")
@@ -248,16 +248,18 @@ class Nodes:
         return is_checked
 
     async def _reject_if_foreign(self, url: str, attempt: Attempt, may_ask: bool) -> None:
+        if self.identities.enclave.is_outside(url):
+            raise self.identities.enclave.rejection(url)
         if may_ask and self.identities.is_foreign(url):
-            answer = await self._exchange(url, attempt.call.aside("/v1/topology"), attempt)
+            answer = await self._exchange(url, attempt.call.aside(_TOPOLOGY), attempt)
             self.identities.compare_peers(url, answer.body)
         if self.identities.is_foreign(url):
             raise self.identities.rejection(url)
 
     async def send(self, url: str, call: Call, attempt: Attempt) -> Answer:
         """Sends a call once."""
-        if self.identities.of[url].cluster:
-            # Even if the call gets no answer, it must not be repeated on another cluster.
+        if self.identities.of[url].cluster or self.identities.enclave.of[url]:
+            # Even if the call gets no answer, it must not be repeated in another cluster or enclave.
             self.identities.use(url)
         if call.uses_session:
             return await self._sessions[url].ask(call, attempt)
@@ -328,6 +330,8 @@ class Nodes:
                 raise unreachable(url, error, True) from error
             raise
         self.connections.keep(call.limits.io, connection)
+        if call.path == _HEALTH and _passes_check(answer):
+            self.identities.enclave.heard_health(url, answer.body)
         return answer
 
     async def open(self, url: str, call: Call, attempt: Attempt) -> Tuple[Connection, Answer]:
@@ -360,19 +364,24 @@ class Nodes:
         self.liveness[url].heard(response.is_cut_off)
         if "x-repram-time" in response.headers or (call.path == _HEALTH and response.status == 200):
             self.identities.heard(url, response)
-        if call.path not in (_HEALTH, "/readyz"):
+        if call.path not in (_HEALTH, _TOPOLOGY, "/readyz"):
             self.identities.use(url)
         if self.can_fail_over and self._surveyed_by != os.getpid():
             self._surveyed_by = os.getpid()
             in_background(partial(_survey, weakref.ref(self)))
 
 
+def _passes_check(health: Answer) -> bool:
+    """A proxy may reject health checks, and pass other calls."""
+    return health.status == 200 if health.is_from_node else health.status in range(400, 500)
+
+
 def _survey(reference: Callable[[], Optional[Nodes]]) -> None:
-    """Asks each node for its cluster while ours is still there to compare with."""
+    """Asks each node for its cluster and enclave while our node is still there to compare with."""
     time.sleep(_SURVEY)
     if (nodes := reference()) is not None and not nodes.is_closed:
-        for url, identity in nodes.identities.of.items():
-            if identity.repeats == "unknown":
+        for url, enclave in nodes.identities.enclave.of.items():
+            if enclave is None:
                 in_background(partial(nodes.responds, url, Limits(), needs_new_connection=False))
 
 

@@ -136,6 +136,8 @@ export class Call {
         return void this.#queue.unshift({ ...turn, isChecked: true });
       }
       if (step === 'send-with-id') attempt.requestId = this.#idText();
+      // Even if the call gets no answer, it must not be repeated in another enclave.
+      this.#nodes.cluster.enclave.use(link);
       const outcome = await link.send(attempt);
       return outcome instanceof Error ? refusedFailure(this.#request, outcome) : outcome;
     } catch (error) {

@@ -1,12 +1,9 @@
 import type { RequestBody } from '../arguments.js';
 import { MAX_MOVES, mayMove } from '../http-api.js';
 
-/** The part of a `Response` that the client reads, apart from its body. */
-export interface ReplyHead extends Pick<Response, 'status' | 'redirected' | 'url'> {
+/** The part of a `Response` that the client reads. */
+export interface HttpReply extends Pick<Response, 'status' | 'redirected' | 'url'> {
   readonly headers: Pick<Headers, 'get' | 'has'>;
-}
-
-export interface HttpReply extends ReplyHead {
   readonly body: Uint8Array<ArrayBuffer>;
 }
 

@@ -5,6 +5,7 @@ import {
   CLUSTER_TIME_HEADER,
   CUT_OFF_HEADER,
   DEADLINE_HEADER,
+  ENCLAVE_HEADER,
   ERROR_HEADER,
   HEALTH_PATH,
   isFromNode,
@@ -18,7 +19,7 @@ import { MAX_BODY_BYTES, OPERATIONS } from '../session-format.js';
 import { noAnswerWithin, within } from '../time.js';
 import type { Attempt } from './attempt.js';
 import type { Deadlines } from './deadlines.js';
-import type { Exchange, ExchangeRequest, Fetch, HttpReply, ReplyHead } from './exchange.js';
+import type { Exchange, ExchangeRequest, Fetch, HttpReply } from './exchange.js';
 import { DROPPED_MS, LEAVE_MS, type Liveness, type Reach, STALE_MS } from './liveness.js';
 import {
   isChange,
@@ -155,17 +156,18 @@ export class HttpChannel {
   }
 
   /** Returns false for a proxy's report that it can't reach the node. */
-  #hear(reply: ReplyHead, path: string): boolean {
+  #hear(reply: HttpReply, path: string): boolean {
     if (reply.status >= 500 && !isFromNode(reply)) return false;
     this.#liveness.heard(reply.headers.has(CUT_OFF_HEADER));
     const clusterMs = whole(reply.headers.get(CLUSTER_TIME_HEADER) ?? '');
     if (clusterMs !== undefined) this.#parts.deadlines.heard(clusterMs);
     this.#isTimed ||= clusterMs !== undefined;
+    const isHealth = path === HEALTH_PATH && (reply.status === 200 || hidesHealth(reply.status, isFromNode(reply)));
+    this.#report.enclave = enclaveIn(reply, isHealth) ?? this.#report.enclave ?? (isHealth ? '' : undefined);
     // Releases without deadlines report nothing, even in their health.
     if (clusterMs !== undefined || (path === HEALTH_PATH && reply.status === 200))
       this.#report.heard(reply.headers.has(REPEATS_HEADER), reply.headers.get(CLUSTER_ID_HEADER));
-    else if (path === HEALTH_PATH && this.#report.repeats === 'unknown' && hidesHealth(reply.status, isFromNode(reply)))
-      this.#report.heard(false, null);
+    else if (isHealth && this.#report.repeats === 'unknown') this.#report.heard(false, null);
     return true;
   }
 
@@ -223,6 +225,18 @@ export class HttpChannel {
         return result;
       });
     return streamEvents<T>(open, signal, limit, (response, body) => refusal(this.#url, response, body));
+  }
+}
+
+/** Releases up to 0.7.0 name their enclave only in the body of their health. */
+function enclaveIn({ headers, body }: HttpReply, isHealth: boolean): string | undefined {
+  const header = headers.get(ENCLAVE_HEADER);
+  try {
+    if (header) return decodeURIComponent(header);
+    const name: unknown = isHealth && JSON.parse(new TextDecoder().decode(body)).enclave;
+    return typeof name === 'string' ? name : undefined;
+  } catch {
+    return undefined;
   }
 }
 

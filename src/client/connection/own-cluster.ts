@@ -1,9 +1,10 @@
 import { NotReachable } from '../errors.js';
 import { later, unlessAborted } from '../time.js';
 import type { Link } from './link.js';
+import { OwnEnclave } from './own-enclave.js';
 import { canShareWork } from './platform.js';
 
-/** The delay before asking the other nodes for their cluster ids. A program that exits sooner never asks. */
+/** The delay before asking the other nodes for their cluster and enclave. A program that exits sooner never asks. */
 const SURVEY_MS = 1000;
 
 /** A node of another cluster is asked again after this time, because the clusters may have merged. */
@@ -14,8 +15,11 @@ const RECHECK_MS = 1000;
  *
  * A URL is ours once it has named the same cluster id as another URL of ours. It stays ours if its id changes, so the
  * client follows a merge or a complete restart. A node that names no id is always used.
+ *
+ * A node must also pass `OwnEnclave`.
  */
 export class OwnCluster {
+  readonly enclave: OwnEnclave;
   readonly #links: readonly Link[];
   readonly #warn: (message: string) => void;
   readonly #ours = new Set<Link>();
@@ -27,6 +31,7 @@ export class OwnCluster {
   #endSurvey: (() => void) | undefined;
 
   constructor(links: readonly Link[], warn: (message: string) => void) {
+    this.enclave = new OwnEnclave(links, warn);
     this.#links = links;
     this.#warn = warn;
   }
@@ -38,6 +43,10 @@ export class OwnCluster {
 
   /** Whether the node may be used, as far as its last report tells. The first node that is used sets the cluster. */
   accepts(link: Link): boolean {
+    return this.enclave.accepts(link) && this.#isInCluster(link);
+  }
+
+  #isInCluster(link: Link): boolean {
     const [ours, { clusterId, repeats }] = [this.#ours, link.report];
     for (const { report } of ours) if (report.clusterId !== undefined) this.#ourIds.add(report.clusterId);
     if (ours.has(link)) return true;
@@ -50,19 +59,21 @@ export class OwnCluster {
 
   /** Whether a node that isn't accepted should get a health check before `refusalOf`. */
   needsReport({ report }: Link): boolean {
-    return report.ageMs > RECHECK_MS;
+    return report.ageMs > RECHECK_MS || report.enclave === undefined;
   }
 
-  /** Returns an error if the node belongs to another cluster. */
+  /** Returns an error if the node belongs to another cluster or enclave. */
   async refusalOf(link: Link, signal: AbortSignal | undefined): Promise<NotReachable | undefined> {
-    if (this.accepts(link)) return undefined;
+    const refusal = this.enclave.refusalOf(link);
+    if (refusal !== undefined || this.#isInCluster(link)) return refusal;
     if (await unlessAborted(this.#hasPeerOfOurs(link), signal)) this.#ours.add(link);
     return this.knownRefusalOf(link);
   }
 
   /** Like `refusalOf`, but sends no request. */
   knownRefusalOf(link: Link): NotReachable | undefined {
-    if (link.report.clusterId === undefined || this.accepts(link)) return undefined;
+    const refusal = this.enclave.refusalOf(link);
+    if (refusal !== undefined || link.report.clusterId === undefined || this.#isInCluster(link)) return refusal;
     const urls = [...this.#ours].map(({ url }) => url).join(', ');
     const message = `${link.url} belongs to a different cluster than ${urls}, so this client doesn't use it`;
     if (!this.#warned.has(link)) this.#warn(`${message}; list only the nodes of one cluster`);
@@ -84,6 +95,7 @@ export class OwnCluster {
 
   /** Called after each answer. Learns the ids of the other nodes early, while they still match. */
   answered(link: Link): void {
+    this.enclave.use(link);
     if (this.#ours.size === 0) this.accepts(link);
     if (this.#endSurvey !== undefined || this.#links.length === 1 || !canShareWork()) return;
     const survey = new AbortController();
@@ -97,9 +109,11 @@ export class OwnCluster {
   }
 
   async #survey(link: Link, first: Link, signal: AbortSignal): Promise<void> {
-    if (link.report.repeats === 'unknown') await link.http.askReport(signal).catch(() => undefined);
+    if (link.report.enclave === undefined) await link.http.askReport(signal).catch(() => undefined);
     this.accepts(first);
     if (this.#ours.size > 0) for (const other of this.#links) this.accepts(other);
+    // Warn now, because another client with these URLs may have started in the other enclave.
+    for (const other of this.#links) this.enclave.refusalOf(other);
   }
 }
 

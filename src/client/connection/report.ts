@@ -3,6 +3,8 @@ export class Report {
   /** Whether the node and its cluster know request ids. */
   repeats: 'yes' | 'no' | 'unknown' = 'unknown';
   clusterId: string | undefined;
+  /** `undefined` until the node was asked, and empty if it names none. */
+  enclave: string | undefined;
   #atMs = Number.NEGATIVE_INFINITY;
 
   get ageMs(): number {

@@ -265,6 +265,7 @@ export class Session {
       if (answer.status === TIME_STATUS) {
         this.#knowsIds = answer.size === 1;
         this.#owner.report.heard(this.#knowsIds, answer.tag);
+        if (answer.body.length > 0) this.#owner.report.enclave = new TextDecoder().decode(answer.body);
       }
       if (id === PING_ID && answer.status === UNKNOWN) this.#deadline = false;
       this.#held.delete(id);

@@ -2,6 +2,7 @@ import {
   CLUSTER_ID_HEADER,
   CLUSTER_TIME_HEADER,
   DEADLINE_HEADER,
+  ENCLAVE_HEADER,
   NEEDS_ID_SUFFIX,
   REPEATS_HEADER,
 } from '../../client/http-api.js';
@@ -42,10 +43,11 @@ export function clusterIdOf({ gossip }: Pick<Core, 'gossip'>): string {
   return /^[\w-]+$/.test(id) ? id : '';
 }
 
-/** Returns what a client must know to repeat a call: the cluster's time and id, and whether request ids work. */
+/** Returns what a client must know to repeat a call: the cluster's time and id, the enclave, and whether ids work. */
 export function timeHeaders(core: Pick<Core, 'clock' | 'gossip'>): readonly string[] {
   const [headers, id] = [[CLUSTER_TIME_HEADER, String(core.clock.clusterMs())], clusterIdOf(core)];
   if (id !== '') headers.push(CLUSTER_ID_HEADER, id);
+  headers.push(ENCLAVE_HEADER, encodeURIComponent(core.gossip.enclave));
   if (core.gossip.calls.backend.knowsRepeats) headers.push(REPEATS_HEADER, 'true');
   return headers;
 }

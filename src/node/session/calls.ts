@@ -150,7 +150,7 @@ export class SessionCalls {
     session.deadline = deadline.value;
     const { core } = this.#parts;
     const cluster = { id: clusterIdOf(core), knowsRepeats: core.gossip.calls.backend.knowsRepeats };
-    session.answer(operation, { id, status: TIME_STATUS, cluster });
+    session.answer(operation, { id, status: TIME_STATUS, cluster, body: Buffer.from(core.gossip.enclave) });
   }
 
   /** An invalid id also ends the session. */
