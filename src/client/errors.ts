@@ -184,6 +184,11 @@ export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean
   return error instanceof ClientError && codes.includes(error.code);
 }
 
+/** Whether a node rejected the token. Each node has its own tokens, so another node may accept it. */
+export function isDenial(error: unknown): boolean {
+  return hasCode(error, 'token_required', 'forbidden', 'out_of_scope');
+}
+
 /** Whether the node's release lacks the call or an option. It changed nothing, and another node may be upgraded. */
 export function needsUpgrade(error: Error): boolean {
   return hasCode(error, 'unknown_call', 'unknown_option');

@@ -61,6 +61,8 @@ test.concurrent.for(
     'test_values.Enums',
     'test_errors.Codes',
     'test_clusters.StandIns',
+    'test_clusters.Enclaves',
+    'test_clusters.Tokens',
     'test_repeats.Serials',
     'test_repeats.Policy',
   ),

@@ -1,4 +1,4 @@
-"""Tests that a client keeps to the cluster that it first reached."""
+"""Tests that a client keeps to the cluster and the enclave that it first reached, and which of their nodes it uses."""
 
 import asyncio
 import json
@@ -155,6 +155,31 @@ class Enclaves(unittest.TestCase):
             client.put("a", 1)
             self.assertEqual(client.get("a"), second.url)
         self.assertIn("now leads to the enclave 'west'", self.warning.call_args[0][1])
+
+
+class Tokens(unittest.TestCase):
+    setUp, start = StandIns.setUp, Enclaves.start
+
+    def test_tries_the_other_nodes_of_its_enclave(self):
+        for status in (401, 403):
+            client, first, foreign, ours = self.start("east", "west", "east")
+            first.status = status
+            self.assertEqual((client.get("a"), foreign.calls), (ours.url, []))
+
+    def test_a_wrong_token_fails_after_one_try_on_each_node(self):
+        _, first, second = self.start("east", "east")
+        first.status = second.status = 403
+        with dead_node() as dead, connect([first.url, second.url, dead]) as client:
+            self.assertRaisesRegex(repram.Refused, "valid token", client.get, "a")
+            self.assertRaisesRegex(repram.Refused, "valid token", next, client.watch())
+        self.assertEqual(first.calls + second.calls, ["GET"] * 4)
+
+    def test_a_denial_is_not_final_while_the_last_good_node_fails(self):
+        client, first, second = self.start("east", "east")
+        client.get("a")
+        first.status, second.status = 429, 403
+        client._calls.nodes.timeout = 1
+        self.assertRaises(repram.Busy, client.get, "a")
 
 
 class TwoClusters(unittest.IsolatedAsyncioTestCase):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from math import inf
-from typing import Any, Tuple, TypeVar
+from typing import Any, Mapping, Optional, Tuple, TypeVar
 
 from ._earlier_nodes import code_of_refusal
 from ._error_codes import ERROR_CODES
@@ -142,6 +142,23 @@ def with_code(error: _E, code: str) -> _E:
 def is_passing(error: BaseException) -> bool:
     """Whether the call is worth retrying, on another node or later. Only `Retries` looks for an upgraded node."""
     return isinstance(error, ClientError) and ERROR_CODES[error.code].repeat != "no" and error.code != "unknown_call"
+
+
+def is_denial(error: ClientError) -> bool:
+    """Whether a node rejected the token. Each node has its own tokens, so another node may accept it."""
+    return error.code in ("token_required", "forbidden", "out_of_scope")
+
+
+def final_denial(errors: Mapping[str, ClientError], served_by: Optional[str]) -> Optional[ClientError]:
+    """
+    Returns a node's rejection of the token, unless another node probably accepts the token and may recover. `errors`
+    has each node's error, and `served_by` is the node that last accepted the token.
+    """
+    for url, error in errors.items():
+        has_accepted = url == served_by or (isinstance(error, Refused) and error.is_from_node and error.status >= 500)
+        if has_accepted and is_passing(error):
+            return None
+    return next(filter(is_denial, errors.values()), None)
 
 
 def is_block(error: BaseException) -> bool:

@@ -8,6 +8,7 @@ import threading
 import time
 import urllib.parse
 import weakref
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from math import inf
@@ -108,6 +109,8 @@ class Nodes:
         }
         # Whether a node has ever responded, which shows that the URLs are right.
         self.has_answered = False
+        # The node that last accepted the token, unless it has rejected it since.
+        self.served_by: Optional[str] = None
         # `connections.end` can't tell us this: it also runs at exit, when `atexit` handlers may still make calls.
         self.is_closed = False
         # The URLs that take fragile keys only in the path, each with the probe that passed. At most two per node.
@@ -213,6 +216,7 @@ class Nodes:
         preferred = self.urls[0]
         retries = Retries(self, call, self.urls if urls is None else urls, call.clock.now() + self.timeout)
         url, answer = await retries.run()
+        self.served_by = url
         # A late answer from the node that we preferred at the start must not undo a move that happened since.
         if url != preferred or url in retries.errors:
             self._prefer(url)
@@ -233,6 +237,15 @@ class Nodes:
         except ClientError:
             self.was_no_better()
         return answer
+
+    async def denied_by(self, url: str, limits: Limits) -> None:
+        """Notes that a node rejected the token. It counts as reached, so the call can't move on to another cluster."""
+        if url == self.served_by:
+            self.served_by = None
+        if self.can_fail_over and not self.served_by and self.identities.enclave.of[url] is None:
+            health = Call("GET", _HEALTH, limits)
+            with suppress(ClientError):
+                await self._exchange(url, health, self.attempt(url, health, now() + min(self.timeout, _READY)))
 
     async def vet(self, url: str, attempt: Attempt, must_check: bool = False) -> bool:
         """Raises if the node shouldn't get the attempt's call. Returns whether that took a health check."""

@@ -17,14 +17,16 @@ from ._errors import (
     Outdated,
     Refused,
     TimeUp,
+    final_denial,
     is_block,
+    is_denial,
     is_passing,
     may_have_happened,
     with_code,
 )
 from ._failures import unreachable
 from ._identities import Identities
-from ._io import POLL
+from ._io import POLL, Limits
 from ._liveness import Liveness, Unresponsive
 from ._request import Answer, Attempt, Call
 from ._request_ids import RequestId, RequestIds
@@ -43,9 +45,11 @@ class Sender(Protocol):
     identities: Identities
     liveness: Dict[str, Liveness]
     request_ids: RequestIds
+    served_by: Optional[str]
 
     def attempt(self, url: str, call: Call, end: float, stays: bool) -> Attempt: ...
     def avoid(self, url: str) -> None: ...
+    async def denied_by(self, url: str, limits: Limits) -> None: ...
     async def vet(self, url: str, attempt: Attempt, must_check: bool) -> bool: ...
     async def send(self, url: str, call: Call, attempt: Attempt) -> Answer: ...
 
@@ -57,6 +61,8 @@ def _fault_of(call: Call, error: ClientError) -> Fault:
         return "refused" if call.has_fallback or (call.may_drop_body and call.is_in_doubt) else "elsewhere"
     if isinstance(error, Refused) and rejects_request_id(error.status, error.words):
         return "id-rejected"
+    if is_denial(error):
+        return "denied"
     if not is_passing(error):
         return "refused"
     if isinstance(error, Busy):
@@ -85,6 +91,7 @@ class Retries:
         # The nodes to try, each with its earliest start.
         self._queue = [(0.0, url) for url in urls]
         self._has_moved = False
+        self._was_denied = False
         # A missed deadline shows how long an attempt takes on this line.
         self._least_share = 0.0
         # Why each node failed, and all its faults in order.
@@ -127,7 +134,8 @@ class Retries:
             left = self.end - asked
             share = max(left / (len(queue) + 1), min(left, self._least_share)) + call.waits
             # A long poll lasts long enough for the nodes that have failed to return.
-            attempt = self._nodes.attempt(url, call, asked + share, self._has_moved and not queue and not call.waits)
+            stays = self._has_moved and not (queue or call.waits or self._was_denied)
+            attempt = self._nodes.attempt(url, call, asked + share, stays)
             attempt.needs_new_connection = faults[-1:] == ["broken"]
             try:
                 if (answer := await self._try(url, attempt, faults)) is not None:
@@ -178,6 +186,7 @@ class Retries:
             quiet=moment - self._nodes.liveness[url].heard_at,
             may_check=may_check,
             was_busy="busy" in faults or "blocked" in faults,
+            was_denied=self._was_denied,
         )
         return first_step(state)
 
@@ -197,6 +206,9 @@ class Retries:
         fault, faults = _fault_of(call, error), self._faults.setdefault(url, [])
         if fault == "id-rejected":
             nodes.identities.heard(url, Answer(400, {}))
+        if fault == "denied":
+            self._was_denied = True
+            await nodes.denied_by(url, call.limits)
         if fault == "late":
             self._least_share = 2 * took
             await attempt.pause(min(nodes.deadlines.missed(took), attempt.timeout()))
@@ -212,6 +224,7 @@ class Retries:
             has_others=len({url, *self.errors, *(other for _, other in queue)}) > 1,
             took=took,
             retry_after=error.retry_after if isinstance(error, Busy) else inf,
+            was_denied=self._was_denied,
         )
         step, pause = next_step(state)
         faults.append(fault)
@@ -265,6 +278,8 @@ class Retries:
 
     def _summary(self) -> ClientError:
         """Returns the error for a call that has run out of nodes or time."""
+        if denial := final_denial(self.errors, self._nodes.served_by):
+            return denial
         errors = list(self.errors.values())
         # An upgrade is needed only if no other node may take the call later.
         outdated = [error for error in errors if isinstance(error, Outdated)]
@@ -272,7 +287,7 @@ class Retries:
             first = outdated[0]
             return with_code(Refused("; ".join(map(str, outdated)), first.status, first.words), first.code)
         # Prefer a node's response to a connection error.
-        said = [error for error in errors if not isinstance(error, (NotReachable, Outdated))]
+        said = [error for error in errors if not isinstance(error, (NotReachable, Outdated)) and not is_denial(error)]
         if not said:
             return NotReachable("; ".join(map(str, errors)))
         if isinstance(said[0], Busy) and said[0].retry_after < inf:

@@ -18,6 +18,7 @@ Fault = Literal[
     "busy",
     "blocked",
     "elsewhere",
+    "denied",
     "refused",
     "closed",
     "broken",
@@ -67,6 +68,8 @@ class BeforeAttempt(NamedTuple):
     may_check: bool
     was_busy: bool
     """Whether this node has answered this call with 'busy' or 'blocked'."""
+    was_denied: bool
+    """Whether any node has rejected this call's token."""
 
 
 class AfterFault(NamedTuple):
@@ -82,6 +85,7 @@ class AfterFault(NamedTuple):
     has_others: bool
     took: float
     retry_after: float
+    was_denied: bool
 
 
 class Step(NamedTuple):
@@ -112,6 +116,9 @@ def first_step(state: BeforeAttempt) -> FirstStep:
         return "send"
     if state.doubt == "none" and state.was_busy and state.left < _SHORT:
         return "skip"
+    # A silent node must not turn a wrong token into an unknown outcome.
+    if state.doubt == "none" and state.was_denied and state.may_check:
+        return "check"
     if state.kind == "queue":
         return "send"
     if state.doubt == "none":
@@ -135,6 +142,8 @@ def next_step(state: AfterFault) -> Step:
         return _FAIL
     if state.kind == "change" and is_in_doubt and not _has_receipt(state.doubt, state.doubt_age):
         return _FAIL
+    if fault == "denied":
+        return _NEXT
     if fault == "needs-http" or (fault == "id-rejected" and state.times == 0):
         return _AGAIN
     if fault == "late" and state.times + 1 < _MAX_MISSES and state.left > min(state.took, _SHORT):
@@ -162,6 +171,9 @@ def _without_doubt(state: AfterFault) -> Step:
     # A connection goes stale when its node restarts, and we only find out by using it.
     if fault == "broken" and times == 0 and state.was_heard:
         return _AGAIN
+    # The token is probably wrong, and the caller should learn that soon.
+    if state.was_denied:
+        return _NEXT
     # The node may have stalled only briefly, and the others may fail.
     return Step("later") if fault in ("timeout", "silent") and times == 0 and state.has_others else _NEXT
 

@@ -12,7 +12,7 @@ from typing import Any, AsyncGenerator, Dict, List, Mapping, Optional, Set, Tupl
 from ._arguments import Duration, end_after, is_zero, path_of, utf8
 from ._calls import Calls
 from ._clock import now
-from ._errors import Busy, ClientError, Ended, NotReachable, Refused, is_passing
+from ._errors import Busy, ClientError, Ended, NotReachable, Refused, final_denial, is_denial, is_passing
 from ._failures import refusal, unreachable
 from ._io import Limits, closing
 from ._listing import list_keys, with_query
@@ -66,6 +66,8 @@ class _Watch:
         self._has_answer = False
         # Why the last connection failed, unless another one has worked since.
         self._failure: Optional[ClientError] = None
+        # Each node's latest error since a connection last worked.
+        self._errors: Dict[str, ClientError] = {}
         # The node to move to, because the previous node is cut off.
         self._better: Optional[str] = None
 
@@ -109,16 +111,26 @@ class _Watch:
             except ClientError as error:
                 if url == better and not (self._last and self._last[0] == url):
                     self._nodes.was_no_better()
-                # Older nodes have no `/v1/watch` and return 404, so try the next node.
-                may_go_on = is_passing(error) or (isinstance(error, Refused) and error.status == 404)
-                self._failure = error
+                await self._note_failure(url, error)
                 busy.discard(url)
                 if isinstance(error, Busy) and error.retry_after < inf:
                     ready[url] = max(ready[url], now() + error.retry_after)
                     if ready[url] < end:
                         busy.add(url)
-                if not may_go_on or not (self._has_answer or busy or any(one not in ready for one in urls)):
+                if not (self._has_answer or busy or any(one not in ready for one in urls)):
                     raise
+
+    async def _note_failure(self, url: str, error: ClientError) -> None:
+        """Raises if no other attempt can help."""
+        self._failure = self._errors[url] = error
+        if is_denial(error):
+            await self._nodes.denied_by(url, self._limits)
+        # Older nodes have no `/v1/watch` and return 404, so try the next node.
+        elif not (is_passing(error) or (isinstance(error, Refused) and error.status == 404)):
+            raise error
+        denial = final_denial(self._errors, self._last[0] if self._last else None)
+        if denial and len(self._errors) == len(self._nodes.urls):
+            raise denial
 
     async def snapshot(self) -> AsyncGenerator[Change, None]:
         """Reports the existing values from one listing, without opening a stream."""
@@ -153,6 +165,7 @@ class _Watch:
                     self._known.pop(event["key"], None)
                     yield Change(kind, event["key"])
                 self._last = (url, event["id"])
+                self._errors.clear()
 
     async def _note_existing(self, url: str) -> None:
         """

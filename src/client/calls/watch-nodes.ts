@@ -1,5 +1,6 @@
+import { finalDenial } from '../connection/faults.js';
 import type { Nodes } from '../connection/nodes.js';
-import { Busy } from '../errors.js';
+import { Busy, isDenial } from '../errors.js';
 import { pause, TimeUp } from '../time.js';
 
 /** Minimum interval between connection attempts to the same node. */
@@ -10,6 +11,8 @@ export class WatchNodes {
   readonly #nodes: Nodes;
   /** The earliest time to retry each node. Has at most one entry per configured node. */
   readonly #readyMs = new Map<string, number>();
+  /** Each node's latest error since a connection last worked. */
+  readonly #errors = new Map<string, Error>();
 
   constructor(nodes: Nodes) {
     this.#nodes = nodes;
@@ -39,8 +42,19 @@ export class WatchNodes {
   }
 
   /** Delays the next attempt on the node. */
-  failed(url: string, error: unknown): void {
+  async failed(url: string, error: unknown, signal: AbortSignal): Promise<void> {
     this.#readyMs.set(url, performance.now() + Math.max(this.waitMs(url), restMs(error)));
+    this.#errors.set(url, error as Error);
+    if (isDenial(error)) await this.#nodes.deniedBy(url, signal);
+  }
+
+  worked(): void {
+    this.#errors.clear();
+  }
+
+  /** Returns the `finalDenial` once every node has failed. */
+  denial(servedBy?: string): Error | undefined {
+    return this.#errors.size < this.#nodes.urls.length ? undefined : finalDenial(this.#errors, servedBy);
   }
 
   /** Returns the node to move to from one that is cut off, or `undefined` to stay for now. */

@@ -2,7 +2,7 @@ import { dataPath, isSendable } from '../arguments.js';
 import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
 import { eventsOfPoll, type ValueMetadata, type WatchEvent } from '../connection/stream.js';
-import { Busy, ClientError, isPassing, Refused, sessionRefusal, stillBusy, unreachable } from '../errors.js';
+import { Busy, ClientError, isDenial, isPassing, Refused, sessionRefusal, stillBusy, unreachable } from '../errors.js';
 import { onAbort } from '../time.js';
 import type { Change, KeyInfo } from '../types.js';
 import { askInfo, infoOf, listKeys } from './keys.js';
@@ -118,7 +118,7 @@ class Watch {
         } catch (error) {
           if (url === better && url !== this.#last?.url) this.#nodes.wasNoBetter();
           better = undefined;
-          this.#backOff(url, error);
+          await this.#backOff(url, error);
           if (!this.#hasAnswer) this.#checkStart(url, error, startEndMs);
         }
       }
@@ -134,10 +134,12 @@ class Watch {
   }
 
   /** Delays the next attempt on a node that failed. Throws the error if the watch can't continue. */
-  #backOff(url: string, error: unknown): void {
-    if (!isPassing(error)) throw error;
+  async #backOff(url: string, error: unknown): Promise<void> {
+    if (!isPassing(error) && !isDenial(error)) throw error;
     if (!this.#signal.aborted) this.#failure = error;
-    this.#order.failed(url, error);
+    await this.#order.failed(url, error, this.#signal);
+    const denial = this.#order.denial(this.#last?.url);
+    if (denial !== undefined) throw denial;
   }
 
   /** Throws once every node has failed at the start. Like other calls, it waits for a busy node until `endMs`. */
@@ -173,6 +175,7 @@ class Watch {
       if (!isMissing(error)) throw error;
       // Older nodes have no `/v1/watch`, so poll their keys instead.
       yield* this.#catchUp(url, false);
+      this.#order.worked();
       this.#hasAnswer = true;
       this.#failure = undefined;
     }
@@ -188,6 +191,7 @@ class Watch {
     if (event.kind === 'written') yield* this.#written(url, event, infoOf(event));
     if (event.kind === 'expired' || event.kind === 'deleted') yield this.#gone(event.kind, event.key);
     this.#last = { url, id: event.id };
+    this.#order.worked();
   }
 
   /**

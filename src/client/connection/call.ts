@@ -6,6 +6,7 @@ import { Attempt } from './attempt.js';
 import type { Deadline, Deadlines } from './deadlines.js';
 import {
   Failure,
+  finalDenial,
   moreTelling,
   mostTelling,
   outcomeUnknown,
@@ -35,7 +36,9 @@ interface Nodes {
   readonly deadlines: Deadlines;
   readonly ids: RequestIds;
   readonly cluster: OwnCluster;
+  readonly servedBy: string | undefined;
   linkTo(url: string): Link;
+  deniedBy(url: string, signal: AbortSignal | undefined): Promise<void>;
   avoid(url: string): void;
   betterThan(url: string, signal: AbortSignal | undefined): Promise<string | undefined>;
 }
@@ -72,6 +75,7 @@ export class Call {
   #errors: Map<string, Error> | undefined;
   #id: RequestId | undefined;
   #doubt: Doubt = 'none';
+  #wasDenied = false;
   /** The first attempt that failed but may have taken effect. */
   #first: { readonly deadline: Deadline; readonly error: OutcomeUnknown } | undefined;
 
@@ -96,10 +100,15 @@ export class Call {
         if (outcome instanceof Failure) await this.#failed(turn, attempt, outcome);
         else if (outcome !== undefined) return this.#answered(turn, attempt, outcome);
       }
-      throw this.#first?.error ?? mostTelling([...(this.#errors?.values() ?? [])], timeoutMs);
+      throw this.#first?.error ?? this.#summary(timeoutMs);
     } finally {
       if (this.#id !== undefined) this.#nodes.ids.close(this.#id);
     }
+  }
+
+  #summary(timeoutMs: number): Error {
+    const errors = this.#errors ?? new Map<string, Error>();
+    return finalDenial(errors, this.#nodes.servedBy) ?? mostTelling([...errors.values()], timeoutMs);
   }
 
   /**
@@ -112,7 +121,7 @@ export class Call {
     const shares = times?.late === undefined ? others + 1 : Math.min(others + 1, 2);
     const attempt =
       request.untilMs === undefined
-        ? new Attempt(request, leftMs / shares, others === 0 && this.#errors !== undefined)
+        ? new Attempt(request, leftMs / shares, others === 0 && this.#errors !== undefined && !this.#wasDenied)
         : new Attempt(request, leftMs + waitMsOf(request), false);
     if (times === undefined) return attempt;
     attempt.mustUseHttp = times['needs-http'] !== undefined || (times.closed ?? 0) > 1;
@@ -161,6 +170,7 @@ export class Call {
       saidMs: mayCheck && times?.unsent !== undefined ? Number.POSITIVE_INFINITY : report.ageMs,
       quietMs: liveness.quietMs,
       mayCheck,
+      wasDenied: this.#wasDenied,
       wasBusy: (times?.busy ?? times?.blocked) !== undefined,
     });
   }
@@ -225,19 +235,21 @@ export class Call {
     const open = failure.mayHaveHappened ? attempt.deadline : undefined;
     const tookMs = performance.now() - (attempt.deadline?.sentMs ?? attempt.startMs);
     this.#extendBy(attempt);
-    if (open !== undefined && canBeInDoubt(this.#kind)) this.#noteDoubt(turn, attempt, open, error);
+    if (open !== undefined) this.#noteDoubt(turn, attempt, open, error);
     if (this.#first !== undefined && outweighsDoubt(request, error)) throw error;
     const next = this.#nextStep(turn, failure, tookMs);
     // Other calls shouldn't meet the same fault while this one waits.
     if (open !== undefined && next.step !== 'again') nodes.avoid(turn.url);
     if (open !== undefined && !request.isGuarded) await nodes.deadlines.waitOut(open, request.signal);
     if (fault === 'refused') throw this.#first?.error ?? error;
+    if (fault === 'denied') await nodes.deniedBy(turn.url, request.signal);
     const readyMs = fault === 'late' ? nodes.deadlines.missed(tookMs) : 0;
     if (next.step === 'fail') this.#dropOthers(error);
     else this.#requeue(turn, next, readyMs);
   }
 
   #noteDoubt(turn: Turn, { requestId }: Attempt, deadline: Deadline, cause: Error): void {
+    if (!canBeInDoubt(this.#kind)) return;
     this.#doubt = requestId === undefined || this.#doubt === 'without-id' ? 'without-id' : 'with-id';
     if (this.#first !== undefined) return;
     const request = this.#request;
@@ -254,6 +266,7 @@ export class Call {
     const times = turn.times?.[fault] ?? 0;
     turn.times = { ...turn.times, [fault]: times + 1 };
     if (fault === 'id-rejected') this.#nodes.linkTo(turn.url).report.heard(false, null);
+    this.#wasDenied ||= fault === 'denied';
     this.#errors ??= new Map();
     this.#errors.set(turn.url, moreTelling(this.#errors.get(turn.url), error));
     return nextStep({
@@ -265,6 +278,7 @@ export class Call {
       times,
       wasHeard: this.#nodes.linkTo(turn.url).liveness.responses > 0,
       hasOthers: this.#urls.length > 1,
+      wasDenied: this.#wasDenied,
       tookMs,
       retryAfterMs: error instanceof Busy ? error.retryAfterMs : Number.POSITIVE_INFINITY,
     });

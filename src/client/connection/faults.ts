@@ -2,6 +2,7 @@ import { rejectsRequestId } from '../earlier-nodes.js';
 import {
   Busy,
   isBlock,
+  isDenial,
   isLate,
   isOutdated,
   isPassing,
@@ -9,6 +10,7 @@ import {
   NotReachable,
   needsUpgrade,
   OutcomeUnknown,
+  Refused,
   stillBusy,
   unreachable,
   wasSetAside,
@@ -51,6 +53,7 @@ function faultOfRefusal({ hasFallback }: NodeRequest, error: Error): Fault {
   if (error instanceof NotReachable) return silenceOf(error.cause) ?? 'unsent';
   if (error instanceof Busy) return isBlock(error) ? 'blocked' : 'busy';
   if (rejectsRequestId(error)) return 'id-rejected';
+  if (isDenial(error)) return 'denied';
   if (isLate(error)) return 'late';
   if (mayHaveHappened(error) && isPassing(error)) return 'unknown';
   return isPassing(error) || (needsUpgrade(error) && !hasFallback) ? 'elsewhere' : 'refused';
@@ -89,11 +92,25 @@ export function moreTelling(former: Error | undefined, latter: Error): Error {
   return former instanceof Busy && latter.cause instanceof TimeUp ? former : latter;
 }
 
-/** Picks the error to throw from those of all nodes, preferring a response to a connection error. */
+/**
+ * Returns a node's rejection of the token, unless another node probably accepts the token and may recover.
+ *
+ * @param errors each node's error, by URL
+ * @param servedBy the node that last accepted the token
+ */
+export function finalDenial(errors: ReadonlyMap<string, Error>, servedBy: string | undefined): Error | undefined {
+  const mayAccept = ([url, error]: [string, Error]) =>
+    isPassing(error) && (url === servedBy || (error instanceof Refused && error.isFromNode && error.status >= 500));
+  return [...errors].some(mayAccept) ? undefined : [...errors.values()].find(isDenial);
+}
+
+/** Picks the error to throw if there is no `finalDenial`, preferring a response to a connection error. */
 export function mostTelling(errors: readonly Error[], timeoutMs: number): Error {
   // An old node is to blame only if all are old. Otherwise the call may work when another node is back.
   const isAllOld = errors.every(needsUpgrade);
-  const said = errors.find((error) => isAllOld || !(error instanceof NotReachable || needsUpgrade(error)));
+  const said = errors.find(
+    (error) => isAllOld || !(error instanceof NotReachable || needsUpgrade(error) || isDenial(error)),
+  );
   if (said instanceof Busy) return stillBusy(said, timeoutMs);
   return said ?? new NotReachable(errors.map(({ message }) => message).join('; '), { cause: errors[0]?.cause });
 }

@@ -1,6 +1,6 @@
 import type { ClientAnswer } from '../entry.js';
 import { BadUsage, isInterruption } from '../errors.js';
-import { parseNodeUrl } from '../http-api.js';
+import { HEALTH_PATH, parseNodeUrl } from '../http-api.js';
 import type { WebSocketClass } from '../types.js';
 import { Attempt } from './attempt.js';
 import { Call } from './call.js';
@@ -37,6 +37,7 @@ export class Nodes {
   readonly #links: ReadonlyMap<string, Link>;
   readonly #majority = new MajoritySearch((url) => this.#isWithMajority(this.linkTo(url)));
   #hasAnswered = false;
+  #servedBy: string | undefined;
   /** Base URLs, starting with the node that last responded. */
   #urls: readonly string[];
 
@@ -75,6 +76,24 @@ export class Nodes {
   /** Whether a node has ever answered a call, which shows that the URLs are right. */
   get hasAnswered(): boolean {
     return this.#hasAnswered;
+  }
+
+  /** The node that last accepted the token, unless it has rejected it since. */
+  get servedBy(): string | undefined {
+    return this.#servedBy;
+  }
+
+  /** Notes that a node rejected the token. It counts as reached, so the call can't move on to another cluster. */
+  async deniedBy(url: string, signal: AbortSignal | undefined): Promise<void> {
+    if (url === this.#servedBy) this.#servedBy = undefined;
+    if (!this.canFailOver || this.#servedBy !== undefined) return;
+    const link = this.linkTo(url);
+    if (link.report.enclave === undefined) await this.#check(link, signal).catch(() => undefined);
+    this.cluster.answered(link);
+  }
+
+  #check(link: Link, signal: AbortSignal | undefined): Promise<ClientAnswer | Error | undefined> {
+    return link.check(new Attempt({ method: 'GET', path: '', signal }, this.timeoutMs, false));
   }
 
   get urls(): readonly string[] {
@@ -143,8 +162,7 @@ export class Nodes {
   async admit(url: string, signal: AbortSignal | undefined): Promise<void> {
     const link = this.linkTo(url);
     if (this.cluster.accepts(link)) return;
-    const attempt = new Attempt({ method: 'GET', path: '', signal }, this.timeoutMs, false);
-    const health = this.cluster.needsReport(link) ? await link.check(attempt) : undefined;
+    const health = this.cluster.needsReport(link) ? await this.#check(link, signal) : undefined;
     const error = health instanceof Error ? health : await this.cluster.refusalOf(link, signal);
     if (error !== undefined) throw error;
   }
@@ -157,6 +175,7 @@ export class Nodes {
     try {
       answer = await call.run();
       this.#hasAnswered = true;
+      if (request.path !== HEALTH_PATH) this.#servedBy = call.url;
       this.cluster.answered(this.linkTo(call.url));
       // A late answer from the node that we preferred at the start must not undo a move that happened since.
       if (call.url !== preferred) this.#prefer(call.url);

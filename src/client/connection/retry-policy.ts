@@ -11,6 +11,7 @@ export type Fault =
   | 'busy'
   | 'blocked'
   | 'elsewhere'
+  | 'denied'
   | 'refused'
   | 'closed'
   | 'broken'
@@ -47,6 +48,8 @@ interface CallState {
   readonly doubtMs: number;
   /** What is left of the call's timeout. */
   readonly leftMs: number;
+  /** Whether any node has rejected this call's token. */
+  readonly wasDenied: boolean;
 }
 
 export interface BeforeAttempt extends CallState {
@@ -101,6 +104,8 @@ export function firstStep(state: BeforeAttempt): FirstStep {
   const { kind, doubt, repeats, mayCheck } = state;
   if (!canBeInDoubt(kind)) return 'send';
   if (doubt === 'none' && state.wasBusy && state.leftMs < SHORT_MS) return 'skip';
+  // A silent node must not turn a wrong token into an unknown outcome.
+  if (doubt === 'none' && state.wasDenied && mayCheck) return 'check';
   if (kind === 'queue') return 'send';
   if (doubt !== 'none') return firstStepInDoubt(state);
   if (repeats === 'yes') return 'send-with-id';
@@ -122,6 +127,7 @@ function firstStepInDoubt(state: BeforeAttempt): FirstStep {
 export function nextStep(state: AfterFault): Step {
   const { kind, fault, doubt, times } = state;
   if (fault === 'refused' || (kind === 'change' && doubt !== 'none' && !hasReceipt(state))) return FAIL;
+  if (fault === 'denied') return NEXT;
   if (fault === 'needs-http' || (fault === 'id-rejected' && times === 0)) return AGAIN;
   if (fault === 'late' && times + 1 < MAX_MISSES && state.leftMs > Math.min(state.tookMs, SHORT_MS)) return AGAIN;
   if (fault === 'busy' || fault === 'blocked') return stepWhenBusy(state);
@@ -135,11 +141,13 @@ function stepWhenBusy({ fault, doubt, retryAfterMs, leftMs }: AfterFault): Step 
   return later(fault === 'blocked' ? BLOCK_POLL_MS : retryAfterMs);
 }
 
-function stepWithoutDoubt({ fault, times, wasHeard, hasOthers }: AfterFault): Step {
+function stepWithoutDoubt({ fault, times, wasHeard, hasOthers, wasDenied }: AfterFault): Step {
   if (fault === 'all-silent') return FAIL;
   if (fault === 'closed' && times < 2) return AGAIN;
   // A connection goes stale when its node restarts, and we only find out by using it.
   if (fault === 'broken' && times === 0 && wasHeard) return AGAIN;
+  // The token is probably wrong, and the caller should learn that soon.
+  if (wasDenied) return NEXT;
   // The node may have stalled only briefly, and the others may fail.
   return (fault === 'timeout' || fault === 'silent') && times === 0 && hasOthers ? later(0) : NEXT;
 }

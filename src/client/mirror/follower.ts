@@ -2,7 +2,7 @@ import { WatchNodes } from '../calls/watch-nodes.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
-import { ClientError, hasCode, isInterruption, isPassing, NotReachable, unreachable } from '../errors.js';
+import { ClientError, isDenial, isInterruption, isPassing, NotReachable, unreachable } from '../errors.js';
 import { every, onAbort, type Stopwatch, secondsText, stopwatch } from '../time.js';
 import { type Copy, leftMs } from './copy.js';
 import { feed, type News } from './feed.js';
@@ -201,15 +201,19 @@ export class Follower {
       } catch (error) {
         if (url === better) this.#nodes.wasNoBetter();
         better = undefined;
-        this.#failed(url, error);
+        await this.#failed(url, error);
       }
     }
   }
 
-  #failed(url: string, error: unknown): void {
-    this.#failure = error instanceof ClientError || isInterruption(error) ? error : unreachable(url, error);
-    this.#order.failed(url, this.#failure);
-    if (hasCode(error, 'token_required', 'forbidden', 'out_of_scope')) {
+  async #failed(url: string, error: unknown): Promise<void> {
+    const failure = error instanceof ClientError || isInterruption(error) ? error : unreachable(url, error);
+    await this.#order.failed(url, failure, this.#closed);
+    if (!isDenial(failure)) this.#failure = failure;
+    // Unlike a watch, a mirror doesn't wait for its last node. A revoked token must not keep its copy.
+    const denial = this.#order.denial();
+    if (denial !== undefined) {
+      this.#failure = denial;
       this.#copy.clear();
       this.#own.clear();
     }
@@ -282,6 +286,7 @@ export class Follower {
         const round = ++this.#rounds.started;
         await this.#round(connection);
         this.#rounds.finished = round;
+        this.#order.worked();
         this.#wake();
       }
       connection.isWorking = false;
