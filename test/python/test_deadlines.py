@@ -193,3 +193,10 @@ class Deadlines(unittest.TestCase):
                 record(took)
                 windows.append(round(deadlines.next(0, 60).end - at, 1))
         self.assertEqual(windows, [2, 2, 0.9])
+
+    def test_a_slow_success_widens_the_window_up_to_a_limit(self):
+        deadlines = _deadlines.Deadlines(True)
+        with mock.patch("repram._deadlines.now", return_value=0):
+            for took, window in ((0.8, 1.6), (3, 3.5)):
+                deadlines.met(took)
+                self.assertEqual(deadlines.next(0, 60).end, window)

@@ -10,6 +10,9 @@ from ._clock import now
 # An attempt's usual deadline, in seconds. It is below `LEAVE`, so it has passed before a failover.
 _WINDOW = 0.9
 
+# The maximum window after a slow success.
+_BUSY_WINDOW = 3.5
+
 # How far our estimate of the cluster time may be ahead before a node refuses the attempt.
 _TOLERANCE_MS = 1000
 
@@ -66,7 +69,8 @@ class Deadlines:
         self._floors.add(deadline.until_ms + 1)
 
     def met(self, took: float) -> None:
-        self._allow(min(self._window, max(_WINDOW, 2 * took)))
+        """A call that only just made it gives the next attempts more time, since a refusal would repeat their work."""
+        self._allow(min(max(self._window, _BUSY_WINDOW), max(_WINDOW, 2 * took)))
 
     def missed(self, took: float) -> float:
         """Gives the next attempts enough time for a slow line or a busy node. Returns the pause before the next."""

@@ -163,7 +163,7 @@ class Retries:
             attempt.request_id = self._id.text(self._doubt_deadline and self._doubt_deadline.from_ms)
         attempt.sent_at = now()
         answer = await nodes.send(url, call, attempt)
-        if attempt.deadline is not None:
+        if attempt.deadline is not None and not call.waits:
             nodes.deadlines.met(now() - attempt.sent_at)
         # The answer may show that the URL now leads to an earlier release, which has ignored the id.
         if attempt.request_id and nodes.identities.of[url].repeats == "yes":
