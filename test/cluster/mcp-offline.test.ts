@@ -90,6 +90,8 @@ test('an agent survives the loss of a parent, and is told when the majority or t
   await expect.poll(() => callOverHttp(last.url, 'retrieve', plan), SOON).toMatchObject(cutOff);
   for (const agent of [attached, client])
     await expect.poll(() => agent.call('retrieve', plan), SOON).toMatchObject(cutOff);
+  const refused = { code: 'unavailable', error: expect.stringMatching(/^this call needs the cluster.*majority/) };
+  for (const name of ['delete', 'lock', 'increment']) expect(await attached.call(name, plan)).toEqual(refused);
 
   await last.kill();
   await expect

@@ -1,5 +1,5 @@
 import { pause, unlessAborted } from '../../client/time.js';
-import type { Contact } from '../contact.js';
+import type { Contact, NodeOutage } from '../contact.js';
 import { explained, interrupted, marked, needsCluster } from './outages.js';
 import type { ToolAnswer } from './tool.js';
 import { isPlainRead, isPlainStore, runTool, type ToolCall, waitMsOf } from './tool-call.js';
@@ -13,6 +13,9 @@ const LOCAL_MS = 1000;
 /** A search among many silent candidates can take minutes. */
 const SEARCH_MS = 30_000;
 
+/** After its parent has lost the majority, a node gets this long to find a better parent before changes fail. */
+const MINORITY_MS = 5000;
+
 /**
  * Runs a call on a node in this process. An offline node reads its own copy and keeps plain writes in its outbox, and
  * the result says so. Every other call fails.
@@ -21,7 +24,7 @@ export async function runOnNode(contact: Contact, call: ToolCall): Promise<ToolA
   if (!contact.needsParent) return runMarked(contact, call, call.context.signal);
   contact.checkParent();
   const isLocal = isPlainRead(call) || isPlainStore(call);
-  if (!isLocal) await untilAttached(contact, call.context.signal);
+  if (!isLocal) await untilAttached(contact, call);
   const offline = new AbortController();
   const waitEndMs = performance.now() + waitMsOf(call);
   // Counting ticks keeps a pause of this process from using up the time.
@@ -46,9 +49,19 @@ async function runMarked(contact: Contact, call: ToolCall, signal: AbortSignal):
 }
 
 /** Holds a call back during a reattach. If that fails, the agent knows that the call had no effect. */
-async function untilAttached(contact: Contact, signal: AbortSignal): Promise<void> {
+async function untilAttached(contact: Contact, call: ToolCall): Promise<void> {
   const endMs = performance.now() + SEARCH_MS;
-  while (contact.outage?.kind === 'searching' && performance.now() < endMs) await pause(LOOK_MS.before, signal);
-  const { outage } = contact;
-  if (outage?.kind === 'offline' || outage?.kind === 'searching') throw needsCluster(outage);
+  for (let { outage } = contact; outage !== undefined && blocks(outage, call); { outage } = contact) {
+    if (!mayEndSoon(outage) || performance.now() >= endMs) throw needsCluster(outage);
+    await pause(LOOK_MS.before, call.context.signal);
+  }
+}
+
+/** If the agent has asked to wait, its call also waits for a majority. */
+function blocks({ kind }: NodeOutage, call: ToolCall): boolean {
+  return kind === 'no-majority' ? !call.tool.isReadOnly && waitMsOf(call) === 0 : kind !== 'catching-up';
+}
+
+function mayEndSoon({ kind, sinceMs }: NodeOutage): boolean {
+  return kind === 'searching' || (kind === 'no-majority' && Date.now() - sinceMs < MINORITY_MS);
 }
