@@ -15,9 +15,14 @@ export function createNodeId(rng: Rng): string {
  * Creates this process's identity in the cluster. The incarnation is the start time, so a restarted node outranks its
  * previous process.
  */
-export function createSelf(config: NodeConfig, boundPort: number, ports: Pick<Ports, 'clock' | 'rng'>): Self {
+export function createSelf(
+  config: NodeConfig,
+  boundPort: number,
+  ports: Pick<Ports, 'clock' | 'rng'>,
+  savedId?: string,
+): Self {
   return {
-    id: config.nodeId ?? createNodeId(ports.rng),
+    id: config.nodeId ?? savedId ?? createNodeId(ports.rng),
     address: { host: config.address, port: boundPort },
     gossipPort: config.gossipPort,
     enclave: config.enclave,

@@ -251,7 +251,7 @@ function assemble(
 ) {
   const { clock = systemClock, reached, hasFastLane = true, env = process.env } = replaced;
   const [rng, metrics] = [systemRng, new PrometheusMetrics()];
-  const self = createSelf({ ...config, address, nodeId: dataDir?.nodeId ?? config.nodeId }, port, { clock, rng });
+  const self = createSelf({ ...config, address }, port, { clock, rng }, dataDir?.nodeId);
   const log =
     replaced.log ??
     createLog(

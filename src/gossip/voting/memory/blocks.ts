@@ -119,9 +119,9 @@ const ALL_CLAIMS = 'claims, and conditional writes and deletes with a hold,';
 
 /** Says what is blocked, for how long and why. Clients recognize a block by the words "blocked for". */
 export function blockedText({ seconds, keys, missing }: Blocked): string {
-  const without = missing?.length ? ` without ${missing.join(', ')}` : '';
+  const ids = missing?.length ? ` (missing: ${missing.join(', ')})` : '';
   if (missing !== undefined)
-    return `${ALL_CLAIMS} are blocked for now, because too few voters have their old data directories to rule out an unknown holder${without}`;
+    return `${ALL_CLAIMS} are blocked for now, because too few voters have their old data directories to rule out an unknown holder${ids}`;
   if (keys === undefined) return `${ALL_CLAIMS} are blocked for ${waitText(seconds)}`;
   const named = keys === 1 ? '1 key' : `${keys} keys`;
   return `claims, conditional writes and deletes of ${named} are blocked for up to ${waitText(seconds)}`;
