@@ -187,3 +187,20 @@ test("a claim's register drops its receipts", async () => {
   await site.run(25);
   expect(bytes()).toBeLessThan(before - 30);
 });
+
+test('an increment without an id counts once, if its node stalls while the others keep counting', async () => {
+  const { site, world, voters, count } = await repeating();
+  const [coordinator, , stalled] = voters;
+  const results = [];
+  for (const [round, afterMs] of [0.1, 0.5, 1, 2].entries()) {
+    const racing = [stalled, coordinator].map((node) => node.core.jobs.run(counting()));
+    await world.run(afterMs);
+    world.stall(stalled, 900);
+    // More decisions than a key's history names.
+    for (let at = 0; at < 40; at++) await count(coordinator);
+    const [{ kind }] = await site.result(Promise.all(racing));
+    results.push([kind, (await count(coordinator, undefined, { by: 0 })) - 42 * round]);
+    await site.run(3);
+  }
+  expect(results).toEqual(times(4, () => ['counted', 42]));
+});

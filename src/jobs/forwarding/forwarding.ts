@@ -133,12 +133,12 @@ export class Forwarding {
 
   #attempt(journey: Journey): Promise<JobOutcome> {
     const { parent } = this.#gossip.calls.backend;
-    if (parent === undefined) return this.#askVoters(journey);
     this.#identify(journey);
+    if (parent === undefined) return this.#askVoters(journey);
     return this.#withDeadline(journey, LONG_WINDOW_MS, (call) => this.#askParent(parent, call));
   }
 
-  /** Makes an increment repeatable before it leaves this node. */
+  /** Makes an increment repeatable. Even this node's own vote can have an unknown outcome, if it falls behind in a race. */
   #identify(journey: Journey): void {
     const { call, isRepeatable } = journey;
     if (isRepeatable || call.kind !== 'increment' || !this.#gossip.calls.backend.knowsRepeats) return;
@@ -205,7 +205,6 @@ export class Forwarding {
     const { call, onSilence } = journey;
     const link = this.#linkTo(member, instance);
     if (!supports(member, featureToCoordinate(call)) || !link.check()) return undefined;
-    this.#identify(journey);
     if (!journey.isRepeatable) return link.ask(call, onSilence).then(this.#kept);
     return this.#withDeadline(journey, link.windowMs, (timed) => this.#askUntilSilent(member, link, timed, journey));
   }
