@@ -1,4 +1,7 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { eventually, freePort, type NodeProcess } from '../../scripts/lib/node-process.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
@@ -93,4 +96,34 @@ describe('while claims are blocked for an hour', () => {
       expect(retryAfter(answer)).toBeGreaterThan(3000);
     }
   });
+});
+
+test('two recreated containers serve data at once, and locks after `begin`', async () => {
+  const [cluster, folder] = [new ProcessCluster(), mkdtempSync(join(tmpdir(), 'recreated-'))];
+  onTestFinished(async () => {
+    await cluster.stop();
+    rmSync(folder, { recursive: true });
+  });
+  const ports = [await freePort(), await freePort(), await freePort()];
+  const env = { REPRAM_NODE_ID: '', REPRAM_PEERS: ports.map((port) => `127.0.0.1:${port}`).join() };
+  const [first, ...lost] = ports.map((port) =>
+    cluster.add(`${port}`, port, { ...env, REPRAM_DATA_DIR: join(folder, `${port}`) }),
+  );
+  await Promise.all(cluster.nodes.map((node) => node.spawn()));
+  await cluster.ready();
+  await cluster.voting();
+  const ids = await Promise.all(lost.map(async (node) => (await node.json('/v1/health')).node_id));
+  await Promise.all(lost.map((node) => node.kill()));
+  for (const { port } of lost) rmSync(join(folder, `${port}`), { recursive: true });
+  await Promise.all(lost.map((node) => node.spawn()));
+  await cluster.ready();
+  const missing = async () => (await first.json('/v1/status?verbose')).assessment.blocked?.missing?.sort();
+  await expect.poll(missing).toEqual(ids.sort());
+  expect(await first.put('note', 'x')).toBe(201);
+
+  const claim = () =>
+    first.request('/v1/data/lock?ttl=30s', { method: 'PUT', headers: { 'If-None-Match': '*' }, body: 'x' });
+  expect(await claim()).toMatchObject({ status: 503, text: expect.stringContaining(ids[0]) });
+  expect((await first.request('/v1/cluster/begin', { method: 'POST' })).status).toBe(200);
+  await expect.poll(async () => (await claim()).status).toBe(201);
 });
