@@ -56,7 +56,9 @@ export class Roots {
 
   /** Whether only roots have authority. */
   get isOpen(): boolean {
-    return (this.#list !== undefined || this.#source?.isRequired() === true) && hasFeature(this.#self.protocol, 'authority');
+    return (
+      (this.#list !== undefined || this.#source?.isRequired() === true) && hasFeature(this.#self.protocol, 'authority')
+    );
   }
 
   /** True while this node waits for its first list. It may be a root, but can't yet tell whom to trust. */

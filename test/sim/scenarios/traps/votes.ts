@@ -1,7 +1,7 @@
 import { SimDisk, type SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
 import { NEXT_IS_SAFE, nextAt } from '../careful-operator.js';
-import { reached, running, SimCluster } from '../cluster.js';
+import { reached, running, type Seat, SimCluster } from '../cluster.js';
 import type { Scenario } from '../scenario.js';
 
 /** Links this slow let a fault fall between the steps of a conditional write. */
@@ -158,9 +158,9 @@ const lockOnLostDisk: Scenario = {
   summary: 'a wiped voter and an outdated one return without the third; a lock that neither knows stays held',
   play: async (world, oracle) => {
     const cluster = await votersWithDisks(world, 3);
-    const [outdated, wiped, missing] = cluster.seats;
-    world.kill(outdated.node);
-    world.contenders.create(missing.node, LOCK, 300);
+    const [outdated, wiped, missing] = cluster.seats as [Seat, Seat, Seat];
+    world.kill(outdated.node as SimNode);
+    world.contenders.create(missing.node as SimNode, LOCK, 300);
     await world.run(5000);
     for (const node of cluster.nodes) world.kill(node);
     wiped.disk = new SimDisk();
