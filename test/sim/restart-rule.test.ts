@@ -148,6 +148,45 @@ describe('without proof', () => {
     expect([...(await site.data(2)), await site.claim(2)]).toEqual([true, true, true, false]);
   });
 
+  test.each(['wiped', 'replaced'])(
+    'locks stop when a voter that remembers meets a %s one that started first',
+    async (way) => {
+      const site = await afterHiddenLock(3);
+      site.bringBack(2, way);
+      await site.run(10);
+      site.bringBack(1);
+      await site.run(90);
+      expect([...(await site.data(1)), await site.claim(1, 'held'), await site.claim(2, 'held')]).toEqual([
+        true,
+        true,
+        true,
+        false,
+        false,
+      ]);
+      site.bringBack(3);
+      await site.run(90);
+      expect(await site.claim(1, 'held')).toBe(false);
+      await site.run(HELD_S);
+      expect(await site.claim(1, 'held')).toBe(true);
+    },
+  );
+
+  test('locks wait for the last voter to stop, even if a wiped node started first', async () => {
+    const site = await Voters.of(3);
+    for (const machine of [1, 2]) await site.stop(site.nodes[machine]);
+    expect(await site.claim(3, 'held', HELD_S)).toBe(true);
+    await site.stop(site.nodes[3]);
+    site.bringBack(1, 'wiped');
+    await site.run(10);
+    site.bringBack(2);
+    await site.run(90);
+    expect([site.blocked(1)?.missing, await site.claim(2, 'held')]).toEqual([['n3'], false]);
+    site.nodes[1].core.gossip.voters.beginNow();
+    site.bringBack(3);
+    await site.run(90);
+    expect(await site.claim(2)).toBe(true);
+  });
+
   test('--remove-dead-after ends the block without an operator', async () => {
     const site = await Voters.of(3, { removeDeadAfterMs: 120_000 });
     site.crash(2, 3);

@@ -188,7 +188,7 @@ export class VoterTable {
    */
   haveDirectories(voters: readonly Voter[]): boolean {
     const processes = this.nodesOf(voters).map((node) => (node === 'self' ? this.#self : node?.extension));
-    const hasAny = processes.some((process) => process?.canMigrate);
+    const hasAny = [this.#self, ...processes].some((process) => process?.canMigrate);
     const keeping = voters.filter((voter, at) => voter.isNamed && (processes[at] ? processes[at].canMigrate : hasAny));
     return keeping.length >= overlapOf(voters.length);
   }

@@ -46,7 +46,7 @@ export interface VoterList {
 
 /** The list that an era has replaced. */
 export interface Origin extends ListName {
-  /** Whether a node stood in for a voter only because it had its address. */
+  /** Whether other nodes went on in place of voters that may still have been running. */
   readonly hasReplaced: boolean;
 }
 

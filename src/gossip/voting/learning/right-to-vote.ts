@@ -18,6 +18,7 @@ import {
   follows,
   isIn,
   isLater,
+  type Origin,
   type Voter,
   type VoterList,
 } from '../../wire/voter-list.js';
@@ -55,6 +56,8 @@ interface ProofWait {
 export class RightToVote {
   /** Local time at which this voter last went on without the memory of most previous voters. */
   lostAtMs: number | undefined;
+  /** A rival that may have unknown holders. The next list must be unproven, and this voter acts as if it were already. */
+  doubt: Origin | undefined;
   readonly rivals: Rivals;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
@@ -168,7 +171,7 @@ export class RightToVote {
 
   get #proofWait(): ProofWait | undefined {
     const { list } = this.#peers.voters;
-    if (list?.unproven === undefined) return undefined;
+    if (list?.unproven === undefined) return this.doubt && { missing: [] };
     return this.#proof && compareEras(this.#proof.era, list.era) === 0 ? this.#proof : { missing: [] };
   }
 
@@ -216,6 +219,8 @@ export class RightToVote {
    * @param isRival true if the list doesn't descend from this node's last one
    */
   follow(list: VoterList, isRival: boolean): void {
+    if (list.unproven !== undefined || list.era.losses > 0) this.doubt = undefined;
+    if (list.unproven === undefined) this.#proof = undefined;
     this.#learning?.stop.abort();
     this.#handle({ kind: 'listed', list, entry: this.#entryIn(list.voters), isRival });
   }
@@ -223,6 +228,16 @@ export class RightToVote {
   /** Learns from the voters of a list that lost to the current one. This node doesn't vote until it has. */
   merge(rival: VoterList, reporter: string | undefined): void {
     if (this.#term === undefined) return;
+    const { voters } = this.#peers;
+    if (
+      rival.unproven &&
+      !voters.list?.unproven &&
+      voters.list?.era.losses === 0 &&
+      voters.allReplicasSupport('proofs')
+    ) {
+      this.doubt = rival.unproven;
+      voters.doubts.add(undefined);
+    }
     // Each key keeps the receipts of only one list.
     this.#parts.copier.markLoss();
     this.rivals.merge(rival, reporter, this.#running.signal);

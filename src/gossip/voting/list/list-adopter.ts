@@ -16,10 +16,12 @@ import {
   type Cover,
   compareEras,
   compareLists,
+  electorsOf,
   haveNodeInCommon,
   isIn,
   isNamed,
   MAX_VOTERS,
+  type Origin,
   type Voter,
   type VoterList,
   voterOf,
@@ -286,7 +288,21 @@ export class ListAdopter implements VotersView, ElectorView {
     if (!isOtherEra) return;
     if (!isBegun && this.#strengthOf(before, () => true) === 2 && this.#registers.table.size > 0)
       this.#ports.log.warn(TWO_LISTS_WARNING);
-    void this.#handOver(before);
+    void this.#handOver({ ...before, unproven: this.#doubtAbout(before, list) });
+  }
+
+  /**
+   * Wiped nodes that start first elect a list of their own. If this node gives up its earlier list for that one, it must
+   * pass on that the missing voters may have granted locks.
+   */
+  #doubtAbout(before: VoterList, list: VoterList): Origin | undefined {
+    const [table, electors] = [this.#peers.voters, electorsOf(before)];
+    const isNewer = list.era.losses === 0 && compareLists(list, before) < 0;
+    if (!isNewer || !this.memory.hasFile || !table.haveDirectories(electors)) return undefined;
+    // These voters pass on their locks and blocks when the lists merge.
+    const remembers = (voter: Voter): boolean => this.isRunning(voter) || this.memory.isOwn(voter);
+    if (before.unproven === undefined && holdsForMajority(before.voters, remembers)) return undefined;
+    return { era: before.era, number: before.number, hasReplaced: true };
   }
 
   #setList(list: VoterList): void {
@@ -538,9 +554,11 @@ export class ListAdopter implements VotersView, ElectorView {
   }
 
   /** Returns the processes that now run in the places of a list's current and previous voters. */
-  #runningIn({ voters, former }: VoterList): readonly Voter[] {
+  #runningIn({ voters, former, unproven }: VoterList): readonly Voter[] {
     const { self, voters: table } = this.#peers;
-    return [...new Set([...table.nodesOf(voters), ...table.nodesOf(former)])].flatMap((node) => {
+    // A doubt must be reported even if none of them runs.
+    const own: readonly Counted[] = unproven ? ['self'] : [];
+    return [...new Set([...table.nodesOf(voters), ...table.nodesOf(former), ...own])].flatMap((node) => {
       if (node === 'self') return [voterOf(self, self)];
       return node?.extension !== undefined && isLive(node) ? [voterOf(node, node.extension)] : [];
     });

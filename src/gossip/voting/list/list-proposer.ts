@@ -86,9 +86,9 @@ export class ListProposer {
       this.#peers.latency.patienceMs('self', 2) + 4 * Math.max(0, this.#voters.memory.disk.writeMs - NOTICEABLE_MS);
     const hasLimits = limits.longestSeconds === list.longestSeconds && limits.leaseSeconds === leaseLimitOf(list);
     const proofMs = this.#proofs.review(list);
-    const proven = proofMs === 0 && { unproven: undefined };
-    if (electors !== undefined || !hasLimits || table.hasOldRows || isUnfinished || proven)
-      return { kind: 'change', rank, electionMs, before: list, change: { ...limits, ...electors, ...proven } };
+    const mark = (proofMs === 0 || rightToVote.doubt !== undefined) && { unproven: rightToVote.doubt };
+    if (electors !== undefined || !hasLimits || table.hasOldRows || isUnfinished || mark)
+      return { kind: 'change', rank, electionMs, before: list, change: { ...limits, ...electors, ...mark } };
     return isLater ? { kind: 'retry' } : { kind: 'later', ms: Math.min(proofMs, mayLower ? UNUSED_MS / 2 : dueMs) };
   }
 

@@ -41,7 +41,10 @@ export class ProofSearch {
 
   /** Returns 0 if the next list may allow locks again, and otherwise the time until it is worth another call. */
   review({ era, unproven }: VoterList): number {
-    if (unproven === undefined) return Number.POSITIVE_INFINITY;
+    if (unproven === undefined) {
+      this.#inquiry = undefined;
+      return Number.POSITIVE_INFINITY;
+    }
     const nowMs = this.#ports.clock.monotonicMs();
     if (this.#inquiry === undefined || compareEras(this.#inquiry.era, era) !== 0)
       this.#inquiry = { era, endMs: nowMs + this.#giveUpMs, answers: new Map() };

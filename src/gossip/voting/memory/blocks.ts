@@ -111,7 +111,7 @@ export interface Blocked {
 }
 
 export const BEGIN_ADVICE =
-  'if nobody holds a claim from before, "repram-node begin" ends the wait; otherwise it may grant a lock twice';
+  'if nobody holds a claim from before and no missing voter still runs, "repram-node begin" ends the wait; otherwise it may grant a lock twice';
 
 export const LOSS_TEXT = 'values and tasks may be lost, counters may start again, and finished tasks may run again';
 
@@ -119,9 +119,13 @@ const ALL_CLAIMS = 'claims, and conditional writes and deletes with a hold,';
 
 /** Says what is blocked, for how long and why. Clients recognize a block by the words "blocked for". */
 export function blockedText({ seconds, keys, missing }: Blocked): string {
-  const ids = missing?.length ? ` (missing: ${missing.join(', ')})` : '';
-  if (missing !== undefined)
-    return `${ALL_CLAIMS} are blocked for now, because too few voters have their old data directories to rule out an unknown holder${ids}`;
+  if (missing !== undefined) {
+    const why =
+      missing.length > 0
+        ? `they need the old data directories of ${missing.join(', ')}`
+        : 'too many data directories were lost';
+    return `${ALL_CLAIMS} are blocked for as long as the voters can't rule out an unknown holder: ${why}`;
+  }
   if (keys === undefined) return `${ALL_CLAIMS} are blocked for ${waitText(seconds)}`;
   const named = keys === 1 ? '1 key' : `${keys} keys`;
   return `claims, conditional writes and deletes of ${named} are blocked for up to ${waitText(seconds)}`;

@@ -72,7 +72,6 @@ export interface ClaimsRecord {
   /** The instances of the processes whose promises are in this record, the latest first. */
   readonly instances?: readonly string[] | undefined;
   readonly promised?: Promised | undefined;
-  /** Kept while the list is unproven. */
   readonly testimony?: Testimony | undefined;
   readonly scopes?: Scopes | undefined;
   /** The instances of the voters that had exited or were stopping when this node stopped. */
@@ -351,8 +350,7 @@ export class ClaimsMemory {
    * @param isWhole true if this node has learned all other decisions, so the previous process's votes no longer matter
    */
   knows(list: VoterList, blocks: readonly Blocks[], isWhole = false, scopes: Scopes = {}): void {
-    if (list.unproven === undefined) this.#testimony = undefined;
-    else if (this.#list !== undefined && compareEras(this.#list.era, list.era) !== 0) this.#testify(this.#list);
+    if (this.#list !== undefined && compareEras(this.#list.era, list.era) !== 0) this.#testify(this.#list);
     this.#scopes = scopes;
     this.#list = list;
     if (isWhole && this.#isRestored) this.#formerBlocks = Blocks.NONE;
