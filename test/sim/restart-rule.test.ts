@@ -187,6 +187,28 @@ describe('without proof', () => {
     expect(await site.claim(2)).toBe(true);
   });
 
+  test('keys from before can still be read and counted', async () => {
+    const site = await Voters.of(3);
+    const count = async (machine, key, ttlSeconds) => {
+      const steps = [{ by: 1, limit: 1, ttlSeconds }];
+      const outcome = await site.result(site.nodes[machine].core.jobs.run({ kind: 'increment', key, steps }));
+      return outcome.counts?.[0].value ?? outcome.kind;
+    };
+    await site.put(site.nodes[1], 'plain');
+    await site.claim(1, 'long', 120);
+    await site.claim(1, 'short', 5);
+    await count(1, 'full', 3600);
+    await count(1, 'expired', 5);
+    site.crash(2, 3);
+    for (const machine of [2, 3]) site.bringBack(machine, 'replaced');
+    await site.run(150);
+    const reads = [];
+    for (const key of ['plain', 'long', 'short', 'full', 'expired'])
+      reads.push((await site.result(site.nodes[2].readOnQuorum(key))).kind);
+    expect(reads).toEqual(['found', 'absent', 'absent', 'found', 'absent']);
+    expect([await count(2, 'full', 3600), await count(2, 'expired', 5)]).toEqual([1, 1]);
+  });
+
   test('--remove-dead-after ends the block without an operator', async () => {
     const site = await Voters.of(3, { removeDeadAfterMs: 120_000 });
     site.crash(2, 3);

@@ -40,7 +40,9 @@ const assessment: z.ZodType<Assessment> = z.object({
   state: z.enum(ASSESSMENT_STATES),
   detail: z.string(),
   advice: z.string().exactOptional(),
-  blocked: z.object({ seconds: z.number(), keys: z.number().optional() }).exactOptional(),
+  blocked: z
+    .object({ seconds: z.number(), keys: z.number().optional(), missing: z.array(z.string()).readonly().optional() })
+    .exactOptional(),
 });
 
 const overviewTask = JOB_SCHEMAS.QueueSetAside.shape.tasks.element.extend({
