@@ -187,6 +187,21 @@ describe('without proof', () => {
     expect(await site.claim(2)).toBe(true);
   });
 
+  test('locks stay blocked if the new voter crashes just as it hears of the old list', async () => {
+    const site = await afterHiddenLock(3);
+    site.bringBack(4, 'wiped', 2);
+    await site.run(10);
+    site.bringBack(1);
+    site.disks[4].isHung = true;
+    expect(await site.world.runUntil(() => site.blocked(2)?.missing !== undefined, 30_000)).toBe(true);
+    await site.run(0.1);
+    site.crash(2);
+    site.disks[4].isHung = false;
+    site.bringBack(4, 'remembers', 2);
+    await site.run(90);
+    expect([...(await site.data(1)), await site.claim(2, 'held')]).toEqual([true, true, true, false]);
+  });
+
   test('keys from before can still be read and counted', async () => {
     const site = await Voters.of(3);
     const count = async (machine, key, ttlSeconds) => {
@@ -234,6 +249,18 @@ describe('without proof', () => {
     await site.run(HELD_S);
     expect(await site.claim(1, 'held')).toBe(true);
   });
+});
+
+test('a lock survives if a new node is added to the seeds during a full stop, and starts first', async () => {
+  const site = await afterHiddenLock(3);
+  site.machines.push(4);
+  site.bringBack(4, 'wiped');
+  await site.run(10);
+  for (const machine of [1, 2, 3]) site.bringBack(machine);
+  await site.run(90);
+  for (const machine of site.machines) expect(await site.claim(machine, 'held')).toBe(false);
+  await site.run(HELD_S);
+  expect(await site.claim(4, 'held')).toBe(true);
 });
 
 test('one of two voters is proof enough, because no list was elected without it', async () => {

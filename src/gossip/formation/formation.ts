@@ -163,9 +163,9 @@ export class Formation {
     if (start === undefined) this.#onSettled();
     else self.seeking = true;
     this.#hadSeeds = this.hasSeeds;
-    // Changed seeds take precedence over the saved cluster, because the operator may be moving this machine to another
+    // All-new seeds take precedence over the saved cluster, because the operator may be moving this machine to another
     // cluster.
-    if (this.#memory.former?.seeds === this.#seeds.options || !this.#seeds.areConfigured) this.#recall();
+    if (this.#memory.hasKnownSeed || !this.#seeds.areConfigured) this.#recall();
     this.#isHolding = this.#hadSeeds;
     this.#released = this.#hold();
     // If two nodes have swapped their addresses, the other one is now at this node's old address.

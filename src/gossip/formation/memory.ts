@@ -1,3 +1,4 @@
+import { formatHostPort } from '../basics/address.js';
 import type { Self } from '../peers/self.js';
 import type { Log } from '../ports/ports.js';
 import type { ClusterIdentity } from '../wire/message.js';
@@ -56,6 +57,15 @@ export class ClusterMemory {
 
   get saved(): Promise<void> {
     return this.#saved;
+  }
+
+  /** Whether the seeds are unchanged, or still name another seed or a member of the saved cluster. */
+  get hasKnownSeed(): boolean {
+    const [{ former }, { seeds }] = [this, this.#settings];
+    if (former === undefined) return false;
+    const known = [...former.seeds.split(','), ...former.members.map(({ address }) => formatHostPort(address))];
+    const others = seeds.split(',').filter((seed) => seed !== formatHostPort(this.#self.address));
+    return former.seeds === seeds || others.some((seed) => known.includes(seed));
   }
 
   /** For a node that gets its data directory after its start. */

@@ -26,7 +26,7 @@ export interface SeedGroup {
 export interface ConfiguredSeeds {
   current(): readonly Seed[];
   bySource(): readonly SeedGroup[];
-  /** A string that changes only when the operator changes the seed options. */
+  /** The seed options, separated by commas. It changes only when the operator changes them. */
   readonly options: string;
   readonly areConfigured: boolean;
   /** Whether every source and name has been looked up once. */

@@ -219,24 +219,25 @@ export class RightToVote {
    * @param isRival true if the list doesn't descend from this node's last one
    */
   follow(list: VoterList, isRival: boolean): void {
-    if (list.unproven !== undefined || list.era.losses > 0) this.doubt = undefined;
+    if (!this.mustMark(this.doubt)) this.doubt = undefined;
     if (list.unproven === undefined) this.#proof = undefined;
     this.#learning?.stop.abort();
     this.#handle({ kind: 'listed', list, entry: this.#entryIn(list.voters), isRival });
   }
 
+  /** Whether the list must become unproven for this origin. That applies only to a first era that has displaced it. */
+  mustMark(origin: Origin | undefined): boolean {
+    const { list } = this.#peers.voters;
+    if (origin === undefined || list?.era.losses !== 0 || compareEras(origin.era, list.era) <= 0) return false;
+    return isLater(origin, list.unproven) && this.#peers.voters.allReplicasSupport('proofs');
+  }
+
   /** Learns from the voters of a list that lost to the current one. This node doesn't vote until it has. */
   merge(rival: VoterList, reporter: string | undefined): void {
     if (this.#term === undefined) return;
-    const { voters } = this.#peers;
-    if (
-      rival.unproven &&
-      !voters.list?.unproven &&
-      voters.list?.era.losses === 0 &&
-      voters.allReplicasSupport('proofs')
-    ) {
+    if (this.mustMark(rival.unproven) && isLater(rival.unproven, this.doubt)) {
       this.doubt = rival.unproven;
-      voters.doubts.add(undefined);
+      this.#peers.voters.doubts.add(undefined);
     }
     // Each key keeps the receipts of only one list.
     this.#parts.copier.markLoss();

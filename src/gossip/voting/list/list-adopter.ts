@@ -298,7 +298,8 @@ export class ListAdopter implements VotersView, ElectorView {
   #doubtAbout(before: VoterList, list: VoterList): Origin | undefined {
     const [table, electors] = [this.#peers.voters, electorsOf(before)];
     const isNewer = list.era.losses === 0 && compareLists(list, before) < 0;
-    if (!isNewer || !this.memory.hasFile || !table.haveDirectories(electors)) return undefined;
+    if (!isNewer || !this.memory.hasFile || this.#peers.members.isNonVoting || !table.haveDirectories(electors))
+      return undefined;
     // These voters pass on their locks and blocks when the lists merge.
     const remembers = (voter: Voter): boolean => this.isRunning(voter) || this.memory.isOwn(voter);
     if (before.unproven === undefined && holdsForMajority(before.voters, remembers)) return undefined;
@@ -547,7 +548,9 @@ export class ListAdopter implements VotersView, ElectorView {
     this.#rivalVoters = before.voters;
     for (let attempts = 0; !this.isStopped; attempts++) {
       const voters = this.#runningIn(before);
-      if (voters.length === 0 || (await this.#tellOfRival({ ...before, voters, former: [] }))) break;
+      const isTold = voters.length === 0 || (await this.#tellOfRival({ ...before, voters, former: [] }));
+      // A voter that restarts forgets a doubt, unless its list has it.
+      if (isTold && !this.rightToVote.mustMark(before.unproven)) break;
       await this.#ports.clock.sleep(ceilingMs(attempts, AGAIN));
     }
     this.#rivals--;

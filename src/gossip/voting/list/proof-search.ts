@@ -1,7 +1,7 @@
 import { isAvailableFor, type Member } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import { compareEras, type Era, type Origin, type Testimony, type VoterList } from '../../wire/voter-list.js';
+import { compareEras, type Era, isLater, type Origin, type Testimony, type VoterList } from '../../wire/voter-list.js';
 import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import type { CandidatePicker } from './candidate-picker.js';
 import type { ListAdopter } from './list-adopter.js';
@@ -11,6 +11,7 @@ import { LOST_MS } from './review.js';
 /** What this node has found out about one era. */
 interface Inquiry {
   readonly era: Era;
+  readonly origin: Origin;
   /** Monotonic time at which this node stops waiting for a proof. */
   readonly endMs: number;
   /** By node id. Bounded by the member table. */
@@ -46,16 +47,20 @@ export class ProofSearch {
       return Number.POSITIVE_INFINITY;
     }
     const nowMs = this.#ports.clock.monotonicMs();
-    if (this.#inquiry === undefined || compareEras(this.#inquiry.era, era) !== 0)
-      this.#inquiry = { era, endMs: nowMs + this.#giveUpMs, answers: new Map() };
-    return Math.max(0, (this.#inquiry.freeMs ?? this.#judge(this.#inquiry, unproven, nowMs)) - nowMs);
+    if (
+      this.#inquiry === undefined ||
+      compareEras(this.#inquiry.era, era) !== 0 ||
+      isLater(unproven, this.#inquiry.origin)
+    )
+      this.#inquiry = { era, origin: unproven, endMs: nowMs + this.#giveUpMs, answers: new Map() };
+    return Math.max(0, (this.#inquiry.freeMs ?? this.#judge(this.#inquiry, nowMs)) - nowMs);
   }
 
   /** Returns the monotonic time of the next step. */
-  #judge(inquiry: Inquiry, origin: Origin, nowMs: number): number {
+  #judge(inquiry: Inquiry, nowMs: number): number {
     const { rightToVote } = this.#voters;
     const haveAllAnswered = this.#collect(inquiry);
-    const proof = judgeTestimonies(origin, inquiry.answers);
+    const proof = judgeTestimonies(inquiry.origin, inquiry.answers);
     if (proof.kind === 'open' && nowMs < inquiry.endMs) {
       if (haveAllAnswered) rightToVote.awaitProof({ missing: proof.missing });
       return haveAllAnswered ? inquiry.endMs : nowMs + LOST_MS;
