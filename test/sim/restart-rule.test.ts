@@ -259,6 +259,7 @@ test('a lock survives if a new node is added to the seeds during a full stop, an
   for (const machine of [1, 2, 3]) site.bringBack(machine);
   await site.run(90);
   for (const machine of site.machines) expect(await site.claim(machine, 'held')).toBe(false);
+  expect(await site.claim(4)).toBe(true);
   await site.run(HELD_S);
   expect(await site.claim(4, 'held')).toBe(true);
 });

@@ -37,7 +37,7 @@ import {
   encodeSteps,
   type VoteRow,
 } from './vote-rows.js';
-import { type Era, type ListName, readCover, type VoterList } from './voter-list.js';
+import { type Era, type ListName, readCover, type Testimony, type VoterList } from './voter-list.js';
 import {
   eraRow,
   MAX_LISTED_VOTERS,
@@ -160,6 +160,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       leaving: isLeaving,
       changing: isChanging,
       merging: hasRival,
+      merged: testimony?.hasMerged ? true : undefined,
       past: testimony && testimonyRow(testimony),
       wait: waitMs,
     }),
@@ -171,7 +172,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       ...(fields.flag('changing') && { isChanging: true }),
       ...(fields.flag('merging') && { hasRival: true }),
       ...present({
-        testimony: fields.parsed('past', readTestimony),
+        testimony: readPast(fields),
         list: fields.parsed('list', readVoterList),
         waitMs: readWait(fields),
         cover: fields.parsed('cover', readCover),
@@ -435,6 +436,11 @@ function readListName(fields: FieldReader): ListName {
 }
 
 /** Reads the instances of departed voters, which can come from the current voter list and the previous one. */
+function readPast(fields: FieldReader): Testimony | undefined {
+  const testimony = fields.parsed('past', readTestimony);
+  return testimony && { ...testimony, hasMerged: fields.flag('merged') };
+}
+
 function readGone(fields: FieldReader): readonly string[] {
   const readInstance = (value: unknown): string | undefined => (isName(value, MAX_INSTANCE_BYTES) ? value : undefined);
   return fields.parsed('gone', listOf(2 * MAX_LISTED_VOTERS, readInstance)) ?? [];

@@ -58,6 +58,8 @@ export interface Testimony {
   readonly accepted?: VoterList | undefined;
   /** The processes whose promises it remembers. */
   readonly instances: readonly string[];
+  /** Set if the voters learn its claims and blocks in a merge. It isn't saved, because a restart may interrupt that. */
+  readonly hasMerged?: boolean;
 }
 
 /** Returns the nodes that vote on the next list. */

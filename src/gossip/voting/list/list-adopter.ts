@@ -22,6 +22,7 @@ import {
   isNamed,
   MAX_VOTERS,
   type Origin,
+  type Testimony,
   type Voter,
   type VoterList,
   voterOf,
@@ -88,6 +89,10 @@ export class ListAdopter implements VotersView, ElectorView {
   readonly #waits = new Map<string, number>();
   /** Number of lists that this node has given up, and that the current voters haven't been told about yet. */
   #rivals = 0;
+  /** See `Testimony.hasMerged`. */
+  #hasMerged = false;
+  /** Counts the unproven lists that this process has adopted. */
+  #unprovenLists = 0;
   /** The voters of the list that this node gave up last. */
   #rivalVoters: readonly Voter[] = [];
   /** The voters that have left this node's list for a later era, by instance, oldest first. Bounded by `MAX_VOTERS`. */
@@ -144,6 +149,12 @@ export class ListAdopter implements VotersView, ElectorView {
    */
   get mayUseList(): boolean {
     return this.#rivals === 0;
+  }
+
+  /** `undefined` until this node has saved its era, and has reported its previous list. */
+  get testimony(): Testimony | undefined {
+    const { testimony } = this.memory;
+    return testimony && this.mayUseList ? { ...testimony, hasMerged: this.#hasMerged } : undefined;
   }
 
   /** Like `!mayUseList`, but also true if most voters of the old list are missing. They may still use that list. */
@@ -284,6 +295,7 @@ export class ListAdopter implements VotersView, ElectorView {
     const isReplacement = isOtherEra && list.era.losses > before.era.losses && haveNodeInCommon(list, before);
     const isBegun = isReplacement && list.former.length === 0;
     if (isBegun) this.memory.forget();
+    if (isOtherEra) this.#hasMerged = !isReplacement && !this.isLearning;
     this.rightToVote.follow(list, isOtherEra && !isReplacement);
     if (!isOtherEra) return;
     if (!isBegun && this.#strengthOf(before, () => true) === 2 && this.#registers.table.size > 0)
@@ -314,6 +326,7 @@ export class ListAdopter implements VotersView, ElectorView {
     // The message that brought the list also advanced the clock to the old list's last ballots. Advance it once more,
     // so that the new list's ballots are higher.
     this.#ports.clock.version('', { ms: this.#ports.clock.clusterMs() + 1, logical: 0 });
+    if (list.unproven !== undefined) this.#unprovenLists++;
     this.#registers.listChanged(list.longestSeconds);
     this.ttlLimit.listChanged();
     this.#waits.clear();
@@ -393,7 +406,7 @@ export class ListAdopter implements VotersView, ElectorView {
     if (rival !== undefined) this.rightToVote.merge(rival, question.instance);
     const known = this.list;
     const isKnown = known === undefined || (list !== undefined && compareLists(known, list) === 0);
-    const testimony = isKnown && known?.unproven ? this.memory.testimony : undefined;
+    const testimony = isKnown && known?.unproven ? this.testimony : undefined;
     return {
       op: 'voters',
       ...(testimony && { testimony }),
@@ -546,11 +559,12 @@ export class ListAdopter implements VotersView, ElectorView {
   async #handOver(before: VoterList): Promise<void> {
     this.#rivals++;
     this.#rivalVoters = before.voters;
+    const unprovenLists = this.#unprovenLists;
     for (let attempts = 0; !this.isStopped; attempts++) {
       const voters = this.#runningIn(before);
       const isTold = voters.length === 0 || (await this.#tellOfRival({ ...before, voters, former: [] }));
       // A voter that restarts forgets a doubt, unless its list has it.
-      if (isTold && !this.rightToVote.mustMark(before.unproven)) break;
+      if (isTold && (this.#unprovenLists > unprovenLists || !this.rightToVote.mustMark(before.unproven))) break;
       await this.#ports.clock.sleep(ceilingMs(attempts, AGAIN));
     }
     this.#rivals--;

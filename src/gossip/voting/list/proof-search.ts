@@ -77,7 +77,7 @@ export class ProofSearch {
   /** Asks the processes that haven't answered yet. Returns true if there are none. */
   #collect({ answers }: Inquiry): boolean {
     const { self, members } = this.#peers;
-    const { testimony } = this.#voters.memory;
+    const { testimony } = this.#voters;
     for (const id of answers.keys()) if (members.get(id) === undefined) answers.delete(id);
     if (testimony !== undefined) answers.set(self.id, { ...testimony, instance: self.instance });
     const unasked = members

@@ -64,7 +64,15 @@ export function judgeTestimonies(origin: Origin, testimonies: ReadonlyMap<string
   if (open.length === 0) {
     // The era has waited for the claims of its origin. But voters that had only moved may have granted more since.
     const hasWaited = !origin.hasReplaced && lists.every(({ number }) => number === origin.number);
-    return { kind: 'proven', waitSeconds: hasWaited ? 0 : Math.max(...lists.map((list) => list.longestSeconds)) };
+    // In a merge, the witnesses name the keys that may be held.
+    const merged = witnesses.flatMap(({ instances, hasMerged }) => (hasMerged ? instances : []));
+    const knowsKeys = lists.every(
+      ({ voters }) => voters.filter(({ instance }) => merged.includes(instance)).length >= overlapOf(voters.length),
+    );
+    return {
+      kind: 'proven',
+      waitSeconds: hasWaited || knowsKeys ? 0 : Math.max(...lists.map((list) => list.longestSeconds)),
+    };
   }
   const isMissing = (voter: Voter): boolean => wayOf(voter) === 'missing';
   const atBest = (voter: Voter): WayBack => (isMissing(voter) ? 'remembers' : wayOf(voter));
