@@ -4,7 +4,7 @@ import type { Entry } from '../client/types.js';
 const CLAIM_START = /^\{"holder": ?"[\da-f]{32}"/;
 
 /** Parses a claim. Returns `undefined` for any other value, and for one that can't be decrypted. */
-export function claimIn(entry: Entry): { readonly value?: unknown } | undefined {
+export function claimIn(entry: Pick<Entry, 'text'>): { readonly value?: unknown } | undefined {
   try {
     const text = entry.text();
     return CLAIM_START.test(text) ? JSON.parse(text) : undefined;

@@ -83,6 +83,7 @@ function addRm(program: Command, io: CliIo, finish: Finish): void {
   rm.addOption(
     new Option('-p, --prefix <prefix>', 'Delete all values with this prefix, except locks').conflicts('ifMatch'),
   );
+  rm.option('--include-locks', 'With --prefix, delete locks too, even if they are held');
   rm.option('-y, --yes', 'Skip the confirmation prompt of --prefix');
   rm.option('--if-match <tag>', 'Delete only if the current ETag matches (see get --meta)');
   rm.action(async (key: string | undefined, { prefix, ...flags }: RmFlags & RmPrefixFlags & { prefix?: string }) => {

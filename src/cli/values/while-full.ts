@@ -13,21 +13,16 @@ interface BatchWork {
 }
 
 /** Repeats an attempt while the nodes are full. Throws `Full` after a minute without progress. */
-export async function retryWhileFull(
-  io: CliIo,
-  { attempt, progress, onFull }: BatchWork,
-  signal: AbortSignal = new AbortController().signal,
-): Promise<void> {
-  for (let pauses = 0; ; pauses++) {
-    const before = progress();
+export async function retryWhileFull(io: CliIo, { attempt, progress, onFull }: BatchWork): Promise<void> {
+  for (let pauses = 0, before = progress(); ; pauses++) {
     try {
       return await attempt();
     } catch (error) {
       if (progress() > before) pauses = 0;
       if (!(error instanceof Full) || pauses === MAX_PAUSES) throw error;
     }
+    before = progress();
     onFull();
-    await io.pause(PAUSE_MS, signal);
-    signal.throwIfAborted();
+    await io.pause(PAUSE_MS, new AbortController().signal);
   }
 }

@@ -122,6 +122,43 @@ describe('rm --prefix', () => {
     for (const claim of claims) await claim.release();
   });
 
+  test('keeps named locks, large claims and values that it cannot decrypt, unless told otherwise', async () => {
+    for (const name of ['lock', 'locks/a', 'a.lock', 'clock', 'locked']) await node.client.create(`own/${name}`, 'ann');
+    const claims = [
+      await node.client.claim('own/large', { value: 'x'.repeat(40_000) }),
+      await node.encryptedClient([secret]).claim('own/hidden'),
+    ];
+    const { code, stdout, stderr } = await cli('rm -p own/ -y --json');
+    expect([code, JSON.parse(stdout)]).toEqual([1, { prefix: 'own/', deleted: 2, locks_kept: 4, others_kept: 1 }]);
+    expect(stderr).toMatch(/"own\/hidden".*REPRAM_VALUE_SECRET/);
+    expect(await cli('rm -p own/ -y --include-locks')).toMatchObject({ code: 0, stdout: 'deleted 5 values\n' });
+    for (const claim of claims) await claim.release();
+  });
+
+  test.each([
+    ['claim', `{"holder":"${'a'.repeat(32)}"}`, 1, { deleted: 0, locks_kept: 1 }],
+    ['value', 'newer', 1, { deleted: 1, locks_kept: 0 }],
+    ['stream', 'newer', 5, { deleted: 0, others_kept: 1 }],
+  ])('checks again if a %s replaces what it has read', async (name, value, times, result) => {
+    await fill(`race/${name}`, 1);
+    let writes = 0;
+    const racing = async (call: HttpCall) => {
+      if (call.method === 'DELETE' && writes++ < times) await node.client.put(`race/${name}0`, value);
+      return request(call);
+    };
+    expect(JSON.parse((await cli(`rm -p race/${name} -y --json`, { answer: racing })).stdout)).toMatchObject(result);
+  });
+
+  test('goes on after a blocked key', async () => {
+    await fill('held/', 300);
+    const blocked = answer(503, 'blocked for 60 min', { 'x-repram-error': 'blocked', 'retry-after': '3600' });
+    const { code, stderr } = await cli('rm -p held/ -y', {
+      answer: (call) => (call.method === 'DELETE' && call.path.includes('held/0') ? blocked : request(call)),
+    });
+    expect(code).not.toBe(0);
+    expect(stderr).toMatch(/deleted 299 values.*kept the blocked key "held\/0".*blocked for 60 min/s);
+  });
+
   test('waits while the node is full, but not forever', async () => {
     await fill('full/', 2);
     let refusals = 35;
@@ -139,17 +176,17 @@ describe('rm --prefix', () => {
   });
 
   test('says how far it got after a signal', async () => {
-    await fill('cut/', 65);
+    await fill('cut/', 300);
     const world = worldWith({
       answer: (call) => {
         if (call.method === 'DELETE' && call.path.includes('cut/0')) world.signal('SIGINT');
         return request(call);
       },
     });
-    expect(await world.run('rm', '-p', 'cut/', '-y')).toMatchObject({
-      code: 130,
-      stderr: expect.stringContaining('deleted 64 values so far'),
-    });
+    const { code, stderr } = await world.run('rm', '-p', 'cut/', '-y');
+    const left = (await node.client.keys('cut/')).length;
+    expect([code, left > 0]).toEqual([130, true]);
+    expect(stderr).toMatch(new RegExp(`deleted ${300 - left} values? so far`));
   });
 });
 

@@ -1,0 +1,135 @@
+import type { Cipher } from '../../client/cipher.js';
+import { Content, readableBytes } from '../../client/entry.js';
+import { Refused } from '../../client/errors.js';
+import type { Entry, Repram } from '../../client/types.js';
+import { claimIn } from '../../node/claim-text.js';
+import type { CliIo } from '../io.js';
+import { retryWhileFull } from './while-full.js';
+
+/** Deletes in flight. Each takes a vote, so many more would slow the cluster's other clients. */
+const DELETES_AT_ONCE = 256;
+
+/** Attempts to delete a key that keeps changing. */
+const MAX_ATTEMPTS = 5;
+
+/** If this many keys are blocked before one is deleted, probably all are blocked. */
+const MAX_BLOCKED = 1000;
+
+/** A lock that was taken over HTTP can have any value, so the manual asks for this word in its key. */
+const LOCK_KEY = /(^|[/:._-])locks?($|[/:._-])/;
+
+export interface SweepOptions {
+  readonly cipher: Cipher | undefined;
+  readonly includesLocks: boolean;
+  readonly signal: AbortSignal;
+}
+
+/** The keys that were kept for one reason. */
+export class KeptKeys {
+  count = 0;
+  first = '';
+
+  add(key: string): void {
+    this.count++;
+    this.first ||= key;
+  }
+}
+
+/** Leaves out the value, so that deletes in flight take little memory. */
+interface Target {
+  readonly key: string;
+  /** The version that is known not to be a lock. Absent if any version may go. */
+  readonly etag?: string;
+}
+
+/**
+ * Deletes the values under a prefix while it lists them. It keeps locks, because a second holder could start while the
+ * first is still working. A lock can replace a value at any time, so each delete names the version that was checked.
+ */
+export class Sweep {
+  deleted = 0;
+  wasFull = false;
+  readonly locks: KeptKeys = new KeptKeys();
+  /** Encrypted with a secret that we lack, so they may be locks. */
+  readonly unreadable: KeptKeys = new KeptKeys();
+  readonly changing: KeptKeys = new KeptKeys();
+  readonly blocked: KeptKeys = new KeptKeys();
+  readonly #io: CliIo;
+  readonly #client: Repram;
+  readonly #options: SweepOptions;
+  #blockedError: Refused | undefined;
+
+  /** @param client has no secret, because a prefix may have both plain and encrypted values */
+  constructor(io: CliIo, client: Repram, options: SweepOptions) {
+    this.#io = io;
+    this.#client = client;
+    this.#options = options;
+  }
+
+  /** Waits for all deletes in flight, so that the counts are right even if it throws. */
+  async run(prefix: string): Promise<void> {
+    const targets = this.#targets(prefix);
+    // The workers share one generator. If a worker throws, its loop closes the generator for all.
+    const work = async (): Promise<void> => {
+      for await (const target of targets)
+        await this.#deletePatiently(target).catch((error: unknown) => this.#skipIfBlocked(target, error));
+    };
+    const results = await Promise.allSettled(Array.from({ length: DELETES_AT_ONCE }, work));
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+    if (this.#blockedError !== undefined) throw this.#blockedError;
+  }
+
+  async *#targets(prefix: string): AsyncGenerator<Target> {
+    const { includesLocks, signal } = this.#options;
+    if (includesLocks) {
+      for await (const key of this.#client.keys(prefix, { signal })) yield { key };
+      return;
+    }
+    for await (const entry of this.#client.list(prefix, { values: true, signal })) {
+      const target = await this.#check(entry);
+      if (target !== undefined) yield target;
+    }
+  }
+
+  /** Returns `undefined` and counts the key if it must be kept. */
+  async #check(entry: Entry): Promise<Target | undefined> {
+    const [{ key, version }, { cipher }] = [entry, this.#options];
+    const content =
+      cipher && entry.encrypted ? new Content(key, await cipher.tryDecrypt(key, entry.bytes()), true) : entry;
+    const bytes = readableBytes(content);
+    // Checking the first byte saves an exception for each binary value.
+    if (LOCK_KEY.test(key) || (bytes?.[0] === '{'.charCodeAt(0) && claimIn(content))) return void this.locks.add(key);
+    if (bytes === undefined) return void this.unreadable.add(key);
+    // Older nodes have neither ETags nor locks.
+    return version.startsWith('"') ? { key, etag: version } : { key };
+  }
+
+  #deletePatiently(target: Target): Promise<void> {
+    const onFull = (): void => {
+      this.wasFull = true;
+    };
+    return retryWhileFull(this.#io, { attempt: () => this.#delete(target), progress: () => this.deleted, onFull });
+  }
+
+  async #delete({ key, etag }: Target, attempt = 1): Promise<void> {
+    this.#options.signal.throwIfAborted();
+    if (await this.#client.delete(key, etag === undefined ? {} : { etag })) {
+      this.deleted++;
+      return;
+    }
+    if (etag === undefined) return;
+    // The value has changed or expired, or the node listed an outdated copy.
+    const entry = await this.#client.getEntry(key, { quorum: true });
+    const target = entry && (await this.#check(entry));
+    if (target === undefined) return;
+    return attempt < MAX_ATTEMPTS ? this.#delete(target, attempt + 1) : this.changing.add(key);
+  }
+
+  /** A key that waits for an old claim must not keep the keys after it from being deleted. */
+  #skipIfBlocked({ key }: Target, error: unknown): void {
+    if (!(error instanceof Refused && error.code === 'blocked')) throw error;
+    this.#blockedError ??= error;
+    this.blocked.add(key);
+    if (this.deleted === 0 && this.blocked.count >= MAX_BLOCKED) throw error;
+  }
+}
