@@ -24,6 +24,12 @@ export interface NumberedValue extends ExportedValue {
   readonly line: number;
 }
 
+export interface ExportHeader {
+  /** Unix time, or NaN if the header has none. */
+  readonly exportedAtMs: number;
+  readonly enclave: string | undefined;
+}
+
 type Fields = Readonly<Record<string, unknown>>;
 
 /** Covers the content rather than the line, so that tools may reformat the JSON. */
@@ -33,18 +39,31 @@ function checksumOf({ key, bytes, expiresAtMs }: ExportedValue): number {
   return bytes.length === 0 ? start : crc32(bytes, start);
 }
 
-export function headerLine(nowMs: number): string {
-  return `${jsonLine({ format: FORMAT, version: VERSION, exported_at: new Date(nowMs).toISOString() })}\n`;
+/** Windows PowerShell decodes a program's output with the console's code page, which only ASCII survives. */
+function asciiLine(fields: Fields): string {
+  return `${JSON.stringify(fields).replace(/[\x7f-\uffff]{1,4096}/g, escaped)}\n`;
+}
+
+/** Escapes UTF-16 code units, as JSON requires. */
+function escaped(text: string): string {
+  return text
+    .split('')
+    .map((unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
+    .join('');
+}
+
+export function headerLine(nowMs: number, enclave?: string): string {
+  return asciiLine({ format: FORMAT, version: VERSION, exported_at: new Date(nowMs).toISOString(), enclave });
 }
 
 export function valueLine(value: ExportedValue): string {
   const expiry = new Date(value.expiresAtMs).toISOString();
-  return `${jsonLine({ key: value.key, expires_at: expiry, ...valueJson(value.bytes), crc32: checksumOf(value) })}\n`;
+  return asciiLine({ key: value.key, expires_at: expiry, ...valueJson(value.bytes), crc32: checksumOf(value) });
 }
 
 /** Without this line, a file that was cut at a line end would look complete. */
 export function endLine(count: number): string {
-  return `${jsonLine({ end: true, values: count })}\n`;
+  return asciiLine({ end: true, values: count });
 }
 
 /** What is wrong with the current line. The message never quotes the line, because values may be secret. */
@@ -56,7 +75,11 @@ class BadLine extends Error {}
  * @param name what errors call the source
  * @throws RepramError `BAD_USAGE` at the first damaged line, or at the end of an incomplete export
  */
-export async function* readExport(source: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<NumberedValue> {
+export async function* readExport(
+  source: AsyncIterable<Uint8Array>,
+  name: string,
+  onHeader: (header: ExportHeader) => void = () => {},
+): AsyncGenerator<NumberedValue> {
   let [line, count] = [1, 0];
   let part: 'header' | 'values' | 'end' = 'header';
   try {
@@ -68,7 +91,7 @@ export async function* readExport(source: AsyncIterable<Uint8Array>, name: strin
       const fields = fieldsOf(text);
       if (part === 'end') throw new BadLine('unexpected text after the end line; import one export at a time');
       if (part === 'header') {
-        checkHeader(fields);
+        onHeader(headerIn(fields));
         part = 'values';
       } else if (fields?.['end'] === true) {
         checkEnd(fields, count);
@@ -120,13 +143,17 @@ function fieldsOf(text: string): Fields | undefined {
   }
 }
 
-function checkHeader({ format, version }: Fields = {}): void {
+function headerIn({ format, version, exported_at: time, enclave }: Fields = {}): ExportHeader {
   if (format !== FORMAT || typeof version !== 'number')
     throw new BadLine(
       `expected uncompressed JSON Lines that start with ${jsonLine({ format: FORMAT, version: VERSION })}`,
     );
   if (version !== VERSION)
     throw new BadLine(`the format has version ${version}, but this release reads only ${VERSION}; upgrade repram-node`);
+  return {
+    exportedAtMs: typeof time === 'string' ? Date.parse(time) : Number.NaN,
+    enclave: typeof enclave === 'string' ? enclave : undefined,
+  };
 }
 
 function checkEnd({ values }: Fields, count: number): void {

@@ -1,19 +1,22 @@
 import { randomBytes } from 'node:crypto';
 import { open, realpath, rename, stat, unlink, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import type { Client } from '../../client/client.js';
 import { TooOld } from '../../client/errors.js';
 import type { Repram } from '../../client/types.js';
 import { RepramError } from '../../gossip/basics/error.js';
 import { syncDirectory } from '../../node/runtime/file-writes.js';
 import { platformCode } from '../../node/runtime/platform-code.js';
-import { counted, printable, quoted, reasonOf } from '../../node/text.js';
+import { counted, quoted, reasonOf } from '../../node/text.js';
 import { unwritable } from '../../omega/ports.js';
 import { clientsOf } from '../api-clients.js';
 import type { ClientFlags } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
+import { EarlierExport, tidyKeptFiles } from './earlier-export.js';
 import { endLine, headerLine, valueLine } from './export-format.js';
+import { describeSource, type ExportSource } from './export-source.js';
 import { ProgressLine } from './progress-line.js';
 
 export interface ExportFlags extends Omit<ClientFlags, 'json'> {
@@ -27,8 +30,6 @@ const BATCH_BYTES = 32 * 1024 * 1024;
 /** Joining the lines of a batch saves system calls for small values, but would only copy large ones. */
 const MAX_JOINED_BYTES = 1024 * 1024;
 
-const EMPTY_EXPORT_BYTES = (headerLine(0) + endLine(0)).length;
-
 /** `export`: writes all values under a prefix to a file or to stdout, as the nodes store them. */
 export async function runExport(io: CliIo, prefix: string, flags: ExportFlags): Promise<number> {
   if (flags.file === '' || (flags.file === undefined && io.stdout.isTty))
@@ -37,18 +38,16 @@ export async function runExport(io: CliIo, prefix: string, flags: ExportFlags): 
   const client = await clusterClient(io, flags, { secret: false });
   const { signal } = endOnSignal(io);
   const progress = new ProgressLine(io.stderr);
-  let count = 0;
-  // One entry for each URL that served a batch. We ask right away, because a node may have caught up by the end.
-  const warnings = new Map<string, string | undefined>();
-  const texts = exportTexts(client, prefix, signal, async (written) => {
-    const { url } = client;
-    if (!warnings.has(url)) warnings.set(url, await gapWarning(io, { ...flags, url }));
-    count = written;
-    if (file !== undefined || !io.stdout.isTty) progress.show(`exported ${counted(count, 'value')}`);
+  const exporter = new Exporter(client, prefix, signal, {
+    describe: (url) => describeSource(clientsOf(io, { ...flags, url })[0]),
+    onProgress: (count) => {
+      if (file !== undefined || !io.stdout.isTty) progress.show(`exported ${counted(count, 'value')}`);
+    },
   });
-  const firstWarning = (): string | undefined => [...warnings.values()].find(Boolean);
+  const notes: string[] = [];
   try {
-    await (file === undefined ? printAll(io, texts) : save(file, texts, firstWarning)).finally(() => progress.clear());
+    const writing = file === undefined ? printAll(io, exporter.texts()) : save(file, exporter, notes);
+    await writing.finally(() => progress.clear());
   } catch (error) {
     if (signal.aborted) return signal.reason as number;
     if (file === undefined || !(error instanceof Error && 'syscall' in error)) throw error;
@@ -59,50 +58,69 @@ export async function runExport(io: CliIo, prefix: string, flags: ExportFlags): 
     await say(io, 'the export is incomplete, because its output was closed');
     return EXIT.failure;
   }
-  await say(io, `exported ${counted(count, 'value')}${file === undefined ? '' : ` to ${quoted(file)}`}`);
+  await say(io, `exported ${counted(exporter.count, 'value')}${file === undefined ? '' : ` to ${quoted(file)}`}`);
   await say(io, "an export doesn't delete itself; delete it after the import");
   await say(io, 'locks must be released first, or they stay taken until they expire');
   await say(io, await tasksLeft(client, signal));
-  for (const warning of [...warnings.values()].filter((text) => text !== undefined)) await say(io, warning);
+  for (const line of [...exporter.warnings, ...notes]) await say(io, line);
   return EXIT.ok;
 }
 
-/** A node lists its own copy, even if it is cut off or catching up. Returns nothing if a proxy hides the status. */
-async function gapWarning(io: CliIo, flags: ClientFlags): Promise<string | undefined> {
-  const [node] = clientsOf(io, flags);
-  const status = await node.status({ verbose: true }).catch(() => undefined);
-  if (status === undefined) return undefined;
-  const { waiting, stalled, alone, quorum, parent, attachment, parent_cut_off: isParentCutOff } = status;
-  const isCutOff = (quorum && quorum.live < quorum.needed) || isParentCutOff || (attachment && !parent);
-  const reason = waiting ?? stalled ?? alone?.detail ?? (isCutOff ? 'it cannot reach a majority' : undefined);
-  return (
-    reason &&
-    `warning: ${node.url} may lack values (${printable(reason)}); check "repram-node status" before you stop the nodes`
-  );
+interface ExporterHooks {
+  readonly describe: (url: string) => Promise<ExportSource>;
+  readonly onProgress: (count: number) => void;
 }
 
-async function* exportTexts(
-  client: Repram,
-  prefix: string,
-  signal: AbortSignal,
-  onWritten: (count: number) => Promise<void>,
-): AsyncGenerator<string> {
-  let batch = await readBatch(client, prefix, undefined, signal);
-  yield headerLine(Date.now());
-  let count = 0;
-  for (;;) {
-    const { lines, next, bytes } = batch;
-    yield* bytes < MAX_JOINED_BYTES ? [lines.join('')] : lines;
-    count += lines.length;
-    await onWritten(count);
-    if (next === undefined) break;
-    batch = await readBatch(client, prefix, next, signal);
+/** Reads the values in batches, and turns them into the text of an export. */
+class Exporter {
+  count = 0;
+  readonly #client: Client;
+  readonly #prefix: string;
+  readonly #signal: AbortSignal;
+  readonly #hooks: ExporterHooks;
+  /** One entry for each URL that served a batch. */
+  readonly #sources = new Map<string, ExportSource>();
+
+  constructor(client: Client, prefix: string, signal: AbortSignal, hooks: ExporterHooks) {
+    this.#client = client;
+    this.#prefix = prefix;
+    this.#signal = signal;
+    this.#hooks = hooks;
   }
-  yield endLine(count);
+
+  get warnings(): ReadonlySet<string> {
+    return new Set([...this.#sources.values()].flatMap(({ warnings }) => warnings.map((text) => `warning: ${text}`)));
+  }
+
+  describeNow(): Promise<ExportSource> {
+    return this.#hooks.describe(this.#client.url);
+  }
+
+  /** @param check sees each batch before any of it is written, and may throw */
+  async *texts(check?: (batch: Batch, source: ExportSource) => void): AsyncGenerator<string> {
+    let after: string | undefined;
+    do {
+      const batch = await readBatch(this.#client, this.#prefix, after, this.#signal);
+      // We ask right away, because a node may have caught up by the end.
+      const { url } = this.#client;
+      const source = this.#sources.get(url) ?? (await this.describeNow());
+      this.#sources.set(url, source);
+      this.#signal.throwIfAborted();
+      this.count += batch.lines.length;
+      check?.(batch, source);
+      if (after === undefined) yield headerLine(Date.now(), source.enclave);
+      yield* batch.bytes < MAX_JOINED_BYTES ? [batch.lines.join('')] : batch.lines;
+      this.#hooks.onProgress(this.count);
+      after = batch.next;
+    } while (after !== undefined);
+    yield endLine(this.count);
+  }
 }
 
 interface Batch {
   readonly lines: readonly string[];
+  /** For each value, the latest Unix time at which it may have been written, on this machine's clock. */
+  readonly writtenAtMs: readonly number[];
   readonly bytes: number;
   /** The cursor for the next batch, unless this is the last. */
   readonly next?: string;
@@ -120,13 +138,15 @@ async function readBatch(
 ): Promise<Batch> {
   const askedMs = Date.now();
   const lines: string[] = [];
+  const writtenAtMs: number[] = [];
   let bytes = 0;
   for await (const entry of client.list(prefix, { values: true, after, signal })) {
     lines.push(valueLine({ key: entry.key, bytes: entry.bytes(), expiresAtMs: askedMs + 1000 * entry.expiresIn }));
+    writtenAtMs.push(Date.now() - 1000 * Math.max(0, entry.ttl - entry.expiresIn - 1));
     bytes += entry.size;
-    if (lines.length >= BATCH_VALUES || bytes >= BATCH_BYTES) return { lines, bytes, next: entry.key };
+    if (lines.length >= BATCH_VALUES || bytes >= BATCH_BYTES) return { lines, writtenAtMs, bytes, next: entry.key };
   }
-  return { lines, bytes };
+  return { lines, writtenAtMs, bytes };
 }
 
 async function printAll({ stdout }: CliIo, texts: AsyncIterable<string>): Promise<void> {
@@ -136,29 +156,40 @@ async function printAll({ stdout }: CliIo, texts: AsyncIterable<string>): Promis
   }
 }
 
-/** Replaces an earlier file only with a complete export. Syncs it, because the machine may be switched off next. */
-async function save(file: string, texts: AsyncIterable<string>, warning: () => string | undefined): Promise<void> {
-  const earlier = await stat(file).catch(() => undefined);
+/**
+ * Replaces an earlier file only with a complete export. Syncs it, because the machine may be switched off next.
+ *
+ * @param notes receives the messages about earlier exports
+ */
+async function save(file: string, exporter: Exporter, notes: string[]): Promise<void> {
+  const found = await stat(file).catch(() => undefined);
   // A named pipe or a device must not be replaced.
-  if (earlier?.isFile() === false) return writeFile(file, texts);
-  const path = earlier === undefined ? file : await realpath(file);
+  if (found?.isFile() === false) return writeFile(file, exporter.texts());
+  const path = found === undefined ? file : await realpath(file);
+  const earlier = found && (await EarlierExport.open(path, found.size));
+  const texts = exporter.texts(({ writtenAtMs }, { gap }) => {
+    // After the restart, typing export instead of import would destroy the only copy.
+    const why = exporter.count === 0 ? 'found no values' : gap;
+    if (why !== undefined && earlier?.hasContent)
+      throw new RepramError('NOT_FOUND', `${why}; ${quoted(file)} was kept, so try again or choose another --file`);
+    for (const ms of writtenAtMs) earlier?.noteValue(ms);
+  });
   const partial = `${path}.${randomBytes(4).toString('hex')}.partial`;
   const output = await open(partial, 'wx', 0o600);
   try {
     await writeFile(output, texts)
       .then(() => output.sync())
       .finally(() => output.close());
-    // After the restart, typing export instead of import would destroy the only copy.
-    const isEmpty = (await stat(partial)).size === EMPTY_EXPORT_BYTES;
-    const why = isEmpty ? 'found no values' : warning();
-    if (why !== undefined && (earlier?.size ?? 0) > EMPTY_EXPORT_BYTES)
-      throw new RepramError('NOT_FOUND', `${why}; ${quoted(file)} was kept, so try again or choose another --file`);
+    // We ask again, because the cluster may have restarted during the export.
+    const kept = await earlier?.keepIfNeeded(await exporter.describeNow());
+    if (kept !== undefined) notes.push(kept);
     await rename(partial, path);
   } catch (error) {
     await unlink(partial).catch(() => undefined);
     throw error;
   }
   await syncDirectory(dirname(path));
+  for await (const note of tidyKeptFiles(path)) notes.push(note);
 }
 
 /** Never rejects: values can be exported without a majority, or with a token that reaches no queue. */

@@ -2,13 +2,17 @@ import { createReadStream } from 'node:fs';
 import type { Client } from '../../client/client.js';
 import { Full } from '../../client/errors.js';
 import { RepramError } from '../../gossip/basics/error.js';
+import { BEGIN_ADVICE, type Blocked, blockedText } from '../../gossip/voting/memory/blocks.js';
+import type { ApiClient } from '../../node/api-client/api-client.js';
 import { platformCode } from '../../node/runtime/platform-code.js';
-import { counted, quoted } from '../../node/text.js';
+import { counted, printable, quoted, reasonOf } from '../../node/text.js';
+import { withUrl } from '../../operations/advised-commands.js';
+import { clientsOf } from '../api-clients.js';
 import type { ClientFlags } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, say } from '../io.js';
-import { type NumberedValue, readExport } from './export-format.js';
+import { type ExportHeader, type NumberedValue, readExport } from './export-format.js';
 import { ProgressLine } from './progress-line.js';
 import { retryWhileFull } from './while-full.js';
 
@@ -24,11 +28,51 @@ const BATCH_BYTES = 1024 * 1024;
 export async function runImport(io: CliIo, { file, ...flags }: ImportFlags): Promise<number> {
   if (file === '' || (file === undefined && io.stdin.isTty))
     throw new RepramError('BAD_USAGE', 'missing input: use --file FILE, or pipe an export into this command');
-  const importer = new Importer(io, await clusterClient(io, flags, { secret: false, isLasting: true }));
-  const isPiped = file === undefined || file === '-';
-  await importer.run(isPiped ? readExport(io.stdin, 'stdin') : readExport(chunksOf(file), quoted(file)));
-  await io.stdout.write(`${flags.json ? JSON.stringify(importer.counts) : importer.summary}\n`);
+  const client = await clusterClient(io, flags, { secret: false, isLasting: true });
+  const importer = new Importer(io, client);
+  const [source, name] = file === undefined || file === '-' ? [io.stdin, 'stdin'] : [chunksOf(file), quoted(file)];
+  let header: ExportHeader | undefined;
+  const values = readExport(source, name, (found) => {
+    header = found;
+  });
+  const check = () => checkTarget(io, clientsOf(io, { ...flags, url: client.url })[0], header?.enclave);
+  try {
+    await importer.run(values);
+  } catch (error) {
+    if (importer.counts.imported > 0) await check();
+    throw error;
+  }
+  const blocked = await check();
+  await io.stdout.write(`${flags.json ? JSON.stringify({ ...importer.counts, blocked }) : importer.summary}\n`);
   return EXIT.ok;
+}
+
+/**
+ * Warns if the values went to another enclave, or if keys wait for old claims. The import's own writes pass such a
+ * block, but a program's `update` doesn't. Never rejects.
+ */
+async function checkTarget(
+  io: CliIo,
+  node: ApiClient,
+  exportedEnclave: string | undefined,
+): Promise<Blocked | undefined> {
+  const warn = (text: string) => say(io, `warning: ${printable(withUrl(text, node.url))}`);
+  try {
+    const { enclave, blocked } = await node.topology();
+    if (exportedEnclave !== undefined && exportedEnclave !== enclave)
+      await warn(`the export is from enclave ${quoted(exportedEnclave)}, but was imported into ${quoted(enclave)}`);
+    if (blocked !== undefined) {
+      await warn(`${blockedText(blocked)}; ${BEGIN_ADVICE}`);
+      return blocked;
+    }
+    // A node that doesn't vote has no block itself. Its status says which node has.
+    const { assessment } = await node.status({ verbose: true });
+    if (assessment?.blocked) await warn([assessment.detail, assessment.advice].filter(Boolean).join('; '));
+    return assessment?.blocked;
+  } catch (error) {
+    await warn(`cannot tell whether keys are blocked (${reasonOf(error)}); check the status of a member`);
+    return undefined;
+  }
 }
 
 async function* chunksOf(file: string): AsyncGenerator<Uint8Array> {

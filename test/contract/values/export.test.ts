@@ -161,3 +161,97 @@ test('an export from a node that may lack values keeps an earlier file', async (
   expect([code, stderr]).toEqual([1, expect.stringContaining('may lack values')]);
   expect(readFileSync(file, 'utf8')).toBe(V1);
 });
+
+const HOUR_MS = 3_600_000;
+const IDENTITY = { status: 'healthy', node_id: 'n1', network: 'private', enclave: 'east' };
+
+/** A node with one value. Without `status`, a proxy hides that route. */
+function fakeNode({ status, topology, age = 0 }: { status?: object | undefined; topology?: object; age?: number }) {
+  const keys = [{ key: 'k', value: 'new', size: 3, original_ttl: 86_400, remaining_ttl: 86_400 - age, etag: '"1"' }];
+  return {
+    answer: ({ path }: HttpCall) => {
+      if (path.startsWith('/v1/keys')) return jsonAnswer({ keys });
+      if (path.startsWith('/v1/topology')) return jsonAnswer({ ...IDENTITY, peers: [], ...topology });
+      return status && path.startsWith('/v1/status') ? jsonAnswer({ ...IDENTITY, ...status }) : answer(404);
+    },
+  };
+}
+
+function backup({ ageMs = HOUR_MS, leftMs = HOUR_MS, enclave = 'east', value = 'old' } = {}): string {
+  const line = valueLine({ key: 'k', bytes: Buffer.from(value), expiresAtMs: Date.now() + leftMs });
+  return headerLine(Date.now() - ageMs, enclave) + line + endLine(1);
+}
+
+function keptBeside(file: string): Buffer[] {
+  const names = readdirSync(dirname(file)).filter((name) => name.endsWith('.kept'));
+  return names.map((name) => readFileSync(join(dirname(file), name)));
+}
+
+const [RESTARTED, RUNNING] = [{ uptime: '60s' }, { uptime: '9000s' }];
+
+test.each([
+  ['keeps', 'after an empty start', backup(), RESTARTED, 0],
+  ['keeps', 'after a loss', backup(), { ...RUNNING, loss: { age: 60, detail: '' } }, 0],
+  ['keeps', 'without a status', backup(), undefined, 0],
+  ['keeps', 'of another enclave', backup({ enclave: 'west' }), RUNNING, 7200],
+  ['keeps', 'from the future', backup({ ageMs: -HOUR_MS }), RESTARTED, 0],
+  ['keeps', 'with a damaged line', backup().replace('old', 'odd'), RESTARTED, 0],
+  ['keeps', 'in UTF-16', Buffer.from(`\ufeff${backup().replaceAll('\n', '\r\n')}`, 'utf16le'), RESTARTED, 0],
+  ['replaces', 'without a restart', backup(), RUNNING, 0],
+  ['replaces', 'after a rolling restart', backup(), RESTARTED, 7200],
+  ['replaces', 'that has expired', backup({ leftMs: -1 }), RESTARTED, 0],
+])('an export %s a backup %s', async (verb, _, content, status, age) => {
+  const file = earlierFile();
+  writeFileSync(file, content);
+  const { code, stderr } = await run(fakeNode({ status, age }), 'export', '--file', file);
+  expect([code, stderr.includes('kept the earlier export')]).toEqual([0, verb === 'keeps']);
+  expect(keptBeside(file)).toEqual(verb === 'keeps' ? [Buffer.from(content)] : []);
+  expect(readFileSync(file, 'utf8')).toContain('"new"');
+});
+
+test('a kept backup survives later exports and crashes, and kept files are bounded', async () => {
+  const [file, real] = [earlierFile(), Buffer.from(backup({ value: 'the real backup' }))];
+  const exportAgain = () => run(fakeNode({ status: RESTARTED }), 'export', '--file', file);
+  writeFileSync(file, real);
+  writeFileSync(`${file}.until-20200101T000000Z.0123abcd.kept`, V1);
+  for (let runs = 0; runs < 3; runs++) expect((await exportAgain()).stderr).toMatch(/is kept in ".*\.kept"/);
+  expect(keptBeside(file)).toEqual([real]);
+  for (let crashes = 0; crashes < 6; crashes++) {
+    writeFileSync(file, backup());
+    await exportAgain();
+  }
+  expect(keptBeside(file)).toHaveLength(5);
+  expect(keptBeside(file)).toContainEqual(real);
+});
+
+test('an export refuses its file before it reads a second page', async () => {
+  const { client, world } = await start();
+  await Promise.all(Array.from({ length: 1001 }, (_, at) => client.put(`a/${at}`, 'x')));
+  const waiting = (call: HttpCall) =>
+    call.path.startsWith('/v1/status') ? jsonAnswer({ ...IDENTITY, waiting: 'catching up' }) : world.answer(call);
+  const { code, calls } = await run({ ...world, answer: waiting }, 'export', '--file', earlierFile());
+  expect([code, calls.filter(({ path }) => path.startsWith('/v1/keys')).length]).toEqual([1, 1]);
+});
+
+test('an export records its enclave, names the others, and warns without a status', async () => {
+  const peer = (enclave: string) => ({ id: `${enclave}-1`, address: '127.0.0.1', http_port: 1, enclave });
+  const topology = { peers: [peer('east'), peer('west')], dead: [peer('north')] };
+  const { stdout, stderr } = await run(fakeNode({ topology }), 'export');
+  expect(stdout).toContain('"enclave":"east"');
+  expect(stderr.match(/(?<=to save enclave ")\w+/g)).toEqual(['north', 'west']);
+  expect(stderr).toMatch(/warning: cannot tell whether .* has all values/);
+});
+
+const blocked = { seconds: 3600, keys: 2 };
+const assessment = { state: 'degraded', detail: 'blocked', advice: '"repram-node begin --url n2"', blocked };
+
+test.each([
+  [/2 keys are blocked.*"repram-node begin --url http/, { topology: { blocked } }, blocked],
+  [/blocked; "repram-node begin --url n2"/, { status: { assessment } }, blocked],
+  [/cannot tell whether keys are blocked/, {}, undefined],
+  [/from enclave "east", but was imported into "west"/, { status: {}, topology: { enclave: 'west' } }, undefined],
+])('an import warns: %s', async (warning, node, expected) => {
+  const stdin = headerLine(0, 'east') + endLine(0);
+  const { code, stdout, stderr } = await run({ ...fakeNode(node), stdin }, 'import', '--json');
+  expect([code, JSON.parse(stdout).blocked, stderr]).toEqual([0, expected, expect.stringMatching(warning)]);
+});

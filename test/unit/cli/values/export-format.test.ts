@@ -30,7 +30,15 @@ test.each([
     bytes: Buffer.of(0, 255, 10),
     expiresAtMs: Date.UTC(2090, 0, 1, 13),
   });
-  expect(headerLine(Date.UTC(2027, 0, 1, 12)) + values.map(valueLine).join('') + endLine(5)).toBe(V1);
+  const ascii = V1.replace(/[\x80-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  expect(headerLine(Date.UTC(2027, 0, 1, 12)) + values.map(valueLine).join('') + endLine(5)).toBe(ascii);
+});
+
+test('writes only ASCII', async () => {
+  const value = { key: 'José\x7f', bytes: Buffer.from(`\ufeff${'😀'.repeat(3000)}\\é\u2028`), expiresAtMs: 0 };
+  const text = headerLine(0, 'Köln') + valueLine(value) + endLine(1);
+  expect(text).toMatch(/^[ -~\n]+$/);
+  expect(await read(text)).toMatchObject([value]);
 });
 
 test('notices a cut at any position', async () => {

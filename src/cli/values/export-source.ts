@@ -1,0 +1,57 @@
+import type { NodeStatus, Topology } from '../../node/api-client/answers.js';
+import type { ApiClient } from '../../node/api-client/api-client.js';
+import { printable, quoted, reasonOf } from '../../node/text.js';
+
+const CHECK_STATUS = 'check "repram-node status" before you stop the nodes';
+
+/** What an export knows about a node that it reads from. */
+export interface ExportSource {
+  readonly enclave?: string | undefined;
+  /** Says why the node may lack values. It lists its own copy, even if it is cut off or catching up. */
+  readonly gap?: string | undefined;
+  /** The Unix time since which the node has run without a reported loss of values. Absent if unknown. */
+  readonly intactSinceMs?: number | undefined;
+  readonly warnings: readonly string[];
+}
+
+/** Never rejects: a proxy may hide the status and still serve the values. */
+export async function describeSource(node: ApiClient): Promise<ExportSource> {
+  const warnings: string[] = [];
+  const unknown = (what: string) => (error: unknown) =>
+    void warnings.push(`cannot tell whether ${what} (${reasonOf(error)}); ${CHECK_STATUS}`);
+  const [status, topology] = await Promise.all([
+    node.status({ verbose: true }).catch(unknown(`${node.url} has all values`)),
+    node.topology().catch(unknown('the cluster has other enclaves')),
+  ]);
+  const reason = status && whyIncomplete(status);
+  const gap = reason && `${node.url} may lack values (${printable(reason)}); ${CHECK_STATUS}`;
+  return {
+    enclave: (status ?? topology)?.enclave,
+    gap,
+    intactSinceMs: status && intactSinceMs(status),
+    warnings: [...warnings, ...(topology ? enclavesLeftOut(topology) : []), ...(gap ? [gap] : [])],
+  };
+}
+
+function whyIncomplete(status: NodeStatus): string | undefined {
+  const { waiting, stalled, alone, quorum, parent, attachment, parent_cut_off: isParentCutOff } = status;
+  const isCutOff = (quorum && quorum.live < quorum.needed) || isParentCutOff || (attachment && !parent);
+  return waiting ?? stalled ?? alone?.detail ?? (isCutOff ? 'it cannot reach a majority' : undefined);
+}
+
+function intactSinceMs({ uptime = '', loss, attachment }: NodeStatus): number | undefined {
+  // An attached node can outlive its cluster without having all values.
+  if (attachment !== undefined || !/^\d+s$/.test(uptime)) return undefined;
+  return Date.now() - 1000 * Math.min(Number.parseInt(uptime, 10), loss?.age ?? Number.POSITIVE_INFINITY);
+}
+
+function enclavesLeftOut({ enclave: own, peers, dead = [], children = [], parent }: Topology): readonly string[] {
+  // The last node of an enclave wins, so a live member is named if there is one.
+  const nodes = [...dead, ...children, ...(parent ? [parent] : []), ...peers];
+  const others = new Map(nodes.map(({ enclave, id }) => [enclave || own, id]));
+  others.delete(own);
+  return [...others].map(
+    ([enclave, id]) =>
+      `this export has only enclave ${quoted(own)}; to save enclave ${quoted(enclave)}, export to another file with the --url of one of its nodes, such as ${quoted(id)}`,
+  );
+}
