@@ -28,6 +28,8 @@ export interface Conditions {
   readonly idleSeconds: number;
   /** The number of keys to write for the memory figures. */
   readonly keys: number;
+  /** The storage cap for the measurements that fill it. */
+  readonly capMiB: number;
   readonly evictionTimeoutMs: number;
 }
 

@@ -5,6 +5,7 @@ import { attached } from './attached.js';
 import { locks, warming } from './clients/locks.js';
 import { CLIENT_TARGETS } from './clients/targets.js';
 import { CONTENTION } from './contention/contention.js';
+import { DELETES } from './deletes.js';
 import { enclave } from './enclave.js';
 import { encryption } from './encryption.js';
 import { FAILOVER } from './failover/failover.js';
@@ -25,7 +26,7 @@ import { fleet } from './transients/fleet.js';
 import { LINK } from './transients/link.js';
 import { watchers } from './watchers.js';
 
-export const MEASUREMENTS: readonly Measurement[] = [
+const USUAL: readonly Measurement[] = [
   put,
   get,
   tls,
@@ -39,9 +40,11 @@ export const MEASUREMENTS: readonly Measurement[] = [
   attached,
 ];
 
-/** Returns the named measurements, or all of them if `names` is empty. */
+export const MEASUREMENTS: readonly Measurement[] = [...USUAL, ...DELETES];
+
+/** Returns the named measurements, or the usual ones if `names` is empty. */
 export function measurementsOf(names: readonly string[]): readonly Measurement[] {
-  return names.length === 0 ? MEASUREMENTS : MEASUREMENTS.filter(({ id }) => names.includes(id));
+  return names.length === 0 ? USUAL : MEASUREMENTS.filter(({ id }) => names.includes(id));
 }
 
 const TARGETS: readonly TargetMeasurement[] = [
@@ -89,6 +92,7 @@ export interface BenchmarkOptions {
   readonly warmUpSeconds: number;
   readonly idleSeconds: number;
   readonly keys: number;
+  readonly capMiB: number;
   readonly evictionTimeoutSeconds: number;
   /** The same flags, with the defaults of the measurements that have a target. */
   readonly targets: TargetConditions;
@@ -106,6 +110,9 @@ const RIVALS = { ...DEFAULTS, seconds: 4 } as const;
 const TARGET_DEFAULTS = { ...DEFAULTS, runs: 7, seconds: 1, 'warm-up': 2, keys: 1_000_000 } as const;
 const QUICK = { ...DEFAULTS, runs: 1, seconds: 2, 'warm-up': 2, 'idle-seconds': 5 } as const;
 
+/** The storage cap of a node with 256 MiB of memory, which is the least that we support. */
+const CAP_MIB = 103;
+
 type Defaults = Readonly<Record<keyof typeof DEFAULTS, number>>;
 
 const FLAGS = {
@@ -118,6 +125,7 @@ const FLAGS = {
   'warm-up': { type: 'string' },
   'idle-seconds': { type: 'string' },
   keys: { type: 'string' },
+  cap: { type: 'string' },
   'eviction-timeout': { type: 'string' },
   generator: { type: 'string' },
   json: { type: 'string' },
@@ -173,6 +181,7 @@ export function parseOptions(args: readonly string[]): BenchmarkOptions {
     ...sizesWith(fallback),
     targets: sizesWith(values.quick ? QUICK : TARGET_DEFAULTS),
     idleSeconds: whole('idle-seconds', values['idle-seconds'], fallback['idle-seconds'], 3600),
+    capMiB: whole('cap', values.cap, CAP_MIB, 2048),
     evictionTimeoutSeconds: whole('eviction-timeout', values['eviction-timeout'], 120, 3600),
     generator: parseGenerator(values.generator ?? 'auto'),
     list: values.list ?? false,
@@ -238,6 +247,7 @@ Usage: npm run bench -- [options]
 First come the targets: ${TARGETS.map(({ id }) => id).join(', ')}. They run beside NATS and Redis, if nats-server and redis-server are
 installed. python needs redis-py (set PYTHON to pick the interpreter), and token, scope and https need wrk. The other measurements follow. A ratio is the median of the ratios within each round.
 sizes and warming run only if named, and have the same defaults as the targets.
+${DELETES.map(({ id }) => id).join(', ')} also run only if named, and print MISS if any run misses a target. They are slow, so pass --runs 1.
 --only ${ALL_CONTENTION} selects ${CONTENTION.map(({ id }) => id).join(', ')}.
 These also use BullMQ and etcd. handover and flood take half of --runs. stall, freeze, kill and return take a third.
 --only ${ALL_FAILOVER} selects ${FAILOVER.map(({ id }) => id).join(', ')}. They take a third of --runs, and print MISS if any run misses a target.
@@ -264,6 +274,7 @@ These also use BullMQ and etcd. handover and flood take half of --runs. stall, f
   --idle-seconds N        How long to watch idle nodes (default ${DEFAULTS['idle-seconds']})
   --keys N                Number of keys for the memory figures (default ${DEFAULTS.keys}, or ${TARGET_DEFAULTS.keys} for small and jobs without
                           --quick). The long queue of jobs gets a tenth as many tasks, and return a fifth as many counters
+  --cap N                 Storage cap in MiB for ${DELETES.map(({ id }) => id).join(', ')} (default ${CAP_MIB})
   --eviction-timeout N    Seconds to wait for an eviction (default 120)
   --generator NAME        Load generator: wrk, autocannon or auto. auto prefers wrk, which leaves more CPU for the nodes.
                           The targets and --rivals always use plain sockets

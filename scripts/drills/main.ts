@@ -2,6 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { runTool } from '../lib/usage.js';
 import { drop, kill, stop } from './drills/data/absence.js';
 import { claims } from './drills/data/claims.js';
+import { full } from './drills/data/full.js';
 import { halves } from './drills/data/halves.js';
 import { history } from './drills/data/history.js';
 import { jobs } from './drills/data/jobs.js';
@@ -50,6 +51,7 @@ const ALL: readonly Drill[] = [
   soak,
   tasks,
   queue,
+  full,
   claims,
   history,
   jobs,

@@ -43,6 +43,7 @@ interface DrillSettings {
   readonly keys: number;
   readonly rate: number;
   readonly children: number;
+  readonly memoryMiB: number;
   readonly minutes: number;
   readonly seconds: number;
   readonly seed: number;
@@ -76,6 +77,7 @@ const FLAGS = {
   keys: { type: 'string' },
   rate: { type: 'string' },
   children: { type: 'string' },
+  memory: { type: 'string' },
   minutes: { type: 'string' },
   seconds: { type: 'string' },
   seed: { type: 'string' },
@@ -96,6 +98,7 @@ const SETTING_FLAGS = [
   'keys',
   'rate',
   'children',
+  'memory',
   'minutes',
   'seconds',
   'seed',
@@ -133,6 +136,7 @@ const DEFAULTS = {
   soak: { minutes: '20' },
   tasks: { nodes: '5', keys: '10000' },
   queue: { keys: '1000000', rate: '1700' },
+  full: { memory: '256' },
   claims: { nodes: '3', runs: '20' },
   history: { nodes: '3', seconds: '60', seed: 'random' },
   jobs: { nodes: '5', seconds: '60', seed: 'random' },
@@ -153,6 +157,7 @@ const MAX_RUNS = 1000;
 const MAX_KEYS = 10_000_000;
 const MAX_RATE = 10_000;
 const MAX_CHILDREN = 500;
+const MEMORY_MIB = { min: 256, max: 4096 };
 const MAX_MINUTES = 24 * 60;
 const MAX_SECONDS = 3600;
 const MAX_SEED = 2 ** 32 - 1;
@@ -195,6 +200,7 @@ export function commandOf(drill: DrillName, options: DrillOptions): string {
     keys: String(options.keys),
     rate: String(options.rate),
     children: String(options.children),
+    memory: String(options.memoryMiB),
     minutes: String(options.minutes),
     seconds: String(options.seconds),
     seed: String(options.seed),
@@ -244,6 +250,7 @@ function parseSettings(
     keys: whole('keys', { max: MAX_KEYS }),
     rate: whole('rate', { max: MAX_RATE }),
     children: whole('children', { max: MAX_CHILDREN }),
+    memoryMiB: whole('memory', MEMORY_MIB),
     minutes: whole('minutes', { max: MAX_MINUTES }),
     seconds: whole('seconds', { max: MAX_SECONDS }),
     seed: isSeedRandom ? randomInt(MAX_SEED) : whole('seed', { min: 0, max: MAX_SEED }),
@@ -389,6 +396,13 @@ Drills, with their options and defaults
       Targets: no task is lost, left or won twice; no 507; a lock is granted at least every 5 s; no node crashes;
       resident memory stays under the limit; each task counts 256 bytes plus its key until its TTL ends, and at
       most 1 KiB more until 15 s after its delete.
+  full [--memory ${DEFAULTS.full.memory}]
+      Fill three nodes with values of 16 bytes and a TTL of a day, and keep them full for 30 s. Then run "status", "du"
+      and "rm --prefix". Clients use locks, counters and a queue throughout. Each node has a data directory, and sees
+      a cgroup limit of --memory MiB, which is checked but not enforced. 256 gives a storage cap of 103 MiB, and 562
+      gives 256 MiB. For a short run, add --env REPRAM_MAX_STORAGE_MB=8. Needs Linux.
+      Targets: no write fails later than 2 min after "status"; half as many values fit again 1 min after "rm"; no
+      call on an existing lock, counter or task fails; no deleted value is left; memory stays under the limit.
   claims [--nodes ${DEFAULTS.claims.nodes}] [--runs ${DEFAULTS.claims.runs}]
       Release a claim, then kill its next holder.
       Targets: a waiting client gets the claim within 20 ms of a release at p50, and within 1 s of the end of a

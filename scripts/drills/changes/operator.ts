@@ -31,9 +31,17 @@ export async function expectSoon(what: string, condition: () => Promise<unknown>
 
 /** Runs `repram-node ARGS --url NODES`. */
 export function command(nodes: readonly DrillNode[], ...args: readonly string[]): Promise<Result> {
+  return commandWithin(2 * PATIENCE_MS, nodes, ...args);
+}
+
+export function commandWithin(
+  timeoutMs: number,
+  nodes: readonly DrillNode[],
+  ...args: readonly string[]
+): Promise<Result> {
   const words = [CLI, ...args, '--url', nodes.map(({ url }) => url).join(',')];
   return new Promise((resolve) => {
-    const child = execFile(process.execPath, words, { env: ADMIN, timeout: 2 * PATIENCE_MS }, (_, stdout, stderr) =>
+    const child = execFile(process.execPath, words, { env: ADMIN, timeout: timeoutMs }, (_, stdout, stderr) =>
       resolve({ code: child.exitCode ?? undefined, text: `${stdout} ${stderr}`.replace(/\s+/g, ' ').trim() }),
     );
   });
