@@ -40,6 +40,7 @@ const TABLE = {
   blocked: { status: 503, happened: 'no', repeat: 'yes' },
   outcome_unknown: { status: 504, happened: 'maybe', repeat: 'yes' },
   storage_full: { status: 507, happened: 'no', repeat: 'elsewhere' },
+  no_room_for_result: { status: 507, happened: 'no', repeat: 'yes' },
   result_not_stored: { status: 507, happened: 'partly', repeat: 'no' },
 
   bad_usage: { happened: 'no', repeat: 'no' },

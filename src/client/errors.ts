@@ -204,6 +204,11 @@ export function wasSetAside(error: unknown): boolean {
   return hasCode(error, 'result_too_large', 'result_not_stored');
 }
 
+/** Whether no voter has room for a task's result yet. The worker still has the task, with a renewed lease. */
+export function lacksRoomForResult(error: unknown): boolean {
+  return hasCode(error, 'no_room_for_result');
+}
+
 /** Whether a node refused an attempt because of its deadline. */
 export function isLate(outcome: unknown): boolean {
   return hasCode(outcome, 'deadline_passed');

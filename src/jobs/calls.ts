@@ -105,7 +105,8 @@ const CALLS = {
     isOnce: optional(isFlag),
   },
   take: { ...TIMED, queue: isQueueName, leaseId: isRandomId, leaseSeconds: isSeconds },
-  renew: { ...LEASED, leaseSeconds: isSeconds },
+  /** `isFinished` lifts the attempt's time limit, while its result waits for room. Earlier releases ignore it. */
+  renew: { ...LEASED, leaseSeconds: isSeconds, isFinished: optional(isFlag) },
   /** `data` is the result. `failure` says why the result can't be kept. */
   done: { ...LEASED, data: optional(isData), failure: optional(oneOf(...FAILURES)) },
   /** `data` is the error's message. */
@@ -196,6 +197,7 @@ export type OutcomeOf<Kind extends JobOutcome['kind']> = Extract<JobOutcome, { r
 export const UNMET: JobOutcome = { kind: 'unmet' };
 export const UNKNOWN: JobOutcome = { kind: 'unknown' };
 export const OVERLOADED: JobOutcome = { kind: 'overloaded' };
+export const FULL: JobOutcome = { kind: 'full' };
 export const LATE: JobOutcome = { kind: 'late' };
 
 /** Asks a voter to finish its open votes on tasks, so that the sender can copy them from its store. */

@@ -31,6 +31,7 @@ import { Gate } from './forwarding/gate.js';
 import { Tickets } from './forwarding/tickets.js';
 import type { JobsGossip } from './gossip.js';
 import { Queues } from './queues/queues.js';
+import { ResultRoom, type ResultStore } from './queues/result-room.js';
 import { type IndexedStore, TaskIndex } from './queues/task-index.js';
 import { TaskKeys } from './queues/task-keys.js';
 import { ClaimTurns, type TurnPorts } from './waiting/claim-turns.js';
@@ -60,6 +61,7 @@ export interface JobsPorts extends Ports {
   readonly clock: ClusterClock;
   readonly store: TurnPorts['store'] &
     IndexedStore &
+    ResultStore &
     AdmittingStore & { observeReserved(observer: StoreObserver): void };
   readonly standstill?: { readonly isThawing: boolean };
 }
@@ -96,7 +98,8 @@ export class Jobs {
     this.#store = ports.store;
     this.#standstill = ports.standstill;
     this.index = new TaskIndex(ports, () => gossip.state.now.isCache);
-    const queues = new Queues(ports.clock, new TaskKeys(ports, gossip.conditional, maxTtlSeconds), this.index);
+    const keys = new TaskKeys(ports, gossip.conditional, maxTtlSeconds);
+    const queues = new Queues(ports.clock, keys, this.index, new ResultRoom(ports.store));
     this.queues = queues;
     this.#coordinator = new Coordinator(ports, self, gossip, this.index, queues);
     this.#forwarding = new Forwarding(ports, self, gossip, this.#coordinator, timeoutMs);

@@ -83,6 +83,11 @@ test.concurrent.for(classes('test_access.Token'))('%s passes on a node that need
   await runPythonTests(name, [node], { TOKEN }).finally(() => node.stop());
 });
 
+test.concurrent.for(classes('test_outcomes.FullNode'))('%s passes on a small node', async (name) => {
+  const node = await startTestNode({ maxStorageBytes: 2 ** 20 });
+  await runPythonTests(name, [node]).finally(() => node.stop());
+});
+
 test.concurrent.for(classes('test_access.Https'))('%s passes on a node with a custom CA', async (name, context) => {
   const certificates = await Certificates.create('ca');
   context.onTestFinished(() => certificates.remove());

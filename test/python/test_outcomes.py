@@ -6,6 +6,7 @@ import subprocess
 import sys
 import threading
 import unittest
+from unittest import mock
 
 import repram
 from support import FOLDER, OTHER_SECRET, SECRET, URLS
@@ -159,3 +160,31 @@ class Encryption(Case):
         for other in (self.jobs, self.queue(secret=OTHER_SECRET)):
             self.assertRaises(repram.NotReadable, other.get("a").result.text)
             self.assertIn("encrypted", other.get("b").error)
+
+
+class FullNode(Case):
+    RESULT = "r" * 60_000
+
+    def setUp(self):
+        super().setUp()
+        self.ids = [self.jobs.add("").id for _ in range(2)]
+        self.client.put("filler", "x" * 975_000)
+
+    def test_work_waits_for_room(self):
+        stop, errors = threading.Event(), []
+
+        def run(task):
+            if task.id == self.ids[-1]:
+                stop.set()
+                return "small"
+            return self.RESULT
+
+        with mock.patch("logging.Logger.warning", side_effect=lambda *_: self.client.delete("filler")) as warning:
+            self.jobs.work(run, stop=stop, on_error=lambda error, _: errors.append(error))
+        self.assertEqual((errors, warning.call_count), ([], 1))
+        self.assertEqual([self.jobs.get(id).result.text() for id in self.ids], [self.RESULT, "small"])
+
+    def test_closing_ends_the_wait(self):
+        task = self.jobs.take(wait=20)
+        with mock.patch("logging.Logger.warning", side_effect=lambda *_: self.client.close()):
+            self.assertRaisesRegex(repram.ClientError, "closed", task.done, self.RESULT)

@@ -48,6 +48,7 @@ ERROR_CODES: Mapping[str, ErrorRule] = {
     "blocked": ErrorRule(503, happened="no", repeat="yes"),
     "outcome_unknown": ErrorRule(504, happened="maybe", repeat="yes"),
     "storage_full": ErrorRule(507, happened="no", repeat="elsewhere"),
+    "no_room_for_result": ErrorRule(507, happened="no", repeat="yes"),
     "result_not_stored": ErrorRule(507, happened="partly", repeat="no"),
     "bad_usage": ErrorRule(None, happened="no", repeat="no"),
     "client_closed": ErrorRule(None, happened="maybe", repeat="no"),

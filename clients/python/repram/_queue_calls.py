@@ -86,6 +86,7 @@ class QueueCalls:
         self._result_ttl = lifetime(result_ttl, "result_ttl")
         self._time_limit = lifetime(time_limit, "time_limit")
         self._has_warned = False
+        self._quiet_until = now()
 
     def exactly(self, exact_ttl: Optional[bool]) -> QueueCalls:
         if exact_ttl is None:
@@ -142,6 +143,14 @@ class QueueCalls:
                     raise
             await limits.pause(AGAIN)
             call.limits = limits.before(end + call.clock.stalled)
+
+    def warn_of_wait(self) -> None:
+        """Workers wait together, so one warning in 30 seconds is enough."""
+        if now() >= self._quiet_until:
+            self._quiet_until = now() + 30
+            logging.getLogger("repram").warning(
+                "repram: finished tasks of queue %r are waiting until the nodes have room for their results", self.name
+            )
 
     def _warn_of_lost_errors(self) -> None:
         if not self._has_warned:

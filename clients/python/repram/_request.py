@@ -155,7 +155,7 @@ class Call:
         if self.method == "PUT":
             return answer.status in ((200, 201, 412) if self.changes else (201, 202))
         if self.method == "POST":
-            if self.feature and answer.code in ("result_too_large", "result_not_stored"):
+            if self.feature and answer.code in ("result_too_large", "result_not_stored", "no_room_for_result"):
                 return True
             return answer.status in ((200, 201, 409) if self.feature else (200,))
         if self.method == "DELETE":

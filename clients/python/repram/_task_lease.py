@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import json
+import random
 import secrets
 from contextlib import suppress
 from dataclasses import replace
 from math import inf
-from typing import Any, Callable, Optional, TypeVar
+from typing import Any, Callable, Optional, Tuple, TypeVar
 
 from ._arguments import Duration, end_after, lifetime, milliseconds
 from ._clock import now
@@ -36,6 +37,13 @@ _POLLERS = 32
 # The delay after a failure starts at one second, and doubles with each attempt up to this many seconds.
 _MAX_RETRY_DELAY = 60
 
+# While a result has no room, the pause between repeats doubles from the first value to the second, in seconds.
+_FIRST_PAUSE, _MAX_PAUSE = 0.1, 2
+
+# A node that refuses a result renews the lease for this many seconds.
+_RENEWED = 30
+
+_NO_ROOM = "no_room_for_result"
 OVER_LIMIT = "the attempt passed its time limit"
 _CANCELLED = "the task was cancelled"
 _ENDED = "the nodes have ended it"
@@ -271,6 +279,31 @@ class TaskLease(Lease):
         self.why_lost = why
         self.lost.set()
 
+    async def _wait_for_room(self, call: Call, full: ClientError, doubt: str) -> Tuple[Call, Answer]:
+        """Repeats a `done` until its result fits. It outlasts an outage that is shorter than the lease."""
+        # The next task goes back, because its lease would run out.
+        following, self.next = self.next, None
+        if following is not None:
+            await following.cancel(full)
+        self.queue.warn_of_wait()
+        pause, renewed, is_in_doubt = _FIRST_PAUSE, now(), False
+        while not self._is_stopping:
+            await self._calls.open.pause(pause * random.uniform(0.5, 1))
+            pause = min(2 * pause, _MAX_PAUSE)
+            call = self._last_call("done", replace(self._calls.open, grace=_GRACE), call.body or b"", None)
+            call.is_in_doubt = is_in_doubt
+            try:
+                answer = await self.queue.settle(call, doubt)
+            except ClientError as error:
+                is_in_doubt = call.is_in_doubt
+                if not is_passing(error) or now() >= renewed + _RENEWED:
+                    raise
+                continue
+            if answer.code != _NO_ROOM:
+                return call, answer
+            renewed, is_in_doubt = now(), False
+        raise full
+
     async def end(self, verb: str, body: bytes = b"", delay: Optional[float] = None) -> bool:
         """
         Sends `done`, `retry`, `postpone` or `set_aside`. The renewals stop first, so the task returns if this fails.
@@ -297,6 +330,8 @@ class TaskLease(Lease):
         except ClientError:
             self.is_refused = call.met_outdated and not call.is_in_doubt
             raise
+        if answer.code == _NO_ROOM:
+            call, answer = await self._wait_for_room(call, refusal(call.sent_to, answer), doubt)
         if answer.status == 200:
             self._ended_by = "expiry" if json.loads(answer.body).get("state") == "expired" else verb
             return self._ended_by == verb

@@ -134,7 +134,8 @@ class Task(TakenTask):
     def done(self, result: object = None) -> bool:
         """
         Finishes the task. Returns `False`, and changes nothing, if the lease was lost. `result` is encoded as for
-        `put`. If it is wanted but can't be saved, the call sets the task aside and raises.
+        `put`. If it is wanted but too large, or can't be encoded, the call sets the task aside and raises. If the
+        nodes have no room for it, the call waits.
         """
         return self._end(self._done(result))
 

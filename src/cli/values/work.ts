@@ -123,7 +123,18 @@ class CommandWorker {
     };
     this.#attempts.set(stop, attempt);
     task.signal.addEventListener('abort', onLost);
+    task.superviseWait = (wait) => this.#trackWait(task, wait);
     return attempt;
+  }
+
+  /** A task whose result waits for room counts as running: draining waits for it, and halting ends the wait. */
+  #trackWait<T>({ id }: HeldTask, wait: (stop: AbortSignal) => Promise<T>): Promise<T> {
+    const stop = new AbortController();
+    if (this.#exitCode !== undefined) stop.abort(new Error('the nodes have no room for its result'));
+    else void say(this.#io, `task ${quoted(id)} has finished, and waits until the nodes have room for its result`);
+    const waiting = wait(stop.signal).finally(() => this.#attempts.delete(stop));
+    this.#attempts.set(stop, waiting);
+    return waiting;
   }
 
   /** Returns the task's result. */

@@ -6,6 +6,7 @@ import {
   isLate,
   isOutdated,
   isPassing,
+  lacksRoomForResult,
   mayHaveHappened,
   NotReachable,
   needsUpgrade,
@@ -55,6 +56,7 @@ function faultOfRefusal({ hasFallback }: NodeRequest, error: Error): Fault {
   if (rejectsRequestId(error)) return 'id-rejected';
   if (isDenial(error)) return 'denied';
   if (isLate(error)) return 'late';
+  if (lacksRoomForResult(error)) return 'refused';
   if (mayHaveHappened(error) && isPassing(error)) return 'unknown';
   return isPassing(error) || (needsUpgrade(error) && !hasFallback) ? 'elsewhere' : 'refused';
 }
@@ -73,7 +75,7 @@ function silenceOf(cause: unknown): Fault | undefined {
 
 /** Whether the caller must see this refusal even if an earlier attempt may have taken effect. */
 export function outweighsDoubt({ hasFallback }: NodeRequest, error: Error): boolean {
-  return wasSetAside(error) || (hasFallback === true && isOutdated(error));
+  return wasSetAside(error) || lacksRoomForResult(error) || (hasFallback === true && isOutdated(error));
 }
 
 export function outcomeUnknown(call: NodeRequest, cause: Error): OutcomeUnknown {

@@ -86,6 +86,7 @@ export class Take {
   #hasMore: boolean | undefined;
   /** Whether a `done` has asked for this take's task, and what it got if that is known. */
   #isInDone = false;
+  #isReleased = false;
   #brought: TakenJson | null | undefined;
 
   constructor(context: QueueContext, terms: TakeTerms) {
@@ -185,8 +186,14 @@ export class Take {
     return new Busy(message, 408, Number.POSITIVE_INFINITY, 'timed_out');
   }
 
+  /** A released take must not run again, because a late copy of the release would end its new lease. */
+  get isReleased(): boolean {
+    return this.#isReleased;
+  }
+
   /** Puts back any task that this take got. Never rejects. */
   async release(): Promise<void> {
+    this.#isReleased = true;
     if (this.#url === undefined) return;
     const { nodes } = this.#context;
     // Any node can return the task, but only the node that has the take can end its wait.

@@ -1,11 +1,13 @@
 import { checkOptions, delayText } from '../arguments.js';
 import { HeldLease, type Leased } from '../calls/held-lease.js';
+import { clientClosed } from '../closing.js';
 import type { ClientAnswer } from '../entry.js';
-import { BadUsage, TooLarge, wasSetAside } from '../errors.js';
+import { BadUsage, lacksRoomForResult, TooLarge, wasSetAside } from '../errors.js';
 import { laterOn } from '../time.js';
 import type { CallOptions, Duration, PostponeOptions, RetryOptions, Task } from '../types.js';
 import { type Ending, endLease, finishIn, type Loss, renewalIn } from './endings.js';
 import { type QueueContext, queryOf, queueRequest } from './requests.js';
+import { repeatUntilRoom, warnOfWait } from './room.js';
 import type { Take, Taken } from './take.js';
 
 /** Our time limit ends this much later than the node's, so that the node records it as the reason. */
@@ -25,6 +27,8 @@ export class HeldTask implements Task {
   readonly bytes: Task['bytes'];
   readonly text: Task['text'];
   readonly json: Task['json'];
+  /** For the `work` command: runs the wait for room, with a signal that can end it. */
+  superviseWait: (<T>(wait: (signal: AbortSignal) => Promise<T>) => Promise<T>) | undefined;
   readonly #context: QueueContext;
   readonly #queue: string;
   readonly #leaseId: string;
@@ -129,7 +133,10 @@ export class HeldTask implements Task {
 
   async #report(ending: OwnEnding): Promise<boolean> {
     this.#held.stopRenewing();
-    const answer = await this.#send(ending);
+    const answer = await this.#send(ending).catch((error: unknown) => {
+      if (!lacksRoomForResult(error)) throw error;
+      return this.#waitForRoom(ending);
+    });
     const finish = finishIn(ending, answer);
     // Before the lease runs out, only our own earlier attempt can have ended it.
     if (finish === 'unsure' && this.#held.hasRunOut) throw answer.doubt;
@@ -137,6 +144,18 @@ export class HeldTask implements Task {
     this.#lose(finish);
     await this.#overrun;
     return false;
+  }
+
+  /** Each refusal renews the lease. The next task goes back meanwhile, because its lease would run out. */
+  async #waitForRoom({ next, ...ending }: OwnEnding): Promise<ClientAnswer> {
+    const { calls } = this.#context;
+    await next?.release();
+    warnOfWait(this.#context, this.#queue);
+    const wait = (signal: AbortSignal | undefined): Promise<ClientAnswer> =>
+      calls.isClosed
+        ? Promise.reject(clientClosed())
+        : calls.run(signal, (stop) => repeatUntilRoom(() => this.#send(ending), stop));
+    return this.superviseWait?.(wait) ?? wait(ending.signal);
   }
 
   #send(ending: OwnEnding): Promise<ClientAnswer> {

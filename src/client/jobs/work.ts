@@ -172,7 +172,8 @@ export class Work {
     const next = this.#hasMore && !this.#stop.signal.aborted ? this.#newTake(0) : undefined;
     try {
       // If the take fails, the slot's next take reports why.
-      if (await task.doneAndTake(result, next)) return next && (await this.#hold(next).catch(() => undefined));
+      if (await task.doneAndTake(result, next))
+        return next && !next.isReleased ? await this.#hold(next).catch(() => undefined) : undefined;
       errors.push(task.signal.reason ?? new ClaimLost(`lost the lease on task '${task.id}', so it may run again`));
     } catch (error) {
       errors.push(error);

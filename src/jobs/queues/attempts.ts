@@ -1,3 +1,4 @@
+import { MAX_WIRE_TTL_S } from '../../gossip/basics/limits.js';
 import type { Clock } from '../../gossip/ports/ports.js';
 import type { UpdateOutcome } from '../../gossip/voting/conditional-writer.js';
 import { type CallOf, type Failure, type JobOutcome, leaseOf, UNMET } from '../calls.js';
@@ -91,7 +92,9 @@ export class Attempts {
   }
 
   renew(call: CallOf<'renew'>): Promise<JobOutcome> {
-    return this.#report(call, (task, nowMs) => leased(task, call, nowMs));
+    return this.#report(call, (task, nowMs) =>
+      leased(call.isFinished ? { ...task, limitMs: nowMs + MAX_WIRE_TTL_S * 1000 } : task, call, nowMs),
+    );
   }
 
   done(call: CallOf<'done'>): Promise<JobOutcome> {

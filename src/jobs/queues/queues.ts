@@ -1,8 +1,10 @@
+import type { Entry } from '../../gossip/basics/entry.js';
 import { type ClockReading, compareReadings } from '../../gossip/basics/version.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Update, UpdateOutcome } from '../../gossip/voting/conditional-writer.js';
 import {
   type CallOf,
+  FULL,
   type JobOutcome,
   LATE,
   type ListedTask,
@@ -13,6 +15,7 @@ import {
 } from '../calls.js';
 import { Attempts } from './attempts.js';
 import { addsIn, decodeReceipt, markOf, receiptOf, remembers } from './receipts.js';
+import type { ResultRoom } from './result-room.js';
 import { decodeTask, keyOfTask, reportedStateOf, stateOf, type Task, type TaskName, withoutLease } from './task.js';
 import type { TaskIndex } from './task-index.js';
 import { entryIn, type Step, type TaskKeys } from './task-keys.js';
@@ -33,11 +36,13 @@ export class Queues {
   readonly #keys: TaskKeys;
   readonly #index: TaskIndex;
   readonly #attempts: Attempts;
+  readonly #room: ResultRoom;
 
-  constructor(clock: ClusterClock, keys: TaskKeys, index: TaskIndex) {
+  constructor(clock: ClusterClock, keys: TaskKeys, index: TaskIndex, room: ResultRoom) {
     this.#clock = clock;
     this.#keys = keys;
     this.#index = index;
+    this.#room = room;
     this.#attempts = new Attempts(clock, keys, index);
   }
 
@@ -50,7 +55,7 @@ export class Queues {
       case 'renew':
         return this.#attempts.renew(call);
       case 'done':
-        return this.#attempts.done(call);
+        return this.#room.admit(call, () => this.#attempts.done(call));
       case 'retry':
         return this.#attempts.retry(call);
       case 'postpone':
@@ -77,13 +82,19 @@ export class Queues {
   async #add(call: CallOf<'add'>): Promise<JobOutcome> {
     const { id, requestId, ttlSeconds } = call;
     const order = this.#clock.version('');
+    let isFull = false;
     const plan: Update['plan'] = (present, wasUsed, heldMs) => {
-      // Only this call can have used a generated id. Its task may be done by now, and must not be added again.
-      if (id === requestId ? wasUsed : remembers(present, requestId)) return 'keep';
-      if (call.isOnce && present !== undefined) return 'keep';
-      const [former, nowMs] = [decodeTask(present), this.#clock.nowMs()];
-      if (former !== undefined && stateOf(former, nowMs) !== 'expired') return 'keep';
-      return this.#keys.encode(newTask(call, order, addsIn(present), nowMs), nowMs, id === requestId ? 0 : heldMs);
+      isFull = false;
+      const nowMs = this.#clock.nowMs();
+      if (isTaken(call, present, wasUsed, nowMs)) return 'keep';
+      const task = this.#keys.encode(
+        newTask(call, order, addsIn(present), nowMs),
+        nowMs,
+        id === requestId ? 0 : heldMs,
+      );
+      // The voters would let a task that replaces a receipt use the reserve, which the results need.
+      isFull = present !== undefined && !this.#keys.hasRoomForNew(call, task);
+      return isFull ? 'keep' : task;
     };
     const isLikelyKept = this.#index.queue(call.queue)?.tasks.has(id) ?? false;
     const outcome = await this.#keys.writer.update(keyOfTask(call), {
@@ -94,7 +105,7 @@ export class Queues {
       untilMs: call.untilMs,
     });
     if (outcome.kind === 'kept')
-      return { kind: 'added', isNew: id === requestId || remembers(outcome.present, requestId) };
+      return isFull ? FULL : { kind: 'added', isNew: id === requestId || remembers(outcome.present, requestId) };
     return outcome.kind === 'changed' ? { kind: 'added', isNew: true } : outcome;
   }
 
@@ -193,6 +204,20 @@ export class Queues {
     }
     return { kind: 'queues', queues };
   }
+}
+
+/** Whether the id is in use, perhaps by an earlier attempt of this call. */
+function isTaken(
+  call: CallOf<'add'>,
+  present: Entry | undefined,
+  wasUsed: boolean | undefined,
+  nowMs: number,
+): boolean {
+  // Only this call can have used a generated id. Its task may be done by now, and must not be added again.
+  if (call.id === call.requestId ? wasUsed : remembers(present, call.requestId)) return true;
+  if (call.isOnce && present !== undefined) return true;
+  const former = decodeTask(present);
+  return former !== undefined && stateOf(former, nowMs) !== 'expired';
 }
 
 function newTask(call: CallOf<'add'>, order: ClockReading, earlierAdds: readonly string[], addedMs: number): Task {

@@ -74,7 +74,7 @@ const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
       200: json('The task is done.', 'QueueDone'),
       409: LOST,
       413: text(`The result is larger than ${MAX_TASK_BYTES} bytes. The task was set aside.`),
-      507: text('The voters have no room for the result. The task was set aside.'),
+      507: text('The voters have no room for the result yet. The lease was renewed, so repeat the call.'),
     },
     requestBody: BYTES,
   },

@@ -73,6 +73,8 @@ class Sweeper {
  * them all.
  */
 const NEW_SHARE = 0.95;
+/** The results of tasks may use half of the reserve. See `ResultRoom`. */
+const RESULT_SHARE = 0.975;
 /** Cache values stop here, which leaves room for sessions and counters. */
 const CACHE_SHARE = 0.8;
 /** Above this fraction of the capacity, fair share limits each address. */
@@ -385,6 +387,12 @@ export class MemoryStore implements Store {
     const slot = this.#slots.find(key);
     const formerBytes = slot === undefined ? undefined : this.#slots.lengthOf(slot);
     return this.#use.hasRoomFor(Buffer.byteLength(key), valueBytes, formerBytes, CACHE_SHARE);
+  }
+
+  hasRoomForResults(bytes: number): boolean {
+    const hasRoom = bytes <= this.#use.roomBelow(RESULT_SHARE);
+    if (!hasRoom) this.#use.refuse();
+    return hasRoom;
   }
 
   get inventory(): Inventory {

@@ -56,7 +56,7 @@ test('refuses every kind of write from the address that uses most, and serves th
     return { status, ...(json(await call('GET', 'queues/q/task?id=t'))['task'] as object) };
   };
   expect(await work('retry')).toMatchObject({ status: 200, failure: 'no_message' });
-  expect(await work('done')).toMatchObject({ status: 507, failure: 'storage_full' });
+  expect(await work('done')).toMatchObject({ status: 507, state: 'running' });
   expect(await work('retry', OTHER)).toMatchObject({ status: 200, failure: 'error' });
   expect(await work('done', OTHER)).toMatchObject({ status: 200, result: 'x'.repeat(KIB) });
 

@@ -76,6 +76,21 @@ test('a burst of adds is sent in parts, and may take longer than the timeout', a
   expect(calls('/add').filter(({ ms }) => ms === 0)).toHaveLength(64);
 });
 
+test.each([
+  ['no response', unreached],
+  ['an unknown outcome', () => new Response('unknown', { status: 504 })],
+])('a result that waits for room outlasts %s', async (_, outage) => {
+  answerWith(() => Response.json(taken(0)));
+  const task = await queue().take();
+  answerWith(() => new Response('full', { status: 507, headers: { 'X-REPRAM-Error': 'no_room_for_result' } }));
+  const done = task?.done();
+  await vi.advanceTimersByTimeAsync(60_000);
+  answerWith(outage);
+  await vi.advanceTimersByTimeAsync(20_000);
+  answerWith(() => Response.json({ done: true }));
+  await Promise.all([expect(done).resolves.toBe(true), vi.advanceTimersByTimeAsync(3000)]);
+});
+
 const CANCELLED = 'Nothing was changed: the task was cancelled';
 
 test.each([

@@ -16,7 +16,7 @@ import {
   UNKNOWN,
 } from '../../../jobs/calls.js';
 import { PAGE } from '../../../jobs/queues/queues.js';
-import type { TaskName } from '../../../jobs/queues/task.js';
+import { decodeTask, type TaskName } from '../../../jobs/queues/task.js';
 import type { Taken } from '../../../jobs/waiting/takes.js';
 import type { Scope } from '../../config/scope.js';
 import type { Permission } from '../../http/client-tokens.js';
@@ -131,15 +131,33 @@ function messageIn(data: Uint8Array): Uint8Array | undefined {
   return end === 0 ? undefined : Buffer.from(data.subarray(0, end));
 }
 
-/** Returns the failure, if any. A task whose result can't be kept is set aside, so that the work doesn't run again. */
-async function finish(call: CallOf<'done'>, { run, data }: JobContext): Promise<JobAnswer | undefined> {
-  const outcome = data && (await run(data.byteLength > 0 ? { ...call, data } : call));
-  if (outcome && outcome.kind !== 'full') return outcome.kind === 'ok' ? undefined : failure(outcome);
-  const why = outcome ? 'storage_full' : 'result_too_large';
-  const ended = await run({ ...call, failure: why });
-  if (ended.kind !== 'ok') return failure(ended);
-  if (ended.state === 'done') return undefined;
-  return refusal(outcome ? 'result_not_stored' : 'result_too_large', `The task was set aside: ${FAILURE_TEXTS[why]}`);
+/** Returns the failure, if any. A task whose result is too large is set aside, so that the work doesn't run again. */
+async function finish(call: CallOf<'done'>, context: JobContext): Promise<JobAnswer | undefined> {
+  const { run, data } = context;
+  const hasResult = data !== undefined && data.byteLength > 0;
+  const outcome = await run(hasResult ? { ...call, data } : data ? call : { ...call, failure: 'result_too_large' });
+  if (outcome.kind === 'full' && hasResult) return keepLease(call, outcome, context);
+  if (outcome.kind !== 'ok') return failure(outcome);
+  if (data !== undefined || outcome.state === 'done') return undefined;
+  return refusal('result_too_large', `The task was set aside: ${FAILURE_TEXTS.result_too_large}`);
+}
+
+/** Renews the lease of a worker whose result has no room, so that the worker only has to repeat its call. */
+async function keepLease(
+  call: CallOf<'done'>,
+  { isOverShare }: OutcomeOf<'full'>,
+  context: JobContext,
+): Promise<JobAnswer | undefined> {
+  const leastSeconds = Math.min(TTL_RULES.lease.defaultSeconds, context.ttlRange.maxSeconds);
+  const leaseSeconds = Math.max(leastSeconds, context.ttlSeconds);
+  const outcome = await context.run({ ...call, kind: 'renew', leaseSeconds, isFinished: true });
+  const renewed = leaseJson(outcome.entry);
+  if (renewed === undefined) return failure(outcome);
+  // Nobody has asked for the result.
+  if (decodeTask(outcome.entry)?.resultSeconds === 0) return finish(call, { ...context, data: new Uint8Array(0) });
+  const why = isOverShare ? 'your address has used its share of the storage' : 'the nodes are full';
+  const advice = `You keep the task for ${renewed.lease} more seconds. Repeat this call until it succeeds`;
+  return { ...refusal('no_room_for_result', `No room for the result yet: ${why}. ${advice}`), retryAfter: 1 };
 }
 
 function longDelay(ttlSeconds: number, { maxSeconds }: TtlRange): JobAnswer {
