@@ -1,15 +1,13 @@
 import type { Cipher } from '../../client/cipher.js';
 import { Content, readableBytes } from '../../client/entry.js';
-import { Refused } from '../../client/errors.js';
+import { Busy, OutcomeUnknown, Refused } from '../../client/errors.js';
 import type { Entry, Repram } from '../../client/types.js';
 import { claimIn } from '../../node/claim-text.js';
 import type { CliIo } from '../io.js';
+import { forEachPaced } from './paced.js';
 import { retryWhileFull } from './while-full.js';
 
-/** Deletes in flight. Each takes a vote, so many more would slow the cluster's other clients. */
-const DELETES_AT_ONCE = 256;
-
-/** Attempts to delete a key that keeps changing. */
+/** Attempts to delete a key that keeps changing, or whose vote times out. */
 const MAX_ATTEMPTS = 5;
 
 /** If this many keys are blocked before one is deleted, probably all are blocked. */
@@ -68,14 +66,9 @@ export class Sweep {
 
   /** Waits for all deletes in flight, so that the counts are right even if it throws. */
   async run(prefix: string): Promise<void> {
-    const targets = this.#targets(prefix);
-    // The workers share one generator. If a worker throws, its loop closes the generator for all.
-    const work = async (): Promise<void> => {
-      for await (const target of targets)
-        await this.#deletePatiently(target).catch((error: unknown) => this.#skipIfBlocked(target, error));
-    };
-    const results = await Promise.allSettled(Array.from({ length: DELETES_AT_ONCE }, work));
-    for (const result of results) if (result.status === 'rejected') throw result.reason;
+    await forEachPaced(this.#targets(prefix), (target) =>
+      this.#deletePatiently(target).catch((error: unknown) => this.#skipIfBlocked(target, error)),
+    );
     if (this.#blockedError !== undefined) throw this.#blockedError;
   }
 
@@ -112,8 +105,7 @@ export class Sweep {
   }
 
   async #delete({ key, etag }: Target, attempt = 1): Promise<void> {
-    this.#options.signal.throwIfAborted();
-    if (await this.#client.delete(key, etag === undefined ? {} : { etag })) {
+    if (await this.#send(key, etag)) {
       this.deleted++;
       return;
     }
@@ -123,6 +115,21 @@ export class Sweep {
     const target = entry && (await this.#check(entry));
     if (target === undefined) return;
     return attempt < MAX_ATTEMPTS ? this.#delete(target, attempt + 1) : this.changing.add(key);
+  }
+
+  /** Repeats a delete that timed out while others succeeded. The cluster is then only busy. */
+  async #send(key: string, etag: string | undefined, attempt = 1): Promise<boolean> {
+    this.#options.signal.throwIfAborted();
+    const before = this.deleted;
+    try {
+      return await this.#client.delete(key, etag === undefined ? {} : { etag });
+    } catch (error) {
+      const isUnknown = error instanceof OutcomeUnknown;
+      const isPassing = isUnknown || (error instanceof Busy && error.code !== 'blocked');
+      if (!isPassing || this.deleted === before || attempt === MAX_ATTEMPTS) throw error;
+      if (await this.#send(key, etag, attempt + 1)) return true;
+      return isUnknown && (await this.#client.getEntry(key, { quorum: true })) === undefined;
+    }
   }
 
   /** A key that waits for an old claim must not keep the keys after it from being deleted. */

@@ -150,13 +150,13 @@ describe('rm --prefix', () => {
   });
 
   test('goes on after a blocked key', async () => {
-    await fill('held/', 300);
+    await fill('held/', 100);
     const blocked = answer(503, 'blocked for 60 min', { 'x-repram-error': 'blocked', 'retry-after': '3600' });
     const { code, stderr } = await cli('rm -p held/ -y', {
       answer: (call) => (call.method === 'DELETE' && call.path.includes('held/0') ? blocked : request(call)),
     });
     expect(code).not.toBe(0);
-    expect(stderr).toMatch(/deleted 299 values.*kept the blocked key "held\/0".*blocked for 60 min/s);
+    expect(stderr).toMatch(/deleted 99 values.*kept the blocked key "held\/0".*blocked for 60 min/s);
   });
 
   test('waits while the node is full, but not forever', async () => {
@@ -176,7 +176,7 @@ describe('rm --prefix', () => {
   });
 
   test('says how far it got after a signal', async () => {
-    await fill('cut/', 300);
+    await fill('cut/', 100);
     const world = worldWith({
       answer: (call) => {
         if (call.method === 'DELETE' && call.path.includes('cut/0')) world.signal('SIGINT');
@@ -186,7 +186,7 @@ describe('rm --prefix', () => {
     const { code, stderr } = await world.run('rm', '-p', 'cut/', '-y');
     const left = (await node.client.keys('cut/')).length;
     expect([code, left > 0]).toEqual([130, true]);
-    expect(stderr).toMatch(new RegExp(`deleted ${300 - left} values? so far`));
+    expect(stderr).toMatch(new RegExp(`deleted ${100 - left} values? so far`));
   });
 });
 
