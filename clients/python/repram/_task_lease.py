@@ -38,7 +38,7 @@ _POLLERS = 32
 _MAX_RETRY_DELAY = 60
 
 # While a result has no room, the pause between repeats doubles from the first value to the second, in seconds.
-_FIRST_PAUSE, _MAX_PAUSE = 0.1, 2
+_FIRST_PAUSE, _MAX_PAUSE = 0.1, 10
 
 # A node that refuses a result renews the lease for this many seconds.
 _RENEWED = 30

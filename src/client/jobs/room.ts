@@ -3,8 +3,8 @@ import { isPassing, lacksRoomForResult, OutcomeUnknown } from '../errors.js';
 import { pause } from '../time.js';
 import type { QueueContext } from './requests.js';
 
-/** The pause between repeats doubles from the first value to the second. */
-const [FIRST_PAUSE_MS, MAX_PAUSE_MS] = [100, 2000];
+/** The pause between repeats doubles from the first value to the second. Each repeat carries the whole result. */
+const [FIRST_PAUSE_MS, MAX_PAUSE_MS] = [100, 10_000];
 /** A node that refuses a result renews the lease for this long. */
 const LEASE_MS = 30_000;
 const WARNING_MS = 30_000;

@@ -86,9 +86,9 @@ test.each([
   const done = task?.done();
   await vi.advanceTimersByTimeAsync(60_000);
   answerWith(outage);
-  await vi.advanceTimersByTimeAsync(20_000);
+  await vi.advanceTimersByTimeAsync(15_000);
   answerWith(() => Response.json({ done: true }));
-  await Promise.all([expect(done).resolves.toBe(true), vi.advanceTimersByTimeAsync(3000)]);
+  await Promise.all([expect(done).resolves.toBe(true), vi.advanceTimersByTimeAsync(11_000)]);
 });
 
 const CANCELLED = 'Nothing was changed: the task was cancelled';
