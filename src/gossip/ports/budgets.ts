@@ -20,6 +20,8 @@ export interface Budgets {
   readonly outbox: number;
   /** Message ids. Received writes and writes sent to children each get this much. */
   readonly ids: number;
+  /** A voter's records of recent votes. */
+  readonly votes: number;
 }
 
 /** The budgets of a node with plenty of memory. */
@@ -33,6 +35,7 @@ export const FULL_BUDGETS: Budgets = {
   children: 256 * MIB,
   outbox: 64 * MIB,
   ids: 32 * MIB,
+  votes: 256 * MIB,
 };
 
 /** Returns the budgets in `ports`, or the full ones if there are none. */

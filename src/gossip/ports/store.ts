@@ -12,6 +12,18 @@ import type { Restamp } from './cluster-clock.js';
  */
 export type PutOutcome = 'stored' | 'stale' | 'expired' | 'full';
 
+/**
+ * What room is needed for. Each purpose may fill a different share of the storage cap.
+ *
+ * - `votes`: records of votes beyond their own budget.
+ * - `cache`: a write with `cache=true`.
+ * - `new`: a client's write that no other replica has yet.
+ * - `result`: the result of a finished task.
+ * - `change`: a value that a voter is asked to accept.
+ * - `copy`: a value that other replicas may have accepted.
+ */
+export type Purpose = 'votes' | 'cache' | 'new' | 'result' | 'change' | 'copy';
+
 /** Called synchronously during each change. An observer may read the store but must not write to it. */
 export interface StoreObserver {
   /** Returns how many more bytes the observer will count towards the storage cap once the entry is stored. */
@@ -60,10 +72,10 @@ export interface Store {
    * them afterwards. A slice of a larger buffer is copied.
    */
   put(entry: Entry): PutOutcome;
-  /**
-   * Whether there is room for a write that no other replica has yet. It can't use the capacity that is reserved for
-   * writes that other replicas have accepted. If there is no room, a rejected write is counted.
-   */
+  hasRoomFor(key: string, valueBytes: number, purpose: Purpose): boolean;
+  /** Returns how many bytes the write would add to the store. */
+  growthFor(key: string, valueBytes: number): number;
+  /** Like `hasRoomFor` with `new`. If there is no room, a rejected write is counted. */
   hasRoomForNew(key: string, valueBytes: number): boolean;
   /**
    * Whether a new write from this client address may be stored. It may not use the reserve (see `hasRoomForNew`), nor
@@ -117,8 +129,8 @@ export interface Store {
   readonly capacity: number;
   /** Counts heap that is used outside the store towards the storage cap. A negative number gives it back. */
   countBeside(bytes: number): void;
-  /** Whether `countBeside` would stay within the cap. If not, a rejected write is counted. See `hasRoomForNew`. */
-  hasRoomBeside(bytes: number, isNew: boolean): boolean;
+  /** Whether `countBeside` would stay within the purpose's share of the cap. */
+  hasRoomBeside(bytes: number, purpose: Purpose): boolean;
   readonly inventory: Inventory;
 }
 

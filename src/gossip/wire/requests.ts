@@ -33,7 +33,7 @@ interface Compact {
   readonly inRows?: true;
 }
 
-/** Asks the sender of a request to wait, because the responder has used up its bandwidth. */
+/** Asks the sender of a request to wait, because the responder is short of bandwidth, or of memory for votes. */
 export interface Pause {
   readonly pauseMs?: number;
 }
@@ -220,7 +220,7 @@ interface Replies {
    * One result per step, or the responder's voter list if it differs from the sender's. `waitMs` is set while the voter
    * waits for claims that it couldn't learn to expire.
    */
-  readonly vote: {
+  readonly vote: Pause & {
     readonly results?: readonly StepResult[];
     readonly list?: VoterList;
     readonly waitMs?: number;

@@ -74,8 +74,9 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       const { era, number } = readListName(fields);
       return { op: 'vote', era, number, steps };
     },
-    reply: ({ results, list, waitMs, cover }) => ({
+    reply: ({ results, list, waitMs, cover, pauseMs }) => ({
       cover,
+      pause: pauseMs,
       waits: results?.some(waitOf) ? results.map(waitOf) : undefined,
       ...(results && rowFields(results, encodeResults, results.map(lossOf).find(Boolean))),
       list: list && voterListFields(list),
@@ -85,6 +86,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       op: 'vote',
       ...present({
         results: fields.has('data') ? readResults(fields) : undefined,
+        pauseMs: fields.parsed('pause', upTo(Number.MAX_SAFE_INTEGER)),
         cover: fields.parsed('cover', readCover),
         waitMs: readWait(fields),
         list: fields.parsed('list', readVoterList),

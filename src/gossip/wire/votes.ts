@@ -179,6 +179,8 @@ export interface RegisterPage {
 
 /** How long to wait for a voter's reply. */
 export const VOTE_TIMEOUT_MS = 1000;
+/** The longest pause that a voter can ask of a proposer. */
+export const MAX_VOTE_PAUSE_MS = 2000;
 
 /**
  * Returns the vote timeout, which grows for slow voters. Their requests are only queued, and repeats would add to the load.

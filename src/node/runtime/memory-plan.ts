@@ -36,12 +36,13 @@ export const LEAST_BUDGETS: Budgets = {
   children: 21 * MIB,
   outbox: 11 * MIB,
   ids: 4 * MIB,
+  votes: 24 * MIB,
 };
 
-/** Returns the memory in use if all budgets are full. A node has either children or an outbox, never both. */
+/** Returns the memory in use if all budgets are full. A node with an outbox has no children, and doesn't vote. */
 export function totalOf(budgets: Budgets): number {
-  const { bodies, unread, sessions, writes, peerQueue, frames, children, outbox, ids } = budgets;
-  return 2 * (bodies + unread + writes + peerQueue + ids) + sessions + frames + Math.max(children, outbox);
+  const { bodies, unread, sessions, writes, peerQueue, frames, children, outbox, ids, votes } = budgets;
+  return 2 * (bodies + unread + writes + peerQueue + ids) + sessions + frames + Math.max(children + votes, outbox);
 }
 
 /**

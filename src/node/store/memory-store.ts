@@ -9,6 +9,7 @@ import type {
   Inventory,
   KeyPage,
   KeyQuery,
+  Purpose,
   PutOutcome,
   Store,
   StoreObserver,
@@ -20,6 +21,7 @@ import { ExpiredVersions, ExpiryIndex } from './expiry.js';
 import { FairShare } from './fair-share.js';
 import { KeyIndex } from './key-index.js';
 import { RangeIndex } from './range-index.js';
+import { SCARCE_SHARE, SHARES, shareFor } from './room.js';
 import { NONE } from './slot-lists.js';
 import { Slots } from './slots.js';
 import { footprint, type StorageCaps, StorageUse } from './storage-use.js';
@@ -66,19 +68,6 @@ class Sweeper {
     this.#next = isMore ? this.#clock.setTimer(0, () => this.#work()) : undefined;
   }
 }
-
-/**
- * The fraction of the storage cap that new writes may fill. The rest is reserved for writes that other replicas have
- * already accepted. Otherwise each replica could fill up with different values, and a restarted node couldn't store
- * them all.
- */
-const NEW_SHARE = 0.95;
-/** The results of tasks may use half of the reserve. See `ResultRoom`. */
-const RESULT_SHARE = 0.975;
-/** Cache values stop here, which leaves room for sessions and counters. */
-const CACHE_SHARE = 0.8;
-/** Above this fraction of the capacity, fair share limits each address. */
-const SCARCE_SHARE = 0.8;
 
 /** Maximum number of expired entries freed before digests are read. About ten milliseconds of work. */
 const FREED_FOR_DIGESTS = 5000;
@@ -202,9 +191,18 @@ export class MemoryStore implements Store {
     return 'stored';
   }
 
-  hasRoomForNew(key: string, valueBytes: number): boolean {
+  hasRoomFor(key: string, valueBytes: number, purpose: Purpose): boolean {
     const nowMs = this.#clock.nowMs();
-    const hasRoom = this.#freeFor(Buffer.byteLength(key), valueBytes, this.#current(key, nowMs), nowMs, NEW_SHARE);
+    return this.#freeFor(Buffer.byteLength(key), valueBytes, this.#current(key, nowMs), nowMs, purpose);
+  }
+
+  growthFor(key: string, valueBytes: number): number {
+    const slot = this.#slots.find(key);
+    return footprint(Buffer.byteLength(key), valueBytes) - (slot === undefined ? 0 : this.#footprintOf(slot));
+  }
+
+  hasRoomForNew(key: string, valueBytes: number): boolean {
+    const hasRoom = this.hasRoomFor(key, valueBytes, 'new');
     if (!hasRoom) this.#use.refuse();
     return hasRoom;
   }
@@ -219,9 +217,7 @@ export class MemoryStore implements Store {
     if (!this.hasFairShare) return undefined;
     const nowMs = this.#clock.nowMs();
     const current = this.#current(key, nowMs);
-    const keyBytes = Buffer.byteLength(key);
-    const bytes = footprint(keyBytes, valueBytes);
-    const growth = bytes - (current === undefined ? 0 : footprint(keyBytes, this.#slots.lengthOf(current)));
+    const [bytes, growth] = [footprint(Buffer.byteLength(key), valueBytes), this.growthFor(key, valueBytes)];
     let isFair = this.#isWithinShare(address, current, bytes, growth);
     if (!isFair && this.#sweep(SWEEP_SLICE) > 0) isFair = this.#isWithinShare(address, current, bytes, growth);
     // An address beyond its share can't take over entries, or two addresses could take turns to fill the store.
@@ -238,7 +234,7 @@ export class MemoryStore implements Store {
   /** When storage is scarce, an address may use no more than the free space left. So the largest users fail first. */
   #isWithinShare(address: string, current: number | undefined, bytes: number, growth: number): boolean {
     if (growth <= this.#use.roomBelow(SCARCE_SHARE)) return true;
-    return this.#shares.bytesOf(address, current) + bytes <= this.#use.roomBelow(NEW_SHARE) - growth;
+    return this.#shares.bytesOf(address, current) + bytes <= this.#use.roomBelow(SHARES.new) - growth;
   }
 
   keepVersion(key: string, untilMs: number): void {
@@ -371,10 +367,8 @@ export class MemoryStore implements Store {
     this.#use.addBeside(bytes);
   }
 
-  hasRoomBeside(bytes: number, isNew: boolean): boolean {
-    const hasRoom = this.#use.hasRoomBeside(bytes, isNew ? NEW_SHARE : 1);
-    if (!hasRoom) this.#use.refuse();
-    return hasRoom;
+  hasRoomBeside(bytes: number, purpose: Purpose): boolean {
+    return this.#use.hasRoomBeside(bytes, SHARES[purpose]);
   }
 
   /**
@@ -383,14 +377,14 @@ export class MemoryStore implements Store {
    * @param parentShare see `Uplink.parentShare`
    */
   hasRoomForCache(key: string, valueBytes: number, parentShare = 1): boolean {
-    if (parentShare < CACHE_SHARE) return true;
+    if (parentShare < SHARES.cache) return true;
     const slot = this.#slots.find(key);
     const formerBytes = slot === undefined ? undefined : this.#slots.lengthOf(slot);
-    return this.#use.hasRoomFor(Buffer.byteLength(key), valueBytes, formerBytes, CACHE_SHARE);
+    return this.#use.hasRoomFor(Buffer.byteLength(key), valueBytes, formerBytes, SHARES.cache);
   }
 
   hasRoomForResults(bytes: number): boolean {
-    const hasRoom = bytes <= this.#use.roomBelow(RESULT_SHARE);
+    const hasRoom = bytes <= this.#use.roomBelow(SHARES.result);
     if (!hasRoom) this.#use.refuse();
     return hasRoom;
   }
@@ -426,11 +420,18 @@ export class MemoryStore implements Store {
     let { byteLength } = entry.bytes;
     if (isReservedKey(entry.key))
       for (const observer of this.#reservedObservers) byteLength += observer.bytesFor?.(entry) ?? 0;
-    return this.#freeFor(Buffer.byteLength(entry.key), byteLength, current, nowMs, 1);
+    return this.#freeFor(Buffer.byteLength(entry.key), byteLength, current, nowMs, 'copy');
   }
 
-  #freeFor(keyBytes: number, valueBytes: number, current: number | undefined, nowMs: number, share: number): boolean {
+  #freeFor(
+    keyBytes: number,
+    valueBytes: number,
+    current: number | undefined,
+    nowMs: number,
+    purpose: Purpose,
+  ): boolean {
     const formerBytes = current === undefined ? undefined : this.#slots.lengthOf(current);
+    const share = shareFor(purpose, valueBytes, formerBytes);
     while (!this.#use.hasRoomFor(keyBytes, valueBytes, formerBytes, share)) {
       const expired = this.#expiry.firstExpired(nowMs);
       if (expired !== NONE) this.#expire(expired);
@@ -477,7 +478,7 @@ export class MemoryStore implements Store {
     owner?: string,
   ): 'expired' | 'full' {
     const needsMarker = keptUntilMs > this.#clock.nowMs();
-    const getsMarker = needsMarker && this.#use.hasRoomFor(Buffer.byteLength(key), 0, undefined, 1);
+    const getsMarker = needsMarker && this.#use.hasRoomFor(Buffer.byteLength(key), 0, undefined, SHARES.copy);
     if (!getsMarker) {
       this.#expiredVersions.add(key, { version, expiresAtMs });
       return needsMarker ? 'full' : 'expired';

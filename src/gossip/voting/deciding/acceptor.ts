@@ -79,6 +79,11 @@ export class Acceptor {
     return this.#save([step], withinMs).then(() => this.#memory.covers([step]));
   }
 
+  /** See `RegisterBudget.pauseMs`. */
+  get pauseMs(): number {
+    return this.#registers.table.budget.pauseMs;
+  }
+
   isSaved(step: VoteStep): boolean {
     return this.#voter.mayRead && this.#memory.covers(this.#toSave([step]));
   }
@@ -113,7 +118,10 @@ export class Acceptor {
     const { waitMs, cover = 'lacking' } = this.#voter.rightToVote;
     // A wait without results would block every key, although this voter may only be changing its list.
     if (results === undefined) return { op: 'vote' };
-    return waitMs > 0 ? { op: 'vote', results, cover, waitMs } : { op: 'vote', results, cover };
+    const { pauseMs } = this;
+    const reply: ReplicaReply<'vote'> =
+      waitMs > 0 ? { op: 'vote', results, cover, waitMs } : { op: 'vote', results, cover };
+    return pauseMs > 0 ? { ...reply, pauseMs } : reply;
   };
 
   /** An earlier release trusts every answer. So it gets none that may lack a value or a claim. */

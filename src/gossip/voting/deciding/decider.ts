@@ -67,6 +67,8 @@ export class Decider {
    */
   async decide(key: string, proposal: Proposal, isLikelyKept = false): Promise<ProposalResult> {
     const { clock } = this.#ports;
+    const pauseMs = this.#pauseBefore(key, proposal);
+    if (pauseMs > 0) await clock.sleep(pauseMs);
     if (clock.isPast(proposal.untilMs)) return { kind: 'late' };
     const attempt = new ProposalState(this.#ports, this.#self, this.#polls, key, proposal);
     const deadlineMs = clock.monotonicMs() + this.#timeoutMs;
@@ -82,6 +84,13 @@ export class Decider {
       shortcut = verdict === 'refused' ? this.#afterLoss(key, proposal, attempt) : undefined;
     }
     return attempt.giveUp();
+  }
+
+  /** Slows down the votes that need a new register, while the voters are short of memory for them. */
+  #pauseBefore(key: string, { untilMs = Number.POSITIVE_INFINITY }: Proposal): number {
+    const [{ clock, registers }, { pauseMs }] = [this.#ports, this.#polls];
+    if (pauseMs === 0 || registers.look(key).accepted !== undefined) return 0;
+    return Math.min(pauseMs, Math.floor((untilMs - clock.clusterMs()) / 2));
   }
 
   /** @param tookMs the duration of the attempt. If it was refused, its rival needs about as long to finish */

@@ -238,6 +238,13 @@ export class Polls {
     return this.#peers.latency.majorityMs;
   }
 
+  /** The shortest pause that satisfies a majority of the voters. */
+  get pauseMs(): number {
+    if (this.#links.every(({ pauseMs }) => pauseMs === 0)) return 0;
+    const pauses = this.#links.map(({ pauseMs }) => pauseMs).sort((a, b) => a - b);
+    return pauses[majorityOf(pauses.length) - 1] ?? 0;
+  }
+
   get list(): VoterList | undefined {
     return this.#voters.list;
   }

@@ -3,7 +3,7 @@ import type { Timer } from '../../ports/ports.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import type { QuestionOf, ReplicaAnswer } from '../../wire/requests.js';
 import type { Cover, Voter, VoterList } from '../../wire/voter-list.js';
-import { type StepResult, type VoteStep, voteTimeoutMs } from '../../wire/votes.js';
+import { MAX_VOTE_PAUSE_MS, type StepResult, type VoteStep, voteTimeoutMs } from '../../wire/votes.js';
 import type { Acceptor } from './acceptor.js';
 
 /** For this long after a voter answers late or not at all, it is asked last. */
@@ -27,7 +27,7 @@ export interface VotersView {
   /** How long this node must still wait for old claims to expire before it grants any. */
   readonly waitMs: number;
   readonly cover: Cover | undefined;
-  readonly acceptor: Pick<Acceptor, 'vote' | 'vouch' | 'isSaved' | 'testDisk' | 'commit'>;
+  readonly acceptor: Pick<Acceptor, 'vote' | 'vouch' | 'isSaved' | 'testDisk' | 'commit' | 'pauseMs'>;
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
   ask(voter: Voter, question: QuestionOf<'vote'>, timeoutMs: number): Promise<ReplicaAnswer<'vote'> | undefined>;
   /** Called when a voter reports a different list. */
@@ -56,6 +56,8 @@ export interface VoterLink {
   readonly waitMs: number;
   /** The voter's cover, as of its last reply. */
   readonly cover: Cover | undefined;
+  /** The pause that the voter has recently asked for. See `RegisterBudget.pauseMs`. */
+  readonly pauseMs: number;
   /** Asks the voter for its vote on `poll.step`, and passes the result to `poll.add`. */
   ask(poll: Asking): void;
   /** Called if the voter is slow to answer. */
@@ -80,6 +82,10 @@ export class OwnLink implements VoterLink {
 
   get cover(): Cover | undefined {
     return this.#voters.cover;
+  }
+
+  get pauseMs(): number {
+    return this.#voters.acceptor.pauseMs;
   }
 
   /** Doesn't vote if the list has changed since the poll started, like any other voter. */
@@ -119,6 +125,7 @@ export class RemoteLink implements VoterLink {
   /** Monotonic time of the last late or unanswered request. */
   #silentMs = Number.NEGATIVE_INFINITY;
   #hasAnsweredSince = false;
+  #pause: { readonly ms: number; readonly untilMs: number } | undefined;
   readonly #roundTripMs: () => number;
 
   constructor(clock: ClusterClock, voters: VotersView, list: VoterList, voter: Voter, roundTripMs: () => number) {
@@ -131,6 +138,10 @@ export class RemoteLink implements VoterLink {
 
   get isSilent(): boolean {
     return this.#clock.monotonicMs() - this.#silentMs < SILENT_MS;
+  }
+
+  get pauseMs(): number {
+    return this.#pause !== undefined && this.#clock.monotonicMs() < this.#pause.untilMs ? this.#pause.ms : 0;
   }
 
   get isStillSilent(): boolean {
@@ -225,7 +236,10 @@ export class RemoteLink implements VoterLink {
       return [];
     }
     this.#hasAnsweredSince = true;
-    const { results = [], list, clusterMs } = answer;
+    const { results = [], list, clusterMs, pauseMs } = answer;
+    this.#pause = pauseMs
+      ? { ms: Math.min(pauseMs, MAX_VOTE_PAUSE_MS), untilMs: this.#clock.monotonicMs() + MAX_VOTE_PAUSE_MS }
+      : undefined;
     if (list !== undefined) this.#voters.heard(list);
     // Discard a late reply. Its remaining TTLs were correct when it was sent, but this process may have been paused
     // since.

@@ -1,8 +1,9 @@
 import { BTree } from '../../basics/btree.js';
 import type { Entry } from '../../basics/entry.js';
-import { compareVersions, isDeletion, type Version } from '../../basics/version.js';
+import { compareReadings, compareVersions, isDeletion, type Version } from '../../basics/version.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
-import type { Metrics, Timer } from '../../ports/ports.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { Timer } from '../../ports/ports.js';
 import type { Store } from '../../ports/store.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import {
@@ -15,24 +16,22 @@ import {
   withBytes,
   withReceipts,
 } from '../../wire/votes.js';
+import { type Counted, RegisterBudget, VERSION_BYTES } from './register-budget.js';
 import { REMEMBERED_MS, Retention } from './retention.js';
 
-/** Heap overhead per register and per version, not counting strings. Includes headroom for the garbage collector. */
-const REGISTER_BYTES = 640;
-const VERSION_BYTES = 96;
-/** Interval between sweeps for keys that can be forgotten. */
+/** Interval between sweeps for keys that can be forgotten. It is shorter while proposers have to pause. */
 const FORGET_MS = 5000;
+const HURRIED_FORGET_MS = 500;
 /** Registers checked before a sweep yields to the event loop. A few milliseconds of work. */
 const SWEEP_SLICE = 1000;
-/** A full voter keeps this many registers outside the storage cap, so that idle data can still be changed or deleted. */
-const MAX_SPARE = 1024;
 /** How long an accepted value may take to reach the store before `onUnshared` is called. */
 const SHARED_MS = 1000;
 /** Limits on the records and value bytes in one reply to a new voter. */
 const PAGE = { records: 2048, bytes: 1024 * 1024 } as const;
 
-export interface Register {
-  readonly key: string;
+export interface Register extends Counted {
+  /** Monotonic time. */
+  readonly addedMs: number;
   /** Sequence number of this register's last accept, from a counter shared by all registers. 0 before the first. */
   serial: number;
   promised: Ballot;
@@ -51,18 +50,12 @@ export interface Register {
   untilMs: number;
   /** Set while the accepted value isn't in the store: the monotonic time of the accept or of the last report. */
   unsharedMs: number | undefined;
-  /** What the register counts towards the storage cap. */
-  bytes: number;
 }
 
-export interface RegisterPorts {
-  readonly clock: ClusterClock;
-  readonly store: Store;
-  readonly metrics: Metrics;
-}
+export type RegisterPorts = Pick<GossipPorts, 'clock' | 'store' | 'metrics' | 'budgets'>;
 
 /**
- * Holds a voter's registers within the storage cap. It drops a value once the store has it, and forgets a key when
+ * Holds a voter's registers within their budget. It drops a value once the store has it, and forgets a key when
  * `Retention` allows that. The key's promise then becomes the `floor` for all unknown keys, so forgetting never breaks
  * a promise. The rules for voting are in `Registers`.
  */
@@ -76,16 +69,14 @@ export class RegisterTable {
   floor: Ballot = LOWEST;
   /** The latest cluster time at which this voter or a previous voter may have lost decisions and their receipts. */
   lossMs = 0;
+  readonly budget: RegisterBudget;
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #retention: Retention;
-  /** One register per key. Bounded by the storage cap plus `MAX_SPARE`. */
+  /** One register per key. Bounded by `budget`. */
   readonly #registers = new Map<string, Register>();
   /** The registers that have accepted something, by serial. */
   readonly #changes = new BTree<number, Register>(undefined, (a, b) => a - b);
-  /** The registers that were added while the store was full. Bounded by `MAX_SPARE`. */
-  readonly #spare = new Set<Register>();
-  #bytes = 0;
   #serials = 1;
   /** Registers whose accepted value hasn't reached the store yet. Bounded by `#registers`. */
   #unshared: Register[] = [];
@@ -102,11 +93,7 @@ export class RegisterTable {
     this.#clock = ports.clock;
     this.#store = ports.store;
     ports.metrics.gauge('repram_registers', 'Keys for which this voter stores decisions.', () => this.#registers.size);
-    ports.metrics.gauge(
-      'repram_registers_bytes',
-      'The part of the storage that those decisions use.',
-      () => this.#bytes,
-    );
+    this.budget = new RegisterBudget(ports);
   }
 
   get(key: string): Register | undefined {
@@ -154,16 +141,8 @@ export class RegisterTable {
     const register = this.#registers.get(key);
     if (register?.decided?.bytes === undefined || compareVersions(register.decided.version, version) !== 0)
       return result;
-    if (!this.#isShared(register)) this.#uncounted(store);
+    if (!this.#isShared(register)) this.budget.uncounted(store);
     if (this.#isShared(register)) this.#dropValue(register);
-    return result;
-  }
-
-  /** Runs `work` while the registers don't count towards the storage cap. */
-  #uncounted<T>(work: () => T): T {
-    this.#store.countBeside(-this.#bytes);
-    const result = work();
-    this.#store.countBeside(this.#bytes);
     return result;
   }
 
@@ -196,31 +175,34 @@ export class RegisterTable {
     this.#sharing = undefined;
   }
 
-  /** A full node still replaces a value with one that is no larger. Otherwise a full queue could never be emptied. */
-  canStore(key: string, decided: Decided | undefined): boolean {
+  /**
+   * Whether the step's value fits in the store. A value that is accepted again may be decided, so it gets all the room.
+   * A full node still replaces a value with one that is no larger. Otherwise a full queue could never be emptied.
+   */
+  canStore({ kind, key, ballot }: VoteStep, decided: Decided | undefined): boolean {
     const size = sizeOf(decided);
-    if (size <= this.#store.capacity || size <= sizeOf(this.get(key)?.decided)) return true;
-    return size <= (this.#store.get(key)?.bytes.byteLength ?? 0);
+    if (decided === undefined || size <= sizeOf(this.get(key)?.decided)) return true;
+    const isFresh = kind !== 'commit' && compareReadings(decided.version, ballot) === 0;
+    return this.#store.hasRoomFor(key, size, isFresh ? 'change' : 'copy');
   }
 
-  /** @param isNewValue true if the register is for a new value, which may not use the last part of the storage */
-  hasRoomFor({ key, decided }: Pick<VoteStep, 'key' | 'decided'>, isNewValue: boolean): boolean {
-    const isStored = this.#store.get(key) !== undefined;
-    if (isStored && this.#spare.size < MAX_SPARE) return true;
-    return this.#store.hasRoomBeside(bytesOf(key, decided), isNewValue && !isStored);
-  }
-
-  /** Updates what the register counts towards the storage cap. */
-  #count(register: Register, bytes = bytesOf(register.key, register.decided)): void {
-    if (this.#spare.size > 0 && this.#spare.has(register)) return;
-    this.#store.countBeside(bytes - register.bytes);
-    this.#bytes += bytes - register.bytes;
-    register.bytes = bytes;
+  /**
+   * Says why a key can't get a register: the store has no room for a new value, or the budget is used up for now.
+   *
+   * @param isWrite true if the step asks for room for a value
+   */
+  refusalOf({ key, decided }: VoteStep, isWrite: boolean): 'full' | 'busy' | undefined {
+    const isNewValue = isWrite && this.#store.get(key) === undefined;
+    // A `prepare` doesn't carry its value, which would then seem to fit in the place of a deletion.
+    if (isNewValue && !this.#store.hasRoomForNew(key, Math.max(1, sizeOf(decided)))) return 'full';
+    return this.budget.hasRoom(isNewValue) ? undefined : 'busy';
   }
 
   add(key: string, promised: Ballot): Register {
+    const addedMs = this.#clock.monotonicMs();
     const register: Register = {
       key,
+      addedMs,
       serial: 0,
       promised,
       highest: LOWEST,
@@ -229,13 +211,14 @@ export class RegisterTable {
       decided: undefined,
       contestedMs: undefined,
       longestSeconds: 0,
-      steppedMs: this.#clock.monotonicMs(),
+      steppedMs: addedMs,
       untilMs: this.#clock.nowMs(),
       unsharedMs: undefined,
       bytes: 0,
+      isInStorage: false,
+      reservedBytes: 0,
     };
-    if (this.#store.capacity < REGISTER_BYTES && this.#spare.size < MAX_SPARE) this.#spare.add(register);
-    this.#count(register);
+    this.budget.add(register);
     this.#registers.set(key, register);
     this.#forgetting ??= this.#clock.setTimer(FORGET_MS, this.#forget);
     return register;
@@ -243,7 +226,7 @@ export class RegisterTable {
 
   /** Called after a register has accepted a value. */
   changed(register: Register): void {
-    this.#count(register);
+    this.budget.update(register);
     if (register.serial > 0) this.#changes.delete(register.serial);
     register.serial = this.#serials++;
     this.#changes.set(register.serial, register);
@@ -264,7 +247,7 @@ export class RegisterTable {
 
   #dropValue(register: Register): void {
     if (register.decided?.bytes !== undefined) register.decided = withoutValue(register.decided);
-    if (register.bytes > 0) this.#count(register);
+    if (register.bytes > 0) this.budget.update(register);
     this.#large.delete(register);
   }
 
@@ -287,7 +270,7 @@ export class RegisterTable {
   readonly #share = (): void => {
     this.#sharing = undefined;
     const monotonicMs = this.#clock.monotonicMs();
-    const [unshared, capacity] = [this.#unshared, this.#uncounted(() => this.#store.capacity)];
+    const [unshared, capacity] = [this.#unshared, this.budget.uncounted(() => this.#store.capacity)];
     this.#unshared = [];
     for (const register of unshared) {
       const { key, decided, unsharedMs = monotonicMs } = register;
@@ -313,55 +296,34 @@ export class RegisterTable {
   }
 
   readonly #forget = (): void => {
-    this.#freeSpares();
     this.#sweep ??= this.#registers.values();
     for (let left = SWEEP_SLICE; left > 0 && this.#sweep !== undefined; left--) {
       const register: Register | undefined = this.#sweep.next().value;
       if (register === undefined) this.#sweep = undefined;
       else if (this.#retire(register)) this.#remove(register);
-      else this.#dropOldReceipts(register);
+      else this.#keep(register);
     }
-    const pauseMs = this.#sweep === undefined ? FORGET_MS : 0;
+    const periodMs = this.budget.pauseMs > 0 ? HURRIED_FORGET_MS : FORGET_MS;
+    const pauseMs = this.#sweep === undefined ? periodMs : 0;
     this.#forgetting = this.#registers.size > 0 ? this.#clock.setTimer(pauseMs, this.#forget) : undefined;
   };
 
   /** A claim's register lasts much longer than a call can. */
-  #dropOldReceipts(register: Register): void {
-    const { decided } = register;
+  #keep(register: Register): void {
+    const { decided, addedMs } = register;
+    if (this.#clock.monotonicMs() - addedMs > 2 * REMEMBERED_MS) this.budget.lasts(register);
     if (!decided?.receipts || this.#clock.sinceMs(decided.version.ms) < REMEMBERED_MS) return;
     register.decided = withReceipts(decided, '');
-    this.#count(register);
-  }
-
-  /** Counts spare registers towards the storage cap again once there is room, because some last for a long time. */
-  #freeSpares(): void {
-    for (const register of this.#spare) {
-      if (this.#store.capacity < bytesOf(register.key, register.decided)) return;
-      this.#spare.delete(register);
-      this.#count(register);
-    }
+    this.budget.update(register);
   }
 
   #remove(register: Register): void {
     const { key } = register;
     this.#registers.delete(key);
     this.#changes.delete(register.serial);
-    this.#count(register, 0);
-    this.#spare.delete(register);
+    this.budget.remove(register);
     this.onForgotten?.(key);
   }
-}
-
-/**
- * Returns what a register counts towards the storage cap. A large value has its own budget (see `unsharedBytes`), since
- * counting it here could keep it out of the store.
- */
-function bytesOf(key: string, decided: Decided | undefined): number {
-  let bytes = REGISTER_BYTES + 2 * key.length;
-  if (decided === undefined) return bytes;
-  bytes += VERSION_BYTES + 2 * decided.version.origin.length + (decided.receipts?.length ?? 0);
-  for (const { origin } of decided.former) bytes += VERSION_BYTES + 2 * origin.length;
-  return bytes + (sizeOf(decided) > LARGE_VALUE_BYTES ? 0 : sizeOf(decided));
 }
 
 export function sizeOf(decided: Decided | undefined): number {

@@ -28,6 +28,7 @@ const CONTESTED_MS = 250;
 const MAX_OFFERERS = 1024;
 
 const DECLINED: StepResult = { kind: 'declined' };
+const FULL: StepResult = { kind: 'full' };
 
 /**
  * The rules of the CASPaxos acceptor, with one register per key and no log (Rystsov, "CASPaxos: Replicated State
@@ -94,7 +95,7 @@ export class Registers {
    */
   vouch(step: VoteStep): boolean {
     const register = this.table.get(step.key);
-    const hasRoom = register !== undefined || this.table.hasRoomFor(step, true);
+    const hasRoom = register !== undefined || this.table.refusalOf(step, true) === undefined;
     const isHigher = compareVersions(step.ballot, register?.promised ?? this.table.floor) > 0;
     if (!hasRoom || !isHigher || !this.#fits(step, register)) return false;
     this.#promise(register ?? this.table.add(step.key, step.ballot), step);
@@ -112,8 +113,8 @@ export class Registers {
     const whole = own ?? (decided?.bytes && withOwnExpiry(step, register?.decided));
     if (decided === undefined || whole === undefined) return undefined;
     // A majority has the value already, so a full voter needn't keep it.
-    const record = { key, accepted: ballot, decided: this.table.canStore(key, whole) ? whole : withoutValue(whole) };
-    if (register !== undefined || this.table.hasRoomFor(record, false)) this.#copy(record);
+    const record = { key, accepted: ballot, decided: this.table.canStore(step, whole) ? whole : withoutValue(whole) };
+    if (register !== undefined || this.table.budget.hasRoom(false)) this.#copy(record);
     const bytes = decided.bytes ?? whole.bytes;
     return bytes !== undefined || isDeletion(decided.version) ? withBytes(decided, bytes) : undefined;
   }
@@ -155,7 +156,8 @@ export class Registers {
   }
 
   #prepare(step: VoteStep, known: Register | undefined): StepResult {
-    if (known === undefined && !this.table.hasRoomFor(step, step.decided !== undefined)) return { kind: 'full' };
+    const refusal = known ? undefined : this.table.refusalOf(step, step.decided !== undefined);
+    if (refusal !== undefined) return refusal === 'full' ? FULL : tryLater(step);
     const register = known ?? this.table.add(step.key, step.ballot);
     this.#promise(register, step);
     return this.#tell(step, register);
@@ -172,7 +174,7 @@ export class Registers {
    */
   #consider(step: VoteStep, known: Register | undefined, mayTake: boolean): StepResult {
     const { key, ballot } = step;
-    if (known === undefined && !this.table.hasRoomFor(step, true)) {
+    if (known === undefined && this.table.refusalOf(step, true) !== undefined) {
       this.table.floor = ballot;
       return DECLINED;
     }
@@ -184,8 +186,9 @@ export class Registers {
   }
 
   /** Whether the proposer would have made the same offer after hearing what this voter knows. */
-  #fits({ key, decided, replacesValue, isFromStore }: VoteStep, register: Register | undefined): boolean {
-    if (decided === undefined || !this.table.canStore(key, decided)) return false;
+  #fits(step: VoteStep, register: Register | undefined): boolean {
+    const { key, decided, replacesValue, isFromStore } = step;
+    if (decided === undefined || !this.table.canStore(step, decided)) return false;
     const own = register?.decided;
     if (own !== undefined && (!continuesHistory(decided, own) || (isFromStore && own.receipts !== ''))) return false;
     const { held } = this.#tell({ key }, register);
@@ -205,8 +208,8 @@ export class Registers {
     const { key, ballot } = step;
     const decided = withOwnExpiry(step, known?.decided);
     const own = isSame(known?.decided, decided) ? known?.decided : undefined;
-    if (!(own || this.table.canStore(key, decided)) || !(known || this.table.hasRoomFor(step, false)))
-      return { kind: 'full' };
+    if (!(own || this.table.canStore(step, decided))) return FULL;
+    if (!(known || this.table.budget.hasRoom(false))) return tryLater(step);
     // A repeated vote neither loses this voter's copy of the value, nor brings back one that it has dropped.
     this.#set(known ?? this.table.add(key, ballot), ballot, own && decided ? withBytes(decided, own.bytes) : decided);
     return { kind: 'accepted' };
@@ -269,6 +272,11 @@ export class Registers {
     if (entry === undefined || compareVersions(entry.version, decided.version) !== 0) return decided;
     return withBytes(decided, entry.bytes);
   }
+}
+
+/** After a refusal, a proposer of any release pauses and tries again. */
+function tryLater({ ballot }: VoteStep): StepResult {
+  return { kind: 'refused', promised: ballot };
 }
 
 /** If a reply has no room for both values, it carries the newer one. */

@@ -1,0 +1,121 @@
+import { budgetsOf } from '../../ports/budgets.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { Store } from '../../ports/store.js';
+import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
+import { type Decided, MAX_VOTE_PAUSE_MS, type RegisterRecord } from '../../wire/votes.js';
+
+/** Heap overhead per register and per version, not counting strings. Includes headroom for the garbage collector. */
+const REGISTER_BYTES = 640;
+export const VERSION_BYTES = 96;
+
+/** Shares of the budget. Above them, registers use free storage, proposers pause, and new values get no register. */
+const BORROWING_SHARE = 0.25;
+const PAUSING_SHARE = 0.5;
+const NEW_VALUES_SHARE = 0.8;
+
+/** The fields of a register that only `RegisterBudget` changes. */
+export interface Counted extends RegisterRecord {
+  /** The size of the register, apart from `reservedBytes`. */
+  bytes: number;
+  /** Whether `bytes` counts towards the storage cap instead of the budget. */
+  isInStorage: boolean;
+  /** The storage that is reserved for the accepted value until it is stored. */
+  reservedBytes: number;
+}
+
+/**
+ * Counts the memory of a voter's registers. They have their own budget, so that a full node can still change and delete
+ * values, and a burst of votes doesn't take their room. Most registers are forgotten after seconds. So if the budget
+ * runs low, it is enough that the proposers slow down.
+ */
+export class RegisterBudget {
+  readonly #store: Store;
+  readonly #maxBytes: number;
+  #ownBytes = 0;
+  #storageBytes = 0;
+
+  constructor(ports: Pick<GossipPorts, 'store' | 'metrics' | 'budgets'>) {
+    const { metrics } = ports;
+    this.#store = ports.store;
+    this.#maxBytes = budgetsOf(ports).votes;
+    metrics.gauge(
+      'repram_registers_bytes',
+      'The memory that those decisions use.',
+      () => this.#ownBytes + this.#storageBytes,
+    );
+    metrics.gauge('repram_registers_budget_ratio', 'The share of their own budget that they use.', () => this.#share);
+  }
+
+  /** The memory that doesn't count towards the storage cap. */
+  get ownBytes(): number {
+    return this.#ownBytes;
+  }
+
+  /** How long a proposer should wait before it votes on a key without a register. */
+  get pauseMs(): number {
+    const pressure = (this.#share - PAUSING_SHARE) / (1 - PAUSING_SHARE);
+    return pressure > 0 ? Math.ceil(Math.min(1, pressure) ** 2 * MAX_VOTE_PAUSE_MS) : 0;
+  }
+
+  hasRoom(isNewValue: boolean): boolean {
+    return this.#share < (isNewValue ? NEW_VALUES_SHARE : 1) || this.#store.hasRoomBeside(REGISTER_BYTES, 'votes');
+  }
+
+  add(register: Counted): void {
+    register.isInStorage = this.#share > BORROWING_SHARE && this.#store.hasRoomBeside(REGISTER_BYTES, 'votes');
+    this.update(register);
+  }
+
+  /** Called when the register's decision has changed. A large value has another budget: see `unsharedBytes`. */
+  update(register: Counted): void {
+    const { key, decided } = register;
+    const size = decided?.bytes?.byteLength;
+    const isCounted = size !== undefined && size <= LARGE_VALUE_BYTES;
+    const reservedBytes = isCounted ? Math.max(0, this.#store.growthFor(key, size)) : 0;
+    this.#set(register, bytesOf(key, decided) + (isCounted ? Math.max(0, size - reservedBytes) : 0), reservedBytes);
+  }
+
+  /** A lock's register may stay for a day, and no pause would free it. So it takes storage, as a value does. */
+  lasts(register: Counted): void {
+    const { bytes, reservedBytes, isInStorage } = register;
+    if (isInStorage || this.#share <= BORROWING_SHARE || !this.#store.hasRoomBeside(bytes, 'new')) return;
+    this.remove(register);
+    register.isInStorage = true;
+    this.#set(register, bytes, reservedBytes);
+  }
+
+  remove(register: Counted): void {
+    this.#set(register, 0, 0);
+  }
+
+  /** Runs `work` while the registers don't count towards the storage cap. */
+  uncounted<T>(work: () => T): T {
+    const bytes = this.#storageBytes;
+    this.#store.countBeside(-bytes);
+    const result = work();
+    this.#store.countBeside(bytes);
+    return result;
+  }
+
+  get #share(): number {
+    return this.#ownBytes / this.#maxBytes;
+  }
+
+  #set(register: Counted, bytes: number, reservedBytes: number): void {
+    const growth = bytes - register.bytes;
+    const storageGrowth = reservedBytes - register.reservedBytes + (register.isInStorage ? growth : 0);
+    if (!register.isInStorage) this.#ownBytes += growth;
+    this.#storageBytes += storageGrowth;
+    this.#store.countBeside(storageGrowth);
+    register.bytes = bytes;
+    register.reservedBytes = reservedBytes;
+  }
+}
+
+function bytesOf(key: string, decided: Decided | undefined): number {
+  let bytes = REGISTER_BYTES + 2 * key.length;
+  if (decided === undefined) return bytes;
+  bytes += VERSION_BYTES + 2 * decided.version.origin.length + (decided.receipts?.length ?? 0);
+  for (const { origin } of decided.former) bytes += VERSION_BYTES + 2 * origin.length;
+  return bytes;
+}
