@@ -1,4 +1,5 @@
 import { type HostPort, sameHostPort } from './basics/address.js';
+import type { Purges } from './basics/purges.js';
 import { AttachedBackend } from './calls/attached-backend.js';
 import { Calls } from './calls/calls.js';
 import { MemberBackend } from './calls/member-backend.js';
@@ -30,6 +31,8 @@ import type { Uplink } from './ports/uplink.js';
 import { MemberLookups } from './replication/member-lookups.js';
 import { HintedHandoff } from './replication/older/hinted-handoff.js';
 import { OlderNodes } from './replication/older/older-nodes.js';
+import { PurgeAnswers } from './replication/purge/purge-answers.js';
+import { Purger } from './replication/purge/purger.js';
 import { QuorumReader } from './replication/quorum-reader.js';
 import { Quorums, type ReplicationOptions } from './replication/quorums.js';
 import { LocalReplica, type LocalReplicaOptions } from './replication/repair/local-replica.js';
@@ -51,6 +54,8 @@ import type { ConditionalWriter } from './voting/conditional-writer.js';
 import { LatencyAnnouncer } from './voting/latency-announcer.js';
 import type { ListChanger } from './voting/list/list-changer.js';
 import type { ClaimsFile } from './voting/memory/claims-memory.js';
+import type { RegisterBudget } from './voting/memory/register-budget.js';
+import { idleMsFor } from './voting/memory/retention.js';
 import { Voting, type VotingOptions } from './voting/voting.js';
 import type {
   ConsentMessage,
@@ -140,6 +145,10 @@ export class Gossip {
   readonly replicaClient: ReplicaClient;
   /** Keeps replicas in sync. */
   readonly repair: Repair;
+  /** Makes the members forget deletions when room is short. */
+  readonly purger: Purger;
+  readonly purges: Purges;
+  readonly voteBudget: Pick<RegisterBudget, 'ownBytes'>;
   /** Sends this node's join requests. */
   readonly joiner: Joiner;
   /** Handles join requests from other nodes. */
@@ -225,7 +234,12 @@ export class Gossip {
     this.volunteers = new VolunteerRequests(ports, peers, this.repair, voting.changer, this.ttl);
     this.quorums = new Quorums(peers, options);
     const lookups = new MemberLookups(ports, peers, { client, quorums: this.quorums, voters: voting.changer });
-    this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters, this.volunteers);
+    const purge = new PurgeAnswers(ports, applier, voting);
+    this.purger = new Purger(ports, peers, client, purge, idleMsFor(timeoutMs));
+    this.purges = ports.store.purges;
+    this.purges.onCaughtUp = (missed) => voting.registers.table.dropDoubtedVotes(missed);
+    this.voteBudget = voting.registers.table.budget;
+    this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters, this.volunteers, purge);
     this.enclave = self.enclave;
     this.replication = options.replication;
     this.voterTable = peers.voters;
@@ -296,6 +310,7 @@ export class Gossip {
     this.#spreader.start();
     this.older.start();
     this.repair.start();
+    this.purger.start();
     this.voters.start();
     this.formation.start();
     this.addressWatch.start();
@@ -546,6 +561,7 @@ export class Gossip {
     const { log } = this.#ports;
     this.#spreader.stop();
     this.#sync.stop();
+    this.purger.stop();
     this.formation.stop();
     this.addressWatch.stop();
     log.warn('this node was removed from the cluster; handing off values that no other node has', { by });
@@ -566,6 +582,7 @@ export class Gossip {
     this.#sync.stop();
     this.older.stop();
     this.repair.stop();
+    this.purger.stop();
     this.voters.stop();
     this.formation.stop();
   }

@@ -60,10 +60,20 @@ const rooms = fc
 
 const admissions = fc.constantFrom({}, { mayLack: true } as const);
 
+const marks = fc
+  .array(fc.tuple(fc.oneof(fc.constant(''), names), fc.nat()), { maxLength: 3 })
+  .map((rows) => new Map(rows));
+
 const ofVoters = voteMessages({ keys, names, versions, entries });
 
 const questions: fc.Arbitrary<ReplicaQuestion> = fc.oneof(
   ofVoters.questions,
+  fc.record(
+    { op: fc.constant('purge'), entries: lists, done: marks, checked: marks, doubted: marks },
+    { requiredKeys: ['op', 'entries', 'done'] },
+  ),
+  marks.map((checked) => ({ op: 'give', entries: [], checked }) as const),
+  fc.tuple(digests(1), marks).map(([root, done]) => ({ op: 'digest', root, done, wantsReplaced: true }) as const),
   fc.tuple(keys, optionalVersions).map(([key, held]) => ({ op: 'read', key, ...(held && { held }) }) as const),
   keys.map((key) => ({ op: 'read', key, lineage: true }) as const),
   fc
@@ -86,6 +96,12 @@ const questions: fc.Arbitrary<ReplicaQuestion> = fc.oneof(
 
 const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
   ofVoters.replies,
+  marks.map((replaced) => ({ op: 'purge', isDone: true, replaced }) as const),
+  fc.tuple(marks, marks).map(([checked, done]) => ({ op: 'read', checked, done }) as const),
+  marks.map((checked) => ({ op: 'pull', entries: [], checked }) as const),
+  fc
+    .tuple(marks, marks)
+    .map(([done, doubted]) => ({ op: 'digest', checked: done, replaced: doubted, purged: { done, doubted } }) as const),
   fc.option(entries, { nil: undefined }).map((entry) => ({ op: 'read', ...(entry && { entry }) }) as const),
   optionalVersions.map((version) => ({ op: 'read', ...(version && { version }) }) as const),
   fc.nat().map((replicas) => ({ op: 'read', replicas, isCatchingUp: true }) as const),

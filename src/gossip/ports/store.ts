@@ -1,4 +1,5 @@
 import type { Entry, ExpiredVersion } from '../basics/entry.js';
+import type { Purges } from '../basics/purges.js';
 import type { Version } from '../basics/version.js';
 import type { Restamp } from './cluster-clock.js';
 
@@ -132,6 +133,13 @@ export interface Store {
   /** Whether `countBeside` would stay within the purpose's share of the cap. */
   hasRoomBeside(bytes: number, purpose: Purpose): boolean;
   readonly inventory: Inventory;
+  readonly purges: Purges;
+  /** Whether deletions and markers take room that will soon be needed. */
+  readonly needsPurge: boolean;
+  /** The number of entries and markers. */
+  readonly size: number;
+  /** Looks at the next `looks` entries, in a circle. Returns the deletions and markers from before the local time. */
+  nextDeletions(looks: number, beforeMs: number): readonly Entry[];
 }
 
 /**

@@ -12,8 +12,9 @@ import { counters, shuffled } from '../ports/ports.js';
 import { ceilingMs, within } from '../ports/timers.js';
 import type { ReplicaAnswer } from '../wire/requests.js';
 import { type Cover, compareLists, haveAllValues, isIn, type VoterList } from '../wire/voter-list.js';
-import type { Told } from '../wire/votes.js';
+import { LOWEST, type Told } from '../wire/votes.js';
 import { confirmedCopy } from './confirmed-copy.js';
+import { dropIfPurged } from './purge/missed-purges.js';
 import type { Quorums } from './quorums.js';
 import { ReadTally } from './read-tally.js';
 import type { ReplicaClient } from './replica-client.js';
@@ -337,6 +338,7 @@ export class QuorumReader {
    * the entry.
    */
   #conclude(key: string, reading: ReadTally): ReadOutcome {
+    if (dropIfPurged(this.#ports.store, key, reading.known, reading.doubting)) return { kind: 'absent' };
     const entry = this.#newestOf(key, reading);
     return entry === undefined ? { kind: 'absent', version: reading.newest } : outcomeOf(entry);
   }
@@ -345,7 +347,7 @@ export class QuorumReader {
   #newestOf(key: string, reading: ReadTally): Entry | undefined {
     const { newest, entry: found, expiredMs } = reading;
     const { store, clock } = this.#ports;
-    if (found !== undefined) this.#applier.merge(found);
+    if (found !== undefined) this.#applier.merge(found, reading.checked);
     else if (newest !== undefined && expiredMs !== undefined)
       this.#applier.mergeExpired({ key, version: newest, expiresAtMs: expiredMs });
     const held = store.entry(key);
@@ -356,9 +358,12 @@ export class QuorumReader {
   #repair({ key, reading }: Pick<ReadRound, 'key' | 'reading'>): void {
     const entry = this.#newestOf(key, reading);
     if (entry === undefined) return;
+    const { store } = this.#ports;
+    const isStored = compareVersions(store.lastVersion(key) ?? LOWEST, entry.version) === 0;
+    const { checked } = isStored ? store.purges : reading;
     for (const member of reading.lacking(entry.version)) {
       this.#counters.repram_read_repairs_total.inc();
-      void this.#client.ask(member, { op: 'give', entries: [entry] }, this.#timeoutMs);
+      void this.#client.ask(member, { op: 'give', entries: [entry], checked }, this.#timeoutMs);
     }
   }
 }

@@ -1,4 +1,5 @@
 import type { Entry } from '../basics/entry.js';
+import { type Marks, NO_MARKS } from '../basics/marks.js';
 import { compareVersions, type Version } from '../basics/version.js';
 import type { Member } from '../peers/member.js';
 import type { ReplicaReply } from '../wire/requests.js';
@@ -13,6 +14,8 @@ export class ReadTally {
   #newest: Version | undefined;
   #entry: Entry | undefined;
   #expiredMs: number | undefined;
+  #checked = NO_MARKS;
+  #doubting: Marks | undefined;
   /** One item per member that answered. Bounded by the size of the enclave. */
   readonly #copies: { readonly member: Member; readonly version: Version | undefined }[] = [];
 
@@ -67,7 +70,19 @@ export class ReadTally {
     return this.#expiredMs;
   }
 
-  add(member: Member, { entry, version: known, expiredMs, isCatchingUp, replicas = 0 }: ReplicaReply<'read'>): void {
+  /** The purges that the sender of `entry` had checked. */
+  get checked(): Marks {
+    return this.#checked;
+  }
+
+  /** If no answer has this node's version or a newer one, returns the purges that may explain that. */
+  get doubting(): Marks | undefined {
+    return this.#own && this.lacking(this.#own).length === this.#copies.length ? this.#doubting : undefined;
+  }
+
+  add(member: Member, reply: ReplicaReply<'read'>): void {
+    const { entry, version: known, expiredMs, isCatchingUp, replicas = 0, checked = NO_MARKS, done } = reply;
+    this.#doubting ??= done;
     this.#replicas = Math.max(this.#replicas, replicas);
     if (!isCatchingUp) this.#caughtUp++;
     const version = entry?.version ?? known;
@@ -78,6 +93,7 @@ export class ReadTally {
     if (order < 0 || (order === 0 && entry === undefined)) return;
     this.#newest = version;
     this.#entry = entry;
+    this.#checked = checked;
     this.#expiredMs = expiredMs;
   }
 

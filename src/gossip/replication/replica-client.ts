@@ -1,3 +1,4 @@
+import { NO_MARKS } from '../basics/marks.js';
 import type { DetectorTiming } from '../membership/timing.js';
 import type { Member } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
@@ -123,6 +124,12 @@ export class ReplicaClient {
     for (const version of expired) this.#applier.mergeExpired(version);
     members.heard(member.id);
     if (member.address === address) members.answered(member.id);
-    return outcome;
+    return this.#mayHaveDeletedValue(answer as ReplicaAnswer) ? { kind: 'stale' } : outcome;
+  }
+
+  /** A member that has missed a purge can't answer a read with an old copy. Nor is that key known to be absent. */
+  #mayHaveDeletedValue(answer: ReplicaAnswer): boolean {
+    if (answer.op !== 'read' || answer.entry === undefined) return false;
+    return this.#ports.store.purges.refuses(answer.entry.version, answer.checked ?? NO_MARKS);
   }
 }

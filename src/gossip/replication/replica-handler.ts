@@ -1,7 +1,8 @@
 import type { Entry } from '../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../basics/limits.js';
+import { NO_MARKS, reaches } from '../basics/marks.js';
 import { isReservedKey } from '../basics/reserved-keys.js';
-import { compareVersions } from '../basics/version.js';
+import { compareVersions, isDeletion, readingAfter } from '../basics/version.js';
 import { isGone, mayBeProcessOf } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { isForeign } from '../peers/self.js';
@@ -13,6 +14,7 @@ import { maySayAbsent } from '../state/node-state.js';
 import { sameDigest } from '../wire/key-space.js';
 import type {
   Delivery,
+  ExpiredKey,
   HeldKey,
   QuestionOf,
   ReplicaAnswer,
@@ -22,6 +24,7 @@ import type {
 } from '../wire/requests.js';
 import type { Cover } from '../wire/voter-list.js';
 import { ownKeys } from './member-lookups.js';
+import type { PurgeAnswers } from './purge/purge-answers.js';
 import { entryCost, type LocalReplica, livesUnder, MAX_PAGE_BYTES, walkLeaves } from './repair/local-replica.js';
 import { UnsentChanges } from './repair/unsent-changes.js';
 import type { LaterReply, VolunteerRequests } from './volunteer-requests.js';
@@ -36,7 +39,7 @@ const LISTED_COST = 64;
 const OF_REMOVED: ReadonlySet<ReplicaOp> = new Set(['digest', 'leaves', 'list', 'give']);
 
 /** The requests that replicas use to find and fetch missing entries. */
-type RepairOp = Exclude<ReplicaOp, 'read' | 'keys' | 'give' | 'job' | VoteOp>;
+type RepairOp = Exclude<ReplicaOp, 'read' | 'keys' | 'give' | 'purge' | 'job' | VoteOp>;
 
 type VoteOp = 'vote' | 'change' | 'voters' | 'succeed' | 'learn';
 
@@ -74,6 +77,7 @@ export class ReplicaHandler {
   readonly #local: LocalReplica;
   readonly #voters: VoteAnswers;
   readonly #volunteers: VolunteerRequests;
+  readonly #purge: PurgeAnswers;
   readonly #repair: RepairAnswers;
   readonly #unsent: UnsentChanges;
   readonly #asked;
@@ -86,7 +90,9 @@ export class ReplicaHandler {
     local: LocalReplica,
     voters: VoteAnswers,
     volunteers: VolunteerRequests,
+    purge: PurgeAnswers,
   ) {
+    this.#purge = purge;
     this.#volunteers = volunteers;
     this.#clock = ports.clock;
     this.#store = ports.store;
@@ -104,6 +110,7 @@ export class ReplicaHandler {
         'read',
         'keys',
         'give',
+        'purge',
         'digest',
         'leaves',
         'list',
@@ -151,6 +158,7 @@ export class ReplicaHandler {
 
   #dispatch(request: ReplicaRequest): LaterReply {
     if (request.op === 'job' && this.onJob) return this.onJob(request, false);
+    if (request.op === 'purge') return this.#purge.receive(request);
     if (request.op === 'vote') return this.#voters.receiveVote(request);
     return request.op === 'succeed' ? this.#voters.receiveSuccession(request) : this.#replyTo(request);
   }
@@ -180,6 +188,7 @@ export class ReplicaHandler {
       ...this.#admission,
       ...this.#progress,
       op: 'digest',
+      ...checkedBy(this.#store),
       bytes,
       ...(Number.isSafeInteger(maxBytes) && { maxBytes }),
     };
@@ -189,10 +198,33 @@ export class ReplicaHandler {
    * Ignores an attached node's copies of tasks, which may have been finished while it was away. They count as taken,
    * or the sender would take this node for full and hold back its other values.
    */
-  #giveOfAttached({ op, entries, expired = [] }: QuestionOf<'give'>): ReplicaReply<'give'> {
+  #giveOfAttached({ op, entries, expired = [], checked }: QuestionOf<'give'>): ReplicaReply<'give'> {
     const values = entries.filter(({ key }) => !isReservedKey(key));
-    const reply = this.#give({ op, entries: values, expired: expired.filter(({ key }) => !isReservedKey(key)) });
-    return { ...reply, taken: reply.taken + entries.length - values.length };
+    const reply = this.#give({
+      op,
+      entries: values,
+      checked,
+      expired: expired.filter(({ key }) => !isReservedKey(key)),
+    });
+    const ended = [...(reply.expired ?? []), ...(checked === undefined ? this.#purgedAmong(values) : [])];
+    return {
+      ...reply,
+      taken: reply.taken + entries.length - values.length,
+      ...(ended.length > 0 && { expired: ended }),
+    };
+  }
+
+  /**
+   * An attached node of an earlier release knows no purges, and would keep serving deleted values. So it is told that the
+   * next version has expired. That version is doubted too, so it doesn't spread.
+   */
+  #purgedAmong(entries: readonly Entry[]): readonly ExpiredKey[] {
+    if (!maySayAbsent(this.#peers.state.now)) return [];
+    const nowMs = this.#clock.nowMs();
+    return entries
+      .filter(({ version, expiresAtMs }) => !isDeletion(version) && nowMs < expiresAtMs)
+      .filter(({ key, version }) => this.#store.purges.doubting(version) && !this.#store.lastVersion(key))
+      .map(({ key, version }) => ({ key, version: { ...version, ...readingAfter(version) }, expiresAtMs: nowMs - 1 }));
   }
 
   #answer(reply: ReplicaReply): ReplicaReceipt {
@@ -232,17 +264,18 @@ export class ReplicaHandler {
   #copyOf({ key, held }: QuestionOf<'read'>): ReplicaReply<'read'> {
     const entry = this.#store.entry(key);
     if (entry !== undefined && (held === undefined || compareVersions(entry.version, held) > 0)) {
-      return { op: 'read', entry };
+      return { op: 'read', entry, ...checkedBy(this.#store) };
     }
     const expired = this.#store.expired(key);
     if (expired !== undefined) return { op: 'read', version: expired.version, expiredMs: expired.expiresAtMs };
     const version = this.#store.lastVersion(key);
-    return { op: 'read', ...(version && { version }) };
+    const done = this.#store.purges.doubting(held);
+    return { op: 'read', ...(version && { version }), ...(done && { done }) };
   }
 
-  #give({ entries, expired: told = [] }: QuestionOf<'give'>): ReplicaReply<'give'> {
-    for (const version of told) this.#applier.mergeExpired(version);
-    const outcomes = entries.map((entry) => this.#applier.merge(entry));
+  #give({ entries, expired: told = [], checked = NO_MARKS }: QuestionOf<'give'>): ReplicaReply<'give'> {
+    for (const version of told) this.#applier.mergeExpired(version, checked);
+    const outcomes = entries.map((entry) => this.#applier.merge(entry, checked));
     const taken = outcomes.filter((outcome) => outcome !== 'full').length;
     const stored = outcomes.filter((outcome) => outcome === 'stored').length;
     const expired = this.#local.expiredSince(entries);
@@ -265,9 +298,10 @@ export class ReplicaHandler {
       case 'voters':
         return this.#voters.receiveList(question);
       case 'job':
+      case 'purge':
       case 'vote':
       case 'succeed':
-        // Attached nodes neither propose values nor have a say in the list.
+        // Attached nodes neither propose values nor have a say in the list or in purges.
         return { op: question.op };
       case 'learn':
         return this.#voters.receiveLearner(question);
@@ -295,22 +329,26 @@ export class RepairAnswers {
   answer(question: QuestionOf<RepairOp>): ReplicaReply<RepairOp> {
     switch (question.op) {
       case 'digest':
-        return this.#digest(question);
+        return { ...this.#digest(question), ...checkedBy(this.#store) };
       case 'leaves':
         return this.#leaves(question);
       case 'list':
         return this.#list(question);
       case 'fetch':
-        return this.#fetch(question);
+        return { ...this.#fetch(question), ...checkedBy(this.#store) };
       case 'pull':
-        return this.#pull(question);
+        return { ...this.#pull(question), ...checkedBy(this.#store) };
     }
   }
 
-  #digest({ root }: QuestionOf<'digest'>): ReplicaReply<'digest'> {
-    const { inventory } = this.#store;
-    if (sameDigest(root, inventory.root(), 0)) return { op: 'digest' };
-    return { op: 'digest', branches: inventory.branches() };
+  #digest({ root, done, wantsReplaced }: QuestionOf<'digest'>): ReplicaReply<'digest'> {
+    const { inventory, purges } = this.#store;
+    return {
+      op: 'digest',
+      ...(!sameDigest(root, inventory.root(), 0) && { branches: inventory.branches() }),
+      ...(done && !reaches(done, purges.record.done) && { purged: purges.record }),
+      ...(wantsReplaced && { replaced: purges.replaced }),
+    };
   }
 
   #leaves({ branches }: QuestionOf<'leaves'>): ReplicaReply<'leaves'> {
@@ -393,6 +431,10 @@ export class RepairAnswers {
     }
     return { entries };
   }
+}
+
+function checkedBy({ purges: { checked } }: Store): Pick<ReplicaReply<'fetch'>, 'checked'> {
+  return checked.size > 0 ? { checked } : {};
 }
 
 /** A single entry may be large, and packing it would need one more copy of it. */

@@ -144,7 +144,7 @@ export class VolunteerRequests {
     if (request.op === 'give') return this.#give(request, sender);
     if (sender.mayVote) return request;
     if (request.op === 'pull' || request.op === 'fetch') return { ...request, isBulk: undefined };
-    if (request.op !== 'voters') return request.op === 'learn' ? undefined : request;
+    if (request.op !== 'voters') return request.op === 'learn' || request.op === 'purge' ? undefined : request;
     const { from, enclave, sentMs, clusterMs } = request;
     return { op: 'voters', gone: [], from, enclave, sentMs, clusterMs };
   }

@@ -20,6 +20,8 @@ export function latestInRequest(request: ReplicaRequest): number {
       return request.ballot.ms;
     case 'give':
       return latestVersion(request.expired);
+    case 'purge':
+      return latestVersion(request.entries);
     case 'change':
     case 'job':
       // Their deadlines are on the sender's clock.

@@ -69,6 +69,8 @@ const SINCE = {
   proofs: 17,
   /** Writes to a majority of the voters if `--replication` is 3 or more. */
   fullQuorums: 17,
+  /** Helps to forget deletions, and then refuses the old copies of nodes that were away. */
+  purges: 17,
 } as const;
 
 export type Feature = keyof typeof SINCE;

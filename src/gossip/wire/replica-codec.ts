@@ -11,10 +11,12 @@ import {
   MAX_VALUE_BYTES,
   MAX_WIRE_TTL_S,
 } from '../basics/limits.js';
+import { NO_MARKS } from '../basics/marks.js';
 import { fitsUtf8 } from '../basics/text.js';
 import { type CborFields, type CborValue, cborFields, decodeCbor, encodeCbor, textFields } from './cbor.js';
 import { FieldReader, isJsonObject, isKey, type JsonObject } from './fields.js';
 import { BRANCHES, DIGEST_BYTES, LEAVES } from './key-space.js';
+import { marksRows, readMarks, readRecord, recordFields } from './purge-fields.js';
 import { decodeEntryRows, decodeListedRows, encodeEntryRows, encodeListedRows } from './repair-rows.js';
 import {
   certainVersion,
@@ -79,7 +81,22 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       ...present({ held: fields.parsed('held', readVersion) }),
       ...(fields.flag('lineage') && { lineage: true }),
     }),
-    reply: ({ entry, version, expiredMs, replicas, isCatchingUp, lineage, witness, canRead, cover, mayLack }) => ({
+    reply: ({
+      entry,
+      version,
+      expiredMs,
+      replicas,
+      isCatchingUp,
+      lineage,
+      witness,
+      canRead,
+      cover,
+      mayLack,
+      checked,
+      done,
+    }) => ({
+      checked: marksRows(checked),
+      done: marksRows(done),
       cover,
       lacks: mayLack,
       witness: witness && witnessRow(witness),
@@ -102,6 +119,8 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
         ...present({ entry, version, expiredMs, replicas, lineage, witness: fields.parsed('witness', readWitness) }),
         ...present({ cover: fields.parsed('cover', readCover) }),
         ...readMayLack(fields),
+        ...readMarks(fields, 'checked'),
+        ...readMarks(fields, 'done'),
         ...(fields.flag('voter') && { canRead: true }),
         ...(fields.flag('behind') && { isCatchingUp: true }),
       };
@@ -142,12 +161,39 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       ...(fields.has('entries') && { entries: readEntries(fields) }),
     }),
   },
+  purge: {
+    question: ({ entries, done, checked, doubted }) => ({
+      data: encodeEntryRows(entries),
+      done: marksRows(done),
+      checked: marksRows(checked),
+      doubted: marksRows(doubted),
+    }),
+    readQuestion: (fields) => ({
+      op: 'purge',
+      entries: fields.certain('data', decodeEntryRows) ?? [],
+      done: readMarks(fields, 'done').done ?? NO_MARKS,
+      ...readMarks(fields, 'checked'),
+      ...readMarks(fields, 'doubted'),
+    }),
+    reply: ({ isDone, replaced }) => ({ ok: isDone, replaced: marksRows(replaced) }),
+    readReply: (fields) => ({
+      op: 'purge',
+      ...(fields.flag('ok') && { isDone: true }),
+      ...readMarks(fields, 'replaced'),
+    }),
+  },
   give: {
-    question: ({ entries, expired }) => ({
+    question: ({ entries, expired, checked }) => ({
+      checked: marksRows(checked),
       entries: entries.map(entryFields),
       expired: expired?.map(expiredKeyFields),
     }),
-    readQuestion: (fields) => ({ op: 'give', entries: readEntries(fields), ...readExpired(fields) }),
+    readQuestion: (fields) => ({
+      op: 'give',
+      entries: readEntries(fields),
+      ...readExpired(fields),
+      ...readMarks(fields, 'checked'),
+    }),
     reply: ({ taken, stored, expired, pauseMs }) => ({
       taken,
       stored,
@@ -163,14 +209,24 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
     }),
   },
   digest: {
-    question: ({ root, since }) => ({ root, since }),
+    question: ({ root, since, done, wantsReplaced }) => ({
+      root,
+      since,
+      done: marksRows(done),
+      replaced: wantsReplaced,
+    }),
     readQuestion: (fields) => ({
       op: 'digest',
       root: fields.certain('root', digestsOf(1, 1)) ?? NO_BYTES,
       ...present({ since: readCount(fields, 'since') }),
+      ...readMarks(fields, 'done'),
+      ...(fields.flag('replaced') && { wantsReplaced: true }),
     }),
-    reply: ({ branches, mayLack, isCatchingUp, bytes, maxBytes, position, entries, expired }) => ({
+    reply: ({ branches, mayLack, isCatchingUp, bytes, maxBytes, position, entries, expired, ...purges }) => ({
       branches,
+      checked: marksRows(purges.checked),
+      replaced: marksRows(purges.replaced),
+      purged: recordFields(purges.purged),
       lacks: mayLack,
       behind: isCatchingUp,
       used: bytes,
@@ -188,7 +244,10 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
         bytes: readCount(fields, 'used'),
         maxBytes: readCount(fields, 'cap'),
         position: readCount(fields, 'position'),
+        purged: fields.parsed('purged', readRecord),
       }),
+      ...readMarks(fields, 'checked'),
+      ...readMarks(fields, 'replaced'),
       ...(fields.has('entries') && { entries: readEntries(fields) }),
       ...readExpired(fields),
     }),
@@ -387,13 +446,15 @@ function readPause(fields: FieldReader): Pause {
 
 type Copies = Omit<ReplicaReply<'fetch'>, 'op'>;
 
-function copiesFields({ entries, inRows }: Copies): CborFields {
-  return inRows ? { data: encodeEntryRows(entries) } : { entries: entries.map(entryFields) };
+function copiesFields({ entries, inRows, checked }: Copies): CborFields {
+  const copies = inRows ? { data: encodeEntryRows(entries) } : { entries: entries.map(entryFields) };
+  return { ...copies, checked: marksRows(checked) };
 }
 
 function readCopies(fields: FieldReader): Copies {
   const entries = fields.parsed('data', decodeEntryRows);
-  return entries === undefined ? { entries: readEntries(fields) } : { entries, inRows: true };
+  const checked = readMarks(fields, 'checked');
+  return entries === undefined ? { entries: readEntries(fields), ...checked } : { entries, inRows: true, ...checked };
 }
 
 function readKeys(fields: FieldReader): readonly string[] {

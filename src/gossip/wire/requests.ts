@@ -1,4 +1,6 @@
 import type { Entry } from '../basics/entry.js';
+import type { Marks } from '../basics/marks.js';
+import type { PurgeRecord } from '../basics/purges.js';
 import type { Version } from '../basics/version.js';
 import type { ChangeOutcome, ConditionalChange } from './conditional-change.js';
 import type { JsonObject } from './fields.js';
@@ -36,6 +38,11 @@ interface Compact {
 /** Asks the sender of a request to wait, because the responder is short of bandwidth, or of memory for votes. */
 export interface Pause {
   readonly pauseMs?: number;
+}
+
+/** The sender's `Purges.checked` at the time when it read the entries. Earlier releases don't send it. */
+interface Checked {
+  readonly checked?: Marks | undefined;
 }
 
 /** How the sender of a request wants its entries. */
@@ -85,8 +92,10 @@ export interface Ticket {
  * - `keys`: lists the keys that clients can read, for a node that may lack some.
  * - `give`: stores the entries. `expired` lists newer versions of the receiver's keys that recently expired on the
  *   sender.
+ * - `purge`: stores the deletions in `entries`. With `doubted`, it forgets them instead. `checked` names a purge whose
+ *   deletions have all been sent. The receiver refuses if it has missed one of the purges in `done`.
  * - `digest`: checks whether both sides have the same data. `root` is the digest of all the sender's entries.
- *   With `since`, an attached node asks for `ParentChanges` instead.
+ *   With `since`, an attached node asks for `ParentChanges` instead. `done` has the purges that the sender knows.
  * - `leaves`: returns the leaf digests of the given branches.
  * - `list`: lists the keys in the given leaves. With `maxTtl`, keys that would be expired on the sender are marked
  *   `gone`.
@@ -109,8 +118,21 @@ export interface Ticket {
 export type ReplicaQuestion =
   | { readonly op: 'read'; readonly key: string; readonly held?: Version; readonly lineage?: true }
   | { readonly op: 'keys'; readonly prefix: string; readonly cursor?: string; readonly limit: number }
-  | { readonly op: 'give'; readonly entries: readonly Entry[]; readonly expired?: readonly ExpiredKey[] }
-  | { readonly op: 'digest'; readonly root: Uint8Array; readonly since?: number }
+  | ({ readonly op: 'give'; readonly entries: readonly Entry[]; readonly expired?: readonly ExpiredKey[] } & Checked)
+  | {
+      readonly op: 'purge';
+      readonly entries: readonly Entry[];
+      readonly done: Marks;
+      readonly checked?: Marks;
+      readonly doubted?: Marks;
+    }
+  | {
+      readonly op: 'digest';
+      readonly root: Uint8Array;
+      readonly since?: number;
+      readonly done?: Marks;
+      readonly wantsReplaced?: true;
+    }
   | { readonly op: 'leaves'; readonly branches: readonly number[] }
   | ({ readonly op: 'list'; readonly leaves: readonly number[]; readonly cursor?: string } & Omit<Terms, 'capacity'> &
       Compact)
@@ -192,7 +214,11 @@ interface Replies {
     readonly canRead?: true;
     /** How many of the earlier lists' values this voter has. Unlike `canRead`, it is also set if some are missing. */
     readonly cover?: Cover;
-  } & Admission;
+    /** The purges in which a deletion of `held` may have been forgotten. */
+    readonly done?: Marks | undefined;
+  } & Admission &
+    Checked;
+  readonly purge: { readonly isDone?: true; readonly replaced?: Marks };
   /** `cursor` is set if there are more keys. */
   readonly keys: { readonly keys: readonly string[]; readonly cursor?: string; readonly cover?: Cover } & Admission;
   readonly give: Pause & {
@@ -207,15 +233,23 @@ interface Replies {
     readonly expired?: readonly ExpiredKey[];
   };
   /** `branches` holds the digests of all branches, and is only set if the roots differ. */
-  readonly digest: { readonly isCatchingUp?: true; readonly branches?: Uint8Array } & Admission &
+  readonly digest: {
+    readonly isCatchingUp?: true;
+    readonly branches?: Uint8Array;
+    /** Set if the responder knows more purges than the sender. */
+    readonly purged?: PurgeRecord;
+    readonly replaced?: Marks;
+  } & Checked &
+    Admission &
     ParentStorage &
     ParentChanges;
   /** The leaf digests of the requested branches, in request order, plus the responder's size and TTL limits. */
   readonly leaves: { readonly leaves: Uint8Array } & Terms;
   readonly list: { readonly items: readonly HeldKey[]; readonly cursor?: string } & Compact;
-  readonly fetch: { readonly entries: readonly Entry[] } & Pause & Compact;
+  readonly fetch: { readonly entries: readonly Entry[] } & Pause & Compact & Checked;
   /** `longer` is set if values were omitted because they exceed the sender's capacity. */
-  readonly pull: { readonly entries: readonly Entry[]; readonly cursor?: string; readonly longer?: true } & Compact;
+  readonly pull: { readonly entries: readonly Entry[]; readonly cursor?: string; readonly longer?: true } & Compact &
+    Checked;
   /**
    * One result per step, or the responder's voter list if it differs from the sender's. `waitMs` is set while the voter
    * waits for claims that it couldn't learn to expire.

@@ -54,6 +54,8 @@ const usage = object({
   finished_tasks: whole,
   deletions: whole,
   votes: whole,
+  votes_outside_cap: whole.optional().describe('The memory for vote records that does not count towards the cap.'),
+  purge_obstacle: z.string().optional().describe('Names the nodes that keep deleted keys from being freed.'),
   detail: z.string().describe('The largest parts and the longest queue, in words.'),
 });
 

@@ -8,7 +8,11 @@ import { counted } from '../text.js';
 const MIN_SHARE = 0.01;
 
 /** Says what fills the storage. The parts add up to the bytes that count towards the cap. */
-export function usageOf({ store, jobs: { index } }: Pick<DataPlane, 'store' | 'jobs'>): Infer<typeof parts.usage> {
+export function usageOf({
+  store,
+  gossip,
+  jobs: { index },
+}: Pick<DataPlane, 'store' | 'gossip' | 'jobs'>): Infer<typeof parts.usage> {
   const { values, tasks, finishedTasks, deletions } = store.bytesByKind;
   const { held } = store;
   const bytes = {
@@ -25,13 +29,21 @@ export function usageOf({ store, jobs: { index } }: Pick<DataPlane, 'store' | 'j
     [bytes.tasks, counted(total, 'task') + place],
     [bytes.finished_tasks, 'finished tasks and their results'],
     [bytes.deletions, 'deleted and expired keys'],
-    [bytes.votes, 'votes on recent changes'],
+    [bytes.votes, 'vote records'],
   ];
   const texts = sizes
     .filter(([size]) => size > MIN_SHARE * held.bytes)
     .sort(([a], [b]) => b - a)
     .map(([size, what]) => `${sizeText(size)} for ${what}`);
-  return { ...bytes, detail: texts.join('; ') || 'empty' };
+  const [{ ownBytes }, { obstacle }] = [gossip.voteBudget, gossip.purger];
+  if (ownBytes > MIN_SHARE * held.bytes) texts.push(`${sizeText(ownBytes)} outside the cap for vote records`);
+  if (obstacle !== undefined) texts.push(`deleted keys cannot be freed, because ${obstacle}`);
+  return {
+    ...bytes,
+    votes_outside_cap: ownBytes,
+    ...(obstacle !== undefined && { purge_obstacle: obstacle }),
+    detail: texts.join('; ') || 'empty',
+  };
 }
 
 /** Removes the longest queue from a text of `usageOf`, if the token has a scope. Other nodes only send the text. */

@@ -1,4 +1,5 @@
 import { type Entry, type ExpiredVersion, endOf, expiredEntry } from '../../gossip/basics/entry.js';
+import { Purges } from '../../gossip/basics/purges.js';
 import { isReservedKey, RESERVED_PREFIX } from '../../gossip/basics/reserved-keys.js';
 import { ownedText } from '../../gossip/basics/text.js';
 import { compareVersions, type Version } from '../../gossip/basics/version.js';
@@ -21,7 +22,7 @@ import { ExpiredVersions, ExpiryIndex } from './expiry.js';
 import { FairShare } from './fair-share.js';
 import { KeyIndex } from './key-index.js';
 import { RangeIndex } from './range-index.js';
-import { SCARCE_SHARE, SHARES, shareFor } from './room.js';
+import { DELETIONS_PER_FREE_BYTE, SCARCE_SHARE, SHARES, shareFor } from './room.js';
 import { NONE } from './slot-lists.js';
 import { Slots } from './slots.js';
 import { footprint, type StorageCaps, StorageUse } from './storage-use.js';
@@ -81,6 +82,7 @@ const FREED_FOR_DIGESTS = 5000;
  */
 export class MemoryStore implements Store {
   eviction: EvictionPolicy | undefined;
+  readonly purges: Purges = new Purges();
   readonly #clock: Clock;
   readonly #use: StorageUse;
   readonly #slots = new Slots();
@@ -96,6 +98,10 @@ export class MemoryStore implements Store {
   /** The number of values under clients' keys. */
   #values = 0;
   readonly #bytesByKind = { values: 0, deletions: 0, tasks: 0, finishedTasks: 0 };
+  /** The size of all deletions and markers, including those of tasks. */
+  #deletionBytes = 0;
+  /** The last slot that `nextDeletions` has looked at. */
+  #searchedSlot = -1;
   #onRelease: ((entry: Entry) => void) | undefined;
   /** At most four: for clients that wait for a value, watch keys or wait for a claim, and for attached caches. */
   #observers: readonly StoreObserver[] = [];
@@ -389,6 +395,26 @@ export class MemoryStore implements Store {
     return hasRoom;
   }
 
+  get needsPurge(): boolean {
+    return this.#deletionBytes > DELETIONS_PER_FREE_BYTE * Math.max(0, this.#use.roomBelow(SHARES.new));
+  }
+
+  get size(): number {
+    return this.#slots.size;
+  }
+
+  nextDeletions(looks: number, beforeMs: number): readonly Entry[] {
+    const found: Entry[] = [];
+    for (let left = Math.min(looks, this.size); left > 0; left--) {
+      const slot = this.#slots.usedAfter(this.#searchedSlot);
+      this.#searchedSlot = slot;
+      if (this.#slots.isValue(slot)) continue;
+      const entry = this.#slots.withoutValueAt(slot, this.#slots.keyOf(slot));
+      if ((this.#slots.isMarker(slot) ? entry.expiresAtMs : entry.createdMs) < beforeMs) found.push(entry);
+    }
+    return found;
+  }
+
   get inventory(): Inventory {
     return this.#ranges;
   }
@@ -401,10 +427,13 @@ export class MemoryStore implements Store {
     return this.#isExpired(slot, nowMs) || this.#slots.isDeletion(slot);
   }
 
-  #isSuperseded(entry: Entry, current: number | undefined): boolean {
-    const known =
-      current === undefined ? this.#expiredVersions.get(entry.key)?.version : this.#slots.versionOf(current);
-    return known !== undefined && compareVersions(entry.version, known) < 0;
+  /** Also records which of the two versions has lost. */
+  #isSuperseded({ key, version }: Entry, current: number | undefined): boolean {
+    const known = current === undefined ? this.#expiredVersions.get(key)?.version : this.#slots.versionOf(current);
+    if (known === undefined) return false;
+    const order = compareVersions(version, known);
+    if (order !== 0) this.purges.noteReplaced(order < 0 ? version : known);
+    return order < 0;
   }
 
   /** Returns the key's slot if it contains a live entry or a marker. An expired entry is freed first. */
@@ -515,10 +544,12 @@ export class MemoryStore implements Store {
 
   #count(slot: number, key: string, sign: 1 | -1): void {
     const bytes = sign * this.#footprintOf(slot);
+    const isValue = this.#slots.isValue(slot);
+    if (!isValue) this.#deletionBytes += bytes;
     if (isReservedKey(key)) {
-      const isFinished = !this.#slots.isValue(slot) || isReceipt(this.#slots.peekAt(slot, key));
+      const isFinished = !isValue || isReceipt(this.#slots.peekAt(slot, key));
       this.#bytesByKind[isFinished ? 'finishedTasks' : 'tasks'] += bytes;
-    } else if (this.#slots.isValue(slot)) {
+    } else if (isValue) {
       this.#values += sign;
       this.#bytesByKind.values += bytes;
     } else {

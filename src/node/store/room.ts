@@ -27,3 +27,6 @@ export function shareFor(purpose: Purpose, valueBytes: number, formerBytes: numb
   const isSmall = formerBytes !== undefined && valueBytes - formerBytes <= SMALL_GROWTH_BYTES;
   return SHARES[purpose === 'change' && isSmall ? 'copy' : purpose];
 }
+
+/** Room is short if deletions take more than this share of the room that is left for new values. */
+export const DELETIONS_PER_FREE_BYTE = 0.25;

@@ -185,7 +185,11 @@ export class Slots {
 
   /** Like `entryAt`, but omits an expired value even if it hasn't been freed yet. */
   recordAt(slot: number, key: string, nowMs: number): Entry {
-    return nowMs < this.expiresAtMs(slot) ? this.entryAt(slot, key) : this.#entry(slot, key, NO_VALUE);
+    return nowMs < this.expiresAtMs(slot) ? this.entryAt(slot, key) : this.withoutValueAt(slot, key);
+  }
+
+  withoutValueAt(slot: number, key: string): Entry {
+    return this.#entry(slot, key, NO_VALUE);
   }
 
   /** Like `entryAt`, but the value is only valid until the next write. */

@@ -9,6 +9,7 @@ export type ParentGossip = Pick<
   | 'members'
   | 'otherClusters'
   | 'proxyWriter'
+  | 'purges'
   | 'quorums'
   | 'receiver'
   | 'replica'

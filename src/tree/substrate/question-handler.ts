@@ -1,11 +1,13 @@
+import { compareVersions, type Version } from '../../gossip/basics/version.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import { counters, countersBy } from '../../gossip/ports/ports.js';
 import { Turns } from '../../gossip/ports/timers.js';
-import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
+import { type ReadOutcome, versionIn } from '../../gossip/replication/quorum-reader.js';
 import type { ConditionalChange } from '../../gossip/wire/conditional-change.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../gossip/wire/replica-codec.js';
-import type { ReplicaReply, ReplicaRequest } from '../../gossip/wire/requests.js';
+import type { QuestionOf, ReplicaReply, ReplicaRequest } from '../../gossip/wire/requests.js';
+import { LOWEST } from '../../gossip/wire/votes.js';
 import { ANSWER_STATUSES, type AnswerStatus, type AskFrame } from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
 import { childAge } from './child-admission.js';
@@ -88,7 +90,7 @@ export class QuestionHandler {
     if (request.op === 'change' || request.op === 'job') this.#clock.follow({ ms: request.clusterMs ?? 0, logical: 0 });
     if (ask.kind === 'replica') this.#answerInTurn(child, ask.id, request, ask.body.byteLength);
     else if (request.op === 'read' && request.lineage) void this.#lineage(child, ask.id, request.key);
-    else if (request.op === 'read') void this.#read(child, ask.id, request.key);
+    else if (request.op === 'read') void this.#read(child, ask.id, request);
     else if (request.op === 'keys') void this.#keys(child, ask.id, request);
     else if (request.op === 'change') void this.#change(child, ask.id, request);
     else if (request.op === 'job') void this.#job(child, ask.id, request);
@@ -139,12 +141,12 @@ export class QuestionHandler {
     this.#reply(child, id, fits ? { status: 'ok', body } : OVERLOADED);
   }
 
-  async #read(child: ChildSocket, id: number, key: string): Promise<void> {
+  async #read(child: ChildSocket, id: number, read: QuestionOf<'read'>): Promise<void> {
     const untilMs = this.#clock.monotonicMs() + MAX_READ_DELAY_MS;
     child.questionsUnderWay++;
-    if (!(await this.#tryRead(child, id, key))) {
+    if (!(await this.#tryRead(child, id, read))) {
       const earlier = this.#delayedReads.get(child) ?? Promise.resolve();
-      const answered = earlier.then(() => this.#readWhenDrained(child, id, key, untilMs));
+      const answered = earlier.then(() => this.#readWhenDrained(child, id, read, untilMs));
       this.#delayedReads.set(child, answered);
       await answered;
     }
@@ -152,30 +154,32 @@ export class QuestionHandler {
   }
 
   /** Reads the key again, so that no value has to stay in memory during the wait. */
-  async #readWhenDrained(child: ChildSocket, id: number, key: string, untilMs: number): Promise<void> {
+  async #readWhenDrained(child: ChildSocket, id: number, read: QuestionOf<'read'>, untilMs: number): Promise<void> {
     while (child.state !== 'closed' && this.#clock.monotonicMs() < untilMs) {
-      if (child.bytesQueued <= BUSY_BYTES && (await this.#tryRead(child, id, key))) return;
+      if (child.bytesQueued <= BUSY_BYTES && (await this.#tryRead(child, id, read))) return;
       await this.#clock.sleep(DRAIN_CHECK_MS);
     }
     this.#reply(child, id, OVERLOADED);
   }
 
   /** Returns false, without responding, if the value has to wait for the child's send buffer. */
-  async #tryRead(child: ChildSocket, id: number, key: string): Promise<boolean> {
+  async #tryRead(child: ChildSocket, id: number, { key, held }: QuestionOf<'read'>): Promise<boolean> {
     const outcome = await this.#gossip.calls.read(key);
     const isLarge = outcome.kind === 'found' && outcome.entry.bytes.byteLength > SMALL_VALUE_BYTES;
     if (isLarge && child.bytesQueued > BUSY_BYTES) return false;
-    this.#reply(child, id, this.#readAnswer(outcome));
+    this.#reply(child, id, this.#readAnswer(outcome, held));
     return true;
   }
 
-  #readAnswer(outcome: ReadOutcome): QuestionAnswer {
+  #readAnswer(outcome: ReadOutcome, held: Version | undefined): QuestionAnswer {
     if (outcome.kind === 'unreached' || outcome.kind === 'overloaded') return { status: outcome.kind, body: EMPTY };
     const reply: ReplicaReply<'read'> =
       outcome.kind === 'found'
         ? { op: 'read', entry: outcome.entry }
         : { op: 'read', ...(outcome.version && { version: outcome.version }) };
-    return { status: 'ok', body: this.#encoded<'read'>(reply) };
+    const isMissing = held !== undefined && compareVersions(versionIn(outcome) ?? LOWEST, held) < 0;
+    const done = isMissing ? this.#gossip.purges.doubting(held) : undefined;
+    return { status: 'ok', body: this.#encoded<'read'>(done ? { ...reply, done } : reply) };
   }
 
   async #keys(child: ChildSocket, id: number, { prefix, cursor, limit }: ReplicaRequest<'keys'>): Promise<void> {

@@ -1,3 +1,4 @@
+import { NO_MARKS } from '../../gossip/basics/marks.js';
 import { compareVersions } from '../../gossip/basics/version.js';
 import { type AskReplica, SETTLING_MS } from '../../gossip/replication/repair/anti-entropy-session.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
@@ -65,11 +66,12 @@ export class ChangePoller {
     }
   }
 
-  #apply({ entries, expired = [], branches }: ReplicaReply<'digest'>, last: ReplicaReply<'digest'> | undefined): void {
+  #apply(reply: ReplicaReply<'digest'>, last: ReplicaReply<'digest'> | undefined): void {
+    const { entries, expired = [], branches, checked = NO_MARKS } = reply;
     const { gaps, expiries, refusals } = this.#applier.missedWrites;
     const isUnchanged = branches && last?.branches && Buffer.compare(branches, last.branches) === 0;
     if (entries === undefined && !isUnchanged) gaps.add();
-    for (const entry of entries ?? []) if (this.#applier.merge(entry) === 'full') refusals.add(entry);
+    for (const entry of entries ?? []) if (this.#applier.merge(entry, checked) === 'full') refusals.add(entry);
     for (const { key, version } of expired)
       if (compareVersions(this.#ports.store.lastVersion(key) ?? version, version) <= 0) expiries.add(key);
   }

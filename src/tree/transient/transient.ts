@@ -8,6 +8,7 @@ import type { Clock, Histogram, Ports } from '../../gossip/ports/ports.js';
 import type { KeyPage } from '../../gossip/ports/store.js';
 import { Ticker, within } from '../../gossip/ports/timers.js';
 import type { OnUplinkWrite, Uplink, UplinkJob, UplinkRead } from '../../gossip/ports/uplink.js';
+import { dropIfPurged } from '../../gossip/replication/purge/missed-purges.js';
 import type { RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
 import { type ChangeOutcome, type ConditionalChange, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import { lossWarningIn } from '../../gossip/wire/loss-warnings.js';
@@ -288,8 +289,9 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   async read(key: string): Promise<UplinkRead> {
-    const answer = await this.#askToRead({ op: 'read', key });
-    return answer === undefined ? UNREACHED : this.#readResult(key, answer);
+    const held = this.#ports.store.lastVersion(key);
+    const answer = await this.#askToRead({ op: 'read', key, ...(held && { held }) });
+    return answer === undefined ? UNREACHED : this.#readResult(key, held, answer);
   }
 
   async keys(query: Omit<QuestionOf<'keys'>, 'op'>): Promise<KeyPage | undefined> {
@@ -411,11 +413,12 @@ export class Transient implements Uplink, AttachmentListener {
     return answer;
   }
 
-  #readResult(key: string, { status, body }: ParentAnswer): UplinkRead {
+  #readResult(key: string, held: Version | undefined, { status, body }: ParentAnswer): UplinkRead {
     if (status === 'overloaded') return { kind: 'overloaded' };
     const answer = status === 'ok' ? decodeReplicaAnswer(body, 'read', this.#ports.clock) : undefined;
     if (answer === undefined) return UNREACHED;
-    const { entry, version = entry?.version } = answer;
+    const { entry, version = entry?.version, done } = answer;
+    dropIfPurged(this.#ports.store, key, held, done);
     if (entry === undefined || this.#ports.clock.nowMs() >= entry.expiresAtMs) return { kind: 'absent', version };
     return entry.key === key ? { kind: 'found', entry } : UNREACHED;
   }

@@ -5,6 +5,7 @@ import { Cluster } from './cluster.js';
 import { jobBatches, jobs, outcomes, slowVoters } from './jobs.js';
 import { addressChecks, digests, membership } from './membership.js';
 import { missedWrites } from './missed-writes.js';
+import { purges } from './purges.js';
 import { deadlines, lines, linkBatches, outcomesOfChildren, writeOutcomes } from './transients.js';
 import {
   authority,
@@ -54,6 +55,7 @@ const TABLE: Record<Feature, { readonly since: number; readonly cases: readonly 
   slowVoters: { since: 16, cases: slowVoters },
   proofs: { since: 17, cases: proofs },
   fullQuorums: { since: 17, cases: fullQuorums },
+  purges: { since: 17, cases: purges },
 };
 
 test('every feature has a case', () => {

@@ -4,7 +4,7 @@ import { Roots } from '../../../src/gossip/peers/roots.js';
 import { MissedWrites } from '../../../src/gossip/replication/repair/missed-writes.js';
 import { Applier } from '../../../src/gossip/replication/writes/receiver.js';
 import { RightToVote } from '../../../src/gossip/voting/learning/right-to-vote.js';
-import { RegisterTable } from '../../../src/gossip/voting/memory/register-table.js';
+import { RegisterBudget } from '../../../src/gossip/voting/memory/register-budget.js';
 import { MemoryStore } from '../../../src/node/store/memory-store.js';
 import { INVARIANTS } from '../oracle/invariant.js';
 import { MODELS } from '../scenarios/programs/subject.js';
@@ -31,7 +31,7 @@ export const UNEQUAL: readonly Mutation[] = [
     name: 'a-full-voter-takes-any-number-of-votes',
     caughtBy: INVARIANTS.bounds,
     scenario: 'spare-votes',
-    plant: method(RegisterTable, 'hasRoomFor', () => true),
+    plant: method(RegisterBudget, 'hasRoom', () => true),
   },
   {
     name: 'unequal-volunteers-vote',
@@ -45,7 +45,9 @@ export const UNEQUAL: readonly Mutation[] = [
     caughtBy: INVARIANTS.absence,
     scenario: 'unequal',
     seed: 2,
-    plant: method(Applier, 'merge', (_, merge, entry) => (entry.key.startsWith('note/') ? 'stale' : merge(entry))),
+    plant: method(Applier, 'merge', (_, merge, entry, checked) =>
+      entry.key.startsWith('note/') ? 'stale' : merge(entry, checked),
+    ),
   },
   {
     name: 'a-full-node-trusts-its-store',

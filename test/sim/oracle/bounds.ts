@@ -2,6 +2,7 @@ import { formatHostPort } from '../../../src/gossip/basics/address.js';
 import { MAX_PROBES_IN_FLIGHT } from '../../../src/gossip/membership/failure-detector.js';
 import type { MemberEvent } from '../../../src/gossip/peers/member.js';
 import { MAX_MEMBERS } from '../../../src/gossip/peers/member-table.js';
+import { budgetsOf } from '../../../src/gossip/ports/budgets.js';
 import { MAX_DEDUP_IDS } from '../../../src/gossip/replication/writes/dedup.js';
 import { MAX_PENDING_WRITES } from '../../../src/gossip/replication/writes/writer.js';
 import { footprint } from '../../../src/node/store/storage-use.js';
@@ -21,8 +22,7 @@ import { readFrame, readMessage } from './wire.js';
 /** The failure detector has separate limits for probes to verified and unverified members. */
 const MAX_PROBES = 2 * MAX_PROBES_IN_FLIGHT;
 
-/** These aren't imported, so that changing the node's constants can't loosen this check. */
-const MAX_VOTES_ABOVE_CAP = 1024;
+/** This isn't imported, so that changing the node's constant can't loosen the check. */
 const SMALLEST_VOTE_BYTES = 640;
 
 /** Checks that no queue, table or store exceeds its limit. Most limits are checked once a second. */
@@ -101,13 +101,21 @@ export class BoundsHold implements Invariant {
     if (config.maxStorageBytes > 0) this.#checkStorage(node);
   }
 
-  /** Only votes may exceed the storage cap (docs/limits.md), and only so many of them (docs/voting.md). */
+  /** Only votes may exceed the storage cap (docs/limits.md), and only by their own budget. */
   #checkStorage(node: SimNode): void {
     const { metrics, config } = node;
-    const bytes = metrics.value('repram_store_bytes') - metrics.value('repram_registers_bytes');
+    const bytes =
+      metrics.value('repram_store_bytes') +
+      node.core.gossip.voteBudget.ownBytes -
+      metrics.value('repram_registers_bytes');
     this.#check(node, 'bytes stored besides its votes', bytes, config.maxStorageBytes);
     const fitting = Math.floor((config.maxStorageBytes - bytes) / SMALLEST_VOTE_BYTES);
-    this.#check(node, 'votes above its storage cap', metrics.value('repram_registers') - fitting, MAX_VOTES_ABOVE_CAP);
+    this.#check(
+      node,
+      'votes above its storage cap',
+      metrics.value('repram_registers') - fitting,
+      budgetsOf(config).votes / SMALLEST_VOTE_BYTES,
+    );
   }
 
   #addUp(node: SimNode): void {

@@ -150,6 +150,21 @@ export class Ledger {
   start(node: SimNode): void {
     this.#nodes.set(node.process, node);
     this.#holdings.set(node, new Map());
+    const { store } = node.core;
+    for (const name of ['forget', 'evict'] as const) {
+      const drop = store[name].bind(store);
+      store[name] = (key) => {
+        this.#dropping(node, key);
+        drop(key);
+      };
+    }
+  }
+
+  /** After a purge, a node that doesn't vote drops the doubted copies that its partner lacks. */
+  #dropping(node: SimNode, key: string): void {
+    const copy = this.copy(node, key);
+    const isDoubted = copy && this.#world.nodes.some(({ core }) => core.store.purges.doubting(copy.version));
+    if (isDoubted && !node.core.state.now.isVoter) this.#holdings.get(node)?.delete(key);
   }
 
   end(node: SimNode): void {

@@ -20,6 +20,7 @@ import { fullVoters } from './programs/full-voters.js';
 import { OWN_NODE } from './programs/own-node.js';
 import { minority, programs } from './programs/programs.js';
 import { PROGRAM_TRAPS } from './programs/traps.js';
+import { purges } from './purges.js';
 import { fastRestart, lastCopies, lateJoiner, lossAfterLeaving, readyRestart } from './refills.js';
 import { removedForADay } from './removals.js';
 import { rootLists } from './root-lists.js';
@@ -113,6 +114,7 @@ const TREE: readonly Scenario[] = [
   treeFaults,
   treeRough,
   treeSmall,
+  purges,
   treeAbroad,
   ...TREE_CUT_OFF,
 ];

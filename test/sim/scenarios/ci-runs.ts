@@ -68,6 +68,7 @@ export const LAST_SEEDS: Readonly<Record<string, readonly [usual: number, full: 
   minority: [5, 40],
   jobs: [3, 10],
   'tree-small': [5, 40],
+  purges: [3, 30],
   'claims-moves': [5, 20],
   'claims-halves': [5, 20],
   'claims-busy': [5, 20],

@@ -3,6 +3,7 @@ import type { Lookup } from '../../../src/gossip/calls/lookups.js';
 import type { ClusterFile, ClusterRecord } from '../../../src/gossip/formation/memory.js';
 import { memberInfo } from '../../../src/gossip/peers/member.js';
 import type { Self } from '../../../src/gossip/peers/self.js';
+import type { Budgets } from '../../../src/gossip/ports/budgets.js';
 import type { Clock, Rng } from '../../../src/gossip/ports/ports.js';
 import type { ReadOutcome } from '../../../src/gossip/replication/quorum-reader.js';
 import type { WriteOutcome } from '../../../src/gossip/replication/writes/writer.js';
@@ -174,6 +175,7 @@ export interface SimConfig extends NodeConfig {
   readonly protocol?: number;
   /** The address that a node without `--address` has chosen at its start. */
   readonly firstGuess?: string;
+  readonly budgets?: Budgets;
 }
 
 interface NodeParts {
@@ -230,7 +232,7 @@ export class SimNode implements SimHost {
     this.process = new SimProcess(parts.clock, parts.onRun);
     this.clock = new ProcessClock(parts.clock, machine.wall, this.process);
     this.#log = new NodeLog(parts.log);
-    const ports = { clock: this.clock, rng, log: this.#log, metrics: this.metrics };
+    const ports = { clock: this.clock, rng, log: this.#log, metrics: this.metrics, budgets: config.budgets };
     const chosen = { ...config, address: config.firstGuess ?? config.address };
     this.self = { ...createSelf(chosen, machine.address.port, ports), protocol: config.protocol ?? PROTOCOL };
     if (config.isUnnamed) Reflect.deleteProperty(this.self, 'isNamed');

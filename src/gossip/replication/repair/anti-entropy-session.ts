@@ -1,5 +1,6 @@
 import type { Entry } from '../../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
+import { type Marks, NO_MARKS } from '../../basics/marks.js';
 import { isReservedKey } from '../../basics/reserved-keys.js';
 import { compareVersions, type Version } from '../../basics/version.js';
 import { budgetsOf } from '../../ports/budgets.js';
@@ -27,6 +28,7 @@ import type {
   ReplicaReply,
   Terms,
 } from '../../wire/requests.js';
+import { MissedPurges, type PurgeOptions } from '../purge/missed-purges.js';
 import { LARGE_VALUE_BYTES } from './arrivals.js';
 import { CopyWindow } from './copy-window.js';
 import {
@@ -60,7 +62,7 @@ export type AskReplica = <Op extends ReplicaOp>(
 /** Restricts a session to one direction: `take` only receives entries, `give` only sends them. */
 export type OneWay = 'take' | 'give';
 
-export interface SessionOptions {
+export interface SessionOptions extends PurgeOptions {
   readonly signal: AbortSignal;
   /**
    * Minimum age of a write before it is transferred, in milliseconds. Leave it at `SETTLING_MS` unless no writes can be
@@ -86,11 +88,14 @@ interface KeyDiff {
   readonly given: string[];
   /** Keys that the peer still stores, although a newer version has expired here. */
   readonly expired: ExpiredKey[];
+  /** See `MissedPurges.doubt`. */
+  readonly doubted: KeyVersion[];
 }
 
 type PullRange = Pick<QuestionOf<'pull'>, 'leaves' | 'cursor'>;
 
 interface PulledPage {
+  readonly checked: Marks | undefined;
   readonly entries: readonly Entry[];
   /** Whether the peer has left out large values. */
   readonly areLonger: boolean;
@@ -134,6 +139,7 @@ export class AntiEntropySession {
   readonly #options: SessionOptions;
   readonly #selection: Selection;
   readonly #delivery: Delivery;
+  readonly #purges: MissedPurges;
 
   /** In cluster time. */
   readonly #startedMs: number;
@@ -170,6 +176,7 @@ export class AntiEntropySession {
     this.#askOther = ask;
     this.#options = options;
     this.#selection = new Selection(ports.clock, local, options);
+    this.#purges = new MissedPurges(ports.clock, local, options);
     this.#delivery = { inRows: true, ...(options.isBulk && { isBulk: true }) };
     this.#window = new CopyWindow(options.isBulk ? Math.floor(budgetsOf(ports).peerQueue / PART_BYTES) : 1);
     this.#startedAtMs = ports.clock.monotonicMs();
@@ -240,22 +247,28 @@ export class AntiEntropySession {
   }
 
   async #run(): Promise<SessionOutcome> {
-    const { inventory } = this.#store;
-    const answer = await this.#ask({ op: 'digest', root: inventory.root() });
+    const answer = await this.#ask({ op: 'digest', root: this.#store.inventory.root(), ...this.#purges.question });
     if (answer === undefined) return 'failed';
     this.#partnerMayLack = answer.mayLack === true;
+    if (!(await this.#purges.during(answer, () => this.#compareAll(answer)))) return 'failed';
+    if (this.#moved > 0) return 'repaired';
+    return this.#stuck + this.#selection.leftOut > 0 || this.#selection.isPeerCopying ? 'differs' : 'equal';
+  }
+
+  async #compareAll(answer: ReplicaReply<'digest'>): Promise<boolean> {
+    const { inventory } = this.#store;
     if (answer.branches === undefined) {
       this.#branches = [];
-      return 'equal';
+      return true;
     }
-    if (answer.branches.length !== BRANCHES * DIGEST_BYTES) return 'failed';
+    if (answer.branches.length !== BRANCHES * DIGEST_BYTES) return false;
     this.#selection.isPeerCopying = answer.isCatchingUp === true && this.#options.only === undefined;
     const differing = differingPositions(inventory.branches(), answer.branches);
     // Start at a random branch, so that repeatedly failing sessions don't always miss the same branches.
     const start = randomInt(this.#rng, differing.length);
     const branches = [...differing.slice(start), ...differing.slice(0, start)];
     this.#branches = branches;
-    const isFinished = await this.#window.run(
+    return this.#window.run(
       batches(branches, () => 1, BRANCHES_AT_A_TIME),
       async (part) => {
         const isCompared = await this.#compare(part);
@@ -263,9 +276,6 @@ export class AntiEntropySession {
         return isCompared;
       },
     );
-    if (!isFinished) return 'failed';
-    if (this.#moved > 0) return 'repaired';
-    return this.#stuck + this.#selection.leftOut > 0 || this.#selection.isPeerCopying ? 'differs' : 'equal';
   }
 
   /** Syncs the leaves of the given branches. Like the methods below, returns `false` if the peer doesn't answer. */
@@ -279,7 +289,7 @@ export class AntiEntropySession {
     const lacking = this.#options.only === 'give' ? [] : diff.lacking;
     if (lacking.length > 0 && !(await this.#copy(lacking))) return false;
     for (const leaves of this.#inPortions(diff.differing)) if (!(await this.#exchange(leaves))) return false;
-    return this.#options.only === 'take' || this.#push(diff.surplus);
+    return (this.#options.only === 'take' && !this.#purges.exist) || this.#push(diff.surplus);
   }
 
   /** Sends whole leaves that are empty on the peer. They may hold an eighth of the store, so it reads them in portions. */
@@ -287,6 +297,7 @@ export class AntiEntropySession {
     for (const portion of this.#inPortions(leaves)) {
       if (portion[0] !== leaves[0]) await this.#clock.sleep(0);
       const entries = portion.flatMap((leaf) => this.#store.inventory.entries(leaf));
+      this.#purges.drop(entries.filter((entry) => this.#purges.doubt(entry)));
       if (!(await this.#give(entries.filter((entry) => this.#selection.gives(entry)).map(keyOf)))) return false;
     }
     return true;
@@ -308,7 +319,8 @@ export class AntiEntropySession {
       // In a bulk copy, the peer prepares the next page while this node stores the current page.
       next = rest && this.#options.isBulk ? this.#pullPage(rest) : undefined;
       if (next) await this.#clock.sleep(0);
-      await this.#receive(entries.filter(({ version }) => this.#selection.isSettled(version)));
+      const settled = entries.filter(({ version }) => this.#selection.isSettled(version));
+      if (!(await this.#receive(settled, page.checked))) return false;
       if (!(await this.#tell(this.#local.expiredSince(entries)))) return false;
       areLonger ||= page.areLonger;
       next ??= rest && this.#pullPage(rest);
@@ -328,7 +340,7 @@ export class AntiEntropySession {
     else if (cursor !== undefined && !leadsOn(leaves, cursor, range.cursor)) return undefined;
     const left = range.leaves.slice(cursor === undefined ? leaves.length : leaves.indexOf(leafOf(cursor)));
     const rest = { leaves: left, ...(cursor !== undefined && { cursor }) };
-    return { entries, areLonger, rest: left.length > 0 ? rest : undefined };
+    return { entries, checked: answer.checked, areLonger, rest: left.length > 0 ? rest : undefined };
   }
 
   /**
@@ -337,7 +349,7 @@ export class AntiEntropySession {
    */
   async #exchange(leaves: readonly number[]): Promise<boolean> {
     const { capacity: _, ...terms } = this.#local.terms;
-    let diff: KeyDiff = { wanted: [], given: [], expired: [] };
+    let diff: KeyDiff = { wanted: [], given: [], expired: [], doubted: [] };
     let from: string | undefined;
     do {
       const answer = await this.#ask({
@@ -353,10 +365,13 @@ export class AntiEntropySession {
       this.#local.keepVersions(items);
       this.#addPage(diff, items, this.#heldUpTo(cursor, leaves, from));
       from = cursor;
-      const { wanted, given, expired } = diff;
-      if (wanted.length + given.length + expired.length < KEYS_AT_A_TIME && cursor !== undefined) continue;
-      if (!(await this.#fetch(wanted)) || !(await this.#tell(expired)) || !(await this.#give(given))) return false;
-      diff = { wanted: [], given: [], expired: [] };
+      const { wanted, given, expired, doubted } = diff;
+      if (wanted.length + given.length + expired.length + doubted.length < KEYS_AT_A_TIME && cursor !== undefined)
+        continue;
+      if (!(await this.#fetch(wanted))) return false;
+      this.#purges.drop(doubted);
+      if (!(await this.#tell(expired)) || !(await this.#give(given))) return false;
+      diff = { wanted: [], given: [], expired: [], doubted: [] };
     } while (from !== undefined);
     return true;
   }
@@ -365,8 +380,12 @@ export class AntiEntropySession {
   #addPage(diff: KeyDiff, items: readonly HeldKey[], held: Iterable<Entry>): void {
     const theirs = new Map(items.map((item) => [item.key, item]));
     diff.expired.push(...this.#local.expiredSince(items));
-    for (const item of theirs.values()) if (this.#selection.wants(item)) diff.wanted.push(item);
-    for (const entry of held) if (this.#selection.gives(entry, theirs.get(entry.key))) diff.given.push(entry.key);
+    for (const item of theirs.values()) if (this.#selection.wants(item, this.#purges.exist)) diff.wanted.push(item);
+    for (const entry of held) {
+      const { key, version } = entry;
+      if (this.#purges.doubt(entry, theirs.get(key))) diff.doubted.push({ key, version });
+      else if (this.#selection.gives(entry, theirs.get(key))) diff.given.push(key);
+    }
   }
 
   /** Yields the local entries in `leaves` after the key `from`, up to `cursor` or the end. */
@@ -386,8 +405,9 @@ export class AntiEntropySession {
   /** Notifies the peer of newer versions that it never received and that have already expired here. */
   async #tell(expired: readonly ExpiredKey[]): Promise<boolean> {
     const told = expired.filter(({ key }) => !this.#withhold(key));
+    const { checked } = this.#store.purges;
     for (const batch of batches(told, ({ key }) => entryCost(key, 0))) {
-      if ((await this.#ask({ op: 'give', entries: [], expired: batch })) === undefined) return false;
+      if ((await this.#ask({ op: 'give', entries: [], expired: batch, checked })) === undefined) return false;
       this.#stuck += batch.length;
     }
     return true;
@@ -417,11 +437,11 @@ export class AntiEntropySession {
       this.#ask({ op: 'fetch', keys: batch.map(keyOf), ...this.#delivery }, expected),
     );
     const pause = answer && this.#pauseFor(answer);
-    if (answer !== undefined) await this.#receive(answer.entries);
+    const isReceived = answer !== undefined && (await this.#receive(answer.entries, answer.checked));
     for (const end of ends) end();
     for (const item of batch) if (this.#unheld > 0 && this.#selection.isNewer(item)) this.#options.onUnheld?.(item);
     if (pause) await this.#receiving(pause);
-    return answer !== undefined;
+    return isReceived;
   }
 
   /** Waits for the matching values that are already on their way to this node. */
@@ -466,7 +486,7 @@ export class AntiEntropySession {
       const entries = batch.flatMap(held);
       left -= batch.length;
       if (entries.length === 0) continue;
-      const answer = await this.#ask({ op: 'give', entries }, costOf(entries));
+      const answer = await this.#ask({ op: 'give', entries, checked: this.#store.purges.checked }, costOf(entries));
       if (answer === undefined) return false;
       const taken = Math.min(answer.taken, entries.length);
       const stored = Math.min(answer.stored ?? taken, taken);
@@ -480,12 +500,15 @@ export class AntiEntropySession {
     return true;
   }
 
-  async #receive(entries: readonly Entry[]): Promise<void> {
+  async #receive(entries: readonly Entry[], checked = NO_MARKS): Promise<boolean> {
     const startMs = this.#clock.monotonicMs();
-    const { stored, full } = await this.#local.receive(entries, this.#options.signal, this.#options.isBulk);
+    const { stored, full } = await this.#local.receive(entries, checked, this.#options.signal, this.#options.isBulk);
     this.#count(stored, entries.length - stored);
     this.#unheld += full;
     this.#window.stored(this.#clock.monotonicMs() - startMs);
+    if (stored + full === entries.length || !this.#purges.haveOvertaken(checked)) return true;
+    this.#failure = 'deletions were purged while its reply was on its way';
+    return false;
   }
 
   #count(moved: number, stuck: number): void {
@@ -548,14 +571,18 @@ class Selection {
     this.#onUnheld = onUnheld;
   }
 
-  /** Whether to fetch this key from the peer. */
-  wants(item: HeldKey): boolean {
+  /**
+   * Whether to fetch this key from the peer.
+   *
+   * @param mayDropOld true if this node may be about to drop its older copy, and so can't wait for a write in flight
+   */
+  wants(item: HeldKey, mayDropOld: boolean): boolean {
     const { key, version, bytes, gone } = item;
     if (this.#only === 'give') return false;
     const held = this.#store.entryOrMarker(key);
     if (gone && compareVersions(version, held?.version ?? version) >= 0) this.#onUnheld?.(item);
     if (gone && held === undefined) return false;
-    if (!this.isNewer({ key, version }) || !this.isSettled(version)) return false;
+    if (!this.isNewer({ key, version }) || !(this.isSettled(version) || (mayDropOld && held))) return false;
     const fits = this.#fits(bytes, this.#store.capacity + (held?.bytes.byteLength ?? 0));
     if (fits) return true;
     this.unheld++;

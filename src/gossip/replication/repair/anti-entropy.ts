@@ -1,6 +1,7 @@
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { countersBy, type Timer } from '../../ports/ports.js';
 import { BRANCHES } from '../../wire/key-space.js';
+import type { PurgeOptions } from '../purge/missed-purges.js';
 import { AntiEntropySession, type AskReplica, type OneWay, type SessionOutcome } from './anti-entropy-session.js';
 import type { AwaitedPartners, CatchUp } from './catch-up.js';
 import type { LocalReplica } from './local-replica.js';
@@ -29,7 +30,7 @@ export const LEFT_ALONE_MS = 60_000;
 export type Comparison = Pick<AntiEntropySession, 'unheld' | 'partnerMayLack' | 'copiedUpToMs'>;
 
 /** A replica that this node can sync with. */
-export interface Partner {
+export interface Partner extends PurgeOptions {
   readonly id: string;
   /** Identifies the partner's current process. */
   readonly instance: string;
@@ -228,9 +229,17 @@ export class AntiEntropy {
     this.#wasDrawn = again === undefined;
     const partner = this.#partners.choose(phase, again);
     if (partner === undefined) return this.compareWithin(this.#periodMs());
-    const { ask, rush, isUploading, isParent } = partner;
+    const { ask, rush, isUploading, isParent, ignoresPurges, wantsReplaced } = partner;
     const isBulk = phase !== 'settled' && this.#local.allowsBulk;
-    const options = { signal, isBulk, isUploading, isParent, ...(rush && { settlingMs: 0, only: rush.only }) };
+    const options = {
+      signal,
+      isBulk,
+      isUploading,
+      isParent,
+      ignoresPurges,
+      wantsReplaced,
+      ...(rush && { settlingMs: 0, only: rush.only }),
+    };
     const session = new AntiEntropySession(this.#ports, this.#local, ask, options);
     this.#session = session;
     this.#catchUp.sessionStarted(session);

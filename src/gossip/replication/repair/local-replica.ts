@@ -1,5 +1,6 @@
 import { type Entry, endOf } from '../../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
+import type { Marks } from '../../basics/marks.js';
 import { compareVersions } from '../../basics/version.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Clock, Counter, Metrics } from '../../ports/ports.js';
@@ -108,6 +109,7 @@ export class LocalReplica {
    */
   async receive(
     entries: readonly Entry[],
+    checked: Marks,
     signal: AbortSignal,
     isBulk = false,
   ): Promise<{ readonly stored: number; full: number }> {
@@ -118,7 +120,7 @@ export class LocalReplica {
         await new Promise<void>((resolve) => this.#turns.take(resolve));
         endMs = this.#clock.monotonicMs() + TURN_MS;
       }
-      outcomes.push(this.#sink.merge(entry));
+      outcomes.push(this.#sink.merge(entry, checked));
     }
     const stored = outcomes.filter((outcome) => outcome === 'stored').length;
     count(this.#received, entries, stored);

@@ -180,6 +180,8 @@ export class Repair {
       settlingMs: 0,
       only: 'take',
       onUnheld,
+      ignoresPurges: member.isNonVoting,
+      wantsReplaced: true,
     });
     if ((await session.run()) === 'failed') return 'failed';
     return session.unheld > 0 ? 'partial' : 'copied';
@@ -290,6 +292,8 @@ class MemberPartners implements Partners {
    */
   readonly #unheld = new Map<string, number>();
   #hasHeldAll = false;
+  /** True until a session finds nothing to copy. */
+  #mayLackReplaced = true;
   readonly #missedWrites: MissedWrites;
   /** By member id: `copiedUpToMs` of the last finished session. Bounded by the size of the enclave. */
   readonly #copiedMs = new Map<string, number>();
@@ -371,6 +375,8 @@ class MemberPartners implements Partners {
       id: member.id,
       instance: member.extension.instance,
       ask: (question, bytes, tellWhy) => this.#client.askForRepair(member, question, bytes, tellWhy),
+      ignoresPurges: member.isNonVoting,
+      wantsReplaced: !this.#members.isNonVoting && this.#mayLackReplaced,
       ...(phase === 'catching-up' && { rush: CATCH_UP }),
       ...(isNewcomer(member) && { rush: WITH_NEWCOMER }),
     };
@@ -382,6 +388,7 @@ class MemberPartners implements Partners {
     { unheld, partnerMayLack, copiedUpToMs }: Comparison,
   ): void {
     if (outcome === 'failed') return;
+    this.#mayLackReplaced = outcome === 'repaired' || !this.#state.now.hasCaughtUp;
     this.#copiedMs.set(id, copiedUpToMs);
     if (this.#state.now.hasMissedWrites)
       this.#missedWrites.hasAllUpTo(

@@ -140,7 +140,7 @@ export class ProxyWriter {
     const { dedup } = this.#applier;
     // As in `Receiver.take`, a write from a batch is recognized by its version alone.
     const isNew = (message.writeId !== undefined || dedup.add(message.messageId)) && !this.#applier.holds(message);
-    const outcome = isNew ? this.#applier.apply(this.#applier.entryOf(message)) : 'stored';
+    const outcome = isNew ? this.#applier.applyPut(message) : 'stored';
     if (outcome === 'stored' || outcome === 'stale') return 'held';
     dedup.remove(message.messageId);
     return outcome === 'full' ? 'passed' : 'dropped';

@@ -1,4 +1,5 @@
 import { type Entry, endOf, expiredEntry } from '../../basics/entry.js';
+import { type Marks, NO_MARKS } from '../../basics/marks.js';
 import { compareVersions, type Version, versionOf, writeIdOf } from '../../basics/version.js';
 import { supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
@@ -54,6 +55,7 @@ export class Applier {
     this.#store = ports.store;
     this.#ttl = ttl;
     this.#counters = counters(ports.metrics, {
+      repram_replica_entries_doubted_total: 'Old entries refused because their deletions may have been purged.',
       repram_replica_entries_adopted_total:
         'Entries adopted from other replicas because they were newer than the local copy.',
     });
@@ -99,6 +101,19 @@ export class Applier {
     return outcome;
   }
 
+  /** Applies another node's write. A resend may be so late that its value has been deleted, and the deletion purged. */
+  applyPut(message: PutMessage): PutOutcome {
+    const entry = this.entryOf(message);
+    return this.#refuses(entry.version, NO_MARKS) ? 'stale' : this.apply(entry);
+  }
+
+  /** @param checked `undefined` if the version is known to be current */
+  #refuses(version: Version, checked: Marks | undefined): boolean {
+    const isRefused = checked !== undefined && this.#store.purges.refuses(version, checked);
+    if (isRefused) this.#counters.repram_replica_entries_doubted_total.inc();
+    return isRefused;
+  }
+
   /**
    * Whether the stored value came from this exact write. Always false for older nodes, whose writes carry no version.
    */
@@ -111,17 +126,21 @@ export class Applier {
     return this.#store.entry(key) !== undefined;
   }
 
-  /** Whether this node knows a later version of the key. Always false for the writes of older nodes. */
+  /** Whether this node knows a later version of the key, or may have purged one. Always false for the writes of older nodes. */
   knowsNewer(message: PutMessage): boolean {
     const [known, id] = [this.#store.lastVersion(message.key), writeIdOf(message)];
-    return known !== undefined && id !== undefined && compareVersions(known, id.version) > 0;
+    if (id === undefined) return false;
+    const order = known === undefined ? -1 : compareVersions(known, id.version);
+    return order > 0 || (order < 0 && this.#store.purges.refuses(id.version, NO_MARKS));
   }
 
   /**
    * Merges an entry or marker from another replica. If this node already knows the same or a later version, even an
    * expired one, it only updates how long to remember that version. A new marker counts as `stored`.
+   *
+   * @param checked the purges that the sender has checked. Omit it only if the entry is known to be current
    */
-  merge(entry: Entry): PutOutcome {
+  merge(entry: Entry, checked?: Marks): PutOutcome {
     const known = this.#store.lastVersion(entry.key);
     const order = known === undefined ? 1 : compareVersions(entry.version, known);
     if (order <= 0) {
@@ -129,6 +148,7 @@ export class Applier {
       this.#store.keepVersion(entry.key, order < 0 ? endOf(bounded) : (bounded.keptUntilMs ?? 0));
       return 'stale';
     }
+    if (this.#refuses(entry.version, checked)) return 'stale';
     const applied = this.apply(entry, true);
     if (applied === 'stored') this.onCopy?.(entry.key);
     const outcome = applied === 'expired' && this.#store.entryOrMarker(entry.key) !== undefined ? 'stored' : applied;
@@ -140,10 +160,10 @@ export class Applier {
    * Merges a version that has expired on another replica. This removes any older local value, to match the nodes that
    * received the newer version in time.
    */
-  mergeExpired(expired: ExpiredKey): void {
+  mergeExpired(expired: ExpiredKey, checked?: Marks): void {
     const known = this.#store.lastVersion(expired.key);
     if (known !== undefined && compareVersions(known, expired.version) >= 0) return;
-    this.apply(expiredEntry(expired.key, expired), true);
+    if (!this.#refuses(expired.version, checked)) this.apply(expiredEntry(expired.key, expired), true);
   }
 
   /** Builds the entry for another node's write. It carries its creation time, so all copies expire together. */
@@ -290,7 +310,7 @@ export class Receiver {
       this.#counters.repram_writes_repeated_total.inc();
       return 'applied';
     }
-    const outcome = this.#applier.apply(this.#applier.entryOf(message));
+    const outcome = this.#applier.applyPut(message);
     if (outcome === 'full' || outcome === 'expired') {
       if (!isStamped) dedup.remove(message.messageId);
       if (outcome === 'full') writes.add(message);

@@ -1,14 +1,17 @@
 import { BTree } from '../../basics/btree.js';
 import type { Entry } from '../../basics/entry.js';
+import { isDoubted, type PurgeRecord } from '../../basics/purges.js';
 import { compareReadings, compareVersions, isDeletion, type Version } from '../../basics/version.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Timer } from '../../ports/ports.js';
 import type { Store } from '../../ports/store.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
+import type { KeyVersion } from '../../wire/requests.js';
 import {
   type Ballot,
   type Decided,
+  isLive,
   LOWEST,
   type RegisterPage,
   type RegisterRecord,
@@ -30,8 +33,8 @@ const SHARED_MS = 1000;
 const PAGE = { records: 2048, bytes: 1024 * 1024 } as const;
 
 export interface Register extends Counted {
-  /** Monotonic time. */
-  readonly addedMs: number;
+  /** The monotonic time at which this voter added the register, or last learned it from another voter. */
+  addedMs: number;
   /** Sequence number of this register's last accept, from a counter shared by all registers. 0 before the first. */
   serial: number;
   promised: Ballot;
@@ -168,6 +171,41 @@ export class RegisterTable {
     return { records, next, isLast: true, floor: this.floor, lossMs };
   }
 
+  hasVoteBefore({ key, version }: KeyVersion): boolean {
+    const decided = this.get(key)?.decided;
+    return decided !== undefined && compareVersions(decided.version, version) < 0;
+  }
+
+  /** Drops the vote that a deletion outranks, so that the deletion can be purged. Returns false if the key is in use. */
+  dropVotesUpTo({ key, version }: KeyVersion): boolean {
+    const register = this.get(key);
+    if (register === undefined) return true;
+    const { decided, accepted = LOWEST } = register;
+    const order = compareVersions(decided?.version ?? LOWEST, version);
+    const isStillLive = order === 0 && decided !== undefined && isLive(decided, this.#clock.nowMs());
+    if (isStillLive || !this.#retention.isIdle(register)) return false;
+    if (order > 0) return true;
+    if (order < 0 && decided !== undefined) this.#store.purges.noteReplaced(decided.version);
+    if (compareReadings(accepted, version) <= 0) {
+      this.#remove(register);
+    } else {
+      // The ballot stays, because it may have aborted a later proposal.
+      register.decided = undefined;
+      this.budget.update(register);
+    }
+    return true;
+  }
+
+  /** Every voter takes part in a purge. So if this node has missed one, its votes from before are no longer needed. */
+  dropDoubtedVotes(missed: PurgeRecord): void {
+    const purgedMs = this.#clock.monotonicMs() - this.#clock.sinceMs(Math.max(...missed.done.values()));
+    for (const register of this.#registers.values()) {
+      const { decided, addedMs } = register;
+      if (addedMs < purgedMs && decided && isDoubted(missed, decided.version) && !this.#isShared(register))
+        this.#remove(register);
+    }
+  }
+
   stop(): void {
     this.#forgetting?.cancel();
     this.#sharing?.cancel();
@@ -291,8 +329,12 @@ export class RegisterTable {
   /** Returns whether the register can be forgotten. If so, its promise now applies to all unknown keys. */
   #retire(register: Register): boolean {
     if (!this.#retention.isOver(register)) return false;
-    if (compareVersions(register.promised, this.floor) > 0) this.floor = register.promised;
+    this.#keepPromise(register);
     return true;
+  }
+
+  #keepPromise({ promised }: Register): void {
+    if (compareVersions(promised, this.floor) > 0) this.floor = promised;
   }
 
   readonly #forget = (): void => {
@@ -300,7 +342,7 @@ export class RegisterTable {
     for (let left = SWEEP_SLICE; left > 0 && this.#sweep !== undefined; left--) {
       const register: Register | undefined = this.#sweep.next().value;
       if (register === undefined) this.#sweep = undefined;
-      else if (this.#retire(register)) this.#remove(register);
+      else if (this.#retention.isOver(register)) this.#remove(register);
       else this.#keep(register);
     }
     const periodMs = this.budget.pauseMs > 0 ? HURRIED_FORGET_MS : FORGET_MS;
@@ -319,6 +361,9 @@ export class RegisterTable {
 
   #remove(register: Register): void {
     const { key } = register;
+    this.#keepPromise(register);
+    // It may still be listed as unshared.
+    register.decided = undefined;
     this.#registers.delete(key);
     this.#changes.delete(register.serial);
     this.budget.remove(register);

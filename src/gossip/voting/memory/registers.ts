@@ -141,7 +141,11 @@ export class Registers {
   learn(records: readonly RegisterRecord[], floor: Ballot, lossMs = 0): void {
     this.table.lossMs = Math.max(this.table.lossMs, lossMs);
     if (compareVersions(floor, this.table.floor) > 0) this.table.floor = floor;
-    for (const record of records) this.#copy(record);
+    for (const record of records) {
+      this.#copy(record);
+      const register = this.table.get(record.key);
+      if (register !== undefined) register.addedMs = this.#clock.monotonicMs();
+    }
   }
 
   #copy({ key, accepted, decided }: RegisterRecord): void {

@@ -13,6 +13,11 @@ export const REMEMBERED_MS = 10_000;
 /** A vote may arrive this late. The expiry in its register is then that much later than in the store. */
 const LATE_VOTE_MS = voteTimeoutMs(VOTE_TIMEOUT_MS);
 
+/** Returns how long open calls may need a key's last decision, if a write may take `timeoutMs`. */
+export function idleMsFor(timeoutMs: number): number {
+  return Math.max(REMEMBERED_MS, 2 * timeoutMs);
+}
+
 /** The part of a register that decides how long it is kept. */
 interface Retained extends RegisterRecord {
   readonly longestSeconds: number;
@@ -37,12 +42,16 @@ export class Retention {
   ) {
     this.#clock = ports.clock;
     this.#store = ports.store;
-    this.#idleMs = Math.max(REMEMBERED_MS, 2 * timeoutMs);
+    this.#idleMs = idleMsFor(timeoutMs);
     this.#mayForgetData = mayForgetData;
   }
 
+  isIdle({ steppedMs }: Retained): boolean {
+    return steppedMs <= this.#clock.monotonicMs() - this.#idleMs;
+  }
+
   isOver(register: Retained): boolean {
-    if (register.steppedMs > this.#clock.monotonicMs() - this.#idleMs) return false;
+    if (!this.isIdle(register)) return false;
     const endedMs = this.#clock.nowMs() - REMEMBERED_MS;
     return (register.untilMs <= endedMs || this.#isSettled(register, endedMs)) && !this.#mayAbort(register);
   }

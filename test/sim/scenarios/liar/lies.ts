@@ -1,5 +1,6 @@
 // One lie for each kind of message. The tables are records, so a new kind doesn't compile until it has an entry.
 
+import { ANY_NAME, type Marks, NO_MARKS } from '../../../../src/gossip/basics/marks.js';
 import { BRANCHES, DIGEST_BYTES } from '../../../../src/gossip/wire/key-space.js';
 import {
   type BootstrapRequest,
@@ -112,10 +113,18 @@ function entries(lie: Inventions) {
   return lie.several(() => lie.entry());
 }
 
+const EVER: Marks = new Map([[ANY_NAME, 2 ** 45]]);
+
 export const QUESTIONS: { readonly [Op in ReplicaOp]: (lie: Inventions) => QuestionOf<Op> } = {
   read: (lie) => ({ op: 'read', key: lie.entry().key, held: lie.version(), ...lie.maybe({ lineage: true }) }),
   keys: () => ({ op: 'keys', prefix: '', limit: 1000 }),
   give: (lie) => ({ op: 'give', entries: entries(lie), ...lie.maybe({ expired: expired(lie) }) }),
+  purge: (lie) => ({
+    op: 'purge',
+    entries: entries(lie),
+    done: NO_MARKS,
+    ...lie.one({ checked: EVER }, { doubted: EVER }),
+  }),
   digest: () => ({ op: 'digest', root: new Uint8Array(DIGEST_BYTES) }),
   leaves: () => ({ op: 'leaves', branches: [0, 1] }),
   list: () => ({ op: 'list', leaves: [0, 1], maxTtl: 1 }),
@@ -165,7 +174,13 @@ export const REPLIES: { readonly [Op in ReplicaOp]: (lie: Inventions) => Replica
   }),
   keys: (lie) => ({ op: 'keys', keys: [lie.entry().key] }),
   give: (lie) => ({ op: 'give', taken: lie.one(0, 1000), expired: expired(lie) }),
-  digest: (lie) => ({ op: 'digest', ...lie.maybe({ branches: new Uint8Array(BRANCHES * DIGEST_BYTES) }) }),
+  purge: () => ({ op: 'purge', isDone: true, replaced: EVER }),
+  digest: (lie) => ({
+    op: 'digest',
+    purged: { done: EVER, doubted: EVER },
+    replaced: EVER,
+    ...lie.maybe({ branches: new Uint8Array(BRANCHES * DIGEST_BYTES) }),
+  }),
   leaves: () => ({ op: 'leaves', leaves: new Uint8Array(), maxTtl: 1, capacity: 1 }),
   list: (lie) => ({ op: 'list', items: entries(lie).map(({ key, version }) => ({ key, version, bytes: 3 })) }),
   pull: (lie) => ({ op: 'pull', entries: entries(lie), longer: true }),

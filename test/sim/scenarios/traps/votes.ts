@@ -1,3 +1,4 @@
+import { FULL_BUDGETS } from '../../../../src/gossip/ports/budgets.js';
 import { SimDisk, type SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
 import { NEXT_IS_SAFE, nextAt } from '../careful-operator.js';
@@ -226,11 +227,14 @@ const IDLE_KEYS = Array.from({ length: 1300 }, (_, index) => `default/idle-${ind
 
 const spareVotes: Scenario = {
   name: 'spare-votes',
-  summary: 'full voters are asked to delete more keys than they may vote on above their storage cap',
+  summary: 'full voters are asked to delete more keys than their budget has votes for',
   isUnrestricted: true,
   play: async (world) => {
     const cluster = new SimCluster(world);
-    cluster.add(3, 'default', { maxStorageBytes: IDLE_KEYS.length * 290 });
+    cluster.add(3, 'default', {
+      maxStorageBytes: IDLE_KEYS.length * 290,
+      budgets: { ...FULL_BUDGETS, votes: 640 * 1024 },
+    });
     const [node] = (await running(cluster, 0)).nodes as [SimNode];
     await world.run(5000);
     for (const key of IDLE_KEYS) world.clients.put(node, key, 300);
@@ -239,8 +243,9 @@ const spareVotes: Scenario = {
       world.contenders.delete(node, key);
       await world.run(2);
     }
-    await reached(world, 'full voters delete 1,000 keys', () => node.core.store.keys({}).keys.length <= 300, 1000);
-    await world.run(2000);
+    await world.run(15_000);
+    for (const key of node.core.store.keys({}).keys) world.contenders.delete(node, key);
+    await reached(world, 'full voters delete all keys', () => node.core.store.held.values === 0, 5000);
   },
 };
 

@@ -24,7 +24,8 @@ function smallVoter() {
     lastVersion: (key) => stored.get(key),
     countBeside() {},
     get: () => undefined,
-    hasRoomBeside: () => true,
+    hasRoomFor: () => true,
+    growthFor: (_, bytes) => bytes,
   };
   const clock = new ClusterClock(time);
   const ports = { clock, metrics: new ReadableMetrics(), rng: new SeededRng(1), store, budgets: LEAST_BUDGETS };

@@ -9,22 +9,28 @@ import { ReadableMetrics, RecordingLog, SeededRng } from '../../../../support/po
 import { VirtualClock } from '../../../../support/virtual-clock.js';
 
 /** A single voter with a real store of `maxBytes`. It stores each decision unless `state.isSpreading` is false. */
-function voterWithStore(maxBytes) {
+function voterWithStore(maxBytes, votes = 10_000_000) {
   const time = new VirtualClock();
   const base = { clock: new ClusterClock(time), metrics: new ReadableMetrics(), log: new RecordingLog() };
   const store = new MemoryStore(base, { maxBytes });
-  const ports = { ...base, rng: new SeededRng(1), store };
+  const ports = { ...base, rng: new SeededRng(1), store, budgets: { votes } };
   const registers = new Registers(ports);
   const state = { isSpreading: true };
   const ask = async (step) => {
     const result = registers.take(step);
     return result.kind === 'full' ? result : { kind: 'majority', told: [result] };
   };
-  const spread = (entry) => void (state.isSpreading && store.put(entry));
+  const spread = (entry) => void (state.isSpreading && registers.table.moveToStore(entry, () => store.put(entry)));
   const decider = new Decider(
     { ...ports, registers },
     { id: 'a', instance: 'a' },
-    { roundTripMs: 0, ask, offer: () => undefined, list: { era: {}, voters: [{ id: 'a' }], longestSeconds: 3600 } },
+    {
+      roundTripMs: 0,
+      pauseMs: 0,
+      ask,
+      offer: () => undefined,
+      list: { era: {}, voters: [{ id: 'a' }], longestSeconds: 3600 },
+    },
     5000,
     spread,
   );
@@ -34,7 +40,17 @@ function voterWithStore(maxBytes) {
   return { ...base, time, store, registers, state, decider, write, remove };
 }
 
-test('registers count towards the storage cap by their size, with its warning', async () => {
+test('the registers of locks move from a scarce budget to the storage', async () => {
+  const { time, write, store, registers } = voterWithStore(1_000_000, 100_000);
+  store.countBeside(600_000);
+  for (let at = 0; at < 90; at++) await write(`lock${at}`, 3600);
+  const [{ budget }, before] = [registers.table, store.held.bytes];
+  expect(budget.pauseMs).toBeGreaterThan(0);
+  time.advance(30_000);
+  expect([budget.pauseMs, store.held.bytes - before > 40_000]).toEqual([0, true]);
+});
+
+test('new locks stop before the storage cap, with its warning', async () => {
   const fill = async (keyLength) => {
     const { write, remove, store, log } = voterWithStore(1_000_000);
     const keyAt = (at) => `${at}`.padEnd(keyLength, 'x');
@@ -53,7 +69,7 @@ test('registers count towards the storage cap by their size, with its warning', 
 });
 
 test('a finished delete keeps only its entry in the store, which still hides the old value', async () => {
-  const { time, write, remove, store, registers, metrics, decider } = voterWithStore(1_000_000);
+  const { time, write, remove, store, registers, decider } = voterWithStore(1_000_000);
   const old = (await write('task', 3600)).entry;
   await write('held', 3600);
   await remove('task');
@@ -61,7 +77,7 @@ test('a finished delete keeps only its entry in the store, which still hides the
   expect(registers.table.size).toBe(2);
   time.advance(6000);
   expect([registers.table.get('task'), registers.table.size]).toEqual([undefined, 1]);
-  expect(store.held.bytes - metrics.value('repram_registers_bytes')).toBe(256 + 4 + 256 + 4 + 1);
+  expect(store.held.bytes).toBe(256 + 4 + 256 + 4 + 1);
   // A voter that missed the delete passes its old decision on.
   const decided = { ...old, former: [], untilMs: old.expiresAtMs };
   registers.learn([{ key: 'task', accepted: old.version, decided }], old.version);
@@ -103,6 +119,7 @@ test('a proposer prepares again if the voter list changes before the accept phas
   const steps = [];
   const polls = {
     roundTripMs: 0,
+    pauseMs: 0,
     list: { era: {}, number: 1, voters: [{ id: 'a' }] },
     offer: () => undefined,
     async ask({ kind }) {
@@ -129,7 +146,9 @@ function voter() {
     get: () => undefined,
     lastVersion: (key) => stored.get(key),
     countBeside() {},
-    hasRoomBeside: () => true,
+    hasRoomFor: (_, bytes) => bytes <= store.capacity,
+    hasRoomForNew: () => true,
+    growthFor: (_, bytes) => bytes,
   };
   const registers = new Registers({ clock, metrics: new ReadableMetrics(), store });
   registers.table.onUnshared = (key) => void unshared.push(key);

@@ -1,0 +1,225 @@
+import { describe, expect, test } from 'vitest';
+import { usageOf } from '../../src/node/status/usage.js';
+import { adding, cluster, times } from './world/job-cluster.js';
+
+const CAP = 40_000;
+const BEFORE_PURGES = 16;
+
+async function setUp(size = 3, configOf = () => ({})) {
+  const parts = await cluster(size, (machine) => ({ maxStorageBytes: CAP, ...configOf(machine) }));
+  const { site, nodes } = parts;
+  const calls = (node) => node.core.gossip.calls;
+  const remove = async (key, node = nodes[0]) =>
+    expect((await site.result(calls(node).delete(key))).kind).toBe('deleted');
+  const until = async (isMet, ms = 60_000) => expect(await site.world.runUntil(isMet, ms)).toBe(true);
+  let count = 0;
+  /** Writes and deletes enough keys to make room short. */
+  const churn = async (node = nodes[0]) => {
+    for (const key of times(60, () => `churn/${count++}`)) {
+      expect(await site.put(node, key)).toBe(201);
+      await remove(key, node);
+    }
+  };
+  const purged = async (key, members = nodes) => {
+    await until(() => members.every(({ core }) => core.store.lastVersion(key) === undefined));
+    await site.run(3);
+  };
+  return {
+    ...{ ...parts, calls, remove, until, churn, purged },
+    purge: async (key, members = nodes) => {
+      await remove(key, members[0]);
+      await churn(members[0]);
+      await purged(key, members);
+    },
+    laptop: async (config = {}, machine = 9) => {
+      const node = site.start(`laptop${machine}`, machine, {
+        seeds: [1, 2, 3],
+        config: { inbound: 'false', ...config },
+      });
+      await site.run(8);
+      return node;
+    },
+    read: async (node, key) => (await site.result(calls(node).read(key))).kind,
+    /** Runs for a while, and fails as soon as one of the nodes has the key. */
+    staysGone: async (key, members = nodes) =>
+      expect(await site.world.runUntil(() => members.some((node) => node.get(key)), 45_000)).toBe(false),
+  };
+}
+
+describe.each([1, 3, 5])('%i members', (size) => {
+  test('are empty soon after all their values are deleted', async () => {
+    const { site, nodes, remove, until } = await setUp(size);
+    let count = 0;
+    while ((await site.put(nodes[0], `k${count}`)) === 201) count++;
+    for (let at = 0; at < count; at++) await remove(`k${at}`, nodes[at % size]);
+    await until(() => nodes.every(({ core }) => core.store.held.bytes < CAP / 5), 20_000);
+  });
+});
+
+test('deletions stay while there is room', async () => {
+  const { site, nodes, remove } = await setUp();
+  await site.put(nodes[0], 'k');
+  await remove('k');
+  await site.run(60);
+  expect(nodes.map(({ core }) => core.store.size)).toEqual([1, 1, 1]);
+});
+
+test('finished tasks are freed too', async () => {
+  const { nodes, run, take, until } = await setUp();
+  for (let at = 0; at < 40; at++) {
+    await run(adding(`t${at}`));
+    const { queue, id, leaseId } = await take();
+    await run({ kind: 'done', queue, id, leaseId });
+  }
+  await until(() => nodes.every(({ core }) => core.store.held.bytes < CAP / 5), 330_000);
+});
+
+describe.each([
+  ['a laptop', {}],
+  ['a laptop that is a cache', { maxStorageBytes: 4000 }],
+])('%s that was away', (_, config) => {
+  test('drops the deleted values, and keeps its own writes', async () => {
+    const { site, nodes, laptop, remove, purge, until, read, staysGone } = await setUp();
+    const away = await laptop(config);
+    for (const key of times(20, (at) => `kept/${at}`)) await site.put(nodes[1], key);
+    await site.put(nodes[1], 'theirs');
+    await site.put(away, 'own');
+    site.cut([9]);
+    expect(await site.put(away, 'offline')).toBe(202);
+    await site.put(nodes[2], 'theirs');
+    await remove('own');
+    await purge('theirs');
+    expect([site.holders('theirs'), site.holders('own')]).toEqual([away.id, away.id]);
+    site.heal();
+    await until(() => away.core.tree.transient.status.parent);
+    expect([await read(away, 'theirs'), await read(away, 'kept/0')]).toEqual(['absent', 'found']);
+    await staysGone('own');
+    expect((await site.result(away.core.gossip.calls.lookups.find('own'))).kind).toBe('absent');
+    expect(['theirs', 'own', 'offline'].map((key) => site.holders(key))).toEqual(['', '', 'laptop9 n1 n2 n3']);
+  });
+});
+
+test('a write that is resent after its deletion stays deleted', async () => {
+  const { site, nodes, laptop, purge, until, staysGone } = await setUp();
+  const away = await laptop();
+  void away.put('k', Buffer.from('v'), 3600);
+  await until(() => nodes.some((node) => node.get('k')));
+  site.cut([9]);
+  await site.run(1);
+  await purge('k');
+  expect(away.core.tree.transient.status.outbox.writes).toBe(1);
+  site.heal();
+  await staysGone('k');
+  expect([site.holders('k'), away.core.tree.transient.status.outbox.writes]).toEqual(['', 0]);
+});
+
+test.each(['before', 'after'])(
+  'a rolling restart %s the purge loses nothing, and brings nothing back',
+  async (when) => {
+    const { site, nodes, laptop, restart, remove, churn, purged, staysGone } = await setUp();
+    const away = await laptop();
+    for (const key of ['kept', 'k']) await site.put(away, key);
+    site.cut([9]);
+    const roll = async () => {
+      for (const [at, node] of nodes.entries()) {
+        await site.stop(node);
+        nodes[at] = restart(node);
+        await site.run(8);
+      }
+    };
+    await remove('k');
+    if (when === 'before') await roll();
+    await churn();
+    await purged('k');
+    if (when === 'after') await roll();
+    site.heal();
+    await staysGone('k');
+    expect([site.holders('k'), site.holders('kept')]).toEqual(['', 'laptop9 n1 n2 n3']);
+  },
+);
+
+test('a dead member is named. Once it is removed, it hands over only what it wrote meanwhile', async () => {
+  const { site, nodes, remove, churn, purged, staysGone } = await setUp();
+  const [first, second, away] = nodes;
+  await site.put(away, 'k');
+  site.cut([3]);
+  await site.put(away, 'meanwhile');
+  await remove('k');
+  await churn();
+  await site.run(40);
+  expect(usageOf(first.core).detail).toContain('deleted keys cannot be freed, because n3 is dead');
+  expect(first.core.store.size).toBe(61);
+  first.core.gossip.remove('n3');
+  await purged('k', [first, second]);
+  expect(usageOf(first.core).purge_obstacle).toBeUndefined();
+  site.heal();
+  await staysGone('k', [first, second]);
+  expect(site.holders('meanwhile')).toBe('n1 n2 n3');
+});
+
+test('a member of an earlier release is named', async () => {
+  const { site, nodes, churn } = await setUp(3, (machine) => (machine === 3 ? { protocol: BEFORE_PURGES } : {}));
+  await churn();
+  await site.run(30);
+  expect([usageOf(nodes[0].core).purge_obstacle, nodes[0].core.store.size]).toEqual(['n3 runs an earlier release', 60]);
+});
+
+test('a laptop of an earlier release ends its copy', async () => {
+  const { site, nodes, laptop, purge, staysGone } = await setUp();
+  for (const { core } of nodes) {
+    const { replica } = core.gossip;
+    const receive = replica.receiveOfAttached.bind(replica);
+    replica.receiveOfAttached = (request) => receive({ ...request, done: undefined, checked: undefined });
+  }
+  const away = await laptop();
+  for (const key of ['kept', 'k']) await site.put(nodes[0], key);
+  await site.run(1);
+  site.cut([9]);
+  await site.put(away, 'offline');
+  await purge('k');
+  site.heal();
+  await staysGone('k');
+  expect(['k', 'kept', 'offline'].map((key) => site.holders(key))).toEqual(['', ...times(2, () => 'laptop9 n1 n2 n3')]);
+});
+
+test('a small member copies old values once a purge has made room', async () => {
+  const { site, nodes, remove, until } = await setUp(3, (machine) =>
+    machine === 3 ? { maxStorageBytes: CAP / 2 } : {},
+  );
+  const keys = times(100, (at) => `k${at}`);
+  for (const key of keys) await site.put(nodes[0], key);
+  await site.put(nodes[0], 'k0');
+  expect(site.holders('k99')).toBe('n1 n2');
+  for (const key of keys.slice(0, 90)) await remove(key);
+  await until(() => nodes[2].core.store.held.values === 10);
+});
+
+test('a released lock stays free, and a held lock stays held', async () => {
+  const { site, nodes, calls, purge } = await setUp();
+  const value = { bytes: Buffer.from('v'), ttlSeconds: 3600 };
+  const claim = (node, key) => site.result(calls(node).change({ key, value, condition: { ifNoneMatch: '*' } }));
+  await claim(nodes[0], 'held');
+  const first = await claim(nodes[0], 'released');
+  await purge('released');
+  for (const node of nodes) expect((await claim(node, 'held')).kind).toBe('unmet');
+  expect((await claim(nodes[2], 'released')).entry.version.ms).toBeGreaterThan(first.entry.version.ms);
+});
+
+test('two halves that have both purged keep their new values, and lose the deleted ones', async () => {
+  const { site, nodes, purge, until } = await setUp(4);
+  for (const key of ['kept', 'old0', 'old1']) await site.put(nodes[0], key);
+  await site.run(1);
+  site.cut([1, 2]);
+  await site.run(40);
+  const halves = [nodes.slice(0, 2), nodes.slice(2)];
+  for (const [at, half] of halves.entries()) for (const { id } of halves[1 - at]) half[0].core.gossip.remove(id);
+  await site.run(10);
+  for (const [at, half] of halves.entries()) {
+    half[0].begin();
+    await site.run(5);
+    expect(await site.put(half[0], `new${at}`)).toBe(201);
+    await purge(`old${at}`, half);
+  }
+  site.heal();
+  await until(() => nodes.every(({ core }) => core.store.keys({}).keys.join() === 'kept,new0,new1'), 300_000);
+});
