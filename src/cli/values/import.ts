@@ -14,7 +14,6 @@ import { EXIT } from '../errors.js';
 import { type CliIo, say } from '../io.js';
 import { type ExportHeader, type NumberedValue, readExport } from './export-format.js';
 import { ProgressLine } from './progress-line.js';
-import { retryWhileFull } from './while-full.js';
 
 export interface ImportFlags extends ClientFlags {
   readonly file?: string;
@@ -106,7 +105,6 @@ class Importer {
   readonly #io: CliIo;
   readonly #client: Client;
   readonly #progress: ProgressLine;
-  #wasFull = false;
 
   constructor(io: CliIo, client: Client) {
     this.#io = io;
@@ -148,28 +146,16 @@ class Importer {
   }
 
   async #createAll(values: readonly NumberedValue[]): Promise<void> {
-    let left = values;
-    let failed: NumberedValue | undefined;
-    const attempt = async (): Promise<void> => {
-      const results = await Promise.all(
-        left.map((value) => this.#create(value).catch((error: unknown) => ({ value, error }))),
-      );
-      const failures = results.filter((result) => result !== undefined);
-      const failure = failures.find(({ error }) => !(error instanceof Full)) ?? failures[0];
-      left = failures.map(({ value }) => value);
-      failed = failure?.value;
-      if (failure !== undefined) throw failure.error;
-    };
-    const onFull = (): void => {
-      if (!this.#wasFull) void this.#say(`the storage is full at line ${failed?.line}; waiting for room`);
-      this.#wasFull = true;
-    };
-    try {
-      await retryWhileFull(this.#io, { attempt, progress: () => this.counts.imported, onFull });
-    } catch (error) {
-      if (failed !== undefined) await this.#say(`cannot import key ${quoted(failed.key)} from line ${failed.line}`);
-      throw error;
-    }
+    // Wait for all writes, so that the counts are right even if one fails.
+    const results = await Promise.all(
+      values.map((value) => this.#create(value).catch((error: unknown) => ({ value, error }))),
+    );
+    const failure = results.find((result) => result !== undefined);
+    if (failure === undefined) return;
+    await this.#say(`cannot import key ${quoted(failure.value.key)} from line ${failure.value.line}`);
+    if (failure.error instanceof Full)
+      await this.#say('make room, and repeat the import; on nodes of 0.7.0 or earlier, waiting 15 s may be enough');
+    throw failure.error;
   }
 
   async #create({ key, bytes, expiresAtMs }: NumberedValue): Promise<undefined> {

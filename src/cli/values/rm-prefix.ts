@@ -1,5 +1,6 @@
 import { Cipher } from '../../client/cipher.js';
 import type { Client } from '../../client/client.js';
+import { Full } from '../../client/errors.js';
 import { RepramError } from '../../gossip/basics/error.js';
 import { counted, quoted } from '../../node/text.js';
 import { type ClientFlags, secretsOf } from '../client-options.js';
@@ -29,17 +30,18 @@ export async function runRmPrefix(io: CliIo, prefix: string, flags: RmPrefixFlag
   if (!(await isConfirmed(io, flags, () => question(io, client, prefix, includesLocks)))) return EXIT.failure;
 
   const { signal } = endOnSignal(io);
-  const sweep = new Sweep(io, client, { cipher: secret ? new Cipher(secret) : undefined, includesLocks, signal });
+  const sweep = new Sweep(client, { cipher: secret ? new Cipher(secret) : undefined, includesLocks, signal });
   const progress = (): string => `deleted ${counted(sweep.deleted, 'value')}`;
   try {
-    await withProgressLine(
-      io.stderr,
-      () => progress() + (sweep.wasFull ? ' (with pauses, because the storage is full)' : ''),
-      () => sweep.run(prefix),
-    );
+    await withProgressLine(io.stderr, progress, () => sweep.run(prefix));
   } catch (error) {
     if (sweep.deleted > 0) await say(io, `${progress()} so far; run the command again to delete the rest`);
     await reportKept(io, sweep);
+    if (error instanceof Full)
+      await say(
+        io,
+        'nodes of 0.7.0 or earlier need room to delete; try again in 15 s, upgrade them, or raise --max-storage-mb',
+      );
     if (signal.aborted) return signal.reason as number;
     throw error;
   }
@@ -52,8 +54,6 @@ export async function runRmPrefix(io: CliIo, prefix: string, flags: RmPrefixFlag
   };
   await io.stdout.write(`${flags.json ? JSON.stringify(json) : progress()}\n`);
   await reportKept(io, sweep);
-  if (sweep.wasFull)
-    await say(io, 'the storage may still be full: a deleted key takes about 300 bytes until its TTL ends');
   return left > 0 ? EXIT.failure : EXIT.ok;
 }
 

@@ -3,9 +3,7 @@ import { Content, readableBytes } from '../../client/entry.js';
 import { Busy, OutcomeUnknown, Refused } from '../../client/errors.js';
 import type { Entry, Repram } from '../../client/types.js';
 import { claimIn } from '../../node/claim-text.js';
-import type { CliIo } from '../io.js';
 import { forEachPaced } from './paced.js';
-import { retryWhileFull } from './while-full.js';
 
 /** Attempts to delete a key that keeps changing, or whose vote times out. */
 const MAX_ATTEMPTS = 5;
@@ -46,20 +44,17 @@ interface Target {
  */
 export class Sweep {
   deleted = 0;
-  wasFull = false;
   readonly locks: KeptKeys = new KeptKeys();
   /** Encrypted with a secret that we lack, so they may be locks. */
   readonly unreadable: KeptKeys = new KeptKeys();
   readonly changing: KeptKeys = new KeptKeys();
   readonly blocked: KeptKeys = new KeptKeys();
-  readonly #io: CliIo;
   readonly #client: Repram;
   readonly #options: SweepOptions;
   #blockedError: Refused | undefined;
 
   /** @param client has no secret, because a prefix may have both plain and encrypted values */
-  constructor(io: CliIo, client: Repram, options: SweepOptions) {
-    this.#io = io;
+  constructor(client: Repram, options: SweepOptions) {
     this.#client = client;
     this.#options = options;
   }
@@ -67,7 +62,7 @@ export class Sweep {
   /** Waits for all deletes in flight, so that the counts are right even if it throws. */
   async run(prefix: string): Promise<void> {
     await forEachPaced(this.#targets(prefix), (target) =>
-      this.#deletePatiently(target).catch((error: unknown) => this.#skipIfBlocked(target, error)),
+      this.#delete(target).catch((error: unknown) => this.#skipIfBlocked(target, error)),
     );
     if (this.#blockedError !== undefined) throw this.#blockedError;
   }
@@ -95,13 +90,6 @@ export class Sweep {
     if (bytes === undefined) return void this.unreadable.add(key);
     // Older nodes have neither ETags nor locks.
     return version.startsWith('"') ? { key, etag: version } : { key };
-  }
-
-  #deletePatiently(target: Target): Promise<void> {
-    const onFull = (): void => {
-      this.wasFull = true;
-    };
-    return retryWhileFull(this.#io, { attempt: () => this.#delete(target), progress: () => this.deleted, onFull });
   }
 
   async #delete({ key, etag }: Target, attempt = 1): Promise<void> {

@@ -78,20 +78,15 @@ test('imports the values of a cut file, without waiting for old locks', async ()
   expect(calls.filter(({ path }) => path.includes('hold=false'))).toHaveLength(4);
 });
 
-test('waits for room only as long as that helps', async () => {
+test('names the value that does not fit', async () => {
   const { world } = await start({ maxStorageBytes: 1024 * 1024 });
   const line = valueLine({ key: 'large', bytes: new Uint8Array(1024 * 1024), expiresAtMs: Date.now() + 600_000 });
   const full = await run({ ...world, stdin: headerLine(0) + line + endLine(1) }, 'import');
   expect(full).toMatchObject({
     code: 1,
-    pauses: Array(30).fill(2000),
+    pauses: [],
     stderr: expect.stringContaining('"large" from line 2'),
   });
-
-  const fullAtFirst = (call: HttpCall) =>
-    call.method === 'PUT' && waiting.pauses.length === 0 ? answer(507) : world.answer(call);
-  const waiting: FakeWorld = new FakeWorld({ ...world, stdin: V1, answer: fullAtFirst });
-  expect((await waiting.run('import')).stdout).toBe('imported 4 values, skipped 0 existing and 1 expired\n');
 });
 
 test.each([

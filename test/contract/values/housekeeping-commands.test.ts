@@ -159,9 +159,9 @@ describe('rm --prefix', () => {
     expect(stderr).toMatch(/deleted 99 values.*kept the blocked key "held\/0".*blocked for 60 min/s);
   });
 
-  test('waits while the node is full, but not forever', async () => {
+  test('says how far it got if an earlier release has no room to delete', async () => {
     await fill('full/', 2);
-    let refusals = 35;
+    let refusals = 1;
     const world = {
       answer: (call: HttpCall) =>
         call.method === 'DELETE' && call.path.includes('full/1') && refusals-- > 0
@@ -170,7 +170,7 @@ describe('rm --prefix', () => {
     };
     expect(await cli('rm -p full/ -y', world)).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('deleted 1 value so far'),
+      stderr: expect.stringMatching(/deleted 1 value so far.*0\.7\.0/s),
     });
     expect(await cli('rm -p full/ -y', world)).toMatchObject({ code: 0, stdout: 'deleted 1 value\n' });
   });

@@ -1,6 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import type { CliIo } from '../../../../src/cli/io.js';
 import { forEachPaced } from '../../../../src/cli/values/paced.js';
 import { Sweep } from '../../../../src/cli/values/sweep.js';
 import { Busy, OutcomeUnknown } from '../../../../src/client/errors.js';
@@ -36,7 +35,7 @@ test.each([new Busy('busy', 503, 1000), new OutcomeUnknown('unknown')])(
       };
       const client = { keys: () => numbers(count), delete: remove, getEntry: async () => undefined };
       const options = { cipher: undefined, includesLocks: true, signal: new AbortController().signal };
-      const sweep = new Sweep({} as CliIo, client as unknown as Repram, options);
+      const sweep = new Sweep(client as unknown as Repram, options);
       await sweep.run('p');
       return sweep.deleted;
     };
