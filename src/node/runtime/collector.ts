@@ -82,7 +82,7 @@ export class Collector {
 const ROOMY_BYTES = 2 * 1024 ** 3;
 
 /**
- * Lets the heap grow to four times its live size before the next full collection, which is the most that V8 would choose.
+ * Lets the heap grow to twice its live size before the next full collection. More would cost memory and save no CPU time.
  * Our heap is small because values live in buffers, but V8 counts new buffers as growth. So it would run a full
  * collection after every few thousand writes, and free almost nothing.
  *
@@ -93,5 +93,5 @@ export function collectLessOften(
   storageCap: number,
   setFlag: (flag: string) => void = setFlagsFromString,
 ): void {
-  if (limit.bytes >= ROOMY_BYTES && !isTight(limit, storageCap)) setFlag('--heap-growing-percent=300');
+  if (limit.bytes >= ROOMY_BYTES && !isTight(limit, storageCap)) setFlag('--heap-growing-percent=100');
 }
