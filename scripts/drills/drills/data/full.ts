@@ -48,7 +48,7 @@ export const full: Drill = {
         figureOf('writes rejected while refilling half of the room', '', [rejected], NONE),
         figureOf('deleted values that a node still lists', '', left, NONE),
         ...(await stopApplication()),
-        figureOf('peak resident memory', 'KiB', nodes.map(peakKiB), { of: 'max', most: 1024 * memoryMiB }),
+        figureOf('peak memory without files', 'KiB', nodes.map(peakKiB), { of: 'max', most: 1024 * memoryMiB }),
       ];
     };
     const limit = {
@@ -121,7 +121,9 @@ async function refill(writer: Repram, count: number): Promise<number> {
   return rejected;
 }
 
+/** Leaves out mapped files such as Node.js itself, because a cgroup at its limit drops those pages before it kills. */
 function peakKiB(node: DrillNode): number | undefined {
   if (node.hasExited) return undefined;
-  return Number(/^VmHWM:\s+(\d+)/m.exec(readFileSync(`/proc/${node.pid}/status`, 'latin1'))?.[1]);
+  const status = readFileSync(`/proc/${node.pid}/status`, 'latin1');
+  return Number(/^VmHWM:\s+(\d+)/m.exec(status)?.[1]) - Number(/^RssFile:\s+(\d+)/m.exec(status)?.[1]);
 }
