@@ -31,7 +31,7 @@ import { Gate } from './forwarding/gate.js';
 import { Tickets } from './forwarding/tickets.js';
 import type { JobsGossip } from './gossip.js';
 import { Queues } from './queues/queues.js';
-import { ResultRoom, type ResultStore } from './queues/result-room.js';
+import { ResultRoom } from './queues/result-room.js';
 import { type IndexedStore, TaskIndex } from './queues/task-index.js';
 import { TaskKeys } from './queues/task-keys.js';
 import { ClaimTurns, type TurnPorts } from './waiting/claim-turns.js';
@@ -61,7 +61,6 @@ export interface JobsPorts extends Ports {
   readonly clock: ClusterClock;
   readonly store: TurnPorts['store'] &
     IndexedStore &
-    ResultStore &
     AdmittingStore & { observeReserved(observer: StoreObserver): void };
   readonly standstill?: { readonly isThawing: boolean };
 }

@@ -1,4 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { NO_MARKS } from '../../src/gossip/basics/marks.js';
+import { allVersionsUntil } from '../../src/gossip/basics/version-span.js';
 import { usageOf } from '../../src/node/status/usage.js';
 import { adding, cluster, times } from './world/job-cluster.js';
 
@@ -222,4 +224,65 @@ test('two halves that have both purged keep their new values, and lose the delet
   }
   site.heal();
   await until(() => nodes.every(({ core }) => core.store.keys({}).keys.join() === 'kept,new0,new1'), 300_000);
+});
+
+test('a write that waits in an outbox for room arrives, although later writes were replaced', async () => {
+  const { site, nodes, laptop, remove, until } = await setUp();
+  const away = await laptop();
+  await site.put(away, 'status');
+  site.cut([9]);
+  await site.result(away.put('report', Buffer.alloc(9000), 3600));
+  for (const _ of [1, 2]) await site.put(away, 'status');
+  let count = 0;
+  while ((await site.put(nodes[0], `k${count}`)) === 201) count++;
+  site.heal();
+  await site.run(40);
+  expect(site.holders('report')).toBe(away.id);
+  while (count-- > 0) await remove(`k${count}`);
+  await until(() => site.holders('report') === 'laptop9 n1 n2 n3', 120_000);
+});
+
+test('a removed member that waits for room takes part in the purge, and then hands its values over', async () => {
+  const { site, nodes, remove, until } = await setUp(4, (machine) => (machine === 4 ? { maxStorageBytes: 0 } : {}));
+  const keys = times(170, (at) => `k${at}`);
+  for (const key of [...keys, 'k0', 'k0']) await site.put(nodes[3], key);
+  nodes[0].core.gossip.remove('n4');
+  await site.run(10);
+  expect(keys.slice(120).map((key) => site.holders(key))).toContain('n4');
+  for (const key of keys.slice(0, 120)) await remove(key);
+  await until(() => nodes[0].core.store.held.values === 50, 120_000);
+  expect([site.holders('k169'), site.holders('k5')]).toEqual([expect.stringContaining('n1'), '']);
+});
+
+test('after a power cut and a purge, a laptop still brings the lost values back', async () => {
+  const { site, nodes, laptop, restart, churn, purged, until } = await setUp();
+  await laptop();
+  await site.put(nodes[0], 'kept');
+  await site.run(1);
+  site.cut([9]);
+  for (const node of nodes) site.world.kill(node);
+  const restarted = nodes.map(restart);
+  await site.run(20);
+  await churn(restarted[0]);
+  await purged('churn/0', restarted);
+  site.heal();
+  await until(() => site.holders('kept') === 'laptop9 n1 n2 n3', 120_000);
+});
+
+test("after an upgrade, only an outsider's copies are doubted whatever their origin", async () => {
+  const { site, nodes, laptop, churn, purged, until } = await setUp();
+  const away = await laptop();
+  const [other] = await site.startAll('other', [7], () => ({}));
+  site.cut([9]);
+  await site.put(away, 'offline');
+  await site.put(other, 'merged');
+  // The earlier release has deleted this copy, and has told nobody its origin.
+  away.core.store.put(other.core.store.get('merged'));
+  await site.run(1);
+  nodes[0].core.store.purges.learnReplaced(allVersionsUntil(nodes[0].core.clock.clusterMs()));
+  await churn();
+  await purged('churn/0');
+  site.heal();
+  await until(() => site.holders('offline') === 'laptop9 n1 n2 n3' && site.holders('merged') === 'other7');
+  expect(nodes[0].core.gossip.applier.merge(other.core.store.get('merged'), NO_MARKS, 'member')).toBe('stored');
 });

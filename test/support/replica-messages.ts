@@ -64,12 +64,14 @@ const marks = fc
   .array(fc.tuple(fc.oneof(fc.constant(''), names), fc.nat()), { maxLength: 3 })
   .map((rows) => new Map(rows));
 
+const spans = fc.tuple(fc.nat(), marks).map(([fromMs, until]) => ({ fromMs, until }));
+
 const ofVoters = voteMessages({ keys, names, versions, entries });
 
 const questions: fc.Arbitrary<ReplicaQuestion> = fc.oneof(
   ofVoters.questions,
   fc.record(
-    { op: fc.constant('purge'), entries: lists, done: marks, checked: marks, doubted: marks },
+    { op: fc.constant('purge'), entries: lists, done: marks, checked: marks, doubted: spans },
     { requiredKeys: ['op', 'entries', 'done'] },
   ),
   marks.map((checked) => ({ op: 'give', entries: [], checked }) as const),
@@ -96,11 +98,11 @@ const questions: fc.Arbitrary<ReplicaQuestion> = fc.oneof(
 
 const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
   ofVoters.replies,
-  marks.map((replaced) => ({ op: 'purge', isDone: true, replaced }) as const),
+  spans.map((replaced) => ({ op: 'purge', isDone: true, replaced }) as const),
   fc.tuple(marks, marks).map(([checked, done]) => ({ op: 'read', checked, done }) as const),
   marks.map((checked) => ({ op: 'pull', entries: [], checked }) as const),
   fc
-    .tuple(marks, marks)
+    .tuple(marks, spans)
     .map(([done, doubted]) => ({ op: 'digest', checked: done, replaced: doubted, purged: { done, doubted } }) as const),
   fc.option(entries, { nil: undefined }).map((entry) => ({ op: 'read', ...(entry && { entry }) }) as const),
   optionalVersions.map((version) => ({ op: 'read', ...(version && { version }) }) as const),

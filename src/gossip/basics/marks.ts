@@ -20,7 +20,7 @@ export function reaches(marks: Marks, others: Marks): boolean {
 /** Returns the later time for each name. Beyond `limit` names, the earliest are merged into `ANY_NAME`. */
 export function joinMarks(a: Marks, b: Marks, limit: number): Map<string, number> {
   const all = new Map(a);
-  for (const [name, ms] of b) if (ms > markOf(all, name)) all.set(name, ms);
+  for (const [name, ms] of b) all.set(name, Math.max(ms, all.get(name) ?? 0));
   if (all.size <= limit) return all;
   const named = [...all].filter(([name]) => name !== ANY_NAME).sort(([, x], [, y]) => y - x);
   const restMs = Math.max(markOf(all, ANY_NAME), named[limit - 1]?.[1] ?? 0);

@@ -132,6 +132,8 @@ export interface Store {
   countBeside(bytes: number): void;
   /** Whether `countBeside` would stay within the purpose's share of the cap. */
   hasRoomBeside(bytes: number, purpose: Purpose): boolean;
+  /** Like `hasRoomBeside`. If there is no room, a rejected write is counted. */
+  admitsBeside(bytes: number, purpose: Purpose): boolean;
   readonly inventory: Inventory;
   readonly purges: Purges;
   /** Whether deletions and markers take room that will soon be needed. */

@@ -1,6 +1,6 @@
 import { NO_MARKS } from '../basics/marks.js';
 import type { DetectorTiming } from '../membership/timing.js';
-import type { Member } from '../peers/member.js';
+import { asHolder, type Member } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { hasStalled } from '../peers/stalls.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
@@ -124,12 +124,13 @@ export class ReplicaClient {
     for (const version of expired) this.#applier.mergeExpired(version);
     members.heard(member.id);
     if (member.address === address) members.answered(member.id);
-    return this.#mayHaveDeletedValue(answer as ReplicaAnswer) ? { kind: 'stale' } : outcome;
+    return this.#mayHaveDeletedValue(member, answer as ReplicaAnswer) ? { kind: 'stale' } : outcome;
   }
 
   /** A member that has missed a purge can't answer a read with an old copy. Nor is that key known to be absent. */
-  #mayHaveDeletedValue(answer: ReplicaAnswer): boolean {
+  #mayHaveDeletedValue(member: Member, answer: ReplicaAnswer): boolean {
     if (answer.op !== 'read' || answer.entry === undefined) return false;
-    return this.#ports.store.purges.refuses(answer.entry.version, answer.checked ?? NO_MARKS);
+    const { key, version } = answer.entry;
+    return this.#ports.store.purges.refuses(key, version, answer.checked ?? NO_MARKS, asHolder(member));
   }
 }

@@ -1,9 +1,10 @@
 import type { Entry } from '../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../basics/limits.js';
 import { NO_MARKS, reaches } from '../basics/marks.js';
+import type { Holder } from '../basics/purges.js';
 import { isReservedKey } from '../basics/reserved-keys.js';
 import { compareVersions, isDeletion, readingAfter } from '../basics/version.js';
-import { isGone, mayBeProcessOf } from '../peers/member.js';
+import { asHolder, isGone, mayBeProcessOf } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { isForeign } from '../peers/self.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
@@ -200,12 +201,8 @@ export class ReplicaHandler {
    */
   #giveOfAttached({ op, entries, expired = [], checked }: QuestionOf<'give'>): ReplicaReply<'give'> {
     const values = entries.filter(({ key }) => !isReservedKey(key));
-    const reply = this.#give({
-      op,
-      entries: values,
-      checked,
-      expired: expired.filter(({ key }) => !isReservedKey(key)),
-    });
+    const told = expired.filter(({ key }) => !isReservedKey(key));
+    const reply = this.#give({ op, entries: values, checked, expired: told }, 'outsider');
     const ended = [...(reply.expired ?? []), ...(checked === undefined ? this.#purgedAmong(values) : [])];
     return {
       ...reply,
@@ -223,7 +220,10 @@ export class ReplicaHandler {
     const nowMs = this.#clock.nowMs();
     return entries
       .filter(({ version, expiresAtMs }) => !isDeletion(version) && nowMs < expiresAtMs)
-      .filter(({ key, version }) => this.#store.purges.doubting(version) && !this.#store.lastVersion(key))
+      .filter(
+        ({ key, version }) =>
+          this.#store.purges.refuses(key, version, NO_MARKS, 'outsider') && !this.#store.lastVersion(key),
+      )
       .map(({ key, version }) => ({ key, version: { ...version, ...readingAfter(version) }, expiresAtMs: nowMs - 1 }));
   }
 
@@ -233,7 +233,7 @@ export class ReplicaHandler {
     return { kind: 'ok', answer: Object.assign(this.#clock.sent(), { from: id, instance }, reply) };
   }
 
-  #read(question: QuestionOf<'read'>): ReplicaReply<'read'> {
+  #read(question: ReplicaRequest<'read'>): ReplicaReply<'read'> {
     const [{ members, voters }, { cover }] = [this.#peers, this.#voters];
     return {
       ...this.#admission,
@@ -261,7 +261,7 @@ export class ReplicaHandler {
     return { op: 'keys', keys, ...(cursor !== undefined && { cursor }), ...(cover && { cover }), ...this.#admission };
   }
 
-  #copyOf({ key, held }: QuestionOf<'read'>): ReplicaReply<'read'> {
+  #copyOf({ key, held, from }: ReplicaRequest<'read'>): ReplicaReply<'read'> {
     const entry = this.#store.entry(key);
     if (entry !== undefined && (held === undefined || compareVersions(entry.version, held) > 0)) {
       return { op: 'read', entry, ...checkedBy(this.#store) };
@@ -269,13 +269,13 @@ export class ReplicaHandler {
     const expired = this.#store.expired(key);
     if (expired !== undefined) return { op: 'read', version: expired.version, expiredMs: expired.expiresAtMs };
     const version = this.#store.lastVersion(key);
-    const done = this.#store.purges.doubting(held);
+    const done = this.#store.purges.doubting(held, asHolder(this.#peers.members.get(from)));
     return { op: 'read', ...(version && { version }), ...(done && { done }) };
   }
 
-  #give({ entries, expired: told = [], checked = NO_MARKS }: QuestionOf<'give'>): ReplicaReply<'give'> {
-    for (const version of told) this.#applier.mergeExpired(version, checked);
-    const outcomes = entries.map((entry) => this.#applier.merge(entry, checked));
+  #give({ entries, expired: told = [], checked = NO_MARKS }: QuestionOf<'give'>, holder: Holder): ReplicaReply<'give'> {
+    for (const version of told) this.#applier.mergeExpired(version, checked, holder);
+    const outcomes = entries.map((entry) => this.#applier.merge(entry, checked, holder));
     const taken = outcomes.filter((outcome) => outcome !== 'full').length;
     const stored = outcomes.filter((outcome) => outcome === 'stored').length;
     const expired = this.#local.expiredSince(entries);
@@ -292,7 +292,7 @@ export class ReplicaHandler {
       case 'digest':
         return { ...this.#repair.answer(question), ...this.#admission, ...this.#progress };
       case 'give':
-        return this.#give(question);
+        return this.#give(question, asHolder(this.#peers.members.get(question.from)));
       case 'change':
         return { op: 'change', outcome: { kind: 'undecided', why: 'members must contact the voters directly' } };
       case 'voters':

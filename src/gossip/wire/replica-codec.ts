@@ -16,7 +16,7 @@ import { fitsUtf8 } from '../basics/text.js';
 import { type CborFields, type CborValue, cborFields, decodeCbor, encodeCbor, textFields } from './cbor.js';
 import { FieldReader, isJsonObject, isKey, type JsonObject } from './fields.js';
 import { BRANCHES, DIGEST_BYTES, LEAVES } from './key-space.js';
-import { marksRows, readMarks, readRecord, recordFields } from './purge-fields.js';
+import { marksRows, readMarks, readRecord, readSpan, recordFields, spanRow } from './purge-fields.js';
 import { decodeEntryRows, decodeListedRows, encodeEntryRows, encodeListedRows } from './repair-rows.js';
 import {
   certainVersion,
@@ -166,20 +166,20 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       data: encodeEntryRows(entries),
       done: marksRows(done),
       checked: marksRows(checked),
-      doubted: marksRows(doubted),
+      doubted: spanRow(doubted),
     }),
     readQuestion: (fields) => ({
       op: 'purge',
       entries: fields.certain('data', decodeEntryRows) ?? [],
       done: readMarks(fields, 'done').done ?? NO_MARKS,
       ...readMarks(fields, 'checked'),
-      ...readMarks(fields, 'doubted'),
+      ...present({ doubted: fields.parsed('doubted', readSpan) }),
     }),
-    reply: ({ isDone, replaced }) => ({ ok: isDone, replaced: marksRows(replaced) }),
+    reply: ({ isDone, replaced }) => ({ ok: isDone, replaced: spanRow(replaced) }),
     readReply: (fields) => ({
       op: 'purge',
       ...(fields.flag('ok') && { isDone: true }),
-      ...readMarks(fields, 'replaced'),
+      ...present({ replaced: fields.parsed('replaced', readSpan) }),
     }),
   },
   give: {
@@ -225,7 +225,7 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
     reply: ({ branches, mayLack, isCatchingUp, bytes, maxBytes, position, entries, expired, ...purges }) => ({
       branches,
       checked: marksRows(purges.checked),
-      replaced: marksRows(purges.replaced),
+      replaced: spanRow(purges.replaced),
       purged: recordFields(purges.purged),
       lacks: mayLack,
       behind: isCatchingUp,
@@ -247,7 +247,7 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
         purged: fields.parsed('purged', readRecord),
       }),
       ...readMarks(fields, 'checked'),
-      ...readMarks(fields, 'replaced'),
+      ...present({ replaced: fields.parsed('replaced', readSpan) }),
       ...(fields.has('entries') && { entries: readEntries(fields) }),
       ...readExpired(fields),
     }),

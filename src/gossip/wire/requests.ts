@@ -2,6 +2,7 @@ import type { Entry } from '../basics/entry.js';
 import type { Marks } from '../basics/marks.js';
 import type { PurgeRecord } from '../basics/purges.js';
 import type { Version } from '../basics/version.js';
+import type { VersionSpan } from '../basics/version-span.js';
 import type { ChangeOutcome, ConditionalChange } from './conditional-change.js';
 import type { JsonObject } from './fields.js';
 import type { Cover, ListName, Testimony, VoterList, Witness } from './voter-list.js';
@@ -124,7 +125,7 @@ export type ReplicaQuestion =
       readonly entries: readonly Entry[];
       readonly done: Marks;
       readonly checked?: Marks;
-      readonly doubted?: Marks;
+      readonly doubted?: VersionSpan;
     }
   | {
       readonly op: 'digest';
@@ -218,7 +219,7 @@ interface Replies {
     readonly done?: Marks | undefined;
   } & Admission &
     Checked;
-  readonly purge: { readonly isDone?: true; readonly replaced?: Marks };
+  readonly purge: { readonly isDone?: true; readonly replaced?: VersionSpan };
   /** `cursor` is set if there are more keys. */
   readonly keys: { readonly keys: readonly string[]; readonly cursor?: string; readonly cover?: Cover } & Admission;
   readonly give: Pause & {
@@ -238,7 +239,7 @@ interface Replies {
     readonly branches?: Uint8Array;
     /** Set if the responder knows more purges than the sender. */
     readonly purged?: PurgeRecord;
-    readonly replaced?: Marks;
+    readonly replaced?: VersionSpan;
   } & Checked &
     Admission &
     ParentStorage &

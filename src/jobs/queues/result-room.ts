@@ -6,9 +6,7 @@ import { decodeTask, keyOfTask } from './task.js';
 /** A refused call moves on to the next voter. So each voter hands out only a part of the room at a time. */
 const PARTS = 8;
 
-export interface ResultStore extends Pick<Store, 'get'> {
-  hasRoomForResults(bytes: number): boolean;
-}
+type ResultStore = Pick<Store, 'get' | 'admitsBeside'>;
 
 /**
  * Keeps results within their part of the store's reserve. New tasks can't use that part, so a full queue drains as its
@@ -27,7 +25,7 @@ export class ResultRoom {
   async admit(call: CallOf<'done'>, finish: () => Promise<JobOutcome>): Promise<JobOutcome> {
     const growth = call.data ? this.#growthOf(call) : 0;
     if (growth <= 0) return finish();
-    if (!this.#store.hasRoomForResults(growth + PARTS * this.#pendingBytes)) return FULL;
+    if (!this.#store.admitsBeside(growth + PARTS * this.#pendingBytes, 'result')) return FULL;
     this.#pendingBytes += growth;
     const outcome = await finish();
     this.#pendingBytes -= growth;

@@ -377,6 +377,12 @@ export class MemoryStore implements Store {
     return this.#use.hasRoomBeside(bytes, SHARES[purpose]);
   }
 
+  admitsBeside(bytes: number, purpose: Purpose): boolean {
+    const hasRoom = this.hasRoomBeside(bytes, purpose);
+    if (!hasRoom) this.#use.refuse();
+    return hasRoom;
+  }
+
   /**
    * For writes with `cache=true`. Reaching their limit is normal, so it doesn't make the store count as full.
    *
@@ -387,12 +393,6 @@ export class MemoryStore implements Store {
     const slot = this.#slots.find(key);
     const formerBytes = slot === undefined ? undefined : this.#slots.lengthOf(slot);
     return this.#use.hasRoomFor(Buffer.byteLength(key), valueBytes, formerBytes, SHARES.cache);
-  }
-
-  hasRoomForResults(bytes: number): boolean {
-    const hasRoom = bytes <= this.#use.roomBelow(SHARES.result);
-    if (!hasRoom) this.#use.refuse();
-    return hasRoom;
   }
 
   get needsPurge(): boolean {

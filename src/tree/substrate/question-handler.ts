@@ -178,7 +178,7 @@ export class QuestionHandler {
         ? { op: 'read', entry: outcome.entry }
         : { op: 'read', ...(outcome.version && { version: outcome.version }) };
     const isMissing = held !== undefined && compareVersions(versionIn(outcome) ?? LOWEST, held) < 0;
-    const done = isMissing ? this.#gossip.purges.doubting(held) : undefined;
+    const done = isMissing ? this.#gossip.purges.doubting(held, 'outsider') : undefined;
     return { status: 'ok', body: this.#encoded<'read'>(done ? { ...reply, done } : reply) };
   }
 

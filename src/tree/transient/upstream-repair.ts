@@ -93,6 +93,7 @@ export class UpstreamRepair {
       ask: (question, _bytes, tellWhy) => this.#ask(parent, question, tellWhy),
       isUploading: () => parent.isUploading,
       isParent: true,
+      holder: 'outsider',
     };
     this.#reconcile();
     // A node that loses its parent gets the full time to find the next one.

@@ -34,6 +34,7 @@ import { JOBS } from './jobs.js';
 import { OPERATIONS } from './operations.js';
 import { both, getter, type Mutation, method, type Plant } from './patch.js';
 import { PROGRAMS } from './programs.js';
+import { PURGES } from './purges.js';
 import { SLOWNESS } from './slowness.js';
 import { UNEQUAL } from './unequal.js';
 import { VOLUNTEERS } from './volunteers.js';
@@ -451,6 +452,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...LIFE_CYCLE,
   ...OPERATIONS,
   ...UNEQUAL,
+  ...PURGES,
   ...VOLUNTEERS,
   ...ADDRESSES,
 ];

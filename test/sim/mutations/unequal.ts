@@ -45,8 +45,8 @@ export const UNEQUAL: readonly Mutation[] = [
     caughtBy: INVARIANTS.absence,
     scenario: 'unequal',
     seed: 2,
-    plant: method(Applier, 'merge', (_, merge, entry, checked) =>
-      entry.key.startsWith('note/') ? 'stale' : merge(entry, checked),
+    plant: method(Applier, 'merge', (_, merge, entry, ...rest) =>
+      entry.key.startsWith('note/') ? 'stale' : merge(entry, ...rest),
     ),
   },
   {

@@ -163,7 +163,8 @@ export class Ledger {
   /** After a purge, a node that doesn't vote drops the doubted copies that its partner lacks. */
   #dropping(node: SimNode, key: string): void {
     const copy = this.copy(node, key);
-    const isDoubted = copy && this.#world.nodes.some(({ core }) => core.store.purges.doubting(copy.version));
+    const isDoubted =
+      copy && this.#world.nodes.some(({ core }) => core.store.purges.doubting(copy.version, 'outsider'));
     if (isDoubted && !node.core.state.now.isVoter) this.#holdings.get(node)?.delete(key);
   }
 

@@ -36,40 +36,40 @@ class Users {
   step(): void {
     for (const act of [this.#write, this.#delete, this.#delete, this.#read]) {
       const node = pick(this.#rng, this.#world.nodes);
-      if (node?.isReady && !node.process.isStalled) node.process.input(() => void act(node));
+      if (node?.isReady && !node.process.isStalled) act(node);
     }
   }
 
-  readonly #write = async ({ core, isTransient }: SimNode): Promise<void> => {
-    const { calls } = core.gossip;
-    if (core.tree.isCutOff && chance(this.#rng, 0.9)) return;
-    const key = (chance(this.#rng, 0.2) && this.live.pop()) || `k${this.#count++}`;
-    const bytes = Buffer.from(`${key}=${this.#count++}`);
-    const outcome = chance(this.#rng, 0.3)
-      ? (await calls.change({ key, value: { bytes, ttlSeconds: TTL_S }, condition: { ifNoneMatch: '"x"' } })).kind
-      : await calls.write(key, bytes, TTL_S);
-    const isConfirmed = outcome === 'quorum' || outcome === 'written';
-    if (!isConfirmed) this.#unconfirmed.add(key);
-    const isKept = isConfirmed ? chance(this.#rng, 0.02) : outcome === 'pending' && isTransient;
-    (isKept && this.kept.length < LIVE_KEYS ? this.kept : this.live).push(key);
+  readonly #write = (node: SimNode): void => {
+    if (node.core.tree.isCutOff && chance(this.#rng, 0.9)) return;
+    const old = chance(this.#rng, 0.2) ? this.live.pop() : undefined;
+    const key = old ?? `default/k${this.#count++}`;
+    const kind = old === undefined && chance(this.#rng, 0.3) ? 'create' : 'put';
+    this.#world.contenders[kind](node, key, TTL_S, ({ outcome }) => {
+      if (outcome !== 'done') this.#unconfirmed.add(key);
+      const isOffline = outcome === 'unknown' && kind === 'put' && node.isTransient;
+      const isKept = outcome === 'done' ? chance(this.#rng, 0.02) : isOffline;
+      (isKept && this.kept.length < LIVE_KEYS ? this.kept : this.live).push(key);
+    });
   };
 
-  readonly #delete = async ({ core }: SimNode): Promise<void> => {
+  readonly #delete = (node: SimNode): void => {
     const key = this.live.length > LIVE_KEYS ? this.live.shift() : undefined;
     if (key === undefined) return;
-    const { kind } = await core.gossip.calls.delete(key);
-    if (kind === 'deleted' && !this.#unconfirmed.has(key)) this.deleted.push(key);
-    if (kind === 'absent' && !this.#unconfirmed.has(key)) this.#world.violated(STAYS_STORED, `${key} is absent`);
-    if (kind === 'unknown') this.#unconfirmed.add(key);
-    if (kind !== 'deleted' && kind !== 'absent') this.live.unshift(key);
+    this.#world.contenders.delete(node, key, undefined, ({ outcome }) => {
+      if (outcome === 'done' && !this.#unconfirmed.has(key)) this.deleted.push(key);
+      if (outcome === 'unknown' || outcome === 'undone') this.live.unshift(key);
+    });
   };
 
   /** Prefers a deleted key that the node still has. */
-  readonly #read = async (node: SimNode): Promise<void> => {
+  readonly #read = (node: SimNode): void => {
     const stale = this.deleted.filter((key) => node.core.store.get(key));
     const key = pick(this.#rng, stale) ?? pick(this.#rng, this.deleted);
-    if (key !== undefined && (await node.core.gossip.calls.read(key)).kind === 'found')
-      this.#world.violated(STAYS_DELETED, `a quorum read on ${node.id} finds ${key}`);
+    if (key === undefined) return;
+    this.#world.contenders.readOnQuorum(node, key, ({ present }) => {
+      if (present) this.#world.violated(STAYS_DELETED, `a quorum read on ${node.id} finds ${key}`);
+    });
   };
 }
 

@@ -1,12 +1,15 @@
-import { ANY_NAME, type Marks, NO_MARKS, reaches } from '../../basics/marks.js';
-import { isDoubted, type PurgeRecord } from '../../basics/purges.js';
+import { type Marks, NO_MARKS, reaches } from '../../basics/marks.js';
+import { type Holder, isDoubted, type PurgeRecord } from '../../basics/purges.js';
 import { compareVersions, type Version } from '../../basics/version.js';
+import { allVersionsUntil } from '../../basics/version-span.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Store } from '../../ports/store.js';
 import type { KeyVersion, QuestionOf, ReplicaReply } from '../../wire/requests.js';
 import type { LocalReplica } from '../repair/local-replica.js';
 
 export interface PurgeOptions {
+  /** This node's role. The default is `member`. */
+  readonly holder?: Holder | undefined;
   /** Set if the peer has no say in purges, or this node only hands its values over. */
   readonly ignoresPurges?: boolean | undefined;
   /** Set while this node may have copied a deletion or a newer value without ever seeing the old value. */
@@ -45,7 +48,7 @@ export class MissedPurges {
     this.#hadPeerChecked = reaches(checked, purges.record.done);
     if (this.#options.ignoresPurges) return compare();
     // An earlier release can't tell, so any version until now may have been replaced.
-    if (this.#options.wantsReplaced) purges.learnReplaced(replaced ?? new Map([[ANY_NAME, this.#clock.clusterMs()]]));
+    if (this.#options.wantsReplaced) purges.learnReplaced(replaced ?? allVersionsUntil(this.#clock.clusterMs()));
     if (purged === undefined) return compare();
     if (!purges.hasMissed(purged.done)) {
       purges.adopt(purged);
@@ -63,7 +66,7 @@ export class MissedPurges {
 
   /** Whether this node's copy must go, unless the peer's version replaces it first. */
   doubt({ version }: KeyVersion, theirs?: KeyVersion): boolean {
-    if (this.#missed === undefined || !isDoubted(this.#missed, version)) return false;
+    if (this.#missed === undefined || !isDoubted(this.#missed, version, this.#options.holder ?? 'member')) return false;
     return theirs === undefined || compareVersions(version, theirs.version) !== 0;
   }
 

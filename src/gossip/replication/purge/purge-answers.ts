@@ -71,6 +71,7 @@ export class PurgeAnswers {
     store.purges.adopt(record);
     for (const deletion of deletions) {
       const { key, version } = deletion;
+      store.purges.noteSeen(key, version);
       const known = store.lastVersion(key);
       const order = known === undefined ? -1 : compareVersions(known, version);
       const isCurrentValue = order === 0 && store.get(key) !== undefined;

@@ -7,11 +7,13 @@
 
 import type { Entry } from '../../basics/entry.js';
 import { joinMarks, type Marks } from '../../basics/marks.js';
-import { MAX_ORIGINS, MAX_PURGERS } from '../../basics/purges.js';
+import { MAX_PURGERS } from '../../basics/purges.js';
+import { joinSpans, type VersionSpan } from '../../basics/version-span.js';
 import { isGone, isLive, type Member, supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { countersBy, type Timer } from '../../ports/ports.js';
+import type { NodeExtension } from '../../wire/message.js';
 import type { QuestionOf } from '../../wire/requests.js';
 import type { VoterList } from '../../wire/voter-list.js';
 import { batches, costOf, entryCost } from '../repair/local-replica.js';
@@ -31,6 +33,8 @@ const MAX_NAMED = 3;
 interface Party {
   readonly list: VoterList | undefined;
   readonly members: ReadonlyMap<Member, string | undefined>;
+  /** A removed node may be waiting for room to hand its values over. It can do that only if it misses no purge. */
+  readonly removed: readonly Member[];
 }
 
 /** When room is short, makes all members forget old deletions and markers. Any member may do so, at any time. */
@@ -42,6 +46,8 @@ export class Purger {
   readonly #minAgeMs: number;
   readonly #outcomes;
   #timer: Timer | undefined;
+  /** The removed processes that have missed a step. They aren't asked again. */
+  readonly #lost = new WeakSet<NodeExtension>();
   #isStopped = true;
   #isRunning = false;
   #startedMs = 0;
@@ -65,6 +71,8 @@ export class Purger {
 
   /** Names the nodes that keep this one from forgetting deletions, if it needs the room. */
   get obstacle(): string | undefined {
+    if (this.#peers.members.isNonVoting && !this.#isStopped && this.#ports.store.needsPurge)
+      return 'this node has no vote, and waits until the roots need the room';
     return this.#isDue ? (this.#unfitNodes() ?? this.#failure) : undefined;
   }
 
@@ -121,6 +129,9 @@ export class Purger {
     const { purges } = store;
     const party = {
       list: voters.list,
+      removed: this.#enclave().filter(
+        (each) => each.state === 'removed' && !each.isNonVoting && supports(each, 'purges'),
+      ),
       members: new Map(this.#members().map((each) => [each, each.extension?.instance])),
     };
     const parts = [...batches(all, ({ key }) => entryCost(key, 0))];
@@ -138,12 +149,13 @@ export class Purger {
   }
 
   /** The deletions themselves are doubted too, so that the nodes that take no part drop them. */
-  #doubtedAfter(entries: readonly Entry[]): Marks {
+  #doubtedAfter(entries: readonly Entry[]): VersionSpan {
     const { purges } = this.#ports.store;
     for (const { version } of entries) purges.noteReplaced(version);
     const latestMs = entries.reduce((ms, { version }) => Math.max(ms, version.ms), 0);
-    const added = new Map([...purges.replaced].map(([origin, ms]) => [origin, Math.min(ms, latestMs)]));
-    return joinMarks(purges.record.doubted, added, MAX_ORIGINS);
+    const { fromMs, until } = purges.replaced;
+    const marks = [...until].map(([origin, ms]) => [origin, Math.min(ms, latestMs)] as const);
+    return joinSpans(purges.record.doubted, { fromMs, until: new Map(marks) });
   }
 
   /** Returns true if this node and all members have done the step. */
@@ -156,7 +168,15 @@ export class Purger {
       this.#failure = `${member.id} ${answer ? 'is catching up' : 'is not answering'}`;
       return false;
     });
+    await Promise.all(party.removed.map((member) => this.#askRemoved(member, question)));
     return (await Promise.all(asked)).every(Boolean);
+  }
+
+  async #askRemoved(member: Member, question: QuestionOf<'purge'>): Promise<void> {
+    const { extension, state } = member;
+    if (state !== 'removed' || extension === undefined || this.#lost.has(extension)) return;
+    const answer = await this.#client.askForRepair<'purge'>(member, question, costOf(question.entries));
+    if (!answer?.isDone || answer.instance !== extension.instance) this.#lost.add(extension);
   }
 
   #hasChanged({ list, members }: Party): boolean {
@@ -166,14 +186,12 @@ export class Purger {
 
   /** A dead member counts, because it may have values that no other node has. It would have to drop them. */
   #members(): readonly Member[] {
+    return this.#enclave().filter((each) => !each.isNonVoting && !isGone(each) && (each.verified || isLive(each)));
+  }
+
+  #enclave(): readonly Member[] {
     const { members, self } = this.#peers;
-    return [...members.all()].filter(
-      (member) =>
-        member.enclave === self.enclave &&
-        !member.isNonVoting &&
-        !isGone(member) &&
-        (member.verified || isLive(member)),
-    );
+    return [...members.all()].filter(({ enclave }) => enclave === self.enclave);
   }
 
   #unfitNodes(): string | undefined {

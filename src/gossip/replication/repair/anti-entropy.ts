@@ -229,13 +229,14 @@ export class AntiEntropy {
     this.#wasDrawn = again === undefined;
     const partner = this.#partners.choose(phase, again);
     if (partner === undefined) return this.compareWithin(this.#periodMs());
-    const { ask, rush, isUploading, isParent, ignoresPurges, wantsReplaced } = partner;
+    const { ask, rush, isUploading, isParent, holder, ignoresPurges, wantsReplaced } = partner;
     const isBulk = phase !== 'settled' && this.#local.allowsBulk;
     const options = {
       signal,
       isBulk,
       isUploading,
       isParent,
+      holder,
       ignoresPurges,
       wantsReplaced,
       ...(rush && { settlingMs: 0, only: rush.only }),

@@ -376,6 +376,7 @@ class MemberPartners implements Partners {
       instance: member.extension.instance,
       ask: (question, bytes, tellWhy) => this.#client.askForRepair(member, question, bytes, tellWhy),
       ignoresPurges: member.isNonVoting,
+      holder: this.#members.isNonVoting ? 'outsider' : 'member',
       wantsReplaced: !this.#members.isNonVoting && this.#mayLackReplaced,
       ...(phase === 'catching-up' && { rush: CATCH_UP }),
       ...(isNewcomer(member) && { rush: WITH_NEWCOMER }),

@@ -1,5 +1,6 @@
 import { type Entry, endOf, expiredEntry } from '../../basics/entry.js';
 import { type Marks, NO_MARKS } from '../../basics/marks.js';
+import type { Holder } from '../../basics/purges.js';
 import { compareVersions, type Version, versionOf, writeIdOf } from '../../basics/version.js';
 import { supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
@@ -12,7 +13,7 @@ import type { PutOutcome, Store } from '../../ports/store.js';
 import type { LossWarning } from '../../wire/loss-warnings.js';
 import { OVERTAKEN } from '../../wire/loss-warnings.js';
 import type { AckNotes, PutMessage, PutsMessage } from '../../wire/message.js';
-import type { ExpiredKey } from '../../wire/requests.js';
+import type { ExpiredKey, KeyVersion } from '../../wire/requests.js';
 import { UnversionedWrites } from '../older/unversioned-writes.js';
 import { MissedWrites } from '../repair/missed-writes.js';
 import type { TtlLimits, TtlRange } from '../ttl-limits.js';
@@ -68,7 +69,9 @@ export class Applier {
 
   /** Whether the store has the write, or would take it from a client. */
   hasRoomFor(put: PutMessage): boolean {
-    return this.holds(put) || this.#store.hasRoomForNew(put.key, put.data.byteLength);
+    if (this.holds(put) || this.#store.hasRoomForNew(put.key, put.data.byteLength)) return true;
+    if (!this.knowsNewer(put)) this.#store.purges.noteWanted(put.key, versionOf(put).version);
+    return false;
   }
 
   /** See `Store.hasRoomForNew`. */
@@ -94,7 +97,9 @@ export class Applier {
   apply(entry: Entry, isCopy = false): PutOutcome {
     this.#clock.follow(entry.version);
     const outcome = this.#store.put(this.#bounded(entry));
+    this.#store.purges.noteSeen(entry.key, entry.version);
     if (outcome !== 'full') return outcome;
+    this.#store.purges.noteWanted(entry.key, entry.version);
     if (this.#store.entry(entry.key) === undefined) this.missedWrites.open();
     else this.missedWrites.outdate(entry);
     if (!isCopy) this.missedWrites.refusals.add(entry);
@@ -104,12 +109,12 @@ export class Applier {
   /** Applies another node's write. A resend may be so late that its value has been deleted, and the deletion purged. */
   applyPut(message: PutMessage): PutOutcome {
     const entry = this.entryOf(message);
-    return this.#refuses(entry.version, NO_MARKS) ? 'stale' : this.apply(entry);
+    return this.#refuses(entry, NO_MARKS) ? 'stale' : this.apply(entry);
   }
 
   /** @param checked `undefined` if the version is known to be current */
-  #refuses(version: Version, checked: Marks | undefined): boolean {
-    const isRefused = checked !== undefined && this.#store.purges.refuses(version, checked);
+  #refuses({ key, version }: KeyVersion, checked: Marks | undefined, holder?: Holder): boolean {
+    const isRefused = checked !== undefined && this.#store.purges.refuses(key, version, checked, holder);
     if (isRefused) this.#counters.repram_replica_entries_doubted_total.inc();
     return isRefused;
   }
@@ -131,7 +136,7 @@ export class Applier {
     const [known, id] = [this.#store.lastVersion(message.key), writeIdOf(message)];
     if (id === undefined) return false;
     const order = known === undefined ? -1 : compareVersions(known, id.version);
-    return order > 0 || (order < 0 && this.#store.purges.refuses(id.version, NO_MARKS));
+    return order > 0 || (order < 0 && this.#store.purges.refuses(message.key, id.version, NO_MARKS));
   }
 
   /**
@@ -140,7 +145,7 @@ export class Applier {
    *
    * @param checked the purges that the sender has checked. Omit it only if the entry is known to be current
    */
-  merge(entry: Entry, checked?: Marks): PutOutcome {
+  merge(entry: Entry, checked?: Marks, holder?: Holder): PutOutcome {
     const known = this.#store.lastVersion(entry.key);
     const order = known === undefined ? 1 : compareVersions(entry.version, known);
     if (order <= 0) {
@@ -148,7 +153,7 @@ export class Applier {
       this.#store.keepVersion(entry.key, order < 0 ? endOf(bounded) : (bounded.keptUntilMs ?? 0));
       return 'stale';
     }
-    if (this.#refuses(entry.version, checked)) return 'stale';
+    if (this.#refuses(entry, checked, holder)) return 'stale';
     const applied = this.apply(entry, true);
     if (applied === 'stored') this.onCopy?.(entry.key);
     const outcome = applied === 'expired' && this.#store.entryOrMarker(entry.key) !== undefined ? 'stored' : applied;
@@ -160,10 +165,10 @@ export class Applier {
    * Merges a version that has expired on another replica. This removes any older local value, to match the nodes that
    * received the newer version in time.
    */
-  mergeExpired(expired: ExpiredKey, checked?: Marks): void {
+  mergeExpired(expired: ExpiredKey, checked?: Marks, holder?: Holder): void {
     const known = this.#store.lastVersion(expired.key);
     if (known !== undefined && compareVersions(known, expired.version) >= 0) return;
-    if (!this.#refuses(expired.version, checked)) this.apply(expiredEntry(expired.key, expired), true);
+    if (!this.#refuses(expired, checked, holder)) this.apply(expiredEntry(expired.key, expired), true);
   }
 
   /** Builds the entry for another node's write. It carries its creation time, so all copies expire together. */

@@ -1,3 +1,5 @@
+import { isReservedKey } from '../../basics/reserved-keys.js';
+import { isDeletion } from '../../basics/version.js';
 import { budgetsOf } from '../../ports/budgets.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Store } from '../../ports/store.js';
@@ -13,12 +15,14 @@ const BORROWING_SHARE = 0.25;
 const PAUSING_SHARE = 0.5;
 const NEW_VALUES_SHARE = 0.8;
 
+/** Where a register counts. `held` is the part of the own budget that held values use. */
+type Account = 'own' | 'held' | 'storage';
+
 /** The fields of a register that only `RegisterBudget` changes. */
 export interface Counted extends RegisterRecord {
   /** The size of the register, apart from `reservedBytes`. */
   bytes: number;
-  /** Whether `bytes` counts towards the storage cap instead of the budget. */
-  isInStorage: boolean;
+  account: Account;
   /** The storage that is reserved for the accepted value until it is stored. */
   reservedBytes: number;
 }
@@ -31,8 +35,7 @@ export interface Counted extends RegisterRecord {
 export class RegisterBudget {
   readonly #store: Store;
   readonly #maxBytes: number;
-  #ownBytes = 0;
-  #storageBytes = 0;
+  readonly #bytes: Record<Account, number> = { own: 0, held: 0, storage: 0 };
 
   constructor(ports: Pick<GossipPorts, 'store' | 'metrics' | 'budgets'>) {
     const { metrics } = ports;
@@ -41,14 +44,14 @@ export class RegisterBudget {
     metrics.gauge(
       'repram_registers_bytes',
       'The memory that those decisions use.',
-      () => this.#ownBytes + this.#storageBytes,
+      () => this.ownBytes + this.#bytes.storage,
     );
     metrics.gauge('repram_registers_budget_ratio', 'The share of their own budget that they use.', () => this.#share);
   }
 
   /** The memory that doesn't count towards the storage cap. */
   get ownBytes(): number {
-    return this.#ownBytes;
+    return this.#bytes.own + this.#bytes.held;
   }
 
   /** How long a proposer should wait before it votes on a key without a register. */
@@ -61,8 +64,14 @@ export class RegisterBudget {
     return this.#share < (isNewValue ? NEW_VALUES_SHARE : 1) || this.#store.hasRoomBeside(REGISTER_BYTES, 'votes');
   }
 
+  /** A held value keeps its register for its whole TTL, so no pause would free it. Beyond a share, it takes storage. */
+  hasRoomToHold(record: Pick<RegisterRecord, 'key' | 'decided'>): boolean {
+    return !isHeld(record) || this.#hasOwnRoomToHold || this.#store.admitsBeside(REGISTER_BYTES, 'new');
+  }
+
   add(register: Counted): void {
-    register.isInStorage = this.#share > BORROWING_SHARE && this.#store.hasRoomBeside(REGISTER_BYTES, 'votes');
+    if (this.#share > BORROWING_SHARE && this.#store.hasRoomBeside(REGISTER_BYTES, 'votes'))
+      register.account = 'storage';
     this.update(register);
   }
 
@@ -72,25 +81,24 @@ export class RegisterBudget {
     const size = decided?.bytes?.byteLength;
     const isCounted = size !== undefined && size <= LARGE_VALUE_BYTES;
     const reservedBytes = isCounted ? Math.max(0, this.#store.growthFor(key, size)) : 0;
-    this.#set(register, bytesOf(key, decided) + (isCounted ? Math.max(0, size - reservedBytes) : 0), reservedBytes);
+    const bytes = bytesOf(key, decided) + (isCounted ? Math.max(0, size - reservedBytes) : 0);
+    this.#set(register, this.#accountFor(register), bytes, reservedBytes);
   }
 
-  /** A lock's register may stay for a day, and no pause would free it. So it takes storage, as a value does. */
+  /** Called for a register that has stayed longer than a vote needs. */
   lasts(register: Counted): void {
-    const { bytes, reservedBytes, isInStorage } = register;
-    if (isInStorage || this.#share <= BORROWING_SHARE || !this.#store.hasRoomBeside(bytes, 'new')) return;
-    this.remove(register);
-    register.isInStorage = true;
-    this.#set(register, bytes, reservedBytes);
+    const { bytes, reservedBytes, account } = register;
+    if (account === 'own' && this.#share > BORROWING_SHARE && this.#store.hasRoomBeside(bytes, 'new'))
+      this.#set(register, 'storage', bytes, reservedBytes);
   }
 
   remove(register: Counted): void {
-    this.#set(register, 0, 0);
+    this.#set(register, register.account, 0, 0);
   }
 
   /** Runs `work` while the registers don't count towards the storage cap. */
   uncounted<T>(work: () => T): T {
-    const bytes = this.#storageBytes;
+    const bytes = this.#bytes.storage;
     this.#store.countBeside(-bytes);
     const result = work();
     this.#store.countBeside(bytes);
@@ -98,18 +106,37 @@ export class RegisterBudget {
   }
 
   get #share(): number {
-    return this.#ownBytes / this.#maxBytes;
+    return this.ownBytes / this.#maxBytes;
   }
 
-  #set(register: Counted, bytes: number, reservedBytes: number): void {
-    const growth = bytes - register.bytes;
-    const storageGrowth = reservedBytes - register.reservedBytes + (register.isInStorage ? growth : 0);
-    if (!register.isInStorage) this.#ownBytes += growth;
-    this.#storageBytes += storageGrowth;
-    this.#store.countBeside(storageGrowth);
+  get #hasOwnRoomToHold(): boolean {
+    return this.#bytes.held < BORROWING_SHARE * this.#maxBytes;
+  }
+
+  #accountFor(register: Counted): Account {
+    const { account, bytes } = register;
+    if (account === 'storage') return account;
+    if (!isHeld(register)) return 'own';
+    return account === 'held' || this.#hasOwnRoomToHold || !this.#store.hasRoomBeside(bytes, 'new')
+      ? 'held'
+      : 'storage';
+  }
+
+  #set(register: Counted, account: Account, bytes: number, reservedBytes: number): void {
+    const storageBytes = this.#bytes.storage;
+    this.#bytes[register.account] -= register.bytes;
+    this.#bytes[account] += bytes;
+    this.#bytes.storage += reservedBytes - register.reservedBytes;
+    this.#store.countBeside(this.#bytes.storage - storageBytes);
+    register.account = account;
     register.bytes = bytes;
     register.reservedBytes = reservedBytes;
   }
+}
+
+/** The lease of a task doesn't count, because a full queue must still hand out its tasks. */
+function isHeld({ key, decided }: Pick<RegisterRecord, 'key' | 'decided'>): boolean {
+  return decided !== undefined && decided.holdSeconds !== 0 && !isDeletion(decided.version) && !isReservedKey(key);
 }
 
 function bytesOf(key: string, decided: Decided | undefined): number {

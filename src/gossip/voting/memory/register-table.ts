@@ -201,7 +201,7 @@ export class RegisterTable {
     const purgedMs = this.#clock.monotonicMs() - this.#clock.sinceMs(Math.max(...missed.done.values()));
     for (const register of this.#registers.values()) {
       const { decided, addedMs } = register;
-      if (addedMs < purgedMs && decided && isDoubted(missed, decided.version) && !this.#isShared(register))
+      if (addedMs < purgedMs && decided && isDoubted(missed, decided.version, 'member') && !this.#isShared(register))
         this.#remove(register);
     }
   }
@@ -225,7 +225,7 @@ export class RegisterTable {
   }
 
   /**
-   * Says why a key can't get a register: the store has no room for a new value, or the budget is used up for now.
+   * Says why a key can't get a register: the store has no room for a new value or hold, or the budget is used up for now.
    *
    * @param isWrite true if the step asks for room for a value
    */
@@ -233,6 +233,7 @@ export class RegisterTable {
     const isNewValue = isWrite && this.#store.get(key) === undefined;
     // A `prepare` doesn't carry its value, which would then seem to fit in the place of a deletion.
     if (isNewValue && !this.#store.hasRoomForNew(key, Math.max(1, sizeOf(decided)))) return 'full';
+    if (isWrite && !this.budget.hasRoomToHold({ key, decided })) return 'full';
     return this.budget.hasRoom(isNewValue) ? undefined : 'busy';
   }
 
@@ -253,7 +254,7 @@ export class RegisterTable {
       untilMs: this.#clock.nowMs(),
       unsharedMs: undefined,
       bytes: 0,
-      isInStorage: false,
+      account: 'own',
       reservedBytes: 0,
     };
     this.budget.add(register);

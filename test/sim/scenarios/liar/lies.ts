@@ -1,6 +1,7 @@
 // One lie for each kind of message. The tables are records, so a new kind doesn't compile until it has an entry.
 
-import { ANY_NAME, type Marks, NO_MARKS } from '../../../../src/gossip/basics/marks.js';
+import { NO_MARKS } from '../../../../src/gossip/basics/marks.js';
+import { allVersionsUntil } from '../../../../src/gossip/basics/version-span.js';
 import { BRANCHES, DIGEST_BYTES } from '../../../../src/gossip/wire/key-space.js';
 import {
   type BootstrapRequest,
@@ -113,7 +114,7 @@ function entries(lie: Inventions) {
   return lie.several(() => lie.entry());
 }
 
-const EVER: Marks = new Map([[ANY_NAME, 2 ** 45]]);
+const EVER = allVersionsUntil(2 ** 45);
 
 export const QUESTIONS: { readonly [Op in ReplicaOp]: (lie: Inventions) => QuestionOf<Op> } = {
   read: (lie) => ({ op: 'read', key: lie.entry().key, held: lie.version(), ...lie.maybe({ lineage: true }) }),
@@ -123,7 +124,7 @@ export const QUESTIONS: { readonly [Op in ReplicaOp]: (lie: Inventions) => Quest
     op: 'purge',
     entries: entries(lie),
     done: NO_MARKS,
-    ...lie.one({ checked: EVER }, { doubted: EVER }),
+    ...lie.one({ checked: EVER.until }, { doubted: EVER }),
   }),
   digest: () => ({ op: 'digest', root: new Uint8Array(DIGEST_BYTES) }),
   leaves: () => ({ op: 'leaves', branches: [0, 1] }),
@@ -177,7 +178,7 @@ export const REPLIES: { readonly [Op in ReplicaOp]: (lie: Inventions) => Replica
   purge: () => ({ op: 'purge', isDone: true, replaced: EVER }),
   digest: (lie) => ({
     op: 'digest',
-    purged: { done: EVER, doubted: EVER },
+    purged: { done: EVER.until, doubted: EVER },
     replaced: EVER,
     ...lie.maybe({ branches: new Uint8Array(BRANCHES * DIGEST_BYTES) }),
   }),

@@ -40,14 +40,14 @@ function voterWithStore(maxBytes, votes = 10_000_000) {
   return { ...base, time, store, registers, state, decider, write, remove };
 }
 
-test('the registers of locks move from a scarce budget to the storage', async () => {
-  const { time, write, store, registers } = voterWithStore(1_000_000, 100_000);
-  store.countBeside(600_000);
-  for (let at = 0; at < 90; at++) await write(`lock${at}`, 3600);
-  const [{ budget }, before] = [registers.table, store.held.bytes];
-  expect(budget.pauseMs).toBeGreaterThan(0);
-  time.advance(30_000);
-  expect([budget.pauseMs, store.held.bytes - before > 40_000]).toEqual([0, true]);
+test('held values take a share of the budget, then storage, and never the room for deletes', async () => {
+  const { clock, write, remove, store, registers } = voterWithStore(100_000, 100_000);
+  const plain = { bytes: new Uint8Array(1), ttlSeconds: 60, expiresAtMs: clock.nowMs() + 60_000, version: ballot(1) };
+  for (let at = 0; at < 300; at++) store.put({ ...plain, key: `k${at}` });
+  let count = 0;
+  while ((await write(`k${count}`, 3600)).kind === 'changed') count++;
+  expect([count > 40, store.held.bytes > 94_000, registers.table.budget.pauseMs]).toEqual([true, true, 0]);
+  expect([(await write('k0', 3600)).kind, (await remove('k299')).kind]).toEqual(['changed', 'changed']);
 });
 
 test('new locks stop before the storage cap, with its warning', async () => {
