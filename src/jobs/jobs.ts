@@ -31,7 +31,7 @@ import { Gate } from './forwarding/gate.js';
 import { Tickets } from './forwarding/tickets.js';
 import type { JobsGossip } from './gossip.js';
 import { Queues } from './queues/queues.js';
-import { ResultRoom } from './queues/result-room.js';
+import { QueueRoom } from './queues/room.js';
 import { type IndexedStore, TaskIndex } from './queues/task-index.js';
 import { TaskKeys } from './queues/task-keys.js';
 import { ClaimTurns, type TurnPorts } from './waiting/claim-turns.js';
@@ -98,7 +98,7 @@ export class Jobs {
     this.#standstill = ports.standstill;
     this.index = new TaskIndex(ports, () => gossip.state.now.isCache);
     const keys = new TaskKeys(ports, gossip.conditional, maxTtlSeconds);
-    const queues = new Queues(ports.clock, keys, this.index, new ResultRoom(ports.store));
+    const queues = new Queues(ports.clock, keys, this.index, new QueueRoom(ports.store));
     this.queues = queues;
     this.#coordinator = new Coordinator(ports, self, gossip, this.index, queues);
     this.#forwarding = new Forwarding(ports, self, gossip, this.#coordinator, timeoutMs);

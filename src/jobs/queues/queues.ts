@@ -15,7 +15,7 @@ import {
 } from '../calls.js';
 import { Attempts } from './attempts.js';
 import { addsIn, decodeReceipt, markOf, receiptOf, remembers } from './receipts.js';
-import type { ResultRoom } from './result-room.js';
+import type { QueueRoom } from './room.js';
 import { decodeTask, keyOfTask, reportedStateOf, stateOf, type Task, type TaskName, withoutLease } from './task.js';
 import type { TaskIndex } from './task-index.js';
 import { entryIn, type Step, type TaskKeys } from './task-keys.js';
@@ -36,9 +36,9 @@ export class Queues {
   readonly #keys: TaskKeys;
   readonly #index: TaskIndex;
   readonly #attempts: Attempts;
-  readonly #room: ResultRoom;
+  readonly #room: QueueRoom;
 
-  constructor(clock: ClusterClock, keys: TaskKeys, index: TaskIndex, room: ResultRoom) {
+  constructor(clock: ClusterClock, keys: TaskKeys, index: TaskIndex, room: QueueRoom) {
     this.#clock = clock;
     this.#keys = keys;
     this.#index = index;
@@ -49,13 +49,13 @@ export class Queues {
   run(call: QueueCall): JobOutcome | Promise<JobOutcome> {
     switch (call.kind) {
       case 'add':
-        return this.#add(call);
+        return this.#room.admitTask(call, (hasRoom) => this.#add(call, hasRoom));
       case 'take':
         return this.#attempts.take(call);
       case 'renew':
         return this.#attempts.renew(call);
       case 'done':
-        return this.#room.admit(call, () => this.#attempts.done(call));
+        return this.#room.admitResult(call, () => this.#attempts.done(call));
       case 'retry':
         return this.#attempts.retry(call);
       case 'postpone':
@@ -79,24 +79,17 @@ export class Queues {
     }
   }
 
-  async #add(call: CallOf<'add'>): Promise<JobOutcome> {
+  async #add(call: CallOf<'add'>, hasRoom: boolean): Promise<JobOutcome> {
     const { id, requestId, ttlSeconds } = call;
     const order = this.#clock.version('');
-    let isFull = false;
+    let isFree = false;
     const plan: Update['plan'] = (present, wasUsed, heldMs) => {
-      isFull = false;
       const nowMs = this.#clock.nowMs();
-      if (isTaken(call, present, wasUsed, nowMs)) return 'keep';
-      const task = this.#keys.encode(
-        newTask(call, order, addsIn(present), nowMs),
-        nowMs,
-        id === requestId ? 0 : heldMs,
-      );
-      // The voters would let a task that replaces a receipt use the reserve, which the results need.
-      isFull = present !== undefined && !this.#keys.hasRoomForNew(call, task);
-      return isFull ? 'keep' : task;
+      isFree = !isTaken(call, present, wasUsed, nowMs);
+      if (!isFree || !hasRoom) return 'keep';
+      return this.#keys.encode(newTask(call, order, addsIn(present), nowMs), nowMs, id === requestId ? 0 : heldMs);
     };
-    const isLikelyKept = this.#index.queue(call.queue)?.tasks.has(id) ?? false;
+    const isLikelyKept = !hasRoom || (this.#index.queue(call.queue)?.tasks.has(id) ?? false);
     const outcome = await this.#keys.writer.update(keyOfTask(call), {
       plan,
       ttlSeconds,
@@ -105,7 +98,7 @@ export class Queues {
       untilMs: call.untilMs,
     });
     if (outcome.kind === 'kept')
-      return isFull ? FULL : { kind: 'added', isNew: id === requestId || remembers(outcome.present, requestId) };
+      return isFree ? FULL : { kind: 'added', isNew: id === requestId || remembers(outcome.present, requestId) };
     return outcome.kind === 'changed' ? { kind: 'added', isNew: true } : outcome;
   }
 

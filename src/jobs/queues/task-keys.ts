@@ -35,10 +35,6 @@ export class TaskKeys {
     return encodeTask(isEarly ? { ...task, dueMs: nowMs + heldMs } : task, nowMs, this.#maxSeconds);
   }
 
-  hasRoomForNew(name: TaskName, { bytes }: NewValue): boolean {
-    return this.#store.hasRoomForNew(keyOfTask(name), bytes.byteLength);
-  }
-
   /** Returns this node's copy, which may be outdated. */
   stored(name: TaskName): Task | undefined {
     return decodeTask(this.#store.get(keyOfTask(name)));

@@ -70,6 +70,13 @@ test('a result may use the reserve, but a new task with a used id may not', asyn
   expect(await (await jobs.take())?.done('x'.repeat(30_000))).toBe(true);
 });
 
+test('a burst of tasks leaves room for results', async () => {
+  const { node, jobs } = await startFull();
+  const burst = node.client.queue('burst');
+  await Promise.allSettled(Array.from({ length: 30 }, () => burst.add('x'.repeat(5000))));
+  expect(await (await jobs.take())?.done('x'.repeat(20_000))).toBe(true);
+});
+
 test('the work command waits for room until its second signal', async () => {
   const { node } = await startFull();
   const world = new FakeWorld({ client: node.client });
