@@ -3,12 +3,13 @@ import type { MembershipUpdate, Message, Tombstone } from '../../../../src/gossi
 import { answerOf, GossipBench, infoOf, SELF } from '../../../support/gossip-bench.js';
 
 let bench: GossipBench;
-const incarnation = SELF.incarnation;
+let incarnation: number;
 
 const ours = (id: string, incarnation = 5) => infoOf(id, { incarnation });
 
 beforeEach(async () => {
   bench = new GossipBench();
+  incarnation = SELF.incarnation;
   bench.transport.onSend = answerOf;
   await bench.verify(...['a', 'b', 'c', 'd'].map((id) => ours(id)));
 });
