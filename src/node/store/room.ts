@@ -9,10 +9,10 @@ export const SHARES: Readonly<Record<Purpose, number>> = {
   // If new values took all the room, each replica could fill up with different values, and a restarted node couldn't
   // store them all.
   new: 0.95,
-  // New tasks stop earlier, so a full queue can drain.
+  // Voters can't see each other's open votes, so a burst of conditional writes may pass the limit for new values.
+  change: 0.965,
+  // Everything else stops earlier, so a full queue can drain. The rest is for the small changes of locks and counters.
   result: 0.975,
-  // This leaves room for the small changes of locks, counters and tasks.
-  change: 0.98,
   copy: 1,
 };
 

@@ -1,6 +1,7 @@
 import { BTree } from '../../basics/btree.js';
 import type { Entry } from '../../basics/entry.js';
 import { isDoubted, type PurgeRecord } from '../../basics/purges.js';
+import { isReservedKey } from '../../basics/reserved-keys.js';
 import { compareReadings, compareVersions, isDeletion, type Version } from '../../basics/version.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
@@ -221,7 +222,8 @@ export class RegisterTable {
     const size = sizeOf(decided);
     if (decided === undefined || size <= sizeOf(this.get(key)?.decided)) return true;
     const isFresh = kind !== 'commit' && compareReadings(decided.version, ballot) === 0;
-    return this.#store.hasRoomFor(key, size, isFresh ? 'change' : 'copy');
+    // The coordinator has applied the limits for tasks and results (see `QueueRoom`).
+    return this.#store.hasRoomFor(key, size, isFresh && !isReservedKey(key) ? 'change' : 'copy');
   }
 
   /**
