@@ -16,8 +16,8 @@ async function setUp(size = 3, configOf = () => ({})) {
   const until = async (isMet, ms = 60_000) => expect(await site.world.runUntil(isMet, ms)).toBe(true);
   let count = 0;
   /** Writes and deletes enough keys to make room short. */
-  const churn = async (node = nodes[0]) => {
-    for (const key of times(60, () => `churn/${count++}`)) {
+  const churn = async (node = nodes[0], keys = 60) => {
+    for (const key of times(keys, () => `churn/${count++}`)) {
       expect(await site.put(node, key)).toBe(201);
       await remove(key, node);
     }
@@ -211,14 +211,7 @@ test('two halves that have both purged keep their new values, and lose the delet
   const { site, nodes, purge, until } = await setUp(4);
   for (const key of ['kept', 'old0', 'old1']) await site.put(nodes[0], key);
   await site.run(1);
-  site.cut([1, 2]);
-  await site.run(40);
-  const halves = [nodes.slice(0, 2), nodes.slice(2)];
-  for (const [at, half] of halves.entries()) for (const { id } of halves[1 - at]) half[0].core.gossip.remove(id);
-  await site.run(10);
-  for (const [at, half] of halves.entries()) {
-    half[0].begin();
-    await site.run(5);
+  for (const [at, half] of (await split(site, nodes)).entries()) {
     expect(await site.put(half[0], `new${at}`)).toBe(201);
     await purge(`old${at}`, half);
   }
@@ -286,3 +279,44 @@ test("after an upgrade, only an outsider's copies are doubted whatever their ori
   await until(() => site.holders('offline') === 'laptop9 n1 n2 n3' && site.holders('merged') === 'other7');
   expect(nodes[0].core.gossip.applier.merge(other.core.store.get('merged'), NO_MARKS, 'member')).toBe('stored');
 });
+
+test('two halves that have both purged lose nothing, even if their values fit on no single node', async () => {
+  const { site, nodes, churn, purged } = await setUp(4);
+  const halves = await split(site, nodes);
+  const keys = times(240, (at) => `k${at}`);
+  for (const [at, half] of halves.entries()) {
+    for (const key of keys.slice(120 * at, 120 * (at + 1))) expect(await site.put(half[0], key)).toBe(201);
+    await churn(half[0], 10);
+    await purged(`churn/${10 * at}`, half);
+  }
+  site.heal();
+  await site.run(200);
+  expect([site.clusters, keys.filter((key) => site.holders(key) === '')]).toEqual([['n1 n2 n3 n4'], []]);
+});
+
+test('a laptop that restarts offline with a slow clock keeps its writes', async () => {
+  const { site, laptop, purge, until } = await setUp();
+  const first = await laptop();
+  await site.put(first, 'k');
+  await site.run(100);
+  await site.put(first, 'k');
+  await purge('k');
+  await site.stop(first);
+  site.cut([9]);
+  site.world.jumpClock(first, -80_000);
+  expect(await site.put(await laptop(), 'offline')).toBe(202);
+  site.heal();
+  await until(() => site.holders('offline') === 'laptop9 n1 n2 n3', 120_000);
+});
+
+/** Makes each half remove the other, and go on. */
+async function split(site, nodes) {
+  const halves = [nodes.slice(0, 2), nodes.slice(2)];
+  site.cut([1, 2]);
+  await site.run(40);
+  for (const [at, half] of halves.entries()) for (const { id } of halves[1 - at]) half[0].core.gossip.remove(id);
+  await site.run(10);
+  for (const [node] of halves) node.begin();
+  await site.run(5);
+  return halves;
+}

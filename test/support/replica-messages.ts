@@ -103,7 +103,9 @@ const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
   marks.map((checked) => ({ op: 'pull', entries: [], checked }) as const),
   fc
     .tuple(marks, spans)
-    .map(([done, doubted]) => ({ op: 'digest', checked: done, replaced: doubted, purged: { done, doubted } }) as const),
+    .map(
+      ([done, doubted]) => ({ op: 'digest', checked: done, replaced: doubted, purged: [{ done, doubted }] }) as const,
+    ),
   fc.option(entries, { nil: undefined }).map((entry) => ({ op: 'read', ...(entry && { entry }) }) as const),
   optionalVersions.map((version) => ({ op: 'read', ...(version && { version }) }) as const),
   fc.nat().map((replicas) => ({ op: 'read', replicas, isCatchingUp: true }) as const),

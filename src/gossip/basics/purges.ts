@@ -7,6 +7,7 @@ import { isInSpan, joinSpans, MAX_ORIGINS, NO_VERSIONS, type VersionSpan } from 
 export const MAX_PURGERS = 32;
 /** As many as an outbox holds. */
 const MAX_WANTED = 16_384;
+export const MAX_PARTS = 8;
 
 /** What a node remembers instead of the deletions that it has forgotten. */
 export interface PurgeRecord {
@@ -15,6 +16,8 @@ export interface PurgeRecord {
   /** The versions that may have been deleted without a trace. */
   readonly doubted: VersionSpan;
 }
+
+const NO_RECORD: PurgeRecord = { done: NO_MARKS, doubted: NO_VERSIONS };
 
 /**
  * Who has a copy. An `outsider` takes no part in purges: an attached, non-voting or removed node. Only its copies are
@@ -36,12 +39,17 @@ export function isDoubted({ doubted }: PurgeRecord, version: Version, holder: Ho
 export class Purges {
   /** Called when this node has dropped its copies for purges that it had missed. */
   onCaughtUp: ((missed: PurgeRecord) => void) | undefined;
-  #record: PurgeRecord = { done: NO_MARKS, doubted: NO_VERSIONS };
+  /**
+   * Usually one record. After a merge or a split, each side's record stays separate until the next purge. Otherwise a node
+   * that has missed only the other side's purges would doubt the values of its own side.
+   */
+  #parts: readonly PurgeRecord[] = [];
+  #record = NO_RECORD;
   #checked = NO_MARKS;
   #replaced = joinSpans(NO_VERSIONS, NO_VERSIONS);
   /** By key, the version that had no room, oldest first. Bounded by `MAX_WANTED`. */
   readonly #wanted = new Map<string, Version>();
-  /** The missed purges that running sessions are catching up with. At most one for each session. */
+  /** The missed purges that running sessions are catching up with. At most `MAX_PARTS` for each session. */
   #missed: readonly PurgeRecord[] = [];
 
   get record(): PurgeRecord {
@@ -60,11 +68,11 @@ export class Purges {
 
   /** Whether to refuse a version from a node that has checked only these purges. */
   refuses(key: string, version: Version, checked: Marks, holder: Holder = 'member'): boolean {
-    if (this.#record.done.size === 0 && this.#missed.length === 0) return false;
+    if (this.#parts.length === 0 && this.#missed.length === 0) return false;
     const refusesFor = (record: PurgeRecord): boolean =>
       isDoubted(record, version, holder) && !reaches(checked, record.done);
     if (this.#missed.some(refusesFor)) return true;
-    if (!refusesFor(this.#record)) return false;
+    if (!this.#parts.some(refusesFor)) return false;
     const wanted = this.#wanted.get(key);
     return wanted === undefined || compareVersions(version, wanted) !== 0;
   }
@@ -92,7 +100,15 @@ export class Purges {
 
   /** Returns the purges in which the deletion of this version may have been forgotten. */
   doubting(version: Version | undefined, holder: Holder): Marks | undefined {
-    return version !== undefined && isDoubted(this.#record, version, holder) ? this.#record.done : undefined;
+    const parts = this.#parts.filter((part) => version !== undefined && isDoubted(part, version, holder));
+    return parts.length === 0
+      ? undefined
+      : parts.reduce((all, { done }) => joinMarks(all, done, MAX_PURGERS), NO_MARKS);
+  }
+
+  /** Returns the records for a node that knows only the purges in `done`. */
+  recordsAfter(done: Marks): readonly PurgeRecord[] {
+    return this.#parts.filter((part) => !reaches(done, part.done));
   }
 
   noteReplaced({ origin, ms }: Version): void {
@@ -115,23 +131,35 @@ export class Purges {
   }
 
   /** This node must have checked the purges. */
-  adopt({ done, doubted }: PurgeRecord): void {
-    this.#record = {
-      done: joinMarks(this.#record.done, done, MAX_PURGERS),
-      doubted: joinSpans(this.#record.doubted, doubted),
-    };
+  adopt(record: PurgeRecord): void {
+    const isReplaced = ({ done }: PurgeRecord): boolean => reaches(record.done, done);
+    const parts = [
+      ...this.#parts.filter((part) => !isReplaced(part)),
+      joined([record, ...this.#parts.filter(isReplaced)]),
+    ];
+    this.#parts = parts.length > MAX_PARTS ? [joined(parts.slice(0, 2)), ...parts.slice(2)] : parts;
+    this.#record = joined(this.#parts);
     this.check(this.#record.done);
   }
 
-  /** Runs `dropCopies`, and adopts the record if it returns true. Meanwhile, no node can hand those copies back. */
-  async catchUp(missed: PurgeRecord, dropCopies: () => Promise<boolean>): Promise<boolean> {
-    this.#missed = [...this.#missed, missed];
+  /** Runs `dropCopies`, and adopts the records if it returns true. Meanwhile, no node can hand those copies back. */
+  async catchUp(missed: readonly PurgeRecord[], dropCopies: () => Promise<boolean>): Promise<boolean> {
+    this.#missed = [...this.#missed, ...missed];
     const isDone = await dropCopies();
-    this.#missed = this.#missed.filter((other) => other !== missed);
+    this.#missed = this.#missed.filter((other) => !missed.includes(other));
     if (!isDone) return false;
     this.#wanted.clear();
-    this.onCaughtUp?.(missed);
-    this.adopt(missed);
+    for (const record of missed) {
+      this.onCaughtUp?.(record);
+      this.adopt(record);
+    }
     return true;
   }
+}
+
+function joined(records: readonly PurgeRecord[]): PurgeRecord {
+  return records.reduce(
+    (a, b) => ({ done: joinMarks(a.done, b.done, MAX_PURGERS), doubted: joinSpans(a.doubted, b.doubted) }),
+    NO_RECORD,
+  );
 }

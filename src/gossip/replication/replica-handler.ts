@@ -1,6 +1,6 @@
 import type { Entry } from '../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../basics/limits.js';
-import { NO_MARKS, reaches } from '../basics/marks.js';
+import { NO_MARKS } from '../basics/marks.js';
 import type { Holder } from '../basics/purges.js';
 import { isReservedKey } from '../basics/reserved-keys.js';
 import { compareVersions, isDeletion, readingAfter } from '../basics/version.js';
@@ -343,10 +343,11 @@ export class RepairAnswers {
 
   #digest({ root, done, wantsReplaced }: QuestionOf<'digest'>): ReplicaReply<'digest'> {
     const { inventory, purges } = this.#store;
+    const purged = done ? purges.recordsAfter(done) : [];
     return {
       op: 'digest',
       ...(!sameDigest(root, inventory.root(), 0) && { branches: inventory.branches() }),
-      ...(done && !reaches(done, purges.record.done) && { purged: purges.record }),
+      ...(purged.length > 0 && { purged }),
       ...(wantsReplaced && { replaced: purges.replaced }),
     };
   }

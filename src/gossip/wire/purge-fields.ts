@@ -36,8 +36,8 @@ export function readSpan(value: unknown): VersionSpan | undefined {
   return marks && isCount(fromMs, MAX_TIMESTAMP_MS) ? { fromMs, until: new Map(marks) } : undefined;
 }
 
-export function recordFields(record: PurgeRecord | undefined): CborFields | undefined {
-  return record && { done: marksRows(record.done), doubted: spanRow(record.doubted) };
+export function recordFields(record: PurgeRecord): CborFields {
+  return { done: marksRows(record.done), doubted: spanRow(record.doubted) };
 }
 
 export function readRecord(value: unknown): PurgeRecord | undefined {

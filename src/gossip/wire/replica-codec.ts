@@ -12,6 +12,7 @@ import {
   MAX_WIRE_TTL_S,
 } from '../basics/limits.js';
 import { NO_MARKS } from '../basics/marks.js';
+import { MAX_PARTS } from '../basics/purges.js';
 import { fitsUtf8 } from '../basics/text.js';
 import { type CborFields, type CborValue, cborFields, decodeCbor, encodeCbor, textFields } from './cbor.js';
 import { FieldReader, isJsonObject, isKey, type JsonObject } from './fields.js';
@@ -226,7 +227,7 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       branches,
       checked: marksRows(purges.checked),
       replaced: spanRow(purges.replaced),
-      purged: recordFields(purges.purged),
+      purged: purges.purged?.map(recordFields),
       lacks: mayLack,
       behind: isCatchingUp,
       used: bytes,
@@ -244,7 +245,7 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
         bytes: readCount(fields, 'used'),
         maxBytes: readCount(fields, 'cap'),
         position: readCount(fields, 'position'),
-        purged: fields.parsed('purged', readRecord),
+        purged: fields.parsed('purged', listOf(MAX_PARTS, readRecord)),
       }),
       ...readMarks(fields, 'checked'),
       ...present({ replaced: fields.parsed('replaced', readSpan) }),

@@ -238,7 +238,7 @@ interface Replies {
     readonly isCatchingUp?: true;
     readonly branches?: Uint8Array;
     /** Set if the responder knows more purges than the sender. */
-    readonly purged?: PurgeRecord;
+    readonly purged?: readonly PurgeRecord[];
     readonly replaced?: VersionSpan;
   } & Checked &
     Admission &

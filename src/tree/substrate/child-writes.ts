@@ -109,6 +109,8 @@ export class ChildWrites {
       return 'dropped';
     }
     if (!this.#isAllowed(child, put, source)) return 'dropped';
+    // No member has seen this write, so it can't have been deleted.
+    if (put.isNew && enclave === this.#self.enclave) this.#gossip.purges.noteWanted(put.key, versionOf(put).version);
     const proxied = forwarded(put, this.#self.id, enclave);
     // The limits on pending writes count only the value, so it must not keep its whole batch in memory.
     proxied.data = ownedBytes(put.data);

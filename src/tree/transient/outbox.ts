@@ -36,6 +36,8 @@ interface OutboxWrite {
   /** When the write was added, on the monotonic clock. */
   readonly addedMs: number;
   wasSent: boolean;
+  /** Set if this process had had no parent yet. Its version may then be older than those of the node's previous process. */
+  readonly isEarly: boolean;
   /** True while no node can have stored the write, except through the parent that is about to answer. */
   mayBeRefused: boolean;
   lossWarning: LossWarning | undefined;
@@ -75,6 +77,7 @@ export class Outbox {
   #bytes = 0;
   #sweptMs = Number.NEGATIVE_INFINITY;
   #isOver = false;
+  #hasHadParent = false;
   readonly #expired: Counter;
   readonly #evicted: Counter;
   readonly #counters;
@@ -145,6 +148,7 @@ export class Outbox {
       expiresAtMs,
       addedMs,
       wasSent: false,
+      isEarly: !this.#hasHadParent,
       mayBeRefused,
       lossWarning: undefined,
       answer,
@@ -200,6 +204,7 @@ export class Outbox {
    * @param untilMs writes added after this monotonic time aren't sent a second time
    */
   rewind(untilMs: number = Number.POSITIVE_INFINITY): void {
+    this.#hasHadParent = true;
     const unsent = new Set(this.#queue.slice(this.#sent));
     this.#queue = [...this.#writes]
       .filter(([id, { addedMs }]) => addedMs <= untilMs || unsent.has(id))
@@ -231,8 +236,9 @@ export class Outbox {
   #sending(write: OutboxWrite): PutMessage {
     if (write.wasSent) this.#counters.repram_tree_writes_resent_total.inc();
     write.mayBeRefused &&= !write.wasSent;
-    write.wasSent = true;
     const message = forwarded(write.message);
+    if (write.isEarly && !write.wasSent) message.isNew = true;
+    write.wasSent = true;
     message.sentMs = this.#clock.clusterMs();
     message.ageMs = Math.round(this.#clock.monotonicMs() - write.addedMs);
     return message;

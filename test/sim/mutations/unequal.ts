@@ -8,6 +8,7 @@ import { RegisterBudget } from '../../../src/gossip/voting/memory/register-budge
 import { MemoryStore } from '../../../src/node/store/memory-store.js';
 import { INVARIANTS } from '../oracle/invariant.js';
 import { MODELS } from '../scenarios/programs/subject.js';
+import { DELETES_PASS } from '../scenarios/traps/votes.js';
 import { getter, type Mutation, method } from './patch.js';
 
 export const UNEQUAL: readonly Mutation[] = [
@@ -22,10 +23,9 @@ export const UNEQUAL: readonly Mutation[] = [
   },
   {
     name: 'forgotten-votes-still-count',
-    caughtBy: INVARIANTS.bounds,
-    scenario: 'mixed',
-    seed: 116,
-    plant: method(MemoryStore, 'countBeside', (_, count, bytes) => count(Math.max(0, bytes))),
+    caughtBy: DELETES_PASS,
+    scenario: 'spare-votes',
+    plant: method(RegisterBudget, 'remove', () => undefined),
   },
   {
     name: 'a-full-voter-takes-any-number-of-votes',

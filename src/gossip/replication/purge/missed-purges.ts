@@ -21,7 +21,7 @@ export class MissedPurges {
   readonly #clock: ClusterClock;
   readonly #local: LocalReplica;
   readonly #options: PurgeOptions;
-  #missed: PurgeRecord | undefined;
+  #missed: readonly PurgeRecord[] = [];
   #peerMayLack = false;
   #hadPeerChecked = false;
 
@@ -32,7 +32,7 @@ export class MissedPurges {
   }
 
   get exist(): boolean {
-    return this.#missed !== undefined;
+    return this.#missed.length > 0;
   }
 
   /** The fields to add to the session's first request. */
@@ -44,19 +44,15 @@ export class MissedPurges {
 
   /** Runs the rest of the session, which returns true if it has compared all keys. */
   during(reply: ReplicaReply<'digest'>, compare: () => Promise<boolean>): Promise<boolean> {
-    const [{ purges }, { purged, replaced, checked = NO_MARKS, mayLack }] = [this.#local.store, reply];
+    const [{ purges }, { purged = [], replaced, checked = NO_MARKS, mayLack }] = [this.#local.store, reply];
     this.#hadPeerChecked = reaches(checked, purges.record.done);
     if (this.#options.ignoresPurges) return compare();
     // An earlier release can't tell, so any version until now may have been replaced.
     if (this.#options.wantsReplaced) purges.learnReplaced(replaced ?? allVersionsUntil(this.#clock.clusterMs()));
-    if (purged === undefined) return compare();
-    if (!purges.hasMissed(purged.done)) {
-      purges.adopt(purged);
-      return compare();
-    }
-    this.#missed = purged;
+    this.#missed = purged.filter(({ done }) => purges.hasMissed(done));
     this.#peerMayLack = mayLack === true;
-    return purges.catchUp(purged, compare);
+    for (const record of purged) if (!this.#missed.includes(record)) purges.adopt(record);
+    return this.exist ? purges.catchUp(this.#missed, compare) : compare();
   }
 
   /** Whether a purge has ended since the peer sent a reply. Some of its entries may then have been refused needlessly. */
@@ -66,7 +62,7 @@ export class MissedPurges {
 
   /** Whether this node's copy must go, unless the peer's version replaces it first. */
   doubt({ version }: KeyVersion, theirs?: KeyVersion): boolean {
-    if (this.#missed === undefined || !isDoubted(this.#missed, version, this.#options.holder ?? 'member')) return false;
+    if (!this.#missed.some((record) => isDoubted(record, version, this.#options.holder ?? 'member'))) return false;
     return theirs === undefined || compareVersions(version, theirs.version) !== 0;
   }
 

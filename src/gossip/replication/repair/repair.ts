@@ -292,6 +292,8 @@ class MemberPartners implements Partners {
    */
   readonly #unheld = new Map<string, number>();
   #hasHeldAll = false;
+  /** True until a node that was attached has compared its copies with a member. */
+  #wasAttached = false;
   /** True until a session finds nothing to copy. */
   #mayLackReplaced = true;
   readonly #missedWrites: MissedWrites;
@@ -376,7 +378,7 @@ class MemberPartners implements Partners {
       instance: member.extension.instance,
       ask: (question, bytes, tellWhy) => this.#client.askForRepair(member, question, bytes, tellWhy),
       ignoresPurges: member.isNonVoting,
-      holder: this.#members.isNonVoting ? 'outsider' : 'member',
+      holder: this.#members.isNonVoting || this.#wasAttached ? 'outsider' : 'member',
       wantsReplaced: !this.#members.isNonVoting && this.#mayLackReplaced,
       ...(phase === 'catching-up' && { rush: CATCH_UP }),
       ...(isNewcomer(member) && { rush: WITH_NEWCOMER }),
@@ -389,6 +391,7 @@ class MemberPartners implements Partners {
     { unheld, partnerMayLack, copiedUpToMs }: Comparison,
   ): void {
     if (outcome === 'failed') return;
+    this.#wasAttached = false;
     this.#mayLackReplaced = outcome === 'repaired' || !this.#state.now.hasCaughtUp;
     this.#copiedMs.set(id, copiedUpToMs);
     if (this.#state.now.hasMissedWrites)
@@ -433,6 +436,7 @@ class MemberPartners implements Partners {
 
   forgetSessions(): void {
     this.#through.clear();
+    this.#wasAttached = true;
   }
 
   forgetNewcomers(): void {

@@ -178,7 +178,7 @@ export const REPLIES: { readonly [Op in ReplicaOp]: (lie: Inventions) => Replica
   purge: () => ({ op: 'purge', isDone: true, replaced: EVER }),
   digest: (lie) => ({
     op: 'digest',
-    purged: { done: EVER.until, doubted: EVER },
+    purged: [{ done: EVER.until, doubted: EVER }],
     replaced: EVER,
     ...lie.maybe({ branches: new Uint8Array(BRANCHES * DIGEST_BYTES) }),
   }),

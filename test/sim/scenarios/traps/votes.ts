@@ -223,6 +223,7 @@ const stopAfterNext: Scenario = {
   },
 };
 
+export const DELETES_PASS = 'full voters delete all keys';
 const IDLE_KEYS = Array.from({ length: 1300 }, (_, index) => `default/idle-${index}`);
 
 const spareVotes: Scenario = {
@@ -245,7 +246,7 @@ const spareVotes: Scenario = {
     }
     await world.run(15_000);
     for (const key of node.core.store.keys({}).keys) world.contenders.delete(node, key);
-    await reached(world, 'full voters delete all keys', () => node.core.store.held.values === 0, 5000);
+    await reached(world, DELETES_PASS, () => node.core.store.held.values === 0, 5000);
   },
 };
 
