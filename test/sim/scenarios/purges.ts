@@ -36,7 +36,7 @@ class Users {
   step(): void {
     for (const act of [this.#write, this.#delete, this.#delete, this.#read]) {
       const node = pick(this.#rng, this.#world.nodes);
-      if (node?.isReady && !node.process.isStalled) act(node);
+      if (node && (node.isReady || node.isTransient) && !node.process.isStalled) act(node);
     }
   }
 
@@ -99,7 +99,7 @@ class Fleet {
 
   /** A laptop sleeps, or works without a network. */
   takeLaptopAway(): void {
-    const [laptop, ms] = [pick(this.#rng, this.laptops), between(this.#rng, 5000, 70_000)];
+    const [laptop, ms] = [pick(this.#rng, this.laptops), between(this.#rng, 20_000, 80_000)];
     if (laptop === undefined || this.#cutOff.has(laptop) || laptop.process.isStalled) return;
     if (chance(this.#rng, 0.7)) this.#cut(laptop, ms);
     if (!this.#cutOff.has(laptop) || chance(this.#rng, 0.5)) this.#world.stall(laptop, ms);
@@ -156,16 +156,18 @@ export const purges: Scenario = {
   play: async (world) => {
     const [fleet, users] = [new Fleet(world), new Users(world)];
     await world.run(10_000);
-    for (let faults = 0; faults < 4; faults++) {
-      const endMs = world.elapsedMs + fleet.disturbMember() + 20_000;
+    for (let faults = 0; faults < 3; faults++) {
+      const endMs = world.elapsedMs + fleet.disturbMember() + 45_000;
       for (let steps = 0; world.elapsedMs < endMs; steps++) {
-        if (steps % 50 === 25) fleet.takeLaptopAway();
+        if (steps % 75 === 25) fleet.takeLaptopAway();
         users.step();
         await world.run(200);
       }
     }
     await world.run(140_000);
     for (const node of world.nodes) checkAtRest(world, users, node);
+    // A violation is reported after the next step.
+    await world.run(1000);
   },
 };
 
