@@ -32,13 +32,15 @@ export const IDENTITY: ClusterIdentity = { id: 'c1', epoch: 0 };
 
 const OWN_ADDRESS: HostPort = { host: 'self.test', port: 8080 };
 
+export const FIRST_INCARNATION = 1000;
+
 export const SELF: Self = {
   id: 'self',
   address: OWN_ADDRESS,
   gossipPort: 9090,
   enclave: 'default',
   identity: IDENTITY,
-  incarnation: 1000,
+  incarnation: FIRST_INCARNATION,
   instance: 'aaaa',
   protocol: PROTOCOL,
   conflicts: new Map(),
@@ -100,7 +102,7 @@ export class GossipBench {
 
   constructor(options: Partial<GossipOptions> & BenchOptions = {}) {
     // Undo the changes that a previous test's node made to the shared SELF.
-    SELF.incarnation = 1000;
+    SELF.incarnation = FIRST_INCARNATION;
     SELF.conflicts.clear();
     SELF.identity = IDENTITY;
     SELF.address = OWN_ADDRESS;

@@ -1,15 +1,14 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { MembershipUpdate, Message, Tombstone } from '../../../../src/gossip/wire/message.js';
-import { answerOf, GossipBench, infoOf, SELF } from '../../../support/gossip-bench.js';
+import { answerOf, FIRST_INCARNATION, GossipBench, infoOf, SELF } from '../../../support/gossip-bench.js';
 
 let bench: GossipBench;
-let incarnation: number;
+const incarnation = FIRST_INCARNATION;
 
 const ours = (id: string, incarnation = 5) => infoOf(id, { incarnation });
 
 beforeEach(async () => {
   bench = new GossipBench();
-  incarnation = SELF.incarnation;
   bench.transport.onSend = answerOf;
   await bench.verify(...['a', 'b', 'c', 'd'].map((id) => ours(id)));
 });
