@@ -4,7 +4,6 @@ import asyncio
 import json
 import queue
 import socket
-import threading
 import unittest
 from contextlib import ExitStack
 from unittest import mock
@@ -113,20 +112,6 @@ class StandIns(unittest.TestCase):
         # The cluster restarts without its first node.
         first.status, ours.cluster = 503, "c"
         self.assertEqual((client.get("a"), foreign.calls), (ours.url, []))
-
-    def test_the_background_checks_start_no_threads_that_could_meet_the_exit(self):
-        client = self.stack.enter_context(connect([Node(self.stack, "a").url for _ in range(2)]))
-        starters, checked, start = [], queue.SimpleQueue(), repram._nodes.in_background
-        client._calls.nodes.responds = lambda url, *_, **__: checked.put(url)
-
-        def start_and_note(call):
-            starters.append(threading.current_thread())
-            return start(call)
-
-        with mock.patch("repram._nodes._SURVEY", 0), mock.patch("repram._nodes.in_background", start_and_note):
-            client.get("a")
-            self.assertEqual({checked.get(timeout=60), checked.get(timeout=60)}, set(client._calls.nodes.urls))
-        self.assertEqual(starters, [threading.current_thread()] * 2)
 
     def test_keeps_the_answer_of_a_cut_off_node_if_the_better_node_is_busy(self):
         answers = [(200, {}, "second"), (429, {"Retry-After": 1}, "")]

@@ -53,19 +53,34 @@ def forgetful_proxy():
 class Connections(unittest.TestCase):
     def test_exit_waits_until_new_threads_have_started(self):
         program = """if True:
-            import _thread, atexit, time
+            import _thread, atexit, os, time
 
             @atexit.register
             def after_ours():
                 # Some versions of Python start no threads at exit.
-                print(len(started), repram._io.in_background(int) + 1 == len(started))
+                if not repram._io.in_background(int):
+                    os.write(1, b"+")
 
             import repram
-            start, started = _thread.start_new_thread, []
-            _thread.start_new_thread = lambda run, _: start(lambda: (time.sleep(0.1), started.append(1), run()), ())
+            start = _thread.start_new_thread
+            _thread.start_new_thread = lambda run, _: start(lambda: (time.sleep(0.1), os.write(1, b"+"), run()), ())
             repram._io.in_background(int)
         """
-        self.assertEqual(run_program(program), "1 True\n")
+        self.assertEqual(run_program(program), "++")
+
+    def test_no_thread_starts_after_the_last_exit_handler(self):
+        program = """if True:
+            import atexit
+            atexit.register(lambda: print(repram._io.in_background(int)))
+            import repram
+            atexit._run_exitfuncs()
+            print(repram._io.in_background(int), repram._nodes._Search(["a", "b"], bool, print).is_running)
+        """
+        self.assertEqual(run_program(program).split(), ["True", "None", "False", "False"])
+
+    def test_threads_start_if_the_exit_handlers_were_only_dropped(self):
+        program = "import atexit, repram; atexit._clear(); print(repram._io.in_background(int))"
+        self.assertEqual(run_program(program), "True\n")
 
     def test_calls_survive_silently_dropped_connections(self):
         def blocking(url, drop):

@@ -68,7 +68,8 @@ class _Search:
         self._lock = threading.Lock()
         self._on_end = on_end
         for url in urls:
-            threading.Thread(target=self._ask, args=(url, check), name=f"check {url}", daemon=True).start()
+            if not in_background(partial(self._ask, url, check)):
+                self._ask(url, lambda _: False)
 
     @property
     def is_running(self) -> bool:
@@ -100,7 +101,7 @@ class Nodes:
         self.deadlines = Deadlines(self.can_fail_over)
         self.request_ids = RequestIds()
         self.identities = Identities(self.urls)
-        # The process that has started the survey. A forked child doesn't have its threads.
+        # The process that has started the survey. A forked child doesn't have its thread.
         self._surveyed_by = 0
         self.connections = Connections(ca_file, token, self.deadlines)
         self.liveness: Dict[str, Liveness] = {url: Liveness(url, self) for url in self.urls}
@@ -381,9 +382,7 @@ class Nodes:
             self.identities.use(url)
         if self.can_fail_over and self._surveyed_by != os.getpid():
             self._surveyed_by = os.getpid()
-            # The threads start now, because one that starts just as the program ends can crash Python 3.10 and earlier.
-            for each in self.urls:
-                in_background(partial(_survey, weakref.ref(self), each))
+            in_background(partial(_survey, weakref.ref(self)))
 
 
 def _passes_check(health: Answer) -> bool:
@@ -391,11 +390,13 @@ def _passes_check(health: Answer) -> bool:
     return health.status == 200 if health.is_from_node else health.status in range(400, 500)
 
 
-def _survey(reference: Callable[[], Optional[Nodes]], url: str) -> None:
-    """Asks a node for its cluster and enclave while our node is still there to compare with."""
+def _survey(reference: Callable[[], Optional[Nodes]]) -> None:
+    """Asks each node for its cluster and enclave while our node is still there to compare with."""
     time.sleep(_SURVEY)
-    if (nodes := reference()) is not None and not nodes.is_closed and nodes.identities.enclave.of[url] is None:
-        nodes.responds(url, Limits(), needs_new_connection=False)
+    if (nodes := reference()) is not None and not nodes.is_closed:
+        for url, enclave in nodes.identities.enclave.of.items():
+            if enclave is None:
+                in_background(partial(nodes.responds, url, Limits(), needs_new_connection=False))
 
 
 def _place_after(url: str, path: str, response: Answer) -> Optional[str]:

@@ -2,7 +2,7 @@
 Starts daemon threads. An interrupted `Thread.start` can replace a signal handler's exception with a `KeyError`.
 
 Some versions of Python, such as 3.9, crash if the program ends before a new thread has run its first instruction. So
-the program waits for that when it exits.
+the program waits for that after its last exit handler, and starts no more threads.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _LONGEST_WAIT = 1
 
 # The process id for each thread that hasn't run yet. A forked child has none of its parent's threads.
 _starting: Dict[object, int] = {}
-_exiting = threading.Event()
+_ended = threading.Event()
 
 
 def start_thread(call: Callable[[], object]) -> int:
@@ -32,19 +32,32 @@ def start_thread(call: Callable[[], object]) -> int:
 
     _starting[token] = os.getpid()
     try:
-        thread_id = _thread.start_new_thread(run, ())
+        if _ended.is_set():
+            raise RuntimeError("cannot start a thread, because the program has ended")
+        return _thread.start_new_thread(run, ())
     except RuntimeError:
         _starting.pop(token, None)
         raise
-    # The program's own exit handlers can run after ours.
-    if _exiting.is_set():
-        _wait_for_starts()
-    return thread_id
 
 
-@atexit.register
-def _wait_for_starts() -> None:
-    _exiting.set()
-    end = time.monotonic() + _LONGEST_WAIT
-    while os.getpid() in list(_starting.values()) and time.monotonic() < end:
-        time.sleep(0.001)
+class _AfterExitHandlers:
+    """
+    The program's own exit handlers can run after ours, and need threads to fail over. So this one acts when `atexit`
+    drops it, which CPython does after all handlers have run.
+    """
+
+    # `multiprocessing` drops the handlers of a forked child without running them.
+    _has_run = False
+
+    def __call__(self) -> None:
+        self._has_run = True
+
+    def __del__(self) -> None:
+        if self._has_run:
+            _ended.set()
+            end = time.monotonic() + _LONGEST_WAIT
+            while os.getpid() in list(_starting.values()) and time.monotonic() < end:
+                time.sleep(0.001)
+
+
+atexit.register(_AfterExitHandlers())
