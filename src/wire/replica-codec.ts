@@ -335,8 +335,7 @@ export function decodeReplicaRequest(bytes: Uint8Array, clock: OwnTime): Replica
     ...(fields.has('instance') && { instance: fields.id('instance', MAX_INSTANCE_BYTES) }),
     ...(fields.has('cluster') && { cluster: fields.id('cluster') }),
   };
-  const question = byOwnTime(CODECS[op].readQuestion(fields), origin, clock);
-  const request: ReplicaRequest = Object.assign(origin, question);
+  const request: ReplicaRequest = byOwnTime(Object.assign(origin, CODECS[op].readQuestion(fields)), clock);
   if (fields.wrongField !== undefined) return { ok: false, error: `Invalid request: ${fields.wrongField}` };
   return { ok: true, request };
 }
@@ -364,8 +363,7 @@ export function decodeReplicaAnswer<Op extends ReplicaOp>(
   const instance = fields.id('instance', MAX_INSTANCE_BYTES);
   const { sentMs, clusterMs } = readSent(fields);
   const sender = { from, instance, sentMs, clusterMs };
-  const reply = byOwnTime(codecOf<Op>(op).readReply(fields), sender, clock);
-  const answer: ReplicaAnswer<Op> = Object.assign(sender, reply);
+  const answer: ReplicaAnswer<Op> = byOwnTime(Object.assign(sender, codecOf<Op>(op).readReply(fields)), clock);
   return fields.wrongField === undefined ? answer : undefined;
 }
 
@@ -401,19 +399,19 @@ interface Moments {
 }
 
 /**
- * Converts all times in a message to local time. An entry with a minute left on the sender also has a minute left here,
- * regardless of clock skew. Messages from earlier releases carry no cluster time and are treated as just sent.
+ * Converts all times in a message that was just decoded to local time, in place. An entry with a minute left on the
+ * sender also has a minute left here, regardless of clock skew. Messages from earlier releases carry no cluster time and
+ * are treated as just sent.
  */
-function byOwnTime<Message extends object>(message: Message, { sentMs, clusterMs }: Sent, clock: OwnTime): Message {
+function byOwnTime<Message extends Sent>(message: Message, clock: OwnTime): Message {
+  const { sentMs, clusterMs, entry, entries, expired, expiredMs }: Sent & Moments = message;
   const byMs = clock.nowMs() - (clusterMs === undefined ? 0 : clock.sinceMs(clusterMs)) - sentMs;
-  const { entry, entries, expired, expiredMs }: Moments = message;
-  return {
-    ...decidedByOwnTime(message, clock.nowMs() - sentMs),
+  return Object.assign(message, decidedByOwnTime(message, clock.nowMs() - sentMs), {
     ...(entry && { entry: movedEntry(entry, byMs) }),
     ...(entries && { entries: entries.map((each) => movedEntry(each, byMs)) }),
     ...(expired && { expired: expired.map((each) => ({ ...each, expiresAtMs: each.expiresAtMs + byMs })) }),
     ...(expiredMs !== undefined && { expiredMs: expiredMs + byMs }),
-  };
+  });
 }
 
 const NO_BYTES = new Uint8Array(0);

@@ -18,7 +18,9 @@ type Present<T> = { readonly [Field in keyof T]?: Exclude<T[Field], undefined> }
 
 /** Drops the fields that are `undefined`. */
 export function present<T extends object>(fields: T): Present<T> {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as Present<T>;
+  const kept: Partial<T> = {};
+  for (const name in fields) if (fields[name] !== undefined) kept[name] = fields[name];
+  return kept as Present<T>;
 }
 
 /** Returns a parser for an integer from 0 to `max`. */

@@ -376,10 +376,10 @@ const NO_ERA: Era = { losses: 0, sinceMs: 0, by: '' };
 const NO_LIST: VoterList = { era: NO_ERA, number: 0, voters: [], former: [], longestSeconds: 0 };
 
 /**
- * Converts the times in a voting message to local time. Lifetimes start when the message arrives, regardless of transit
- * time. This ensures that a claim never expires on a voter before it expires for its holder.
+ * Returns the fields of a voting message that contain times, in local time. Lifetimes start when the message arrives,
+ * regardless of transit time. This ensures that a claim never expires on a voter before it expires for its holder.
  */
-export function decidedByOwnTime<Message extends object>(message: Message, byMs: number): Message {
+export function decidedByOwnTime(message: object, byMs: number): object {
   const {
     steps,
     results,
@@ -399,7 +399,6 @@ export function decidedByOwnTime<Message extends object>(message: Message, byMs:
   const withMoved = <Row extends { readonly decided?: Decided | undefined }>(row: Row): Row =>
     row.decided === undefined ? row : { ...row, decided: moved(row.decided) };
   return {
-    ...message,
     ...(steps && { steps: steps.map(withMoved) }),
     ...(page && { page: { ...page, records: page.records.map(withMoved) } }),
     ...(outcome && { outcome: movedOutcome(outcome, byMs) }),
@@ -437,12 +436,12 @@ function readListName(fields: FieldReader): ListName {
   };
 }
 
-/** Reads the instances of departed voters, which can come from the current voter list and the previous one. */
 function readPast(fields: FieldReader): Testimony | undefined {
   const testimony = fields.parsed('past', readTestimony);
   return testimony && { ...testimony, hasMerged: fields.flag('merged') };
 }
 
+/** Reads the instances of departed voters, which can come from the current voter list and the previous one. */
 function readGone(fields: FieldReader): readonly string[] {
   const readInstance = (value: unknown): string | undefined => (isName(value, MAX_INSTANCE_BYTES) ? value : undefined);
   return fields.parsed('gone', listOf(2 * MAX_LISTED_VOTERS, readInstance)) ?? [];

@@ -129,7 +129,7 @@ export function decodeResults(bytes: Uint8Array): readonly StepResult[] | undefi
     const held = readOptional(input, readDecided);
     const flags = input.count(1 | HAS_OFFERS);
     // A stored offer may have been decided, so this answer is no vote. The voter settles its offers within seconds.
-    if (flags >= HAS_OFFERS && readList(input, MAX_REPLICA_ITEMS, readOffer).length > 0) return { kind: 'declined' };
+    if (flags >= HAS_OFFERS && input.items(MAX_REPLICA_ITEMS, readOffer).length > 0) return { kind: 'declined' };
     const isDecided = (flags & 1) === 1;
     return {
       kind,
@@ -177,7 +177,7 @@ function readOffer(input: CborInput): Ballot {
   const ballot = readVersion(input);
   readDecided(input);
   input.count(MAX_LISTED_VOTERS);
-  readList(input, MAX_LISTED_VOTERS, (from) => from.text(MAX_ID_BYTES));
+  input.items(MAX_LISTED_VOTERS, (from) => from.text(MAX_ID_BYTES));
   return ballot;
 }
 
@@ -208,7 +208,7 @@ export function addMore<Row extends VoteRow>(rows: readonly Row[], bytes: Uint8A
   const more = rowsIn(bytes, (input) => {
     const decided = decidedIn(rows[at++]);
     const holdSeconds = readOptional(input, (from) => from.count(MAX_WIRE_TTL_S));
-    const older = readList(input, MAX_FORMER - MIN_FORMER, readVersion);
+    const older = input.items(MAX_FORMER - MIN_FORMER, readVersion);
     return decided && Object.assign(decided, { holdSeconds, former: decided.former.concat(older) });
   });
   return more?.length === rows.length ? rows : undefined;
@@ -259,14 +259,8 @@ export function decodeBlockedKeys(bytes: Uint8Array): readonly BlockedKey[] | un
 /** Returns `undefined` unless the input is exactly a list of valid rows. Never throws. */
 function rowsIn<Row>(bytes: Uint8Array, read: (input: CborInput) => Row): readonly Row[] | undefined {
   const input = new CborInput(bytes);
-  const rows = readList(input, MAX_REPLICA_ITEMS, read);
+  const rows = input.items(MAX_REPLICA_ITEMS, read);
   return input.isWhole ? rows : undefined;
-}
-
-function readList<Item>(input: CborInput, most: number, read: (input: CborInput) => Item): readonly Item[] {
-  const items: Item[] = [];
-  for (let left = input.list(most); left > 0 && !input.isFaulty; left--) items.push(read(input));
-  return items;
 }
 
 /** Returns an upper bound on the encoded size of a row, in bytes. */
@@ -332,7 +326,7 @@ function writeDecided(out: CborOutput, decided: Decided): void {
 
 function readDecided(input: CborInput): Decided {
   const version = readVersion(input);
-  const former = readList(input, MIN_FORMER, readVersion);
+  const former = input.items(MIN_FORMER, readVersion);
   const ttlSeconds = input.count(MAX_WIRE_TTL_S);
   const expiresAtMs = input.count(MAX_EXPIRY_MS);
   const untilMs = input.count(MAX_EXPIRY_MS);

@@ -145,7 +145,9 @@ export class Receipts {
 
   #clientNamed(name: string): Client {
     this.#clients ??= new Map();
-    const client = this.#clients.get(name) ?? clientIn(this.#text, name);
+    const known = this.#clients.get(name);
+    if (known !== undefined) return known;
+    const client = clientIn(this.#text, name);
     this.#clients.set(name, client);
     return client;
   }

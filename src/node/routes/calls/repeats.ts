@@ -25,8 +25,10 @@ export function requestIdIn(query: string): string | undefined {
 export function requestIdOf(headers: IncomingHttpHeaders, query: string): string | undefined {
   const own = headers[REQUEST_ID_FIELD] ?? requestIdIn(query);
   if (own !== undefined) return String(own);
+  const given = headers[IDEMPOTENCY_KEY_FIELD];
+  if (given === undefined) return undefined;
   // The IETF's draft puts the key in quotes, but most clients don't.
-  const key = String(headers[IDEMPOTENCY_KEY_FIELD] ?? '').replace(/^"(.*)"$/s, '$1');
+  const key = String(given).replace(/^"(.*)"$/s, '$1');
   if (key === '') return undefined;
   return isRandomId(key) ? key : hashedId(key);
 }
