@@ -1,6 +1,7 @@
 import { isIP } from 'node:net';
 import { type Command, InvalidArgumentError } from 'commander';
 import { type HostPort, normaliseHost } from '../basics/address.js';
+import { RepramError } from '../basics/error.js';
 import { parseDuration } from '../client/http-api.js';
 import { domainName } from '../node/config/omega-types.js';
 import { ROOT_LIST_VERSION } from '../omega/root-list.js';
@@ -96,6 +97,8 @@ function addChecks(omega: Command, io: CliIo, finish: (code: number) => void): v
   addTrust(show);
   show.addOption(timeoutOption());
   show.option('--json', 'Print JSON').action(async ({ url, ...flags }: ShowFlags & ClientFlags) => {
+    if (url === undefined && flags.caFile !== undefined)
+      throw new RepramError('BAD_USAGE', '--ca-file needs --url; without --url, this command reads the local cache');
     const { runShow, runShowNode } = await import('./omega.js');
     finish(await (url === undefined ? runShow(io, flags) : runShowNode(io, { ...flags, url })));
   });

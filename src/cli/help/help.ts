@@ -148,8 +148,8 @@ command can't be run. If the claim is lost, the command gets SIGTERM, then SIGKI
 the exit code is non-zero.
 
 A claim prevents overlapping runs, not repeated ones: the key is free again as soon as the command ends.
-To run a cron job on only one machine, use "put --if-absent" with a TTL just below the period (see
-"repram-node help put").
+To run a cron job on only one machine, use "put --if-absent" with a TTL below the period, and at most an
+hour (see "repram-node help put").
 
 The claim stores this host's name and the process id. "repram-node get KEY" shows them.`,
   increment: `

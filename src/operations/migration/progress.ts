@@ -14,7 +14,8 @@ const UNITS = [
 
 export function sizeText(bytes: number): string {
   const [unit, size] = UNITS.find((known) => bytes >= known[1]) ?? [];
-  return unit === undefined ? `${Math.round(bytes)} bytes` : `${(bytes / size).toFixed(1)} ${unit}`;
+  if (unit !== undefined) return `${(bytes / size).toFixed(1)} ${unit}`;
+  return Math.round(bytes) === 1 ? '1 byte' : `${Math.round(bytes)} bytes`;
 }
 
 /** After this long without progress, no time estimate is shown. */

@@ -247,6 +247,11 @@ describe('show', () => {
     await writeFile(inDirectory('root-list.json'), cacheFileOf(parsed.list));
   }
 
+  test('rejects --ca-file without --url', async () => {
+    const ran = await run({}, 'omega', 'show', '--cache-dir', directory, '--ca-file', 'ca.pem');
+    expect(ran).toMatchObject({ code: 2, stderr: expect.stringContaining('--ca-file needs --url') });
+  });
+
   test('shows the cached list and whether it verifies', async () => {
     await cached(signedLine({ expiresS: nowS() + 600 }));
     const ran = await run({}, 'omega', 'show', '--cache-dir', directory, '--pubkey', key, '--json');

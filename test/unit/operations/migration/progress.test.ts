@@ -6,6 +6,7 @@ const MIB = 1024 ** 2;
 
 test.each([
   [0, '0 bytes'],
+  [1, '1 byte'],
   [1023, '1023 bytes'],
   [1536, '1.5 KiB'],
   [10 * MIB, '10.0 MiB'],
