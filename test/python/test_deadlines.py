@@ -194,6 +194,13 @@ class Deadlines(unittest.TestCase):
                 windows.append(round(deadlines.next(0, 60).end - at, 1))
         self.assertEqual(windows, [2, 2, 0.9])
 
+    def test_no_span_starts_before_the_earliest_reported_time(self):
+        deadlines = _deadlines.Deadlines(True)
+        with mock.patch("repram._deadlines.now", return_value=0):
+            for heard, start in ((50_000, 50_000), (50_500, 50_000), (52_000, 51_000), (20_000, 20_000)):
+                deadlines.heard(heard)
+                self.assertEqual(deadlines.next(0, 60).from_ms, start)
+
     def test_a_slow_success_widens_the_window_up_to_a_limit(self):
         deadlines = _deadlines.Deadlines(True)
         with mock.patch("repram._deadlines.now", return_value=0):

@@ -51,6 +51,9 @@ class Deadlines:
         self._speed = _SPEED_WITH_FAILOVER if can_fail_over else _SPEED_ALONE
         # The cluster time minus `now()`, in seconds. The wall clock stands in until a node has reported its time.
         self._offset: Optional[float] = None
+        # The earliest time that a node has reported, or 0. No span starts before it, because a new cluster can't settle
+        # a repeat whose first attempt may be older than the cluster.
+        self._earliest_ms = 0
         # The cluster times just after unanswered attempts. Each new attempt drops all but the latest. With a single
         # number, one thread could overwrite another thread's later time.
         self._floors: Set[int] = set()
@@ -59,11 +62,13 @@ class Deadlines:
 
     def heard(self, cluster_ms: int) -> None:
         self._offset = cluster_ms / 1000 - now()
+        self._earliest_ms = min(self._earliest_ms or cluster_ms, cluster_ms)
 
     def next(self, size: int, timeout: float) -> Deadline:
         now_ms = self._estimate()
         seconds = min(self._window + max(0, size - _SMALL_BYTES) / self._speed, max(0, timeout))
-        return Deadline(max(self._floor(now_ms), now_ms - _TOLERANCE_MS), now_ms + int(seconds * 1000), now() + seconds)
+        from_ms = max(self._floor(now_ms), self._earliest_ms, now_ms - _TOLERANCE_MS)
+        return Deadline(from_ms, now_ms + int(seconds * 1000), now() + seconds)
 
     def waited_out(self, deadline: Deadline) -> None:
         self._floors.add(deadline.until_ms + 1)

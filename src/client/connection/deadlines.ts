@@ -37,7 +37,11 @@ export class Deadlines {
   #offsetMs: number | undefined;
   /** The cluster time just after the last unanswered attempt. */
   #floorMs = 0;
-  #isGuessing = true;
+  /**
+   * The earliest time that a node has reported. No span starts before it, because a new cluster can't settle a repeat
+   * whose first attempt may be older than the cluster.
+   */
+  #earliestMs: number | undefined;
   #windowMs = WINDOW_MS;
   /** When an attempt last needed the whole window. */
   #neededMs = 0;
@@ -49,12 +53,12 @@ export class Deadlines {
 
   heard(clusterMs: number): void {
     this.#offsetMs = clusterMs - performance.now();
-    this.#isGuessing = false;
+    this.#earliestMs = Math.min(this.#earliestMs ?? clusterMs, clusterMs);
   }
 
   /** True until a node has reported its time. */
   get isGuessing(): boolean {
-    return this.#isGuessing;
+    return this.#earliestMs === undefined;
   }
 
   /** @param limitMs the attempt's timeout */
@@ -63,7 +67,7 @@ export class Deadlines {
     const nowMs = this.#estimate(localMs);
     const stepMs = stepOf(nowMs);
     const uploadMs = Math.max(0, bytes - SMALL_BYTES) / this.#bytesPerMs;
-    const fromMs = Math.max(this.#floorMs, stepMs - TOLERANCE_MS);
+    const fromMs = Math.max(this.#floorMs, this.#earliestMs ?? 0, stepMs - TOLERANCE_MS);
     const untilMs = Math.floor(Math.min(stepMs + this.#windowMs + uploadMs, nowMs + limitMs));
     if (this.#last.fromMs !== fromMs || this.#last.untilMs !== untilMs)
       this.#last = { fromMs, untilMs, text: `${fromMs}-${untilMs}` };

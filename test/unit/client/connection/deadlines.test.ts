@@ -39,6 +39,14 @@ test.each([
   expect(asked).toHaveLength(requests);
 });
 
+test('behind one URL, a node whose time is a little behind costs one more request', async () => {
+  const nodes = [nodeAt(0), nodeAt(-300)];
+  answerWith((call) => nodes[(asked.length - 1) % 2](call));
+  const repram = connect('a');
+  for (let value = 0; value < 10; value++) await repram.put('k', value);
+  expect(asked).toHaveLength(11);
+});
+
 test.each([
   ['hangs', hang, 0],
   ['resets the connection', () => Promise.reject(new Error('reset')), 0],

@@ -139,11 +139,16 @@ test.each([400, 401, 429, 503, 507])('a %i for the repeat says nothing about the
   expect(await outcomeOf(connect(['a', 'b']).create('k', 'x'))).toBeInstanceOf(OutcomeUnknown);
 });
 
-test('repeats end when the nodes forget the first result', async () => {
+test.each([
+  [0, 10_000],
+  [2000, 9000],
+])('repeats end when the nodes forget the first result, %i ms after the first answer', async (ageMs, limitMs) => {
   failChanges(() => new Response('', { status: 504 }));
-  expect(await outcomeOf(connect('a').increment('k'), 11_000)).toBeInstanceOf(OutcomeUnknown);
+  const repram = connect('a');
+  await outcomeOf(repram.get('k'), ageMs);
+  expect(await outcomeOf(repram.increment('k'), 11_000)).toBeInstanceOf(OutcomeUnknown);
   expect(changes().length).toBeGreaterThan(2);
-  expect(changes().at(-1)?.ms).toBeLessThan(9000);
+  expect(changes().at(-1)?.ms).toBeLessThan(ageMs + limitMs);
 });
 
 test('with an id, a failed condition on the repeat is the result', async () => {
