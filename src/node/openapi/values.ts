@@ -151,7 +151,7 @@ function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): KeyOp
     },
     responses: {
       200: written('The conditional write replaced an existing value.'),
-      201: written('A majority of the replicas stored the value.'),
+      201: written('A majority of the voters stored the value.'),
       202: text('This node stored the value, but a majority did not confirm it in time.', ...VALUE_HEADERS),
       ...CHANGE_ANSWERS,
       408: text('The call missed its deadline, or its body arrived too slowly.'),
