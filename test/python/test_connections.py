@@ -82,6 +82,19 @@ class Connections(unittest.TestCase):
         program = "import atexit, repram; atexit._clear(); print(repram._io.in_background(int))"
         self.assertEqual(run_program(program), "True\n")
 
+    def test_threads_start_in_a_child_that_an_exit_handler_has_forked(self):
+        program = """if True:
+            import os, repram
+            handler = repram._threads._AfterExitHandlers()
+            handler()
+            if os.fork() == 0:
+                del handler
+                print(repram._io.in_background(int))
+            else:
+                os.wait()
+        """
+        self.assertEqual(run_program(program), "True\n")
+
     def test_calls_survive_silently_dropped_connections(self):
         def blocking(url, drop):
             with connect(url) as client:

@@ -2,7 +2,7 @@
 Starts daemon threads. An interrupted `Thread.start` can replace a signal handler's exception with a `KeyError`.
 
 Some versions of Python, such as 3.9, crash if the program ends before a new thread has run its first instruction. So
-the program waits for that after its last exit handler, and starts no more threads.
+the program waits for that after its last exit handler, and `start_thread` fails from then on.
 """
 
 from __future__ import annotations
@@ -42,18 +42,18 @@ def start_thread(call: Callable[[], object]) -> int:
 
 class _AfterExitHandlers:
     """
-    The program's own exit handlers can run after ours, and need threads to fail over. So this one acts when `atexit`
+    The program's own exit handlers can run after ours, and need threads to fail over. So this handler acts when `atexit`
     drops it, which CPython does after all handlers have run.
     """
 
-    # `multiprocessing` drops the handlers of a forked child without running them.
-    _has_run = False
+    # The process that has run this handler. `multiprocessing` drops a forked child's handlers without running them.
+    _pid = 0
 
     def __call__(self) -> None:
-        self._has_run = True
+        self._pid = os.getpid()
 
     def __del__(self) -> None:
-        if self._has_run:
+        if self._pid == os.getpid():
             _ended.set()
             end = time.monotonic() + _LONGEST_WAIT
             while os.getpid() in list(_starting.values()) and time.monotonic() < end:
