@@ -42,8 +42,8 @@ def start_thread(call: Callable[[], object]) -> int:
 
 class _AfterExitHandlers:
     """
-    The program's own exit handlers can run after ours, and need threads to fail over. So this handler acts when `atexit`
-    drops it, which CPython does after all handlers have run.
+    The program's own exit handlers can run after ours, and need threads to fail over. So this handler acts when
+    `atexit` drops it, which CPython does after all handlers have run.
     """
 
     # The process that has run this handler. `multiprocessing` drops a forked child's handlers without running them.
