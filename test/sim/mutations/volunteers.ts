@@ -15,7 +15,7 @@ export const VOLUNTEERS: readonly Mutation[] = [
     name: 'a-root-believes-its-own-removal',
     caughtBy: INVARIANTS.rootsAreReady,
     scenario,
-    seed: 5,
+    seed: 16,
     plant: method(VolunteerFilter, 'message', (_, filter, message) => {
       if (message.type !== 'PING') return filter(message);
       const { to, updates = [] } = message;
@@ -52,7 +52,7 @@ export const VOLUNTEERS: readonly Mutation[] = [
     name: 'a-root-takes-shortened-copies',
     caughtBy: INVARIANTS.rootsKeepValues,
     scenario,
-    seed: 8,
+    seed: 2,
     plant: both(
       getter(VolunteerRequests, 'isCatchingUp', () => false),
       getter(VolunteerRequests, 'isBehind', () => false),
