@@ -20,6 +20,19 @@ export const PAGES: readonly string[] = [
   ...['examples', 'src'].flatMap(readmesBelow),
 ];
 
+/** Follows GitHub's rule for turning headings into anchors. */
+export function anchorOf(heading: string): string {
+  return heading
+    .replace(/[^\w -]/g, '')
+    .toLowerCase()
+    .replaceAll(' ', '-');
+}
+
+/** Formats text as inline code. */
+export function code(text: string): string {
+  return `\`${text}\``;
+}
+
 /** Formats a Markdown table. */
 export function table(header: readonly string[], rows: readonly (readonly string[])[]): string {
   const line = (cells: readonly string[]): string =>

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { LAYERS } from '../../scripts/lib/layers.mjs';
-import { PAGES } from '../support/manual.js';
+import { anchorOf, PAGES } from '../support/manual.js';
 
 const ARCHITECTURE = 'ARCHITECTURE.md';
 const CORE = Object.keys(LAYERS).filter((folder) => LAYERS[folder]?.isCore);
@@ -12,13 +12,8 @@ function findInProse(page: string, pattern: RegExp): string[] {
   return [...prose.matchAll(pattern)].map(([, found = '']) => found);
 }
 
-/** Follows GitHub's rule for turning headings into anchors. */
 function anchorsOf(page: string): string[] {
-  const headings = findInProse(page, /^#+ (.*)/gm).map((heading) => heading.replace(/[^\w -]/g, ''));
-  return [
-    ...headings.map((heading) => heading.toLowerCase().replaceAll(' ', '-')),
-    ...findInProse(page, /<a id="(.*?)"/g),
-  ];
+  return [...findInProse(page, /^#+ (.*)/gm).map(anchorOf), ...findInProse(page, /<a id="(.*?)"/g)];
 }
 
 test.each(PAGES)('every relative link in %s has a target', (page) => {

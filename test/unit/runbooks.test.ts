@@ -1,21 +1,20 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { parse } from 'yaml';
+import { anchorOf } from '../support/manual.js';
 
 const PAGE = 'docs/operate/troubleshooting.md';
 const ALERT_NAME = /(?<=`)Repram[A-Z]\w+(?=`)/g;
 
-/** Read without a YAML parser, which only the deployment tests have. */
-const ALERTS = readFileSync('deploy/prometheus/alerts.yaml', 'utf8')
-  .split(/^ *- alert: /m)
-  .slice(1)
-  .map((rule) => ({ name: /^\w+/.exec(rule)?.[0], runbook: /^ {10}runbook: (\S+)/m.exec(rule)?.[1] }));
+const ALERTS = parse(readFileSync('deploy/prometheus/alerts.yaml', 'utf8'))
+  .groups.flatMap(({ rules }) => rules)
+  .map(({ alert, annotations }) => ({ name: alert, runbook: annotations.runbook }));
 
 const MENTIONS = readFileSync(PAGE, 'utf8')
   .split(/^## /m)
   .flatMap((section) => {
     const [heading = ''] = section.split('\n');
-    const anchor = heading.replace(/[^\w -]/g, '').replaceAll(' ', '-');
-    return (section.match(ALERT_NAME) ?? []).map((name) => ({ name, runbook: `${PAGE}#${anchor.toLowerCase()}` }));
+    return (section.match(ALERT_NAME) ?? []).map((name) => ({ name, runbook: `${PAGE}#${anchorOf(heading)}` }));
   });
 
 test.each(ALERTS)('the runbook of $name is a section that names the alert', (alert) => {

@@ -3,15 +3,13 @@ import { test } from 'vitest';
 import { addCommands } from '../../../src/cli/all-commands.js';
 import { EXIT_MEANINGS } from '../../../src/cli/errors.js';
 import { processIo } from '../../../src/cli/process-io.js';
-import { expectGenerated, table } from '../../support/manual.js';
+import { code, expectGenerated, table } from '../../support/manual.js';
 
 const SHARED_FLAGS: readonly string[] = ['--url', '--ca-file', '--timeout', '--json'];
 
 const help = new Help();
 const program = new Command('repram-node');
 addCommands(program, processIo(), () => undefined);
-
-const code = (text: string): string => `\`${text}\``;
 
 /** Formats the flags, variables and quoted commands in a help text as code, and escapes the rest. */
 function markdown(text: string): string {

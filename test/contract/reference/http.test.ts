@@ -14,7 +14,7 @@ import { JOB_BY_PATH } from '../../../src/node/routes/calls/job-calls.js';
 import { CURSOR_FORM } from '../../../src/node/routes/calls/job-parameters.js';
 import { IDEMPOTENCY_KEY_HEADER } from '../../../src/node/routes/calls/repeats.js';
 import { ABOUT_EXACT } from '../../../src/node/routes/calls/ttls.js';
-import { expectGenerated, table } from '../../support/manual.js';
+import { code, expectGenerated, table } from '../../support/manual.js';
 import { configOf } from '../../unit/node/config/input.js';
 
 interface Parameter {
@@ -76,7 +76,6 @@ const UNSAID: readonly (string | RegExp)[] = [
 /** The statuses that the page states once for all calls on counters and queues. */
 const JOB_STATUSES = ['408', '501', '504', '507'];
 
-const code = (text: string): string => `\`${text}\``;
 const unique = <T>(items: readonly T[]): T[] => [...new Set(items)];
 const shortPath = (path: string): string => path.replace(/^\/v1\/(queues\/\{queue\}|cluster)/, '…');
 

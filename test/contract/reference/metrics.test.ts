@@ -1,7 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
-import { expectGenerated, table } from '../../support/manual.js';
+import { wrapped } from '../../../src/cli/terminal.js';
+import { code, expectGenerated, table } from '../../support/manual.js';
 import { scrapeEveryRole } from '../support/all-metrics.js';
 
 interface Metric {
@@ -72,8 +73,7 @@ function topicOf(metric: Metric): string | undefined {
 
 /** Lists names in lines that fit the page. */
 function sentence(opening: string, names: readonly string[]): string {
-  const text = `${opening} ${names.map((name) => `\`${name}\``).join(', ')}.`;
-  return text.replace(/(.{1,120})(?: |$)/g, '$1\n').trimEnd();
+  return wrapped(`${opening} ${names.map(code).join(', ')}.`, 120).join('\n');
 }
 
 test('the page has the metrics that the nodes export', async () => {
