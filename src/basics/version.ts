@@ -42,6 +42,16 @@ export function isDeletion({ origin }: Pick<Version, 'origin'>): boolean {
   return origin.charCodeAt(0) === DELETED_UNIT;
 }
 
+/**
+ * Ends the origin of a deletion that no purge may forget. Such a deletion outranks a write that got no quorum, and that
+ * write may be on a node that nobody can reach.
+ */
+export const LASTING = '!';
+
+export function isLasting(version: Pick<Version, 'origin'>): boolean {
+  return isDeletion(version) && version.origin.endsWith(LASTING);
+}
+
 /** Returns the next higher reading, or the same reading if it is already the highest that a message can carry. */
 export function readingAfter({ ms, logical }: ClockReading): ClockReading {
   if (logical < MAX_LOGICAL) return { ms, logical: logical + 1 };

@@ -213,6 +213,7 @@ export class ConditionalWriter {
       requestId,
       isRepeat: isRepeat(requestId),
       holdSeconds: next?.holdSeconds,
+      lastingSeconds: condition.unconfirmedSeconds || undefined,
       isData: condition.isData,
       // Voters save an announced TTL before they answer. So announce it only if the write is likely.
       ttlSeconds: seemsMet ? ttlSeconds : undefined,
@@ -238,6 +239,7 @@ export class ConditionalWriter {
     if (receipt === 'unsure') return { kind: 'unknown' };
     if (receipt === 'reused' || isDeletion(receipt.version) !== (value === undefined)) return { kind: 'reused' };
     const [{ clock }, { version, ttlSeconds, isNew }] = [this.#ports, receipt];
+    if (value === undefined && isNew) return { kind: 'absent' };
     const isCurrent = present !== undefined && compareVersions(present.version, version) === 0;
     const createdMs = isCurrent ? present.createdMs : clock.nowMs() - Math.max(0, clock.sinceMs(version.ms));
     const bytes = value?.bytes ?? new Uint8Array(0);
@@ -279,7 +281,8 @@ export class ConditionalWriter {
   #outcomeOf(key: string, verdict: ProposalResult, isPlainDeletion: boolean): ChangeOutcome {
     switch (verdict.kind) {
       case 'changed':
-        if (isDeletion(verdict.entry.version)) return { kind: 'deleted', entry: verdict.entry };
+        if (isDeletion(verdict.entry.version))
+          return verdict.former === undefined ? { kind: 'absent' } : { kind: 'deleted', entry: verdict.entry };
         return { kind: 'written', entry: verdict.entry, isNew: verdict.former === undefined };
       case 'kept':
         return isPlainDeletion ? { kind: 'absent' } : { kind: 'unmet', present: this.#factsOf(verdict.present) };

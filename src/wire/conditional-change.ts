@@ -12,6 +12,11 @@ export interface Condition {
   readonly isData?: boolean | undefined;
   /** The client's node also rejects the write while other claims wait for the key. Never sent to other nodes. */
   readonly isInLine?: boolean | undefined;
+  /**
+   * Only for a delete: the client has an unconfirmed write to the key, which lives for at most this long. The deletion
+   * then lasts that long too, even if the key has no value.
+   */
+  readonly unconfirmedSeconds?: number | undefined;
 }
 
 /** Holds only if the key has no value. */

@@ -101,6 +101,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       match: condition.ifMatch,
       other: condition.ifNoneMatch,
       unheld: condition.isData,
+      unconfirmed: condition.unconfirmedSeconds,
       data: value?.bytes,
       ttl: value?.ttlSeconds,
     }),
@@ -111,6 +112,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
         ifMatch: fields.parsed('match', readText),
         ifNoneMatch: fields.parsed('other', readText),
         ...(fields.flag('unheld') && { isData: true }),
+        ...present({ unconfirmedSeconds: fields.parsed('unconfirmed', upTo(MAX_WIRE_TTL_S)) }),
       },
       ...present({
         untilMs: fields.parsed('until', upTo(Number.MAX_SAFE_INTEGER)),

@@ -128,7 +128,8 @@ export class Calls {
   }
 
   /** Applies a write or delete if its condition holds. */
-  async change(change: ConditionalChange): Promise<ChangeOutcome> {
+  async change(asked: ConditionalChange): Promise<ChangeOutcome> {
+    const change = this.#bounded(asked);
     const { key, condition, value } = change;
     const valueBytes = value?.bytes.byteLength ?? 0;
     const bytes =
@@ -147,5 +148,13 @@ export class Calls {
       this.#changes--;
       this.#changeBytes.release(bytes);
     }
+  }
+
+  /** No write outlives the maximum TTL. With `--write-timeout 0` none is confirmed, so no deletion could be purged. */
+  #bounded(change: ConditionalChange): ConditionalChange {
+    const [{ condition }, { ttl, writeTimeoutMs }] = [change, this.#options];
+    const maxSeconds = writeTimeoutMs === 0 ? 0 : ttl.maxSeconds;
+    const isWithin = (condition.unconfirmedSeconds ?? 0) <= maxSeconds;
+    return isWithin ? change : { ...change, condition: { ...condition, unconfirmedSeconds: maxSeconds } };
   }
 }

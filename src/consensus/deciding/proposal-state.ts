@@ -5,7 +5,9 @@ import {
   compareVersions,
   DELETED,
   isDeletion,
+  isLasting,
   isShareable,
+  LASTING,
   readingAfter,
   type Version,
 } from '../../basics/version.js';
@@ -135,8 +137,12 @@ export class ProposalState {
     if (present === 'no-bytes') return undefined;
     const receipts = new Receipts(last, clock.clusterMs());
     const plan = this.#proposal.plan(present, newest !== undefined, 0, receipts);
-    if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return undefined;
+    if (!this.#isChange(plan, present)) return undefined;
     return this.#offer({ newest, present, plan, receipts }, newest !== last || undefined);
+  }
+
+  #isChange(plan: ProposedValue, present: Present): plan is Change['plan'] {
+    return plan === 'nothing' ? present !== undefined || this.#proposal.lastingSeconds !== undefined : plan !== 'keep';
   }
 
   #offer(change: Change, isFromStore: true | undefined): Promise<ProposalResult | Again> | undefined {
@@ -235,7 +241,7 @@ export class ProposalState {
     const plan = this.#obstacle
       ? 'keep'
       : this.#proposal.plan(present, newest !== undefined, this.#blockedMs, receipts);
-    if (plan !== 'keep' && (plan !== 'nothing' || present !== undefined)) {
+    if (this.#isChange(plan, present)) {
       if (!this.#ports.clock.isPast(this.#proposal.untilMs))
         return this.#change(ballot, { newest, present, plan, receipts });
       this.#obstacle = { kind: 'late' };
@@ -403,7 +409,10 @@ export class ProposalState {
   }
 
   #acceptStep(ballot: Ballot, { newest, present, plan, receipts }: Change): WonVote['step'] {
-    const next = plan === 'nothing' ? this.#deletion(ballot, newest) : this.#value(ballot, newest, plan);
+    const next =
+      plan === 'nothing'
+        ? this.#deletion(ballot, newest, this.#proposal.lastingSeconds)
+        : this.#value(ballot, newest, plan);
     this.#proposal.sign?.(receipts, next, present);
     const decided = withReceipts(next, this.#polls.knowsReceipts ? receipts.textAt(ballot.ms) : undefined);
     const keepsExpiry = (plan !== 'nothing' && plan.ttlSeconds === KEEP_TTL) || undefined;
@@ -436,12 +445,13 @@ export class ProposalState {
   }
 
   /** Builds a deletion. It expires only after the deleted value has expired on every replica. */
-  #deletion({ ms, logical, origin }: Ballot, newest: Decided | undefined): Decided {
+  #deletion({ ms, logical, origin }: Ballot, newest: Decided | undefined, lastingSeconds = 0): Decided {
     const nowMs = this.#ports.clock.nowMs();
-    const ttlSeconds = Math.max(1, Math.ceil(((newest?.untilMs ?? nowMs) - nowMs) / 1000));
+    const ttlSeconds = Math.max(1, lastingSeconds, Math.ceil(((newest?.untilMs ?? nowMs) - nowMs) / 1000));
+    const lasts = lastingSeconds > 0 || (newest !== undefined && isLasting(newest.version));
     const untilMs = nowMs + ttlSeconds * 1000;
     return {
-      version: { ms, logical, origin: DELETED + origin },
+      version: { ms, logical, origin: DELETED + origin + (lasts ? LASTING : '') },
       former: formerOf(newest, this.#history),
       ttlSeconds,
       expiresAtMs: untilMs,

@@ -41,6 +41,8 @@ export interface Proposal {
   /** The TTL of the value that `plan` is expected to choose. */
   readonly ttlSeconds?: number | undefined;
   readonly holdSeconds?: number | undefined;
+  /** If set, `nothing` leaves a lasting deletion for at least this long, even if the key has no value. */
+  readonly lastingSeconds?: number | undefined;
   /** Set if the proposal may pass a block, like a plain write. It still waits if `plan` chooses a value with a hold. */
   readonly isData?: boolean | undefined;
   /**
