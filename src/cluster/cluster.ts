@@ -1,5 +1,4 @@
 import { type HostPort, sameHostPort } from '../basics/address.js';
-import type { Purges } from '../basics/purges.js';
 import type { ConditionalWriter } from '../consensus/conditional-writer.js';
 import { LatencyAnnouncer } from '../consensus/latency-announcer.js';
 import type { ListChanger } from '../consensus/list/list-changer.js';
@@ -49,6 +48,7 @@ import { HintedHandoff } from '../replication/older/hinted-handoff.js';
 import { OlderNodes } from '../replication/older/older-nodes.js';
 import { PurgeAnswers } from '../replication/purge/purge-answers.js';
 import { Purger } from '../replication/purge/purger.js';
+import type { Purges } from '../replication/purge/purges.js';
 import { QuorumReader } from '../replication/quorum-reader.js';
 import { Quorums, type ReplicationOptions } from '../replication/quorums.js';
 import { LocalReplica, type LocalReplicaOptions } from '../replication/repair/local-replica.js';
@@ -161,7 +161,7 @@ export class Cluster {
   /** Handles join requests from other nodes. */
   readonly joinAdmission: JoinAdmission;
   /** Merges entries from other replicas into the store. */
-  readonly applier: Pick<Applier, 'merge' | 'mergeExpired' | 'missedWrites' | 'copySeconds'>;
+  readonly applier: Pick<Applier, 'merge' | 'mergeExpired' | 'missedWrites' | 'purges' | 'copySeconds'>;
   /**
    * Emits every local or remote write that is stored on arrival. Also emits remote writes that didn't fit in the store.
    */
@@ -241,10 +241,15 @@ export class Cluster {
     this.volunteers = new VolunteerRequests(ports, peers, this.repair, voting.changer, this.ttl);
     this.quorums = new Quorums(peers, options);
     const lookups = new MemberLookups(ports, peers, { client, quorums: this.quorums, voters: voting.changer });
-    const purge = new PurgeAnswers(ports, applier, voting);
-    this.purger = new Purger(ports, peers, client, purge, idleMsFor(timeoutMs));
-    this.purges = ports.store.purges;
-    this.purges.onCaughtUp = (missed) => voting.registers.table.dropDoubtedVotes(missed);
+    const purge = new PurgeAnswers(ports, peers, applier, voting);
+    this.purger = new Purger(
+      ports,
+      peers,
+      { client, own: purge, repair: this.repair, quorums: this.quorums },
+      idleMsFor(timeoutMs),
+    );
+    this.purges = applier.purges;
+    this.purges.onCaughtUp = (ms) => voting.registers.table.dropMissedVotes(ms);
     this.voteBudget = voting.registers.table.budget;
     this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters, this.volunteers, purge);
     this.enclave = self.enclave;

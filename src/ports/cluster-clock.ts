@@ -1,4 +1,4 @@
-import { type ClockReading, compareReadings, DELETED, readingAfter, type Version } from '../basics/version.js';
+import { type ClockReading, compareReadings, DELETED, LASTING, readingAfter, type Version } from '../basics/version.js';
 import type { Sent } from '../wire/requests.js';
 import type { Clock, Timer } from './ports.js';
 
@@ -127,7 +127,7 @@ export class ClusterClock implements Clock {
     // Keep the counter, because a write from this millisecond is restamped to `ms`.
     this.#last = { ms, logical: this.#last.ms === ms + aheadMs ? this.#last.logical : 0 };
     if (!isFirst) return undefined;
-    const origins = [self.id, DELETED + self.instance];
+    const origins = [self.id, DELETED + self.instance, DELETED + self.instance + LASTING];
     this.#restamp = (version) => {
       const isOwn = origins.includes(version.origin) && version.ms >= this.#startedMs;
       if (!isOwn && version.ms <= ms + ABSORBED_MS) return version;

@@ -1,5 +1,4 @@
 import type { Entry, ExpiredVersion } from '../basics/entry.js';
-import type { Purges } from '../basics/purges.js';
 import type { Version } from '../basics/version.js';
 import type { Restamp } from './cluster-clock.js';
 
@@ -135,9 +134,10 @@ export interface Store {
   /** Like `hasRoomBeside`. If there is no room, a rejected write is counted. */
   admitsBeside(bytes: number, purpose: Purpose): boolean;
   readonly inventory: Inventory;
-  readonly purges: Purges;
-  /** Whether deletions and markers take room that will soon be needed. */
-  readonly needsPurge: boolean;
+  /** The room that deletions and markers take. */
+  readonly forgettableBytes: Readonly<Record<'values' | 'tasks', number>>;
+  /** Beyond this many such bytes of either kind, they take room that will soon be needed. */
+  readonly maxForgettableBytes: number;
   /** The number of entries and markers. */
   readonly size: number;
   /** Looks at the next `looks` entries, in a circle. Returns the deletions and markers from before the local time. */

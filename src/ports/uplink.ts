@@ -18,7 +18,7 @@ export type WriteEnd = 'quorum' | 'pending' | 'full';
 
 /** The result of a write that a transient forwards to the cluster. */
 export type UplinkWrite = WriteEnd | 'overloaded';
-export type OnUplinkWrite = (outcome: UplinkWrite, lossWarning?: LossWarning) => void;
+export type OnUplinkWrite = (outcome: UplinkWrite, lossWarning?: LossWarning, wasSent?: boolean) => void;
 
 export type UplinkRead =
   | { readonly kind: 'found'; readonly entry: Entry }

@@ -15,7 +15,6 @@ import type { ReplicaAnswer } from '../wire/requests.js';
 import { type Cover, compareLists, haveAllValues, isIn, type VoterList } from '../wire/voter-list.js';
 import { LOWEST, type Told } from '../wire/votes.js';
 import { confirmedCopy } from './confirmed-copy.js';
-import { dropIfPurged } from './purge/missed-purges.js';
 import type { Quorums } from './quorums.js';
 import { ReadTally } from './read-tally.js';
 import type { ReplicaClient } from './replica-client.js';
@@ -158,12 +157,13 @@ export class QuorumReader {
 
   /** Queries the voters as well as the replicas, because a decision may not have reached the replicas yet. */
   async #fetch(key: string): Promise<ReadOutcome> {
-    const asksVoters = this.#quorums.readsAskVoters;
+    const [asksVoters, { lapses }] = [this.#quorums.readsAskVoters, this.#applier.purges];
     const reading = asksVoters ? this.#askVoters(key) : this.#askReplicas(key);
     // Without enough voters, the recall would only time out.
     const isHopeless = asksVoters && !this.#peers.voters.hasVoters;
     const [outcome, recalled] = await Promise.all([reading, isHopeless ? undefined : this.#voting.writer.recall(key)]);
-    return combined(outcome, recalled);
+    // If this node has just learned that it is behind, the read has counted its old copy.
+    return this.#applier.purges.lapses === lapses ? combined(outcome, recalled) : this.#fetch(key);
   }
 
   /** Queries the voters until a majority has answered under this node's list. */
@@ -175,7 +175,7 @@ export class QuorumReader {
       const list = voters.list as VoterList;
       const needed = majorityOf(list.voters.length);
       if (!voters.hasVoters) return this.#tooFewVoters(list);
-      const reading = new ReadTally(this.#ports.store.lastVersion(key), 0, false);
+      const reading = new ReadTally(this.#ownVersion(key), 0, false);
       const covers = this.#voting.voters.mayUseList ? await this.#pollVoters(key, list, reading, deadlineMs) : [];
       if (haveAllValues(covers, needed, list.voters.length)) return this.#conclude(key, reading);
       await clock.sleep(ceilingMs(attempts, AGAIN));
@@ -243,11 +243,7 @@ export class QuorumReader {
     const others = readQuorumSize(members.replicaCount(), replication) - members.ownCopies;
     const needed = members.ownCopies + (this.#formation.mayBeAlone ? others : Math.max(1, others));
     const askable = peers.filter((member) => countsForQuorum(member) && supports(member, 'replicaRequests'));
-    const reading = new ReadTally(
-      this.#ports.store.lastVersion(key),
-      members.ownCopies,
-      this.#peers.state.now.hasCaughtUp,
-    );
+    const reading = new ReadTally(this.#ownVersion(key), members.ownCopies, this.#peers.state.now.hasCaughtUp);
     if (needed === members.ownCopies) return this.#conclude(key, reading);
     const available = askable.length + members.ownCopies;
     if (available < needed) return this.#tooFew(reading, needed, available);
@@ -339,19 +335,24 @@ export class QuorumReader {
    * the entry.
    */
   #conclude(key: string, reading: ReadTally): ReadOutcome {
-    if (dropIfPurged(this.#ports.store, key, reading.known, reading.doubting)) return { kind: 'absent' };
     const entry = this.#newestOf(key, reading);
     return entry === undefined ? { kind: 'absent', version: reading.newest } : outcomeOf(entry);
+  }
+
+  /** A copy that this node doubts takes no part in a read. */
+  #ownVersion(key: string): Version | undefined {
+    const version = this.#ports.store.lastVersion(key);
+    return version && !this.#applier.purges.doubts({ key, version }) ? version : undefined;
   }
 
   /** Returns the entry with the newest known version, or `undefined` if there is none or it has expired. */
   #newestOf(key: string, reading: ReadTally): Entry | undefined {
     const { newest, entry: found, expiredMs } = reading;
     const { store, clock } = this.#ports;
-    if (found !== undefined) this.#applier.merge(found, reading.checked);
+    if (found !== undefined) this.#applier.merge(found, reading.holder);
     else if (newest !== undefined && expiredMs !== undefined)
       this.#applier.mergeExpired({ key, version: newest, expiresAtMs: expiredMs });
-    const held = store.entry(key);
+    const held = this.#ownVersion(key) && store.entry(key);
     if (newest === undefined || held === undefined) return stillAlive(found, clock.nowMs());
     return compareVersions(held.version, newest) >= 0 ? held : stillAlive(found, clock.nowMs());
   }
@@ -359,12 +360,11 @@ export class QuorumReader {
   #repair({ key, reading }: Pick<ReadRound, 'key' | 'reading'>): void {
     const entry = this.#newestOf(key, reading);
     if (entry === undefined) return;
-    const { store } = this.#ports;
-    const isStored = compareVersions(store.lastVersion(key) ?? LOWEST, entry.version) === 0;
-    const { checked } = isStored ? store.purges : reading;
+    const isStored = compareVersions(this.#ownVersion(key) ?? LOWEST, entry.version) === 0;
+    const purges = isStored ? this.#applier.purges.stamp : reading.holder;
     for (const member of reading.lacking(entry.version)) {
       this.#counters.repram_read_repairs_total.inc();
-      void this.#client.ask(member, { op: 'give', entries: [entry], checked }, this.#timeoutMs);
+      void this.#client.ask(member, { op: 'give', entries: [entry], purges }, this.#timeoutMs);
     }
   }
 }

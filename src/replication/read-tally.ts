@@ -1,7 +1,7 @@
 import type { Entry } from '../basics/entry.js';
-import { type Marks, NO_MARKS } from '../basics/marks.js';
 import { compareVersions, type Version } from '../basics/version.js';
 import type { Member } from '../gossip/peers/member.js';
+import { NO_PURGES, type PurgeStamp } from '../wire/purge-stamp.js';
 import type { ReplicaReply } from '../wire/requests.js';
 
 /** Collects the replicas' answers for one key. */
@@ -14,8 +14,7 @@ export class ReadTally {
   #newest: Version | undefined;
   #entry: Entry | undefined;
   #expiredMs: number | undefined;
-  #checked = NO_MARKS;
-  #doubting: Marks | undefined;
+  #holder = NO_PURGES;
   /** One item per member that answered. Bounded by the size of the enclave. */
   readonly #copies: { readonly member: Member; readonly version: Version | undefined }[] = [];
 
@@ -70,19 +69,13 @@ export class ReadTally {
     return this.#expiredMs;
   }
 
-  /** The purges that the sender of `entry` had checked. */
-  get checked(): Marks {
-    return this.#checked;
-  }
-
-  /** If no answer has this node's version or a newer one, returns the purges that may explain that. */
-  get doubting(): Marks | undefined {
-    return this.#own && this.lacking(this.#own).length === this.#copies.length ? this.#doubting : undefined;
+  /** The stamp of the replica that sent `entry`. */
+  get holder(): PurgeStamp {
+    return this.#holder;
   }
 
   add(member: Member, reply: ReplicaReply<'read'>): void {
-    const { entry, version: known, expiredMs, isCatchingUp, replicas = 0, checked = NO_MARKS, done } = reply;
-    this.#doubting ??= done;
+    const { entry, version: known, expiredMs, isCatchingUp, replicas = 0, purges = NO_PURGES } = reply;
     this.#replicas = Math.max(this.#replicas, replicas);
     if (!isCatchingUp) this.#caughtUp++;
     const version = entry?.version ?? known;
@@ -93,7 +86,7 @@ export class ReadTally {
     if (order < 0 || (order === 0 && entry === undefined)) return;
     this.#newest = version;
     this.#entry = entry;
-    this.#checked = checked;
+    this.#holder = purges;
     this.#expiredMs = expiredMs;
   }
 

@@ -1,6 +1,5 @@
-import { NO_MARKS } from '../basics/marks.js';
 import type { DetectorTiming } from '../gossip/membership/timing.js';
-import { asHolder, type Member } from '../gossip/peers/member.js';
+import { isGone, type Member } from '../gossip/peers/member.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import { hasStalled } from '../gossip/peers/stalls.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
@@ -109,7 +108,9 @@ export class ReplicaClient {
     const { address } = member;
     const { self, members, filter, silent, roundTrips } = this.#peers;
     const { id: from, instance, enclave, cluster } = self;
-    const asker = cluster === undefined ? { from, instance, enclave } : { from, instance, enclave, cluster };
+    const { purges } = this.#applier;
+    const own = { from, instance, enclave, purges: purges.stamp };
+    const asker = cluster === undefined ? own : Object.assign(own, { cluster });
     // Votes are a hot path, and V8 builds a new hidden class for each object that is spread and then extended.
     const request: ReplicaRequest<Op> = Object.assign(asker, question, this.#ports.clock.sent());
     const sentMs = this.#ports.clock.monotonicMs();
@@ -119,18 +120,20 @@ export class ReplicaClient {
     const { answer } = outcome;
     if (answer.from !== member.id) return { kind: 'misdirected' };
     if (request.op === 'vote' || request.op === 'job') roundTrips.record(member, sentMs, request.op === 'job');
+    if (!member.isNonVoting && !isGone(member)) purges.hear(answer.purges);
+    purges.unconfirmed.exposeAll();
     // The reply may report that newer versions of the entries we sent have already expired.
     const expired = 'expired' in answer ? (answer.expired ?? []) : [];
     for (const version of expired) this.#applier.mergeExpired(version);
     members.heard(member.id);
     if (member.address === address) members.answered(member.id);
-    return this.#mayHaveDeletedValue(member, answer as ReplicaAnswer) ? { kind: 'stale' } : outcome;
+    return this.#mayHaveDeletedValue(answer as ReplicaAnswer) ? { kind: 'stale' } : outcome;
   }
 
   /** A member that has missed a purge can't answer a read with an old copy. Nor is that key known to be absent. */
-  #mayHaveDeletedValue(member: Member, answer: ReplicaAnswer): boolean {
-    if (answer.op !== 'read' || answer.entry === undefined) return false;
-    const { key, version } = answer.entry;
-    return this.#ports.store.purges.refuses(key, version, answer.checked ?? NO_MARKS, asHolder(member));
+  #mayHaveDeletedValue(answer: ReplicaAnswer): boolean {
+    return (
+      answer.op === 'read' && answer.entry !== undefined && this.#applier.purges.refuses(answer.entry, answer.purges)
+    );
   }
 }

@@ -1,10 +1,8 @@
 import type { Entry } from '../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../basics/limits.js';
-import { NO_MARKS } from '../basics/marks.js';
-import type { Holder } from '../basics/purges.js';
 import { isReservedKey } from '../basics/reserved-keys.js';
 import { compareVersions, isDeletion, readingAfter } from '../basics/version.js';
-import { asHolder, isGone, mayBeProcessOf } from '../gossip/peers/member.js';
+import { isGone, mayBeProcessOf } from '../gossip/peers/member.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import { isForeign } from '../gossip/peers/self.js';
 import { maySayAbsent } from '../gossip/state/node-state.js';
@@ -13,6 +11,7 @@ import type { ClusterPorts } from '../ports/cluster-ports.js';
 import { counters, countersBy } from '../ports/ports.js';
 import type { Store } from '../ports/store.js';
 import { sameDigest } from '../wire/key-space.js';
+import { NO_PURGES } from '../wire/purge-stamp.js';
 import type {
   Delivery,
   ExpiredKey,
@@ -26,6 +25,7 @@ import type {
 import type { Cover } from '../wire/voter-list.js';
 import { ownKeys } from './member-lookups.js';
 import type { PurgeAnswers } from './purge/purge-answers.js';
+import { isBehind } from './purge/rule.js';
 import { entryCost, type LocalReplica, livesUnder, MAX_PAGE_BYTES, walkLeaves } from './repair/local-replica.js';
 import { UnsentChanges } from './repair/unsent-changes.js';
 import type { LaterReply, VolunteerRequests } from './volunteer-requests.js';
@@ -150,18 +150,28 @@ export class ReplicaHandler {
     members.heard(request.from);
     const isTrusted = !members.roots.isOpen || asker?.isRoot;
     const mayVote = isMember && !asker.isNonVoting;
+    const { purges } = this.#applier;
+    if (mayVote) purges.hear(request.purges);
+    purges.unconfirmed.exposeAll();
     const reply = isTrusted
       ? this.#dispatch(request)
       : this.#volunteers.receive(request, { address, mayVote }, (allowed) => this.#dispatch(allowed));
     if (reply === 'early') return { kind: reply };
-    return reply instanceof Promise ? reply.then((later) => this.#answer(later)) : this.#answer(reply);
+    return reply instanceof Promise
+      ? reply.then((later) => this.#answer(request, later))
+      : this.#answer(request, reply);
   }
 
   #dispatch(request: ReplicaRequest): LaterReply {
     if (request.op === 'job' && this.onJob) return this.onJob(request, false);
     if (request.op === 'purge') return this.#purge.receive(request);
-    if (request.op === 'vote') return this.#voters.receiveVote(request);
+    if (request.op === 'vote') return this.#isUnaware(request) ? { op: 'vote' } : this.#voters.receiveVote(request);
     return request.op === 'succeed' ? this.#voters.receiveSuccession(request) : this.#replyTo(request);
+  }
+
+  /** A proposer that doesn't know that it has missed a purge may build on a deleted value. The reply tells it. */
+  #isUnaware({ purges }: ReplicaRequest): boolean {
+    return purges !== undefined && !isBehind(purges) && isBehind(purges, this.#applier.purges.stamp);
   }
 
   /**
@@ -178,8 +188,9 @@ export class ReplicaHandler {
       this.#counters.repram_replica_questions_refused_total.inc();
       return { kind: 'foreign' };
     }
-    if (request.op === 'digest') return this.#answer(this.#digestForAttached(request));
-    return this.#answer(request.op === 'give' ? this.#giveOfAttached(request) : this.#replyTo(request));
+    this.#applier.purges.unconfirmed.exposeAll();
+    if (request.op === 'digest') return this.#answer(request, this.#digestForAttached(request));
+    return this.#answer(request, request.op === 'give' ? this.#giveOfAttached(request) : this.#replyTo(request));
   }
 
   #digestForAttached(request: ReplicaRequest<'digest'>): ReplicaReply<'digest'> {
@@ -189,7 +200,6 @@ export class ReplicaHandler {
       ...this.#admission,
       ...this.#progress,
       op: 'digest',
-      ...checkedBy(this.#store),
       bytes,
       ...(Number.isSafeInteger(maxBytes) && { maxBytes }),
     };
@@ -199,11 +209,11 @@ export class ReplicaHandler {
    * Ignores an attached node's copies of tasks, which may have been finished while it was away. They count as taken,
    * or the sender would take this node for full and hold back its other values.
    */
-  #giveOfAttached({ op, entries, expired = [], checked }: QuestionOf<'give'>): ReplicaReply<'give'> {
+  #giveOfAttached({ op, entries, expired = [], purges }: QuestionOf<'give'>): ReplicaReply<'give'> {
     const values = entries.filter(({ key }) => !isReservedKey(key));
     const told = expired.filter(({ key }) => !isReservedKey(key));
-    const reply = this.#give({ op, entries: values, checked, expired: told }, 'outsider');
-    const ended = [...(reply.expired ?? []), ...(checked === undefined ? this.#purgedAmong(values) : [])];
+    const reply = this.#give({ op, entries: values, purges, expired: told });
+    const ended = [...(reply.expired ?? []), ...(purges === undefined ? this.#purgedAmong(values) : [])];
     return {
       ...reply,
       taken: reply.taken + entries.length - values.length,
@@ -212,7 +222,7 @@ export class ReplicaHandler {
   }
 
   /**
-   * An attached node of an earlier release knows no purges, and would keep serving deleted values. So it is told that the
+   * An attached node of 0.7.0 or earlier knows no purges, and would keep serving deleted values. So it is told that the
    * next version has expired. That version is doubted too, so it doesn't spread.
    */
   #purgedAmong(entries: readonly Entry[]): readonly ExpiredKey[] {
@@ -220,17 +230,16 @@ export class ReplicaHandler {
     const nowMs = this.#clock.nowMs();
     return entries
       .filter(({ version, expiresAtMs }) => !isDeletion(version) && nowMs < expiresAtMs)
-      .filter(
-        ({ key, version }) =>
-          this.#store.purges.refuses(key, version, NO_MARKS, 'outsider') && !this.#store.lastVersion(key),
-      )
+      .filter((entry) => this.#applier.purges.refuses(entry) && !this.#store.lastVersion(entry.key))
       .map(({ key, version }) => ({ key, version: { ...version, ...readingAfter(version) }, expiresAtMs: nowMs - 1 }));
   }
 
-  #answer(reply: ReplicaReply): ReplicaReceipt {
+  /** Releases up to 0.7.0 limit the number of fields, and the largest replies to `learn` have no room for a stamp. */
+  #answer(request: ReplicaRequest, reply: ReplicaReply): ReplicaReceipt {
     const { id, instance } = this.#peers.self;
+    const purges = request.op === 'learn' && request.purges === undefined ? undefined : this.#applier.purges.stamp;
     this.#asked[reply.op].inc();
-    return { kind: 'ok', answer: Object.assign(this.#clock.sent(), { from: id, instance }, reply) };
+    return { kind: 'ok', answer: Object.assign(this.#clock.sent(), { from: id, instance, purges }, reply) };
   }
 
   #read(question: ReplicaRequest<'read'>): ReplicaReply<'read'> {
@@ -252,7 +261,8 @@ export class ReplicaHandler {
   }
 
   get #admission(): { readonly mayLack?: true } {
-    return maySayAbsent(this.#peers.state.now) ? {} : { mayLack: true };
+    const { now } = this.#peers.state;
+    return maySayAbsent(now) && !now.isBehind ? {} : { mayLack: true };
   }
 
   #keys(question: QuestionOf<'keys'>): ReplicaReply<'keys'> {
@@ -261,21 +271,19 @@ export class ReplicaHandler {
     return { op: 'keys', keys, ...(cursor !== undefined && { cursor }), ...(cover && { cover }), ...this.#admission };
   }
 
-  #copyOf({ key, held, from }: ReplicaRequest<'read'>): ReplicaReply<'read'> {
+  #copyOf({ key, held }: ReplicaRequest<'read'>): ReplicaReply<'read'> {
     const entry = this.#store.entry(key);
-    if (entry !== undefined && (held === undefined || compareVersions(entry.version, held) > 0)) {
-      return { op: 'read', entry, ...checkedBy(this.#store) };
-    }
+    if (entry !== undefined && (held === undefined || compareVersions(entry.version, held) > 0))
+      return { op: 'read', entry };
     const expired = this.#store.expired(key);
     if (expired !== undefined) return { op: 'read', version: expired.version, expiredMs: expired.expiresAtMs };
     const version = this.#store.lastVersion(key);
-    const done = this.#store.purges.doubting(held, asHolder(this.#peers.members.get(from)));
-    return { op: 'read', ...(version && { version }), ...(done && { done }) };
+    return { op: 'read', ...(version && { version }) };
   }
 
-  #give({ entries, expired: told = [], checked = NO_MARKS }: QuestionOf<'give'>, holder: Holder): ReplicaReply<'give'> {
-    for (const version of told) this.#applier.mergeExpired(version, checked, holder);
-    const outcomes = entries.map((entry) => this.#applier.merge(entry, checked, holder));
+  #give({ entries, expired: told = [], purges = NO_PURGES }: QuestionOf<'give'>): ReplicaReply<'give'> {
+    for (const version of told) this.#applier.mergeExpired(version, purges);
+    const outcomes = entries.map((entry) => this.#applier.merge(entry, purges));
     const taken = outcomes.filter((outcome) => outcome !== 'full').length;
     const stored = outcomes.filter((outcome) => outcome === 'stored').length;
     const expired = this.#local.expiredSince(entries);
@@ -292,7 +300,7 @@ export class ReplicaHandler {
       case 'digest':
         return { ...this.#repair.answer(question), ...this.#admission, ...this.#progress };
       case 'give':
-        return this.#give(question, asHolder(this.#peers.members.get(question.from)));
+        return this.#give(question);
       case 'change':
         return { op: 'change', outcome: { kind: 'undecided', why: 'members must contact the voters directly' } };
       case 'voters':
@@ -329,27 +337,21 @@ export class RepairAnswers {
   answer(question: QuestionOf<RepairOp>): ReplicaReply<RepairOp> {
     switch (question.op) {
       case 'digest':
-        return { ...this.#digest(question), ...checkedBy(this.#store) };
+        return this.#digest(question);
       case 'leaves':
         return this.#leaves(question);
       case 'list':
         return this.#list(question);
       case 'fetch':
-        return { ...this.#fetch(question), ...checkedBy(this.#store) };
+        return this.#fetch(question);
       case 'pull':
-        return { ...this.#pull(question), ...checkedBy(this.#store) };
+        return this.#pull(question);
     }
   }
 
-  #digest({ root, done, wantsReplaced }: QuestionOf<'digest'>): ReplicaReply<'digest'> {
-    const { inventory, purges } = this.#store;
-    const purged = done ? purges.recordsAfter(done) : [];
-    return {
-      op: 'digest',
-      ...(!sameDigest(root, inventory.root(), 0) && { branches: inventory.branches() }),
-      ...(purged.length > 0 && { purged }),
-      ...(wantsReplaced && { replaced: purges.replaced }),
-    };
+  #digest({ root }: QuestionOf<'digest'>): ReplicaReply<'digest'> {
+    const { inventory } = this.#store;
+    return { op: 'digest', ...(!sameDigest(root, inventory.root(), 0) && { branches: inventory.branches() }) };
   }
 
   #leaves({ branches }: QuestionOf<'leaves'>): ReplicaReply<'leaves'> {
@@ -432,10 +434,6 @@ export class RepairAnswers {
     }
     return { entries };
   }
-}
-
-function checkedBy({ purges: { checked } }: Store): Pick<ReplicaReply<'fetch'>, 'checked'> {
-  return checked.size > 0 ? { checked } : {};
 }
 
 /** A single entry may be large, and packing it would need one more copy of it. */

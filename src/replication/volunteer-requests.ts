@@ -169,7 +169,7 @@ export class VolunteerRequests {
   }
 
   #mayCopy(version: Version, { from, instance }: ReplicaRequest, { mayVote }: Requester): boolean {
-    return mayVote || this.#isWhole(version, version.origin === from || version.origin === DELETED + instance);
+    return mayVote || this.#isWhole(version, version.origin === from || version.origin.startsWith(DELETED + instance));
   }
 
   #vote(

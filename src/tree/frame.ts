@@ -9,6 +9,7 @@ import type {
   PutsMessage,
   SyncMessage,
 } from '../wire/message.js';
+import type { PurgeStamp } from '../wire/purge-stamp.js';
 
 /** Maximum number of alternatives in a goodbye. Older nodes ignore any beyond this. */
 export const MAX_ALTERNATIVES = 5;
@@ -61,6 +62,8 @@ export interface FrameExtension {
   readonly cutOffMs?: number;
   /** In a welcome on an open network: the child must set its cluster time back to `sentMs` if it is ahead. */
   readonly isTimeBinding?: true;
+  /** In a welcome, from protocol 18. The child needs it before it sends its old writes. */
+  readonly purges?: PurgeStamp | undefined;
   /** In a welcome, the parent's `--max-ttl`. Earlier releases don't send it. */
   readonly maxTtlSeconds?: number;
   /** The sender's protocol version. A welcome has it from version 8, and a hello from version 15. */

@@ -210,7 +210,10 @@ export interface PutMessage extends MessageBase {
   readonly sentMs?: number;
   /** How long the write had been waiting when it was sent, in milliseconds (`x.age`). */
   readonly ageMs?: number;
-  /** Set if no replica has the write yet, so that it may not use the receiver's reserve (`x.new`). */
+  /**
+   * Set if no replica has the write yet (`x.new`). It may then not use a member's reserve. An attached node's parent takes
+   * it even if it is older than the last purge.
+   */
   readonly isNew?: true;
   /** The enclave that the value belongs to (`x.enclave`). Absent if an older node created or forwarded the write. */
   readonly enclave?: string;

@@ -2,10 +2,10 @@ import type { FieldReader, JsonObject } from './fields.js';
 import type { NodeExtension } from './message.js';
 
 /**
- * The protocol version of 0.8.0. Raise it at most once per release, when peers must know about a feature before they
- * use it.
+ * The protocol version of the next release, whose messages may still change. Raise it at most once per release, when
+ * peers must know about a feature before they use it.
  */
-export const PROTOCOL = 17;
+export const PROTOCOL = 18;
 
 /** The first version that supports each feature. Every version supports the features of the versions below it. */
 const SINCE = {
@@ -69,8 +69,8 @@ const SINCE = {
   proofs: 17,
   /** Writes to a majority of the voters if `--replication` is 3 or more. */
   fullQuorums: 17,
-  /** Helps to forget deletions, and then refuses the old copies of nodes that were away. */
-  purges: 17,
+  /** Helps to forget deletions, and sends its purge stamp with replica requests. Release 0.8.0 purges in another way. */
+  purges: 18,
 } as const;
 
 export type Feature = keyof typeof SINCE;

@@ -1,48 +1,56 @@
 import { MAX_TIMESTAMP_MS } from '../basics/limits.js';
-import { ANY_NAME, type Marks } from '../basics/marks.js';
-import { MAX_PURGERS, type PurgeRecord } from '../basics/purges.js';
-import { isName } from '../basics/text.js';
-import { MAX_ORIGINS, type VersionSpan } from '../basics/version-span.js';
 import type { CborFields } from './cbor.js';
 import { type FieldReader, isCount } from './fields.js';
-import { listOf, readMap } from './replica-fields.js';
+import type { PurgeStamp } from './purge-stamp.js';
+import { eraRow, readEra } from './voter-list-codec.js';
 
-type Mark = readonly [name: string, ms: number];
-
-export function marksRows(marks: Marks | undefined): readonly Mark[] | undefined {
-  return marks && [...marks];
+export function stampRow({ era, ms, valuesMs, checkedMs }: PurgeStamp): readonly unknown[] {
+  return era ? [ms, valuesMs, checkedMs, eraRow(era.era), era.number] : [ms, valuesMs, checkedMs];
 }
 
-/** Returns an object with the field, or an empty one if the field is absent. */
-export function readMarks<Name extends 'checked' | 'done'>(fields: FieldReader, name: Name): { [_ in Name]?: Marks } {
-  const read: { [_ in Name]?: Marks } = {};
-  const rows = fields.parsed(name, listOf(MAX_PURGERS, readMark));
-  if (rows !== undefined) read[name] = new Map(rows);
-  return read;
+export function readStamp(row: unknown): PurgeStamp | undefined {
+  const [ms, valuesMs, checkedMs, eraOf, number] = Array.isArray(row) ? row : [];
+  if (!isCount(ms, MAX_TIMESTAMP_MS) || !isCount(valuesMs, ms) || !isCount(checkedMs, MAX_TIMESTAMP_MS))
+    return undefined;
+  if (eraOf === undefined) return { era: undefined, ms, valuesMs, checkedMs };
+  const era = readEra(eraOf);
+  return era && isCount(number, Number.MAX_SAFE_INTEGER)
+    ? { era: { era, number }, ms, valuesMs, checkedMs }
+    : undefined;
 }
 
-function readMark(value: unknown): Mark | undefined {
-  const [name, ms] = Array.isArray(value) && value.length === 2 ? value : [];
-  return (name === ANY_NAME || isName(name)) && isCount(ms, MAX_TIMESTAMP_MS) ? [name, ms] : undefined;
+/** Release 0.8.0 dates a purge by its start, which is at least this long after the deletions that it forgets. */
+const START_MS = 10_000;
+
+/** Release 0.8.0 has a time for each process that has led a purge. The empty name stands for all of them. */
+function marksOf(ms: number): readonly unknown[] {
+  return [['', ms]];
 }
 
-export function spanRow(span: VersionSpan | undefined): readonly unknown[] | undefined {
-  return span && [span.fromMs, marksRows(span.until)];
+/**
+ * Translates a stamp for 0.8.0. Only a digest has `purged`, which makes an attached node drop the old copies that its
+ * parent lacks.
+ */
+export function marksFields({ valuesMs, checkedMs }: PurgeStamp, isDigest: boolean): CborFields {
+  const purged = { done: marksOf(valuesMs + START_MS), doubted: [0, marksOf(valuesMs)] };
+  return {
+    checked: checkedMs > 0 ? marksOf(checkedMs + START_MS) : undefined,
+    purged: isDigest && valuesMs > 0 ? [purged] : undefined,
+  };
 }
 
-export function readSpan(value: unknown): VersionSpan | undefined {
-  const [fromMs, rows] = Array.isArray(value) && value.length === 2 ? value : [];
-  const marks = listOf(MAX_ORIGINS, readMark)(rows);
-  return marks && isCount(fromMs, MAX_TIMESTAMP_MS) ? { fromMs, until: new Map(marks) } : undefined;
+/** Reads the stamp of a request or reply, also from 0.8.0. */
+export function stampIn(fields: FieldReader): PurgeStamp | undefined {
+  return fields.parsed('purges', readStamp) ?? fields.parsed('checked', readMarks);
 }
 
-export function recordFields(record: PurgeRecord): CborFields {
-  return { done: marksRows(record.done), doubted: spanRow(record.doubted) };
-}
-
-export function readRecord(value: unknown): PurgeRecord | undefined {
-  return readMap(value, (fields) => {
-    const [{ done }, doubted] = [readMarks(fields, 'done'), fields.parsed('doubted', readSpan)];
-    return done && doubted && { done, doubted };
-  });
+function readMarks(rows: unknown): PurgeStamp | undefined {
+  if (!Array.isArray(rows)) return undefined;
+  let ms = 0;
+  for (const row of rows) {
+    const startMs: unknown = Array.isArray(row) ? row[1] : undefined;
+    if (!isCount(startMs, MAX_TIMESTAMP_MS)) return undefined;
+    ms = Math.max(ms, startMs - START_MS);
+  }
+  return { era: undefined, ms, valuesMs: ms, checkedMs: ms };
 }

@@ -11,13 +11,11 @@ import {
   MAX_VALUE_BYTES,
   MAX_WIRE_TTL_S,
 } from '../basics/limits.js';
-import { NO_MARKS } from '../basics/marks.js';
-import { MAX_PARTS } from '../basics/purges.js';
 import { fitsUtf8 } from '../basics/text.js';
 import { type CborFields, type CborValue, cborFields, decodeCbor, encodeCbor, textFields } from './cbor.js';
 import { FieldReader, isJsonObject, isKey, type JsonObject } from './fields.js';
 import { BRANCHES, DIGEST_BYTES, LEAVES } from './key-space.js';
-import { marksRows, readMarks, readRecord, readSpan, recordFields, spanRow } from './purge-fields.js';
+import { marksFields, stampIn, stampRow } from './purge-fields.js';
 import { decodeEntryRows, decodeListedRows, encodeEntryRows, encodeListedRows } from './repair-rows.js';
 import {
   certainVersion,
@@ -46,9 +44,10 @@ import type {
   Terms,
   Ticket,
 } from './requests.js';
+import { PURGE_STEPS } from './requests.js';
 import { decidedByOwnTime, VOTE_CODECS } from './vote-codec.js';
 import { readCover } from './voter-list.js';
-import { readWitness, witnessRow } from './voter-list-codec.js';
+import { eraRow, readEra, readWitness, witnessRow } from './voter-list-codec.js';
 
 /** Why a request or response was rejected. Names the invalid field but never includes its content. */
 export type ReplicaError = 'Invalid CBOR' | `Invalid request: ${string}` | `Invalid answer: ${string}`;
@@ -72,6 +71,9 @@ const BYTE_FIELDS: readonly string[] = [
   'receipts',
 ];
 
+/** The replies in which 0.8.0 expects its own form of the purge stamp. */
+const MARKED: ReadonlySet<ReplicaOp> = new Set(['read', 'digest', 'fetch', 'pull']);
+
 const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
   ...VOTE_CODECS,
   read: {
@@ -82,22 +84,7 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       ...present({ held: fields.parsed('held', readVersion) }),
       ...(fields.flag('lineage') && { lineage: true }),
     }),
-    reply: ({
-      entry,
-      version,
-      expiredMs,
-      replicas,
-      isCatchingUp,
-      lineage,
-      witness,
-      canRead,
-      cover,
-      mayLack,
-      checked,
-      done,
-    }) => ({
-      checked: marksRows(checked),
-      done: marksRows(done),
+    reply: ({ entry, version, expiredMs, replicas, isCatchingUp, lineage, witness, canRead, cover, mayLack }) => ({
       cover,
       lacks: mayLack,
       witness: witness && witnessRow(witness),
@@ -120,8 +107,6 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
         ...present({ entry, version, expiredMs, replicas, lineage, witness: fields.parsed('witness', readWitness) }),
         ...present({ cover: fields.parsed('cover', readCover) }),
         ...readMayLack(fields),
-        ...readMarks(fields, 'checked'),
-        ...readMarks(fields, 'done'),
         ...(fields.flag('voter') && { canRead: true }),
         ...(fields.flag('behind') && { isCatchingUp: true }),
       };
@@ -163,38 +148,32 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
     }),
   },
   purge: {
-    question: ({ entries, done, checked, doubted }) => ({
+    question: ({ step, ms, list, entries }) => ({
+      step,
+      ms,
+      era: list && eraRow(list.era),
+      number: list?.number,
       data: encodeEntryRows(entries),
-      done: marksRows(done),
-      checked: marksRows(checked),
-      doubted: spanRow(doubted),
     }),
-    readQuestion: (fields) => ({
-      op: 'purge',
-      entries: fields.certain('data', decodeEntryRows) ?? [],
-      done: readMarks(fields, 'done').done ?? NO_MARKS,
-      ...readMarks(fields, 'checked'),
-      ...present({ doubted: fields.parsed('doubted', readSpan) }),
-    }),
-    reply: ({ isDone, replaced }) => ({ ok: isDone, replaced: spanRow(replaced) }),
-    readReply: (fields) => ({
-      op: 'purge',
-      ...(fields.flag('ok') && { isDone: true }),
-      ...present({ replaced: fields.parsed('replaced', readSpan) }),
-    }),
+    readQuestion: (fields) => {
+      const era = fields.parsed('era', readEra);
+      return {
+        op: 'purge',
+        step: fields.parsed('step', (value) => PURGE_STEPS.find((step) => step === value)),
+        ms: fields.optionalCount('ms', MAX_TIMESTAMP_MS),
+        list: era && { era, number: fields.count('number', Number.MAX_SAFE_INTEGER) },
+        entries: fields.certain('data', decodeEntryRows) ?? [],
+      };
+    },
+    reply: ({ isDone }) => ({ ok: isDone }),
+    readReply: (fields) => ({ op: 'purge', ...(fields.flag('ok') && { isDone: true }) }),
   },
   give: {
-    question: ({ entries, expired, checked }) => ({
-      checked: marksRows(checked),
+    question: ({ entries, expired }) => ({
       entries: entries.map(entryFields),
       expired: expired?.map(expiredKeyFields),
     }),
-    readQuestion: (fields) => ({
-      op: 'give',
-      entries: readEntries(fields),
-      ...readExpired(fields),
-      ...readMarks(fields, 'checked'),
-    }),
+    readQuestion: (fields) => ({ op: 'give', entries: readEntries(fields), ...readExpired(fields) }),
     reply: ({ taken, stored, expired, pauseMs }) => ({
       taken,
       stored,
@@ -210,36 +189,14 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
     }),
   },
   digest: {
-    question: ({ root, since, done, wantsReplaced }) => ({
-      root,
-      since,
-      done: marksRows(done),
-      replaced: wantsReplaced,
-    }),
+    question: ({ root, since }) => ({ root, since }),
     readQuestion: (fields) => ({
       op: 'digest',
       root: fields.certain('root', digestsOf(1, 1)) ?? NO_BYTES,
       ...present({ since: readCount(fields, 'since') }),
-      ...readMarks(fields, 'done'),
-      ...(fields.flag('replaced') && { wantsReplaced: true }),
     }),
-    reply: ({
+    reply: ({ branches, mayLack, isCatchingUp, bytes, maxBytes, position, entries, expired }) => ({
       branches,
-      mayLack,
-      isCatchingUp,
-      bytes,
-      maxBytes,
-      position,
-      entries,
-      expired,
-      checked,
-      replaced,
-      purged,
-    }) => ({
-      branches,
-      checked: marksRows(checked),
-      replaced: spanRow(replaced),
-      purged: purged?.map(recordFields),
       lacks: mayLack,
       behind: isCatchingUp,
       used: bytes,
@@ -257,10 +214,7 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
         bytes: readCount(fields, 'used'),
         maxBytes: readCount(fields, 'cap'),
         position: readCount(fields, 'position'),
-        purged: fields.parsed('purged', listOf(MAX_PARTS, readRecord)),
       }),
-      ...readMarks(fields, 'checked'),
-      ...present({ replaced: fields.parsed('replaced', readSpan) }),
       ...(fields.has('entries') && { entries: readEntries(fields) }),
       ...readExpired(fields),
     }),
@@ -312,7 +266,9 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
 export function encodeReplicaRequest<Op extends ReplicaOp>(request: ReplicaRequest<Op>): Uint8Array {
   const { from, instance, enclave, cluster, op, sentMs: at, clusterMs: time } = request;
   const question = codecOf<Op>(op).question(request);
-  return encodeCbor(mapOf(op, { from, instance, enclave, cluster, at, time }, question));
+  const purges = request.purges && stampRow(request.purges);
+  const marks = request.purges && op === 'give' ? marksFields(request.purges, false) : undefined;
+  return encodeCbor(mapOf(op, { from, instance, enclave, cluster, at, time, purges }, question, marks));
 }
 
 /**
@@ -327,6 +283,7 @@ export function decodeReplicaRequest(bytes: Uint8Array, clock: OwnTime): Replica
   if (!isOp(op)) return { ok: false, error: 'Invalid request: op' };
   const fields = new FieldReader(textFields(map, BYTE_FIELDS));
   const { sentMs, clusterMs } = readSent(fields);
+  const purges = op === 'purge' && !fields.has('step') ? undefined : stampIn(fields);
   const origin = {
     sentMs,
     clusterMs,
@@ -335,6 +292,7 @@ export function decodeReplicaRequest(bytes: Uint8Array, clock: OwnTime): Replica
     ...(fields.has('instance') && { instance: fields.id('instance', MAX_INSTANCE_BYTES) }),
     ...(fields.has('cluster') && { cluster: fields.id('cluster') }),
   };
+  if (purges !== undefined) Object.assign(origin, { purges });
   const request: ReplicaRequest = byOwnTime(Object.assign(origin, CODECS[op].readQuestion(fields)), clock);
   if (fields.wrongField !== undefined) return { ok: false, error: `Invalid request: ${fields.wrongField}` };
   return { ok: true, request };
@@ -343,7 +301,9 @@ export function decodeReplicaRequest(bytes: Uint8Array, clock: OwnTime): Replica
 export function encodeReplicaAnswer<Op extends ReplicaOp>(answer: ReplicaAnswer<Op>): Uint8Array {
   const { from, instance, op, sentMs: at, clusterMs: time } = answer;
   const reply = codecOf<Op>(op).reply(answer);
-  return encodeCbor(mapOf(op, { from, instance, at, time }, reply));
+  const purges = answer.purges && stampRow(answer.purges);
+  const marks = answer.purges && MARKED.has(op) ? marksFields(answer.purges, op === 'digest') : undefined;
+  return encodeCbor(mapOf(op, { from, instance, at, time, purges }, reply, marks));
 }
 
 /**
@@ -362,7 +322,8 @@ export function decodeReplicaAnswer<Op extends ReplicaOp>(
   const from = fields.id('from');
   const instance = fields.id('instance', MAX_INSTANCE_BYTES);
   const { sentMs, clusterMs } = readSent(fields);
-  const sender = { from, instance, sentMs, clusterMs };
+  const purges = stampIn(fields);
+  const sender = purges ? { from, instance, sentMs, clusterMs, purges } : { from, instance, sentMs, clusterMs };
   const answer: ReplicaAnswer<Op> = byOwnTime(Object.assign(sender, codecOf<Op>(op).readReply(fields)), clock);
   return fields.wrongField === undefined ? answer : undefined;
 }
@@ -375,8 +336,8 @@ function isOp(op: unknown): op is ReplicaOp {
   return typeof op === 'string' && Object.hasOwn(CODECS, op);
 }
 
-function mapOf(op: ReplicaOp, sender: CborFields, body: CborFields): CborValue {
-  return cborFields(body, cborFields(sender, { op }));
+function mapOf(op: ReplicaOp, sender: CborFields, body: CborFields, marks: CborFields | undefined): CborValue {
+  return cborFields(marks ? { ...body, ...marks } : body, cborFields(sender, { op }));
 }
 
 function readSent(fields: FieldReader): Sent {
@@ -457,15 +418,13 @@ function readPause(fields: FieldReader): Pause {
 
 type Copies = Omit<ReplicaReply<'fetch'>, 'op'>;
 
-function copiesFields({ entries, inRows, checked }: Copies): CborFields {
-  const copies = inRows ? { data: encodeEntryRows(entries) } : { entries: entries.map(entryFields) };
-  return { ...copies, checked: marksRows(checked) };
+function copiesFields({ entries, inRows }: Copies): CborFields {
+  return inRows ? { data: encodeEntryRows(entries) } : { entries: entries.map(entryFields) };
 }
 
 function readCopies(fields: FieldReader): Copies {
   const entries = fields.parsed('data', decodeEntryRows);
-  const checked = readMarks(fields, 'checked');
-  return entries === undefined ? { entries: readEntries(fields), ...checked } : { entries, inRows: true, ...checked };
+  return entries === undefined ? { entries: readEntries(fields) } : { entries, inRows: true };
 }
 
 function readKeys(fields: FieldReader): readonly string[] {

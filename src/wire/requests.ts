@@ -1,10 +1,8 @@
 import type { Entry } from '../basics/entry.js';
-import type { Marks } from '../basics/marks.js';
-import type { PurgeRecord } from '../basics/purges.js';
 import type { Version } from '../basics/version.js';
-import type { VersionSpan } from '../basics/version-span.js';
 import type { ChangeOutcome, ConditionalChange } from './conditional-change.js';
 import type { JsonObject } from './fields.js';
+import type { PurgeStamp } from './purge-stamp.js';
 import type { Cover, ListName, Testimony, VoterList, Witness } from './voter-list.js';
 import type { Ballot, BlockedKey, RegisterPage, Scope, StepResult, VoteStep } from './votes.js';
 
@@ -41,9 +39,9 @@ export interface Pause {
   readonly pauseMs?: number;
 }
 
-/** The sender's `Purges.checked` at the time when it read the entries. Earlier releases don't send it. */
-interface Checked {
-  readonly checked?: Marks | undefined;
+interface Stamped {
+  /** The sender's stamp from when it read the entries or votes in this message. Releases up to 0.7.0 have none. */
+  readonly purges?: PurgeStamp | undefined;
 }
 
 /** How the sender of a request wants its entries. */
@@ -85,6 +83,8 @@ export interface Ticket {
   readonly oldest: number;
 }
 
+export const PURGE_STEPS = ['apply', 'check', 'forget'] as const;
+
 /**
  * The requests that a member can send.
  *
@@ -93,10 +93,10 @@ export interface Ticket {
  * - `keys`: lists the keys that clients can read, for a node that may lack some.
  * - `give`: stores the entries. `expired` lists newer versions of the receiver's keys that recently expired on the
  *   sender.
- * - `purge`: stores the deletions in `entries`. With `doubted`, it forgets them instead. `checked` names a purge whose
- *   deletions have all been sent. The receiver refuses if it has missed one of the purges in `done`.
+ * - `purge`: takes a step of the purge at `ms`, under the named list. The receiver stores the deletions in `entries`
+ *   (`apply`), notes that it has them all (`check`), or forgets them (`forget`). Release 0.8.0 sends no step.
  * - `digest`: checks whether both sides have the same data. `root` is the digest of all the sender's entries.
- *   With `since`, an attached node asks for `ParentChanges` instead. `done` has the purges that the sender knows.
+ *   With `since`, an attached node asks for `ParentChanges` instead.
  * - `leaves`: returns the leaf digests of the given branches.
  * - `list`: lists the keys in the given leaves. With `maxTtl`, keys that would be expired on the sender are marked
  *   `gone`.
@@ -119,21 +119,15 @@ export interface Ticket {
 export type ReplicaQuestion =
   | { readonly op: 'read'; readonly key: string; readonly held?: Version; readonly lineage?: true }
   | { readonly op: 'keys'; readonly prefix: string; readonly cursor?: string; readonly limit: number }
-  | ({ readonly op: 'give'; readonly entries: readonly Entry[]; readonly expired?: readonly ExpiredKey[] } & Checked)
+  | { readonly op: 'give'; readonly entries: readonly Entry[]; readonly expired?: readonly ExpiredKey[] }
   | {
       readonly op: 'purge';
+      readonly step: (typeof PURGE_STEPS)[number] | undefined;
+      readonly ms: number;
+      readonly list: ListName | undefined;
       readonly entries: readonly Entry[];
-      readonly done: Marks;
-      readonly checked?: Marks;
-      readonly doubted?: VersionSpan;
     }
-  | {
-      readonly op: 'digest';
-      readonly root: Uint8Array;
-      readonly since?: number;
-      readonly done?: Marks;
-      readonly wantsReplaced?: true;
-    }
+  | { readonly op: 'digest'; readonly root: Uint8Array; readonly since?: number }
   | { readonly op: 'leaves'; readonly branches: readonly number[] }
   | ({ readonly op: 'list'; readonly leaves: readonly number[]; readonly cursor?: string } & Omit<Terms, 'capacity'> &
       Compact)
@@ -167,7 +161,7 @@ export type ReplicaQuestion =
 
 export type ReplicaOp = ReplicaQuestion['op'];
 
-export type QuestionOf<Op extends ReplicaOp> = ReplicaQuestion & { readonly op: Op };
+export type QuestionOf<Op extends ReplicaOp> = ReplicaQuestion & Stamped & { readonly op: Op };
 
 /** The time at which a request or reply was sent. */
 export interface Sent {
@@ -215,11 +209,8 @@ interface Replies {
     readonly canRead?: true;
     /** How many of the earlier lists' values this voter has. Unlike `canRead`, it is also set if some are missing. */
     readonly cover?: Cover;
-    /** The purges in which a deletion of `held` may have been forgotten. */
-    readonly done?: Marks | undefined;
-  } & Admission &
-    Checked;
-  readonly purge: { readonly isDone?: true; readonly replaced?: VersionSpan };
+  } & Admission;
+  readonly purge: { readonly isDone?: true };
   /** `cursor` is set if there are more keys. */
   readonly keys: { readonly keys: readonly string[]; readonly cursor?: string; readonly cover?: Cover } & Admission;
   readonly give: Pause & {
@@ -237,20 +228,15 @@ interface Replies {
   readonly digest: {
     readonly isCatchingUp?: true;
     readonly branches?: Uint8Array;
-    /** Set if the responder knows more purges than the sender. */
-    readonly purged?: readonly PurgeRecord[];
-    readonly replaced?: VersionSpan;
-  } & Checked &
-    Admission &
+  } & Admission &
     ParentStorage &
     ParentChanges;
   /** The leaf digests of the requested branches, in request order, plus the responder's size and TTL limits. */
   readonly leaves: { readonly leaves: Uint8Array } & Terms;
   readonly list: { readonly items: readonly HeldKey[]; readonly cursor?: string } & Compact;
-  readonly fetch: { readonly entries: readonly Entry[] } & Pause & Compact & Checked;
+  readonly fetch: { readonly entries: readonly Entry[] } & Pause & Compact;
   /** `longer` is set if values were omitted because they exceed the sender's capacity. */
-  readonly pull: { readonly entries: readonly Entry[]; readonly cursor?: string; readonly longer?: true } & Compact &
-    Checked;
+  readonly pull: { readonly entries: readonly Entry[]; readonly cursor?: string; readonly longer?: true } & Compact;
   /**
    * One result per step, or the responder's voter list if it differs from the sender's. `waitMs` is set while the voter
    * waits for claims that it couldn't learn to expire.
@@ -309,7 +295,7 @@ interface Replies {
 
 /** A reply without its sender. */
 export type ReplicaReply<Op extends ReplicaOp = ReplicaOp> = {
-  [Each in Op]: { readonly op: Each } & Replies[Each];
+  [Each in Op]: { readonly op: Each } & Stamped & Replies[Each];
 }[Op];
 
 /**

@@ -4,8 +4,6 @@
 import { decode } from 'cbor-x';
 import { describe, expect, test } from 'vitest';
 import * as limits from '../../src/basics/limits.js';
-import { MAX_PARTS, MAX_PURGERS } from '../../src/basics/purges.js';
-import { MAX_ORIGINS } from '../../src/basics/version-span.js';
 import { MAX_MEMBERS } from '../../src/gossip/peers/member-table.js';
 import { MAX_CALLS } from '../../src/jobs/calls.js';
 import { encodeCalls, encodeOutcomes } from '../../src/jobs/forwarding/call-batch.js';
@@ -72,12 +70,12 @@ const flags = (names) => all(true, names);
 const numbers = (names) => all(1_800_000_000_000, names);
 const texts = (names) => all('n'.repeat(limits.MAX_ID_BYTES), names);
 const times = (count, item) => Array(Math.ceil(count)).fill(item);
-const marksOf = (count) => new Map(times(count).map((_, at) => [`${at}`.padEnd(limits.MAX_ID_BYTES, 'n'), 1]));
 
 const key = 'k'.repeat(limits.MAX_KEY_BYTES);
 const bytes = new Uint8Array(limits.MAX_VALUE_BYTES);
 const version = { ms: 1_800_000_000_000, logical: 1, ...texts('origin') };
 const era = { ...numbers('losses sinceMs'), ...texts('by') };
+const purges = { era: { era, number: 1 }, ...numbers('ms valuesMs checkedMs') };
 const witness = { ...texts('instance'), list: { era, number: 1 }, listSize: 3 };
 
 describe('replica channel', () => {
@@ -92,7 +90,6 @@ describe('replica channel', () => {
   // A bulk reply can hold four pages.
   const page = times((4 * MAX_PAGE_BYTES) / entryCost('k', 0), small);
   const [entries, expired] = [[...page, entry], page];
-  const [checked, span] = [marksOf(MAX_PURGERS), { fromMs: 1, until: marksOf(MAX_ORIGINS) }];
   const voter = { ...texts('id instance address'), ...numbers('incarnation rootListS'), isNamed: true };
   const voters = times(MAX_LISTED_VOTERS, voter);
   const list = complete({
@@ -142,9 +139,9 @@ describe('replica channel', () => {
     read: { key, held: version, lineage: true },
     keys: { prefix: key, cursor: key, limit: 1 },
     job: { call: encodeCalls(calls.map((call) => ({ serial: 1, call }))), ticket: { to: 'i', serial: 1, oldest: 1 } },
-    purge: { entries: page, done: checked, checked, doubted: span },
-    give: { entries, expired, checked },
-    digest: { root: new Uint8Array(DIGEST_BYTES), since: 1, done: checked, wantsReplaced: true },
+    purge: { step: 'apply', ms: 1, list, entries: page },
+    give: { entries, expired },
+    digest: { root: new Uint8Array(DIGEST_BYTES), since: 1 },
     leaves: { branches: times(BRANCHES, 1) },
     list: range,
     fetch: { keys: page.map(() => key), ...flags('inRows isBulk') },
@@ -152,7 +149,7 @@ describe('replica channel', () => {
     vote: { steps: [{ kind: 'offer', ...row }], era, number: 1 },
     change: {
       key,
-      condition: complete({ ...texts('ifMatch ifNoneMatch'), isData: true }),
+      condition: complete({ ...texts('ifMatch ifNoneMatch'), isData: true, unconfirmedSeconds: 1 }),
       value: { bytes, ttlSeconds: 1 },
       untilMs: 1,
       requestId: { id: 'r' },
@@ -167,8 +164,6 @@ describe('replica channel', () => {
       entry,
       version,
       witness,
-      checked,
-      done: checked,
       cover: 'whole',
       lineage: undefined,
       ...numbers('expiredMs replicas'),
@@ -179,22 +174,19 @@ describe('replica channel', () => {
       ...encodeOutcomes([{ kind: 'aside', tasks: times(MAX_CALLS, task), cursor: 'c', entry: small }]),
       entry: small,
     },
-    purge: { isDone: true, replaced: span },
+    purge: { isDone: true },
     give: { expired, ...numbers('taken stored pauseMs') },
     digest: {
       branches: new Uint8Array(BRANCHES * DIGEST_BYTES),
       entries,
       expired,
-      checked,
-      replaced: span,
-      purged: times(MAX_PARTS, { done: checked, doubted: span }),
       ...numbers('bytes maxBytes position'),
       ...flags('mayLack isCatchingUp'),
     },
     leaves: { leaves: new Uint8Array(LEAVES * DIGEST_BYTES), ...terms },
     list: { items: page.map(() => ({ key, bytes: 1, version, gone: true, keptMs: 1 })), cursor: key, inRows: false },
-    fetch: { entries, checked, inRows: false, pauseMs: 1 },
-    pull: { entries, checked, inRows: false, cursor: key, longer: true },
+    fetch: { entries, inRows: false, pauseMs: 1 },
+    pull: { entries, inRows: false, cursor: key, longer: true },
     vote: { results: [{ kind: 'told', ...row }], list, cover: 'whole', ...numbers('waitMs pauseMs') },
     change: { outcome: complete({ kind: 'written', entry, ...flags('isNew isReplay') }) },
     voters: {
@@ -203,8 +195,9 @@ describe('replica channel', () => {
       ...flags('isReady isLeaving isChanging hasRival'),
     },
     succeed: { promised: version, accepted: version, next: list, list, hasForgotten: true, longestSeconds: 1 },
-    // A reply with `blocked` keys has no page.
+    // A reply with `blocked` keys has no page. It has a stamp only if the request has one.
     learn: {
+      purges: undefined,
       page: complete({ records: [row], floor: version, isLast: true, ...numbers('next lossMs') }),
       blocked: undefined,
       waitMs: 1,
@@ -213,7 +206,7 @@ describe('replica channel', () => {
       ...flags('lacksValues isIntact'),
     },
   };
-  const sender = { ...texts('from instance enclave cluster'), ...numbers('sentMs clusterMs') };
+  const sender = { ...texts('from instance enclave cluster'), ...numbers('sentMs clusterMs'), purges };
 
   test.each(Object.keys(REQUESTS))('the largest %s and its reply fit every release', (op) => {
     expectCborWithin(RELEASED.replica, encodeReplicaRequest(complete({ op, ...sender, ...REQUESTS[op] })));
@@ -246,6 +239,7 @@ describe('frames', () => {
     ...texts('instance cluster'),
     ...numbers('incarnation sentMs clockMs cutOffMs maxTtlSeconds protocol replication room'),
     ...flags('isRedirected majority isTimeBinding asksForTokens rebalances'),
+    purges,
   });
   const members = times(MAX_MEMBERS, { ...briefInfo(nodeInfo), room: 1 });
   const FRAMES = {

@@ -1,3 +1,5 @@
+import type { Budget, PurgeSearch } from './purges.js';
+
 /** One exhaustive search. The models explain their bounds. */
 export interface Search {
   readonly title: string;
@@ -64,6 +66,47 @@ export const QUICK: readonly Search[] = [
   register('abc abd', [], 'new-voters-vote-without-having-learnt'),
   register('abc ab', ['offers', 'forgetting'], 'undecided-values-are-forgotten'),
   register('a abc', ['offers', 'forgetting', 'full voters'], 'full-voters-testify'),
+];
+
+function purges(
+  title: string,
+  budget: Partial<Budget>,
+  extras: readonly ('laptop' | 'steps')[],
+  ...defects: PurgeSearch['defects']
+): PurgeSearch {
+  return {
+    title: `purges: ${title}`,
+    nodes: extras.includes('laptop') ? 4 : 3,
+    budget: { writes: 1, offlineWrites: 0, deletes: 1, purges: 1, restarts: 0, ...budget },
+    hasSteps: extras.includes('steps'),
+    defects,
+  };
+}
+
+export const QUICK_PURGES: readonly PurgeSearch[] = [
+  purges(
+    'step by step',
+    {},
+    ['steps'],
+    'a-purge-skips-the-comparison',
+    'a-voter-that-is-behind-votes',
+    'members-take-old-copies-from-anybody',
+  ),
+  purges(
+    'an offline write',
+    { offlineWrites: 1 },
+    ['laptop'],
+    'sent-writes-count-as-new',
+    'offline-edits-count-as-new',
+  ),
+  purges('all voters restart', { restarts: 1 }, ['laptop'], 'a-restart-keeps-the-era'),
+];
+
+export const LARGE_PURGES: readonly PurgeSearch[] = [
+  purges('two at once', { purges: 2 }, ['steps'], 'members-follow-two-purges'),
+  purges('two offline writes', { offlineWrites: 2 }, ['laptop']),
+  purges('an offline write and two purges', { offlineWrites: 1, purges: 2 }, ['laptop']),
+  purges('an offline write between the steps', { offlineWrites: 1 }, ['steps']),
 ];
 
 export const LARGE: readonly Search[] = [

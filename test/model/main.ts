@@ -1,9 +1,10 @@
-// Checks the models of the voting protocol with Spin.
+// Checks the models of voting with Spin, and the model of purges.
 import { copyFileSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseFlags, runTool } from '../../scripts/lib/usage.js';
 import { needSpin, run } from '../deploy/support/programs.js';
-import { LARGE, QUICK, type Search } from './bounds.js';
+import { LARGE, LARGE_PURGES, QUICK, QUICK_PURGES, type Search } from './bounds.js';
+import { explorePurges, type PurgeSearch } from './purges.js';
 
 const HELP = `npm run model [-- options]
 
@@ -32,14 +33,29 @@ function explore({ model, bounds }: Search, folder: string, defect?: string): { 
 
 function check(search: Search, folder: string): boolean {
   const { isSafe, states } = explore(search, folder);
-  const result = isSafe ? `${states.toLocaleString('en')} states` : `replay it with "./pan -r" in ${folder}`;
-  process.stdout.write(`${isSafe ? 'safe  ' : 'BROKEN'}  ${search.title}: ${result}\n`);
-  const isMissed = (defect: string): boolean => {
-    const missed = explore(search, folder, defect).isSafe;
+  const fault = isSafe ? undefined : `replay it with "./pan -r" in ${folder}`;
+  return report(search, { fault, states }, (defect) => explore(search, folder, defect).isSafe);
+}
+
+function checkPurges(search: PurgeSearch): boolean {
+  return report(search, explorePurges(search), (defect) => explorePurges(search, defect).fault === undefined);
+}
+
+/** Prints a search's result, and then looks for its defects. Returns true if all is well. */
+function report<Defect extends string>(
+  { title, defects = [] }: { readonly title: string; readonly defects?: readonly Defect[] },
+  { fault, states }: { readonly fault: string | undefined; readonly states: number },
+  misses: (defect: Defect) => boolean,
+): boolean {
+  process.stdout.write(
+    `${fault ? 'BROKEN' : 'safe  '}  ${title}: ${fault ?? `${states.toLocaleString('en')} states`}\n`,
+  );
+  const isMissed = (defect: Defect): boolean => {
+    const missed = misses(defect);
     process.stdout.write(`${missed ? 'MISSED' : 'caught'}    ${defect}\n`);
     return missed;
   };
-  return isSafe && (search.defects ?? []).filter(isMissed).length === 0;
+  return fault === undefined && defects.filter(isMissed).length === 0;
 }
 
 function main(args: readonly string[]): number {
@@ -50,7 +66,11 @@ function main(args: readonly string[]): number {
   }
   needSpin();
   const folder = join('build', 'model', large ? 'large' : 'quick');
-  return (large ? LARGE : QUICK).map((search, at) => check(search, join(folder, `${at}`))).includes(false) ? 1 : 0;
+  const results = [
+    ...(large ? LARGE_PURGES : QUICK_PURGES).map(checkPurges),
+    ...(large ? LARGE : QUICK).map((search, at) => check(search, join(folder, `${at}`))),
+  ];
+  return results.includes(false) ? 1 : 0;
 }
 
 await runTool((args) => Promise.resolve(main(args)));

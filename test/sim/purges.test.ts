@@ -1,11 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { NO_MARKS } from '../../src/basics/marks.js';
-import { allVersionsUntil } from '../../src/basics/version-span.js';
 import { usageOf } from '../../src/node/status/usage.js';
-import { adding, cluster, times } from './world/job-cluster.js';
+import { adding, cluster, newId, times } from './world/job-cluster.js';
 
 const CAP = 40_000;
-const BEFORE_PURGES = 16;
+const BEFORE_PURGES = 17;
 
 async function setUp(size = 3, configOf = () => ({})) {
   const parts = await cluster(size, (machine) => ({ maxStorageBytes: CAP, ...configOf(machine) }));
@@ -41,6 +39,12 @@ async function setUp(size = 3, configOf = () => ({})) {
       await site.run(8);
       return node;
     },
+    /** Cuts off a machine, and waits until it has noticed. */
+    isolate: async (machine) => {
+      site.cut([machine]);
+      await site.run(35);
+    },
+    lost: (node) => node.metrics.read('repram_writes_lost_total'),
     read: async (node, key) => (await site.result(calls(node).read(key))).kind,
     /** Runs for a while, and fails as soon as one of the nodes has the key. */
     staysGone: async (key, members = nodes) =>
@@ -66,27 +70,35 @@ test('deletions stay while there is room', async () => {
   expect(nodes.map(({ core }) => core.store.size)).toEqual([1, 1, 1]);
 });
 
-test('finished tasks are freed too', async () => {
-  const { nodes, run, take, until } = await setUp();
-  for (let at = 0; at < 40; at++) {
-    await run(adding(`t${at}`));
+test('finished tasks are forgotten within two minutes, however much room there is', async () => {
+  const { site, nodes, laptop, run, take, remove, until } = await setUp(3, () => ({ maxStorageBytes: 0 }));
+  const away = await laptop();
+  await site.put(nodes[0], 'k');
+  await remove('k');
+  site.cut([9]);
+  expect(await site.put(away, 'sent')).toBe(202);
+  for (const requestId of times(40, newId)) {
+    await run(adding(requestId, { requestId }));
     const { queue, id, leaseId } = await take();
     await run({ kind: 'done', queue, id, leaseId });
   }
-  await until(() => nodes.every(({ core }) => core.store.held.bytes < CAP / 5), 330_000);
+  await until(() => nodes.every(({ core }) => core.store.bytesByKind.finishedTasks === 0), 120_000);
+  site.heal();
+  await until(() => site.holders('sent') === 'laptop9 n1 n2 n3');
+  expect(nodes.map(({ core }) => core.store.size)).toEqual([2, 2, 2]);
 });
 
 describe.each([
-  ['a laptop', {}],
-  ['a laptop that is a cache', { maxStorageBytes: 4000 }],
-])('%s that was away', (_, config) => {
+  ['a laptop', {}, 'laptop9 n1 n2 n3'],
+  ['a laptop that is a cache', { maxStorageBytes: 4000 }, 'n1 n2 n3'],
+])('%s that was away', (_, config, holders) => {
   test('drops the deleted values, and keeps its own writes', async () => {
-    const { site, nodes, laptop, remove, purge, until, read, staysGone } = await setUp();
+    const { site, nodes, laptop, isolate, remove, purge, until, read, staysGone } = await setUp();
     const away = await laptop(config);
     for (const key of times(20, (at) => `kept/${at}`)) await site.put(nodes[1], key);
     await site.put(nodes[1], 'theirs');
     await site.put(away, 'own');
-    site.cut([9]);
+    await isolate(9);
     expect(await site.put(away, 'offline')).toBe(202);
     await site.put(nodes[2], 'theirs');
     await remove('own');
@@ -97,8 +109,100 @@ describe.each([
     expect([await read(away, 'theirs'), await read(away, 'kept/0')]).toEqual(['absent', 'found']);
     await staysGone('own');
     expect((await site.result(away.core.cluster.calls.lookups.find('own'))).kind).toBe('absent');
-    expect(['theirs', 'own', 'offline'].map((key) => site.holders(key))).toEqual(['', '', 'laptop9 n1 n2 n3']);
+    expect(['theirs', 'own', 'offline'].map((key) => site.holders(key))).toEqual(['', '', holders]);
   });
+});
+
+describe.each([
+  ['a laptop', 9, {}],
+  ['a cache', 9, { maxStorageBytes: 8000 }],
+  ['a member', 3, undefined],
+])('the unconfirmed writes of %s that missed a purge', (_, machine, config) => {
+  test('count, unless they may have been deleted', async () => {
+    const { site, nodes, laptop, remove, purge, lost, staysGone, until } = await setUp();
+    const [away, others] = config ? [await laptop(config), nodes] : [nodes[2], nodes.slice(0, 2)];
+    const write = (node, key, text) => site.result(node.put(key, Buffer.from(text), 3600));
+    for (const key of times(40, (at) => `kept/${at}`)) await site.put(nodes[0], key);
+    for (const key of ['edited', 'logout', 'sent edit', 'overwritten']) await write(away, key, 'old');
+    await site.run(2);
+    site.cut([machine]);
+    await Promise.all(
+      ['sent edit', 'sent new']
+        .map((key) => away.put(key, Buffer.from('offline'), 3600))
+        .map((put) => site.result(put)),
+    );
+    await site.run(35);
+    for (const key of ['new', 'new', 'edited', 'logout', 'overwritten']) await write(away, key, 'offline');
+    await site.run(1);
+    await write(nodes[0], 'overwritten', 'later');
+    await remove('kept/0');
+    await purge('logout', others);
+    site.heal();
+    await staysGone('logout', others);
+    await until(() => away.get('logout') === undefined);
+    const textOf = (key) => others.map((node) => String(Buffer.from(node.get(key)?.bytes ?? 'none')));
+    const keys = ['new', 'edited', 'sent edit', 'overwritten', 'sent new', 'kept/0'];
+    const texts = ['offline', 'offline', 'offline', 'later', 'none', 'none'];
+    expect(keys.map(textOf)).toEqual(texts.map((text) => others.map(() => text)));
+    expect(lost(away)).toBe(2);
+  });
+});
+
+test('a voter that has missed a purge brings no deleted value back, by a read or by a vote', async () => {
+  const { site, nodes, calls, isolate, purge, remove, read } = await setUp();
+  const [first, second, away] = nodes;
+  const value = { bytes: Buffer.from('v'), ttlSeconds: 3600 };
+  const change = (node, key, condition) => calls(node).change({ key, value, condition });
+  await site.result(change(away, 'lock', { ifNoneMatch: '*' }));
+  await site.result(change(away, 'held', { ifNoneMatch: '*' }));
+  await site.put(away, 'k');
+  await site.run(1);
+  await isolate(3);
+  await remove('lock');
+  await purge('k', [first, second]);
+  site.heal();
+  site.cut([2]);
+  const kinds = new Set();
+  for (const _ of times(40, () => 0)) {
+    for (const node of [away, first]) {
+      kinds.add(await read(node, 'k'));
+      kinds.add((await site.result(change(node, 'lock', { ifMatch: '*' }))).kind);
+      kinds.add((await site.result(change(node, 'held', { ifNoneMatch: '*' }))).kind);
+    }
+    await site.run(0.25);
+  }
+  expect([...kinds].filter((kind) => kind !== 'unreached' && kind !== 'undecided').sort()).toEqual(['absent', 'unmet']);
+  expect([site.holders('k'), site.holders('lock')]).toEqual(['', '']);
+});
+
+test('with a dead voter, nothing is purged while a live voter lacks values', async () => {
+  const { site, nodes, isolate, churn } = await setUp(3, (machine) => (machine === 2 ? { maxStorageBytes: 4000 } : {}));
+  for (const key of times(20, (at) => `kept/${at}`)) await site.put(nodes[0], key);
+  site.cut([2]);
+  await churn();
+  await isolate(3);
+  site.heal();
+  site.cut([3]);
+  const before = nodes[0].core.store.size;
+  await site.run(40);
+  expect([usageOf(nodes[0].core).purge_obstacle, nodes[0].core.store.size]).toEqual([
+    'a voter is dead, and n2 may lack values',
+    before,
+  ]);
+});
+
+test("a delete outranks its client's write on a node that is away, also after purges", async () => {
+  const { site, nodes, calls, isolate, churn, purged, staysGone } = await setUp();
+  const [first, second, away] = nodes;
+  await isolate(3);
+  expect(await site.put(away, 'k')).toBe(202);
+  await site.run(1);
+  expect((await site.result(calls(first).delete('k', { unconfirmedSeconds: 3600 }))).kind).toBe('absent');
+  await churn();
+  await purged('churn/0', [first, second]);
+  site.heal();
+  await staysGone('k', [first, second]);
+  expect(site.holders('k')).toBe('');
 });
 
 test('a write that is resent after its deletion stays deleted', async () => {
@@ -140,23 +244,26 @@ test.each(['before', 'after'])(
   },
 );
 
-test('a dead member is named. Once it is removed, it hands over only what it wrote meanwhile', async () => {
-  const { site, nodes, remove, churn, purged, staysGone } = await setUp();
+test('a member that was removed while it was away hands over only what it wrote meanwhile', async () => {
+  const { site, nodes, isolate, purge, staysGone } = await setUp();
   const [first, second, away] = nodes;
   await site.put(away, 'k');
-  site.cut([3]);
+  await isolate(3);
   await site.put(away, 'meanwhile');
-  await remove('k');
-  await churn();
-  await site.run(40);
-  expect(usageOf(first.core).detail).toContain('deleted keys cannot be freed, because n3 is dead');
-  expect(first.core.store.size).toBe(61);
   first.core.cluster.remove('n3');
-  await purged('k', [first, second]);
-  expect(usageOf(first.core).purge_obstacle).toBeUndefined();
+  await purge('k', [first, second]);
   site.heal();
   await staysGone('k', [first, second]);
   expect(site.holders('meanwhile')).toBe('n1 n2 n3');
+});
+
+test('with smaller quorums, a dead member stops purges, and is named', async () => {
+  const { site, nodes, isolate, churn } = await setUp(3, () => ({ replication: 1, isReplicationSet: true }));
+  await isolate(3);
+  await churn();
+  await site.run(40);
+  expect(usageOf(nodes[0].core).detail).toContain('deleted keys cannot be freed, because n3 is dead');
+  expect(nodes[0].core.store.size).toBe(60);
 });
 
 test('a member of an earlier release is named', async () => {
@@ -171,9 +278,13 @@ test('a laptop of an earlier release ends its copy', async () => {
   for (const { core } of nodes) {
     const { replica } = core.cluster;
     const receive = replica.receiveOfAttached.bind(replica);
-    replica.receiveOfAttached = (request) => receive({ ...request, done: undefined, checked: undefined });
+    replica.receiveOfAttached = (request) => {
+      const { answer } = receive({ ...request, purges: undefined });
+      return { kind: 'ok', answer: { ...answer, purges: undefined } };
+    };
   }
-  const away = await laptop();
+  const away = await laptop({ protocol: BEFORE_PURGES });
+  away.core.cluster.purges.hear = () => undefined;
   for (const key of ['kept', 'k']) await site.put(nodes[0], key);
   await site.run(1);
   site.cut([9]);
@@ -207,7 +318,7 @@ test('a released lock stays free, and a held lock stays held', async () => {
   expect((await claim(nodes[2], 'released')).entry.version.ms).toBeGreaterThan(first.entry.version.ms);
 });
 
-test('two halves that have both purged keep their new values, and lose the deleted ones', async () => {
+test('two halves that have both purged are different eras, so neither drops anything', async () => {
   const { site, nodes, purge, until } = await setUp(4);
   for (const key of ['kept', 'old0', 'old1']) await site.put(nodes[0], key);
   await site.run(1);
@@ -216,14 +327,14 @@ test('two halves that have both purged keep their new values, and lose the delet
     await purge(`old${at}`, half);
   }
   site.heal();
-  await until(() => nodes.every(({ core }) => core.store.keys({}).keys.join() === 'kept,new0,new1'), 300_000);
+  await until(() => nodes.every(({ core }) => core.store.keys({}).keys.join() === 'kept,new0,new1,old0,old1'), 300_000);
 });
 
 test('a write that waits in an outbox for room arrives, although later writes were replaced', async () => {
-  const { site, nodes, laptop, remove, until } = await setUp();
+  const { site, nodes, laptop, isolate, remove, until } = await setUp();
   const away = await laptop();
   await site.put(away, 'status');
-  site.cut([9]);
+  await isolate(9);
   await site.result(away.put('report', Buffer.alloc(9000), 3600));
   for (const _ of [1, 2]) await site.put(away, 'status');
   let count = 0;
@@ -260,24 +371,6 @@ test('after a power cut and a purge, a laptop still brings the lost values back'
   await purged('churn/0', restarted);
   site.heal();
   await until(() => site.holders('kept') === 'laptop9 n1 n2 n3', 120_000);
-});
-
-test("after an upgrade, only an outsider's copies are doubted whatever their origin", async () => {
-  const { site, nodes, laptop, churn, purged, until } = await setUp();
-  const away = await laptop();
-  const [other] = await site.startAll('other', [7], () => ({}));
-  site.cut([9]);
-  await site.put(away, 'offline');
-  await site.put(other, 'merged');
-  // The earlier release has deleted this copy, and has told nobody its origin.
-  away.core.store.put(other.core.store.get('merged'));
-  await site.run(1);
-  nodes[0].core.store.purges.learnReplaced(allVersionsUntil(nodes[0].core.clock.clusterMs()));
-  await churn();
-  await purged('churn/0');
-  site.heal();
-  await until(() => site.holders('offline') === 'laptop9 n1 n2 n3' && site.holders('merged') === 'other7');
-  expect(nodes[0].core.cluster.applier.merge(other.core.store.get('merged'), NO_MARKS, 'member')).toBe('stored');
 });
 
 test('two halves that have both purged lose nothing, even if their values fit on no single node', async () => {

@@ -3,6 +3,7 @@ import type { Entry } from '../../src/basics/entry.js';
 import { MAX_LISTED_KEYS, MAX_VALUE_BYTES } from '../../src/basics/limits.js';
 import { MAX_LOGICAL, type Version } from '../../src/basics/version.js';
 import type { HeldKey, ReplicaAnswer, ReplicaQuestion, ReplicaReply, ReplicaRequest } from '../../src/wire/requests.js';
+import { PURGE_STEPS } from '../../src/wire/requests.js';
 import { names } from './messages.js';
 import { covers, voteMessages, witnesses } from './vote-messages.js';
 
@@ -54,22 +55,28 @@ const rooms = fc
 
 const admissions = fc.constantFrom({}, { mayLack: true } as const);
 
-const marks = fc
-  .array(fc.tuple(fc.oneof(fc.constant(''), names), fc.nat()), { maxLength: 3 })
-  .map((rows) => new Map(rows));
+const listNames = fc.record({
+  era: fc.record({ losses: fc.nat(), sinceMs: times, by: fc.constant('i') }),
+  number: fc.nat(),
+});
 
-const spans = fc.tuple(fc.nat(), marks).map(([fromMs, until]) => ({ fromMs, until }));
+const stamps = fc
+  .tuple(fc.option(listNames, { nil: undefined }), times, times, times)
+  .map(([era, a, b, checkedMs]) => ({ era, ms: Math.max(a, b), valuesMs: Math.min(a, b), checkedMs }));
 
 const ofVoters = voteMessages({ keys, names, versions, entries });
 
 const questions: fc.Arbitrary<ReplicaQuestion> = fc.oneof(
   ofVoters.questions,
-  fc.record(
-    { op: fc.constant('purge'), entries: lists, done: marks, checked: marks, doubted: spans },
-    { requiredKeys: ['op', 'entries', 'done'] },
-  ),
-  marks.map((checked) => ({ op: 'give', entries: [], checked }) as const),
-  fc.tuple(digests(1), marks).map(([root, done]) => ({ op: 'digest', root, done, wantsReplaced: true }) as const),
+  fc.record({
+    op: fc.constant('purge'),
+    step: fc.constantFrom(...PURGE_STEPS),
+    ms: times,
+    list: listNames,
+    entries: lists,
+    purges: stamps,
+  }),
+  stamps.map((purges) => ({ op: 'give', entries: [], purges }) as const),
   fc.tuple(keys, optionalVersions).map(([key, held]) => ({ op: 'read', key, ...(held && { held }) }) as const),
   keys.map((key) => ({ op: 'read', key, lineage: true }) as const),
   fc
@@ -92,14 +99,9 @@ const questions: fc.Arbitrary<ReplicaQuestion> = fc.oneof(
 
 const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
   ofVoters.replies,
-  spans.map((replaced) => ({ op: 'purge', isDone: true, replaced }) as const),
-  fc.tuple(marks, marks).map(([checked, done]) => ({ op: 'read', checked, done }) as const),
-  marks.map((checked) => ({ op: 'pull', entries: [], checked }) as const),
-  fc
-    .tuple(marks, spans)
-    .map(
-      ([done, doubted]) => ({ op: 'digest', checked: done, replaced: doubted, purged: [{ done, doubted }] }) as const,
-    ),
+  stamps.map((purges) => ({ op: 'purge', isDone: true, purges }) as const),
+  fc.tuple(fc.constantFrom('read', 'digest'), stamps).map(([op, purges]) => ({ op, purges })),
+  stamps.map((purges) => ({ op: 'pull', entries: [], purges }) as const),
   fc.option(entries, { nil: undefined }).map((entry) => ({ op: 'read', ...(entry && { entry }) }) as const),
   optionalVersions.map((version) => ({ op: 'read', ...(version && { version }) }) as const),
   fc.nat().map((replicas) => ({ op: 'read', replicas, isCatchingUp: true }) as const),

@@ -3,6 +3,7 @@ import { compareVersions } from '../../src/basics/version.js';
 import { OwnState } from '../../src/gossip/state/own-state.js';
 import { MemoryStore } from '../../src/node/store/memory-store.js';
 import { ClusterClock } from '../../src/ports/cluster-clock.js';
+import { Purges } from '../../src/replication/purge/purges.js';
 import {
   AntiEntropySession,
   type AskReplica,
@@ -42,7 +43,11 @@ export class Replica {
       { clock: own, log: new RecordingLog(), store: this.store },
       new OwnState(new RecordingLog()),
     );
-    const sink = { merge: this.merge, missedWrites, copySeconds: TTL.maxSeconds };
+    const purges = new Purges(
+      { clock: own, log: new RecordingLog(), metrics, store: this.store },
+      { state: new OwnState(new RecordingLog()), voters: { list: undefined } },
+    );
+    const sink = { merge: this.merge, missedWrites, purges, copySeconds: TTL.maxSeconds };
     this.#local = new LocalReplica({ clock: own, metrics, store: this.store }, sink, { repairBandwidth });
     this.#answers = new RepairAnswers(own, this.#local);
   }

@@ -26,14 +26,14 @@ export class AttachedBackend implements Backend {
   readonly parent: Uplink;
   readonly #ports: Pick<ClusterPorts, 'clock' | 'store'>;
   readonly #writer: Pick<Writer, 'draft'>;
-  readonly #applier: Pick<Applier, 'merge' | 'apply'>;
+  readonly #applier: Pick<Applier, 'merge' | 'apply' | 'purges'>;
   readonly #state: OwnState;
 
   constructor(
     ports: Pick<ClusterPorts, 'clock' | 'store'>,
     parent: Uplink,
     writer: Pick<Writer, 'draft'>,
-    applier: Pick<Applier, 'merge' | 'apply'>,
+    applier: Pick<Applier, 'merge' | 'apply' | 'purges'>,
     state: OwnState,
   ) {
     this.#state = state;
@@ -59,11 +59,12 @@ export class AttachedBackend implements Backend {
     const reservedBytes = isDraft && needsRoom ? this.#growthFor(write.message) : 0;
     store.countBeside(reservedBytes);
     if (!isDraft) this.#applier.apply(write.entry);
-    const onEnd: OnUplinkWrite = (outcome, lossWarning) => {
+    const onEnd: OnUplinkWrite = (outcome, lossWarning, wasSent = false) => {
       store.countBeside(-reservedBytes);
       if (outcome === 'full' || outcome === 'overloaded') return done(outcome, undefined);
       const entry = restamped(clock, write.entry, restamp);
       if (isDraft) this.#applier.apply(entry);
+      if (outcome === 'pending') this.#applier.purges.unconfirmed.add(entry, write.replaced, wasSent);
       done(outcome, entry, lossWarning);
     };
     this.parent.write(write.message, write.entry, onEnd, isDraft);
@@ -82,7 +83,8 @@ export class AttachedBackend implements Backend {
     if (this.#state.now.isCache) this.#refreshCache(key, outcome);
     else if (outcome.kind === 'found') this.#applier.merge(outcome.entry);
     const [held, version] = [this.#ports.store.entry(key), versionIn(outcome)];
-    if (held && (version === undefined || compareVersions(held.version, version) > 0)) return outcomeOf(held);
+    const isNewer = held && (version === undefined || compareVersions(held.version, version) > 0);
+    if (isNewer && !this.#applier.purges.doubts(held)) return outcomeOf(held);
     // A parent running an earlier release returns a deletion as if it were a value.
     return outcome.kind === 'found' ? outcomeOf(outcome.entry) : outcome;
   }

@@ -225,6 +225,7 @@ export class Polls {
   /** One link for each voter in `#list`, in the order of `orderFor`. */
   #links: readonly VoterLink[] = [];
   #list: VoterList | undefined;
+  #lapses = 0;
 
   constructor(clock: ClusterClock, peers: Peers, voters: VotersView) {
     this.#clock = clock;
@@ -404,8 +405,9 @@ export class Polls {
     isSilent ? Number.MAX_VALUE : this.#peers.latency.rankOf(this.#peers.members.get(voter.id));
 
   #linksOf(list: VoterList): readonly VoterLink[] {
-    if (list !== this.#list) {
+    if (list !== this.#list || this.#lapses !== this.#voters.lapses) {
       const { members, roundTrips } = this.#peers;
+      this.#lapses = this.#voters.lapses;
       this.#list = list;
       this.#links = orderFor(this.#peers.self.instance, list.voters).map((voter) =>
         voter.instance === this.#peers.self.instance

@@ -27,6 +27,8 @@ export interface VotersView {
   /** How long this node must still wait for old claims to expire before it grants any. */
   readonly waitMs: number;
   readonly cover: Cover | undefined;
+  /** See `Purges.lapses`. A poll from before the last lapse may rest on a deleted value, and must fail. */
+  readonly lapses: number;
   readonly acceptor: Pick<Acceptor, 'vote' | 'vouch' | 'isSaved' | 'testDisk' | 'commit' | 'pauseMs'>;
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
   ask(voter: Voter, question: QuestionOf<'vote'>, timeoutMs: number): Promise<ReplicaAnswer<'vote'> | undefined>;
@@ -127,9 +129,11 @@ export class RemoteLink implements VoterLink {
   #hasAnsweredSince = false;
   #pause: { readonly ms: number; readonly untilMs: number } | undefined;
   readonly #roundTripMs: () => number;
+  readonly #lapses: number;
 
   constructor(clock: ClusterClock, voters: VotersView, list: VoterList, voter: Voter, roundTripMs: () => number) {
     this.#roundTripMs = roundTripMs;
+    this.#lapses = voters.lapses;
     this.#clock = clock;
     this.#voters = voters;
     this.#list = list;
@@ -225,6 +229,7 @@ export class RemoteLink implements VoterLink {
   }
 
   async #request(steps: readonly VoteStep[]): Promise<readonly StepResult[]> {
+    if (this.#lapses !== this.#voters.lapses) return [];
     const { era, number } = this.#list;
     const timeoutMs = voteTimeoutMs(this.#roundTripMs());
     const answer = await this.#voters.ask(this.voter, { op: 'vote', era, number, steps }, timeoutMs);
@@ -245,6 +250,6 @@ export class RemoteLink implements VoterLink {
     // since.
     const isLate = clusterMs !== undefined && this.#clock.sinceMs(clusterMs) > timeoutMs;
     if (isLate) this.waitMs = 0;
-    return results.length === steps.length && !isLate ? results : [];
+    return results.length === steps.length && !isLate && this.#lapses === this.#voters.lapses ? results : [];
   }
 }

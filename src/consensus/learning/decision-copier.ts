@@ -19,7 +19,7 @@ import type { Registers } from '../memory/registers.js';
 const LATE_MS = 2 * VOTE_TIMEOUT_MS;
 
 /** The part of `Repair` that a learner copies values with. */
-export type Source = Pick<Repair, 'isStopping' | 'takeFrom' | 'missedWrites'>;
+export type Source = Pick<Repair, 'isStopping' | 'takeFrom' | 'missedWrites' | 'purges'>;
 
 /** What a member said when it was asked for its past decisions. */
 export interface VoteHistory {
@@ -177,6 +177,11 @@ export class DecisionCopier {
   /** Records that this voter may lack receipts from before now. */
   markLoss(): void {
     this.#registers.table.lossMs = this.#ports.clock.clusterMs();
+  }
+
+  /** Records that the voters may have lost values. */
+  markLostValues(): void {
+    this.#repair.purges.startEra();
   }
 
   /** Copies the values that the process `instance` has and this node lacks. */

@@ -325,6 +325,7 @@ export class RightToVote {
 
   #lost(): void {
     this.lostAtMs = this.#ports.clock.nowMs();
+    this.#parts.copier.markLostValues();
     this.#ports.log.warn(`most voters restarted, or were full or unreachable at once; ${LOSS_TEXT}`);
   }
 

@@ -77,6 +77,7 @@ export class ListAdopter implements VotersView, ElectorView {
   readonly #peers: Peers;
   readonly #client: ReplicaClient;
   readonly #registers: Registers;
+  readonly #purges: Source['purges'];
   readonly #formation: Pick<Formation, 'isSameAsBefore'>;
   /** Monotonic time at which this process last gave up a list that it was on. */
   #listedMs = Number.NEGATIVE_INFINITY;
@@ -114,6 +115,7 @@ export class ListAdopter implements VotersView, ElectorView {
     this.#peers = peers;
     this.#client = client;
     this.#registers = registers;
+    this.#purges = repair.purges;
     this.memory = memory;
     this.succession = new Succession(ports, peers, client, memory, this);
     const copier = new DecisionCopier(ports, peers, client, registers, memory, repair);
@@ -205,7 +207,11 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /** Set if `mayRead` is true. */
   get cover(): Cover | undefined {
-    return this.succession.isClosed ? undefined : this.rightToVote.cover;
+    return this.mayRead ? this.rightToVote.cover : undefined;
+  }
+
+  get lapses(): number {
+    return this.#purges.lapses;
   }
 
   /** Like `mayRead`, but false while all keys are blocked. */
@@ -432,6 +438,8 @@ export class ListAdopter implements VotersView, ElectorView {
    */
   receiveLearner({ from, list, position, isMerge, fromHash }: ReplicaRequest<'learn'>): ReplicaReply<'learn'> {
     this.heard(list);
+    // This node may have votes for values that have been deleted since.
+    if (this.#peers.state.now.isBehind) return { op: 'learn' };
     const { rightToVote } = this;
     const history: Known | undefined = isMerge
       ? { blocks: rightToVote.rivalBlocks, cover: 'share' }

@@ -1,6 +1,5 @@
 import { BTree } from '../../basics/btree.js';
 import type { Entry } from '../../basics/entry.js';
-import { isDoubted, type PurgeRecord } from '../../basics/purges.js';
 import { isReservedKey } from '../../basics/reserved-keys.js';
 import { compareReadings, compareVersions, isDeletion, type Version } from '../../basics/version.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
@@ -186,7 +185,6 @@ export class RegisterTable {
     const isStillLive = order === 0 && decided !== undefined && isLive(decided, this.#clock.nowMs());
     if (isStillLive || !this.#retention.isIdle(register)) return false;
     if (order > 0) return true;
-    if (order < 0 && decided !== undefined) this.#store.purges.noteReplaced(decided.version);
     if (compareReadings(accepted, version) <= 0) {
       this.#remove(register);
     } else {
@@ -197,14 +195,10 @@ export class RegisterTable {
     return true;
   }
 
-  /** Every voter takes part in a purge. So if this node has missed one, its votes from before are no longer needed. */
-  dropDoubtedVotes(missed: PurgeRecord): void {
-    const purgedMs = this.#clock.monotonicMs() - this.#clock.sinceMs(Math.max(...missed.done.values()));
-    for (const register of this.#registers.values()) {
-      const { decided, addedMs } = register;
-      if (addedMs < purgedMs && decided && isDoubted(missed, decided.version, 'member') && !this.#isShared(register))
-        this.#remove(register);
-    }
+  /** Called if this node has missed the purge at `ms`. The other voters have stored what was decided before it. */
+  dropMissedVotes(ms: number): void {
+    for (const register of this.#registers.values())
+      if (register.accepted && register.accepted.ms <= ms && !this.#isShared(register)) this.#remove(register);
   }
 
   stop(): void {

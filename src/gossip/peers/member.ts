@@ -1,5 +1,4 @@
 import { isHttps, type Seed } from '../../basics/address.js';
-import type { Holder } from '../../basics/purges.js';
 import type { NodeExtension, NodeInfo } from '../../wire/message.js';
 import { type Feature, hasFeature } from '../../wire/protocol.js';
 
@@ -88,11 +87,6 @@ export function isLive(member: Member): boolean {
 /** Whether the member left permanently or was removed by an operator. Its copies don't count towards a quorum. */
 export function isGone(member: Member): boolean {
   return member.state === 'left' || member.state === 'removed';
-}
-
-/** @param member `undefined` for an attached node, or one that is known only by its tombstone */
-export function asHolder(member: Member | undefined): Holder {
-  return member === undefined || isGone(member) || member.isNonVoting ? 'outsider' : 'member';
 }
 
 /** Whether the member's protocol version has the feature. Older nodes have none of the features. */

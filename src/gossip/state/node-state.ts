@@ -50,6 +50,8 @@ export interface NodeState {
   readonly lacksRoom: boolean;
   /** It was full or unreachable, and repair hasn't closed the gap yet. */
   readonly hasMissedWrites: boolean;
+  /** It has missed a purge, so it may have copies of deleted values that no deletion outranks. */
+  readonly isBehind: boolean;
   /** It is attached, and smaller than the data. It evicts copies and runs no repair, so any copy may be outdated. */
   readonly isCache: boolean;
   /**
@@ -86,8 +88,8 @@ export function whyNotServing({ successor, isDraining, removal }: NodeState): Se
  *
  * @param hasAcceptedNextList see `Succession.isClosed`
  */
-export function mayVote({ isVoter }: NodeState, hasAcceptedNextList: boolean): boolean {
-  return isVoter && !hasAcceptedNextList;
+export function mayVote({ isVoter, isBehind }: NodeState, hasAcceptedNextList: boolean): boolean {
+  return isVoter && !isBehind && !hasAcceptedNextList;
 }
 
 /** 3. Does its own copy of a value count for a quorum? */

@@ -17,6 +17,7 @@ export const STARTING_NODE: NodeState = {
   hasCaughtUp: false,
   lacksRoom: false,
   hasMissedWrites: false,
+  isBehind: false,
   isCache: false,
   parent: undefined,
   list: 'none',
@@ -40,6 +41,7 @@ export type StateEvent =
   | Report<'address', 'address'> // AddressWatch
   | Report<'room', 'lacksRoom'> // Repair
   | Report<'missed-writes', 'hasMissedWrites'> // MissedWrites
+  | Report<'purges', 'isBehind'> // Purges
   | Report<'cache', 'isCache'> // Cache
   | Report<'parent', 'parent' | 'majority' | 'isCutOff'> // Transient
   | Report<'silence', 'isCutOff'> // SilentPeers

@@ -1,5 +1,4 @@
 import { type Entry, type ExpiredVersion, endOf, expiredEntry } from '../../basics/entry.js';
-import { Purges } from '../../basics/purges.js';
 import { isReservedKey, RESERVED_PREFIX } from '../../basics/reserved-keys.js';
 import { ownedText } from '../../basics/text.js';
 import { compareVersions, type Version } from '../../basics/version.js';
@@ -82,7 +81,6 @@ const FREED_FOR_DIGESTS = 5000;
  */
 export class MemoryStore implements Store {
   eviction: EvictionPolicy | undefined;
-  readonly purges: Purges = new Purges();
   readonly #clock: Clock;
   readonly #use: StorageUse;
   readonly #slots = new Slots();
@@ -98,8 +96,7 @@ export class MemoryStore implements Store {
   /** The number of values under clients' keys. */
   #values = 0;
   readonly #bytesByKind = { values: 0, deletions: 0, tasks: 0, finishedTasks: 0 };
-  /** The size of all deletions and markers, including those of tasks. */
-  #deletionBytes = 0;
+  readonly forgettableBytes = { values: 0, tasks: 0 };
   /** The last slot that `nextDeletions` has looked at. */
   #searchedSlot = -1;
   #onRelease: ((entry: Entry) => void) | undefined;
@@ -395,8 +392,8 @@ export class MemoryStore implements Store {
     return this.#use.hasRoomFor(Buffer.byteLength(key), valueBytes, formerBytes, SHARES.cache);
   }
 
-  get needsPurge(): boolean {
-    return this.#deletionBytes > DELETIONS_PER_FREE_BYTE * Math.max(0, this.#use.roomBelow(SHARES.new));
+  get maxForgettableBytes(): number {
+    return DELETIONS_PER_FREE_BYTE * Math.max(0, this.#use.roomBelow(SHARES.new));
   }
 
   get size(): number {
@@ -427,13 +424,9 @@ export class MemoryStore implements Store {
     return this.#isExpired(slot, nowMs) || this.#slots.isDeletion(slot);
   }
 
-  /** Also records which of the two versions has lost. */
   #isSuperseded({ key, version }: Entry, current: number | undefined): boolean {
     const known = current === undefined ? this.#expiredVersions.get(key)?.version : this.#slots.versionOf(current);
-    if (known === undefined) return false;
-    const order = compareVersions(version, known);
-    if (order !== 0) this.purges.noteReplaced(order < 0 ? version : known);
-    return order < 0;
+    return known !== undefined && compareVersions(version, known) < 0;
   }
 
   /** Returns the key's slot if it contains a live entry or a marker. An expired entry is freed first. */
@@ -545,8 +538,9 @@ export class MemoryStore implements Store {
   #count(slot: number, key: string, sign: 1 | -1): void {
     const bytes = sign * this.#footprintOf(slot);
     const isValue = this.#slots.isValue(slot);
-    if (!isValue) this.#deletionBytes += bytes;
-    if (isReservedKey(key)) {
+    const isReserved = isReservedKey(key);
+    if (!isValue) this.forgettableBytes[isReserved ? 'tasks' : 'values'] += bytes;
+    if (isReserved) {
       const isFinished = !isValue || isReceipt(this.#slots.peekAt(slot, key));
       this.#bytesByKind[isFinished ? 'finishedTasks' : 'tasks'] += bytes;
     } else if (isValue) {

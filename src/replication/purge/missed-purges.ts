@@ -1,69 +1,63 @@
-import { type Marks, NO_MARKS, reaches } from '../../basics/marks.js';
-import { type Holder, isDoubted, type PurgeRecord } from '../../basics/purges.js';
 import { compareVersions, type Version } from '../../basics/version.js';
-import { allVersionsUntil } from '../../basics/version-span.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
-import type { Store } from '../../ports/store.js';
+import { leadsOn, leafOf } from '../../wire/key-space.js';
+import { NO_PURGES, type PurgeStamp } from '../../wire/purge-stamp.js';
 import type { KeyVersion, QuestionOf, ReplicaReply } from '../../wire/requests.js';
-import type { LocalReplica } from '../repair/local-replica.js';
+import { batches, type LocalReplica } from '../repair/local-replica.js';
+import type { Purges } from './purges.js';
+import { isBehind, isDoubted } from './rule.js';
 
-export interface PurgeOptions {
-  /** This node's role. The default is `member`. */
-  readonly holder?: Holder | undefined;
-  /** Set if the peer has no say in purges, or this node only hands its values over. */
-  readonly ignoresPurges?: boolean | undefined;
-  /** Set while this node may have copied a deletion or a newer value without ever seeing the old value. */
-  readonly wantsReplaced?: boolean | undefined;
-}
+/** The number of writes whose keys are looked up together. */
+const WRITES_AT_A_TIME = 256;
+
+type AskForList = (question: QuestionOf<'list'>) => Promise<ReplicaReply<'list'> | undefined>;
 
 /** The part of a repair session that drops this node's copies, if their deletions were purged while it was away. */
 export class MissedPurges {
-  readonly #clock: ClusterClock;
   readonly #local: LocalReplica;
-  readonly #options: PurgeOptions;
-  #missed: readonly PurgeRecord[] = [];
+  readonly #purges: Purges;
+  /** This node's stamp at the start, if it catches up in this session. */
+  #missed: PurgeStamp | undefined;
   #peerMayLack = false;
-  #hadPeerChecked = false;
+  #wasPeerBehind = false;
 
-  constructor(clock: ClusterClock, local: LocalReplica, options: PurgeOptions) {
-    this.#clock = clock;
+  constructor(local: LocalReplica) {
     this.#local = local;
-    this.#options = options;
+    this.#purges = local.purges;
   }
 
   get exist(): boolean {
-    return this.#missed.length > 0;
+    return this.#missed !== undefined;
   }
 
-  /** The fields to add to the session's first request. */
-  get question(): Pick<QuestionOf<'digest'>, 'done' | 'wantsReplaced'> {
-    const { ignoresPurges, wantsReplaced } = this.#options;
-    if (ignoresPurges) return {};
-    return { done: this.#local.store.purges.record.done, ...(wantsReplaced && { wantsReplaced }) };
+  /** The stamp for the entries that the session sends. It sends none that this node doubts. */
+  get stamp(): PurgeStamp {
+    const { stamp } = this.#purges;
+    return this.#missed ? { ...stamp, checkedMs: Math.max(stamp.checkedMs, this.#missed.ms) } : stamp;
   }
 
   /** Runs the rest of the session, which returns true if it has compared all keys. */
-  during(reply: ReplicaReply<'digest'>, compare: () => Promise<boolean>): Promise<boolean> {
-    const [{ purges }, { purged = [], replaced, checked = NO_MARKS, mayLack }] = [this.#local.store, reply];
-    this.#hadPeerChecked = reaches(checked, purges.record.done);
-    if (this.#options.ignoresPurges) return compare();
-    // An earlier release can't tell, so any version until now may have been replaced.
-    if (this.#options.wantsReplaced) purges.learnReplaced(replaced ?? allVersionsUntil(this.#clock.clusterMs()));
-    this.#missed = purged.filter(({ done }) => purges.hasMissed(done));
-    this.#peerMayLack = mayLack === true;
-    for (const record of purged) if (!this.#missed.includes(record)) purges.adopt(record);
-    return this.exist ? purges.catchUp(this.#missed, compare) : compare();
+  async during(reply: ReplicaReply<'digest'>, ask: AskForList, compare: () => Promise<boolean>): Promise<boolean> {
+    const purges = this.#purges;
+    this.#wasPeerBehind = isBehind(reply.purges ?? NO_PURGES, purges.stamp);
+    if (!purges.mayCatchUpWith(reply)) return compare();
+    const { stamp } = purges;
+    this.#missed = stamp;
+    this.#peerMayLack = reply.mayLack === true;
+    if (!(await settleOwnWrites(purges, ask)) || !(await compare())) return false;
+    if (purges.stamp.era === stamp.era) purges.caughtUp(stamp.ms);
+    return true;
   }
 
   /** Whether a purge has ended since the peer sent a reply. Some of its entries may then have been refused needlessly. */
-  haveOvertaken(checked: Marks): boolean {
-    return this.#hadPeerChecked && !reaches(checked, this.#local.store.purges.record.done);
+  haveOvertaken(theirs: PurgeStamp): boolean {
+    return !this.#wasPeerBehind && isBehind(theirs, this.#purges.stamp);
   }
 
   /** Whether this node's copy must go, unless the peer's version replaces it first. */
-  doubt({ version }: KeyVersion, theirs?: KeyVersion): boolean {
-    if (!this.#missed.some((record) => isDoubted(record, version, this.#options.holder ?? 'member'))) return false;
-    return theirs === undefined || compareVersions(version, theirs.version) !== 0;
+  doubt(copy: KeyVersion, theirs?: KeyVersion): boolean {
+    if (this.#missed === undefined || !isDoubted(copy, this.#missed) || !this.#purges.doubts(copy)) return false;
+    if (this.#purges.unconfirmed.isOpen(copy)) return false;
+    return theirs === undefined || compareVersions(copy.version, theirs.version) !== 0;
   }
 
   /** If the peer may lack values, a dropped value may still exist. Clients then get a gap instead of a delete. */
@@ -82,13 +76,26 @@ export class MissedPurges {
   }
 }
 
-/**
- * Called if a quorum lacks the version `held`. Drops it and returns true, if this node has missed one of the purges in
- * `done`.
- */
-export function dropIfPurged(store: Store, key: string, held: Version | undefined, done: Marks | undefined): boolean {
-  if (held === undefined || !store.purges.hasMissed(done)) return false;
-  if (compareVersions(store.lastVersion(key) ?? held, held) !== 0) return false;
-  store.forget(key);
+/** Keeps or drops each unconfirmed write that this node doubts. Returns false if the peer stops answering. */
+export async function settleOwnWrites({ unconfirmed, stamp }: Purges, ask: AskForList): Promise<boolean> {
+  for (const writes of batches(unconfirmed.doubted, () => 1, WRITES_AT_A_TIME)) {
+    const theirs = await versionsOf(new Set(writes.map(({ key }) => key)), ask);
+    if (theirs === undefined) return false;
+    unconfirmed.settle(writes, theirs, stamp.valuesMs);
+  }
   return true;
+}
+
+/** Lists the keys' leaves, because a removed node may ask for nothing else. */
+async function versionsOf(keys: ReadonlySet<string>, ask: AskForList): Promise<Map<string, Version> | undefined> {
+  const leaves = [...new Set([...keys].map((key) => leafOf(key)))].sort((a, b) => a - b);
+  const versions = new Map<string, Version>();
+  let cursor: string | undefined;
+  do {
+    const page = await ask({ op: 'list', leaves, inRows: true, ...(cursor !== undefined && { cursor }) });
+    if (page === undefined || (page.cursor !== undefined && !leadsOn(leaves, page.cursor, cursor))) return undefined;
+    for (const { key, version } of page.items) if (keys.has(key)) versions.set(key, version);
+    cursor = page.cursor;
+  } while (cursor !== undefined);
+  return versions;
 }

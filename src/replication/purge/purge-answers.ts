@@ -1,13 +1,13 @@
 import type { Entry } from '../../basics/entry.js';
-import type { PurgeRecord } from '../../basics/purges.js';
 import { compareVersions } from '../../basics/version.js';
+import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { counters } from '../../ports/ports.js';
+import { NO_PURGES } from '../../wire/purge-stamp.js';
 import type { KeyVersion, QuestionOf, ReplicaReply } from '../../wire/requests.js';
+import { compareLists } from '../../wire/voter-list.js';
 import type { Applier } from '../writes/receiver.js';
-
-/** A node starts no purge for this long after a step of another's, which usually has the same deletions. */
-const YIELD_MS = 4000;
+import { isSameEra, type PurgeName, takesStep } from './rule.js';
 
 /** What a purge needs from this node's votes. */
 export interface PurgedVotes {
@@ -21,41 +21,50 @@ export interface PurgedVotes {
   };
 }
 
+type PurgeStep = QuestionOf<'purge'> & Pick<PurgeName, 'from'>;
+
 /** Does this node's part of a purge. */
 export class PurgeAnswers {
   readonly #ports: ClusterPorts;
-  readonly #applier: Pick<Applier, 'merge'>;
+  readonly #applier: Pick<Applier, 'merge' | 'purges'>;
+  readonly #peers: Peers;
   readonly #votes: PurgedVotes;
   readonly #counters;
-  #askedMs = Number.NEGATIVE_INFINITY;
+  #joined: PurgeName | undefined;
+  /** Monotonic time at which another node's purge last got past its first step here. */
+  askedMs: number = Number.NEGATIVE_INFINITY;
 
-  constructor(ports: ClusterPorts, applier: Pick<Applier, 'merge'>, votes: PurgedVotes) {
+  constructor(ports: ClusterPorts, peers: Peers, applier: Pick<Applier, 'merge' | 'purges'>, votes: PurgedVotes) {
+    this.#peers = peers;
     this.#ports = ports;
     this.#applier = applier;
     this.#votes = votes;
     this.#counters = counters(ports.metrics, {
-      repram_store_purged_total: 'Deletions and markers that were forgotten early to make room.',
+      repram_store_purged_total: 'Deletions and markers that were forgotten before they expired.',
     });
   }
 
-  get isAnotherPurging(): boolean {
-    return this.#ports.clock.monotonicMs() - this.#askedMs < YIELD_MS;
-  }
-
   /** Answers another node. A purge that fails at its first step must not keep this node from trying. */
-  receive(question: QuestionOf<'purge'>): ReplicaReply<'purge'> {
-    if (question.checked || question.doubted) this.#askedMs = this.#ports.clock.monotonicMs();
-    return this.answer(question);
+  receive(request: PurgeStep): ReplicaReply<'purge'> {
+    const isDone = this.take(request);
+    if (isDone && request.step !== 'apply') this.askedMs = this.#ports.clock.monotonicMs();
+    return { op: 'purge', ...(isDone && { isDone }) };
   }
 
-  answer({ op, entries, done, checked, doubted }: QuestionOf<'purge'>): ReplicaReply<'purge'> {
-    const { purges } = this.#ports.store;
-    if (purges.hasMissed(done)) return { op };
-    if (doubted !== undefined) this.#forget(entries, { done, doubted });
-    else if (this.#votes.voters.isLearning || !entries.every((entry) => this.#apply(entry))) return { op };
-    if (checked === undefined) return { op, isDone: true };
-    purges.check(checked);
-    return { op, isDone: true, replaced: purges.replaced };
+  /** Returns false if this node refuses the step. */
+  take(request: PurgeStep): boolean {
+    const [{ step, ms, from, list, entries, purges: theirs = NO_PURGES }, { purges }] = [request, this.#applier];
+    const { voters, state } = this.#peers;
+    // A removed node doesn't follow the list any more.
+    const isSameList = list && (state.now.removal || (voters.list && compareLists(voters.list, list) === 0));
+    if (step === undefined || !isSameList) return false;
+    purges.join(theirs);
+    if (!isSameEra(purges.stamp, theirs) || !takesStep(purges.stamp, this.#joined, request)) return false;
+    this.#joined = { ms, from };
+    if (step === 'forget') this.#forget(entries);
+    else if (this.#votes.voters.isLearning) return false;
+    if (step === 'check') purges.check(ms);
+    return step !== 'apply' || entries.every((entry) => this.#apply(entry));
   }
 
   /** Returns true if no value that the deletion replaces can return from this node. */
@@ -66,12 +75,10 @@ export class PurgeAnswers {
   }
 
   /** If a key is in use, its deletion stays, and repair copies it back to the other members. */
-  #forget(deletions: readonly Entry[], record: PurgeRecord): void {
+  #forget(deletions: readonly Entry[]): void {
     const { store } = this.#ports;
-    store.purges.adopt(record);
     for (const deletion of deletions) {
       const { key, version } = deletion;
-      store.purges.noteSeen(key, version);
       const known = store.lastVersion(key);
       const order = known === undefined ? -1 : compareVersions(known, version);
       const isCurrentValue = order === 0 && store.get(key) !== undefined;

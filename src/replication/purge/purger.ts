@@ -1,27 +1,35 @@
-// This folder frees the room that deletions take. Say A, B and C are members, and a laptop sleeps with a copy of a key:
+// This folder frees the room that deletions take. `rule.ts` says why that is safe. Say A leads a purge:
 //
-// 1. The key is deleted. Later, A runs short of room, and sends the deletion to B and C again.
-// 2. Both confirm it, so no member has the old value. A tells them to forget the deletion, and forgets it too.
-// 3. The laptop wakes up. It hasn't checked this purge, so the members refuse its old copies. It drops those that its
-//    parent lacks.
+// 1. A sends the deletions to the live members again. If a voter is dead, the others also exchange their values.
+// 2. All of them note that they have checked the purge.
+// 3. A raises the purge time. Once all have heard that, they forget the deletions.
 
 import type { Entry } from '../../basics/entry.js';
-import { joinMarks, type Marks } from '../../basics/marks.js';
-import { MAX_PURGERS } from '../../basics/purges.js';
-import { joinSpans, type VersionSpan } from '../../basics/version-span.js';
+import { holdsForMajority } from '../../basics/majority.js';
+import { isReservedKey } from '../../basics/reserved-keys.js';
+import { isLasting } from '../../basics/version.js';
 import { isGone, isLive, type Member, supports } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
+import { maySayAbsent } from '../../gossip/state/node-state.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { countersBy, type Timer } from '../../ports/ports.js';
 import type { NodeExtension } from '../../wire/message.js';
 import type { QuestionOf } from '../../wire/requests.js';
-import type { VoterList } from '../../wire/voter-list.js';
+import { isIn, type VoterList } from '../../wire/voter-list.js';
+import type { Quorums } from '../quorums.js';
 import { batches, costOf, entryCost } from '../repair/local-replica.js';
+import type { Repair } from '../repair/repair.js';
 import type { ReplicaClient } from '../replica-client.js';
 import type { PurgeAnswers } from './purge-answers.js';
 
 const PERIOD_MS = 2000;
-/** The pause before the members forget. Entries that are on their way between them arrive in time, or are sent again. */
+/** A node starts no purge for this long after a step of another's, which usually has the same deletions. */
+const YIELD_MS = 4000;
+/** Finished tasks are purged this often, however much room there is. */
+const TASKS_PERIOD_MS = 20_000;
+/** A client may repeat an `add` for this long, and must then find that its task has existed. */
+const TASKS_AGE_MS = 60_000;
+/** The pause before the time rises. Entries that are on their way between members arrive in time, or are sent again. */
 const GAP_MS = 1000;
 /** Limits on the size of one purge, and on the entries that are searched for it, in all and without yielding. */
 const MAX_BYTES = 4 * 1024 * 1024;
@@ -29,37 +37,47 @@ const MAX_LOOKS = 1024 * 1024;
 const LOOKS_AT_A_TIME = 4096;
 const MAX_NAMED = 3;
 
-/** The processes that take part in a purge. It fails if they change. */
-interface Party {
-  readonly list: VoterList | undefined;
-  readonly members: ReadonlyMap<Member, string | undefined>;
+/** A purge fails if the list changes, or one of the members' processes. */
+interface Purge {
+  readonly ms: number;
+  readonly list: VoterList;
+  /** The live members, with their instances. */
+  readonly members: ReadonlyMap<Member, string>;
   /** A removed node may be waiting for room to hand its values over. It can do that only if it misses no purge. */
-  readonly removed: readonly Member[];
+  readonly removed: Set<Member>;
 }
 
-/** When room is short, makes all members forget old deletions and markers. Any member may do so, at any time. */
+interface PurgerParts {
+  readonly client: ReplicaClient;
+  readonly own: PurgeAnswers;
+  readonly repair: Pick<Repair, 'shareWith' | 'purges'>;
+  readonly quorums: Pick<Quorums, 'readsAskVoters'>;
+}
+
+/** Makes the members forget old deletions and markers. Any member may do so, at any time. */
 export class Purger {
   readonly #ports: ClusterPorts;
   readonly #peers: Peers;
-  readonly #client: ReplicaClient;
-  readonly #own: PurgeAnswers;
+  readonly #parts: PurgerParts;
   readonly #minAgeMs: number;
   readonly #outcomes;
   #timer: Timer | undefined;
-  /** The removed processes that have missed a step. They aren't asked again. */
+  /** The removed processes that have stopped answering. They aren't asked again. */
   readonly #lost = new WeakSet<NodeExtension>();
-  #isStopped = true;
-  #isRunning = false;
-  #startedMs = 0;
+  #running: AbortController | undefined;
+  #isBusy = false;
+  /** Monotonic time at which this node last looked for finished tasks, and purged all that it found. */
+  #searchedMs = 0;
+  /** The live voters of this list all have the confirmed values up to this cluster time. */
+  #shared: Pick<Purge, 'ms' | 'list' | 'members'> | undefined;
   /** Why the last purge failed. */
   #failure: string | undefined;
 
   /** @param minAgeMs how long open calls may still need a deletion */
-  constructor(ports: ClusterPorts, peers: Peers, client: ReplicaClient, own: PurgeAnswers, minAgeMs: number) {
+  constructor(ports: ClusterPorts, peers: Peers, parts: PurgerParts, minAgeMs: number) {
     this.#ports = ports;
     this.#peers = peers;
-    this.#client = client;
-    this.#own = own;
+    this.#parts = parts;
     this.#minAgeMs = minAgeMs;
     this.#outcomes = countersBy(ports.metrics, {
       name: 'repram_purges_total',
@@ -71,52 +89,73 @@ export class Purger {
 
   /** Names the nodes that keep this one from forgetting deletions, if it needs the room. */
   get obstacle(): string | undefined {
-    if (this.#peers.members.isNonVoting && !this.#isStopped && this.#ports.store.needsPurge)
-      return 'this node has no vote, and waits until the roots need the room';
-    return this.#isDue ? (this.#unfitNodes() ?? this.#failure) : undefined;
+    if (this.#running === undefined || !this.#needsRoom) return undefined;
+    if (this.#peers.members.isNonVoting) return 'this node has no vote, and waits until the roots need the room';
+    return this.#peers.state.now.hasCaughtUp ? (this.#unfitNodes() ?? this.#failure) : undefined;
   }
 
   start(): void {
-    this.#isStopped = false;
+    this.#running ??= new AbortController();
     this.#schedule(PERIOD_MS);
   }
 
   stop(): void {
-    this.#isStopped = true;
+    this.#running?.abort();
+    this.#running = undefined;
     this.#timer?.cancel();
   }
 
+  get #needsRoom(): boolean {
+    const { forgettableBytes, maxForgettableBytes } = this.#ports.store;
+    return Math.max(forgettableBytes.values, forgettableBytes.tasks) > maxForgettableBytes;
+  }
+
   get #isDue(): boolean {
-    const { hasCaughtUp, isNonVoting } = this.#peers.state.now;
-    return !this.#isStopped && hasCaughtUp && !isNonVoting && this.#ports.store.needsPurge;
+    const [{ clock, store }, { hasCaughtUp, isNonVoting }] = [this.#ports, this.#peers.state.now];
+    const [nowMs, { askedMs }] = [clock.monotonicMs(), this.#parts.own];
+    if (!hasCaughtUp || isNonVoting || nowMs - askedMs < YIELD_MS) return false;
+    const areTasksDue =
+      store.forgettableBytes.tasks > 0 && nowMs - Math.max(this.#searchedMs, askedMs) >= TASKS_PERIOD_MS;
+    return areTasksDue || this.#needsRoom;
   }
 
   #schedule(ms: number): void {
     this.#timer?.cancel();
-    if (!this.#isStopped && !this.#isRunning) this.#timer = this.#ports.clock.setTimer(ms, () => void this.#run());
+    if (this.#running && !this.#isBusy) this.#timer = this.#ports.clock.setTimer(ms, () => void this.#run());
   }
 
   async #run(): Promise<void> {
-    if (!this.#isDue) this.#failure = undefined;
-    if (!this.#isDue || this.#own.isAnotherPurging || this.#unfitNodes()) return this.#schedule(PERIOD_MS);
-    this.#isRunning = true;
-    const entries = await this.#search();
-    const isDone = entries.length > 0 && (await this.#purge(entries));
+    if (!this.#needsRoom) this.#failure = undefined;
+    if (!this.#isDue || this.#unfitNodes()) return this.#schedule(PERIOD_MS);
+    const { clock } = this.#ports;
+    this.#isBusy = true;
+    const ms = clock.clusterMs() - this.#minAgeMs;
+    const entries = await this.#search(ms);
+    const isDone = entries.length === 0 || (await this.#purge(ms, entries));
+    const isMore = costOf(entries) >= MAX_BYTES;
     if (entries.length > 0) this.#outcomes[isDone ? 'done' : 'failed'].inc();
-    if (isDone || entries.length === 0) this.#failure = undefined;
-    this.#isRunning = false;
-    this.#schedule(isDone && costOf(entries) >= MAX_BYTES ? 0 : PERIOD_MS);
+    if (isDone) this.#failure = undefined;
+    if (isDone && !isMore) this.#searchedMs = clock.monotonicMs();
+    this.#isBusy = false;
+    // Two purges that start at once stop each other.
+    if (!isDone) this.#schedule(PERIOD_MS * (0.5 + this.#ports.rng.next()));
+    else this.#schedule(isMore ? 0 : PERIOD_MS);
   }
 
-  async #search(): Promise<readonly Entry[]> {
+  /** The deletions of values stay while there is room, because a purge can cost absent nodes their unconfirmed writes. */
+  async #search(ms: number): Promise<readonly Entry[]> {
     const { clock, store } = this.#ports;
+    const withValues = store.forgettableBytes.values > store.maxForgettableBytes;
+    const isDue = ({ key, version, createdMs }: Entry): boolean =>
+      version.ms <= ms &&
+      (isReservedKey(key) ? clock.nowMs() - createdMs >= TASKS_AGE_MS : withValues && !isLasting(version));
     const entries: Entry[] = [];
     for (
       let [left, bytes] = [Math.min(store.size, MAX_LOOKS), 0];
       left > 0 && bytes < MAX_BYTES;
       left -= LOOKS_AT_A_TIME
     ) {
-      const found = store.nextDeletions(Math.min(left, LOOKS_AT_A_TIME), clock.nowMs() - this.#minAgeMs);
+      const found = store.nextDeletions(Math.min(left, LOOKS_AT_A_TIME), clock.nowMs() - this.#minAgeMs).filter(isDue);
       entries.push(...found);
       bytes += costOf(found);
       await clock.sleep(0);
@@ -124,67 +163,89 @@ export class Purger {
     return entries;
   }
 
-  async #purge(all: readonly Entry[]): Promise<boolean> {
-    const [{ clock, store }, { self, voters }] = [this.#ports, this.#peers];
-    const { purges } = store;
-    const party = {
-      list: voters.list,
-      removed: this.#enclave().filter(
-        (each) => each.state === 'removed' && !each.isNonVoting && supports(each, 'purges'),
+  async #purge(ms: number, entries: readonly Entry[]): Promise<boolean> {
+    const [{ list }, { purges }] = [this.#peers.voters, this.#parts.repair];
+    if (list === undefined) return false;
+    const live = this.#members().filter(isLive);
+    const purge = {
+      ms,
+      list,
+      members: new Map(live.map((each) => [each, each.extension?.instance ?? ''])),
+      removed: new Set(
+        this.#enclave().filter((each) => each.state === 'removed' && !each.isNonVoting && supports(each, 'purges')),
       ),
-      members: new Map(this.#members().map((each) => [each, each.extension?.instance])),
     };
-    const parts = [...batches(all, ({ key }) => entryCost(key, 0))];
-    const check = { op: 'purge', done: purges.record.done } as const;
-    this.#startedMs = Math.max(clock.clusterMs(), this.#startedMs + 1);
-    const purge: Marks = new Map([[self.instance, this.#startedMs]]);
+    const parts = [...batches(entries, ({ key }) => entryCost(key, 0))];
+    for (const part of parts) if (!(await this.#askAll(purge, 'apply', part))) return false;
+    if (!(await this.#share(purge)) || !(await this.#askAll(purge, 'check'))) return false;
+    await this.#ports.clock.sleep(GAP_MS);
 
-    for (const entries of parts) if (!(await this.#askAll(party, { ...check, entries }))) return false;
-    if (!(await this.#askAll(party, { ...check, entries: [], checked: purge }))) return false;
-    await clock.sleep(GAP_MS);
-
-    const record = { done: joinMarks(check.done, purge, MAX_PURGERS), doubted: this.#doubtedAfter(all) };
-    for (const entries of parts) if (!(await this.#askAll(party, { op: 'purge', entries, ...record }))) return false;
+    if (!this.#takes(purge, 'check')) return false;
+    const hasValues = entries.some(({ key }) => !isReservedKey(key));
+    purges.hear({ ...purges.stamp, ms, ...(hasValues && { valuesMs: ms }) });
+    if (!(await this.#askAll(purge, 'check'))) return false;
+    for (const part of parts) if (!(await this.#askAll(purge, 'forget', part))) return false;
     return true;
   }
 
-  /** The deletions themselves are doubted too, so that the nodes that take no part drop them. */
-  #doubtedAfter(entries: readonly Entry[]): VersionSpan {
-    const { purges } = this.#ports.store;
-    for (const { version } of entries) purges.noteReplaced(version);
-    const latestMs = entries.reduce((ms, { version }) => Math.max(ms, version.ms), 0);
-    const { fromMs, until } = purges.replaced;
-    const marks = [...until].map(([origin, ms]) => [origin, Math.min(ms, latestMs)] as const);
-    return joinSpans(purges.record.doubted, { fromMs, until: new Map(marks) });
+  /**
+   * A dead voter will drop the copies that any live voter lacks. So the live voters must all have every confirmed value.
+   * This node first collects the values, and then passes them on.
+   */
+  async #share({ ms, list, members }: Purge): Promise<boolean> {
+    const [{ self, state }, { clock }, signal] = [this.#peers, this.#ports, this.#running?.signal];
+    const voters = [...members].filter(([, instance]) => isIn(list.voters, { instance }));
+    if (voters.length + Number(isIn(list.voters, self)) === list.voters.length) return true;
+    const shared = this.#shared;
+    if (shared?.list === list && shared.ms >= ms && voters.every(([member]) => shared.members.has(member))) return true;
+    const lacks = (id: string): false => {
+      this.#failure = `a voter is dead, and ${id} may lack values`;
+      return false;
+    };
+    // A write is on its way for at most half of the minimum age.
+    const sharedMs = clock.clusterMs() - this.#minAgeMs / 2;
+    if (signal === undefined || !maySayAbsent(state.now)) return lacks(self.id);
+    for (const [member, instance] of [...voters, ...voters.slice(0, -1)])
+      if (!(await this.#parts.repair.shareWith(member, instance, signal))) return lacks(member.id);
+    this.#shared = { ms: sharedMs, list, members };
+    return true;
   }
 
-  /** Returns true if this node and all members have done the step. */
-  async #askAll(party: Party, question: QuestionOf<'purge'>): Promise<boolean> {
-    if (this.#isStopped || this.#hasChanged(party) || !this.#own.answer(question).isDone) return false;
-    const asked = [...party.members].map(async ([member, instance]) => {
-      const answer = await this.#client.askForRepair<'purge'>(member, question, costOf(question.entries));
-      if (answer?.replaced) this.#ports.store.purges.learnReplaced(answer.replaced);
+  #questionOf({ ms, list }: Purge, step: QuestionOf<'purge'>['step'], entries: readonly Entry[]): QuestionOf<'purge'> {
+    return { op: 'purge', step, ms, list, entries, purges: this.#parts.repair.purges.stamp };
+  }
+
+  /** Takes the step on this node, if the purge may go on. */
+  #takes(purge: Purge, step: QuestionOf<'purge'>['step'], entries: readonly Entry[] = []): boolean {
+    const [{ self, voters }, { list, members }] = [this.#peers, purge];
+    if (this.#running === undefined || list !== voters.list || this.#unfitNodes() !== undefined) return false;
+    const instances = [self.instance, ...members.values()];
+    if (!holdsForMajority(list.voters, ({ instance }) => instances.includes(instance))) return false;
+    return this.#parts.own.take({ ...this.#questionOf(purge, step, entries), from: self.id });
+  }
+
+  /** Returns true if this node and all live members have done the step. */
+  async #askAll(purge: Purge, step: QuestionOf<'purge'>['step'], entries: readonly Entry[] = []): Promise<boolean> {
+    if (!this.#takes(purge, step, entries)) return false;
+    const question = this.#questionOf(purge, step, entries);
+    const asked = [...purge.members].map(async ([member, instance]) => {
+      const answer = await this.#parts.client.askForRepair<'purge'>(member, question, costOf(entries));
       if (answer?.isDone && answer.instance === instance) return true;
       this.#failure = `${member.id} ${answer ? 'is catching up' : 'is not answering'}`;
       return false;
     });
-    await Promise.all(party.removed.map((member) => this.#askRemoved(member, question)));
+    await Promise.all([...purge.removed].map((member) => this.#askRemoved(purge, member, question)));
     return (await Promise.all(asked)).every(Boolean);
   }
 
-  async #askRemoved(member: Member, question: QuestionOf<'purge'>): Promise<void> {
+  async #askRemoved({ removed }: Purge, member: Member, question: QuestionOf<'purge'>): Promise<void> {
     const { extension, state } = member;
     if (state !== 'removed' || extension === undefined || this.#lost.has(extension)) return;
-    const answer = await this.#client.askForRepair<'purge'>(member, question, costOf(question.entries));
-    if (!answer?.isDone || answer.instance !== extension.instance) this.#lost.add(extension);
+    const answer = await this.#parts.client.askForRepair<'purge'>(member, question, costOf(question.entries));
+    if (answer?.instance !== extension.instance) this.#lost.add(extension);
+    else if (!answer.isDone) removed.delete(member);
   }
 
-  #hasChanged({ list, members }: Party): boolean {
-    if (list !== this.#peers.voters.list || this.#unfitNodes() !== undefined) return true;
-    return this.#members().some((member) => members.get(member) !== member.extension?.instance);
-  }
-
-  /** A dead member counts, because it may have values that no other node has. It would have to drop them. */
   #members(): readonly Member[] {
     return this.#enclave().filter((each) => !each.isNonVoting && !isGone(each) && (each.verified || isLive(each)));
   }
@@ -194,19 +255,19 @@ export class Purger {
     return [...members.all()].filter(({ enclave }) => enclave === self.enclave);
   }
 
+  /** With smaller quorums, a dead member may have the only copy of a confirmed value. */
   #unfitNodes(): string | undefined {
     const [{ self, voters }, members] = [this.#peers, this.#members()];
-    const running = new Set([self.instance, ...members.map(({ extension }) => extension?.instance)]);
+    const mayMiss = voters.hasVoters && this.#parts.quorums.readsAskVoters;
+    const known = new Set([self.instance, ...this.#enclave().map(({ extension }) => extension?.instance)]);
     const reasons = [
-      ...members.filter((each) => !isLive(each)).map(({ id }) => `${id} is dead`),
-      ...members
-        .filter((each) => isLive(each) && !supports(each, 'purges'))
-        .map(({ id }) => `${id} runs an earlier release`),
+      ...members.filter((each) => !supports(each, 'purges')).map(({ id }) => `${id} runs an earlier release`),
+      ...members.filter((each) => !mayMiss && !isLive(each)).map(({ id }) => `${id} is dead`),
       ...(voters.list?.voters ?? [])
-        .filter(({ instance }) => !running.has(instance))
+        .filter(({ instance }) => !known.has(instance))
         .map(({ id }) => `voter ${id} is missing`),
     ];
-    if (reasons.length === 0) return voters.list === undefined ? 'there are no voters' : undefined;
-    return reasons.slice(0, MAX_NAMED).join(' and ');
+    if (reasons.length > 0) return reasons.slice(0, MAX_NAMED).join(' and ');
+    return voters.list && this.#parts.repair.purges.stamp.era ? undefined : 'there are no voters';
   }
 }

@@ -1,6 +1,5 @@
 import type { Entry } from '../../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
-import { type Marks, NO_MARKS } from '../../basics/marks.js';
 import { isReservedKey } from '../../basics/reserved-keys.js';
 import { compareVersions, type Version } from '../../basics/version.js';
 import { budgetsOf } from '../../ports/budgets.js';
@@ -17,6 +16,7 @@ import {
   leadsOn,
   leafOf,
 } from '../../wire/key-space.js';
+import { NO_PURGES, type PurgeStamp } from '../../wire/purge-stamp.js';
 import type {
   Delivery,
   ExpiredKey,
@@ -28,7 +28,7 @@ import type {
   ReplicaReply,
   Terms,
 } from '../../wire/requests.js';
-import { MissedPurges, type PurgeOptions } from '../purge/missed-purges.js';
+import { MissedPurges } from '../purge/missed-purges.js';
 import { LARGE_VALUE_BYTES } from './arrivals.js';
 import { CopyWindow } from './copy-window.js';
 import {
@@ -62,8 +62,10 @@ export type AskReplica = <Op extends ReplicaOp>(
 /** Restricts a session to one direction: `take` only receives entries, `give` only sends them. */
 export type OneWay = 'take' | 'give';
 
-export interface SessionOptions extends PurgeOptions {
+export interface SessionOptions {
   readonly signal: AbortSignal;
+  /** Set if the peer has no say in purges. */
+  readonly ignoresPurges?: boolean | undefined;
   /**
    * Minimum age of a write before it is transferred, in milliseconds. Leave it at `SETTLING_MS` unless no writes can be
    * in flight.
@@ -95,7 +97,7 @@ interface KeyDiff {
 type PullRange = Pick<QuestionOf<'pull'>, 'leaves' | 'cursor'>;
 
 interface PulledPage {
-  readonly checked: Marks | undefined;
+  readonly purges: PurgeStamp | undefined;
   readonly entries: readonly Entry[];
   /** Whether the peer has left out large values. */
   readonly areLonger: boolean;
@@ -176,7 +178,7 @@ export class AntiEntropySession {
     this.#askOther = ask;
     this.#options = options;
     this.#selection = new Selection(ports.clock, local, options);
-    this.#purges = new MissedPurges(ports.clock, local, options);
+    this.#purges = new MissedPurges(local);
     this.#delivery = { inRows: true, ...(options.isBulk && { isBulk: true }) };
     this.#window = new CopyWindow(options.isBulk ? Math.floor(budgetsOf(ports).peerQueue / PART_BYTES) : 1);
     this.#startedAtMs = ports.clock.monotonicMs();
@@ -247,12 +249,21 @@ export class AntiEntropySession {
   }
 
   async #run(): Promise<SessionOutcome> {
-    const answer = await this.#ask({ op: 'digest', root: this.#store.inventory.root(), ...this.#purges.question });
+    const answer = await this.#ask({ op: 'digest', root: this.#store.inventory.root() });
     if (answer === undefined) return 'failed';
     this.#partnerMayLack = answer.mayLack === true;
-    if (!(await this.#purges.during(answer, () => this.#compareAll(answer)))) return 'failed';
+    const compare = (): Promise<boolean> => this.#compareAll(answer);
+    const { ignoresPurges } = this.#options;
+    if (!(await (ignoresPurges ? compare() : this.#purges.during(answer, (list) => this.#ask<'list'>(list), compare))))
+      return 'failed';
+    if (!ignoresPurges && this.#hasGivenAll) this.#local.purges.shared(answer, this.#startedMs - SETTLING_MS);
     if (this.#moved > 0) return 'repaired';
     return this.#stuck + this.#selection.leftOut > 0 || this.#selection.isPeerCopying ? 'differs' : 'equal';
+  }
+
+  get #hasGivenAll(): boolean {
+    const { leftOut, unheld, hasHeldBack } = this.#selection;
+    return this.#options.only !== 'take' && !hasHeldBack && this.#refused + leftOut - unheld === 0;
   }
 
   async #compareAll(answer: ReplicaReply<'digest'>): Promise<boolean> {
@@ -320,7 +331,7 @@ export class AntiEntropySession {
       next = rest && this.#options.isBulk ? this.#pullPage(rest) : undefined;
       if (next) await this.#clock.sleep(0);
       const settled = entries.filter(({ version }) => this.#selection.isSettled(version));
-      if (!(await this.#receive(settled, page.checked))) return false;
+      if (!(await this.#receive(settled, page.purges))) return false;
       if (!(await this.#tell(this.#local.expiredSince(entries)))) return false;
       areLonger ||= page.areLonger;
       next ??= rest && this.#pullPage(rest);
@@ -340,7 +351,7 @@ export class AntiEntropySession {
     else if (cursor !== undefined && !leadsOn(leaves, cursor, range.cursor)) return undefined;
     const left = range.leaves.slice(cursor === undefined ? leaves.length : leaves.indexOf(leafOf(cursor)));
     const rest = { leaves: left, ...(cursor !== undefined && { cursor }) };
-    return { entries, checked: answer.checked, areLonger, rest: left.length > 0 ? rest : undefined };
+    return { entries, purges: answer.purges, areLonger, rest: left.length > 0 ? rest : undefined };
   }
 
   /**
@@ -405,9 +416,9 @@ export class AntiEntropySession {
   /** Notifies the peer of newer versions that it never received and that have already expired here. */
   async #tell(expired: readonly ExpiredKey[]): Promise<boolean> {
     const told = expired.filter(({ key }) => !this.#withhold(key));
-    const { checked } = this.#store.purges;
+    const { stamp: purges } = this.#local.purges;
     for (const batch of batches(told, ({ key }) => entryCost(key, 0))) {
-      if ((await this.#ask({ op: 'give', entries: [], expired: batch, checked })) === undefined) return false;
+      if ((await this.#ask({ op: 'give', entries: [], expired: batch, purges })) === undefined) return false;
       this.#stuck += batch.length;
     }
     return true;
@@ -437,7 +448,7 @@ export class AntiEntropySession {
       this.#ask({ op: 'fetch', keys: batch.map(keyOf), ...this.#delivery }, expected),
     );
     const pause = answer && this.#pauseFor(answer);
-    const isReceived = answer !== undefined && (await this.#receive(answer.entries, answer.checked));
+    const isReceived = answer !== undefined && (await this.#receive(answer.entries, answer.purges));
     for (const end of ends) end();
     for (const item of batch) if (this.#unheld > 0 && this.#selection.isNewer(item)) this.#options.onUnheld?.(item);
     if (pause) await this.#receiving(pause);
@@ -477,16 +488,21 @@ export class AntiEntropySession {
 
   async #give(newer: readonly string[]): Promise<boolean> {
     const keys = newer.filter((key) => !this.#withhold(key));
+    const { purges } = this.#local;
     const held = (key: string): readonly Entry[] => {
       const entry = this.#store.entryOrMarker(key);
       return entry ? [entry] : [];
     };
     let left = keys.length;
     for (const batch of batches(keys, (key) => costOf(held(key)))) {
-      const entries = batch.flatMap(held);
+      const found = batch.flatMap(held);
+      const entries = found.filter((entry) => !purges.doubts(entry));
       left -= batch.length;
+      this.#refused += found.length - entries.length;
+      this.#stuck += found.length - entries.length;
       if (entries.length === 0) continue;
-      const answer = await this.#ask({ op: 'give', entries, checked: this.#store.purges.checked }, costOf(entries));
+      for (const entry of entries) purges.unconfirmed.expose(entry);
+      const answer = await this.#ask({ op: 'give', entries, purges: this.#purges.stamp }, costOf(entries));
       if (answer === undefined) return false;
       const taken = Math.min(answer.taken, entries.length);
       const stored = Math.min(answer.stored ?? taken, taken);
@@ -500,13 +516,13 @@ export class AntiEntropySession {
     return true;
   }
 
-  async #receive(entries: readonly Entry[], checked = NO_MARKS): Promise<boolean> {
+  async #receive(entries: readonly Entry[], holder = NO_PURGES): Promise<boolean> {
     const startMs = this.#clock.monotonicMs();
-    const { stored, full } = await this.#local.receive(entries, checked, this.#options.signal, this.#options.isBulk);
+    const { stored, full } = await this.#local.receive(entries, holder, this.#options.signal, this.#options.isBulk);
     this.#count(stored, entries.length - stored);
     this.#unheld += full;
     this.#window.stored(this.#clock.monotonicMs() - startMs);
-    if (stored + full === entries.length || !this.#purges.haveOvertaken(checked)) return true;
+    if (stored + full === entries.length || !this.#purges.haveOvertaken(holder)) return true;
     this.#failure = 'deletions were purged while its reply was on its way';
     return false;
   }
@@ -549,6 +565,8 @@ class Selection {
   leftOut = 0;
   /** How many of the `leftOut` values were skipped because this node, not the peer, is full. */
   unheld = 0;
+  /** Whether an entry wasn't considered, because it may reach the peer in another way. */
+  hasHeldBack = false;
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #missedWrites: LocalReplica['missedWrites'];
@@ -599,7 +617,9 @@ class Selection {
 
   /** Whether to send this entry to the peer. `theirs` is the peer's version of the key, if any. */
   gives(entry: Entry, theirs?: HeldKey): boolean {
-    if (this.#only === 'take' || this.isPeerCopying || this.#isUploading?.()) return false;
+    const holdsBack = this.#only === 'take' || this.isPeerCopying || this.#isUploading?.() === true;
+    this.hasHeldBack ||= holdsBack;
+    if (holdsBack) return false;
     const { version, bytes } = entry;
     const isNewer = theirs === undefined || compareVersions(version, theirs.version) > 0;
     if (!isNewer || !this.isSettled(version)) return false;

@@ -2,7 +2,6 @@ import { ceilingMs } from '../../ports/backoff.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { countersBy, type Timer } from '../../ports/ports.js';
 import { BRANCHES } from '../../wire/key-space.js';
-import type { PurgeOptions } from '../purge/missed-purges.js';
 import { AntiEntropySession, type AskReplica, type OneWay, type SessionOutcome } from './anti-entropy-session.js';
 import type { AwaitedPartners, CatchUp } from './catch-up.js';
 import type { LocalReplica } from './local-replica.js';
@@ -31,13 +30,15 @@ export const LEFT_ALONE_MS = 60_000;
 export type Comparison = Pick<AntiEntropySession, 'unheld' | 'partnerMayLack' | 'copiedUpToMs'>;
 
 /** A replica that this node can sync with. */
-export interface Partner extends PurgeOptions {
+export interface Partner {
   readonly id: string;
   /** Identifies the partner's current process. */
   readonly instance: string;
   readonly ask: AskReplica;
   /** See `SessionOptions.isUploading`. */
   readonly isUploading?: () => boolean;
+  /** See `SessionOptions.ignoresPurges`. */
+  readonly ignoresPurges?: boolean | undefined;
   /** See `SessionOptions.isParent`. */
   readonly isParent?: boolean;
   /**
@@ -230,16 +231,14 @@ export class AntiEntropy {
     this.#wasDrawn = again === undefined;
     const partner = this.#partners.choose(phase, again);
     if (partner === undefined) return this.compareWithin(this.#periodMs());
-    const { ask, rush, isUploading, isParent, holder, ignoresPurges, wantsReplaced } = partner;
+    const { ask, rush, isUploading, isParent, ignoresPurges } = partner;
     const isBulk = phase !== 'settled' && this.#local.allowsBulk;
     const options = {
       signal,
       isBulk,
       isUploading,
       isParent,
-      holder,
       ignoresPurges,
-      wantsReplaced,
       ...(rush && { settlingMs: 0, only: rush.only }),
     };
     const session = new AntiEntropySession(this.#ports, this.#local, ask, options);

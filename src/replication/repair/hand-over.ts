@@ -264,7 +264,7 @@ export class HandOver {
       this.#local,
       (question, bytes) => this.#client.askForRepair(member, question, bytes),
       // Skip writes that may still be in flight. Once this node's data is final, send everything.
-      { signal, settlingMs: this.#isSettled ? 0 : SETTLING_MS, only: 'give', ignoresPurges: true },
+      { signal, settlingMs: this.#isSettled ? 0 : SETTLING_MS, only: 'give', ignoresPurges: member.isNonVoting },
     );
     recipient.session = session;
     const outcome = await session.run();

@@ -1,13 +1,14 @@
 import { type Entry, endOf } from '../../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
-import type { Marks } from '../../basics/marks.js';
 import { compareVersions } from '../../basics/version.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import type { Clock, Counter, Metrics } from '../../ports/ports.js';
 import type { Inventory, Store } from '../../ports/store.js';
 import { Turns } from '../../ports/timers.js';
 import { leafOf } from '../../wire/key-space.js';
+import type { PurgeStamp } from '../../wire/purge-stamp.js';
 import type { ExpiredKey, HeldKey, KeyVersion, Terms } from '../../wire/requests.js';
+import type { Purges } from '../purge/purges.js';
 import type { Applier } from '../writes/receiver.js';
 import { Arrivals } from './arrivals.js';
 import { Bandwidth } from './bandwidth.js';
@@ -30,7 +31,7 @@ const TURN_MS = 4;
 export const MAX_PAUSE_MS = 30_000;
 
 /** Stores the entries of other replicas. */
-type Sink = Pick<Applier, 'merge' | 'missedWrites' | 'copySeconds'>;
+type Sink = Pick<Applier, 'merge' | 'missedWrites' | 'purges' | 'copySeconds'>;
 
 export interface LocalReplicaOptions {
   /** Repair bandwidth limit in bytes per second, for each direction. 0 means no limit. */
@@ -46,6 +47,7 @@ export interface LocalReplicaOptions {
 export class LocalReplica {
   readonly store: Store;
   readonly missedWrites: MissedWrites;
+  readonly purges: Purges;
   readonly arrivals: Arrivals = new Arrivals();
   /** Whether a catch-up is exempt from the bandwidth limit, on this node or on a peer. */
   readonly allowsBulk: boolean;
@@ -67,6 +69,7 @@ export class LocalReplica {
     this.#sink = sink;
     this.#turns = new Turns(ports);
     this.missedWrites = sink.missedWrites;
+    this.purges = sink.purges;
     this.#inbound = new Bandwidth(ports.clock, repairBandwidth);
     this.#outbound = new Bandwidth(ports.clock, repairBandwidth);
     this.allowsBulk = !isRepairBandwidthSet || repairBandwidth === 0;
@@ -109,7 +112,7 @@ export class LocalReplica {
    */
   async receive(
     entries: readonly Entry[],
-    checked: Marks,
+    holder: PurgeStamp,
     signal: AbortSignal,
     isBulk = false,
   ): Promise<{ readonly stored: number; full: number }> {
@@ -120,7 +123,7 @@ export class LocalReplica {
         await new Promise<void>((resolve) => this.#turns.take(resolve));
         endMs = this.#clock.monotonicMs() + TURN_MS;
       }
-      outcomes.push(this.#sink.merge(entry, checked));
+      outcomes.push(this.#sink.merge(entry, holder));
     }
     const stored = outcomes.filter((outcome) => outcome === 'stored').length;
     count(this.#received, entries, stored);

@@ -19,6 +19,7 @@ import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { type Rng, randomInt } from '../../ports/ports.js';
 import type { HintedHandoff } from '../older/hinted-handoff.js';
+import type { Purges } from '../purge/purges.js';
 import type { ReplicaClient } from '../replica-client.js';
 import {
   AntiEntropy,
@@ -69,6 +70,7 @@ export type CopyOutcome = 'copied' | 'partial' | 'failed';
 export class Repair {
   readonly arrivals: Arrivals;
   readonly missedWrites: MissedWrites;
+  readonly purges: Purges;
   readonly stalls: Stalls;
   readonly #ports: ClusterPorts;
   readonly #peers: Peers;
@@ -97,6 +99,7 @@ export class Repair {
     this.#local = local;
     this.arrivals = local.arrivals;
     this.missedWrites = local.missedWrites;
+    this.purges = local.purges;
     this.stalls = peers.stalls;
     this.#client = client;
     this.#replication = replication;
@@ -115,7 +118,10 @@ export class Repair {
       () => (this.status.kind === 'equal' ? this.status.ageMs / 1000 : -1),
     );
     peers.members.subscribe((event) => this.#memberChanged(event));
-    peers.state.reconcilers.add(() => this.#antiEntropy.compareIfUnsettled(SOON_MS));
+    peers.state.reconcilers.add(() => {
+      this.#antiEntropy.compareIfUnsettled(SOON_MS);
+      if (peers.state.now.isBehind) this.#antiEntropy.compareWithin(SOON_MS);
+    });
   }
 
   get status(): RepairStatus {
@@ -171,20 +177,25 @@ export class Repair {
     signal: AbortSignal,
     onUnheld?: SessionOptions['onUnheld'],
   ): Promise<CopyOutcome> {
+    const session = this.#sessionWith(member, instance, { signal, settlingMs: 0, only: 'take', onUnheld });
+    if ((await session.run()) === 'failed') return 'failed';
+    return session.unheld > 0 ? 'partial' : 'copied';
+  }
+
+  /** Returns true if this node and a member's process both have all the older values that either had. Never rejects. */
+  async shareWith(member: Member, instance: string, signal: AbortSignal): Promise<boolean> {
+    const session = this.#sessionWith(member, instance, { signal });
+    return (
+      (await session.run()) !== 'failed' && session.unshared === 0 && session.unheld === 0 && !session.partnerMayLack
+    );
+  }
+
+  #sessionWith(member: Member, instance: string, options: SessionOptions): AntiEntropySession {
     const ask: AskReplica = async (question, bytes) => {
       const answer = await this.#client.askForRepair(member, question, bytes);
       return answer?.instance === instance ? answer : undefined;
     };
-    const session = new AntiEntropySession(this.#ports, this.#local, ask, {
-      signal,
-      settlingMs: 0,
-      only: 'take',
-      onUnheld,
-      ignoresPurges: member.isNonVoting,
-      wantsReplaced: true,
-    });
-    if ((await session.run()) === 'failed') return 'failed';
-    return session.unheld > 0 ? 'partial' : 'copied';
+    return new AntiEntropySession(this.#ports, this.#local, ask, { ...options, ignoresPurges: member.isNonVoting });
   }
 
   /**
@@ -292,10 +303,6 @@ class MemberPartners implements Partners {
    */
   readonly #unheld = new Map<string, number>();
   #hasHeldAll = false;
-  /** True until a node that was attached has compared its copies with a member. */
-  #wasAttached = false;
-  /** True until a session finds nothing to copy. */
-  #mayLackReplaced = true;
   readonly #missedWrites: MissedWrites;
   /** By member id: `copiedUpToMs` of the last finished session. Bounded by the size of the enclave. */
   readonly #copiedMs = new Map<string, number>();
@@ -378,8 +385,6 @@ class MemberPartners implements Partners {
       instance: member.extension.instance,
       ask: (question, bytes, tellWhy) => this.#client.askForRepair(member, question, bytes, tellWhy),
       ignoresPurges: member.isNonVoting,
-      holder: this.#members.isNonVoting || this.#wasAttached ? 'outsider' : 'member',
-      wantsReplaced: !this.#members.isNonVoting && this.#mayLackReplaced,
       ...(phase === 'catching-up' && { rush: CATCH_UP }),
       ...(isNewcomer(member) && { rush: WITH_NEWCOMER }),
     };
@@ -391,8 +396,6 @@ class MemberPartners implements Partners {
     { unheld, partnerMayLack, copiedUpToMs }: Comparison,
   ): void {
     if (outcome === 'failed') return;
-    this.#wasAttached = false;
-    this.#mayLackReplaced = outcome === 'repaired' || !this.#state.now.hasCaughtUp;
     this.#copiedMs.set(id, copiedUpToMs);
     if (this.#state.now.hasMissedWrites)
       this.#missedWrites.hasAllUpTo(
@@ -436,7 +439,6 @@ class MemberPartners implements Partners {
 
   forgetSessions(): void {
     this.#through.clear();
-    this.#wasAttached = true;
   }
 
   forgetNewcomers(): void {

@@ -75,9 +75,11 @@ export class ProxyWriter {
     });
   }
 
-  write(put: PutMessage, source: WriteSource): ProxyOutcome {
+  /** @param isVouched true if the write counts even if it is older than the last purge */
+  write(put: PutMessage, source: WriteSource, isVouched = false): ProxyOutcome {
     const message = this.#asOwn(put, source.enclave);
     const isOurs = source.enclave === this.#parts.peers.self.enclave;
+    if (isOurs && isVouched && this.#applier.isTooLate(message) && !this.#storeLate(message, source)) return 'dropped';
     const outcome = isOurs ? (this.#askFirst(message, source) ?? this.#store(message)) : 'passed';
     if (outcome === 'held' || outcome === 'passed') this.#send(message, source, outcome === 'held', isOurs);
     if (outcome !== 'dropped') this.#counters.repram_relayed_writes_total.inc();
@@ -94,6 +96,14 @@ export class ProxyWriter {
 
   get #isOverfull(): boolean {
     return this.#open > MAX_PROXIED_WRITES || this.#bytes > this.#maxBytes;
+  }
+
+  /** The other members refuse such a write, so they get it through repair. */
+  #storeLate(message: PutMessage, source: WriteSource): boolean {
+    const hasRoom = this.#applier.hasRoomFor(message);
+    if (!hasRoom) source.ended(message, 'full');
+    else if (this.#applier.merge(this.#applier.entryOf(message)) === 'stored') this.#parts.repair.hurry();
+    return hasRoom;
   }
 
   #askFirst(message: PutMessage, source: WriteSource): ProxyOutcome | undefined {

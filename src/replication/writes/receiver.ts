@@ -1,10 +1,9 @@
 import { type Entry, endOf, expiredEntry } from '../../basics/entry.js';
-import { type Marks, NO_MARKS } from '../../basics/marks.js';
-import type { Holder } from '../../basics/purges.js';
 import { compareVersions, type Version, versionOf, writeIdOf } from '../../basics/version.js';
 import { supports } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { isForeign } from '../../gossip/peers/self.js';
+import type { OwnState } from '../../gossip/state/own-state.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { EventQueue } from '../../ports/event-queue.js';
@@ -13,8 +12,10 @@ import type { PutOutcome, Store } from '../../ports/store.js';
 import type { LossWarning } from '../../wire/loss-warnings.js';
 import { OVERTAKEN } from '../../wire/loss-warnings.js';
 import type { AckNotes, PutMessage, PutsMessage } from '../../wire/message.js';
+import type { PurgeStamp } from '../../wire/purge-stamp.js';
 import type { ExpiredKey, KeyVersion } from '../../wire/requests.js';
 import { UnversionedWrites } from '../older/unversioned-writes.js';
+import { Purges } from '../purge/purges.js';
 import { MissedWrites } from '../repair/missed-writes.js';
 import type { TtlLimits, TtlRange } from '../ttl-limits.js';
 import { Dedup } from './dedup.js';
@@ -39,16 +40,20 @@ export class Applier {
    */
   readonly writes: EventQueue<PutMessage>;
   readonly missedWrites: MissedWrites;
+  readonly purges: Purges;
   /** Called for each entry that `merge` has stored. `writes` doesn't emit those. */
   onCopy: ((key: string) => void) | undefined;
   readonly #clock: ClusterClock;
   readonly #store: Store;
+  readonly #state: OwnState;
   readonly #ttl: TtlLimits;
   readonly #unversioned: UnversionedWrites;
   readonly #counters;
 
   constructor(ports: Omit<ClusterPorts, 'transport'>, peers: Peers, ttl: TtlLimits) {
     this.missedWrites = new MissedWrites(ports, peers.state);
+    this.purges = new Purges(ports, peers);
+    this.#state = peers.state;
     this.#unversioned = new UnversionedWrites(ports, peers);
     this.dedup = new Dedup(ports);
     this.writes = new EventQueue(ports.log, 'writes');
@@ -69,9 +74,7 @@ export class Applier {
 
   /** Whether the store has the write, or would take it from a client. */
   hasRoomFor(put: PutMessage): boolean {
-    if (this.holds(put) || this.#store.hasRoomForNew(put.key, put.data.byteLength)) return true;
-    if (!this.knowsNewer(put)) this.#store.purges.noteWanted(put.key, versionOf(put).version);
-    return false;
+    return this.holds(put) || this.#store.hasRoomForNew(put.key, put.data.byteLength);
   }
 
   /** See `Store.hasRoomForNew`. */
@@ -97,24 +100,33 @@ export class Applier {
   apply(entry: Entry, isCopy = false): PutOutcome {
     this.#clock.follow(entry.version);
     const outcome = this.#store.put(this.#bounded(entry));
-    this.#store.purges.noteSeen(entry.key, entry.version);
+    this.purges.noteStored(entry.version);
     if (outcome !== 'full') return outcome;
-    this.#store.purges.noteWanted(entry.key, entry.version);
     if (this.#store.entry(entry.key) === undefined) this.missedWrites.open();
     else this.missedWrites.outdate(entry);
     if (!isCopy) this.missedWrites.refusals.add(entry);
     return outcome;
   }
 
-  /** Applies another node's write. A resend may be so late that its value has been deleted, and the deletion purged. */
+  /** Applies another node's write. */
   applyPut(message: PutMessage): PutOutcome {
-    const entry = this.entryOf(message);
-    return this.#refuses(entry, NO_MARKS) ? 'stale' : this.apply(entry);
+    if (!this.isTooLate(message)) return this.apply(this.entryOf(message));
+    this.#counters.repram_replica_entries_doubted_total.inc();
+    return 'stale';
   }
 
-  /** @param checked `undefined` if the version is known to be current */
-  #refuses({ key, version }: KeyVersion, checked: Marks | undefined, holder?: Holder): boolean {
-    const isRefused = checked !== undefined && this.#store.purges.refuses(key, version, checked, holder);
+  /**
+   * Whether a write is so late that its value may have been deleted, and the deletion purged. A parent has checked that
+   * for its children. The writes of older nodes have no version, and their clocks may just be behind.
+   */
+  isTooLate(message: PutMessage): boolean {
+    const id = this.purges.stamp.ms > 0 && this.#state.now.role === 'member' ? writeIdOf(message) : undefined;
+    return id !== undefined && this.purges.refuses({ key: message.key, version: id.version });
+  }
+
+  /** @param holder `undefined` if the version is known to be current */
+  #refuses(copy: KeyVersion, holder: PurgeStamp | undefined): boolean {
+    const isRefused = holder !== undefined && this.purges.refuses(copy, holder);
     if (isRefused) this.#counters.repram_replica_entries_doubted_total.inc();
     return isRefused;
   }
@@ -136,16 +148,16 @@ export class Applier {
     const [known, id] = [this.#store.lastVersion(message.key), writeIdOf(message)];
     if (id === undefined) return false;
     const order = known === undefined ? -1 : compareVersions(known, id.version);
-    return order > 0 || (order < 0 && this.#store.purges.refuses(message.key, id.version, NO_MARKS));
+    return order > 0 || (order < 0 && this.isTooLate(message));
   }
 
   /**
    * Merges an entry or marker from another replica. If this node already knows the same or a later version, even an
    * expired one, it only updates how long to remember that version. A new marker counts as `stored`.
    *
-   * @param checked the purges that the sender has checked. Omit it only if the entry is known to be current
+   * @param holder the sender's stamp. Omit it only if the entry is known to be current
    */
-  merge(entry: Entry, checked?: Marks, holder?: Holder): PutOutcome {
+  merge(entry: Entry, holder?: PurgeStamp): PutOutcome {
     const known = this.#store.lastVersion(entry.key);
     const order = known === undefined ? 1 : compareVersions(entry.version, known);
     if (order <= 0) {
@@ -153,7 +165,7 @@ export class Applier {
       this.#store.keepVersion(entry.key, order < 0 ? endOf(bounded) : (bounded.keptUntilMs ?? 0));
       return 'stale';
     }
-    if (this.#refuses(entry, checked, holder)) return 'stale';
+    if (this.#refuses(entry, holder)) return 'stale';
     const applied = this.apply(entry, true);
     if (applied === 'stored') this.onCopy?.(entry.key);
     const outcome = applied === 'expired' && this.#store.entryOrMarker(entry.key) !== undefined ? 'stored' : applied;
@@ -165,10 +177,10 @@ export class Applier {
    * Merges a version that has expired on another replica. This removes any older local value, to match the nodes that
    * received the newer version in time.
    */
-  mergeExpired(expired: ExpiredKey, checked?: Marks, holder?: Holder): void {
+  mergeExpired(expired: ExpiredKey, holder?: PurgeStamp): void {
     const known = this.#store.lastVersion(expired.key);
     if (known !== undefined && compareVersions(known, expired.version) >= 0) return;
-    if (!this.#refuses(expired, checked, holder)) this.apply(expiredEntry(expired.key, expired), true);
+    if (!this.#refuses(expired, holder)) this.apply(expiredEntry(expired.key, expired), true);
   }
 
   /** Builds the entry for another node's write. It carries its creation time, so all copies expire together. */

@@ -26,7 +26,7 @@ export interface AckTally {
 
 export interface ReplicatorParts extends WriteContext {
   readonly clock: ClusterClock;
-  readonly repair: Pick<Repair, 'missed'>;
+  readonly repair: Pick<Repair, 'missed' | 'hurry'>;
   readonly spreader: Spreader;
   readonly older: Pick<OlderNodes, 'sendToEnclave'>;
   /** Decides whether this node's own copy may count as a quorum. */

@@ -1,4 +1,5 @@
 import type { Entry } from '../../basics/entry.js';
+import type { Version } from '../../basics/version.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterClock, Restamp } from '../../ports/cluster-clock.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
@@ -44,6 +45,8 @@ export interface PlainValue {
 interface NewWrite {
   readonly entry: Entry;
   readonly message: PutMessage;
+  /** See `UnconfirmedWrites.replacedBy`. */
+  readonly replaced: Version | undefined;
 }
 
 /** Gives this node's writes their versions, stores them, and passes them to a `Replicator`. */
@@ -114,21 +117,25 @@ export class Writer {
     const write = this.draft(value);
     if (typeof write === 'string') return done(write, undefined);
     if (this.#peers.members.isNonVoting && this.#askFirst(write, done)) return;
-    const { entry, message } = write;
+    const { entry, message, replaced } = write;
+    const hasLeft = this.#peers.members.enclavePeers().length > 0;
     if (this.#applier.apply(entry) === 'stored') this.#applier.writes.add(message);
-    this.#replicator.send(message, OWN_WRITE, (outcome, { lossWarning }) => done(outcome, entry, lossWarning));
+    this.#replicator.send(message, OWN_WRITE, (outcome, { lossWarning }) => {
+      if (outcome === 'pending') this.#applier.purges.unconfirmed.add(entry, replaced, hasLeft);
+      done(outcome, entry, lossWarning);
+    });
   }
 
   /** Gives a client's write its version, but doesn't store it yet. */
   draft({ key, bytes, ttlSeconds, untilMs }: PlainValue): NewWrite | 'late' {
     const { self, composer } = this.#peers;
     const entry = this.#applier.draft(self.id, key, bytes, ttlSeconds, untilMs);
-    return typeof entry === 'string'
-      ? entry
-      : { entry, message: composer.put(key, bytes, entry.ttlSeconds, entry.version) };
+    if (typeof entry === 'string') return entry;
+    const replaced = this.#applier.purges.unconfirmed.replacedBy(key);
+    return { entry, message: composer.put(key, bytes, entry.ttlSeconds, entry.version), replaced };
   }
 
-  #askFirst({ entry, message }: NewWrite, done: OnAttempt): boolean {
+  #askFirst({ entry, message, replaced }: NewWrite, done: OnAttempt): boolean {
     const { restamp } = this.#clock;
     let kept: Entry | undefined;
     const keep = (reached: boolean): PutMessage => {
@@ -136,7 +143,10 @@ export class Writer {
       kept = reached ? entry : restamped(this.#clock, entry, restamp);
       return this.keep(kept);
     };
-    return this.#replicator.askFirst(message, 0, keep, (outcome, { lossWarning }) => done(outcome, kept, lossWarning));
+    return this.#replicator.askFirst(message, 0, keep, (outcome, { lossWarning }) => {
+      if (outcome === 'pending' && kept) this.#applier.purges.unconfirmed.add(kept, replaced, true);
+      done(outcome, kept, lossWarning);
+    });
   }
 }
 

@@ -9,6 +9,7 @@ import { FieldReader, isJsonObject, isMessageId, type JsonObject } from '../../w
 import type { DecodedMessage, Message, NodeInfo } from '../../wire/message.js';
 import { messageFields, messageOf } from '../../wire/message-codec.js';
 import { hostOnTheWire, isDialable, readCluster } from '../../wire/node-info.js';
+import { readStamp, stampRow } from '../../wire/purge-fields.js';
 import {
   ANSWER_STATUSES,
   type AnswerFrame,
@@ -242,6 +243,7 @@ function extensionFields(extension: FrameExtension | undefined): PayloadFields |
       majority: extension.majority,
       cut_off_ms: extension.cutOffMs,
       binding: extension.isTimeBinding,
+      purges: extension.purges && stampRow(extension.purges),
       max_ttl: extension.maxTtlSeconds,
       protocol: extension.protocol,
       replication: extension.replication,
@@ -264,6 +266,7 @@ function readExtension(fields: FieldReader): { readonly extension?: FrameExtensi
     ...(x.flag('majority') && { majority: true as const }),
     ...(x.has('cut_off_ms') && { cutOffMs: x.count('cut_off_ms', Number.MAX_SAFE_INTEGER) }),
     ...(x.flag('binding') && { isTimeBinding: true as const }),
+    ...(x.has('purges') && { purges: x.certain('purges', readStamp) }),
     ...(x.has('protocol') && { protocol: x.count('protocol', Number.MAX_SAFE_INTEGER) }),
     ...(x.has('replication') && { replication: x.count('replication', Number.MAX_SAFE_INTEGER) }),
     ...(x.flag('rebalances') && { rebalances: true as const }),

@@ -2,6 +2,7 @@ import type { Self } from '../../gossip/peers/self.js';
 import type { Clock, Timer } from '../../ports/ports.js';
 import type { Silence } from '../../ports/questions.js';
 import { fullBucket, type TokenBucket, takeToken } from '../../ports/timers.js';
+import { type Feature, hasFeature } from '../../wire/protocol.js';
 import {
   BATCHED_BYTES_PER_SECOND,
   type Candidate,
@@ -154,6 +155,10 @@ export class ChildSocket {
   /** See `FrameExtension.rebalances`. */
   get rebalances(): boolean {
     return this.#hello?.extension?.rebalances === true;
+  }
+
+  supports(feature: Feature): boolean {
+    return hasFeature(this.#hello?.extension?.protocol ?? 0, feature);
   }
 
   takesOutcomesFrom(self: Self): boolean {

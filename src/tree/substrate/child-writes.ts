@@ -82,6 +82,7 @@ export class ChildWrites {
   sendDown(put: PutMessage, origin?: string): void {
     const others = this.#children.size - (origin !== undefined && this.#children.get(origin) ? 1 : 0);
     if (others === 0 || !this.#sent.add(put.messageId)) return;
+    this.#cluster.purges.unconfirmed.exposeAll();
     const { enclave = this.#self.enclave } = put;
     const holders = [origin, versionOf(put).version.origin];
     // On a WebSocket, an ACK is always a separate frame.
@@ -109,12 +110,12 @@ export class ChildWrites {
       return 'dropped';
     }
     if (!this.#isAllowed(child, put, source)) return 'dropped';
-    // No member has seen this write, so it can't have been deleted.
-    if (put.isNew && enclave === this.#self.enclave) this.#cluster.purges.noteWanted(put.key, versionOf(put).version);
     const proxied = forwarded(put, this.#self.id, enclave);
     // The limits on pending writes count only the value, so it must not keep its whole batch in memory.
     proxied.data = ownedBytes(put.data);
-    const outcome = this.#cluster.proxyWriter.write(proxied, source);
+    // A child of 0.8.0 or earlier can't vouch for its writes, and would lose all that it wrote offline.
+    const isVouched = put.isNew === true || !child.supports('purges');
+    const outcome = this.#cluster.proxyWriter.write(proxied, source, isVouched);
     if (outcome === 'asked') return 'passed';
     if (outcome !== 'dropped' && !this.#cluster.proxyWriter.isOutdated(proxied)) this.sendDown(proxied, id);
     return outcome;

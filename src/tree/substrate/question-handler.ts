@@ -1,13 +1,11 @@
-import { compareVersions, type Version } from '../../basics/version.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { counters, countersBy } from '../../ports/ports.js';
 import { Turns } from '../../ports/timers.js';
-import { type ReadOutcome, versionIn } from '../../replication/quorum-reader.js';
+import type { ReadOutcome } from '../../replication/quorum-reader.js';
 import type { ConditionalChange } from '../../wire/conditional-change.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../wire/replica-codec.js';
 import type { QuestionOf, ReplicaReply, ReplicaRequest } from '../../wire/requests.js';
-import { LOWEST } from '../../wire/votes.js';
 import { ANSWER_STATUSES, type AnswerStatus, type AskFrame } from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
 import { childAge } from './child-admission.js';
@@ -163,23 +161,21 @@ export class QuestionHandler {
   }
 
   /** Returns false, without responding, if the value has to wait for the child's send buffer. */
-  async #tryRead(child: ChildSocket, id: number, { key, held }: QuestionOf<'read'>): Promise<boolean> {
+  async #tryRead(child: ChildSocket, id: number, { key }: QuestionOf<'read'>): Promise<boolean> {
     const outcome = await this.#cluster.calls.read(key);
     const isLarge = outcome.kind === 'found' && outcome.entry.bytes.byteLength > SMALL_VALUE_BYTES;
     if (isLarge && child.bytesQueued > BUSY_BYTES) return false;
-    this.#reply(child, id, this.#readAnswer(outcome, held));
+    this.#reply(child, id, this.#readAnswer(outcome));
     return true;
   }
 
-  #readAnswer(outcome: ReadOutcome, held: Version | undefined): QuestionAnswer {
+  #readAnswer(outcome: ReadOutcome): QuestionAnswer {
     if (outcome.kind === 'unreached' || outcome.kind === 'overloaded') return { status: outcome.kind, body: EMPTY };
     const reply: ReplicaReply<'read'> =
       outcome.kind === 'found'
         ? { op: 'read', entry: outcome.entry }
         : { op: 'read', ...(outcome.version && { version: outcome.version }) };
-    const isMissing = held !== undefined && compareVersions(versionIn(outcome) ?? LOWEST, held) < 0;
-    const done = isMissing ? this.#cluster.purges.doubting(held, 'outsider') : undefined;
-    return { status: 'ok', body: this.#encoded<'read'>(done ? { ...reply, done } : reply) };
+    return { status: 'ok', body: this.#encoded<'read'>({ ...reply, purges: this.#cluster.purges.stamp }) };
   }
 
   async #keys(child: ChildSocket, id: number, { prefix, cursor, limit }: ReplicaRequest<'keys'>): Promise<void> {

@@ -244,6 +244,7 @@ export class Substrate implements ChildListener {
       extension: {
         ...extension,
         protocol: this.#self.protocol,
+        purges: this.#cluster.purges.stamp,
         ...(this.#self.access && { asksForTokens: this.#self.access === 'tokens' }),
         ...(this.#cluster.members.roots.isOpen && { isTimeBinding: true }),
         ...(this.#ttl && { maxTtlSeconds: this.#ttl.maxSeconds }),

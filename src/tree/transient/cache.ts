@@ -4,6 +4,7 @@ import type { Self } from '../../gossip/peers/self.js';
 import { ceilingMs } from '../../ports/backoff.js';
 import { counters } from '../../ports/ports.js';
 import type { EvictionPolicy } from '../../ports/store.js';
+import { settleOwnWrites } from '../../replication/purge/missed-purges.js';
 import type { Comparison } from '../../replication/repair/anti-entropy.js';
 import type { AskReplica } from '../../replication/repair/anti-entropy-session.js';
 import { batches, entryCost } from '../../replication/repair/local-replica.js';
@@ -35,6 +36,11 @@ export class Cache implements EvictionPolicy {
   #hasSource = false;
   /** A former member may have the only copy of a value, until it has compared with a parent. */
   #hasUnsharedValues = false;
+  /** Whether the store has copies from before the last attachment, which no comparison has confirmed. */
+  #hasOldCopies = false;
+  /** The unconfirmed writes that `dropCopies` had to keep. Bounded by the outbox. */
+  #spared: readonly KeyVersion[] = [];
+  #isSettling = false;
   #isCatchingUp = false;
   #failedTries = 0;
   /** Monotonic times. */
@@ -87,9 +93,36 @@ export class Cache implements EvictionPolicy {
     this.setSource(false);
   }
 
+  /** Called when the node attaches to a parent. */
   setSource(hasSource: boolean): void {
     this.#hasSource = hasSource;
-    if (!hasSource) this.#end();
+    this.#hasOldCopies = this.#ports.store.size > 0;
+    if (!hasSource) return this.#end();
+    if (!this.isOn) return;
+    this.dropCopies();
+    this.#cluster.purges.leaveEra();
+  }
+
+  /** Called if this node may have missed changes. It can't compare, and would serve deleted values once it is offline. */
+  dropCopies(): void {
+    const { store, clock } = this.#ports;
+    this.#hasOldCopies = false;
+    this.#droppedMs = clock.monotonicMs();
+    const spared: KeyVersion[] = [];
+    for (let leaf = 0; leaf < LEAVES; leaf++)
+      for (const { key, version } of store.inventory.entries(leaf))
+        if (this.isUnconfirmed(version)) spared.push({ key, version });
+        else store.evict(key);
+    this.#spared = spared;
+  }
+
+  /** A write that has left the outbox may have lost to a change that this node has missed. */
+  #dropSpared(): void {
+    const { store } = this.#ports;
+    for (const { key, version } of this.#spared)
+      if (!this.isUnconfirmed(version) && compareVersions(store.lastVersion(key) ?? version, version) === 0)
+        store.evict(key);
+    this.#spared = this.#spared.filter(({ version }) => this.isUnconfirmed(version));
   }
 
   isOwn({ origin }: Version): boolean {
@@ -106,24 +139,40 @@ export class Cache implements EvictionPolicy {
   }
 
   /** Called with each reply to the `ChangePoller`. */
-  polled({ bytes, branches, isCatchingUp }: ReplicaReply<'digest'>): void {
-    const { clock, store } = this.#ports;
+  polled(reply: ReplicaReply<'digest'>, ask: AskReplica): void {
+    const [{ clock, store }, { bytes, branches, isCatchingUp }] = [this.#ports, reply];
+    if (this.#hasOldCopies) this.dropCopies();
+    this.#dropSpared();
+    void this.#settleWrites(reply, ask);
+    void this.#sendExpired(ask);
     const pauseMs = ceilingMs(this.#failedTries, branches === undefined ? RETRY : BLIND_RETRY);
     const mayFit = !isCatchingUp && (bytes ?? 0) <= store.maxBytes * FITTING_SHARE;
     if (mayFit && clock.monotonicMs() - this.#triedMs >= pauseMs) this.#setCatchingUp(true);
   }
 
+  /** A node with all the data does this at the start of a comparison. */
+  async #settleWrites(reply: ReplicaReply<'digest'>, ask: AskReplica): Promise<void> {
+    if (this.#isSettling || !this.#cluster.purges.mayCatchUpWith(reply)) return;
+    this.#isSettling = true;
+    await settleOwnWrites(this.#cluster.purges, ask<'list'>);
+    this.#isSettling = false;
+  }
+
   /** Sends one batch of the writes that expired in the outbox. A node with all the data leaves that to anti-entropy. */
-  async sendExpired(ask: AskReplica): Promise<void> {
+  async #sendExpired(ask: AskReplica): Promise<void> {
     const { expiredWrites } = this.#outbox;
     const [expired] = batches(expiredWrites.values(), ({ key }) => entryCost(key, 0));
-    if (expired === undefined || (await ask({ op: 'give', entries: [], expired })) === undefined) return;
+    const { stamp } = this.#cluster.purges;
+    // They have no values, so they can bring nothing back.
+    const purges = { ...stamp, checkedMs: stamp.ms };
+    if (expired === undefined || (await ask({ op: 'give', entries: [], expired, purges })) === undefined) return;
     for (const write of expired) if (expiredWrites.get(write.key) === write) expiredWrites.delete(write.key);
   }
 
   /** Called after each complete session. */
   compared({ unheld, copiedUpToMs }: Comparison): void {
     this.#hasUnsharedValues = false;
+    this.#hasOldCopies &&= unheld > 0;
     if (unheld > 0) this.#dropped();
     if (!this.#isCatchingUp) return;
     if (copiedUpToMs > this.#droppedMs) {

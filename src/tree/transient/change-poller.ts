@@ -1,7 +1,7 @@
-import { NO_MARKS } from '../../basics/marks.js';
 import { compareVersions } from '../../basics/version.js';
 import { type AskReplica, SETTLING_MS } from '../../replication/repair/anti-entropy-session.js';
 import type { PutMessage } from '../../wire/message.js';
+import { NO_PURGES } from '../../wire/purge-stamp.js';
 import type { ReplicaReply } from '../../wire/requests.js';
 import type { TreePorts } from '../ports.js';
 import type { ClusterForChild } from './cluster-for-child.js';
@@ -11,17 +11,20 @@ const PERIOD_MS = 1000;
 const DIGEST_PERIOD_MS = 5000;
 
 /**
- * Reads the parent's `UnsentChanges` for a cache, so that its waits and watches miss nothing. If the parent can't tell
+ * Reads the parent's `UnsentChanges` for a cache, so that its copies, waits and watches miss nothing. If the parent can't tell
  * what has changed, it reports a gap.
  */
 export class ChangePoller {
   readonly #ports: Pick<TreePorts, 'clock' | 'store'>;
   readonly #applier: ClusterForChild['applier'];
+  readonly #onMissed: () => void;
   #stopping: AbortController | undefined;
   /** The current parent's last reply. Without one, the next reply reports a gap. */
   #last: ReplicaReply<'digest'> | undefined;
 
-  constructor(ports: Pick<TreePorts, 'clock' | 'store'>, applier: ClusterForChild['applier']) {
+  /** @param onMissed called if the parent has dropped changes that this node hasn't read */
+  constructor(ports: Pick<TreePorts, 'clock' | 'store'>, applier: ClusterForChild['applier'], onMissed: () => void) {
+    this.#onMissed = onMissed;
     this.#ports = ports;
     this.#applier = applier;
   }
@@ -53,8 +56,7 @@ export class ChangePoller {
   async #poll(ask: AskReplica, onReply: (reply: ReplicaReply<'digest'>) => void, signal: AbortSignal): Promise<void> {
     const { clock, store } = this.#ports;
     while (!signal.aborted) {
-      // Reads ask the parent anyway, so only waiting clients need the changes.
-      const since = store.isObserved ? (this.#last?.position ?? 0) : 0;
+      const since = this.#last?.position ?? 0;
       const reply = await ask({ op: 'digest', root: store.inventory.root(), since });
       if (signal.aborted) return;
       if (reply !== undefined) {
@@ -67,11 +69,12 @@ export class ChangePoller {
   }
 
   #apply(reply: ReplicaReply<'digest'>, last: ReplicaReply<'digest'> | undefined): void {
-    const { entries, expired = [], branches, checked = NO_MARKS } = reply;
+    const { entries, expired = [], branches, purges = NO_PURGES } = reply;
     const { gaps, expiries, refusals } = this.#applier.missedWrites;
     const isUnchanged = branches && last?.branches && Buffer.compare(branches, last.branches) === 0;
     if (entries === undefined && !isUnchanged) gaps.add();
-    for (const entry of entries ?? []) if (this.#applier.merge(entry, checked) === 'full') refusals.add(entry);
+    if (entries === undefined && last?.position !== undefined) this.#onMissed();
+    for (const entry of entries ?? []) if (this.#applier.merge(entry, purges) === 'full') refusals.add(entry);
     for (const { key, version } of expired)
       if (compareVersions(this.#ports.store.lastVersion(key) ?? version, version) <= 0) expiries.add(key);
   }

@@ -7,10 +7,11 @@ import type { ClusterClock, Restamp } from '../../ports/cluster-clock.js';
 import { type Counter, counters } from '../../ports/ports.js';
 import { type Deadline, Deadlines } from '../../ports/timers.js';
 import type { OnUplinkWrite, UplinkWrite, WriteEnd } from '../../ports/uplink.js';
+import type { UnconfirmedWrites } from '../../replication/purge/unconfirmed-writes.js';
 import { forwarded, sizeOf } from '../../replication/writes/outgoing-write.js';
 import { bothWarnings, type LossWarning } from '../../wire/loss-warnings.js';
 import type { PutMessage } from '../../wire/message.js';
-import type { ExpiredKey } from '../../wire/requests.js';
+import type { ExpiredKey, KeyVersion } from '../../wire/requests.js';
 import { costOf } from '../frame.js';
 import type { TreePorts } from '../ports.js';
 
@@ -37,14 +38,20 @@ interface OutboxWrite {
   /** When the write was added, on the monotonic clock. */
   readonly addedMs: number;
   wasSent: boolean;
-  /** Set if this process had had no parent yet. Its version may then be older than those of the node's previous process. */
-  readonly isEarly: boolean;
+  /** Set if the last send was the first time that the write left this node. */
+  hasLeftOnce: boolean;
   /** True while no node can have stored the write, except through the parent that is about to answer. */
   mayBeRefused: boolean;
   lossWarning: LossWarning | undefined;
   /** These two are `undefined` once the client has its response. */
   answer: OnUplinkWrite | undefined;
   deadline: Deadline<OutboxWrite> | undefined;
+}
+
+type Unconfirmed = Pick<UnconfirmedWrites, 'isOpen' | 'vouchesFor' | 'expose' | 'takeBack'>;
+
+function copyOf({ message }: OutboxWrite): KeyVersion {
+  return { key: message.key, version: versionOf(message).version };
 }
 
 function restamped(message: PutMessage, restamp: Restamp): PutMessage {
@@ -78,13 +85,20 @@ export class Outbox {
   #bytes = 0;
   #sweptMs = Number.NEGATIVE_INFINITY;
   #isOver = false;
-  #hasHadParent = false;
+  readonly #unconfirmed: Unconfirmed;
+  /** The ids of the writes that wait for `UnconfirmedWrites.settle`. A subset of `#writes`. */
+  readonly #open = new Set<string>();
   readonly #expired: Counter;
   readonly #evicted: Counter;
   readonly #counters;
 
-  constructor(ports: Pick<TreePorts, 'clock' | 'metrics' | 'budgets'>, options: OutboxOptions) {
+  constructor(
+    ports: Pick<TreePorts, 'clock' | 'metrics' | 'budgets'>,
+    options: OutboxOptions,
+    unconfirmed: Unconfirmed,
+  ) {
     const { metrics } = ports;
+    this.#unconfirmed = unconfirmed;
     this.#clock = ports.clock;
     this.#maxWrites = options.maxOutboxWrites ?? MAX_OUTBOX_WRITES;
     this.#maxBytes = budgetsOf(ports).outbox;
@@ -149,7 +163,7 @@ export class Outbox {
       expiresAtMs,
       addedMs,
       wasSent: false,
-      isEarly: !this.#hasHadParent,
+      hasLeftOnce: false,
       mayBeRefused,
       lossWarning: undefined,
       answer,
@@ -166,6 +180,7 @@ export class Outbox {
     const write = this.#writes.get(messageId);
     if (write === undefined) return;
     write.lossWarning = bothWarnings(write.lossWarning, lossWarning);
+    if (outcome === 'full' && write.hasLeftOnce) this.#unconfirmed.takeBack(copyOf(write));
     const isFinal = outcome === 'quorum' || (outcome === 'full' && write.mayBeRefused);
     if (isFinal) this.#remove(messageId, write);
     this.#answer(write, isFinal ? outcome : 'pending');
@@ -205,12 +220,17 @@ export class Outbox {
    * @param untilMs writes added after this monotonic time aren't sent a second time
    */
   rewind(untilMs: number = Number.POSITIVE_INFINITY): void {
-    this.#hasHadParent = true;
     const unsent = new Set(this.#queue.slice(this.#sent));
     this.#queue = [...this.#writes]
       .filter(([id, { addedMs }]) => addedMs <= untilMs || unsent.has(id))
       .map(([id]) => id);
     this.#sent = 0;
+  }
+
+  /** Queues the writes again that `next` has skipped. */
+  reopen(): void {
+    for (const id of this.#open) this.#enqueue(id);
+    this.#open.clear();
   }
 
   /** Returns the next writes to send: as many as fit in `maxBytes`, but at least one if any is left. */
@@ -222,6 +242,10 @@ export class Outbox {
       if (write === undefined) continue;
       if (this.#isExpired(write)) {
         this.#expire(id, write);
+        continue;
+      }
+      if (this.#unconfirmed.isOpen(copyOf(write))) {
+        this.#open.add(id);
         continue;
       }
       bytes += sizeOf(write.message);
@@ -238,7 +262,10 @@ export class Outbox {
     if (write.wasSent) this.#counters.repram_tree_writes_resent_total.inc();
     write.mayBeRefused &&= !write.wasSent;
     const message = forwarded(write.message);
-    if (write.isEarly && !write.wasSent) message.isNew = true;
+    const copy = copyOf(write);
+    if (this.#unconfirmed.vouchesFor(copy)) message.isNew = true;
+    write.hasLeftOnce = this.#unconfirmed.expose(copy);
+    this.#open.delete(message.messageId);
     write.wasSent = true;
     message.sentMs = this.#clock.clusterMs();
     message.ageMs = Math.round(this.#clock.monotonicMs() - write.addedMs);
@@ -315,6 +342,7 @@ export class Outbox {
     // A long-lived Map links its outgrown tables, so its deleted entries would survive until a full garbage collection.
     if (this.#writes.size === 0) this.#writes = new Map();
     this.#held.delete(id);
+    this.#open.delete(id);
     this.#bytes -= costOf(write.message);
     this.onRemoved?.(id);
   }
@@ -327,6 +355,6 @@ export class Outbox {
     write.mayBeRefused = false;
     // The write stays, and must not keep the client's whole request in memory.
     if (outcome === 'pending') write.message = { ...write.message, data: ownedBytes(write.message.data) };
-    answer?.(outcome, write.lossWarning);
+    answer?.(outcome, write.lossWarning, write.wasSent);
   }
 }

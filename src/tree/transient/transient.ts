@@ -8,7 +8,6 @@ import type { Clock, Histogram, Ports } from '../../ports/ports.js';
 import type { KeyPage } from '../../ports/store.js';
 import { Ticker, within } from '../../ports/timers.js';
 import type { OnUplinkWrite, Uplink, UplinkJob, UplinkRead } from '../../ports/uplink.js';
-import { dropIfPurged } from '../../replication/purge/missed-purges.js';
 import type { RepairStatus } from '../../replication/repair/anti-entropy.js';
 import { type ChangeOutcome, type ConditionalChange, KEEP_TTL } from '../../wire/conditional-change.js';
 import { lossWarningIn } from '../../wire/loss-warnings.js';
@@ -115,7 +114,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#self = self;
     this.#options = options;
     this.#cluster = cluster;
-    this.#outbox = new Outbox(ports, options);
+    this.#outbox = new Outbox(ports, options, cluster.purges.unconfirmed);
     this.#acks = new AckCounter(ports, self, this.#outbox, options.replication);
     this.#sender = new OutboxSender(ports.clock, self, this.#outbox);
     this.#cache = new Cache(ports, self, cluster, this.#outbox);
@@ -128,6 +127,10 @@ export class Transient implements Uplink, AttachmentListener {
     });
     this.#attachment = new Attachment(ports, self, options.replication, seeds, this);
     cluster.state.reconcilers.add(() => this.#report());
+    cluster.purges.unconfirmed.onSettled = () => {
+      this.#outbox.reopen();
+      this.#sender.send();
+    };
     ports.metrics.gauge('repram_tree_attached', 'Whether this node is attached to a parent: 0 or 1.', () =>
       this.#attachment.parent === undefined ? 0 : 1,
     );
@@ -273,9 +276,9 @@ export class Transient implements Uplink, AttachmentListener {
 
   write(message: PutMessage, entry: Entry, done: OnUplinkWrite, isDraft: boolean): void {
     const stopWatching = this.watchParent();
-    const answer: OnUplinkWrite = (outcome, lossWarning) => {
+    const answer: OnUplinkWrite = (outcome, lossWarning, wasSent) => {
       stopWatching();
-      done(outcome, lossWarning);
+      done(outcome, lossWarning, wasSent);
     };
     this.#outbox.add(message, entry.expiresAtMs, answer, isDraft);
     // Without members in this node's enclave, or without a connection, no answer will come.
@@ -286,7 +289,7 @@ export class Transient implements Uplink, AttachmentListener {
   async read(key: string): Promise<UplinkRead> {
     const held = this.#ports.store.lastVersion(key);
     const answer = await this.#askToRead({ op: 'read', key, ...(held && { held }) });
-    return answer === undefined ? UNREACHED : this.#readResult(key, held, answer);
+    return answer === undefined ? UNREACHED : this.#readResult(key, answer);
   }
 
   async keys(query: Omit<QuestionOf<'keys'>, 'op'>): Promise<KeyPage | undefined> {
@@ -408,12 +411,12 @@ export class Transient implements Uplink, AttachmentListener {
     return answer;
   }
 
-  #readResult(key: string, held: Version | undefined, { status, body }: ParentAnswer): UplinkRead {
+  #readResult(key: string, { status, body }: ParentAnswer): UplinkRead {
     if (status === 'overloaded') return { kind: 'overloaded' };
     const answer = status === 'ok' ? decodeReplicaAnswer(body, 'read', this.#ports.clock) : undefined;
     if (answer === undefined) return UNREACHED;
-    const { entry, version = entry?.version, done } = answer;
-    dropIfPurged(this.#ports.store, key, held, done);
+    const { entry, version = entry?.version, purges } = answer;
+    this.#cluster.purges.hear(purges);
     if (entry === undefined || this.#ports.clock.nowMs() >= entry.expiresAtMs) return { kind: 'absent', version };
     return entry.key === key ? { kind: 'found', entry } : UNREACHED;
   }
@@ -440,8 +443,9 @@ export class Transient implements Uplink, AttachmentListener {
     });
     this.#remember(identityOf(welcome));
     if (cause === 'silent') this.#probeCoordinator();
-    this.#sender.setParent(parent);
     this.#cache.setSource(this.#isAskable(info) && hasFeature(this.#parentProtocol, 'missedWrites'));
+    if (this.#isAskable(info)) this.#cluster.purges.hear(welcome.extension?.purges);
+    this.#sender.setParent(parent);
     this.#repair.setParent(this.#isAskable(info) ? parent : undefined);
     this.#report();
     this.#emit({ kind: 'attached', parent: info, cause, durationMs });

@@ -57,7 +57,7 @@ export class UpstreamRepair {
     this.#answerTimeoutMs = options.answerTimeoutMs;
     this.#cluster = cluster;
     this.#cache = cache;
-    this.poller = new ChangePoller(ports, cluster.applier);
+    this.poller = new ChangePoller(ports, cluster.applier, () => cache.dropCopies());
     this.#partner = new ParentPartner(ports.clock, cluster, cache);
     this.#catchUp = new CatchUp(ports, cluster.state, this.#partner);
     this.#antiEntropy = new AntiEntropy(
@@ -93,7 +93,6 @@ export class UpstreamRepair {
       ask: (question, _bytes, tellWhy) => this.#ask(parent, question, tellWhy),
       isUploading: () => parent.isUploading,
       isParent: true,
-      holder: 'outsider',
     };
     this.#reconcile();
     // A node that loses its parent gets the full time to find the next one.
@@ -108,11 +107,9 @@ export class UpstreamRepair {
       this.#partner.set(partner);
       if (partner !== undefined) this.#antiEntropy.start();
     }
+    if (this.#cluster.state.now.isBehind) this.#antiEntropy.compareWithin(CATCH_UP.periodMs);
     if (parent === undefined || !this.#cache.isOn) return this.poller.stop();
-    this.poller.start(parent.ask, (reply) => {
-      this.#cache.polled(reply);
-      void this.#cache.sendExpired(parent.ask);
-    });
+    this.poller.start(parent.ask, (reply) => this.#cache.polled(reply, parent.ask));
     this.#cluster.state.apply({ kind: 'caught-up' });
   }
 
@@ -130,7 +127,7 @@ export class UpstreamRepair {
     tellWhy: (reason: string) => void = () => undefined,
   ): Promise<ReplicaReply<Op> | undefined> {
     const { id: from, enclave } = this.#self;
-    const request = { ...question, from, enclave, ...this.#ports.clock.sent() };
+    const request = { purges: this.#cluster.purges.stamp, ...question, from, enclave, ...this.#ports.clock.sent() };
     const { status, body } = await parent.ask('replica', encodeReplicaRequest<Op>(request), this.#answerTimeoutMs);
     if (status !== 'ok') {
       // A lost packet blocks the link until a heartbeat closes it. The small handshake then succeeds again.
@@ -143,6 +140,7 @@ export class UpstreamRepair {
     // A long catch-up may lose its link several times. Large values arriving in between show that the path works.
     if ('entries' in answer && body.byteLength > LARGE_VALUE_BYTES) this.#cluster.repair.stalls.succeeded(ANY_PARENT);
     if (answer.clusterMs !== undefined) this.#ports.clock.follow({ ms: answer.clusterMs, logical: 0 });
+    this.#cluster.purges.hear(answer.purges);
     if ('expired' in answer) for (const expired of answer.expired ?? []) this.#cluster.applier.mergeExpired(expired);
     if ('bytes' in answer) this.parentStorage = answer;
     return answer;

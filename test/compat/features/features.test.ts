@@ -56,7 +56,7 @@ const TABLE: Record<Feature, { readonly since: number; readonly cases: readonly 
   slowVoters: { since: 16, cases: slowVoters },
   proofs: { since: 17, cases: proofs },
   fullQuorums: { since: 17, cases: fullQuorums },
-  purges: { since: 17, cases: purges },
+  purges: { since: 18, cases: purges },
 };
 
 test('every feature has a case', () => {

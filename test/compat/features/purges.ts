@@ -16,6 +16,6 @@ export const purges: Case[] = [
       return { left: n1.core.store.size, asked: cluster.requests('n1', 'peer', 'purge').length };
     },
     unused: { left: 10, asked: 0 },
-    used: { left: 0, asked: 3 },
+    used: { left: 0, asked: 4 },
   },
 ];

@@ -1,10 +1,10 @@
 // Deliberate bugs in the forgetting of deletions.
 
-import { Purges } from '../../../src/basics/purges.js';
-import { allVersionsUntil } from '../../../src/basics/version-span.js';
 import { MissedPurges } from '../../../src/replication/purge/missed-purges.js';
+import { Purges } from '../../../src/replication/purge/purges.js';
+import { UnconfirmedWrites } from '../../../src/replication/purge/unconfirmed-writes.js';
 import { STAYS_DELETED, STAYS_STORED } from '../scenarios/purges.js';
-import { both, getter, type Mutation, method } from './patch.js';
+import { type Mutation, method } from './patch.js';
 
 export const PURGES: readonly Mutation[] = [
   {
@@ -24,9 +24,6 @@ export const PURGES: readonly Mutation[] = [
     name: 'a-purge-doubts-offline-writes',
     caughtBy: STAYS_STORED,
     scenario: 'purges',
-    plant: both(
-      getter(Purges, 'replaced', () => allVersionsUntil(2 ** 45)),
-      method(Purges, 'refuses', (_, refuses, key, version, checked) => refuses(key, version, checked, 'outsider')),
-    ),
+    plant: method(UnconfirmedWrites, 'add', () => undefined),
   },
 ];

@@ -1,6 +1,7 @@
 import type { Entry } from '../../../src/basics/entry.js';
 import { isDeletion } from '../../../src/basics/version.js';
 import type { PutOutcome } from '../../../src/ports/store.js';
+import { isDoubted as isDoubtedBy } from '../../../src/replication/purge/rule.js';
 import { compareVersions } from '../../support/history/version-order.js';
 import type { SimHost } from '../world/host.js';
 import { textOf } from '../world/host.js';
@@ -160,12 +161,12 @@ export class Ledger {
     }
   }
 
-  /** After a purge, a node that doesn't vote drops the doubted copies that its partner lacks. */
+  /** A node that has missed a purge drops the doubted copies that its partner lacks. */
   #dropping(node: SimNode, key: string): void {
     const copy = this.copy(node, key);
-    const isDoubted =
-      copy && this.#world.nodes.some(({ core }) => core.store.purges.doubting(copy.version, 'outsider'));
-    if (isDoubted && !node.core.state.now.isVoter) this.#holdings.get(node)?.delete(key);
+    const { cluster, state } = node.core;
+    const isDoubted = copy && isDoubtedBy({ key, version: copy.version }, cluster.purges.stamp);
+    if (isDoubted && state.now.isBehind) this.#holdings.get(node)?.delete(key);
   }
 
   end(node: SimNode): void {

@@ -170,12 +170,12 @@ export const purges: Scenario = {
 };
 
 function checkAtRest(world: World, { deleted, kept }: Users, { id, core, isTransient }: SimNode): void {
-  const { store, state } = core;
+  const { store, state, cluster } = core;
   if (state.now.isCache) return;
   const entryOf = (key: string): Entry | undefined => store.get(key);
   const [returned, lost] = [deleted.find(entryOf), kept.find((key) => !entryOf(key))];
   if (returned !== undefined) world.violated(STAYS_DELETED, `${id} has ${returned}`);
   if (lost !== undefined && store.capacity > 0) world.violated(STAYS_STORED, `${id} lacks ${lost}`);
-  if (store.purges.record.done.size === 0 || (!isTransient && store.bytesByKind.deletions > CAP / 4))
+  if (cluster.purges.stamp.ms === 0 || (!isTransient && store.bytesByKind.deletions > CAP / 4))
     world.violated(MAKES_ROOM, `${id} has ${store.bytesByKind.deletions} bytes of deletions`);
 }

@@ -1,7 +1,5 @@
 // One lie for each kind of message. The tables are records, so a new kind doesn't compile until it has an entry.
 
-import { NO_MARKS } from '../../../../src/basics/marks.js';
-import { allVersionsUntil } from '../../../../src/basics/version-span.js';
 import { candidateOf, type Frame, type FrameType } from '../../../../src/tree/frame.js';
 import { BRANCHES, DIGEST_BYTES } from '../../../../src/wire/key-space.js';
 import {
@@ -114,7 +112,7 @@ function entries(lie: Inventions) {
   return lie.several(() => lie.entry());
 }
 
-const EVER = allVersionsUntil(2 ** 45);
+const EVER = { era: undefined, ms: 2 ** 45, valuesMs: 2 ** 45, checkedMs: 2 ** 45 };
 
 export const QUESTIONS: { readonly [Op in ReplicaOp]: (lie: Inventions) => QuestionOf<Op> } = {
   read: (lie) => ({ op: 'read', key: lie.entry().key, held: lie.version(), ...lie.maybe({ lineage: true }) }),
@@ -123,10 +121,12 @@ export const QUESTIONS: { readonly [Op in ReplicaOp]: (lie: Inventions) => Quest
   purge: (lie) => ({
     op: 'purge',
     entries: entries(lie),
-    done: NO_MARKS,
-    ...lie.one({ checked: EVER.until }, { doubted: EVER }),
+    step: lie.one('apply', 'check', 'forget'),
+    ms: EVER.ms,
+    list: undefined,
+    purges: EVER,
   }),
-  digest: () => ({ op: 'digest', root: new Uint8Array(DIGEST_BYTES) }),
+  digest: () => ({ op: 'digest', root: new Uint8Array(DIGEST_BYTES), purges: EVER }),
   leaves: () => ({ op: 'leaves', branches: [0, 1] }),
   list: () => ({ op: 'list', leaves: [0, 1], maxTtl: 1 }),
   pull: () => ({ op: 'pull', leaves: [0, 1], maxTtl: 1, capacity: 1 }),
@@ -175,11 +175,10 @@ export const REPLIES: { readonly [Op in ReplicaOp]: (lie: Inventions) => Replica
   }),
   keys: (lie) => ({ op: 'keys', keys: [lie.entry().key] }),
   give: (lie) => ({ op: 'give', taken: lie.one(0, 1000), expired: expired(lie) }),
-  purge: () => ({ op: 'purge', isDone: true, replaced: EVER }),
+  purge: () => ({ op: 'purge', isDone: true, purges: EVER }),
   digest: (lie) => ({
     op: 'digest',
-    purged: [{ done: EVER.until, doubted: EVER }],
-    replaced: EVER,
+    purges: EVER,
     ...lie.maybe({ branches: new Uint8Array(BRANCHES * DIGEST_BYTES) }),
   }),
   leaves: () => ({ op: 'leaves', leaves: new Uint8Array(), maxTtl: 1, capacity: 1 }),

@@ -371,7 +371,15 @@ describe('Outbox', () => {
 
 it('limits the bytes of expired writes while there is no parent', () => {
   const clock = new ClusterClock(new VirtualClock());
-  const outbox = new Outbox({ clock, metrics: new ReadableMetrics() }, { replication: 3, writeTimeoutMs: 1000 });
+  const outbox = new Outbox(
+    { clock, metrics: new ReadableMetrics() },
+    { replication: 3, writeTimeoutMs: 1000 },
+    {
+      isOpen: () => false,
+      vouchesFor: () => false,
+      expose: () => false,
+    },
+  );
   outbox.add(putOf('child', 'live'), clock.nowMs() + 1000, () => undefined);
   const bytes = retainedBytes(() => {
     for (let i = 0; i < 6.5 * MAX_OUTBOX_WRITES; i++) {
