@@ -12,7 +12,7 @@ export interface NodeOutage extends Outage {
   readonly kind: 'searching' | 'offline' | 'no-majority' | 'catching-up';
 }
 
-type ContactParts = Pick<Core, 'tree' | 'cluster'>;
+type ContactParts = Pick<Core, 'tree' | 'cluster' | 'store'>;
 
 /** Long enough for `ParentWatch` to reach its verdict. */
 const CHECK_MS = 1500;
@@ -66,6 +66,11 @@ export class Contact {
 
   get hasUnconfirmedWrites(): boolean {
     return this.#core.tree.transient.status.outbox.writes > 0;
+  }
+
+  /** Returns the keys in this node's memory. A listing would fail while the node is offline and may lack values. */
+  storedKeys(): readonly string[] {
+    return this.#core.store.keys({}).keys;
   }
 
   /** Makes the node notice within the next moments if its parent has gone quiet. A local read alone wouldn't. */

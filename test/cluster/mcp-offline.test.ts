@@ -110,8 +110,9 @@ test('an agent that starts offline becomes a client, delivers its notes, and nam
   const ada = startAgent({ REPRAM_PEERS: member.endpoint, REPRAM_CLIENT_TOKEN: ADA });
   for (const key of ['ada/note', 'payroll'])
     expect(await ada.call('store', { key, data: 'offline', ttl_seconds: 600 })).toMatchObject({ quorum: false });
-  expect(await ada.call('list_keys')).toEqual({ keys: ['ada/note', 'payroll'], ...OUTDATED });
-  expect(await ada.call('retrieve', { key: 'ada/reply' })).toMatchObject({ code: 'unavailable' });
+  expect(await ada.call('retrieve', { key: 'ada/note' })).toMatchObject({ data: 'offline', ...OUTDATED });
+  const unknown = await Promise.all([ada.call('list_keys'), ada.call('retrieve', { key: 'ada/reply' })]);
+  expect(unknown).toMatchObject([{ code: 'unavailable' }, { code: 'unavailable' }]);
   const waiting = ada.call('wait', { key: 'ada/reply', timeout_seconds: 60 });
 
   await member.start();

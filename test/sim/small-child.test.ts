@@ -34,7 +34,10 @@ async function laptop({ fillSeconds = 3600, isEarlierParent = false } = {}) {
       const { kind, entry } = await site.result(lookups.find(key));
       return entry ? Buffer.from(entry.bytes).toString() : kind;
     },
-    list: async (prefix) => (await site.result(lookups.keys({ prefix, limit: 500 }))).keys,
+    list: async (prefix) => {
+      const { kind, keys } = await site.result(lookups.keys({ prefix, limit: 500 }));
+      return keys ?? kind;
+    },
     wait: (key, known) => waits.hold({ key, address: '', isNews: (entry) => hasNews(known, entry) }, 300_000, NOTHING),
     watch: async (prefix) => {
       const events = follow(new WatchRoutes(ports, 'child', core, {}), prefix);
@@ -169,7 +172,7 @@ test('an offline cache gives all its room to unconfirmed writes, answers at once
     const startMs = site.world.elapsedMs;
     for (const key of keys) expect(await put(child, key, LARGE)).toBe('pending');
     expect(await put(child, 'n/too much', LARGE.repeat(3))).toBe('full');
-    expect(await list('n/')).toEqual(keys);
+    expect(await list('n/')).toBe('unsure');
     expect(site.world.elapsedMs - startMs).toBeLessThan(2000);
   });
   await site.run(2);
@@ -212,12 +215,25 @@ test('a worker on a cache gets a delayed task that was evicted', async () => {
   expect(taskIn((await site.result(core.jobs.takes.begin(taking()).result)).outcome).id).toBe('late');
 });
 
-test('a node that starts offline lists its own notes, and says since when it is offline', async () => {
+test('a node that starts offline reads its own notes, lists nothing, and says since when it is offline', async () => {
   const { site } = await cluster(1);
   const { core } = site.start('child', 4, { seeds: [9], config: { inbound: 'false' } });
   const sinceMs = core.clock.wallMs();
   await site.run(10);
   expect(await core.cluster.calls.write('note', Buffer.from('hi'), 600)).toBe('pending');
-  expect(await core.cluster.calls.lookups.keys({ prefix: '', limit: 9 })).toEqual({ kind: 'listed', keys: ['note'] });
+  expect((await core.cluster.calls.lookups.find('note')).kind).toBe('found');
+  expect((await core.cluster.calls.lookups.keys({ prefix: '', limit: 9 })).kind).toBe('unsure');
   expect(core.tree.transient.status.offline.sinceMs).toBeCloseTo(sinceMs, -2);
+});
+
+test('an offline node that has all the data lists from its memory', async () => {
+  const { site, nodes } = await cluster(1);
+  await site.put(nodes[0], 'note');
+  const child = site.start('child', 4, { seeds: [1], config: { inbound: 'false' } });
+  const { state, cluster: own } = child.core;
+  await site.run(10);
+  site.cut([4]);
+  expect(await site.world.runUntil(() => state.now.parent === 'offline', 60_000)).toBe(true);
+  expect(await own.calls.lookups.keys({ prefix: '', limit: 9 })).toEqual({ kind: 'listed', keys: ['note'] });
+  expect(state.now.isCutOff).toBe(true);
 });

@@ -161,7 +161,7 @@ export class TokenFallback {
   async #deliverAll(signal: AbortSignal): Promise<void> {
     const [{ node }, { cluster }] = [this.#parts, await this.#connect()];
     if (!node.contact.hasUnconfirmedWrites) return;
-    for await (const key of node.client.keys('', { signal })) {
+    for (const key of node.contact.storedKeys()) {
       const note = await node.client.getEntry(key, { signal });
       if (node.contact.hasAttached) return;
       if (note === undefined || this.#delivered.get(key)?.version === note.version) continue;

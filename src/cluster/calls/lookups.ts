@@ -103,10 +103,10 @@ export class Lookups {
     });
   }
 
-  /** Returns one page of the enclave's keys. An offline node lists its own, and is marked as cut off. Never rejects. */
+  /** Returns one page of the enclave's keys, and never a partial one. Never rejects. */
   keys(query: PageQuery): Promise<Listing> {
     const own = (): Listing | undefined =>
-      this.isSure || this.#isOffline ? { kind: 'listed', ...ownKeys(this.#ports.store, query) } : undefined;
+      this.isSure ? { kind: 'listed', ...ownKeys(this.#ports.store, query) } : undefined;
     return this.#run(own, async (backend) => {
       const pages = await backend.keys(query);
       return pages && this.#withoutDeleted(joined([...pages, ownKeys(this.#ports.store, query)], query.limit), pages);

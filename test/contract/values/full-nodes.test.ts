@@ -138,4 +138,5 @@ test('a full transient without a parent does not report its outdated copy as a c
   expect((await after(refused, '1s')).status).toBe(503);
   // Its client has already read the newer value.
   expect((await get(child, 'k')).status).toBe(503);
+  expect((await ask(child.port, 'GET', '/v1/keys')).status).toBe(503);
 });
