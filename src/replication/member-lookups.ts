@@ -11,6 +11,7 @@ import { shuffled } from '../ports/ports.js';
 import type { KeyPage, Store } from '../ports/store.js';
 import type { QuestionOf, ReplicaReply } from '../wire/requests.js';
 import { type Cover, haveAllValues } from '../wire/voter-list.js';
+import { LOWEST } from '../wire/votes.js';
 import type { Quorums } from './quorums.js';
 import type { ReplicaClient } from './replica-client.js';
 
@@ -54,30 +55,35 @@ export class MemberLookups {
     this.#parts = parts;
   }
 
-  async find(key: string): Promise<NewestCopy | undefined> {
+  /** @param newer a version that this node had no room for. A member with an older one doesn't end the search. */
+  async find(key: string, newer?: Version): Promise<NewestCopy | undefined> {
     const held = this.#ports.store.lastVersion(key);
     let [newest, found]: [typeof held, Entry | undefined] = [held, undefined];
+    const isBehind = (): boolean => newer !== undefined && compareVersions(newest ?? LOWEST, newer) < 0;
     const isComplete = await this.#askMembers({ op: 'read', key, ...(held && { held }) }, (answer) => {
       const { entry, version = entry?.version } = answer;
       if (version !== undefined && (newest === undefined || compareVersions(version, newest) > 0))
         [newest, found] = [version, entry?.key === key ? entry : undefined];
-      return found !== undefined && !isDeletion(found.version);
+      return !isBehind() && ((found !== undefined && !isDeletion(found.version)) || lacksNothing(answer));
     });
-    return isComplete ? { version: newest, entry: found } : undefined;
+    // The newer version is lost if no member has it. But older nodes can't be asked.
+    const mayBeOld = isBehind() && !this.#peers.members.votingPeers().every(isAskable);
+    return isComplete && !mayBeOld ? { version: newest, entry: found } : undefined;
   }
 
   async keys(query: PageQuery): Promise<readonly KeyPage[] | undefined> {
     const pages: KeyPage[] = [];
-    const isComplete = await this.#askMembers({ op: 'keys', ...query }, ({ keys, cursor }) => {
+    const isComplete = await this.#askMembers({ op: 'keys', ...query }, (answer) => {
+      const { keys, cursor } = answer;
       pages.push({ keys, ...(cursor !== undefined && { nextCursor: cursor }) });
-      return false;
+      return lacksNothing(answer);
     });
     return isComplete ? pages : undefined;
   }
 
   /**
-   * Passes the members' answers to `take`, until it returns true. Resolves with true if that happened, a member lacks
-   * nothing, or every running member has answered and no dead one is needed.
+   * Passes the members' answers to `take`, until it returns true. Resolves with true if that happened, or if every
+   * running member has answered and no dead one is needed.
    */
   async #askMembers<Op extends 'read' | 'keys'>(
     question: QuestionOf<Op>,
@@ -94,7 +100,7 @@ export class MemberLookups {
       const answer = await this.#ask(member, question);
       haveAllAnswered &&= answer !== undefined;
       covers.push(answer?.cover);
-      if (answer !== undefined && (take(answer) || lacksNothing(answer))) return true;
+      if (answer !== undefined && take(answer)) return true;
     }
     return haveAllAnswered && this.#needsNoOthers(covers.filter((cover) => cover !== undefined));
   }
@@ -129,9 +135,13 @@ export class MemberLookups {
       4 * Number(member.state !== 'alive') +
       2 * Number(!supports(member, 'missedWrites')) +
       Number(member.id !== this.#preferred);
-    const askable = this.#peers.members.votingPeers().filter((member) => supports(member, 'replicaRequests'));
+    const askable = this.#peers.members.votingPeers().filter(isAskable);
     return shuffled(this.#ports.rng, askable).sort((a, b) => rankOf(a) - rankOf(b));
   }
+}
+
+function isAskable(member: Member): boolean {
+  return supports(member, 'replicaRequests');
 }
 
 function lacksNothing({ mayLack, isCatchingUp }: Pick<ReplicaReply<'read'>, 'mayLack' | 'isCatchingUp'>): boolean {

@@ -1,3 +1,4 @@
+import type { Version } from '../../basics/version.js';
 import type { KeyPage } from '../../ports/store.js';
 import type { Lineage, Uplink } from '../../ports/uplink.js';
 import type { NewestCopy, PageQuery } from '../../replication/member-lookups.js';
@@ -14,8 +15,12 @@ export interface Backend {
   write(value: PlainValue, done: OnAttempt): void;
   /** Reads the newest version that a quorum knows. */
   read(key: string): Promise<ReadOutcome>;
-  /** These two look up what the store may lack. They resolve with `undefined` if nobody can tell. */
-  find(key: string): Promise<NewestCopy | 'overloaded' | undefined>;
+  /**
+   * These two look up what the store may lack. They resolve with `undefined` if nobody can tell.
+   *
+   * @param newer a version that this node has seen, but had no room for
+   */
+  find(key: string, newer?: Version): Promise<NewestCopy | 'overloaded' | undefined>;
   keys(query: PageQuery): Promise<readonly KeyPage[] | undefined>;
   /** Lets the voters decide a conditional write or delete. */
   decide(change: ConditionalChange): Promise<ChangeOutcome>;

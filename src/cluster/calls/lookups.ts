@@ -22,6 +22,8 @@ const READS_AT_A_TIME = 8;
 export interface Unsure {
   readonly kind: 'unsure';
   readonly why: string;
+  /** Set if this node has a copy of the key, but must not serve it. */
+  readonly isOutdated?: true;
 }
 
 /** Only a cache reports the `deletion`. Other nodes get it through repair. */
@@ -67,6 +69,11 @@ export class Lookups {
     return maySayAbsent(this.#state.now);
   }
 
+  /** Whether `trusts` holds for every key. */
+  get trustsAll(): boolean {
+    return this.isSure && !this.#missedWrites.hasOutdated;
+  }
+
   /** The opposite of `trustsOwnCopies`. */
   get asksAlways(): boolean {
     return !trustsOwnCopies(this.#state.now);
@@ -84,13 +91,14 @@ export class Lookups {
   /** Returns the key's value from the store, or from another node if this one can't trust its store. Never rejects. */
   async find(key: string): Promise<Lookup> {
     const outcome = await this.findCurrent(key);
-    // An outdated value is better than none. A cache's copy may be very old, so the answer must be marked as cut off.
-    const mayFallBack = !this.asksAlways || this.#state.now.majority === 'lost';
-    const entry = outcome.kind === 'unsure' && mayFallBack ? this.#ports.store.get(key) : undefined;
-    return entry ? lookupOf(entry) : outcome;
+    const entry = outcome.kind === 'unsure' ? this.#ports.store.get(key) : undefined;
+    if (outcome.kind !== 'unsure' || entry === undefined) return outcome;
+    if (this.#missedWrites.isOutdated(key)) return { ...outcome, isOutdated: true };
+    // A cache's copy may be very old, so it serves that copy only while its answers are marked as cut off.
+    return !this.asksAlways || this.#state.now.majority === 'lost' ? lookupOf(entry) : outcome;
   }
 
-  /** Like `find`, but doesn't fall back to an outdated value, which a waiting client would mistake for a change. */
+  /** Like `find`, but doesn't fall back to a cache's copy, which a waiting client would mistake for a change. */
   findCurrent(key: string): Promise<Lookup> {
     const { store } = this.#ports;
     const own = (): Lookup | undefined => {
@@ -98,7 +106,7 @@ export class Lookups {
       return this.trusts(key, entry) ? lookupOf(entry) : undefined;
     };
     return this.#run(own, async (backend) => {
-      const newest = await backend.find(key);
+      const newest = await backend.find(key, this.#missedWrites.newerVersionOf(key));
       return newest === 'overloaded' ? OVERLOADED : newest && this.#newerOf(key, newest);
     });
   }

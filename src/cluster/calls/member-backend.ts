@@ -1,3 +1,4 @@
+import type { Version } from '../../basics/version.js';
 import type { ConditionalWriter } from '../../consensus/conditional-writer.js';
 import type { OwnState } from '../../gossip/state/own-state.js';
 import type { KeyPage } from '../../ports/store.js';
@@ -32,8 +33,8 @@ export class MemberBackend implements Backend {
     return this.#parts.reader.read(key);
   }
 
-  find(key: string): Promise<NewestCopy | undefined> {
-    return this.#parts.lookups.find(key);
+  find(key: string, newer?: Version): Promise<NewestCopy | undefined> {
+    return this.#parts.lookups.find(key, newer);
   }
 
   keys(query: PageQuery): Promise<readonly KeyPage[] | undefined> {

@@ -1,4 +1,3 @@
-import { setNewest } from '../../basics/bounded.js';
 import type { Entry } from '../../basics/entry.js';
 import { ownedText } from '../../basics/text.js';
 import { compareVersions, type Version } from '../../basics/version.js';
@@ -9,8 +8,8 @@ import type { Ports } from '../../ports/ports.js';
 import type { Store } from '../../ports/store.js';
 import type { KeyVersion } from '../../wire/requests.js';
 
-/** Maximum number of outdated keys to remember. Beyond that, reads get the older copy. */
-const MAX_OUTDATED = 16_384;
+/** Maximum number of outdated keys to remember. Beyond that, any copy that is old enough counts as outdated. */
+export const MAX_OUTDATED = 16_384;
 
 /**
  * Tracks whether this node may lack values that other replicas have, usually because it had no room for them. The
@@ -30,6 +29,8 @@ export class MissedWrites {
 
   /** By key, the version that didn't fit although an older one is stored. Bounded by `MAX_OUTDATED`. */
   readonly #newer = new Map<string, Version>();
+  /** The highest version that `#newer` has dropped. It may belong to any key. */
+  #forgotten: Version | undefined;
   readonly #store: Pick<Store, 'lastVersion'>;
 
   constructor({ clock, log, store }: Pick<ClusterPorts, 'clock' | 'log' | 'store'>, state: OwnState) {
@@ -49,13 +50,35 @@ export class MissedWrites {
   /** Called if the newer version of a stored key doesn't fit. */
   outdate({ key, version }: KeyVersion): void {
     this.open();
-    setNewest(this.#newer, ownedText(key), version, MAX_OUTDATED);
+    if (isBefore(version, this.#newer.get(key))) return;
+    this.#newer.delete(key);
+    this.#newer.set(ownedText(key), version);
+    if (this.#newer.size > MAX_OUTDATED) this.#forgetOldest();
   }
 
+  #forgetOldest(): void {
+    const key = this.#newer.keys().next().value as string;
+    const newer = this.newerVersionOf(key);
+    if (newer !== undefined && !isBefore(newer, this.#forgotten)) this.#forgotten = newer;
+    this.#newer.delete(key);
+  }
+
+  /** Whether `isOutdated` may be true for any key. */
+  get hasOutdated(): boolean {
+    return this.#newer.size > 0;
+  }
+
+  /** Whether a write that didn't fit has replaced the stored copy. Beyond `MAX_OUTDATED`, whether one may have. */
   isOutdated(key: string): boolean {
-    const newer = this.#newer.size > 0 ? this.#newer.get(key) : undefined;
-    const stored = newer && this.#store.lastVersion(key);
-    return newer !== undefined && stored !== undefined && compareVersions(stored, newer) < 0;
+    if (!this.hasOutdated) return false;
+    const stored = this.#store.lastVersion(key);
+    return isBefore(stored, this.#newer.get(key)) || isBefore(stored, this.#forgotten);
+  }
+
+  /** Returns the version that is known to have replaced the stored copy. */
+  newerVersionOf(key: string): Version | undefined {
+    const newer = this.#newer.get(key);
+    return newer && isBefore(this.#store.lastVersion(key), newer) ? newer : undefined;
   }
 
   /** Called when this node has every value that was written up to this monotonic time. */
@@ -63,5 +86,11 @@ export class MissedWrites {
     if (this.#missedMs > ms) return;
     this.#state.apply({ kind: 'missed-writes', hasMissedWrites: false });
     this.#newer.clear();
+    this.#forgotten = undefined;
   }
+}
+
+/** False if either version is missing. */
+function isBefore(a: Version | undefined, b: Version | undefined): boolean {
+  return a !== undefined && b !== undefined && compareVersions(a, b) < 0;
 }

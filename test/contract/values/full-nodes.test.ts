@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { RunningNode } from '../../../src/node/node.js';
+import { MemberLookups } from '../../../src/replication/member-lookups.js';
 import { ask, json, metric } from '../support/ask.js';
 import { EventReader } from '../support/event-reader.js';
 import { callsBySession, connectBySession, keepSessionsOpen } from '../support/session-calls.js';
@@ -139,4 +140,23 @@ test('a full transient without a parent does not report its outdated copy as a c
   // Its client has already read the newer value.
   expect((await get(child, 'k')).status).toBe(503);
   expect((await ask(child.port, 'GET', '/v1/keys')).status).toBe(503);
+});
+
+test('a full member answers 503 instead of a value that it knows is old', async () => {
+  const { member } = full;
+  for (const key of ['k', 'current']) await put(member, key, 'old');
+  const headers = [`If-None-Match: ${(await get(member, 'k')).headers['etag']}`];
+  await put(roomy, 'k', large('k'));
+  expect((await ask(member.port, 'GET', '/v1/data/k?wait=5m', { headers })).status).toBe(200);
+  const noAnswer = vi.spyOn(MemberLookups.prototype, 'find').mockResolvedValue(undefined);
+  onTestFinished(() => noAnswer.mockRestore());
+  const answers = await Promise.all([
+    get(member, 'k'),
+    ask(member.port, 'GET', '/v1/data/k', { headers }),
+    ask(member.port, 'POST', '/v1/read', { body: '{"keys":["current","k"]}' }),
+    ask(member.port, 'GET', '/v1/keys?prefix=k&details=true'),
+  ]);
+  for (const { status, body } of answers)
+    expect([status, body.toString()]).toEqual([503, expect.stringContaining('Cannot tell the current value')]);
+  expect((await get(member, 'current')).body.toString()).toBe('old');
 });

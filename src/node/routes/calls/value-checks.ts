@@ -44,7 +44,8 @@ export function departureOf(state: NodeState): Unavailable | undefined {
 }
 
 export function failedRead(outcome: Exclude<ReadOutcome | Lookup, { readonly kind: 'found' | 'absent' }>): Unavailable {
-  if (outcome.kind === 'unsure') return busy(`Cannot tell which keys exist: ${outcome.why}`);
+  if (outcome.kind === 'unsure')
+    return busy(`Cannot tell ${outcome.isOutdated ? 'the current value' : 'which keys exist'}: ${outcome.why}`);
   if (outcome.kind === 'overloaded') return busy('Too many reads are waiting for a quorum');
   return busy(`Quorum not reached: ${outcome.why ?? `${outcome.answered} of ${outcome.needed} replicas answered`}`);
 }

@@ -65,7 +65,7 @@ export class KeyRoutes {
     const prefixes = scope.within(this.names, prefix);
     const itemOf =
       details.value || maxBytes !== undefined ? (entry: Entry) => this.#detailsOf(entry, maxBytes) : undefined;
-    if (!this.#lookups.isSure) {
+    if (!this.#lookups.trustsAll) {
       const parts = borrowedList(this.#lookups, prefixes, wanted.value, itemOf, maxBytes);
       return parts.next().then(
         (first) => this.#send(req, res, first, parts),

@@ -83,7 +83,7 @@ export class ReadRoutes {
       room -= size;
       items.push(inlineEntry(entry, maxBytes, clock));
     };
-    if (cluster.calls.lookups.isSure) for (const key of keys) add(store.get(key));
+    if (cluster.calls.lookups.trustsAll) for (const key of keys) add(store.get(key));
     else for await (const entry of entriesOf(cluster.calls.lookups, keys)) add(entry);
     const body = Buffer.from(JSON.stringify({ max_value_size: maxBytes, keys: items, missing }));
     const content = ['Content-Type', 'application/json', 'Content-Length', String(body.length)];

@@ -9,6 +9,7 @@ import type { NodeState } from '../../../../src/gossip/state/node-state.js';
 import { STARTING_NODE } from '../../../../src/gossip/state/state-events.js';
 import { MemoryStore } from '../../../../src/node/store/memory-store.js';
 import { MemberLookups } from '../../../../src/replication/member-lookups.js';
+import { MAX_OUTDATED, MissedWrites } from '../../../../src/replication/repair/missed-writes.js';
 import { entry } from '../../../support/entries.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from '../../../support/ports.js';
 import { VIRTUAL_START_MS, VirtualClock } from '../../../support/virtual-clock.js';
@@ -33,7 +34,8 @@ interface Setup {
   readonly hasDeadReplica?: boolean;
   readonly hasUnmetVoter?: boolean;
   readonly uptimeMs?: number;
-  readonly isOutdated?: boolean;
+  /** A write that didn't fit. */
+  readonly refused?: Entry;
   /** This node's cover on a list of three. */
   readonly cover?: string;
 }
@@ -47,6 +49,7 @@ class Bench {
   );
   readonly state: { now: NodeState };
   readonly lookups: Lookups;
+  readonly missedWrites: MissedWrites;
   /** The ids of the members that were asked, in order. */
   asked = '';
 
@@ -81,9 +84,11 @@ class Bench {
       ? new AttachedBackend(ports, setup.parent, undefined, undefined, state)
       : new MemberBackend({ state, lookups });
     this.state = state;
-    this.lookups = new Lookups(ports, state, { isOutdated: () => setup.isOutdated === true }, { backend });
+    this.missedWrites = new MissedWrites(ports, { apply: () => undefined });
+    this.lookups = new Lookups(ports, state, this.missedWrites, { backend });
     clock.advance(uptimeMs);
     for (const each of stored) store.put(each);
+    if (setup.refused) this.missedWrites.outdate(setup.refused);
   }
 
   /** Returns the value of the key `k`, `absent` or `unsure`. */
@@ -121,7 +126,8 @@ const SILENT: Peer = {};
 
 describe('find', () => {
   const parent = (outcome: object): Setup => ({ parent: { read: () => Promise.resolve(outcome) }, peers: [sure()] });
-  const [V1, V2] = [{ entry: value(1) }, { entry: value(2) }];
+  const [V1, V2, V3] = [{ entry: value(1) }, { entry: value(2) }, { entry: value(3) }];
+  const OUTDATED = { stored: [value(1)], refused: value(3) };
 
   // biome-ignore format: one row per case
   test.each<[string, Setup, string, string]>([
@@ -142,23 +148,31 @@ describe('find', () => {
     ['or a voter that this node has never met', { peers: [full()], hasUnmetVoter: true }, 'unsure', 'a'],
     ['unless a majority has answered', { peers: [full({ cover: 'share' })], cover: 'share', hasDeadReplica: true }, 'absent', 'a'],
     ['that has every value', { peers: [full({ cover: 'lacking' })], cover: 'share', hasDeadReplica: true }, 'unsure', 'a'],
-    ['an outdated copy is looked up', { stored: [value(1)], isOutdated: true, peers: [sure(V2)] }, 'v2', 'a'],
-    ['and is better than no answer', { stored: [value(1)], isOutdated: true, peers: [SILENT] }, 'v1', 'a'],
     ['so may a cluster that is not found yet', { isSettled: false }, 'unsure', ''],
     ['so may the missing voters', { peers: [full()], awaitsMajority: true }, 'unsure', 'a'],
+
+    ['an outdated copy is looked up', { ...OUTDATED, peers: [sure(V3)] }, 'v3', 'a'],
+    ['and is not served if nobody answers', { ...OUTDATED, peers: [SILENT] }, 'unsure', 'a'],
+    ['or the majority is lost', { ...OUTDATED, awaitsMajority: true }, 'unsure', ''],
+    ['or the parent cannot tell', { ...OUTDATED, ...parent({ kind: 'unreached' }) }, 'unsure', ''],
+    ['or an older node may have the write', { ...OUTDATED, peers: [{ protocol: 0 }] }, 'unsure', ''],
+    ['a member that has missed the write does not end the search', { ...OUTDATED, peers: [sure(), last(sure(V3))] }, 'v3', 'ab'],
+    ['nor is its older value served', { ...OUTDATED, peers: [full(V2), last(SILENT)] }, 'unsure', 'ab'],
+    ['a write that no member has is lost', { ...OUTDATED, peers: [sure(), last(sure())] }, 'v1', 'ab'],
+    ['a cut-off node serves its other copies', { stored: [value(1)], refused: value(2, 'other'), awaitsMajority: true }, 'v1', ''],
 
     ['a stored deletion hides an older value', { stored: [deletion(2)], peers: [sure(V1)] }, 'absent', 'a'],
     ['but not a newer one', { stored: [deletion(1)], peers: [sure(V2)] }, 'v2', 'a'],
     ["a member's deletion hides an older value", { peers: [full({ entry: deletion(2) }), last(sure(V1))] }, 'absent', 'ab'],
     ['so does an expired version', { peers: [full({ version: value(2).version }), last(sure(V1))] }, 'absent', 'ab'],
-    ['an expired version hides an outdated copy', { stored: [value(1)], isOutdated: true, peers: [sure({ version: value(2).version })] }, 'absent', 'a'],
+    ['an expired version hides an outdated copy', { stored: [value(1)], refused: value(2), peers: [sure({ version: value(2).version })] }, 'absent', 'a'],
     ['an expired value is absent', { peers: [sure({ entry: { ...value(1), expiresAtMs: VIRTUAL_START_MS } })] }, 'absent', 'a'],
     ["another key's value is ignored", { peers: [sure({ entry: value(1, 'other') })] }, 'absent', 'a'],
 
     ['the parent has the value', parent({ kind: 'found', ...V1 }), 'v1', ''],
     ['the parent has none', parent({ kind: 'absent' }), 'absent', ''],
-    ['the parent says that an outdated copy is gone', { ...parent({ kind: 'absent', version: value(2).version }), stored: [value(1)], isOutdated: true }, 'absent', ''],
-    ['the parent knows only an older version', { ...parent({ kind: 'absent', version: value(1).version }), stored: [value(2)], isOutdated: true }, 'v2', ''],
+    ['the parent says that an outdated copy is gone', { ...parent({ kind: 'absent', version: value(2).version }), stored: [value(1)], refused: value(2) }, 'absent', ''],
+    ['the parent knows only an older version', { ...parent({ kind: 'absent', version: value(1).version }), stored: [value(2)], refused: value(3) }, 'v2', ''],
     ['the parent reaches no quorum', parent({ kind: 'unreached' }), 'unsure', ''],
     ['the parent is overloaded', parent({ kind: 'overloaded' }), 'unsure', ''],
   ])('%s', async (_, setup, outcome, asked) => {
@@ -175,6 +189,33 @@ describe('find', () => {
     const bench = new Bench(setup);
     expect(await bench.finish(bench.lookups.find('k'))).toEqual({ kind: 'unsure', why: expect.stringContaining(why) });
     expect(bench.metrics.value('repram_lookups_total', { outcome: 'unsure' })).toBe(1);
+  });
+
+  test('remembers the newest write that did not fit', async () => {
+    const bench = new Bench({ ...OUTDATED, peers: [SILENT] });
+    bench.missedWrites.outdate(value(2));
+    bench.store.put(value(2));
+    expect(await bench.find()).toBe('unsure');
+  });
+
+  test('serves no outdated copy if there are too many to remember', async () => {
+    const bench = new Bench({ ...OUTDATED, peers: [SILENT] });
+    const { store, missedWrites, lookups, clock } = bench;
+    for (let at = 0; at < MAX_OUTDATED; at++) missedWrites.outdate(value(2, `other${at}`));
+    expect(await bench.find()).toBe('unsure');
+    store.put(value(4, 'recent'));
+    expect(lookups.trusts('recent', store.get('recent'))).toBe(true);
+    missedWrites.hasAllUpTo(clock.monotonicMs());
+    missedWrites.outdate(value(5, 'recent'));
+    expect(await bench.find()).toBe('v1');
+  });
+
+  test('an attached node that cannot ask its parent does not read many keys from an outdated store', () => {
+    const { state, lookups, missedWrites } = new Bench({ ...parent({ kind: 'unreached' }), stored: [value(1)] });
+    Object.assign(state.now, { parent: 'unaskable' });
+    expect(lookups.trustsAll).toBe(true);
+    missedWrites.outdate(value(2));
+    expect(lookups.trustsAll).toBe(false);
   });
 
   test('asks no further member after 3 s', async () => {
