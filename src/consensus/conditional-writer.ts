@@ -4,7 +4,7 @@ import { isReservedKey } from '../basics/reserved-keys.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 import { budgetsOf } from '../ports/budgets.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
-import { LACKING_VOTERS, type Recalled } from '../replication/quorum-reader.js';
+import { BUSY_VOTERS, LACKING_VOTERS, type Recall } from '../replication/quorum-reader.js';
 import {
   type ChangeOutcome,
   type Condition,
@@ -143,12 +143,8 @@ export class ConditionalWriter {
     return this.#decider.knowsReceipts;
   }
 
-  /**
-   * Returns the voters' newest state of a key, for a quorum read. Returns `undefined` if there are no voters or they
-   * are waiting for old claims to expire. Returns `undecided` if too few answer or this node doesn't know them yet.
-   * Never rejects.
-   */
-  async recall(key: string): Promise<Recalled | 'undecided' | undefined> {
+  /** Returns the voters' newest state of a key, for a quorum read. Never rejects. */
+  async recall(key: string): Promise<Recall> {
     const voters = await this.#changer.search();
     if (voters !== 'found') return voters === 'none' ? undefined : 'undecided';
     const seen = await this.#decider.look(key, true);
@@ -167,10 +163,11 @@ export class ConditionalWriter {
   }
 
   /** @param isPlain true if the key's newest state is known to be a stored entry, which the replicas can supply too */
-  async #recallByVote(key: string, isPlain: boolean): Promise<Recalled | 'undecided' | undefined> {
+  async #recallByVote(key: string, isPlain: boolean): Promise<Recall> {
     const verdict = await this.#inTurn(key, READ);
     if (verdict.kind === 'lost' || (verdict.kind === 'waiting' && !verdict.isMinority)) return undefined;
     if (isPlain && (verdict.kind === 'waiting' || verdict.kind === 'full')) return undefined;
+    if (verdict.kind === 'busy') return 'busy';
     return verdict.kind === 'kept' ? { version: verdict.version, entry: verdict.present } : 'undecided';
   }
 
@@ -295,6 +292,8 @@ export class ConditionalWriter {
     switch (verdict.kind) {
       case 'undecided':
         return undecided('no majority of the voters is answering');
+      case 'busy':
+        return undecided(BUSY_VOTERS);
       case 'lacking':
         return undecided(LACKING_VOTERS);
       case 'waiting':

@@ -28,6 +28,8 @@ const DEAD_NODES = 'dead nodes count until they return or are removed; "repram-n
 const LEARNING = 'too few voters are answering or have caught up';
 export const LACKING_VOTERS =
   'the voters that answer are full and may lack this key; "repram-node status" names the missing nodes';
+export const BUSY_VOTERS =
+  "the voters' memory budget for vote records is used up; slow down, or raise their memory limit";
 const CATCHING_UP = 'one replica is still catching up and another is not answering';
 
 /**
@@ -49,7 +51,7 @@ type ConclusiveRead = Extract<ReadOutcome, { readonly kind: 'found' | 'absent' }
 
 /** What a read needs to know about the voters and their decisions. `Voting` implements it. */
 export interface ReadVoting {
-  readonly writer: { recall(key: string): Promise<Recalled | 'undecided' | undefined> };
+  readonly writer: { recall(key: string): Promise<Recall> };
   readonly polls: { look(key: string): Promise<readonly Told[] | 'silent' | 'lacking' | undefined> };
   readonly changer: { search(): Promise<'found' | 'none' | 'unknown'> };
   readonly voters: { readonly mayRead: boolean; readonly cover: Cover | undefined; readonly mayUseList: boolean };
@@ -370,9 +372,10 @@ export class QuorumReader {
 }
 
 /** Returns the newer of the replicas' answer and the voters' decision. */
-function combined(outcome: ReadOutcome, recalled: Recalled | 'undecided' | undefined): ReadOutcome {
+function combined(outcome: ReadOutcome, recalled: Recall): ReadOutcome {
   if (outcome.kind !== 'found' && outcome.kind !== 'absent') return outcome;
   if (recalled === 'undecided') return NO_LIST;
+  if (recalled === 'busy') return { kind: 'unreached', answered: 0, needed: 1, why: BUSY_VOTERS };
   if (recalled?.version === undefined) return outcome;
   const version = versionIn(outcome);
   const order = version === undefined ? -1 : compareVersions(version, recalled.version);
@@ -400,3 +403,10 @@ export interface Recalled {
   readonly version: Version | undefined;
   readonly entry?: Entry | undefined;
 }
+
+/**
+ * - `undecided`: too few voters answer, or this node doesn't know them yet.
+ * - `busy`: the read needs a vote, and the voters have no memory for it.
+ * - `undefined`: there are no voters, or they are waiting for old claims to expire.
+ */
+export type Recall = Recalled | 'undecided' | 'busy' | undefined;

@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { FULL_BUDGETS } from '../../src/ports/budgets.js';
-import { cluster, counting, times } from './world/job-cluster.js';
+import { MAX_VOTE_PAUSE_MS } from '../../src/wire/votes.js';
+import { adding, cluster, counting, times } from './world/job-cluster.js';
 
 test.each([
   ['all voters have', [1, 2, 3]],
@@ -30,4 +31,28 @@ test.each([
   }
   await site.result(Promise.all(deleting));
   expect([...outcomes]).toEqual(['deleted']);
+});
+
+test('a call that fails for an exhausted budget says so, unless the majority is gone too', async () => {
+  const { site, nodes, run } = await cluster(3);
+  const child = site.start('child', 4, { seeds: [1], config: { inbound: 'false' } });
+  await site.run(5);
+  for (const { core } of nodes) {
+    vi.spyOn(core.cluster.voteBudget, 'hasRoom').mockReturnValue(false);
+    vi.spyOn(core.cluster.voteBudget, 'pauseMs', 'get').mockReturnValue(MAX_VOTE_PAUSE_MS);
+  }
+  const claim = ({ core }, untilMs) =>
+    site.result(core.cluster.calls.writeIf('k', Buffer.from('x'), 60, { ifNoneMatch: '*' }, untilMs));
+  const busy = { kind: 'undecided', why: expect.stringContaining('budget for vote records') };
+  for (const node of [...nodes, child])
+    expect([await claim(node), await run(counting(), node), await run(adding('a'), node)]).toMatchObject([
+      busy,
+      busy,
+      busy,
+    ]);
+  const startMs = site.world.elapsedMs;
+  expect(await claim(nodes[0], nodes[0].core.clock.clusterMs() + 1000)).toEqual(busy);
+  expect(site.world.elapsedMs - startMs).toBeLessThan(1500);
+  site.cut([1]);
+  expect(await claim(nodes[0])).toEqual({ kind: 'undecided', why: expect.stringContaining('no majority') });
 });

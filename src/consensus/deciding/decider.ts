@@ -79,7 +79,7 @@ export class Decider {
       const verdict = (shortcut && (await shortcut)) ?? (await attempt.run());
       if (typeof verdict === 'object') return this.#told(attempt, verdict);
       const nowMs = clock.monotonicMs();
-      if (nowMs >= deadlineMs) return attempt.giveUp(verdict);
+      if (attempt.isOutOfTime(deadlineMs - nowMs)) return attempt.giveUp(verdict);
       if (verdict !== 'at-once') await this.#pause(attempt, attempts, verdict === 'refused', nowMs - startMs);
       shortcut = verdict === 'refused' ? this.#afterLoss(key, proposal, attempt) : undefined;
     }
@@ -113,7 +113,9 @@ export class Decider {
   async #afterLoss(key: string, proposal: Proposal, attempt: ProposalState): Promise<ProposalResult | undefined> {
     const changed = attempt.isOpen ? await attempt.lookForOwn() : undefined;
     if (changed !== undefined) return changed;
-    if (proposal.onRefused?.(attempt.isOpen) === 'give-up') return { kind: attempt.isOpen ? 'unknown' : 'late' };
+    // Busy voters mean that there was no race, so another proposer would do no better.
+    if (!attempt.isBusy && proposal.onRefused?.(attempt.isOpen) === 'give-up')
+      return { kind: attempt.isOpen ? 'unknown' : 'late' };
     return attempt.isOpen ? undefined : this.keepWithoutVote(key, proposal.afterLoss ?? proposal);
   }
 

@@ -20,7 +20,8 @@ const SAME_WAIT_MS = 1000;
 
 /**
  * - `majority`: a majority performed the step. `told` holds their replies, and `holders` have the step's value.
- * - `refused`: a voter has promised a higher ballot.
+ * - `refused`: a voter has promised a higher ballot, or wants a later attempt. `isBusy` is set if the poll failed only
+ *   because voters have used up their budget for registers.
  * - `full`: the voters have no room for the value.
  * - `unsaved`: so many voters can't write to their data directories that the others aren't a majority.
  * - `waiting`: too few voters answered, and one of them is waiting `waitMs` longer for old claims to expire.
@@ -31,7 +32,7 @@ const SAME_WAIT_MS = 1000;
  */
 export type PollOutcome =
   | { readonly kind: 'majority'; readonly told: readonly Told[]; readonly holders?: readonly VoterLink[] }
-  | { readonly kind: 'refused'; readonly promised: Ballot }
+  | { readonly kind: 'refused'; readonly promised: Ballot; readonly isBusy?: true }
   | { readonly kind: 'waiting'; readonly waitMs: number; readonly isOneKey?: true; readonly isMinority?: true }
   | { readonly kind: 'full' | 'unsaved' | 'lacking' | 'silent' | 'none' };
 
@@ -70,6 +71,8 @@ class Poll implements Asking {
   #declined = 0;
   #promised: Ballot | undefined;
   #isFull = false;
+  /** Number of voters that have no memory for the key's register. */
+  #busy = 0;
   /** Number of voters that haven't answered `unsaved`. */
   #able: number;
   #waitMs = 0;
@@ -105,6 +108,12 @@ class Poll implements Asking {
   get #isStuck(): boolean {
     if (this.#promised === undefined || this.#asked < this.#links.length) return false;
     return this.#votes + this.#pending.filter((link) => !link.isSilent).length < this.#rules.needed;
+  }
+
+  /** Whether a majority would probably vote if the busy voters had memory. */
+  get #isBusy(): boolean {
+    const open = [...this.#pending, ...this.#links.slice(this.#asked)].filter((link) => !link.isSilent);
+    return this.#busy > 0 && this.#votes + this.#busy + open.length >= this.#rules.needed;
   }
 
   get #votes(): number {
@@ -168,7 +177,13 @@ class Poll implements Asking {
     if (result.kind === 'declined') this.#declined++;
     if (result.kind === 'full') this.#isFull = true;
     if (result.kind === 'unsaved') this.#able--;
-    if (result.kind === 'refused') this.#promised = higher(this.#promised, result.promised);
+    if (result.kind === 'refused') this.#addRefusal(link, result.promised);
+  }
+
+  /** A busy voter names the step's own ballot. So does a voter that waits for a TTL limit, but it asks for no pause. */
+  #addRefusal({ pauseMs }: VoterLink, promised: Ballot): void {
+    this.#promised = higher(this.#promised, promised);
+    if (pauseMs > 0 && compareVersions(promised, this.step.ballot) === 0) this.#busy++;
   }
 
   #addTold({ cover }: VoterLink, told: Told): void {
@@ -191,7 +206,8 @@ class Poll implements Asking {
 
   get #failure(): PollOutcome {
     if (this.#able < this.#rules.needed) return { kind: 'unsaved' };
-    if (this.#promised !== undefined) return { kind: 'refused', promised: this.#promised };
+    if (this.#promised !== undefined)
+      return { kind: 'refused', promised: this.#promised, ...(this.#isBusy && { isBusy: true }) };
     if (this.#waiting === 0) return { kind: this.#isFull ? 'full' : this.#mayMissValue ? 'lacking' : 'silent' };
     return {
       kind: 'waiting',

@@ -101,6 +101,7 @@ export class ProposalState {
   #blockedMs = 0;
   /** The latest cluster time at which one of those voters may have lost decisions. */
   #lossMs = 0;
+  #isBusy = false;
 
   constructor(ports: DeciderPorts, self: Self, polls: Polls, key: string, proposal: Proposal) {
     this.#ports = ports;
@@ -118,9 +119,25 @@ export class ProposalState {
     return this.#asked.length > 0;
   }
 
+  /** Whether the last poll failed because the voters had no memory for the key's register. */
+  get isBusy(): boolean {
+    return this.#isBusy;
+  }
+
+  /**
+   * If the voters are busy, the call's own deadline counts too. Its client may not wait for the timeout, and would never
+   * learn the reason.
+   *
+   * @param leftMs what is left of the timeout
+   */
+  isOutOfTime(leftMs: number): boolean {
+    return leftMs <= 0 || (this.#isBusy && !this.isOpen && this.#ports.clock.isPast(this.#proposal.untilMs));
+  }
+
   /** @param last why the last attempt failed */
   giveUp(last?: Again): ProposalResult {
     if (this.isOpen) return { kind: 'unknown' };
+    if (this.#isBusy) return { kind: 'busy' };
     return { kind: last === 'lacking' ? last : 'undecided' };
   }
 
@@ -467,6 +484,7 @@ export class ProposalState {
 
   #heard(outcome: PollOutcome): PollOutcome {
     if (outcome.kind === 'refused') this.#above = outcome.promised;
+    this.#isBusy = outcome.kind === 'refused' && outcome.isBusy === true;
     return outcome;
   }
 }

@@ -81,6 +81,7 @@ export type ProposedValue = NewValue | 'nothing' | 'keep';
  * - `kept`: no change was needed. `version` identifies the current value or its deletion. `lineage` lists the latest
  *   decisions, newest first.
  * - `undecided`: no majority was reachable. Nothing has changed.
+ * - `busy`: the voters have used up their budget for registers. Nothing has changed.
  * - `lacking`: the voters that answer are full, and may lack the key's value. Nothing has changed.
  * - `unknown`: the voters were asked to accept the change, but it isn't known whether a majority did.
  * - `full`: the voters have no room. Nothing has changed.
@@ -104,7 +105,7 @@ export type ProposalResult =
   | Extract<PollOutcome, { readonly kind: 'waiting' }>
   | { readonly kind: 'lost'; readonly waitMs: number }
   | { readonly kind: 'too-long'; readonly seconds: number }
-  | { readonly kind: 'undecided' | 'lacking' | 'unknown' | 'full' | 'late' | 'unsaved' };
+  | { readonly kind: 'undecided' | 'busy' | 'lacking' | 'unknown' | 'full' | 'late' | 'unsaved' };
 
 /** The step that decided a value, and the voters that have that value. */
 export interface WonVote {

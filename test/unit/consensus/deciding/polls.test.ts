@@ -148,6 +148,7 @@ test('a slow voter delays one poll, and is then asked last for five seconds', as
 });
 
 const refuses = (ms) => says({ kind: 'refused', promised: ballot(ms) });
+const busy = says({ kind: 'refused', promised: ballot(1) }, { pauseMs: 2000 });
 
 test('a prepare ends at the first higher promise', async () => {
   const { poll, requests } = polling({ a: refuses(9) }, 'c');
@@ -188,6 +189,14 @@ test.each([
   ['silent if both other voters are unreachable', unreachable, unreachable, { kind: 'silent' }],
   ['refused with the highest promise', refuses(9), refuses(5), { kind: 'refused', promised: ballot(9) }],
   ['refused rather than full', says({ kind: 'full' }), refuses(5), { kind: 'refused', promised: ballot(5) }],
+  ['busy if the voters have no memory for it', busy, busy, { kind: 'refused', promised: ballot(1), isBusy: true }],
+  [
+    'busy if a busy voter would complete the majority',
+    busy,
+    unreachable,
+    { kind: 'refused', promised: ballot(1), isBusy: true },
+  ],
+  ['not busy if the voters wait for a TTL limit', refuses(1), refuses(1), { kind: 'refused', promised: ballot(1) }],
   ['full rather than silent', says({ kind: 'full' }), unreachable, { kind: 'full' }],
   ['unsaved if a majority cannot save', says({ kind: 'unsaved' }), says({ kind: 'unsaved' }), { kind: 'unsaved' }],
   ['silent if only a minority cannot save', says({ kind: 'unsaved' }), unreachable, { kind: 'silent' }],
