@@ -98,6 +98,17 @@ class CutOff(unittest.TestCase):
             self.assertRaisesRegex(repram.Busy, "Too many", list, connect([first, second]).watch(timeout=4))
         self.assertEqual(streams, [])
 
+    def test_watch_starts_on_an_offline_node_that_cannot_list(self):
+        facts = {"key": "k", "size": 1, "original_ttl": 600, "remaining_ttl": 600, "etag": '"1"'}
+        stream = f"data: {json.dumps({'id': 1, 'kind': 'written', **facts})}\n\n"
+        headers = {"X-REPRAM-Cut-Off": "true", "Retry-After": "1"}
+
+        def respond(_, path):
+            return (200, {}, stream) if path.startswith("/v1/watch") else (503, headers, "Cannot tell")
+
+        with served(stand_in(respond)) as offline:
+            self.assertEqual(next(connect(offline, timeout=600).watch("", timeout=10)).key, "k")
+
     def test_watch_gets_its_first_listing_from_another_node(self):
         listed = {"key": "k", "size": 1, "original_ttl": 600, "remaining_ttl": 500, "etag": '"1"'}
         pages, hello = [[listed]], (200, {}, 'data: {"id": 1, "kind": "hello"}\n\n')

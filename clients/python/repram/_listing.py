@@ -27,15 +27,16 @@ async def list_keys(
     nodes: Nodes,
     prefix: str,
     limits: Limits,
+    details: dict[str, str],
     urls: Optional[Iterable[str]] = None,
     after: str = "",
-    **details: str,
+    is_optional: bool = False,
 ) -> AsyncGenerator[Any, None]:
     """Lists keys page by page."""
     cursor = {"cursor": after} if after else {}
     while True:
         path = with_query("/v1/keys", prefix=prefix, limit=_KEYS_A_PAGE, **details, **cursor)
-        page = json.loads((await nodes.ask(Call("GET", path, limits), urls)).body)
+        page = json.loads((await nodes.ask(Call("GET", path, limits, is_optional=is_optional), urls)).body)
         for item in page["keys"] or []:
             yield item
         if not page.get("next_cursor"):
@@ -61,7 +62,7 @@ def _checked(calls: Calls, prefix: str, after: Optional[str], **details: str) ->
     utf8("prefix", prefix)
     if after is not None:
         utf8("option 'after'", after)
-    return list_keys(calls.nodes, prefix, calls.open, None, after or "", **details)
+    return list_keys(calls.nodes, prefix, calls.open, details, after=after or "")
 
 
 async def _infos_of(calls: Calls, items: AsyncGenerator[Any, None]) -> AsyncGenerator[KeyInfo, None]:

@@ -63,13 +63,13 @@ class Liveness:
         self._ping = _PING if cluster.can_fail_over else _PING_ALONE
         self.heard_at = -inf
         self._left_at = self._failed_at = self._left_for_majority_at = -inf
-        self._is_cut_off = False
+        self.is_cut_off = False
         # The running inquiry by process id, because a forked child has none of its parent's threads.
         self._inquiries: Dict[int, object] = {}
         self._started_at = self._needed_at = -inf
 
     def heard(self, is_cut_off: bool = False) -> None:
-        self._is_cut_off = is_cut_off
+        self.is_cut_off = is_cut_off
         self.heard_at = now()
 
     @property
@@ -132,7 +132,7 @@ class Liveness:
                     responding.append(url)
                 news.set()
                 # A node that is cut off responds, but holds every call that needs a quorum until it times out.
-                if url == self._url and self._is_cut_off and cluster.move_to_majority(url):
+                if url == self._url and self.is_cut_off and cluster.move_to_majority(url):
                     self._left_for_majority_at = now()
 
         needed_at, end = self._needed_at, clock.now() + _LINGER

@@ -86,6 +86,8 @@ class Call:
     """'counters' or 'queues'. The voters decide these calls, and earlier releases don't have them."""
     has_fallback: bool = False
     """The caller can do without an exact TTL, so the call spends no time on finding an upgraded node."""
+    is_optional: bool = False
+    """The caller can do without the answer, so the call doesn't wait for a busy node that is cut off."""
     needs_outcomes: bool = False
     """The call uses a part of queues that release 0.3 doesn't have."""
     met_outdated: bool = False

@@ -213,6 +213,7 @@ class Retries:
             self._least_share = 2 * took
             await attempt.pause(min(nodes.deadlines.missed(took), attempt.timeout()))
         moment = call.clock.now()
+        may_wait = not (call.is_optional and nodes.liveness[url].is_cut_off)
         state = AfterFault(
             self._kind,
             self._doubt,
@@ -223,7 +224,7 @@ class Retries:
             was_heard=nodes.liveness[url].heard_at > -inf,
             has_others=len({url, *self.errors, *(other for _, other in queue)}) > 1,
             took=took,
-            retry_after=error.retry_after if isinstance(error, Busy) else inf,
+            retry_after=error.retry_after if isinstance(error, Busy) and may_wait else inf,
             was_denied=self._was_denied,
         )
         step, pause = next_step(state)

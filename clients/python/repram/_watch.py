@@ -134,7 +134,7 @@ class _Watch:
 
     async def snapshot(self) -> AsyncGenerator[Change, None]:
         """Reports the existing values from one listing, without opening a stream."""
-        async for item in list_keys(self._nodes, self._prefix, self._limits, None, details="true", **self._values):
+        async for item in list_keys(self._nodes, self._prefix, self._limits, {"details": "true", **self._values}):
             if isinstance(item, str):
                 raise Refused("the node is an older node, which does not support watch", 200)
             if change := await self._written(item, None):
@@ -175,7 +175,8 @@ class _Watch:
         # If the node stalls now, the failover that follows needs this listing, so any node may provide it.
         urls = list(dict.fromkeys((url, *self._nodes.urls)))
         try:
-            async for item in list_keys(self._nodes, self._prefix, self._limits, urls, details="true"):
+            items = list_keys(self._nodes, self._prefix, self._limits, {"details": "true"}, urls, is_optional=True)
+            async for item in items:
                 # Older nodes list only names.
                 if isinstance(item, str):
                     return
@@ -226,7 +227,8 @@ class _Watch:
     async def _catch_up(self, url: str) -> AsyncGenerator[Change, None]:
         """Lists the node's keys and reports how they differ from `_known`."""
         listed = set()
-        async for item in list_keys(self._nodes, self._prefix, self._limits, [url], details="true", **self._values):
+        details = {"details": "true", **self._values}
+        async for item in list_keys(self._nodes, self._prefix, self._limits, details, [url]):
             listed.add(item["key"])
             if change := await self._written(item, [url]):
                 yield change

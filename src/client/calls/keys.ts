@@ -14,6 +14,8 @@ export interface ListQuery {
   readonly withValues?: boolean;
   /** Restricts the query to these nodes. */
   readonly urls?: readonly string[];
+  /** See `NodeRequest.isOptional`. */
+  readonly isOptional?: boolean;
 }
 
 /**
@@ -40,14 +42,14 @@ export interface KeyListPage {
 /** A cursor is just a key, so any node can continue a listing. */
 export async function keyPage(
   nodes: Nodes,
-  { prefix, after, signal, urls, withValues }: ListQuery,
+  { prefix, after, signal, urls, withValues, isOptional }: ListQuery,
   limit: number,
   withDetails = false,
 ): Promise<KeyListPage> {
   const query = new URLSearchParams({ prefix, limit: String(limit), ...(withDetails && { details: 'true' }) });
   if (withValues) query.set('values', 'true');
   if (after) query.set('cursor', after);
-  const page = pageOf((await nodes.ask({ method: 'GET', path: `/v1/keys?${query}`, signal }, urls)).bytes);
+  const page = pageOf((await nodes.ask({ method: 'GET', path: `/v1/keys?${query}`, signal, isOptional }, urls)).bytes);
   if (after && page.next_cursor === after) throw new Refused('the node returned the same page of keys twice', 200);
   return page;
 }

@@ -201,8 +201,9 @@ class Watch {
   async #noteExisting(url: string): Promise<void> {
     // If the node stalls now, the failover that follows needs this listing, so any node may provide it.
     const urls = [...new Set([url, ...this.#nodes.urls])];
+    const query = { prefix: this.#prefix, signal: this.#signal, urls, isOptional: true };
     try {
-      for await (const item of listKeys(this.#nodes, { prefix: this.#prefix, signal: this.#signal, urls }, true)) {
+      for await (const item of listKeys(this.#nodes, query, true)) {
         if (typeof item === 'string') return;
         this.#known.set(item.key, { endMs: performance.now() + item.remaining_ttl * 1000 });
         if (this.#known.size >= MAX_FIRST_KEYS) return;

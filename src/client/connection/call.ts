@@ -269,6 +269,8 @@ export class Call {
     this.#wasDenied ||= fault === 'denied';
     this.#errors ??= new Map();
     this.#errors.set(turn.url, moreTelling(this.#errors.get(turn.url), error));
+    const { liveness } = this.#nodes.linkTo(turn.url);
+    const mayWait = !(this.#request.isOptional && liveness.isCutOff);
     return nextStep({
       kind: this.#kind,
       doubt: this.#doubt,
@@ -276,11 +278,11 @@ export class Call {
       leftMs: this.endMs - performance.now(),
       fault,
       times,
-      wasHeard: this.#nodes.linkTo(turn.url).liveness.responses > 0,
+      wasHeard: liveness.responses > 0,
       hasOthers: this.#urls.length > 1,
       wasDenied: this.#wasDenied,
       tookMs,
-      retryAfterMs: error instanceof Busy ? error.retryAfterMs : Number.POSITIVE_INFINITY,
+      retryAfterMs: error instanceof Busy && mayWait ? error.retryAfterMs : Number.POSITIVE_INFINITY,
     });
   }
 

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { ask } from '../support/ask.js';
 import { EventReader } from '../support/event-reader.js';
@@ -54,4 +55,16 @@ test('a watch gets the values that were evicted before their events were sent', 
     if (missing.delete(key) && missing.size === 0) break;
   }
   expect(await written).toHaveLength(keys.length);
+});
+
+test('offline, a listing fails, but a watch starts without it', async () => {
+  await Promise.all(members.map((member) => member.stop()));
+  await expect.poll(async () => (await ask(child.port, 'GET', '/v1/keys')).status, { timeout: 30_000 }).toBe(503);
+  // The test would time out before the listing's retries do.
+  const client = connect(child.url, { timeout: 600 });
+  onTestFinished(() => client.close());
+  const change = client.watch('n/')[Symbol.asyncIterator]().next();
+  await metricIs(child, 'repram_watch_streams', 1);
+  expect(await put(child, 'n/1', 'x')).toBe(202);
+  expect((await change).value).toMatchObject({ kind: 'written', key: 'n/1' });
 });
