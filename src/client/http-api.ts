@@ -37,6 +37,12 @@ export const REQUEST_ID_HEADER = 'X-REPRAM-Request-Id';
 /** The query parameter that replaces that header. Our clients use it, because a proxy may drop a header silently. */
 export const REQUEST_ID_PARAMETER = 'request';
 
+/**
+ * The query parameter of a delete whose client has an unconfirmed write to the key: the seconds that this write may still
+ * live. The voters keep the deletion that long, even if they have no value. Releases up to 0.8.0 ignore it.
+ */
+export const UNCONFIRMED_PARAMETER = 'unconfirmed';
+
 /** Sent with the cluster time if the node and its whole enclave know request ids. */
 export const REPEATS_HEADER = 'X-REPRAM-Repeats';
 

@@ -17,7 +17,7 @@ export const CALL = {
   keyBytes: 6,
   /**
    * Seconds (u32). For PUT and CHANGE, this is the TTL, and 0 selects the node's default. For WAIT and WATCH, it is the
-   * maximum wait.
+   * maximum wait. For DELETE, it is `UNCONFIRMED_PARAMETER` or 0, and releases up to 0.8.0 ignore it.
    */
   ttl: 8,
   /** Length of the body in bytes (u32). */

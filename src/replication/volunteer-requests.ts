@@ -1,5 +1,5 @@
 import type { Entry } from '../basics/entry.js';
-import { compareVersions, DELETED, isDeletion, type Version, writeIdOf } from '../basics/version.js';
+import { compareVersions, DELETED, isDeletion, isLasting, type Version, writeIdOf } from '../basics/version.js';
 import { isLive } from '../gossip/peers/member.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import { whyBehind } from '../gossip/state/node-state.js';
@@ -29,6 +29,7 @@ export interface Requester {
 }
 
 const FULL: StepResult = { kind: 'full' };
+const EMPTY = new Uint8Array(0);
 
 /**
  * Limits the writes and replica requests of volunteers and attached nodes to what a client could do. They may propose
@@ -182,7 +183,10 @@ export class VolunteerRequests {
       return { op: 'vote' };
     // Only voters send commits, which are stored without a vote.
     if (!mayVote && this.#runsEnclave && steps.some(({ kind }) => kind === 'commit')) return { op: 'vote' };
-    const fits = steps.map(({ key, decided }) => !decided?.bytes || this.hasRoomFor(address, key, decided.bytes));
+    const fits = steps.map(({ key, decided }) => {
+      const bytes = decided?.bytes ?? (decided && isLasting(decided.version) ? EMPTY : undefined);
+      return !bytes || this.hasRoomFor(address, key, bytes);
+    });
     if (!fits.includes(false)) return answer(request);
     const complete = (reply: ReplicaReply): ReplicaReply => {
       const others = reply.op === 'vote' ? reply.results?.values() : undefined;

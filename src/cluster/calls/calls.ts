@@ -1,4 +1,5 @@
 import { textBytes } from '../../basics/text.js';
+import { isDeletion } from '../../basics/version.js';
 import type { ConditionalWriter } from '../../consensus/conditional-writer.js';
 import type { Formation } from '../../gossip/formation/formation.js';
 import { SEND_TIMEOUT_MS } from '../../gossip/peers/sender.js';
@@ -48,6 +49,7 @@ export class Calls {
   backend: Backend;
   /** Answers plain reads and listings while this node may lack values. */
   readonly lookups: Lookups;
+  readonly #store: ClusterPorts['store'];
   readonly #options: CallsOptions;
   readonly #parts: CallsParts;
   readonly #writes: PlainWrites;
@@ -61,6 +63,7 @@ export class Calls {
     const { metrics } = ports;
     this.backend = backend;
     this.lookups = new Lookups(ports, parts.state, parts.missedWrites, this);
+    this.#store = ports.store;
     this.#options = options;
     this.#parts = parts;
     this.#writes = new PlainWrites(ports, options, parts.formation, this);
@@ -122,13 +125,23 @@ export class Calls {
     return this.change({ key, condition, value: { bytes, ttlSeconds: lifetime }, untilMs, requestId });
   }
 
-  /** Deletes the value if the condition holds. Never rejects. */
-  delete(key: string, condition: Condition = {}, untilMs?: number, requestId?: RequestId): Promise<ChangeOutcome> {
-    return this.change({ key, condition, untilMs, requestId });
+  /** Deletes the value if the condition holds. Never rejects. See `change` for `admitsDeletion`. */
+  delete(
+    key: string,
+    condition: Condition = {},
+    untilMs?: number,
+    requestId?: RequestId,
+    admitsDeletion?: () => boolean,
+  ): Promise<ChangeOutcome> {
+    return this.change({ key, condition, untilMs, requestId }, admitsDeletion);
   }
 
-  /** Applies a write or delete if its condition holds. */
-  async change(asked: ConditionalChange): Promise<ChangeOutcome> {
+  /**
+   * Applies a write or delete if its condition holds.
+   *
+   * @param admitsDeletion says whether the caller's fair share has room for a deletion of an absent key
+   */
+  async change(asked: ConditionalChange, admitsDeletion?: () => boolean): Promise<ChangeOutcome> {
     const change = this.#bounded(asked);
     const { key, condition, value } = change;
     const valueBytes = value?.bytes.byteLength ?? 0;
@@ -141,13 +154,28 @@ export class Calls {
     }
     this.#changes++;
     try {
-      const outcome = await this.backend.decide(change);
+      const lacksRoom = mayAddDeletion(change) && !this.#hasRoomForDeletion(key, admitsDeletion);
+      const outcome = await (lacksRoom ? this.#deleteWithoutRoom(change) : this.backend.decide(change));
       this.#changeOutcomes[outcome.kind].inc();
       return outcome;
     } finally {
       this.#changes--;
       this.#changeBytes.release(bytes);
     }
+  }
+
+  /** An attached node needn't store the deletion, so its parent checks the storage cap. */
+  #hasRoomForDeletion(key: string, admitsDeletion: (() => boolean) | undefined): boolean {
+    return admitsDeletion?.() !== false && (this.backend.parent !== undefined || this.#store.hasRoomForNew(key, 0));
+  }
+
+  /** A full node may lack an entry that the other replicas have. Replacing that entry takes no room. */
+  async #deleteWithoutRoom(change: ConditionalChange): Promise<ChangeOutcome> {
+    const read = await this.backend.read(change.key);
+    if (read.kind === 'overloaded') return read;
+    if (read.kind === 'unreached') return { kind: 'undecided', why: read.why ?? 'too few replicas are answering' };
+    const hasEntry = read.kind === 'found' || (read.version !== undefined && isDeletion(read.version));
+    return hasEntry ? this.backend.decide(change) : { kind: 'full' };
   }
 
   /** No write outlives the maximum TTL. With `--write-timeout 0` none is confirmed, so no deletion could be purged. */
@@ -157,4 +185,9 @@ export class Calls {
     const isWithin = (condition.unconfirmedSeconds ?? 0) <= maxSeconds;
     return isWithin ? change : { ...change, condition: { ...condition, unconfirmedSeconds: maxSeconds } };
   }
+}
+
+/** Whether the change leaves a deletion even if its key is absent. */
+function mayAddDeletion({ value, condition }: ConditionalChange): boolean {
+  return value === undefined && Boolean(condition.unconfirmedSeconds) && condition.ifMatch === undefined;
 }

@@ -9,6 +9,7 @@ import {
   REMAINING_TTL_HEADER,
   SIZE_HEADER,
   TTL_HEADER,
+  UNCONFIRMED_PARAMETER,
 } from '../../client/http-api.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { formatDuration, LIFETIME_FORM } from '../config/value-types.js';
@@ -74,6 +75,13 @@ const CONDITIONS = [
   ...REQUEST_IDS,
   optional('query', 'request', 'Alternative to the request id header.'),
 ];
+
+const UNCONFIRMED = optional(
+  'query',
+  UNCONFIRMED_PARAMETER,
+  `The remaining TTL of your write to this key that got 202 or no answer: ${LIFETIME_FORM}. ` +
+    'The delete then outranks that write, even if it returns 404.',
+);
 
 const KNOWN = optional(
   'header',
@@ -247,12 +255,13 @@ function keyOperations(config: NodeConfig): KeyOperations {
     delete: {
       operationId: 'deleteValue',
       summary: 'Delete a value',
-      parameters: [KEY, ...CONDITIONS],
+      parameters: [KEY, UNCONFIRMED, ...CONDITIONS],
       responses: {
         ...CHANGE_ANSWERS,
         200: text('The value was deleted.'),
         404: text('There was nothing to delete.'),
         408: text('The call missed its deadline.'),
+        507: text('With `unconfirmed`: the key has no value, and the node’s storage is full.'),
       },
     },
   };

@@ -211,7 +211,8 @@ export class SessionCalls {
     } else {
       const change = changeIn(call, declared);
       if (!change.ok) return session.answer(call.operation, this.#invalid(call, change.detail ?? 'Invalid condition'));
-      ({ condition, value } = change.value);
+      condition = withUnconfirmed(change.value.condition, call);
+      value = change.value.value;
     }
     const isExact = operation === OPERATIONS.EXACT_PUT || operation === OPERATIONS.EXACT_CHANGE;
     const ttl =
@@ -377,6 +378,12 @@ function changeIn({ body, isInLine, isData }: DecodedCall, { takesValue }: Chang
   const condition = text === IF_ABSENT ? accept({ ...NOTHING_THERE, ...(isInLine && { isInLine }) }) : ifMatching(text);
   return condition.ok
     ? accept({ condition: isData ? { ...condition.value, isData } : condition.value, value })
+    : condition;
+}
+
+function withUnconfirmed(condition: Condition, { operation, ttlSeconds }: DecodedCall): Condition {
+  return operation === OPERATIONS.DELETE && ttlSeconds > 0
+    ? { ...condition, unconfirmedSeconds: ttlSeconds }
     : condition;
 }
 

@@ -199,7 +199,8 @@ export class QuestionHandler {
     const { calls, volunteers } = this.#cluster;
     const fits =
       change.value === undefined || volunteers.hasRoomFor(child.clientAddress, change.key, change.value.bytes);
-    const outcome = fits ? await calls.change(change) : ({ kind: 'full' } as const);
+    const admitsDeletion = (): boolean => volunteers.hasRoomFor(child.clientAddress, change.key, EMPTY);
+    const outcome = fits ? await calls.change(change, admitsDeletion) : ({ kind: 'full' } as const);
     child.questionsUnderWay--;
     this.#reply(child, id, { status: 'ok', body: this.#encoded<'change'>({ op: 'change', outcome }) });
   }

@@ -121,6 +121,8 @@ describe('responses match the description for', () => {
     answerWith(Calls.prototype, 'delete', async () => unknown);
     await api.call(port, 'putValue', 504, { with: { 'If-None-Match': '*' } });
     await api.call(port, 'deleteValue', 504);
+    answerWith(Calls.prototype, 'delete', async () => ({ kind: 'full' }));
+    await api.call(port, 'deleteValue', 507, { with: { unconfirmed: '10m' } });
   });
 
   test('a write that the majority does not confirm in time', async () => {

@@ -37,6 +37,11 @@ test('refuses every kind of write from the address that uses most, and serves th
     expect((await call(...write, OTHER)).status, write[1]).toBeLessThan(300);
   }
 
+  const refused = await call('DELETE', 'data/unconfirmed?unconfirmed=60');
+  expect([refused.status, refused.body.toString()]).toEqual([507, expect.stringContaining('has used its share')]);
+  expect((await call('DELETE', 'data/unconfirmed')).status).toBe(404);
+  expect((await call('DELETE', 'data/unconfirmed?unconfirmed=60', '', OTHER)).status).toBe(404);
+
   const { ws, answers } = await openSession(port);
   onTestFinished(() => ws.terminate());
   const operations = [OPERATIONS.PUT, OPERATIONS.INCREMENT, OPERATIONS.ADD];
@@ -67,6 +72,7 @@ test('refuses every kind of write from the address that uses most, and serves th
   expect((await call('POST', 'increment?key=counter&by=100')).status).toBe(200);
   expect((await call('PUT', 'data/k0', 'smaller')).status).toBe(201);
   expect((await call('DELETE', 'data/k1')).status).toBe(200);
+  expect((await call('DELETE', 'data/k2?unconfirmed=60')).status).toBe(200);
   expect((await call('PUT', 'data/again', 'x')).status).toBe(201);
 });
 

@@ -145,14 +145,28 @@ export const VALUE_CALLS = {
     method: 'DELETE',
     codes: [OPERATIONS.DELETE],
     permission: 'write',
-    statuses: [200, 400, 404, 408, 412, 422, 501, 504],
+    statuses: [200, 400, 404, 408, 412, 422, 501, 504, 507],
     repeat: { plain: 'first result', conditional: 'first result' },
     takesValue: false,
     takesTtl: false,
-    run: async ({ cluster, jobs }, key, _value, _ttl, condition, _onWritten, { deadline, requestId }) => {
-      const outcome = await cluster.calls.delete(key, condition, deadline?.untilMs, requestId);
+    run: async (
+      { cluster, jobs, store },
+      key,
+      _value,
+      _ttl,
+      condition,
+      _onWritten,
+      { deadline, requestId },
+      address,
+    ) => {
+      let refusal: keyof typeof NO_ROOM | undefined;
+      const admitsDeletion = (): boolean => {
+        refusal = store.hasFairShare ? store.refusalOf(address, key, 0) : undefined;
+        return refusal === undefined;
+      };
+      const outcome = await cluster.calls.delete(key, condition, deadline?.untilMs, requestId, admitsDeletion);
       if (outcome.kind === 'deleted') jobs.turns.released(outcome.entry);
-      return outcome;
+      return outcome.kind === 'full' && refusal !== undefined ? NO_ROOM[refusal] : outcome;
     },
   },
 } as const satisfies Record<string, ValueCall>;

@@ -11,9 +11,11 @@ import {
   MAX_WAIT_SECONDS,
   ORIGINAL_TTL_HEADER,
   parseDuration,
+  parseLifetime,
   REMAINING_TTL_HEADER,
   SIZE_HEADER,
   TTL_HEADER,
+  UNCONFIRMED_PARAMETER,
 } from '../../../client/http-api.js';
 import type { Lookup } from '../../../cluster/calls/lookups.js';
 import { whyNotServing } from '../../../gossip/state/node-state.js';
@@ -372,7 +374,8 @@ function parseChange(
   ttlField: string,
   asked: Condition | undefined,
 ): Parsed<ParsedChange> {
-  const condition = withOptions(call, asked, query);
+  const marked = withOptions(call, asked, query);
+  const condition = marked.ok && call.method === 'DELETE' ? withUnconfirmed(marked.value, query) : marked;
   if (!condition.ok) return condition;
   const ttl = ttlIn(call, range, query, ttlField, condition.value);
   if (!ttl.ok) return ttl;
@@ -391,6 +394,16 @@ function withOptions(call: ChangeCall, condition: Condition | undefined, query: 
       ? accept({ ...condition, isInLine: true })
       : refuse('in_line and hold=false cannot be used together');
   return accept(hold.value ? condition : { ...condition, isData: true });
+}
+
+function withUnconfirmed(condition: Condition | undefined, query: string): Parsed<Condition | undefined> {
+  if (!query.includes(UNCONFIRMED_PARAMETER)) return accept(condition);
+  const text = parameterIn(new URLSearchParams(query), UNCONFIRMED_PARAMETER);
+  if (text === undefined) return accept(condition);
+  const unconfirmedSeconds = parseLifetime(text);
+  return unconfirmedSeconds === undefined
+    ? refuse(`Invalid ${UNCONFIRMED_PARAMETER} ${quoted(text)}: expected ${LIFETIME_FORM}`)
+    : accept({ ...condition, unconfirmedSeconds });
 }
 
 function variantOf(call: ChangeCall, query: string): Parsed<ChangeCall> {
