@@ -22,6 +22,7 @@ import type { Cipher } from './cipher.js';
 import { ASYNC_DISPOSE, Closers, clientClosed } from './closing.js';
 import { type NodeRequest, withQuery } from './connection/node-request.js';
 import type { Nodes } from './connection/nodes.js';
+import { assumedTtl } from './connection/unconfirmed-writes.js';
 import { type ClientAnswer, ReadEntry } from './entry.js';
 import { BadUsage } from './errors.js';
 import { HEALTH_PATH } from './http-api.js';
@@ -202,6 +203,7 @@ export class Client implements Repram {
       put: async (body, limits) => (await this.#write(key, body, ttl, limits)).ttl,
       putExactly: async (body, limits) => (await this.#write(key, body, askedTtl('ttl', ttl, true), limits)).ttl,
       overwrite: (body, limited) => this.#overwrite(key, body, ttl, limited),
+      abandoned: (given) => this.#nodes.unconfirmed.add(key, given || assumedTtl(ttl)),
       granted: (given) => this.#ttlWarnings.check('value', key, asked, given),
       failed: (error) => this.#warn(`cannot renew ${JSON.stringify(key)}, still trying: ${String(error)}`),
     };
@@ -322,11 +324,14 @@ export class Client implements Repram {
     signal: AbortSignal | undefined,
     marks?: ChangeMarks,
   ): Promise<boolean> {
+    const unconfirmedSeconds = this.#nodes.unconfirmed.secondsLeft(key);
     const { status } = await change(this.#nodes, {
       method: 'DELETE',
       key,
       path: dataPath(key),
-      condition,
+      // `*` would fail if only a cut-off node has the value.
+      condition: condition === '*' && unconfirmedSeconds !== undefined ? '' : condition,
+      unconfirmedSeconds,
       signal,
       ...marks,
     });

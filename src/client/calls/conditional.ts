@@ -5,6 +5,7 @@ import type { Nodes } from '../connection/nodes.js';
 import { cannotKeepExpiry } from '../earlier-nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { BadUsage, Refused } from '../errors.js';
+import { UNCONFIRMED_PARAMETER } from '../http-api.js';
 import { IF_ABSENT } from '../session-format.js';
 import { type AskedTtl, checkExact, secondsIn } from '../ttls.js';
 import type { Decided, HoldOptions } from '../types.js';
@@ -24,6 +25,8 @@ export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal' | 'isRen
   /** Makes a create fail while other claims wait for the key. Needs a `ttl`. */
   readonly isInLine?: boolean | undefined;
   readonly isData?: boolean | undefined;
+  /** For a delete: see `UNCONFIRMED_PARAMETER`. */
+  readonly unconfirmedSeconds?: number | undefined;
 }
 
 export type ChangeMarks = Pick<ChangeCall, 'isRenewal' | 'isData' | 'isInLine' | 'settleMs'>;
@@ -53,7 +56,7 @@ function requestOf(call: ChangeCall): NodeRequest {
     method,
     path: withQuery(path, queryOf(call)),
     headers: headersOf(condition),
-    value: { key, ttl, condition, isInLine, isData },
+    value: { key, ttl, condition, isInLine, isData, unconfirmedSeconds: call.unconfirmedSeconds },
     body,
     signal,
     isRenewal,
@@ -64,8 +67,9 @@ function requestOf(call: ChangeCall): NodeRequest {
   };
 }
 
-function queryOf({ ttl, isInLine, isData }: ChangeCall): string {
-  return [ttl !== undefined && `ttl=${ttl}`, isInLine && 'in_line=true', isData && 'hold=false']
+function queryOf({ ttl, isInLine, isData, unconfirmedSeconds }: ChangeCall): string {
+  const unconfirmed = unconfirmedSeconds !== undefined && `${UNCONFIRMED_PARAMETER}=${unconfirmedSeconds}`;
+  return [ttl !== undefined && `ttl=${ttl}`, isInLine && 'in_line=true', isData && 'hold=false', unconfirmed]
     .filter(Boolean)
     .join('&');
 }

@@ -36,6 +36,8 @@ export interface Kept {
   put(body: RequestBody, limits: Limits): Promise<number>;
   /** A conditional write that replaces any value. */
   overwrite(body: RequestBody, signal: AbortSignal): Promise<number>;
+  /** Reports that `stop` has interrupted a write. `ttl` is the previous write's TTL, or 0. */
+  abandoned(ttl: number): void;
   /** Reports the TTL that the value has after each renewal. */
   granted(ttl: number): void;
   /** Reports that renewals fail, once until one succeeds again. */
@@ -59,6 +61,7 @@ class Keeper {
   #periodMs = 0;
   #sinceWritten = stopwatch();
   #hasReported = false;
+  #isWriting = false;
   #cancel = () => {};
 
   constructor(kept: Kept) {
@@ -67,14 +70,24 @@ class Keeper {
 
   stop(reason: unknown): void {
     this.#cancel();
+    // The write reports its own end only later, and the caller may delete the key right now.
+    if (this.#isWriting) this.#kept.abandoned(this.ttl);
     this.#stopped.abort(reason);
   }
 
   /** Writes the value and schedules the next renewal. */
   async write(timeoutMs?: number): Promise<void> {
+    const body = await this.#kept.body();
+    this.#isWriting = true;
+    try {
+      await this.#writeBody(body, { signal: this.#stopped.signal, timeoutMs });
+    } finally {
+      this.#isWriting = false;
+    }
+  }
+
+  async #writeBody(body: RequestBody, limits: Limits): Promise<void> {
     const kept = this.#kept;
-    const body = await kept.body();
-    const limits = { signal: this.#stopped.signal, timeoutMs };
     if (kept.ttl !== undefined && performance.now() >= this.#exactFromMs) {
       try {
         return this.#written(await kept.putExactly(body, { ...limits, hasFallback: !kept.mustBeExact }));

@@ -28,6 +28,7 @@ import {
   nextStep,
   type Step,
 } from './retry-policy.js';
+import { assumedTtl, type UnconfirmedWrites } from './unconfirmed-writes.js';
 
 /** What the calls of one client share. See `Nodes`. */
 interface Nodes {
@@ -35,6 +36,7 @@ interface Nodes {
   readonly urls: readonly string[];
   readonly deadlines: Deadlines;
   readonly ids: RequestIds;
+  readonly unconfirmed: UnconfirmedWrites;
   readonly cluster: OwnCluster;
   readonly servedBy: string | undefined;
   linkTo(url: string): Link;
@@ -76,6 +78,8 @@ export class Call {
   #id: RequestId | undefined;
   #doubt: Doubt = 'none';
   #wasDenied = false;
+  /** Whether an attempt of this plain write may be stored without a quorum. */
+  #isUnconfirmed = false;
   /** The first attempt that failed but may have taken effect. */
   #first: { readonly deadline: Deadline; readonly error: OutcomeUnknown } | undefined;
 
@@ -150,6 +154,7 @@ export class Call {
       const outcome = await link.send(attempt);
       return outcome instanceof Error ? refusedFailure(this.#request, outcome) : outcome;
     } catch (error) {
+      if (attempt.deadline !== undefined && this.#request.signal?.aborted) this.#noteUnconfirmed(attempt.deadline);
       this.#request.signal?.throwIfAborted();
       return unansweredFailure(turn.url, error);
     }
@@ -210,6 +215,8 @@ export class Call {
   #answered({ url }: Turn, attempt: Attempt, answer: ClientAnswer): ClientAnswer {
     const { deadlines } = this.#nodes;
     this.url = url;
+    // A repeat's answer also shows which TTL the earlier attempt probably got.
+    if (answer.status === 202 || this.#isUnconfirmed) this.#noteUnconfirmed(undefined, answer.facts.ttl);
     this.#extendBy(attempt);
     if (attempt.deadline !== undefined && this.#request.untilMs === undefined) {
       const tookMs = performance.now() - attempt.deadline.sentMs;
@@ -248,8 +255,16 @@ export class Call {
     else this.#requeue(turn, next, readyMs);
   }
 
+  /** @param unanswered the deadline of an attempt that a node may still store */
+  #noteUnconfirmed(unanswered: Deadline | undefined, grantedTtl?: number): void {
+    const { value } = this.#request;
+    if (this.#kind !== 'put' || value === undefined) return;
+    this.#isUnconfirmed = true;
+    this.#nodes.unconfirmed.add(value.key, grantedTtl ?? assumedTtl(value.ttl), unanswered?.endMs);
+  }
+
   #noteDoubt(turn: Turn, { requestId }: Attempt, deadline: Deadline, cause: Error): void {
-    if (!canBeInDoubt(this.#kind)) return;
+    if (!canBeInDoubt(this.#kind)) return this.#noteUnconfirmed(deadline);
     this.#doubt = requestId === undefined || this.#doubt === 'without-id' ? 'without-id' : 'with-id';
     if (this.#first !== undefined) return;
     const request = this.#request;

@@ -58,6 +58,8 @@ interface ValueCall {
   /** Set by `hold: false`. */
   readonly isData?: boolean | undefined;
   readonly isCache?: boolean | undefined;
+  /** For a delete: see `UNCONFIRMED_PARAMETER`. */
+  readonly unconfirmedSeconds?: number | undefined;
 }
 
 /** A call on a counter, a queue or a claim's line. */

@@ -12,6 +12,7 @@ import { firstToPass, MajoritySearch } from './majority.js';
 import type { NodeRequest } from './node-request.js';
 import { OwnCluster } from './own-cluster.js';
 import { RequestIds } from './request-ids.js';
+import { UnconfirmedWrites } from './unconfirmed-writes.js';
 
 export interface NodesOptions {
   readonly timeoutMs: number;
@@ -31,6 +32,7 @@ export class Nodes {
   readonly timeoutMs: number;
   readonly deadlines: Deadlines;
   readonly ids: RequestIds = new RequestIds();
+  readonly unconfirmed: UnconfirmedWrites = new UnconfirmedWrites();
   readonly cluster: OwnCluster;
   /** One for each open mirror. Called before a call settles, without an answer if it has failed. */
   readonly observers: Set<(request: NodeRequest, answer: ClientAnswer | undefined) => void> = new Set();

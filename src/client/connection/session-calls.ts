@@ -28,7 +28,10 @@ function valueCallOf(
   if (value === undefined || method === 'POST') return undefined;
   const ttl = secondsIn(value.ttl) ?? 0;
   const { key, isQuorum = false, known = '', condition, isInLine, isData, isCache } = value;
-  if (method === 'DELETE') return { operation: OPERATIONS.DELETE, key, canFailOver, isData, body: condition ?? '' };
+  if (method === 'DELETE') {
+    const { unconfirmedSeconds = 0 } = value;
+    return { operation: OPERATIONS.DELETE, key, ttl: unconfirmedSeconds, canFailOver, isData, body: condition ?? '' };
+  }
   if (value.ttl === KEEP_TTL)
     return changeOf({ operation: OPERATIONS.CHANGE_KEEPING_EXPIRY, key, canFailOver, isData }, condition ?? '', body);
   const operation = operationOf(method, value.ttl, condition);
