@@ -65,6 +65,8 @@ test.concurrent.for(
     'test_clusters.Tokens',
     'test_repeats.Serials',
     'test_repeats.Policy',
+    'test_unconfirmed.Deletes',
+    'test_unconfirmed.Table',
   ),
 )('%s passes on three nodes', (name) =>
   runPythonTests(name, cluster.nodes, { ERROR_CODES: JSON.stringify(ERROR_CODES) }),

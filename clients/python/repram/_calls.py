@@ -36,6 +36,7 @@ from ._renewal import Renewal
 from ._request import QUORUM, Answer, Call
 from ._results import Decided, Entry, KeyInfo, UnreadableEntry, Written
 from ._ttls import TtlWarnings, adjustment
+from ._unconfirmed import assumed_ttl
 
 _T = TypeVar("_T")
 
@@ -164,6 +165,7 @@ class Calls:
         if cache:
             path += ("&" if "?" in path else "?") + "cache=true"
         call = Call("PUT", path, self.open, body=self.encrypted(key, body), has_fallback=has_fallback)
+        call.stores, call.assumed_ttl = key, assumed_ttl(asked, self.exact_ttl)
         answer = told = await self.nodes.ask(call)
         if "x-original-ttl" not in answer.headers:
             # Older nodes report the TTL only on reads.
@@ -247,9 +249,13 @@ class Calls:
         return Decided(key, given, adjusted, answer.version, fence, answer.whole("x-remaining-ttl"))
 
     async def delete(self, key: str, version: str, limits: Optional[Limits] = None) -> bool:
+        path, unconfirmed = path_of(key), self.nodes.unconfirmed.seconds_left(key)
+        if unconfirmed:
+            path += f"?unconfirmed={unconfirmed}"
+        # `*` would fail if only a cut-off node has the value.
         # On nodes of 0.5, only a delete without a condition and a hold works while the key is blocked.
-        condition = {"If-Match": version} if self.hold or version != "*" else {}
-        call = Call("DELETE", path_of(key), limits or self.open, condition, changes=key)
+        condition = {"If-Match": version} if version != "*" or (self.hold and not unconfirmed) else {}
+        call = Call("DELETE", path, limits or self.open, condition, changes=key)
         return (await self._change(call, "deleted")).status == 200
 
     async def _change(self, call: Call, what: str) -> Answer:

@@ -50,6 +50,7 @@ class Keeper(Renewal):
         self._value = value
         self._asked = lifetime(ttl)
         self._is_raised = False
+        self._is_writing = False
         self._period = 0.0
         self._loop = asyncio.get_running_loop() if isinstance(calls.open.io, Asyncio) else None
 
@@ -65,13 +66,23 @@ class Keeper(Renewal):
     def renew(self) -> float:
         began = now()
         try:
-            run_blocking(self._write(self._next_body(), Limits(self.over), self._period))
+            body = self._next_body()
+            self._is_writing = True
+            run_blocking(self._write(body, Limits(self.over), self._period))
         except Exception as error:
             if not self.over.is_set():
                 self._report(NotReachable("no node responded in time") if isinstance(error, Ended) else error)
             return began + self._period / ATTEMPTS
+        finally:
+            self._is_writing = False
         self.error = None
         return began + self._period
+
+    def stop(self) -> None:
+        self.over.set()
+        # The write reports its own end only later, and the caller may delete the key right now.
+        if self._is_writing:
+            self._calls.nodes.unconfirmed.add(self._key, self.ttl)
 
     def join(self) -> None:
         """Doesn't wait: there is no cleanup, and the user's function may be slow or may wait for our caller."""
@@ -179,7 +190,7 @@ class Presence(Handle):
 
     def stop(self) -> None:
         """Stops renewing the value, so that it expires. A renewal that was already sent may still be applied."""
-        self._keeper.over.set()
+        self._keeper.stop()
 
     def __exit__(self, *_: object) -> None:
         self.stop()

@@ -28,6 +28,7 @@ from ._request import Answer, Attempt, Call
 from ._request_ids import RequestIds
 from ._retries import Retries
 from ._sessions import Sessions
+from ._unconfirmed import UnconfirmedWrites
 
 _HEALTH = "/v1/health"
 _TOPOLOGY = "/v1/topology"
@@ -100,6 +101,7 @@ class Nodes:
         self.can_fail_over = len(self.urls) > 1
         self.deadlines = Deadlines(self.can_fail_over)
         self.request_ids = RequestIds()
+        self.unconfirmed = UnconfirmedWrites()
         self.identities = Identities(self.urls)
         # The process that has started the survey. A forked child doesn't have its thread.
         self._surveyed_by = 0

@@ -116,6 +116,10 @@ class Call:
     subject: str = ""
     """The key or the queue, if a session can hold this poll."""
     uses_session: bool = False
+    stores: str = ""
+    """The key, if this is a plain write."""
+    assumed_ttl: int = 0
+    """The TTL of a plain write, unless a node reports another."""
 
     def update_wait(self) -> None:
         """After a failover, the next node waits only for the time that is left."""

@@ -31,6 +31,7 @@ from ._liveness import Liveness, Unresponsive
 from ._request import Answer, Attempt, Call
 from ._request_ids import RequestId, RequestIds
 from ._retry_policy import AfterFault, BeforeAttempt, Doubt, Fault, FirstStep, can_be_in_doubt, first_step, next_step
+from ._unconfirmed import UnconfirmedWrites
 
 # Whatever the timeout, a claim in doubt gets this many seconds for its repeats. Otherwise its key may stay taken.
 _MIN_SETTLING = 5
@@ -45,6 +46,7 @@ class Sender(Protocol):
     identities: Identities
     liveness: Dict[str, Liveness]
     request_ids: RequestIds
+    unconfirmed: UnconfirmedWrites
     served_by: Optional[str]
 
     def attempt(self, url: str, call: Call, end: float, stays: bool) -> Attempt: ...
@@ -92,6 +94,8 @@ class Retries:
         self._queue = [(0.0, url) for url in urls]
         self._has_moved = False
         self._was_denied = False
+        # Whether an attempt of this plain write may be stored without a quorum.
+        self._is_unconfirmed = False
         # A missed deadline shows how long an attempt takes on this line.
         self._least_share = 0.0
         # Why each node failed, and all its faults in order.
@@ -162,12 +166,28 @@ class Retries:
             self._id = self._id or nodes.request_ids.open(call.changes)
             attempt.request_id = self._id.text(self._doubt_deadline and self._doubt_deadline.from_ms)
         attempt.sent_at = now()
-        answer = await nodes.send(url, call, attempt)
+        answer = await (self._send_plain(url, attempt) if call.stores else nodes.send(url, call, attempt))
         if attempt.deadline is not None and not call.waits:
             nodes.deadlines.met(now() - attempt.sent_at)
         # The answer may show that the URL now leads to an earlier release, which has ignored the id.
         if attempt.request_id and nodes.identities.of[url].repeats == "yes":
             call.is_in_doubt = False
+        return answer
+
+    async def _send_plain(self, url: str, attempt: Attempt) -> Answer:
+        """Sends a plain write, and remembers its key if the node may have stored it without a quorum."""
+        call, unconfirmed = self._call, self._nodes.unconfirmed
+        try:
+            answer = await self._nodes.send(url, call, attempt)
+        except BaseException as error:
+            was_refused = isinstance(error, ClientError) and not (isinstance(error, Ended) or may_have_happened(error))
+            if attempt.deadline is not None and not was_refused:
+                self._is_unconfirmed = True
+                unconfirmed.add(call.stores, call.assumed_ttl, attempt.deadline.end)
+            raise
+        # A repeat's answer also shows which TTL the earlier attempt probably got.
+        if answer.status == 202 or self._is_unconfirmed:
+            unconfirmed.add(call.stores, answer.whole("x-original-ttl", call.assumed_ttl))
         return answer
 
     def _first_step(self, url: str, attempt: Attempt, faults: List[Fault], may_check: bool) -> FirstStep:
