@@ -44,7 +44,7 @@ async function setUp(size = 3, configOf = () => ({})) {
       site.cut([machine]);
       await site.run(35);
     },
-    lost: (node) => node.metrics.read('repram_writes_lost_total'),
+    lost: (node) => node.metrics.value('repram_writes_lost_total'),
     read: async (node, key) => (await site.result(calls(node).read(key))).kind,
     /** Runs for a while, and fails as soon as one of the nodes has the key. */
     staysGone: async (key, members = nodes) =>
