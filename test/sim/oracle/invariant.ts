@@ -79,7 +79,7 @@ export type InvariantName = (typeof INVARIANTS)[keyof typeof INVARIANTS];
 const SEPARATOR = ' + ';
 
 /** Names the failure of a run that has violated several invariants. */
-export function allOf(...names: readonly InvariantName[]): string {
+export function allOf(...names: readonly string[]): string {
   return names.toSorted().join(SEPARATOR);
 }
 

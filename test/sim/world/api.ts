@@ -119,6 +119,7 @@ class SimResponse extends EventEmitter {
   headersSent = false;
   destroyed = false;
   readonly #headers = new Map<string, string>();
+  readonly #parts: Uint8Array[] = [];
   readonly #onReply: (reply: HttpReply) => void;
 
   constructor(req: SimRequest, onReply: (reply: HttpReply) => void) {
@@ -146,7 +147,14 @@ class SimResponse extends EventEmitter {
     return this;
   }
 
-  end(body: Uint8Array = new Uint8Array()): void {
+  /** The client gets all parts together, when the response ends. */
+  write(part: Uint8Array, onWritten: () => void): void {
+    this.#parts.push(Buffer.from(part));
+    queueMicrotask(onWritten);
+  }
+
+  end(last: Uint8Array = new Uint8Array()): void {
+    const body = Buffer.concat([...this.#parts, last]);
     const headers = {
       get: (name: string) => this.#headers.get(name.toLowerCase()) ?? null,
       has: (name: string) => this.hasHeader(name),

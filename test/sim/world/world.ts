@@ -53,6 +53,7 @@ export class World {
   readonly #observer = this.#broadcast.observer;
   readonly #processes: ProcessTable;
   readonly #stepper: Stepper;
+  readonly #deferred = new Map<string, (detail: string) => void>();
 
   constructor(seed: number, options: WorldOptions = {}) {
     this.seed = seed;
@@ -149,7 +150,14 @@ export class World {
 
   /** Reports a violation. The first violation ends the run after the current step. */
   violated(invariant: string, detail: string): void {
-    this.#stepper.violated(invariant, detail);
+    const record = this.#deferred.get(invariant);
+    if (record) record(detail);
+    else this.#stepper.violated(invariant, detail);
+  }
+
+  /** Lets the run go on if this invariant is violated. The scenario must report what `record` gets. */
+  defer(invariant: string, record: (detail: string) => void): void {
+    this.#deferred.set(invariant, record);
   }
 
   /** Starts a repram-node process, on a new machine unless an address is given. */

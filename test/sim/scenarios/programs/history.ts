@@ -10,6 +10,8 @@ const MAX_REPEATS = 4;
 const BACKOFF_MS = 700;
 const SHOWN_CALLS = 14;
 
+export const NO_THROW = "a minority's failure makes no call throw";
+
 /** The Keyv store doesn't throw. It misses rather than wait for a failover. */
 export const CACHE_MISS = 'the read failed, so the store missed';
 
@@ -53,8 +55,7 @@ export async function timed<Result>(
   } catch (error) {
     if (!code.errors.isPassing(error)) throw error;
     const ended = end(String(error), true);
-    if (program.expectsSuccess && (error as Error).message !== CACHE_MISS)
-      world.violated("a minority's failure makes no call throw", ended.text);
+    if (program.expectsSuccess && (error as Error).message !== CACHE_MISS) world.violated(NO_THROW, ended.text);
     await world.clock.sleep(BACKOFF_MS);
     return ended;
   }

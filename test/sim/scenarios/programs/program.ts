@@ -23,6 +23,8 @@ export class Program {
   expectsSuccess = false;
   /** If set, new clients know only this node, like a program with its own attached node. */
   onlySeat: Seat | undefined;
+  /** By default, clients print their warnings. */
+  onWarning: ((message: string) => void) | undefined;
   #values = 0;
 
   constructor(cluster: SimCluster, name: string) {
@@ -55,7 +57,7 @@ export class Program {
     );
     const fetch = (): Promise<never> => Promise.reject(new Error('streams are not simulated'));
     const urls = chosen.map((seat) => `http://${this.#cluster.machine(seat).name}`);
-    return this.code.createClient(urls, { fetch, WebSocket }, links.exchange);
+    return this.code.createClient(urls, { fetch, WebSocket, onWarning: this.onWarning }, links.exchange);
   }
 
   #anySeats(): readonly Seat[] {
