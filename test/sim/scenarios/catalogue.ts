@@ -14,6 +14,7 @@ import { lyingVolunteer } from './liar/lying-volunteer.js';
 import { lossyWrites } from './lossy-writes.js';
 import { moves } from './moves.js';
 import { oldAndNew, oldDuplicates, oldStorm } from './old-nodes.js';
+import { ONE_KIND_OF_FAILURE, oneFailure } from './one-failure/one-failure.js';
 import { OPEN_TRAPS, openNetwork, openNetworkDay } from './open-network/open-network.js';
 import { HALVES, isolationOfOne, totalIsolation } from './partitions.js';
 import { fullVoters } from './programs/full-voters.js';
@@ -133,7 +134,7 @@ export const DRAWN: readonly Scenario[] = [
   openNetwork,
 ]
   .map((scenario) => withCheckUp(scenario))
-  .concat(lostMachines, programs, minority, unequal, lyingVolunteer, addresses, SLOW_NODES);
+  .concat(lostMachines, programs, minority, unequal, lyingVolunteer, addresses, SLOW_NODES, oneFailure);
 
 /** Scenarios that take up to half a minute. The soak runs them; run them yourself if you change what they cover. */
 const SLOW: readonly Scenario[] = [
@@ -143,6 +144,7 @@ const SLOW: readonly Scenario[] = [
   lossyWrites('lossy-writes-of-40', 400, 40, 3),
   removedForADay,
   lostZones(12),
+  ...ONE_KIND_OF_FAILURE,
 ];
 
 /** Scenarios that take minutes. They run only when requested by name. */

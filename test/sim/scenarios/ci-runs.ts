@@ -50,6 +50,9 @@ const REGRESSIONS: readonly (Run & { readonly protects: string })[] = [
   { scenario: 'anything', seed: 29, protects: 'a plain write that gets its majority when the list grows' },
   { scenario: 'anything', seed: 34, protects: 'a plain write that gets its majority when the list shrinks' },
   { scenario: 'rough', seed: 4, protects: 'a rival voter whose address another node has taken' },
+  { scenario: 'one-failure-wipe-firewall', seed: 3, protects: 'a wiped member whose seeds all refuse connections' },
+  { scenario: 'one-failure-cut-refused', seed: 1, protects: 'purges and offline edits while a node is cut off' },
+  { scenario: 'one-failure-flap', seed: 1, protects: 'a cache that has missed a deletion' },
 ];
 
 /** Every scenario with seed 1, then the regressions. */
@@ -69,6 +72,7 @@ export const LAST_SEEDS: Readonly<Record<string, readonly [usual: number, full: 
   jobs: [3, 10],
   'tree-small': [5, 40],
   purges: [3, 30],
+  'one-failure': [3, 15],
   'claims-moves': [5, 20],
   'claims-halves': [5, 20],
   'claims-busy': [5, 20],

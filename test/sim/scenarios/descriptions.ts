@@ -1,3 +1,4 @@
+import { ONE_KIND_OF_FAILURE, oneFailure } from './one-failure/one-failure.js';
 import { SLOW_NODES } from './slow/slow.js';
 
 interface Description {
@@ -23,8 +24,8 @@ that value doesn't fit into its storage.
   {
     scenarios: ['lost-machines'],
     text: `
-Every random scenario except "programs", "minority", "unequal", "addresses" and "lying-volunteer" ends with this check-up by an
-operator who knows only what "status" says, and restarts no dead node. Every 10 s:
+Every random scenario except "programs", "minority", "unequal", "addresses", "lying-volunteer" and "one-failure" ends
+with this check-up by an operator who knows only what "status" says, and restarts no dead node. Every 10 s:
 
 1. Up to three nodes that say "healthy" must each serve a write with 201, a quorum read, a claim, an increment, an
    "add" and a "take", at the first attempt.
@@ -93,6 +94,46 @@ its end, and reports the first of these checks that fails:
    60 s. Beside a 0.1 node, that holds only while at most one member is missing, because writes need only two
    copies.
 3. No plain read says that a confirmed value is absent. A node may answer with an error instead.
+`,
+  },
+  {
+    scenarios: [oneFailure, ...ONE_KIND_OF_FAILURE].map(({ name }) => name),
+    text: `
+Three or five members, a laptop, a cache and a sleeper have data directories and default settings. Only their storage
+caps are small, so the members purge about twice a minute. One node fails at a time, and all recover in between. It:
+
+- crashes or loses power, and restarts with its disk or an empty one;
+- restarts with an empty disk behind a firewall that refuses connections;
+- freezes;
+- has no room for values, or can't write to its disk;
+- is cut off by a firewall that drops packets or refuses connections; or
+- misses a deletion, is online for 5 to 10 s, and goes offline again. This hits only the laptop and the cache.
+
+"one-failure" has each kind once, in random order. One failure of a member lasts over three minutes, two failures last
+about a minute, and the others up to 20 s. Meanwhile the sleeper goes offline, writes, sleeps and returns.
+"one-failure-KIND" repeats one kind on members, the laptop and the cache. Its sleeper stays awake in odd seeds.
+
+A program on each node, including the failed one, uses the JavaScript client. So do programs with several URLs. Just
+before a node stops or is cut off, it sends two writes and gets no answer. The others then delete those keys.
+
+Checks:
+- A quorum read finds the last confirmed write or delete, or a later write that wasn't confirmed. A plain read or a
+  listing may be stale, but not older than its node's last recovery.
+- A node's offline edit arrives if nobody else touches the key. So does a new key, if the node knew that it was alone.
+- A client's delete outranks that client's earlier writes that got 202.
+- A laptop that has been online since a deletion neither serves nor lists the value offline.
+- A listing that lacks a key throws or warns.
+- No lock has two holders, and fencing numbers rise. A counter and a contested value fit one sequential order.
+- Every confirmed task is finished, and never runs again.
+- Only the failed node answers 507, or a laptop while a member is full. With several URLs, no call throws.
+
+Exceptions:
+- A node writes a key offline while it has no value for that key, and the write reaches nobody. To that node the key
+  is new, so the write may take effect after the others' later deletion. Such deletions are counted.
+- A node that has restarted behind a firewall may miss keys in plain reads and listings.
+
+The run goes on after a broken promise, and reports them all at the end, joined by " + ". To see when they broke, add
+--events faults.
 `,
   },
   {
