@@ -98,8 +98,8 @@ export interface Clocks {
 
 /** Returns how much remains of a duration that was recorded at `then`. Uses whichever clock shows less elapsed time. */
 export function leftSince(leftMs: number, then: Clocks, now: Clocks): number {
-  // If the uptime went down, the machine has rebooted, so only the wall clock can be used.
-  const upMs = now.upMs < then.upMs ? Number.POSITIVE_INFINITY : now.upMs - then.upMs;
+  // If the uptime went down, the machine has rebooted. Nothing proves how long it was off, because its clock may be wrong.
+  const upMs = now.upMs < then.upMs ? now.upMs : now.upMs - then.upMs;
   const passedMs = Math.max(0, Math.min(now.wallMs - then.wallMs, upMs));
   return Math.max(0, leftMs - passedMs);
 }

@@ -78,7 +78,8 @@ test.each([
   ['both clocks agree', { wallMs: 110_000, upMs: 60_000 }, 20_000],
   ['the wall clock jumped forward', { wallMs: 900_000, upMs: 60_000 }, 20_000],
   ['the wall clock jumped back', { wallMs: 0, upMs: 60_000 }, 30_000],
-  ['the machine rebooted', { wallMs: 110_000, upMs: 1000 }, 20_000],
+  ['the machine rebooted', { wallMs: 110_000, upMs: 1000 }, 29_000],
+  ['the wall clock jumped during a reboot', { wallMs: 900_000, upMs: 4000 }, 26_000],
   ['the record has expired', { wallMs: 200_000, upMs: 150_000 }, 0],
 ])('a saved duration never ends early: %s', (_, now, leftMs) => {
   expect(leftSince(30_000, { wallMs: 100_000, upMs: 50_000 }, now)).toBe(leftMs);
