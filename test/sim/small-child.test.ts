@@ -100,7 +100,17 @@ describe.each([false, true])('a cache (parent of 0.7.0: %s)', (isEarlierParent) 
     expect([await read('n/changed'), await read('n/deleted')]).toEqual(['new', 'absent']);
     expect([(await site.result(created)).bytes.length, (await site.result(deleted)).bytes.length]).toEqual([3, 0]);
     expect(events).toContain('gap');
-    await offline(async () => expect([await read('n/changed'), await read('n/deleted')]).toEqual(['new', 'unsure']));
+    // It has dropped its copies, and keeps no value that it reads while a client watches.
+    await offline(async () => expect([await read('n/changed'), await read('n/deleted')]).toEqual(['unsure', 'unsure']));
+  });
+
+  test('drops the copies from before it reattached, even if nobody reads them', async () => {
+    const { site, child, put, read, remove, offline } = await laptop({ isEarlierParent });
+    for (const key of ['deleted', 'read']) await put(child, key, 'old');
+    await offline(() => remove('deleted'));
+    await site.run(2);
+    expect(await read('read')).toBe('old');
+    await offline(async () => expect([await read('deleted'), await read('read')]).toEqual(['unsure', 'old']));
   });
 
   test("doesn't report another laptop's write that has lost to an evicted one", async () => {

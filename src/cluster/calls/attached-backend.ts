@@ -64,7 +64,8 @@ export class AttachedBackend implements Backend {
       if (outcome === 'full' || outcome === 'overloaded') return done(outcome, undefined);
       const entry = restamped(clock, write.entry, restamp);
       if (isDraft) this.#applier.apply(entry);
-      if (outcome === 'pending') this.#applier.purges.unconfirmed.add(entry, write.replaced, wasSent);
+      if (outcome === 'pending')
+        this.#applier.purges.unconfirmed.add(entry, write.replaced, wasSent || value.mayFailOver === true);
       done(outcome, entry, lossWarning);
     };
     this.parent.write(write.message, write.entry, onEnd, isDraft);

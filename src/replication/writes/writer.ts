@@ -39,6 +39,8 @@ export interface PlainValue {
   readonly bytes: Uint8Array;
   readonly ttlSeconds: number;
   readonly untilMs: number | undefined;
+  /** Set if the client may send the same write to another node. It may then be deleted without ever leaving this one. */
+  readonly mayFailOver?: boolean | undefined;
 }
 
 /** A client's write under its new version. */
@@ -118,7 +120,7 @@ export class Writer {
     if (typeof write === 'string') return done(write, undefined);
     if (this.#peers.members.isNonVoting && this.#askFirst(write, done)) return;
     const { entry, message, replaced } = write;
-    const hasLeft = this.#peers.members.enclavePeers().length > 0;
+    const hasLeft = value.mayFailOver === true || this.#peers.members.enclavePeers().length > 0;
     if (this.#applier.apply(entry) === 'stored') this.#applier.writes.add(message);
     this.#replicator.send(message, OWN_WRITE, (outcome, { lossWarning }) => {
       if (outcome === 'pending') this.#applier.purges.unconfirmed.add(entry, replaced, hasLeft);
