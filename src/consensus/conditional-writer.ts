@@ -2,6 +2,7 @@ import type { Entry } from '../basics/entry.js';
 import { hashOfBytes, hashOfText } from '../basics/hash.js';
 import { isReservedKey } from '../basics/reserved-keys.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
+import { FOUNDING_ADVICE } from '../gossip/peers/voter-table.js';
 import { budgetsOf } from '../ports/budgets.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
 import { BUSY_VOTERS, LACKING_VOTERS, type Recall } from '../replication/quorum-reader.js';
@@ -71,7 +72,7 @@ export class ConditionalWriter {
   readonly #ports: Pick<ClusterPorts, 'clock' | 'store'>;
   readonly #options: ConditionalOptions;
   readonly #voters: Pick<ListAdopter, 'blocked' | 'waitMs' | 'waitMsOf'>;
-  readonly #changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'cannotSave'>;
+  readonly #changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'whyUnfounded' | 'cannotSave'>;
   readonly #decider: Decider;
   /** For each key, the result of this node's latest proposal. Bounded by `MAX_PENDING_CHANGES`. */
   readonly #turns = new Map<string, Promise<Turn>>();
@@ -86,7 +87,7 @@ export class ConditionalWriter {
     ports: Pick<ClusterPorts, 'clock' | 'store' | 'budgets'>,
     options: ConditionalOptions,
     voters: Pick<ListAdopter, 'blocked' | 'waitMs' | 'waitMsOf'>,
-    changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'cannotSave'>,
+    changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'whyUnfounded' | 'cannotSave'>,
     decider: Decider,
     registers: Pick<RegisterTable, 'unsharedBytes' | 'unsharedKeys'>,
   ) {
@@ -245,7 +246,8 @@ export class ConditionalWriter {
   }
 
   #noVoters(): UpdateFailure {
-    const { blocked } = this.#voters;
+    const [{ blocked }, { whyUnfounded }] = [this.#voters, this.#changer];
+    if (whyUnfounded !== undefined) return undecided(`${whyUnfounded}; ${FOUNDING_ADVICE}`);
     if (blocked === undefined) return undecided('there are no voters yet');
     return { kind: 'undecided', why: `${blockedText(blocked)}; ${BEGIN_ADVICE}`, blockedMs: blocked.seconds * 1000 };
   }

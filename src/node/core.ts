@@ -21,6 +21,7 @@ import { buildTree } from '../tree/build.js';
 import type { LinkDialer } from '../tree/ports.js';
 import type { NodeConfig } from './config/node-config.js';
 import { HEAL_AFTER_MS, HEAL_TIMEOUT_MS, OPTIONS } from './config/options.js';
+import { countedSeeds } from './counted-seeds.js';
 import type { DataPlane } from './data-plane.js';
 import { AgeBound, ClusterKeys } from './envelope/authentication.js';
 import type { LocalNetwork } from './local-network.js';
@@ -129,6 +130,7 @@ function buildDataPlane(
     },
     {
       seeds,
+      countedSeeds: config.startAlone ? undefined : () => countedSeeds(seeds),
       network: config.network,
       hasChosenId: config.nodeId !== undefined,
       // The system picks this node's port, so it isn't the restart of a node that others are looking for.

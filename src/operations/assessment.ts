@@ -6,7 +6,7 @@ import { BEGIN_ADVICE, type Blocked, blockedText } from '../consensus/memory/blo
 import { STALLING_ADVICE } from '../gossip/peers/loop-lag.js';
 import { type Member, type MemberState, supports } from '../gossip/peers/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
-import type { Counted } from '../gossip/peers/voter-table.js';
+import { type Counted, FOUNDING_ADVICE } from '../gossip/peers/voter-table.js';
 import { withUrl } from './advised-commands.js';
 import type { ClusterForOperations } from './cluster-for-operations.js';
 import type { Outlook } from './expiries.js';
@@ -111,6 +111,8 @@ export interface NodeFacts {
   readonly healing?: Healing;
   /** Set for the assessing node, if it hasn't joined. Its own copy is then no quorum. */
   readonly needsPeer?: true;
+  /** Set for the assessing node. See `VoterTable.whyUnfounded`. */
+  readonly whyUnfounded?: string;
   /** Set for the assessing node, if it knows a voter list. */
   readonly rules?: ListRules;
   /** What the node reported about itself. */
@@ -196,12 +198,13 @@ export function withVoters<Facts extends NodeFacts>(
     isMixed: voterTable.isMixed,
     copies: quorums.copies,
   };
-  const { rootsByList } = voterTable;
+  const { rootsByList, whyUnfounded } = voterTable;
   return nodes.map((node) => ({
     ...node,
     ...(rootsByList.includes(node.id) && { isRoot: true }),
     ...(ids.get(node.enclave)?.has(node.id) && { isVoter: true }),
     ...(node.isSelf && rules && { rules }),
+    ...(node.isSelf && whyUnfounded && { whyUnfounded }),
   }));
 }
 
@@ -229,6 +232,10 @@ export function assess(known: readonly NodeFacts[], replication: number, attachm
   const self = nodes.find(({ isSelf }) => isSelf);
   const own = self && ownProblem(self);
   if (own !== undefined) return own;
+  if (self?.whyUnfounded !== undefined) {
+    const detail = `${self.whyUnfounded}; writes return 202, and quorum reads and conditional writes fail`;
+    return { state: 'no quorum', detail, advice: FOUNDING_ADVICE, problem: 'majority lost' };
+  }
   const link = attachment && assessAttachment(attachment);
   const problems = problemsOf(nodes);
   if (link !== undefined && (link.state !== 'healthy' || problems.length === 0)) return link;

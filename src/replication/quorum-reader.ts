@@ -6,7 +6,7 @@ import { countsForQuorum, isLive, type Member, supports } from '../gossip/peers/
 import type { MemberTable } from '../gossip/peers/member-table.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import { forwards, readQuorumSize } from '../gossip/peers/quorum.js';
-import { isUp } from '../gossip/peers/voter-table.js';
+import { FOUNDING_ADVICE, isUp } from '../gossip/peers/voter-table.js';
 import { ceilingMs } from '../ports/backoff.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
 import { counters, shuffled } from '../ports/ports.js';
@@ -125,7 +125,11 @@ export class QuorumReader {
     const { isSettled, mayBeAlone, settled } = this.#formation;
     // A node without seeds waits briefly to be contacted, because it may be a restarted member of a cluster.
     if (!isSettled && mayBeAlone) await within(this.#ports.clock, settled, this.#timeoutMs);
-    if (this.#peers.voters.list === undefined && (await this.#voting.changer.search()) === 'unknown') return NO_LIST;
+    const { voters } = this.#peers;
+    const search = voters.list === undefined ? await this.#voting.changer.search() : 'found';
+    const { whyUnfounded } = voters;
+    if (whyUnfounded) return { kind: 'unreached', answered: 0, needed: 1, why: `${whyUnfounded}; ${FOUNDING_ADVICE}` };
+    if (search === 'unknown') return NO_LIST;
     return (await this.#confirmOwn(key)) ?? this.#fetch(key);
   }
 

@@ -58,6 +58,11 @@ export class Quorums {
     return !voters.isMixed && this.#covers(voters.list?.voters.length ?? members.replicaCount());
   }
 
+  /** Whether no write can get a quorum, because a new cluster lacks most of its seeds. A smaller quorum is spared. */
+  get lacksSeeds(): boolean {
+    return this.#peers.voters.whyUnfounded !== undefined && this.#covers(MIN_TOLERANT_VOTERS);
+  }
+
   /** Whether a majority of the voters is enough for a quorum read. */
   get readsAskVoters(): boolean {
     const { self, voters } = this.#peers;

@@ -64,8 +64,8 @@ export class FirstList {
 
   /** Proposes the first list, unless a node with a lower id is responsible for it. */
   async propose(): Promise<Finding> {
-    const { self, members } = this.#peers;
-    if (this.lowerIds > 0 || members.ownCopies === 0) return { kind: 'retry' };
+    const { self, members, voters } = this.#peers;
+    if (this.lowerIds > 0 || members.ownCopies === 0 || voters.whyUnfounded !== undefined) return { kind: 'retry' };
     const waitMs = this.#firstWaitMs;
     if (waitMs > 0) return { kind: 'later', ms: waitMs };
     const era = { losses: 0, sinceMs: this.#ports.clock.clusterMs(), by: self.instance };
@@ -96,7 +96,7 @@ export class FirstList {
   }
 
   /**
-   * Starts a new era at the operator's request, if the list has no majority or waits for old claims or voters. The
+   * Starts a new era at the operator's request, if the list has no majority or waits for old claims, voters or seeds. The
    * operator guarantees that all claims have ended and all absent voters have stopped. Returns whether it did.
    */
   beginNow(): boolean {
@@ -104,7 +104,10 @@ export class FirstList {
     const { voters, members, self } = this.#peers;
     const isStuck =
       list === undefined
-        ? memory.leftMs > 0 || !hasFormerVoters || (isSettled && !voters.isUnlisted && members.dead().length > 0)
+        ? memory.leftMs > 0 ||
+          !hasFormerVoters ||
+          voters.whyUnfounded !== undefined ||
+          (isSettled && !voters.isUnlisted && members.dead().length > 0)
         : isAnyWaiting || !voters.hasVoters || isLost || this.#voters.rightToVote.awaited.length > 0;
     if (!isStuck || members.isNonVoting) return false;
     memory.forget();

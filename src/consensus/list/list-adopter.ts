@@ -220,7 +220,8 @@ export class ListAdopter implements VotersView, ElectorView {
   }
 
   get mayBegin(): boolean {
-    return this.#peers.voters.isUnlisted && this.memory.leftMs === 0 && this.hasFormerVoters;
+    const { isUnlisted, whyUnfounded } = this.#peers.voters;
+    return isUnlisted && whyUnfounded === undefined && this.memory.leftMs === 0 && this.hasFormerVoters;
   }
 
   /** Whether so many voters' processes have exited that the others aren't a majority. */

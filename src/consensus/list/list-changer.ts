@@ -103,6 +103,11 @@ export class ListChanger {
     return this.#voters.areThere;
   }
 
+  /** See `VoterTable.whyUnfounded`. */
+  get whyUnfounded(): string | undefined {
+    return this.#peers.voters.whyUnfounded;
+  }
+
   /** See `VoterStatus`, also for `report`. */
   get awaited(): readonly string[] {
     return this.#status.awaited;

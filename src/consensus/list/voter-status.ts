@@ -49,6 +49,7 @@ export class VoterStatus {
 
   /** Whether this node is about to hear of a list, or its enclave is about to elect the first one. */
   get #isListDue(): boolean {
+    if (this.#peers.voters.whyUnfounded !== undefined) return false;
     const isLate =
       this.#ports.clock.monotonicMs() - (this.#search.unlistedMs ?? Number.POSITIVE_INFINITY) >= PATIENCE_MS;
     const isAlone = this.#peers.members.votingPeers().length === 0 && this.#voters.memory.leftMs === 0;

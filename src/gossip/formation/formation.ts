@@ -1,4 +1,11 @@
-import { distinctHostPorts, type HostPort, parseHostPort, type Seed, seedIsAt } from '../../basics/address.js';
+import {
+  distinctHostPorts,
+  formatSeed,
+  type HostPort,
+  parseHostPort,
+  type Seed,
+  seedIsAt,
+} from '../../basics/address.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { EventQueue } from '../../ports/event-queue.js';
 import type { OwnAddresses } from '../../ports/own-addresses.js';
@@ -18,7 +25,7 @@ import { Reachability } from './reachability.js';
 import { Roster, type RosterEntry } from './roster.js';
 import { type ConfiguredSeeds, SeedBook } from './seed-book.js';
 import { type ClusterSighting, Sightings } from './sightings.js';
-import { judgeStart, type StartFacts, type StartVerdict, seedAgainstId } from './start-rule.js';
+import { judgeStart, missingSeeds, type StartFacts, type StartVerdict, seedAgainstId } from './start-rule.js';
 
 /**
  * How long a node that finds no cluster waits to be contacted. A running cluster retries its missing seeds every
@@ -44,6 +51,8 @@ const LOGGED_CAUSES: ReadonlySet<AloneCause> = new Set(['enclave', 'itself', 'ba
 /** The settings that a starting node needs to find its cluster. */
 export interface FormationStart {
   readonly seeds: ConfiguredSeeds;
+  /** Returns the seeds of which a new cluster needs most before it decides anything. By default, it needs none. */
+  readonly countedSeeds?: (() => readonly Seed[]) | undefined;
   readonly network?: string;
   /** Whether the operator set `--node-id`. */
   readonly hasChosenId?: boolean;
@@ -94,6 +103,7 @@ export class Formation {
   readonly #ports: ClusterPorts;
   readonly #peers: Peers;
   readonly #seeds: ConfiguredSeeds;
+  readonly #countedSeeds: FormationStart['countedSeeds'];
   readonly #memory: ClusterMemory;
   readonly #roster: Roster;
   readonly #sightings: Sightings;
@@ -132,6 +142,7 @@ export class Formation {
     this.#ports = ports;
     this.#peers = peers;
     this.#seeds = start?.seeds ?? NO_SEEDS;
+    this.#countedSeeds = start?.countedSeeds;
     this.isFirstRun = start?.isFirstRun === true;
     this.#hasChosenId = start?.hasChosenId === true;
     this.#quorum = quorumSize(options.replication, options.replication);
@@ -470,7 +481,16 @@ export class Formation {
     if (verdict.kind === 'start') this.#startOwn(verdict.what);
   }
 
+  /** A node that has had a voter list has run with these seeds before, or has found its cluster. */
+  #reviewSeeds(): void {
+    const { members, voters } = this.#peers;
+    const isNew = this.isSettled && this.#state !== 'transient' && voters.list === undefined && !members.isNonVoting;
+    const counted = isNew ? this.#countedSeeds?.() : undefined;
+    voters.setMissingSeeds(counted ? missingSeeds(counted, this.book, members).map(formatSeed) : []);
+  }
+
   #reviewMembers(): void {
+    this.#reviewSeeds();
     if (this.#state === 'provisional' && this.#isConfirmed) this.#handle('confirmed');
     this.#handle(this.#roster.hasMajority ? 'majority-regained' : 'majority-lost');
   }
@@ -510,6 +530,7 @@ export class Formation {
     self.seeking = undefined;
     self.returning = undefined;
     self.isIdTaken = false;
+    this.#reviewSeeds();
     this.#onSettled();
     if (this.#state === 'transient') return;
     this.metCluster();

@@ -200,20 +200,38 @@ function awaitedMembers({ self, members, book }: StartFacts, remembered: Cluster
   return [{ id: self.id, address: formatHostPort(self.address), isBack: true }, ...others];
 }
 
+/** Returns the seeds that haven't admitted this node, unless this node and the other seeds outnumber them. */
+export function missingSeeds(
+  seeds: readonly Seed[],
+  book: StartFacts['book'],
+  members: StartFacts['members'],
+): readonly Seed[] {
+  const { here, unmet } = countSeeds(seeds, book, members);
+  return here + 1 > unmet.length ? [] : unmet;
+}
+
+function countSeeds(
+  seeds: readonly Seed[],
+  book: StartFacts['book'],
+  members: StartFacts['members'],
+): { readonly here: number; readonly unmet: readonly Seed[] } {
+  const others = book.onePerMachine(seeds).filter((seed) => book.stateOf(seed) !== 'itself');
+  const unmet = others.filter((seed) => book.stateOf(seed) !== 'met');
+  // Two seeds may be different names for the same machine.
+  return { here: Math.min(others.length - unmet.length, members.live().length), unmet };
+}
+
 /**
- * Decides from the seeds' answers whether to start a cluster. That is safe in two cases, because no cluster can exist
- * yet:
+ * Decides from the seeds' answers whether to start a cluster. It starts in two cases:
  *
- * - Every seed either refuses connections or is also looking for a cluster.
  * - Most seeds are running and looking for a cluster.
+ * - Every seed either refuses connections or is also looking for a cluster. A firewall refuses connections too, so
+ *   such a cluster decides nothing while it has `missingSeeds`. But it gets ready, because a rollout may wait for that.
  */
 function judgeSeeds({ members, seeds, book, remembered, hasListened, isCalled }: StartFacts): StartVerdict {
-  const others = book.onePerMachine(seeds.current()).filter((seed) => book.stateOf(seed) !== 'itself');
-  const unmet = others.filter((seed) => book.stateOf(seed) !== 'met');
+  const { here, unmet } = countSeeds(seeds.current(), book, members);
   const rivals = remembered === undefined ? rivalsText(book, unmet) : undefined;
   if (rivals !== undefined) return { kind: 'wait', reason: rivals };
-  // Two seeds may be different names for the same machine.
-  const here = Math.min(others.length - unmet.length, members.live().length);
   const states = unmet.map((seed) => book.stateOf(seed));
   const isAnswered = seeds.areComplete && !states.includes(undefined);
   const isMost = here > 0 && here + 1 > unmet.length;

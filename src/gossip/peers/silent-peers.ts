@@ -46,7 +46,8 @@ export class SilentPeers {
 
   /** Like `VoterTable.majorityIn`, but silent members don't count. */
   majorityIn(enclave: string): Majority {
-    if (!this.#isRecent(this.#lastTimeoutMs)) return this.#voters.majorityIn(enclave);
+    const majority = this.#voters.majorityIn(enclave);
+    if (majority === 'lost' || !this.#isRecent(this.#lastTimeoutMs)) return majority;
     const unlessSilent = (node: Counted): Counted => (typeof node === 'object' && this.has(node) ? undefined : node);
     return this.#voters.majorityOf(this.#voters.nodesIn(enclave).map(unlessSilent));
   }

@@ -1,6 +1,7 @@
 import { formatHostPort, parseHostPort } from '../../basics/address.js';
 import { groupBy } from '../../basics/group-by.js';
 import { holdsForMajority, type Majority, overlapOf } from '../../basics/majority.js';
+import { listed } from '../../basics/text.js';
 import { EventQueue } from '../../ports/event-queue.js';
 import type { Log } from '../../ports/ports.js';
 import { type Feature, hasFeature } from '../../wire/protocol.js';
@@ -8,6 +9,9 @@ import { electorsOf, isIn, isNamed, type Voter, type VoterList, voterOf, type Wi
 import { countsForQuorum, countsOnceVerified, isGone, isLive, type Member, supports } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { Self } from './self.js';
+
+/** Follows `VoterTable.whyUnfounded`. */
+export const FOUNDING_ADVICE = 'start the missing seeds, or run "repram-node begin" if no cluster runs there';
 
 /** A node that counts towards a majority: this node, a member, or `undefined` if the member table doesn't have it. */
 export type Counted = 'self' | Member | undefined;
@@ -34,7 +38,7 @@ interface Counts {
  * enclave, or if the enclave is mixed, because its list then leaves nodes out.
  */
 export class VoterTable {
-  /** Fires after the list has changed, or has turned out not to exist. */
+  /** Fires after the list has changed, or has turned out not to exist, or other seeds are missing. */
   readonly changes: EventQueue<void>;
   /** Emits a member that seems to know another list than this node, or `undefined` if any member may. */
   readonly doubts: EventQueue<Member | undefined>;
@@ -45,6 +49,7 @@ export class VoterTable {
   #list: VoterList | undefined;
   #earlier: readonly string[] = [];
   #replaced: readonly string[] = [];
+  #missingSeeds: readonly string[] = [];
   #hasSearched = false;
   #witness: Witness;
   #counts: Counts | undefined;
@@ -81,6 +86,24 @@ export class VoterTable {
   /** Whether the enclave has no list yet. False if this node merely hasn't heard of it. */
   get isUnlisted(): boolean {
     return this.#list === undefined && this.#hasSearched;
+  }
+
+  /**
+   * Set while a new cluster lacks most of its seeds. Those may run a cluster behind a firewall, so this one has no
+   * majority. The text says so.
+   */
+  get whyUnfounded(): string | undefined {
+    const seeds = this.#missingSeeds;
+    // A node that has just joined is about to hear of the list.
+    if (seeds.length === 0 || this.#list !== undefined || (!this.#hasSearched && this.#members.otherReplicas > 0))
+      return undefined;
+    return `a new cluster needs most of its seeds, but ${listed(seeds)} ${seeds.length === 1 ? 'is' : 'are'} missing`;
+  }
+
+  setMissingSeeds(seeds: readonly string[]): void {
+    if (seeds.join() === this.#missingSeeds.join()) return;
+    this.#missingSeeds = seeds;
+    this.changes.add();
   }
 
   /** Called when every member that could know a list has said that it knows none. */
@@ -303,6 +326,7 @@ export class VoterTable {
   }
 
   majorityIn(enclave: string): Majority {
+    if (enclave === this.#self.enclave && this.whyUnfounded !== undefined) return 'lost';
     const { majorities } = this.#counted;
     let majority = majorities.get(enclave);
     if (majority === undefined) {

@@ -2,6 +2,7 @@ import { majorityOf } from '../../basics/majority.js';
 import { isReservedKey } from '../../basics/reserved-keys.js';
 import { isAvailableFor, type Member } from '../../gossip/peers/member.js';
 import type { Self } from '../../gossip/peers/self.js';
+import { FOUNDING_ADVICE } from '../../gossip/peers/voter-table.js';
 import { whyBehind, whyNotServing } from '../../gossip/state/node-state.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Store } from '../../ports/store.js';
@@ -130,6 +131,8 @@ export class Coordinator {
   #objectionTo({ kind }: JobCall): string | undefined {
     const state = this.#cluster.state.now;
     if (whyNotServing(state) !== undefined) return 'the node is leaving the cluster';
+    const { whyUnfounded } = this.#cluster.voterTable;
+    if (whyUnfounded !== undefined) return `${whyUnfounded}; ${FOUNDING_ADVICE}`;
     const why = whyBehind(state);
     if (why === 'no-majority') return 'no majority of the voters is answering';
     return why === 'catching-up' && READS_INDEX.has(kind) ? 'the node is still catching up' : undefined;

@@ -189,6 +189,12 @@ export const OPTIONS: OptionsOf<SettingName> = {
       summary: 'Domains to poll for seeds (SRV records at _gossip._tcp, or A/AAAA)',
       type: seedDomainList,
     },
+    startAlone: {
+      name: 'start-alone',
+      summary: 'Let a new cluster decide without most of its seeds, if they refuse connections',
+      type: yesNo,
+      fallback: false,
+    },
     joinToken: {
       name: 'join-token',
       summary: 'Token for joining a cluster',

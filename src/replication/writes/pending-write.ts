@@ -109,6 +109,7 @@ export class PendingWrite implements AckWaiter {
         this.#holders.map(({ witness }) => witness),
         replication,
       );
+    if (this.#context.quorums.lacksSeeds) return false;
     const { voters } = this.#context.peers;
     let copies = 0;
     for (const holder of this.#holders) if (this.#counts(holder)) copies++;
@@ -120,6 +121,7 @@ export class PendingWrite implements AckWaiter {
   get isPossible(): boolean {
     if (this.#terms.enclave !== undefined) return true;
     const { peers, quorums } = this.#context;
+    if (quorums.lacksSeeds) return false;
     const { list, hasVoters } = peers.voters;
     const needsVoters = list !== undefined && quorums.writesNeedVoters;
     if (this.#lost.length === 0)
