@@ -201,13 +201,14 @@ class Model {
     const isLastCopy = dropped.nodes.every((node) => msOf(node.entry) < entry.ms);
     if (isLastCopy && !isDeletion(entry) && entry.ms === state.confirmed?.ms)
       return { ...dropped, fault: 'the last copy of a confirmed value was dropped' };
-    const isNewKey = own && !own.hasLeft && own.replaced === undefined;
+    const isNewKey = own && !own.hasLeft && own.replaced === undefined && msOf(theirs.entry) < entry.ms;
     return isNewKey ? { ...dropped, fault: 'a new key that never left its node was dropped' } : dropped;
   }
 
-  /** Assumes that repair spreads a value from another era before the member that has taken it fails too. */
-  #join(state: State, at: number, partner: number): State {
+  /** Assumes that the member that takes a value from another era doesn't fail too, so that repair spreads the value. */
+  #join(state: State, at: number, partner: number): State | undefined {
     const { stamp } = nodeAt(state, partner);
+    if (VOTERS.some((voter) => rule.isBehind(stamp, nodeAt(state, voter).stamp))) return undefined;
     const spread = VOTERS.reduce((before, to) => this.#give(before, partner, to), this.#give(state, at, partner));
     return withNode(spread, at, { stamp: { ...stamp, checkedMs: stamp.ms } });
   }

@@ -617,13 +617,13 @@ describe('a node without a data directory', () => {
     expect(again.get('k')).toBeDefined();
   });
 
-  test('starts a second cluster if no member knows its new address, and `next` reports that stopping it is not safe', async () => {
+  test('has no quorum if no member knows its new address, and `next` says so', async () => {
     const [first] = await site.startAll('n', ALL, () => ({ seeds: ALL }));
     await site.stop(first);
     const [moved] = await site.startAll('n', [1], () => ({ port: 9000, seeds: ALL.map((seed) => at(seed, 9000)) }));
     expect(await site.next(moved)).toEqual({
       ok: false,
-      detail: 'n1 is the only node; stopping it would lose all values',
+      detail: expect.stringMatching(/^no quorum: a new cluster needs most of its seeds/),
     });
   });
 });
@@ -688,7 +688,10 @@ describe('a join refusal lasts only while the refusing node runs', () => {
 
   test('a node returns 201 for writes once the seed that rejected it is gone', async () => {
     const [wrong] = await site.startAll('old', [2], () => ({ config: { cluster: 'old' } }));
-    const [node] = await site.startAll('new', [1], () => ({ seeds: [2], config: { cluster: 'new' } }));
+    const [node] = await site.startAll('new', [1], () => ({
+      seeds: [2],
+      config: { cluster: 'new', startAlone: true },
+    }));
     expect(await site.put(node, 'k')).toBe(202);
     await site.stop(wrong);
     await site.run(5);

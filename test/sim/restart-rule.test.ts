@@ -148,10 +148,11 @@ describe('without proof', () => {
     expect([...(await site.data(2)), await site.claim(2)]).toEqual([true, true, true, false]);
   });
 
-  test.each(['wiped', 'replaced'])(
-    'locks stop when a voter that remembers meets a %s one that started first',
-    async (way) => {
+  test.each(['wiped', 'replaced'].flatMap((way) => [true, false].map((startAlone) => [way, startAlone])))(
+    'locks stop when a voter that remembers meets a %s one that started first (alone: %s)',
+    async (way, startAlone) => {
       const site = await afterHiddenLock(3);
+      site.config = { startAlone };
       site.bringBack(2, way);
       await site.run(10);
       site.bringBack(1);
@@ -171,8 +172,9 @@ describe('without proof', () => {
     },
   );
 
-  test('locks wait for the last voter to stop, even if a wiped node started first', async () => {
+  test('locks wait for the last voter to stop, even if a wiped node started alone', async () => {
     const site = await Voters.of(3);
+    site.config = { startAlone: true };
     for (const machine of [1, 2]) await site.stop(site.nodes[machine]);
     expect(await site.claim(3, 'held', HELD_S)).toBe(true);
     await site.stop(site.nodes[3]);
@@ -189,6 +191,7 @@ describe('without proof', () => {
 
   test('locks stay blocked if the new voter crashes just as it hears of the old list', async () => {
     const site = await afterHiddenLock(3);
+    site.config = { startAlone: true };
     site.bringBack(4, 'wiped', 2);
     await site.run(10);
     site.bringBack(1);

@@ -84,7 +84,7 @@ test.each([0.2, 1.9, 30])(
   "a parent that starts a cluster alone confirms a child's write after %d s",
   async (seconds) => {
     const site = new Site();
-    site.start('n1', 1, { seeds: [1, 2] });
+    site.start('n1', 1, { seeds: [1, 2], config: { startAlone: true } });
     const child = site.start('child', 20, { seeds: [1], config: { inbound: 'false' } });
     await site.run(seconds);
     expect(await site.put(child, 'key')).toBe(201);

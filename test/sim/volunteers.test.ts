@@ -105,9 +105,9 @@ test('a volunteer waits for a root instead of starting a cluster of its own', as
   await site.join([4]);
   expect(site.node(4).core.formation.doubt).toMatch(/^no root is answering/);
   expect(await site.put(site.node(4), 'early')).toBe(202);
-  await site.join([1]);
+  await site.join([1, 2]);
   await site.run(20);
-  expect([site.votersOf(4), site.holders('early')]).toEqual(['n1', 'n1 n4']);
+  expect([site.votersOf(4), site.holders('early')]).toEqual(['n1 n2', 'n1 n2 n4']);
 });
 
 test('a root that was cut off copies what it missed from the roots, with the whole TTL', async () => {

@@ -130,6 +130,7 @@ export class Formation {
   #wasProvisional = false;
   #cameFirst = false;
   #hasMetEnclave = false;
+  #hasMetMostSeeds = false;
   #calledMs = Number.NEGATIVE_INFINITY;
   #aloneCause: { readonly cause: AloneCause | undefined; checks: number } = { cause: undefined, checks: 0 };
   #onSettled: () => void = () => undefined;
@@ -485,8 +486,10 @@ export class Formation {
   #reviewSeeds(): void {
     const { members, voters } = this.#peers;
     const isNew = this.isSettled && this.#state !== 'transient' && voters.list === undefined && !members.isNonVoting;
-    const counted = isNew ? this.#countedSeeds?.() : undefined;
-    voters.setMissingSeeds(counted ? missingSeeds(counted, this.book, members).map(formatSeed) : []);
+    const counted = (isNew && !this.#hasMetMostSeeds ? this.#countedSeeds?.() : undefined) ?? [];
+    const missing = missingSeeds(counted, this.book, members);
+    this.#hasMetMostSeeds ||= counted.length > 0 && missing.length === 0;
+    voters.setMissingSeeds(missing.map(formatSeed));
   }
 
   #reviewMembers(): void {

@@ -72,6 +72,7 @@ export interface UnconfirmedWrite {
  */
 export function survives({ version, replaced, hasLeft }: UnconfirmedWrite, theirs: Version | undefined): boolean {
   if (theirs === undefined) return replaced === undefined && !hasLeft;
+  if (compareVersions(theirs, version) >= 0) return false;
   const order = replaced === undefined ? 1 : compareVersions(theirs, replaced);
   // If the write had arrived and been deleted, the values before it would be gone too.
   return hasLeft ? order === 0 || theirs.origin === version.origin : order >= 0;

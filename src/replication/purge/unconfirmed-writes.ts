@@ -113,13 +113,12 @@ export class UnconfirmedWrites {
     for (const write of copies.flatMap((copy) => this.#find(copy) ?? [])) {
       const { key, version } = write;
       const their = theirs.get(key);
-      const isSettled = their !== undefined && compareVersions(their, version) >= 0;
-      if (!isSettled && survives(write, their)) {
+      if (survives(write, their)) {
         write.survivedMs = ms;
         continue;
       }
       this.#writes.delete(key);
-      if (isSettled) continue;
+      if (their !== undefined && compareVersions(their, version) >= 0) continue;
       if (store.get(key) !== undefined) writes++;
       store.forget(key);
     }
