@@ -94,7 +94,8 @@ export const TIME_STATUS = 204;
 /**
  * `FAILOVER` says that the client has other nodes to go to. From that call on, a node that is cut off from its cluster
  * sets `CUT_OFF_BIT` in the session's answers and ends its long polls early. Earlier releases treat it as `PLAIN`. The
- * modes can't be combined, because earlier releases would then ignore `QUORUM`.
+ * modes can't be combined, because earlier releases would then ignore `QUORUM`. On any call but `WATCH`, the mode also
+ * stands for `failover=true` on the session's plain writes from then on.
  *
  * `IN_LINE` makes a change with `IF_ABSENT` fail while other claims wait for the key. `NO_HOLD` is `hold=false`, and
  * `CACHE` is `cache=true`.

@@ -66,6 +66,7 @@ test.concurrent.for(
     'test_repeats.Serials',
     'test_repeats.Policy',
     'test_unconfirmed.Deletes',
+    'test_unconfirmed.Failover',
     'test_unconfirmed.Table',
   ),
 )('%s passes on three nodes', (name) =>

@@ -95,6 +95,18 @@ class Deletes(unittest.TestCase):
         self.assertGreater(deletes[0][0], 0)
 
 
+class Failover(unittest.TestCase):
+    def test_only_a_client_with_several_urls_marks_its_plain_writes(self):
+        paths = []
+        handler = stand_in(lambda _, path: paths.append(path.partition("?")[2]) or CONFIRMED)
+        with patience(), served(handler) as first, served(handler) as second:
+            for urls in ([first], [first, second]):
+                with connect(urls) as client:
+                    client.put("k", "v")
+                    client.put("k", "v", ttl=600, cache=True)
+        self.assertEqual(paths, ["", "ttl=600&cache=true", "failover=true", "ttl=600&cache=true&failover=true"])
+
+
 class Table(unittest.TestCase):
     def setUp(self):
         patch = mock.patch.object(_unconfirmed, "now", return_value=1000.0)

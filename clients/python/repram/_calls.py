@@ -164,6 +164,9 @@ class Calls:
         path = path_of(key) + ("" if asked is None else f"?ttl={self.ttl_text(asked)}")
         if cache:
             path += ("&" if "?" in path else "?") + "cache=true"
+        if self.nodes.can_fail_over:
+            # A cut-off node must know that this write may be repeated, and then deleted, elsewhere.
+            path += ("&" if "?" in path else "?") + "failover=true"
         call = Call("PUT", path, self.open, body=self.encrypted(key, body), has_fallback=has_fallback)
         call.stores, call.assumed_ttl = key, assumed_ttl(asked, self.exact_ttl)
         answer = told = await self.nodes.ask(call)

@@ -106,10 +106,14 @@ export function waitMsOf({ untilMs, job }: NodeRequest): number {
 export function pathOf(call: NodeRequest, url: string, canFailOver: boolean): string {
   const [{ path, job }, waitMs] = [call, waitMsOf(call)];
   if (job !== undefined) return withQuery(path, job.query(url, waitMs));
-  return waitMs === 0 ? path : withFailover(withQuery(path, `wait=${waitMs / 1000}s`), canFailOver);
+  if (waitMs > 0) return withFailover(withQuery(path, `wait=${waitMs / 1000}s`), canFailOver);
+  return withFailover(path, canFailOver && kindOf(call) === 'put');
 }
 
-/** Asks the node to end a wait or a watch early if it is cut off. */
+/**
+ * Says that the client has other nodes. A node that is cut off then ends a wait or a watch early, and assumes that a
+ * plain write was repeated elsewhere.
+ */
 export function withFailover(path: string, canFailOver: boolean): string {
   return canFailOver ? withQuery(path, 'failover=true') : path;
 }

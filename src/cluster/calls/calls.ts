@@ -84,8 +84,15 @@ export class Calls {
   }
 
   /** Starts a plain write. See `PlainWrites.begin`. */
-  begin(key: string, bytes: Uint8Array, ttlSeconds: number, onDone: OnWritten, untilMs?: number): void {
-    this.#writes.begin(key, bytes, ttlSeconds, onDone, untilMs);
+  begin(
+    key: string,
+    bytes: Uint8Array,
+    ttlSeconds: number,
+    onDone: OnWritten,
+    untilMs?: number,
+    mayFailOver = false,
+  ): void {
+    this.#writes.begin(key, bytes, ttlSeconds, onDone, untilMs, mayFailOver);
   }
 
   /** Promise version of `begin`, for callers off the hot path. Never rejects. */

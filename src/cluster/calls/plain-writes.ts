@@ -58,8 +58,16 @@ export class PlainWrites {
    *
    * @param onDone called once, possibly synchronously
    * @param untilMs the write gets no version after this cluster time
+   * @param mayFailOver see `PlainValue`
    */
-  begin(key: string, bytes: Uint8Array, ttlSeconds: number, onDone: OnWritten, untilMs?: number): void {
+  begin(
+    key: string,
+    bytes: Uint8Array,
+    ttlSeconds: number,
+    onDone: OnWritten,
+    untilMs?: number,
+    mayFailOver = false,
+  ): void {
     const totalBytes = textBytes(key) + bytes.byteLength;
     const hasRoom = this.#values.take(totalBytes, bytes.byteLength);
     let takenBytes = hasRoom ? totalBytes : 0;
@@ -76,7 +84,7 @@ export class PlainWrites {
     };
     if (!hasRoom) return done('overloaded', undefined);
     try {
-      this.#begin({ key, bytes, ttlSeconds, untilMs }, done);
+      this.#begin({ key, bytes, ttlSeconds, untilMs, mayFailOver }, done);
     } catch (error) {
       // A failed allocation must not use up the budget for good.
       this.#values.release(takenBytes);

@@ -13,6 +13,15 @@ export const REQUEST_ID_FORM =
 export interface Attempt {
   readonly deadline: Deadline | undefined;
   readonly requestId: RequestId | undefined;
+  /** Whether the client may repeat a plain write on another node. */
+  readonly mayFailOver?: boolean;
+}
+
+const FAILOVER = /(?:^|&)failover=true(?:&|$)/;
+
+/** Runs for every write, so it doesn't parse the query. */
+export function mayFailOverIn(query: string): boolean {
+  return query !== '' && FAILOVER.test(query);
 }
 
 type Header = string | readonly string[] | undefined;

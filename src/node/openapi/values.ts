@@ -149,6 +149,12 @@ function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): KeyOp
       optional('query', 'ttl', ttl),
       optional('header', TTL_HEADER, 'Alternative to the `ttl` parameter.'),
       optional('query', 'cache', 'Return 507 above 80% of the storage cap, to leave room for other values.', FLAG),
+      optional(
+        'query',
+        'failover',
+        'Say that you may repeat this plain write on another node. If it gets no quorum, it then can’t undo a delete of the repeat.',
+        FLAG,
+      ),
       optional('query', 'in_line', 'With `If-None-Match: *`, also return 412 if others wait for their turn.', FLAG),
       ...CONDITIONS,
     ],

@@ -86,7 +86,9 @@ export class SessionCalls {
 
   /** Catches errors, so that they fail the call instead of crashing the process. */
   make(session: Session, call: DecodedCall): void {
-    session.canFailOver ||= call.canFailOver;
+    session.wantsCutOff ||= call.canFailOver;
+    // A mirror's watch has that mode even if its client has only one node.
+    session.mayFailOver ||= call.canFailOver && call.operation !== OPERATIONS.WATCH;
     if (call.operation === OPERATIONS.TOKEN) return this.#takeToken(session, call.body);
     if (call.operation === OPERATIONS.DEADLINE) return this.#takeDeadline(session, call);
     if (call.operation === OPERATIONS.REQUEST_ID) return this.#takeRequestId(session, call.body);
@@ -274,7 +276,7 @@ export class SessionCalls {
   /** The session equivalent of `?wait=`. */
   #wait(session: Session, call: DecodedCall, declared: ReadCall, key: string): void {
     const { core, waits } = this.#parts;
-    const { address, canFailOver } = session;
+    const { address, wantsCutOff: canFailOver } = session;
     const { cluster } = core;
     const isNews = (entry: Entry | undefined): boolean => hasNews(knownBy(call), entry);
     if (isNews(waits.currentEntry(key))) return this.#read(session, call, declared, key);
@@ -300,7 +302,7 @@ export class SessionCalls {
     if (denial !== undefined) return session.answer(call.operation, denial);
     const prefixes = this.#rightsOf(session).holder.scope.within('key-prefix', prefix);
     this.#hold(session, call, declared, prefix, async (ms, onGone) => {
-      const events = await this.#parts.watch.poll({ prefixes, canFailOver: session.canFailOver }, position, ms, onGone);
+      const events = await this.#parts.watch.poll({ prefixes, canFailOver: session.wantsCutOff }, position, ms, onGone);
       // The token may have lost some of the prefixes by now.
       const outside = this.#rightsOf(session).holder.scope.refusalOfKeys(prefixes);
       if (outside !== undefined) return outOfScope(call, outside);

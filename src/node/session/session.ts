@@ -54,8 +54,10 @@ export class Session {
   requestId: RequestId | undefined;
   /** What the token allows. Looked up lazily. */
   rights: Rights | undefined;
-  /** Whether the client has said that it has other nodes. Earlier clients wouldn't understand `CUT_OFF_BIT`. */
-  canFailOver = false;
+  /** Whether the client has sent `MODES.FAILOVER`. Earlier clients wouldn't understand `CUT_OFF_BIT`. */
+  wantsCutOff = false;
+  /** Whether the client has said that it has other nodes, on which it may repeat its writes. */
+  mayFailOver = false;
   /** When the last message arrived, in monotonic milliseconds. */
   usedMs: number = awakeMs();
   /** Callbacks that cancel pending calls when the client disconnects or loses access. Bounded by `MAX_CALLS`. */
@@ -114,7 +116,7 @@ export class Session {
     const answers = this.#answers;
     this.#answers = [];
     this.#answerBytes = 0;
-    this.#line.send(encodeAnswers(answers, clock, isCutOff && this.canFailOver));
+    this.#line.send(encodeAnswers(answers, clock, isCutOff && this.wantsCutOff));
     this.read();
   }
 

@@ -124,7 +124,8 @@ export const VALUE_CALLS = {
     repeat: { plain: 'runs again', conditional: 'first result' },
     takesValue: true,
     takesTtl: true,
-    run: ({ cluster, jobs, store }, key, value, ttl, condition, onWritten, { deadline, requestId }, address) => {
+    run: ({ cluster, jobs, store }, key, value, ttl, condition, onWritten, attempt, address) => {
+      const { deadline, requestId, mayFailOver } = attempt;
       // An earlier attempt may have had its turn, and won.
       if (condition?.isInLine && !isRepeat(requestId) && jobs.turns.mustWait(key, value))
         return Promise.resolve(OTHERS_WAIT);
@@ -135,7 +136,7 @@ export const VALUE_CALLS = {
         jobs.turns.tried(key, outcome);
         return outcome;
       }
-      cluster.calls.begin(key, value, ttl, onWritten, deadline?.untilMs);
+      cluster.calls.begin(key, value, ttl, onWritten, deadline?.untilMs, mayFailOver);
       return undefined;
     },
   },

@@ -29,7 +29,7 @@ import type { Scope } from '../../config/scope.js';
 import { LIFETIME_FORM, parseWholeSeconds } from '../../config/value-types.js';
 import type { Core } from '../../core.js';
 import type { AnswerWriter, UnreadAnswers } from '../../http/answers.js';
-import { parseAttempt } from '../../http/attempts.js';
+import { mayFailOverIn, parseAttempt } from '../../http/attempts.js';
 import type { BodyFault, BodyReader } from '../../http/bodies.js';
 import { type ChangeAnswer, conditionOf, isMatched, refusalOfChange, unmetText } from '../../http/conditions.js';
 import { InFlight, onceClosed, onceHalfClosed } from '../../http/connections.js';
@@ -310,8 +310,9 @@ export class DataRoutes {
     query: string,
   ): Promise<void> {
     const deadline = req.headers[DEADLINE_FIELD] ?? encodedValuesIn(query, 'deadline')[0];
-    const attempt = parseAttempt(deadline, requestIdOf(req.headers, query));
-    if (!attempt.ok) return this.#refuse(req, res, attempt.detail ?? 'Invalid header');
+    const parsed = parseAttempt(deadline, requestIdOf(req.headers, query));
+    if (!parsed.ok) return this.#refuse(req, res, parsed.detail ?? 'Invalid header');
+    const attempt = { ...parsed.value, mayFailOver: mayFailOverIn(query) };
     const address = clientAddress(req, this.#trustProxy);
     let value = NO_VALUE;
     if (call.takesValue) {
@@ -322,10 +323,10 @@ export class DataRoutes {
       value = body.bytes;
     }
     const { status, body, headers } = await new Promise<HttpReply>((resolve, reject) => {
-      this.changes.start(call, key, value, ttl, condition, attempt.value, address, undefined, (answer, written) => {
+      this.changes.start(call, key, value, ttl, condition, attempt, address, undefined, (answer, written) => {
         if (answer.status === 500) return reject(answer.error);
         if (answer.outcome !== undefined) countAs(res, answer.outcome);
-        resolve(this.replyTo(answer, written, attempt.value.deadline));
+        resolve(this.replyTo(answer, written, attempt.deadline));
       });
     });
     // A write may have waited for its quorum until the node found that it is cut off.
@@ -412,6 +413,14 @@ function variantOf(call: ChangeCall, query: string): Parsed<ChangeCall> {
   return cache.ok ? accept(cache.value ? CACHE_PUT : call) : cache;
 }
 
+/** The queries that our clients send with plain writes. `URLSearchParams` takes several times as long to read them. */
+const USUAL_QUERY = /^ttl=([\w:]+)(?:&failover=true)?$/;
+
+function ttlTextIn(query: string): string {
+  if (query === '' || query === 'failover=true') return '';
+  return USUAL_QUERY.exec(query)?.[1] ?? parameterIn(new URLSearchParams(query), 'ttl') ?? '';
+}
+
 /** Like `readTtl`, but a write may also keep the expiry. */
 function ttlIn(
   call: ChangeCall,
@@ -421,7 +430,7 @@ function ttlIn(
   condition: Condition | undefined,
 ): Parsed<Ttl> {
   if (!call.takesTtl) return accept(DEFAULT_TTL_SECONDS);
-  const inQuery = query === '' ? '' : (parameterIn(new URLSearchParams(query), 'ttl') ?? '');
+  const inQuery = ttlTextIn(query);
   if ((inQuery || field) === KEEP_TTL)
     return keptExpiry(`${inQuery ? 'ttl' : TTL_HEADER} ${quoted(KEEP_TTL)}`, condition);
   const ttl = readTtl(ttlRuleOf(condition), range, inQuery, field);
@@ -521,7 +530,7 @@ export class PlainRoutes implements PlainHandler {
     const requestId = fields.requestId ?? readRequestId(idText);
     const isValid = idText === undefined || requestId !== undefined;
     if (!change.ok || !isValid || query.includes('deadline=') || !admission.admitsPlain(socket)) return false;
-    const attempt = { deadline: fields.deadline, requestId };
+    const attempt = { deadline: fields.deadline, requestId, mayFailOver: mayFailOverIn(query) };
     const { call: variant, ttl, condition } = change.value;
     const address = networkOf(socket);
     const startedMs = awakeMs();
