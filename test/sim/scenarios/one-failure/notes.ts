@@ -25,6 +25,7 @@ interface Content {
   /**
    * The node that took this write while it had no value for the key, as long as no other node is known to have the
    * write. To that node it is a new key, which must arrive, even if the others have deleted such a key meanwhile.
+   * That holds only for a client with one URL. Any other client may have repeated the write elsewhere.
    */
   newTo?: Seat | undefined;
 }
@@ -91,7 +92,7 @@ export class Notes {
   put(user: User, note: Note, { bytes = 0, mustArrive = false } = {}): Promise<boolean | undefined> {
     return this.#writing(note, async () => {
       const [value, { client }] = [user.newValue(), user];
-      const seat = user.onlySeat ?? this.#fleet.victim;
+      const seat = user.onlySeat;
       const former = seat && note.storedOn(seat);
       const newTo = former === ABSENT || note.contents.get(former ?? '')?.newTo ? seat : undefined;
       note.contents.set(value, { untilMs: Infinity });
