@@ -65,6 +65,7 @@ test.concurrent.for(
     'test_clusters.Tokens',
     'test_repeats.Serials',
     'test_repeats.Policy',
+    'test_repeats.OldAdds',
     'test_unconfirmed.Deletes',
     'test_unconfirmed.Failover',
     'test_unconfirmed.Table',

@@ -57,6 +57,39 @@ class Policy(unittest.TestCase):
         self.assertCountEqual(get_args(policy.Fault), TABLE["faults"])
 
 
+class OldAdds(unittest.TestCase):
+    def repeats_after(self, seconds, id=None):
+        """The node loses an answer while the client is paused. Only the node's clock counts that pause."""
+        pauses, added = [], []
+
+        class Node(stand_in(None)):
+            def do_POST(self):
+                now_ms = int(1000 * (time.time() + sum(pauses)))
+                headers = {"X-REPRAM-Time": now_ms}
+                answer = 201, headers, '{"id": "t", "added": true, "ttl": 3600}'
+                if now_ms > int(self.headers["X-REPRAM-Deadline"].split("-")[1]):
+                    answer = 408, {**headers, "X-REPRAM-Error": "deadline_passed"}, "Late"
+                elif added and not pauses:
+                    pauses.append(seconds)
+                    answer = 504, {"X-REPRAM-Error": "outcome_unknown"}, "Outcome unknown"
+                else:
+                    added.append(self.path)
+                stand_in(lambda *_: answer).answer(self)
+
+        with patience(), served(Node) as url, connect(url) as client:
+            client.queue("q").add("tells the time")
+            try:
+                client.queue("q").add("x", id=id)
+            except repram.OutcomeUnknown:
+                return "unknown", len(added) - 1
+        return "added", len(added) - 1
+
+    def test_only_an_old_add_with_a_generated_id_is_not_repeated(self):
+        with mock.patch("repram._retries.Retries._wait_out", mock.AsyncMock()):
+            outcomes = [self.repeats_after(30), self.repeats_after(60), self.repeats_after(60, "mine")]
+        self.assertEqual(outcomes, [("added", 1), ("unknown", 0), ("added", 1)])
+
+
 def numbers(text):
     return [int(part) for part in text.split(".")[1:]]
 

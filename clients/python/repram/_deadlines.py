@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import time
-from typing import NamedTuple, Optional, Set
+from math import inf
+from typing import Callable, NamedTuple, Optional, Set
 
 from ._clock import now
 
@@ -64,9 +65,20 @@ class Deadlines:
         self._offset = cluster_ms / 1000 - now()
         self._earliest_ms = min(self._earliest_ms or cluster_ms, cluster_ms)
 
-    def next(self, size: int, timeout: float) -> Deadline:
+    def stopwatch(self) -> Callable[[], float]:
+        """Returns a function that gives the seconds since this call, even if only the nodes have noticed a pause."""
+        start, wall, offset = now(), time.time(), self._offset
+
+        def elapsed() -> float:
+            unnoticed = 0 if offset is None or self._offset is None else max(0, self._offset - offset)
+            return max(now() - start + unnoticed, time.time() - wall)
+
+        return elapsed
+
+    def next(self, size: int, timeout: float, limit: float = inf) -> Deadline:
+        """The span ends within `limit` seconds. If that is negative, it has already ended."""
         now_ms = self._estimate()
-        seconds = min(self._window + max(0, size - _SMALL_BYTES) / self._speed, max(0, timeout))
+        seconds = min(self._window + max(0, size - _SMALL_BYTES) / self._speed, max(0, timeout), limit)
         from_ms = max(self._floor(now_ms), self._earliest_ms, now_ms - _TOLERANCE_MS)
         return Deadline(from_ms, now_ms + int(seconds * 1000), now() + seconds)
 

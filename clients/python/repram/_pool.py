@@ -101,7 +101,7 @@ class Connections:
         try:
             deadline = None
             if call.has_deadline:
-                deadline = attempt.deadline = self._deadlines.next(len(call.body or b""), attempt.timeout())
+                deadline = attempt.stamp(self._deadlines, len(call.body or b""))
                 # On a slow line, the response takes as long as the deadline allows.
                 attempt.connection_end = max(attempt.connection_end, deadline.end - attempt.call.clock.stalled)
             call.sent_to, call.sent_at = connection.url, now()

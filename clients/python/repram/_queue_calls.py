@@ -192,6 +192,7 @@ class QueueCalls:
             result_ttl=self.calls.ttl_text(kept),
             time_limit=self.calls.ttl_text(limit),
         )
+        call.has_generated_id = id is None
         answer = await self.settle(call, f"{self.subject_of(task_id)} may or may not have been added")
         result = json.loads(answer.body)
         if result["added"]:

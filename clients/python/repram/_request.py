@@ -9,13 +9,13 @@ from typing import Callable, Mapping, Optional
 
 from ._cipher import MARKER
 from ._clock import CallClock, now
-from ._deadlines import Deadline
+from ._deadlines import Deadline, Deadlines
 from ._earlier_nodes import code_of_refusal
 from ._errors import TimeUp
 from ._io import TICK, Limits
 from ._liveness import CHECK, Liveness
 from ._results import Entry
-from ._retry_policy import Kind
+from ._retry_policy import REPEAT_ADD, Kind
 
 # Compressing proxies turn the ETag "a-b" into W/"a-b" or "a-b-gzip".
 _ALTERED_TAG = re.compile(r'(?:W/)?"([0-9a-z]+-[0-9a-z]+)(?:[-;][^"]*)?"')
@@ -109,6 +109,8 @@ class Call:
     """Whether there is time for a health check before the call."""
     is_guarded: bool = False
     """The call needs a version or a lease that ends with it, so it can be repeated before its deadline has passed."""
+    has_generated_id: bool = False
+    """Set for an `add` that names no id. See `REPEAT_ADD`."""
     path_for: Optional[Callable[[float], str]] = None
     """Returns the path of a poll that waits for this many seconds."""
     held_until: float = 0
@@ -192,9 +194,18 @@ class Attempt:
         self.sent_at = 0.0
         # Set when a change is sent.
         self.deadline: Optional[Deadline] = None
+        # For an `add` with a generated id: runs from the first attempt in doubt, or else from when this one was sent.
+        self.add_age: Optional[Callable[[], float]] = None
         self._start = call.clock.now()
         self._seconds = end - self._start
         self.began = self._start + call.clock.stalled
+
+    def stamp(self, deadlines: Deadlines, size: int) -> Deadline:
+        """Starts the deadline of a change that is about to be sent."""
+        if self.call.has_generated_id and self.add_age is None:
+            self.add_age = deadlines.stopwatch()
+        self.deadline = deadlines.next(size, self.timeout(), REPEAT_ADD - self.add_age() if self.add_age else inf)
+        return self.deadline
 
     def allow(self, seconds: float) -> None:
         """Leaves the attempt at least this long from now."""

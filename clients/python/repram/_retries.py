@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from math import inf
-from typing import Dict, Iterable, List, Optional, Protocol, Tuple
+from typing import Callable, Dict, Iterable, List, Optional, Protocol, Tuple
 
 from ._clock import now
 from ._deadlines import Deadline, Deadlines
@@ -106,6 +106,8 @@ class Retries:
         # The error and the deadline of the first attempt in doubt.
         self._doubt_error: Optional[ClientError] = None
         self._doubt_deadline: Optional[Deadline] = None
+        # That attempt's `add_age`.
+        self._add_age: Optional[Callable[[], float]] = None
 
     async def run(self) -> Tuple[str, Answer]:
         """Returns the first answer, and its node. If the call is still in doubt, an earlier attempt may have worked."""
@@ -141,6 +143,7 @@ class Retries:
             stays = self._has_moved and not (queue or call.waits or self._was_denied)
             attempt = self._nodes.attempt(url, call, asked + share, stays)
             attempt.needs_new_connection = faults[-1:] == ["broken"]
+            attempt.add_age = self._add_age
             try:
                 if (answer := await self._try(url, attempt, faults)) is not None:
                     return url, answer
@@ -207,6 +210,7 @@ class Retries:
             may_check=may_check,
             was_busy="busy" in faults or "blocked" in faults,
             was_denied=self._was_denied,
+            add_age=self._add_age() if self._add_age else 0,
         )
         return first_step(state)
 
@@ -272,6 +276,7 @@ class Retries:
 
     def _note_doubt(self, url: str, attempt: Attempt, error: ClientError) -> None:
         call = self._call
+        self._add_age = attempt.add_age
         if self._doubt == "none":
             self._doubt, self._doubt_error, self._doubt_deadline = "with-id", error, attempt.deadline
             call.path = call.repeat_path or call.path

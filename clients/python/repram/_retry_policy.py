@@ -45,6 +45,10 @@ _BLOCK_POLL = 1
 # How long nodes remember a result, counted from the start of the first attempt's deadline.
 _RECEIPT = 10
 
+# How long after its first attempt in doubt an `add` with a generated id may still take effect. Nodes remember a
+# finished task for at least 60 s. After that, a repeat would add it again.
+REPEAT_ADD = 55
+
 # How long we trust a node's last response, and its report on request ids.
 FRESH = 5
 
@@ -70,6 +74,8 @@ class BeforeAttempt(NamedTuple):
     """Whether this node has answered this call with 'busy' or 'blocked'."""
     was_denied: bool
     """Whether any node has rejected this call's token."""
+    add_age: float
+    """For an `add` with a generated id: the time since its first attempt in doubt, including sleep. Otherwise 0."""
 
 
 class AfterFault(NamedTuple):
@@ -114,6 +120,8 @@ def first_step(state: BeforeAttempt) -> FirstStep:
     """Decides how to send a call to a node. After 'check', ask for the node's health and call this again."""
     if not can_be_in_doubt(state.kind):
         return "send"
+    if state.add_age >= REPEAT_ADD:
+        return "skip"
     if state.doubt == "none" and state.was_busy and state.left < _SHORT:
         return "skip"
     # A silent node must not turn a wrong token into an unknown outcome.

@@ -1,5 +1,7 @@
+import type { Stopwatch } from '../time.js';
 import type { Deadline, Deadlines } from './deadlines.js';
 import { isChange, type NodeRequest } from './node-request.js';
+import { REPEAT_ADD_MS } from './retry-policy.js';
 
 /** One try of a call on one node. It sends at most one request. */
 export class Attempt {
@@ -15,6 +17,8 @@ export class Attempt {
   mustUseHttp = false;
   /** Whether to end the request if its connection seems dropped. It may only be slow, so a call does that once. */
   mayDrop = true;
+  /** For an `add` with a generated id: runs from the first attempt in doubt, or else from when this one was sent. */
+  addAge: Stopwatch | undefined;
   /** Set once a change has been sent. */
   deadline: Deadline | undefined;
 
@@ -30,7 +34,11 @@ export class Attempt {
 
   /** Starts the deadline of a change that is about to be sent, and returns its text. */
   stamp(deadlines: Deadlines): string | undefined {
-    if (isChange(this.call)) this.deadline = deadlines.next(this.call.body?.length ?? 0, this.leftMs);
-    return this.deadline?.text;
+    const { call } = this;
+    if (!isChange(call)) return undefined;
+    if (call.hasGeneratedId) this.addAge ??= deadlines.stopwatch();
+    const limitMs = this.addAge ? Math.min(this.leftMs, REPEAT_ADD_MS - this.addAge()) : this.leftMs;
+    this.deadline = deadlines.next(call.body?.length ?? 0, limitMs);
+    return this.deadline.text;
   }
 }

@@ -1,7 +1,7 @@
 import type { ClientAnswer } from '../entry.js';
 import { Busy, NotReachable, type OutcomeUnknown, unreachable } from '../errors.js';
 import { OPERATIONS } from '../session-format.js';
-import { pause } from '../time.js';
+import { pause, type Stopwatch } from '../time.js';
 import { Attempt } from './attempt.js';
 import type { Deadline, Deadlines } from './deadlines.js';
 import {
@@ -82,6 +82,8 @@ export class Call {
   #isUnconfirmed = false;
   /** The first attempt that failed but may have taken effect. */
   #first: { readonly deadline: Deadline; readonly error: OutcomeUnknown } | undefined;
+  /** That attempt's `addAge`. */
+  #addAge: Stopwatch | undefined;
 
   constructor(nodes: Nodes, request: NodeRequest, urls: readonly string[]) {
     this.#nodes = nodes;
@@ -127,6 +129,7 @@ export class Call {
       request.untilMs === undefined
         ? new Attempt(request, leftMs / shares, others === 0 && this.#errors !== undefined && !this.#wasDenied)
         : new Attempt(request, leftMs + waitMsOf(request), false);
+    attempt.addAge = this.#addAge;
     if (times === undefined) return attempt;
     attempt.mustUseHttp = times['needs-http'] !== undefined || (times.closed ?? 0) > 1;
     attempt.mayDrop = times.broken === undefined;
@@ -177,6 +180,7 @@ export class Call {
       mayCheck,
       wasDenied: this.#wasDenied,
       wasBusy: (times?.busy ?? times?.blocked) !== undefined,
+      addAgeMs: this.#addAge?.() ?? 0,
     });
   }
 
@@ -263,12 +267,13 @@ export class Call {
     this.#nodes.unconfirmed.add(value.key, grantedTtl ?? assumedTtl(value.ttl), unanswered?.endMs);
   }
 
-  #noteDoubt(turn: Turn, { requestId }: Attempt, deadline: Deadline, cause: Error): void {
+  #noteDoubt(turn: Turn, { requestId, addAge }: Attempt, deadline: Deadline, cause: Error): void {
     if (!canBeInDoubt(this.#kind)) return this.#noteUnconfirmed(deadline);
     this.#doubt = requestId === undefined || this.#doubt === 'without-id' ? 'without-id' : 'with-id';
     if (this.#first !== undefined) return;
     const request = this.#request;
     this.#first = { deadline, error: outcomeUnknown(request, cause) };
+    this.#addAge = addAge;
     const settleMs = this.#kind === 'queue' ? this.#nodes.timeoutMs : request.settleMs;
     if (settleMs !== undefined) this.endMs = Math.max(performance.now(), deadline.endMs) + settleMs;
     this.#request = request.repeat?.() ?? request;

@@ -1,4 +1,4 @@
-import { pause } from '../time.js';
+import { pause, type Stopwatch, stopwatch } from '../time.js';
 
 /** The default length of an attempt's deadline. It is below `LEAVE_MS`, so a failover rarely waits for it. */
 const WINDOW_MS = 900;
@@ -35,6 +35,8 @@ export class Deadlines {
   readonly #bytesPerMs: number;
   /** The cluster time minus `performance.now()`. The wall clock stands in until a node has reported its time. */
   #offsetMs: number | undefined;
+  /** The cluster time minus `Date.now()`, when a node last reported its time. */
+  #wallOffsetMs = 0;
   /** The cluster time just after the last unanswered attempt. */
   #floorMs = 0;
   /**
@@ -53,6 +55,7 @@ export class Deadlines {
 
   heard(clusterMs: number): void {
     this.#offsetMs = clusterMs - performance.now();
+    this.#wallOffsetMs = clusterMs - Date.now();
     this.#earliestMs = Math.min(this.#earliestMs ?? clusterMs, clusterMs);
   }
 
@@ -61,7 +64,16 @@ export class Deadlines {
     return this.#earliestMs === undefined;
   }
 
-  /** @param limitMs the attempt's timeout */
+  /** Like `stopwatch`, but also counts a pause that only the nodes have noticed, as in a suspended virtual machine. */
+  stopwatch(): Stopwatch {
+    const local = stopwatch();
+    if (this.isGuessing) return local;
+    // The estimate has fallen behind if this machine has slept since it last heard the time.
+    const startMs = Math.max(this.#estimate(performance.now()), Date.now() + this.#wallOffsetMs);
+    return () => Math.max(local(), this.#estimate(performance.now()) - startMs);
+  }
+
+  /** @param limitMs the attempt's timeout. If it is negative, the span has already ended. */
   next(bytes: number, limitMs: number): Deadline {
     const localMs = performance.now();
     const nowMs = this.#estimate(localMs);

@@ -39,6 +39,8 @@ export interface NodeRequest {
   readonly isRenewal?: boolean | undefined;
   /** The call needs a version or a lease that ends with it, so it can be repeated before its deadline has passed. */
   readonly isGuarded?: boolean | undefined;
+  /** Set for an `add` that names no id. See `REPEAT_ADD_MS`. */
+  readonly hasGeneratedId?: boolean | undefined;
   /** Set while acquiring a claim: the timeout that starts when an outcome is unknown. */
   readonly settleMs?: number | undefined;
   /** Returns the request to send after an unknown outcome, if that differs. */

@@ -32,6 +32,12 @@ export const BLOCK_POLL_MS = 1000;
 /** How long nodes remember a result, counted from the start of the first attempt's deadline. */
 export const RECEIPT_MS = 10_000;
 
+/**
+ * How long after its first attempt in doubt an `add` with a generated id may still take effect. Nodes remember a finished
+ * task for at least 60 s. After that, a repeat would add it again.
+ */
+export const REPEAT_ADD_MS = 55_000;
+
 /** How long we trust a node's last response, and its report on request ids. */
 const FRESH_MS = 5000;
 
@@ -62,6 +68,8 @@ export interface BeforeAttempt extends CallState {
   readonly mayCheck: boolean;
   /** Whether this node has answered this call with `busy` or `blocked`. */
   readonly wasBusy: boolean;
+  /** For an `add` with a generated id: the time since its first attempt in doubt, including sleep. Otherwise 0. */
+  readonly addAgeMs: number;
 }
 
 export interface AfterFault extends CallState {
@@ -103,6 +111,7 @@ function hasReceipt({ doubt, doubtMs }: CallState): boolean {
 export function firstStep(state: BeforeAttempt): FirstStep {
   const { kind, doubt, repeats, mayCheck } = state;
   if (!canBeInDoubt(kind)) return 'send';
+  if (state.addAgeMs >= REPEAT_ADD_MS) return 'skip';
   if (doubt === 'none' && state.wasBusy && state.leftMs < SHORT_MS) return 'skip';
   // A silent node must not turn a wrong token into an unknown outcome.
   if (doubt === 'none' && state.wasDenied && mayCheck) return 'check';

@@ -110,12 +110,14 @@ export class TaskQueue implements Queue {
       'task',
       await encode(cipher, this.name, parameters.id ?? parameters.request_id, 'task', value),
     );
-    const answer = await this.#sendInTurn({ body, ...request }).catch((error: unknown) => {
+    const hasGeneratedId = parameters.id === undefined;
+    const answer = await this.#sendInTurn({ body, hasGeneratedId, ...request }).catch((error: unknown) => {
       if (parameters.ttl !== undefined || !isDelayBeyondDefault(error)) throw error;
       const ttl = Math.ceil(waitingMs('delay', options.delay) / 1000) + DEFAULT_TTL_S;
       return this.#sendInTurn({
         ...queueRequest('ADD', this.name, queryOf({ ...parameters, ttl }), options.signal),
         body,
+        hasGeneratedId,
       });
     });
     const { id, added, ttl, result_ttl: resultTtl, time_limit: timeLimit } = jsonIn<AddedJson>(answer, 'added');

@@ -1,4 +1,4 @@
-import { expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { RequestIds } from '../../../../src/client/connection/request-ids.js';
 import { connect, OutcomeUnknown } from '../../../../src/client/index.js';
 import {
@@ -240,4 +240,75 @@ test.each([
   });
   expect(await outcomeOf(connect('http://a:8080').delete('k'))).toBeInstanceOf(OutcomeUnknown);
   expect(applied).toBe(1);
+});
+
+describe('an add in doubt', () => {
+  /** Time that the nodes count, but `performance.now()` doesn't. */
+  let pausedMs = 0;
+  /** The part of it that the wall clock counts too. */
+  let sleptMs = 0;
+  let added = 0;
+
+  function queueNode(call: FetchCall): Response {
+    const nowMs = Math.floor(1e12 + performance.now() + pausedMs);
+    const headers = { 'x-repram-time': `${nowMs}` };
+    if (call.method === 'GET') return new Response('{}', { headers });
+    const [fromMs, untilMs] = spanOf(call);
+    if (nowMs + 1 < fromMs || nowMs > untilMs)
+      return new Response('late', { status: 408, headers: { ...headers, 'x-repram-error': 'deadline_passed' } });
+    added++;
+    return Response.json({ id: 't', added: true, ttl: 3600 }, { status: 201, headers });
+  }
+
+  /** Returns a queue whose client has heard the cluster time. */
+  async function queue() {
+    [pausedMs, sleptMs, added] = [0, 0, 0];
+    vi.spyOn(Date, 'now').mockImplementation(() => Math.floor(1e12 + performance.now() + sleptMs));
+    onTestFinished(() => void vi.restoreAllMocks());
+    answerWith(queueNode);
+    const tasks = connect('a', { timeout: '5m' }).queue('q');
+    await outcomeOf(tasks.add('first'));
+    added = 0;
+    return tasks;
+  }
+
+  function loseNextAnswer(meanwhile: () => void): void {
+    answerWith(() => {
+      meanwhile();
+      answerWith(queueNode);
+      return reset();
+    });
+  }
+
+  function suspend(ms: number, isOnWallClock: boolean): void {
+    pausedMs += ms;
+    if (isOnWallClock) sleptMs += ms;
+  }
+
+  test.each([
+    ['a short sleep', 30_000, true, undefined, 1],
+    ['a long sleep', 60_000, true, undefined, 0],
+    ['a long pause that only the nodes notice', 60_000, false, undefined, 0],
+    ['a long sleep, with an id of its own', 60_000, true, 'mine', 1],
+  ])('after %s', async (_, ms, isOnWallClock, id, repeats) => {
+    const tasks = await queue();
+    loseNextAnswer(() => suspend(ms, isOnWallClock));
+    const outcome = await outcomeOf(tasks.add('x', { id }));
+    expect([added, outcome instanceof OutcomeUnknown]).toEqual([repeats, repeats === 0]);
+  });
+
+  test('is repeated if the sleep came before the call', async () => {
+    const tasks = await queue();
+    suspend(3_600_000, true);
+    loseNextAnswer(() => {});
+    expect(await outcomeOf(tasks.add('x'))).toMatchObject({ added: true });
+  });
+
+  test('ends after 55 s however long the timeout is, and no deadline ends later', async () => {
+    const tasks = await queue();
+    const startMs = 1e12 + performance.now();
+    answerWith((call) => (call.method === 'GET' ? queueNode(call) : reset()));
+    expect(await outcomeOf(tasks.add('x'), 56_000)).toBeInstanceOf(OutcomeUnknown);
+    expect(Math.max(...changes().map((call) => spanOf(call)[1])) - startMs).toBeCloseTo(55_000, -1);
+  });
 });
