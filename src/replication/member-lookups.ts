@@ -55,13 +55,19 @@ export class MemberLookups {
     this.#parts = parts;
   }
 
-  /** @param newer a version that this node had no room for. A member with an older one doesn't end the search. */
-  async find(key: string, newer?: Version): Promise<NewestCopy | undefined> {
+  /**
+   * An older copy doesn't end the search if this node or a member has had no room for a newer version.
+   *
+   * @param missed the version that this node had no room for
+   */
+  async find(key: string, missed?: Version): Promise<NewestCopy | undefined> {
+    let newer = missed;
     const held = this.#ports.store.lastVersion(key);
     let [newest, found]: [typeof held, Entry | undefined] = [held, undefined];
     const isBehind = (): boolean => newer !== undefined && compareVersions(newest ?? LOWEST, newer) < 0;
     const isComplete = await this.#askMembers({ op: 'read', key, ...(held && { held }) }, (answer) => {
       const { entry, version = entry?.version } = answer;
+      if (answer.newer !== undefined && compareVersions(answer.newer, newer ?? LOWEST) > 0) newer = answer.newer;
       if (version !== undefined && (newest === undefined || compareVersions(version, newest) > 0))
         [newest, found] = [version, entry?.key === key ? entry : undefined];
       return !isBehind() && ((found !== undefined && !isDeletion(found.version)) || lacksNothing(answer));

@@ -244,9 +244,11 @@ export class ReplicaHandler {
 
   #read(question: ReplicaRequest<'read'>): ReplicaReply<'read'> {
     const [{ members, voters }, { cover }] = [this.#peers, this.#voters];
+    const newer = this.#applier.missedWrites.newerVersionOf(question.key);
     return {
       ...this.#admission,
       ...this.#copyOf(question),
+      ...(newer && { newer }),
       replicas: members.replicaCount(),
       witness: voters.witness,
       ...this.#progress,

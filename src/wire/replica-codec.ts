@@ -84,7 +84,19 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       ...present({ held: fields.parsed('held', readVersion) }),
       ...(fields.flag('lineage') && { lineage: true }),
     }),
-    reply: ({ entry, version, expiredMs, replicas, isCatchingUp, lineage, witness, canRead, cover, mayLack }) => ({
+    reply: ({
+      entry,
+      version,
+      expiredMs,
+      newer,
+      replicas,
+      isCatchingUp,
+      lineage,
+      witness,
+      canRead,
+      cover,
+      mayLack,
+    }) => ({
       cover,
       lacks: mayLack,
       witness: witness && witnessRow(witness),
@@ -92,6 +104,8 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       entries: entry === undefined ? [] : [entryFields(entry)],
       version: versionFields(version),
       expired: rounded(expiredMs),
+      // Releases up to 0.7.0 accept no further field, and an expired copy is never served.
+      newer: expiredMs === undefined ? versionFields(newer) : undefined,
       replicas,
       behind: isCatchingUp,
       lineage: lineage?.map(versionFields),
@@ -105,7 +119,7 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       return {
         op: 'read',
         ...present({ entry, version, expiredMs, replicas, lineage, witness: fields.parsed('witness', readWitness) }),
-        ...present({ cover: fields.parsed('cover', readCover) }),
+        ...present({ cover: fields.parsed('cover', readCover), newer: fields.parsed('newer', readVersion) }),
         ...readMayLack(fields),
         ...(fields.flag('voter') && { canRead: true }),
         ...(fields.flag('behind') && { isCatchingUp: true }),

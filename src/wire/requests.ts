@@ -199,6 +199,8 @@ interface Replies {
     readonly entry?: Entry;
     readonly version?: Version;
     readonly expiredMs?: number;
+    /** A version that has replaced the responder's copy, but didn't fit. Releases up to 0.8.0 don't send it. */
+    readonly newer?: Version;
     /** The responder's replica count. It may include dead replicas that the sender has never met. */
     readonly replicas?: number;
     /** The responder has just started, and may be missing writes that it acknowledged before the restart. */

@@ -163,6 +163,7 @@ describe('replica channel', () => {
     read: {
       entry,
       version,
+      newer: version,
       witness,
       cover: 'whole',
       lineage: undefined,

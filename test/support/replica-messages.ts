@@ -104,6 +104,7 @@ const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
   stamps.map((purges) => ({ op: 'pull', entries: [], purges }) as const),
   fc.option(entries, { nil: undefined }).map((entry) => ({ op: 'read', ...(entry && { entry }) }) as const),
   optionalVersions.map((version) => ({ op: 'read', ...(version && { version }) }) as const),
+  fc.tuple(entries, versions).map(([entry, newer]) => ({ op: 'read', entry, newer }) as const),
   fc.nat().map((replicas) => ({ op: 'read', replicas, isCatchingUp: true }) as const),
   fc
     .tuple(witnesses, fc.boolean())

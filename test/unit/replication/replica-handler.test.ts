@@ -46,6 +46,16 @@ describe('ReplicaHandler', () => {
     });
   });
 
+  it('names the version that has replaced its copy, and still returns the copy for quorum reads', () => {
+    const [old, newer] = [entry(nowMs() - 1), entry(nowMs())];
+    bench.store.put(old);
+    bench.cluster.repair.missedWrites.outdate(newer);
+    const read = () => ask({ op: 'read', key: 'k' });
+    expect(read()).toMatchObject({ answer: { entry: { version: old.version }, newer: newer.version } });
+    bench.store.put(newer);
+    expect(read()).not.toHaveProperty('answer.newer');
+  });
+
   it("returns only the version if the requester's copy is up to date", () => {
     const held = entry(nowMs());
     bench.store.put(held);

@@ -128,6 +128,7 @@ describe('find', () => {
   const parent = (outcome: object): Setup => ({ parent: { read: () => Promise.resolve(outcome) }, peers: [sure()] });
   const [V1, V2, V3] = [{ entry: value(1) }, { entry: value(2) }, { entry: value(3) }];
   const OUTDATED = { stored: [value(1)], refused: value(3) };
+  const outdated = full({ ...V1, newer: value(3).version });
 
   // biome-ignore format: one row per case
   test.each<[string, Setup, string, string]>([
@@ -159,6 +160,10 @@ describe('find', () => {
     ['a member that has missed the write does not end the search', { ...OUTDATED, peers: [sure(), last(sure(V3))] }, 'v3', 'ab'],
     ['nor is its older value served', { ...OUTDATED, peers: [full(V2), last(SILENT)] }, 'unsure', 'ab'],
     ['a write that no member has is lost', { ...OUTDATED, peers: [sure(), last(sure())] }, 'v1', 'ab'],
+    ["a member's outdated copy does not end the search", { peers: [outdated, last(sure(V3))] }, 'v3', 'ab'],
+    ['and is not served if the others are silent', { peers: [outdated, last(SILENT)] }, 'unsure', 'ab'],
+    ['or one is dead', { peers: [outdated, last(full(V2))], hasDeadReplica: true }, 'unsure', 'ab'],
+    ['but is served if the newer write is lost', { peers: [outdated, last(sure())] }, 'v1', 'ab'],
     ['a cut-off node serves its other copies', { stored: [value(1)], refused: value(2, 'other'), awaitsMajority: true }, 'v1', ''],
 
     ['a stored deletion hides an older value', { stored: [deletion(2)], peers: [sure(V1)] }, 'absent', 'a'],
