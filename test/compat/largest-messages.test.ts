@@ -147,9 +147,10 @@ describe('replica channel', () => {
     fetch: { keys: page.map(() => key), ...flags('inRows isBulk') },
     pull: range,
     vote: { steps: [{ kind: 'offer', ...row }], era, number: 1 },
+    // Only a delete has `unconfirmedSeconds`. It has no value, so it is smaller.
     change: {
       key,
-      condition: complete({ ...texts('ifMatch ifNoneMatch'), isData: true, unconfirmedSeconds: 1 }),
+      condition: complete({ ...texts('ifMatch ifNoneMatch'), isData: true, unconfirmedSeconds: undefined }),
       value: { bytes, ttlSeconds: 1 },
       untilMs: 1,
       requestId: { id: 'r' },
@@ -310,7 +311,7 @@ describe('JSON messages', () => {
 });
 
 test('this release accepts maps of up to 64 keys', () => {
-  const mapOf = (count) => Object.fromEntries(marksOf(count));
+  const mapOf = (count) => Object.fromEntries(times(count).map((_, at) => [`k${at}`, 1]));
   const received = (count) => decodeCbor(encodeCbor(mapOf(count)), { maxBytes: MIB, maxValues: 1000 });
   expect([received(64), received(65)]).toEqual([mapOf(64), undefined]);
 });

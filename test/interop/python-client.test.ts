@@ -68,6 +68,7 @@ test.concurrent.for(
     'test_repeats.OldAdds',
     'test_unconfirmed.Deletes',
     'test_unconfirmed.Failover',
+    'test_unconfirmed.Repeats',
     'test_unconfirmed.Table',
   ),
 )('%s passes on three nodes', (name) =>

@@ -29,6 +29,24 @@ def node(put):
         yield url, deletes
 
 
+class Repeats(unittest.TestCase):
+    def test_one_url_marks_only_the_repeat_of_a_write_without_an_answer(self):
+        paths = []
+
+        class Node(stand_in(lambda *_: CONFIRMED)):
+            def do_PUT(self):
+                paths.append(self.path)
+                if len(paths) == 2:
+                    self.close_connection = True
+                else:
+                    self.answer()
+
+        with patience(), served(Node) as url, connect(url) as client:
+            for key in ("first", "second", "third"):
+                client.put(key, "v")
+        self.assertEqual(["failover=true" in path for path in paths], [False, False, True, False])
+
+
 class Deletes(unittest.TestCase):
     def test_is_ordinary_after_a_confirmed_or_refused_write(self):
         with node(iter([CONFIRMED, FULL]).__next__) as (url, deletes), connect(url) as client:

@@ -10,6 +10,7 @@ import type { LinkCodec } from '../../src/tree/ports.js';
 import { Substrate, type SubstrateEvent } from '../../src/tree/substrate/substrate.js';
 import type { LossWarning } from '../../src/wire/loss-warnings.js';
 import type { NodeInfo, PutMessage } from '../../src/wire/message.js';
+import { NO_PURGES } from '../../src/wire/purge-stamp.js';
 import type { ReplicaAnswer, ReplicaRequest } from '../../src/wire/requests.js';
 import type { VoterList } from '../../src/wire/voter-list.js';
 import { SELF } from './cluster-bench.js';
@@ -75,6 +76,7 @@ export class FakeCluster {
     rooms: {
       of: (id) => (this.members.some((member) => member.id === id) ? this.rooms.get(id) : undefined),
     } satisfies Calls<'rooms', 'of'>,
+    purges: { stamp: NO_PURGES, unconfirmed: { exposeAll: () => undefined } },
     otherClusters: { keptOut: ({ id }) => void this.foreigners.push(id) } satisfies Calls<'otherClusters', 'keptOut'>,
     proxyWriter: {
       write: (put, source) => {

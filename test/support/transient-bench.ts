@@ -7,6 +7,7 @@ import { Stalls } from '../../src/gossip/peers/stalls.js';
 import { OwnState } from '../../src/gossip/state/own-state.js';
 import { ClusterClock } from '../../src/ports/cluster-clock.js';
 import type { UplinkWrite } from '../../src/ports/uplink.js';
+import { Purges } from '../../src/replication/purge/purges.js';
 import { MissedWrites } from '../../src/replication/repair/missed-writes.js';
 import {
   type Candidate,
@@ -270,8 +271,10 @@ export class TransientBench {
       attached: () => state.apply({ kind: 'formation', event: 'attached' }),
     };
     const missedWrites = new MissedWrites(ports, state);
+    const purges = new Purges(ports, { state, voters: { list: undefined } });
     const cluster: ClusterForChild = {
       state,
+      purges,
       repair: { stalls: new Stalls(ports), missedWrites } as ClusterForChild['repair'],
       formation: formation as Formation,
       receive: (message) => {
@@ -280,6 +283,7 @@ export class TransientBench {
       },
       applier: {
         missedWrites,
+        purges,
         copySeconds: Number.POSITIVE_INFINITY,
         merge: this.replica.merge,
         mergeExpired: (expired) => void this.mergedExpired.push(expired),

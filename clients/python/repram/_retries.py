@@ -180,6 +180,9 @@ class Retries:
     async def _send_plain(self, url: str, attempt: Attempt) -> Answer:
         """Sends a plain write, and remembers its key if the node may have stored it without a quorum."""
         call, unconfirmed = self._call, self._nodes.unconfirmed
+        if self._is_unconfirmed and not call.path.endswith("failover=true"):
+            # The earlier attempt may have been stored by a process that has since died.
+            call.path += ("&" if "?" in call.path else "?") + "failover=true"
         try:
             answer = await self._nodes.send(url, call, attempt)
         except BaseException as error:

@@ -15,6 +15,8 @@ export class Attempt {
   /** See `REQUEST_ID_HEADER`. */
   requestId: string | undefined;
   mustUseHttp = false;
+  /** Set if an earlier attempt of this plain write may have been stored, perhaps by a process that has since died. */
+  isRepeatedWrite = false;
   /** Whether to end the request if its connection seems dropped. It may only be slow, so a call does that once. */
   mayDrop = true;
   /** For an `add` with a generated id: runs from the first attempt in doubt, or else from when this one was sent. */

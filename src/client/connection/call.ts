@@ -131,7 +131,9 @@ export class Call {
         : new Attempt(request, leftMs + waitMsOf(request), false);
     attempt.addAge = this.#addAge;
     if (times === undefined) return attempt;
-    attempt.mustUseHttp = times['needs-http'] !== undefined || (times.closed ?? 0) > 1;
+    // A client with several URLs marks all its writes. A session can't mark only one.
+    attempt.isRepeatedWrite = this.#isUnconfirmed && this.#nodes.urls.length === 1;
+    attempt.mustUseHttp = attempt.isRepeatedWrite || times['needs-http'] !== undefined || (times.closed ?? 0) > 1;
     attempt.mayDrop = times.broken === undefined;
     return attempt;
   }

@@ -135,7 +135,8 @@ export class HttpChannel {
 
   #headOf(attempt: Attempt): { readonly path: string; readonly headers: Readonly<Record<string, string>> } {
     const [{ call, requestId }, span] = [attempt, attempt.stamp(this.#parts.deadlines)];
-    const [plain, { headers = {} }] = [pathOf(call, this.#url, this.#parts.canFailOver), call];
+    const plain = pathOf(call, this.#url, this.#parts.canFailOver || attempt.isRepeatedWrite);
+    const { headers = {} } = call;
     const path = requestId === undefined ? plain : withQuery(plain, `${REQUEST_ID_PARAMETER}=${requestId}`);
     if (span === undefined)
       return { path, headers: call.method === 'HEAD' ? { ...headers, ...UNCOMPRESSED } : headers };

@@ -1,4 +1,4 @@
-import { compareVersions } from '../../basics/version.js';
+import { compareVersions, type Version } from '../../basics/version.js';
 import type { OwnState } from '../../gossip/state/own-state.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import type { KeyPage } from '../../ports/store.js';
@@ -16,6 +16,7 @@ import {
 } from '../../replication/writes/writer.js';
 import type { ChangeOutcome, ConditionalChange } from '../../wire/conditional-change.js';
 import type { PutMessage } from '../../wire/message.js';
+import type { KeyVersion } from '../../wire/requests.js';
 import type { Backend } from './backend.js';
 
 const NO_PARENT = 'this node has no parent, or its parent cannot reach enough replicas';
@@ -106,9 +107,15 @@ export class AttachedBackend implements Backend {
       // A watcher would mistake the return of an evicted value for a write.
       if (known === undefined && store.isObserved) return;
       if (this.#applier.merge(outcome.entry) === 'full') store.evict(key);
-    } else if (known && outcome.version && compareVersions(outcome.version, known) > 0) {
+    } else if (known && this.#isOutdated({ key, version: known }, outcome.version)) {
       store.evict(key);
     }
+  }
+
+  /** @param theirs `undefined` if the members know nothing of the key, perhaps because they have purged its deletion */
+  #isOutdated(copy: KeyVersion, theirs: Version | undefined): boolean {
+    const { purges } = this.#applier;
+    return theirs ? compareVersions(theirs, copy.version) > 0 : purges.doubts(copy) && !purges.unconfirmed.isOpen(copy);
   }
 
   async keys(query: PageQuery): Promise<readonly KeyPage[] | undefined> {

@@ -84,12 +84,13 @@ export class Writer {
     return this.#replicator.pending;
   }
 
-  /** Stores a decision of the voters, and returns it as a write. */
+  /** Stores a decision of the voters, and returns it as a write. Children get it even if it doesn't fit. */
   keep(entry: Entry): PutMessage {
     const { key, bytes, ttlSeconds, version } = entry;
     const put = this.#peers.composer.put(key, bytes, ttlSeconds, version);
     const message = Object.assign(put, { ageMs: Math.max(0, this.#clock.nowMs() - entry.createdMs) });
-    if (this.#applier.holds(message) || this.#applier.apply(entry) === 'stored') this.#applier.writes.add(message);
+    const outcome = this.#applier.holds(message) ? 'stored' : this.#applier.apply(entry);
+    if (outcome === 'stored' || outcome === 'full') this.#applier.writes.add(message);
     return message;
   }
 

@@ -14,6 +14,8 @@ import { encodeCalls, openSession } from '../support/session-calls.js';
 import { startTestNode } from '../support/test-node.js';
 import { get, put, TreeNodes } from '../support/tree-nodes.js';
 
+const ROOM_CHECK = expect.any(Function);
+
 const { CHANGE, DELETE } = OPERATIONS;
 
 let node: RunningNode;
@@ -85,7 +87,7 @@ describe('a conditional write', () => {
     await change('PUT', [header, ...('ifMatch' in condition ? [since] : [])], '?ttl=2s');
     await change('DELETE', [header]);
     expect(write.mock.calls).toEqual([['k', Buffer.from('value'), 2, condition, undefined, undefined]]);
-    expect(remove.mock.calls).toEqual([['k', condition, undefined, undefined]]);
+    expect(remove.mock.calls).toEqual([['k', condition, undefined, undefined, ROOM_CHECK]]);
   });
 
   test('is rejected if its condition is malformed; a delete needs no condition', async () => {
@@ -96,7 +98,7 @@ describe('a conditional write', () => {
       expect(answers[0]?.body.toString()).toMatch(/^Invalid If-(None-)?Match .* a quoted ETag/);
     }
     expect(await change('DELETE')).toMatchObject({ status: 200 });
-    expect([write.mock.calls, remove.mock.calls]).toEqual([[], [['k', undefined, undefined, undefined]]]);
+    expect([write.mock.calls, remove.mock.calls]).toEqual([[], [['k', undefined, undefined, undefined, ROOM_CHECK]]]);
   });
 });
 
@@ -140,8 +142,8 @@ describe('a conditional write in a session', () => {
       ['k', Buffer.from(''), 3600, { ifNoneMatch: '*' }, undefined, undefined],
     ]);
     expect(remove.mock.calls).toEqual([
-      ['k', { ifMatch: '"a"' }, undefined, undefined],
-      ['k', {}, undefined, undefined],
+      ['k', { ifMatch: '"a"' }, undefined, undefined, ROOM_CHECK],
+      ['k', {}, undefined, undefined, ROOM_CHECK],
     ]);
   });
 

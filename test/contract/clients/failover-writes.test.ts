@@ -1,6 +1,7 @@
 // A node must learn whether a plain write's client may repeat it elsewhere. See `PlainValue.mayFailOver`.
 
 import { once } from 'node:events';
+import { createServer } from 'node:http';
 import { afterAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect, type Repram } from '../../../src/client/index.js';
@@ -64,6 +65,19 @@ describe.each([
     expect(await marksOf(client)).toEqual(Array(4).fill(mayFailOver));
     expect((await callsBySession(node.port)) - before).toBe(way === 'HTTP' ? 0 : 4);
   });
+});
+
+test('a client with one URL marks only the repeat of a write that got no answer', async () => {
+  const paths = [];
+  const server = createServer((request, response) => {
+    if (paths.push(request.url) === 2) request.socket.destroy();
+    else response.writeHead(201, { 'X-Original-TTL': '3600', 'X-REPRAM-Node': 'n1' }).end('OK');
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const client = connect(`http://127.0.0.1:${server.address().port}`, { WebSocket: false });
+  onTestFinished(() => Promise.all([client.close(), server.close()]));
+  for (const key of ['first', 'second', 'third']) await client.put(key, 'x');
+  expect(paths.map((path) => path.includes('failover=true'))).toEqual([false, false, true, false]);
 });
 
 test("the node's own client has no other node", async () => {

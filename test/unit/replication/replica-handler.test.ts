@@ -4,6 +4,7 @@ import { MAX_UNORDERED } from '../../../src/node/store/range-index.js';
 import { Slots } from '../../../src/node/store/slots.js';
 import { MAX_PAGE_BYTES } from '../../../src/replication/repair/local-replica.js';
 import { LEAVES, leafOf } from '../../../src/wire/key-space.js';
+import { NO_PURGES } from '../../../src/wire/purge-stamp.js';
 import type { QuestionOf, ReplicaOp } from '../../../src/wire/requests.js';
 import { ClusterBench, infoOf, SELF } from '../../support/cluster-bench.js';
 import { keysOfLeafZero } from '../../support/crafted-keys.js';
@@ -39,6 +40,7 @@ describe('ReplicaHandler', () => {
         sentMs: nowMs(),
         clusterMs: nowMs(),
         replicas: 2,
+        purges: NO_PURGES,
         witness: { instance: SELF.instance, list: undefined },
         isCatchingUp: true,
         mayLack: true,

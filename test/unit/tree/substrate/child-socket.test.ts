@@ -3,6 +3,7 @@ import type { DecodedFrame } from '../../../../src/tree/frame.js';
 import { FRAMES_PER_SECOND } from '../../../../src/tree/frame.js';
 import { FRAME_BURST, MAX_HELLO_LENGTH } from '../../../../src/tree/substrate/child-socket.js';
 import { PROTOCOL } from '../../../../src/wire/protocol.js';
+import { NO_PURGES } from '../../../../src/wire/purge-stamp.js';
 import { infoOf, putOf, SELF } from '../../../support/cluster-bench.js';
 import { MALFORMED, UNSIGNED } from '../../../support/fake-link-substrate.js';
 import { helloOf, SubstrateBench } from '../../../support/substrate-bench.js';
@@ -35,6 +36,7 @@ describe('hello', () => {
     expect(welcome?.topology.map(({ id }) => id)).toEqual(['self', 'a', 'far']);
     expect(welcome?.extension).toEqual({
       protocol: PROTOCOL,
+      purges: NO_PURGES,
       incarnation: SELF.incarnation,
       instance: SELF.instance,
       majority: true,
