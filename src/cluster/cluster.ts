@@ -71,6 +71,7 @@ import type {
   Receipt,
   Tombstone,
 } from '../wire/message.js';
+import { Absence } from './calls/absence.js';
 import { AttachedBackend } from './calls/attached-backend.js';
 import { Calls } from './calls/calls.js';
 import { MemberBackend } from './calls/member-backend.js';
@@ -240,7 +241,12 @@ export class Cluster {
     this.filter = peers.filter;
     this.volunteers = new VolunteerRequests(ports, peers, this.repair, voting.changer, this.ttl);
     this.quorums = new Quorums(peers, options);
-    const lookups = new MemberLookups(ports, peers, { client, quorums: this.quorums, voters: voting.changer });
+    const lookups = new MemberLookups(ports, peers, {
+      client,
+      quorums: this.quorums,
+      voters: voting.changer,
+      purges: applier.purges,
+    });
     const purge = new PurgeAnswers(ports, peers, applier, voting);
     this.purger = new Purger(
       ports,
@@ -274,12 +280,9 @@ export class Cluster {
     this.#writer = writer;
     const shared = { state: this.state, conditional: voting.writer };
     this.#asMember = new MemberBackend({ ...shared, writer, reader, lookups });
-    this.calls = new Calls(
-      ports,
-      options,
-      { ...shared, formation, missedWrites: applier.missedWrites },
-      this.#asMember,
-    );
+    const { missedWrites, purges } = applier;
+    const absence = new Absence(ports.clock, peers, missedWrites);
+    this.calls = new Calls(ports, options, { ...shared, formation, missedWrites, purges, absence }, this.#asMember);
     this.proxyWriter = new ProxyWriter(ports, parts, applier, this.receiver, timeoutMs);
 
     this.addressWatch = new AddressWatch(ports, peers, {

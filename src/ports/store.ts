@@ -138,6 +138,8 @@ export interface Store {
   readonly forgettableBytes: Readonly<Record<'values' | 'tasks', number>>;
   /** Beyond this many such bytes of either kind, they take room that will soon be needed. */
   readonly maxForgettableBytes: number;
+  /** Rises as values expire. The store remembers an expired version at least until this has risen by 0.5. */
+  readonly expiryTurnover: number;
   /** The number of entries and markers. */
   readonly size: number;
   /** Looks at the next `looks` entries, in a circle. Returns the deletions and markers from before the local time. */

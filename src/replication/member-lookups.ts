@@ -12,6 +12,7 @@ import type { KeyPage, Store } from '../ports/store.js';
 import type { QuestionOf, ReplicaReply } from '../wire/requests.js';
 import { type Cover, haveAllValues } from '../wire/voter-list.js';
 import { LOWEST } from '../wire/votes.js';
+import type { Purges } from './purge/purges.js';
 import type { Quorums } from './quorums.js';
 import type { ReplicaClient } from './replica-client.js';
 
@@ -36,6 +37,7 @@ interface LookupParts {
   readonly client: ReplicaClient;
   readonly voters: { readonly cover: Cover | undefined };
   readonly quorums: Pick<Quorums, 'readsAskVoters'>;
+  readonly purges: Pick<Purges, 'mayBeDeleted' | 'lapses'>;
 }
 
 /**
@@ -61,8 +63,11 @@ export class MemberLookups {
    * @param missed the version that this node had no room for
    */
   async find(key: string, missed?: Version): Promise<NewestCopy | undefined> {
+    const { purges } = this.#parts;
+    const { lapses } = purges;
     let newer = missed;
-    const held = this.#ports.store.lastVersion(key);
+    const known = this.#ports.store.lastVersion(key);
+    const held = known && purges.mayBeDeleted({ key, version: known }) ? undefined : known;
     let [newest, found]: [typeof held, Entry | undefined] = [held, undefined];
     const isBehind = (): boolean => newer !== undefined && compareVersions(newest ?? LOWEST, newer) < 0;
     const isComplete = await this.#askMembers({ op: 'read', key, ...(held && { held }) }, (answer) => {
@@ -72,6 +77,8 @@ export class MemberLookups {
         [newest, found] = [version, entry?.key === key ? entry : undefined];
       return !isBehind() && ((found !== undefined && !isDeletion(found.version)) || lacksNothing(answer));
     });
+    // An answer has revealed a purge, so `held` may be a deleted value.
+    if (purges.lapses !== lapses) return this.find(key, missed);
     // The newer version is lost if no member has it. But older nodes can't be asked.
     const mayBeOld = isBehind() && !this.#peers.members.votingPeers().every(isAskable);
     return isComplete && !mayBeOld ? { version: newest, entry: found } : undefined;

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { usageOf } from '../../src/node/status/usage.js';
+import { MAX_EXPIRED_VERSIONS } from '../../src/node/store/expiry.js';
 import { adding, cluster, newId, times } from './world/job-cluster.js';
 
 const CAP = 40_000;
@@ -413,3 +414,70 @@ async function split(site, nodes) {
   await site.run(5);
   return halves;
 }
+
+describe.each([
+  ['a member', 3],
+  ['a laptop', 9],
+])('%s that returns', (_, machine) => {
+  async function setUpAway(configOf?) {
+    const parts = await setUp(3, configOf);
+    const away = machine === 9 ? await parts.laptop() : parts.nodes[2];
+    await parts.site.put(parts.nodes[0], 'k');
+    await parts.site.run(1);
+    return { ...parts, away };
+  }
+
+  test('undoes no delete, even if so many values have expired that the others forget it', async () => {
+    const { site, nodes, away, isolate, remove, staysGone, lost } = await setUpAway(() => ({ maxStorageBytes: 0 }));
+    const members = nodes.filter((node) => node !== away);
+    await site.result(nodes[0].put('session', Buffer.of(1), 60));
+    await isolate(machine);
+    expect(await site.put(away, 'session')).toBe(202);
+    await remove('session');
+    await site.run(30);
+    for (const { core, clock } of members) {
+      const [createdMs, version] = [clock.nowMs(), { ms: 1, logical: 0, origin: 'other' }];
+      const entry = { bytes: Buffer.of(1), createdMs, ttlSeconds: 1, expiresAtMs: createdMs + 1000, version };
+      for (let at = 0; at < MAX_EXPIRED_VERSIONS + 100; at++) core.store.put({ ...entry, key: `hit/${at}` });
+    }
+    await site.run(30);
+    expect(nodes[0].core.store.lastVersion('session')).toBeUndefined();
+    site.heal();
+    await staysGone('session', members);
+    expect([away.get('session'), lost(away)]).toEqual([undefined, 1]);
+  });
+
+  test.each(['a partition', 'a pause', 'a purge'])(
+    'after %s reads no deleted value, and misses no new one',
+    async (way) => {
+      const { site, nodes, away, calls, isolate, remove, purge, until } = await setUpAway();
+      const { lookups } = calls(away);
+      if (way === 'a pause') site.world.stall(away, 36_000);
+      await isolate(machine);
+      await (way === 'a purge' ? purge('k', nodes.slice(0, 2)) : remove('k'));
+      await site.put(nodes[0], 'new');
+      site.heal();
+      while (away.process.isStalled || away.core.state.now.isCutOff) await site.world.run(1);
+      expect(lookups.trusts('k', away.core.store.get('k'))).toBe(false);
+      const [old, added, listing] = await site.result(
+        Promise.all([lookups.find('k'), lookups.find('new'), lookups.keys({ prefix: 'k', limit: 10 })]),
+      );
+      expect([old.kind, added.kind, listing.keys]).toEqual(['absent', 'found', []]);
+      await until(() => lookups.trustsAll, 20_000);
+    },
+  );
+});
+
+test('a laptop hears of a delete that its parent has no room for', async () => {
+  const { site, nodes, laptop, remove } = await setUp();
+  const child = await laptop();
+  const parent = nodes.find(({ id }) => id === child.core.tree.transient.status.parent.id);
+  const other = nodes.find((node) => node !== parent);
+  parent.core.store.countBeside(CAP);
+  await site.put(other, 'k');
+  await site.run(0.1);
+  expect([parent.get('k'), child.get('k') !== undefined]).toEqual([undefined, true]);
+  await remove('k', other);
+  await site.run(0.1);
+  expect(child.get('k')).toBeUndefined();
+});

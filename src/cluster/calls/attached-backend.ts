@@ -114,8 +114,7 @@ export class AttachedBackend implements Backend {
 
   /** @param theirs `undefined` if the members know nothing of the key, perhaps because they have purged its deletion */
   #isOutdated(copy: KeyVersion, theirs: Version | undefined): boolean {
-    const { purges } = this.#applier;
-    return theirs ? compareVersions(theirs, copy.version) > 0 : purges.doubts(copy) && !purges.unconfirmed.isOpen(copy);
+    return theirs ? compareVersions(theirs, copy.version) > 0 : this.#applier.purges.mayBeDeleted(copy);
   }
 
   async keys(query: PageQuery): Promise<readonly KeyPage[] | undefined> {

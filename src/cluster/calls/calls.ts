@@ -3,12 +3,10 @@ import { isDeletion } from '../../basics/version.js';
 import type { ConditionalWriter } from '../../consensus/conditional-writer.js';
 import type { Formation } from '../../gossip/formation/formation.js';
 import { SEND_TIMEOUT_MS } from '../../gossip/peers/sender.js';
-import type { OwnState } from '../../gossip/state/own-state.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { countersBy } from '../../ports/ports.js';
 import type { ReadOutcome } from '../../replication/quorum-reader.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
-import type { MissedWrites } from '../../replication/repair/missed-writes.js';
 import type { TtlRange } from '../../replication/ttl-limits.js';
 import { PendingValues } from '../../replication/writes/pending-values.js';
 import type { WriteOutcome, WriterOptions } from '../../replication/writes/writer.js';
@@ -21,7 +19,7 @@ import {
 } from '../../wire/conditional-change.js';
 import type { RequestId } from '../../wire/request-id.js';
 import type { Backend } from './backend.js';
-import { Lookups } from './lookups.js';
+import { Lookups, type LookupsParts } from './lookups.js';
 import { type OnWritten, PlainWrites } from './plain-writes.js';
 
 /** Maximum number of concurrent quorum reads. */
@@ -33,10 +31,8 @@ interface CallsOptions extends WriterOptions {
   readonly ttl: TtlRange;
 }
 
-interface CallsParts {
-  readonly state: OwnState;
+interface CallsParts extends LookupsParts {
   readonly formation: Pick<Formation, 'arrival'>;
-  readonly missedWrites: MissedWrites;
   readonly conditional: Pick<ConditionalWriter, 'isBacklogged'>;
 }
 
@@ -62,7 +58,7 @@ export class Calls {
   constructor(ports: ClusterPorts, options: CallsOptions, parts: CallsParts, backend: Backend) {
     const { metrics } = ports;
     this.backend = backend;
-    this.lookups = new Lookups(ports, parts.state, parts.missedWrites, this);
+    this.lookups = new Lookups(ports, parts, this);
     this.#store = ports.store;
     this.#options = options;
     this.#parts = parts;

@@ -7,7 +7,9 @@ import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { countersBy } from '../../ports/ports.js';
 import type { KeyPage } from '../../ports/store.js';
 import { type NewestCopy, ownKeys, type PageQuery } from '../../replication/member-lookups.js';
+import type { Purges } from '../../replication/purge/purges.js';
 import type { MissedWrites } from '../../replication/repair/missed-writes.js';
+import type { Absence } from './absence.js';
 import type { Backend, HasBackend } from './backend.js';
 
 /** Maximum number of concurrent lookups. */
@@ -34,23 +36,34 @@ export type Lookup =
 
 export type Listing = ({ readonly kind: 'listed' } & KeyPage) | Unsure;
 
+export interface LookupsParts {
+  readonly state: OwnState;
+  readonly missedWrites: MissedWrites;
+  readonly absence: Pick<Absence, 'isReturning'>;
+  readonly purges: Pick<Purges, 'mayBeDeleted'>;
+}
+
 const ABSENT: Lookup = { kind: 'absent' };
 const OVERLOADED: Unsure = { kind: 'unsure', why: 'too many reads are waiting for other nodes' };
 
 /**
- * Answers plain reads and listings for a node that may lack values, because it is catching up, full, unreachable
- * or a cache. It merges the backend's answer with the store. Only a cache keeps the answer; other nodes leave that to repair.
+ * Answers plain reads and listings for a node that may lack values, because it is catching up, full, unreachable,
+ * back from an absence or a cache. It merges the backend's answer with the store. Only a cache keeps the answer; other nodes leave that to repair.
  */
 export class Lookups {
   readonly #ports: ClusterPorts;
   readonly #state: OwnState;
   readonly #missedWrites: MissedWrites;
+  readonly #absence: LookupsParts['absence'];
+  readonly #purges: LookupsParts['purges'];
   readonly #node: HasBackend;
   readonly #startedMs: number;
   readonly #outcomes;
   #pending = 0;
 
-  constructor(ports: ClusterPorts, state: OwnState, missedWrites: MissedWrites, node: HasBackend) {
+  constructor(ports: ClusterPorts, { state, missedWrites, absence, purges }: LookupsParts, node: HasBackend) {
+    this.#absence = absence;
+    this.#purges = purges;
     this.#ports = ports;
     this.#state = state;
     this.#missedWrites = missedWrites;
@@ -66,7 +79,7 @@ export class Lookups {
 
   /** See `maySayAbsent`. */
   get isSure(): boolean {
-    return maySayAbsent(this.#state.now);
+    return maySayAbsent(this.#state.now) && !this.#absence.isReturning;
   }
 
   /** Whether `trusts` holds for every key. */
@@ -74,9 +87,9 @@ export class Lookups {
     return this.isSure && !this.#missedWrites.hasOutdated;
   }
 
-  /** The opposite of `trustsOwnCopies`. */
+  /** Whether any stored value may be outdated. See `trustsOwnCopies`. */
   get asksAlways(): boolean {
-    return !trustsOwnCopies(this.#state.now);
+    return !trustsOwnCopies(this.#state.now) || this.#absence.isReturning;
   }
 
   get #isOffline(): boolean {
@@ -149,6 +162,7 @@ export class Lookups {
   #newerOf(key: string, { version, entry: found }: NewestCopy): Lookup {
     const { store, clock } = this.#ports;
     const known = store.lastVersion(key);
+    if (version === undefined && known && this.#purges.mayBeDeleted({ key, version: known })) return ABSENT;
     const isNewer = version !== undefined && (known === undefined || compareVersions(version, known) > 0);
     const entry = isNewer ? found : store.get(key);
     if (entry && !isDeletion(entry.version) && clock.nowMs() < entry.expiresAtMs) return { kind: 'found', entry };

@@ -1,4 +1,5 @@
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
+import { EventQueue } from '../../ports/event-queue.js';
 import type { Counter, Histogram, Log, Timer } from '../../ports/ports.js';
 import { PAUSE_MS, showsPause, untilTickMs } from '../../ports/timers.js';
 import { NOTICEABLE_MS } from './latency.js';
@@ -27,6 +28,8 @@ export const STALLING_ADVICE = 'check its CPU limit, its load and whether it swa
 export class LoopLag {
   /** Called after each window. */
   onMeasured: (() => void) | undefined;
+  /** Fires after a long pause. */
+  readonly pauses: EventQueue<void>;
   readonly #clock: ClusterPorts['clock'];
   readonly #log: Log;
   readonly #pauses: Counter;
@@ -49,6 +52,7 @@ export class LoopLag {
   constructor({ clock, log, metrics }: Pick<ClusterPorts, 'clock' | 'log' | 'metrics'>) {
     this.#clock = clock;
     this.#log = log;
+    this.pauses = new EventQueue(log, 'pauses');
     this.#pauses = metrics.counter(
       'repram_detector_pauses_total',
       `Times that this process noticed a stall of over ${PAUSE_MS} ms.`,
@@ -124,6 +128,7 @@ export class LoopLag {
   #notePausesAndJumps(nowMs: number, lateMs: number): void {
     if (lateMs >= LONG_MS) {
       this.#resumedMs = nowMs;
+      this.pauses.add();
       const seconds = Math.round(lateMs / 1000);
       this.#log.warn('this process was paused: it was suspended, swapped out or starved of CPU', { seconds });
     }

@@ -11,7 +11,8 @@ import type { MemberTable } from './member-table.js';
 import type { Self } from './self.js';
 
 /** Follows `VoterTable.whyUnfounded`. */
-export const FOUNDING_ADVICE = 'start the missing seeds, or run "repram-node begin" if no cluster runs there';
+export const FOUNDING_ADVICE =
+  'start the missing seeds, or check the firewall. Run "repram-node begin" only if no cluster runs there, or a lock can be granted twice';
 
 /** A node that counts towards a majority: this node, a member, or `undefined` if the member table doesn't have it. */
 export type Counted = 'self' | Member | undefined;

@@ -79,11 +79,17 @@ export const MAX_EXPIRED_VERSIONS = 32_768;
 /** Maximum bytes of their keys and origins. This limit comes first if a key and its origin average over 192 bytes. */
 export const MAX_EXPIRED_TEXT_BYTES: number = 6 * 1024 * 1024;
 
+function shareOf(versions: number, bytes: number): number {
+  return Math.max(versions / MAX_EXPIRED_VERSIONS, bytes / MAX_EXPIRED_TEXT_BYTES);
+}
+
 /**
  * Remembers the versions of recently expired entries that left no marker. An older write of the same key may still
  * arrive, because it is in transit or waiting on a partitioned node. This is a local precaution and isn't replicated.
  */
 export class ExpiredVersions {
+  /** See `Store.expiryTurnover`. */
+  turnover = 0;
   readonly #clock: Clock;
   #memoryMs: number;
   readonly #counters;
@@ -110,7 +116,9 @@ export class ExpiredVersions {
   add(key: string, { version, expiresAtMs }: Pick<Entry, 'version' | 'expiresAtMs'>): void {
     this.delete(key);
     this.#versions.set(key, { version, expiresAtMs });
-    this.#textBytes += textBytes(key) + textBytes(version.origin);
+    const bytes = textBytes(key) + textBytes(version.origin);
+    this.#textBytes += bytes;
+    if (shareOf(this.#versions.size, this.#textBytes) > 0.5) this.turnover += shareOf(1, bytes);
     this.#forget();
   }
 

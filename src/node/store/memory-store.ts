@@ -392,6 +392,10 @@ export class MemoryStore implements Store {
     return this.#use.hasRoomFor(Buffer.byteLength(key), valueBytes, formerBytes, SHARES.cache);
   }
 
+  get expiryTurnover(): number {
+    return this.#expiredVersions.turnover;
+  }
+
   get maxForgettableBytes(): number {
     return DELETIONS_PER_FREE_BYTE * Math.max(0, this.#use.roomBelow(SHARES.new));
   }

@@ -25,8 +25,10 @@ import type { PurgeAnswers } from './purge-answers.js';
 const PERIOD_MS = 2000;
 /** A node starts no purge for this long after a step of another's, which usually has the same deletions. */
 const YIELD_MS = 4000;
-/** Finished tasks are purged this often, however much room there is. */
-const TASKS_PERIOD_MS = 20_000;
+/** Finished tasks and expired versions are purged this often, however much room there is. */
+const ROUTINE_MS = 20_000;
+/** The purge time must pass an expired version before the store forgets it. This leaves half of the time for that. */
+const MAX_TURNOVER = 0.25;
 /** A client may repeat an `add` for this long, and must then find that its task has existed. */
 const TASKS_AGE_MS = 60_000;
 /** The pause before the time rises. Entries that are on their way between members arrive in time, or are sent again. */
@@ -70,6 +72,8 @@ export class Purger {
   #searchedMs = 0;
   /** The live voters of this list all have the confirmed values up to this cluster time. */
   #shared: Pick<Purge, 'ms' | 'list' | 'members'> | undefined;
+  /** The last purge of values, and the store's `expiryTurnover` when this node noticed it. */
+  #lastOfValues = { ms: 0, turnover: 0 };
   /** Why the last purge failed. */
   #failure: string | undefined;
 
@@ -114,9 +118,17 @@ export class Purger {
     const [{ clock, store }, { hasCaughtUp, isNonVoting }] = [this.#ports, this.#peers.state.now];
     const [nowMs, { askedMs }] = [clock.monotonicMs(), this.#parts.own];
     if (!hasCaughtUp || isNonVoting || nowMs - askedMs < YIELD_MS) return false;
-    const areTasksDue =
-      store.forgettableBytes.tasks > 0 && nowMs - Math.max(this.#searchedMs, askedMs) >= TASKS_PERIOD_MS;
-    return areTasksDue || this.#needsRoom;
+    const isTime = nowMs - Math.max(this.#searchedMs, askedMs) >= ROUTINE_MS;
+    return (isTime && (store.forgettableBytes.tasks > 0 || this.#forgetsExpired)) || this.#needsRoom;
+  }
+
+  get #forgetsExpired(): boolean {
+    return this.#ports.store.expiryTurnover - this.#lastOfValues.turnover >= MAX_TURNOVER;
+  }
+
+  #notePurgeOfValues(): void {
+    const ms = this.#parts.repair.purges.stamp.valuesMs;
+    if (ms !== this.#lastOfValues.ms) this.#lastOfValues = { ms, turnover: this.#ports.store.expiryTurnover };
   }
 
   #schedule(ms: number): void {
@@ -125,15 +137,17 @@ export class Purger {
   }
 
   async #run(): Promise<void> {
+    this.#notePurgeOfValues();
     if (!this.#needsRoom) this.#failure = undefined;
     if (!this.#isDue || this.#unfitNodes()) return this.#schedule(PERIOD_MS);
     const { clock } = this.#ports;
     this.#isBusy = true;
     const ms = clock.clusterMs() - this.#minAgeMs;
     const entries = await this.#search(ms);
-    const isDone = entries.length === 0 || (await this.#purge(ms, entries));
+    const isNeeded = entries.length > 0 || this.#forgetsExpired;
+    const isDone = !isNeeded || (await this.#purge(ms, entries));
     const isMore = costOf(entries) >= MAX_BYTES;
-    if (entries.length > 0) this.#outcomes[isDone ? 'done' : 'failed'].inc();
+    if (isNeeded) this.#outcomes[isDone ? 'done' : 'failed'].inc();
     if (isDone) this.#failure = undefined;
     if (isDone && !isMore) this.#searchedMs = clock.monotonicMs();
     this.#isBusy = false;
@@ -175,13 +189,13 @@ export class Purger {
         this.#enclave().filter((each) => each.state === 'removed' && !each.isNonVoting && supports(each, 'purges')),
       ),
     };
-    const parts = [...batches(entries, ({ key }) => entryCost(key, 0))];
+    const parts = entries.length === 0 ? [[]] : [...batches(entries, ({ key }) => entryCost(key, 0))];
     for (const part of parts) if (!(await this.#askAll(purge, 'apply', part))) return false;
     if (!(await this.#share(purge)) || !(await this.#askAll(purge, 'check'))) return false;
     await this.#ports.clock.sleep(GAP_MS);
 
     if (!this.#takes(purge, 'check')) return false;
-    const hasValues = entries.some(({ key }) => !isReservedKey(key));
+    const hasValues = this.#forgetsExpired || entries.some(({ key }) => !isReservedKey(key));
     purges.hear({ ...purges.stamp, ms, ...(hasValues && { valuesMs: ms }) });
     if (!(await this.#askAll(purge, 'check'))) return false;
     for (const part of parts) if (!(await this.#askAll(purge, 'forget', part))) return false;

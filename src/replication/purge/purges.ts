@@ -55,6 +55,11 @@ export class Purges {
     return isDoubted(copy, this.#stamp) && !this.unconfirmed.hasSurvived(copy);
   }
 
+  /** Like `doubts`, but false for an unconfirmed write that is still to be settled. */
+  mayBeDeleted(copy: KeyVersion): boolean {
+    return this.doubts(copy) && !this.unconfirmed.isOpen(copy);
+  }
+
   /** Call this only with the stamp of a parent, or of a member that may vote. */
   hear(theirs: PurgeStamp | undefined): void {
     const stamp = afterHearing(this.#stamp, theirs ?? NO_PURGES);

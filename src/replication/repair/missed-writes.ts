@@ -22,6 +22,8 @@ export class MissedWrites {
   readonly gaps: EventQueue<void>;
   /** Emits the keys that have expired on the parent of a cache. */
   readonly expiries: EventQueue<string>;
+  /** The latest time that was passed to `hasAllUpTo`. */
+  completeMs: number = Number.NEGATIVE_INFINITY;
   readonly #clock: Ports['clock'];
   readonly #state: OwnState;
   /** Monotonic time at which this node last missed a value. */
@@ -83,6 +85,7 @@ export class MissedWrites {
 
   /** Called when this node has every value that was written up to this monotonic time. */
   hasAllUpTo(ms: number): void {
+    this.completeMs = Math.max(this.completeMs, ms);
     if (this.#missedMs > ms) return;
     this.#state.apply({ kind: 'missed-writes', hasMissedWrites: false });
     this.#newer.clear();

@@ -397,10 +397,9 @@ class MemberPartners implements Partners {
   ): void {
     if (outcome === 'failed') return;
     this.#copiedMs.set(id, copiedUpToMs);
-    if (this.#state.now.hasMissedWrites)
-      this.#missedWrites.hasAllUpTo(
-        partnerMayLack || this.#members.get(id)?.isNonVoting ? this.#copiedFromAllMs : copiedUpToMs,
-      );
+    this.#missedWrites.hasAllUpTo(
+      partnerMayLack || this.#members.get(id)?.isNonVoting ? this.#copiedFromAllMs : copiedUpToMs,
+    );
     this.#stalls.succeeded(id);
     if (this.#members.get(id)?.isRoot) this.#comparedMs.set(id, this.#chosenMs - SETTLING_MS);
     if (this.#through.size < FULL_FAN_OUT) this.#through.add(instance);

@@ -282,8 +282,10 @@ export class Transient implements Uplink, AttachmentListener {
     };
     this.#outbox.add(message, entry.expiresAtMs, answer, isDraft);
     // Without members in this node's enclave, or without a connection, no answer will come.
-    if (this.#acks.replicas === 0 || this.#attachment.isOffline) this.#outbox.ended(message.messageId, 'pending');
-    this.#sender.added();
+    const { isOffline } = this.#attachment;
+    if (this.#acks.replicas === 0 || isOffline) this.#outbox.ended(message.messageId, 'pending');
+    // A new key that is sent into a silent link doesn't survive a purge.
+    if (!isOffline) this.#sender.added();
   }
 
   async read(key: string): Promise<UplinkRead> {
@@ -508,6 +510,7 @@ export class Transient implements Uplink, AttachmentListener {
 
   cutOffChanged(): void {
     if (this.#attachment.isOffline) this.#outbox.answerAll();
+    else this.#sender.send();
     this.#report();
   }
 

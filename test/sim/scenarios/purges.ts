@@ -45,9 +45,11 @@ class Users {
     const old = chance(this.#rng, 0.2) ? this.live.pop() : undefined;
     const key = old ?? `default/k${this.#count++}`;
     const kind = old === undefined && chance(this.#rng, 0.3) ? 'create' : 'put';
+    // A new key that was sent without an answer may have been deleted, so its node drops it.
+    const mustSurvive = old === undefined ? node.core.state.now.parent === 'offline' : !this.#unconfirmed.has(old);
     this.#world.contenders[kind](node, key, TTL_S, ({ outcome }) => {
       if (outcome !== 'done') this.#unconfirmed.add(key);
-      const isOffline = outcome === 'unknown' && kind === 'put' && node.isTransient;
+      const isOffline = outcome === 'unknown' && kind === 'put' && node.isTransient && mustSurvive;
       const isKept = outcome === 'done' ? chance(this.#rng, 0.02) : isOffline;
       (isKept && this.kept.length < LIVE_KEYS ? this.kept : this.live).push(key);
     });

@@ -78,14 +78,19 @@ class Bench {
     };
     const ports = { clock, metrics, store, rng: new SeededRng(1) };
     const voters = { list: { voters: [1, 2, 3] }, nodesOf: () => (setup.hasUnmetVoter ? [undefined] : []) };
-    const parts = { client: { ask }, voters: { cover: setup.cover }, quorums: { readsAskVoters: true } };
+    const purges = { mayBeDeleted: () => false };
+    const parts = { purges, client: { ask }, voters: { cover: setup.cover }, quorums: { readsAskVoters: true } };
     const lookups = new MemberLookups(ports, { members, voters, state }, parts);
     const backend = setup.parent
       ? new AttachedBackend(ports, setup.parent, undefined, undefined, state)
       : new MemberBackend({ state, lookups });
     this.state = state;
     this.missedWrites = new MissedWrites(ports, { apply: () => undefined });
-    this.lookups = new Lookups(ports, state, this.missedWrites, { backend });
+    this.lookups = new Lookups(
+      ports,
+      { state, missedWrites: this.missedWrites, absence: { isReturning: false }, purges },
+      { backend },
+    );
     clock.advance(uptimeMs);
     for (const each of stored) store.put(each);
     if (setup.refused) this.missedWrites.outdate(setup.refused);
