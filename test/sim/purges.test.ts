@@ -428,13 +428,17 @@ describe.each([
   }
 
   test('undoes no delete, even if so many values have expired that the others forget it', async () => {
-    const { site, nodes, away, isolate, remove, staysGone, lost } = await setUpAway(() => ({ maxStorageBytes: 0 }));
+    const { site, nodes, away, isolate, remove, until, staysGone, lost } = await setUpAway(() => ({
+      maxStorageBytes: 0,
+    }));
     const members = nodes.filter((node) => node !== away);
-    await site.result(nodes[0].put('session', Buffer.of(1), 60));
+    await site.result(nodes[0].put('session', Buffer.of(1), 300));
+    await site.run(1);
     await isolate(machine);
     expect(await site.put(away, 'session')).toBe(202);
     await remove('session');
-    await site.run(30);
+    await until(() => members.every(({ core }) => core.store.expired('session')), 600_000);
+    await site.run(5);
     for (const { core, clock } of members) {
       const [createdMs, version] = [clock.nowMs(), { ms: 1, logical: 0, origin: 'other' }];
       const entry = { bytes: Buffer.of(1), createdMs, ttlSeconds: 1, expiresAtMs: createdMs + 1000, version };

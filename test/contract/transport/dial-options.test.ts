@@ -10,8 +10,12 @@ import { startTestNode } from '../support/test-node.js';
  * Returns the distinct per-address connect timeouts that were used. If a host name resolves to several addresses,
  * Node.js applies this timeout to all but the last.
  */
-function attempts(connect: { readonly mock: { readonly calls: readonly unknown[][] } }): Set<unknown> {
-  return new Set(connect.mock.calls.map((call) => Object(call.flat()[0]).autoSelectFamilyAttemptTimeout));
+function attempts(connect: { readonly mock: { readonly calls: readonly unknown[][] } }, ports: number[]): Set<unknown> {
+  // Earlier test files in this process may still be reconnecting elsewhere.
+  const dials = connect.mock.calls
+    .map((call) => Object(call.flat()[0]))
+    .filter(({ port }) => ports.includes(Number(port)));
+  return new Set(dials.map((dial) => dial.autoSelectFamilyAttemptTimeout));
 }
 
 test('every kind of outgoing connection uses the WAN timeout for each address that a host name resolves to', async () => {
@@ -36,5 +40,5 @@ test('every kind of outgoing connection uses the WAN timeout for each address th
   const mux = await openMux({ host: 'localhost', port: seed.port }, () => undefined, { attemptMs: ATTEMPT_MS.wan });
   onTestFinished(() => mux?.close());
   expect(connect.mock.calls.length).toBeGreaterThanOrEqual(4);
-  expect(attempts(connect)).toEqual(new Set([ATTEMPT_MS.wan]));
+  expect(attempts(connect, [seed.port, peer.port])).toEqual(new Set([ATTEMPT_MS.wan]));
 });
