@@ -9,11 +9,14 @@ import { GIVE_UP_MS } from '../../replication/repair/catch-up.js';
 import type { CopyOutcome, Repair } from '../../replication/repair/repair.js';
 import type { ReplicaClient } from '../../replication/replica-client.js';
 import type { QuestionOf, ReplicaReply } from '../../wire/requests.js';
-import { type Cover, isIn, type VoterList } from '../../wire/voter-list.js';
+import { type Cover, isIn, type Voter, type VoterList } from '../../wire/voter-list.js';
 import { type BlockedKey, type Scope, VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import { Blocks } from '../memory/blocks.js';
 import type { ClaimsMemory } from '../memory/claims-memory.js';
 import type { Registers } from '../memory/registers.js';
+
+/** How long a node may take to meet all voters again after a partition. */
+const TURNING_UP_MS = 10_000;
 
 /** An answer that is older than this is discarded. */
 const LATE_MS = 2 * VOTE_TIMEOUT_MS;
@@ -179,8 +182,16 @@ export class DecisionCopier {
     this.#registers.table.lossMs = this.#ports.clock.clusterMs();
   }
 
-  /** Records that the voters may have lost values. */
-  markLostValues(): void {
+  /**
+   * Records that the voters may have lost values, unless the `unreached` voters turn up. A node that returns from a
+   * partition meets them one by one, and a needless era would let deleted values return.
+   */
+  async markLostValues(unreached: readonly Voter[], signal: AbortSignal): Promise<void> {
+    if (unreached.length > 0) {
+      await this.#ports.clock.sleep(TURNING_UP_MS, signal);
+      const running = new Set(this.#peers.members.live().map(({ extension }) => extension?.instance));
+      if (signal.aborted || unreached.every(({ instance }) => running.has(instance))) return;
+    }
     this.#repair.purges.startEra();
   }
 

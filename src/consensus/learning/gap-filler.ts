@@ -45,8 +45,12 @@ export interface GapFillerParts {
   readonly copier: DecisionCopier;
   hasExited(voter: Voter): boolean;
   onLearned(term: Term): void;
-  /** Called when this voter goes on although it may have missed values. */
-  onLoss(): void;
+  /**
+   * Called when this voter goes on although it may have missed values.
+   *
+   * @param unreached previous voters whose return would make up for that. Empty if too many have exited
+   */
+  onLoss(unreached: readonly Voter[]): void;
 }
 
 /**
@@ -263,6 +267,9 @@ export class GapFiller {
   async #askAll(isLoss: boolean): Promise<void> {
     this.#fromAll = 'copying';
     this.#hasUnasked = this.#hasUnreachableVoter;
+    const survivors = this.#previousVoters.filter((each) => this.#reachOf(each) !== 'exited');
+    const unreached = survivors.filter(({ values }) => values === 'unknown' || values === 'offered');
+    const areEnough = survivors.length >= overlapOf(this.#previousVoters.length);
     const outcome = await this.#parts.copier.valuesFromAll(this.#term.list, this.#signal);
     if (this.#signal.aborted) return;
     // If this voter or a previous voter lacks values, a node that wasn't asked may have the only copy.
@@ -273,7 +280,7 @@ export class GapFiller {
     this.lacksOthers &&= !isWhole;
     this.#update({ cover: isWhole ? 'whole' : 'lacking' });
     if (mustRetry) await this.#parts.clock.sleep(PACE.afterwards.mostMs, this.#signal);
-    else if (isLoss) this.#parts.onLoss();
+    else if (isLoss) this.#parts.onLoss(areEnough ? unreached.map(({ voter }) => voter) : []);
     this.#fromAll = outcome === 'partial' ? 'partial' : 'unasked';
     this.#judge();
   }

@@ -96,7 +96,7 @@ export class RightToVote {
       copier,
       hasExited,
       onLearned: (term) => this.#handle({ kind: 'learned', term }),
-      onLoss: () => this.#lost(),
+      onLoss: (unreached) => this.#lost(unreached),
     };
   }
 
@@ -323,9 +323,9 @@ export class RightToVote {
     return Math.max(0, Math.ceil(monotonicMs - this.#ports.clock.monotonicMs()));
   }
 
-  #lost(): void {
+  #lost(unreached: readonly Voter[]): void {
     this.lostAtMs = this.#ports.clock.nowMs();
-    this.#parts.copier.markLostValues();
+    void this.#parts.copier.markLostValues(unreached, this.#running.signal);
     this.#ports.log.warn(`most voters restarted, or were full or unreachable at once; ${LOSS_TEXT}`);
   }
 
