@@ -198,7 +198,9 @@ export class Purger {
     if (!(await this.#share(purge)) || !(await this.#askAll(purge, 'check'))) return false;
     await this.#ports.clock.sleep(GAP_MS);
 
-    if (!this.#takes(purge, 'check')) return false;
+    // A member that has returned meanwhile would miss this purge, and lose the offline writes that it is handing over.
+    const hasAllLive = this.#members().every((member) => !isLive(member) || purge.members.has(member));
+    if (!hasAllLive || !this.#takes(purge, 'check')) return false;
     const hasValues = this.#forgetsExpired || entries.some(({ key }) => !isReservedKey(key));
     purges.hear({ ...purges.stamp, ms, ...(hasValues && { valuesMs: ms }) });
     if (!(await this.#askAll(purge, 'check'))) return false;
