@@ -54,6 +54,7 @@ describe('session calls', () => {
         id,
         ...call,
         canFailOver: false,
+        wantsMarks: false,
         isInLine: false,
         isData: false,
         isCache: false,

@@ -81,6 +81,7 @@ export class SessionCalls {
   /** Catches errors, so that they fail the call instead of crashing the process. */
   make(session: Session, call: DecodedCall): void {
     session.wantsCutOff ||= call.canFailOver;
+    session.wantsMarks ||= call.canFailOver || call.wantsMarks;
     // A mirror's watch has that mode even if its client has only one node.
     session.mayFailOver ||= call.canFailOver && call.operation !== OPERATIONS.WATCH;
     if (call.operation === OPERATIONS.TOKEN) return this.#takeToken(session, call.body);

@@ -18,6 +18,7 @@ export interface DecodedCall {
   readonly isData: boolean;
   readonly isCache: boolean;
   readonly canFailOver: boolean;
+  readonly wantsMarks: boolean;
   /** `undefined` if the key is invalid. */
   readonly key: string | undefined;
   readonly ttlSeconds: number;
@@ -55,6 +56,7 @@ export class CallReader {
       isData: message[at + CALL.mode] === MODES.NO_HOLD,
       isCache: message[at + CALL.mode] === MODES.CACHE,
       canFailOver: message[at + CALL.mode] === MODES.FAILOVER,
+      wantsMarks: message[at + CALL.mode] === MODES.MARKS,
       key: keyIn(message, keyAt, bodyAt),
       ttlSeconds: message.readUInt32LE(at + CALL.ttl),
       body: message.subarray(bodyAt, end),

@@ -54,8 +54,10 @@ export class Session {
   requestId: RequestId | undefined;
   /** What the token allows. Looked up lazily. */
   rights: Rights | undefined;
-  /** Whether the client has sent `MODES.FAILOVER`. Other clients may not understand `CUT_OFF_BIT`. */
+  /** Whether the client has sent `MODES.FAILOVER`. Its long polls then end early while this node is cut off. */
   wantsCutOff = false;
+  /** Whether the client has sent that mode or `MODES.MARKS`. Other clients may not understand `CUT_OFF_BIT`. */
+  wantsMarks = false;
   /** Whether the client has said that it has other nodes, on which it may repeat its writes. */
   mayFailOver = false;
   /** When the last message arrived, in monotonic milliseconds. */
@@ -116,7 +118,7 @@ export class Session {
     const answers = this.#answers;
     this.#answers = [];
     this.#answerBytes = 0;
-    this.#line.send(encodeAnswers(answers, clock, isCutOff && this.wantsCutOff));
+    this.#line.send(encodeAnswers(answers, clock, isCutOff && this.wantsMarks));
     this.read();
   }
 

@@ -37,9 +37,19 @@ function valueCallOf(
   const operation = operationOf(method, value.ttl, condition);
   if (condition !== undefined) return changeOf({ operation, key, ttl, canFailOver, isInLine, isData }, condition, body);
   if (waitMs > 0)
-    return { operation: OPERATIONS.WAIT, key, canFailOver, isHeld: true, ttl: waitMs / 1000, body: known };
+    return {
+      operation: OPERATIONS.WAIT,
+      key,
+      canFailOver,
+      wantsMarks: true,
+      isHeld: true,
+      ttl: waitMs / 1000,
+      body: known,
+    };
   const told = method === 'PUT' ? shortBody(body) : known;
-  return told === undefined ? undefined : { operation, key, ttl, isQuorum, isCache, canFailOver, body: told };
+  return told === undefined
+    ? undefined
+    : { operation, key, ttl, isQuorum, isCache, canFailOver, wantsMarks: true, body: told };
 }
 
 function operationOf(method: 'GET' | 'HEAD' | 'PUT', ttl: AskedTtl, condition: string | undefined): number {

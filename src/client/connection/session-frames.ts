@@ -11,6 +11,7 @@ export interface SessionCall {
   readonly isInLine?: boolean | undefined;
   /** Whether the client has other nodes to go to. */
   readonly canFailOver?: boolean;
+  readonly wantsMarks?: boolean;
   /** In seconds. 0 uses the node's default. */
   readonly ttl?: number;
   /** Marks a long poll. */
@@ -72,12 +73,13 @@ export class CallBatch {
   }
 }
 
-function modeOf({ isQuorum, isInLine, isData, isCache, canFailOver }: SessionCall): number {
+function modeOf({ isQuorum, isInLine, isData, isCache, canFailOver, wantsMarks }: SessionCall): number {
   if (isQuorum) return MODES.QUORUM;
   if (isInLine) return MODES.IN_LINE;
   if (isData) return MODES.NO_HOLD;
   if (isCache) return MODES.CACHE;
-  return canFailOver ? MODES.FAILOVER : MODES.PLAIN;
+  if (canFailOver) return MODES.FAILOVER;
+  return wantsMarks ? MODES.MARKS : MODES.PLAIN;
 }
 
 /** A decoded answer. The metadata fields are 0 or empty if there is no value. */
