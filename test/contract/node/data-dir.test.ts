@@ -34,7 +34,7 @@ test('a node that fails to start releases its data directory', async () => {
   const other = await startTestNode();
   const taken = startTestNode({ dataDir, httpPort: other.port });
   await expect(taken).rejects.toMatchObject({ code: 'CANNOT_BIND' });
-  const config = { dataDir, omegaFile: join(dataDir, 'list'), omegaPublicKeys: [] };
+  const config = { dataDir, cacheDir: dataDir, omegaFile: join(dataDir, 'list'), omegaPublicKeys: [] };
   await expect(startTestNode(config)).rejects.toMatchObject({ code: 'BAD_CONFIG' });
   const node = await startTestNode({ dataDir });
   await Promise.all([other.stop(), node.stop()]);

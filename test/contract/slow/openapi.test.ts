@@ -1,4 +1,7 @@
+import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { RootRelay } from '../../../src/api/admin/root-relay.js';
 import { PageRoutes } from '../../../src/api/monitoring/page-routes.js';
@@ -28,6 +31,12 @@ import { startTestNode } from '../support/test-node.js';
 
 const SECRETS = ['a secret of this test'];
 const KEY = 'notes/1';
+
+function newCacheDir() {
+  const folder = mkdtempSync(join(tmpdir(), 'repram-cache-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  return folder;
+}
 const LARGE = Buffer.alloc(10 * 1024 * 1024 + 1);
 
 let node: RunningNode;
@@ -284,6 +293,7 @@ describe('responses match the description for', () => {
     const child = await startTestNode({
       ...{ nodeId: 'child', inbound: 'false', clusterSecrets: SECRETS, peers: [{ host: '127.0.0.1', port }] },
       omegaPublicKeys: [Buffer.from(KEYS.publicKey).toString('base64')],
+      cacheDir: newCacheDir(),
       omegaList: signedLine({ expiresS: Math.floor(Date.now() / 1000) + DAY_S, nodes: [`127.0.0.1:${port}`] }),
     });
     onTestFinished(() => child.stop());
@@ -440,6 +450,7 @@ describe('responses match the description for', () => {
     const nodes = (await Promise.all(roots.map(listening))).map((port) => `127.0.0.1:${port}`);
     const volunteer = await startTestNode({
       network: 'public',
+      cacheDir: newCacheDir(),
       omegaList: signedLine({ nodes, expiresS: Math.floor(Date.now() / 1000) + DAY_S }),
       omegaPublicKeys: [Buffer.from(KEYS.publicKey).toString('base64')],
     });

@@ -69,6 +69,7 @@ export const WARNED_CLUSTERS: readonly (readonly [code: string, text: string, st
       return nodes.start({
         nodeId: 'n1',
         network: 'public',
+        cacheDir: folder,
         omegaFile: join(folder, 'list'),
         omegaPublicKeys: [ROOT_KEY],
       });
