@@ -52,7 +52,7 @@ export interface AloneFacts {
 export function whyAlone(facts: AloneFacts): AloneReport | undefined {
   const { self, members, attachment } = facts;
   if (attachment !== undefined) {
-    const { isAttached, objection = 'none has answered yet' } = attachment;
+    const { isAttached, objection = 'none is answering' } = attachment;
     return isAttached ? undefined : { cause: 'unattached', detail: `no node has accepted it: ${objection}` };
   }
   if (members.enclavePeers().length > 0) return undefined;
