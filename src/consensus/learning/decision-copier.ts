@@ -185,14 +185,17 @@ export class DecisionCopier {
   /**
    * Records that the voters may have lost values, unless the `unreached` voters turn up. A node that returns from a
    * partition meets them one by one, and a needless era would let deleted values return.
+   *
+   * @returns false if those voters have turned up
    */
-  async markLostValues(unreached: readonly Voter[], signal: AbortSignal): Promise<void> {
+  async markLostValues(unreached: readonly Voter[], signal: AbortSignal): Promise<boolean> {
     if (unreached.length > 0) {
       await this.#ports.clock.sleep(TURNING_UP_MS, signal);
       const running = new Set(this.#peers.members.live().map(({ extension }) => extension?.instance));
-      if (signal.aborted || unreached.every(({ instance }) => running.has(instance))) return;
+      if (signal.aborted || unreached.every(({ instance }) => running.has(instance))) return false;
     }
     this.#repair.purges.startEra();
+    return true;
   }
 
   /** Copies the values that the process `instance` has and this node lacks. */

@@ -101,7 +101,7 @@ export class RightToVote {
       copier,
       hasExited,
       onLearned: (term) => this.#handle({ kind: 'learned', term }),
-      onLoss: (unreached) => this.#lost(unreached),
+      onLoss: (unreached) => void this.#lost(unreached),
     };
   }
 
@@ -334,9 +334,10 @@ export class RightToVote {
     return Math.max(0, Math.ceil(monotonicMs - this.#ports.clock.monotonicMs()));
   }
 
-  #lost(unreached: readonly Voter[]): void {
-    this.lostAtMs = this.#ports.clock.nowMs();
-    void this.#parts.copier.markLostValues(unreached, this.#running.signal);
+  async #lost(unreached: readonly Voter[]): Promise<void> {
+    const nowMs = this.#ports.clock.nowMs();
+    if (!(await this.#parts.copier.markLostValues(unreached, this.#running.signal))) return;
+    this.lostAtMs = nowMs;
     this.#ports.log.warn(`most voters restarted, or were full or unreachable at once; ${LOSS_TEXT}`);
   }
 

@@ -60,7 +60,13 @@ const REGRESSIONS: readonly Regression[] = [
 const SLOW_REGRESSIONS: readonly Regression[] = [
   { scenario: 'one-failure-wipe-firewall', seed: 3, protects: 'a wiped member whose seeds all refuse connections' },
   { scenario: 'one-failure-cut-refused', seed: 1, protects: 'purges and offline edits while a node is cut off' },
+  {
+    scenario: 'one-failure-cut-refused',
+    seed: 4,
+    protects: 'no false alarm when a member meets the voters one by one',
+  },
   { scenario: 'one-failure-flap', seed: 1, protects: 'a cache that has missed a deletion' },
+  { scenario: 'one-failure', seed: 1717618344, protects: 'offline writes of a member that returns during a purge' },
 ];
 
 /** Every scenario with seed 1, then the regressions. */

@@ -89,6 +89,8 @@ async function playRound(stage: Stage, findings: Findings, round: Round, maySlee
   await world.run(MARGIN_MS);
   await users.stop();
   fleet.isFull = false;
+  const alarmed = fleet.cluster.members.find(({ core }) => core.cluster.listChanger.lostAtMs !== undefined);
+  if (alarmed) world.violated(PROMISES.noAlarm, `${alarmed.id} does`);
 }
 
 async function play(world: World, findings: Findings, only: Failure | undefined): Promise<void> {

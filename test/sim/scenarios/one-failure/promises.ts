@@ -18,6 +18,7 @@ export const PROMISES = {
   room: 'the majority has room while few values are live',
   purges: 'the members purge',
   service: 'every node serves after the failure',
+  noAlarm: 'no member reports lost values',
   errors: 'calls throw only passing errors',
   noThrow: NO_THROW,
   values: MODELS.values,
