@@ -2,8 +2,8 @@ import type { FieldReader, JsonObject } from './fields.js';
 import type { NodeExtension } from './message.js';
 
 /**
- * The protocol version of the next release, whose messages may still change. Raise it at most once per release, when
- * peers must know about a feature before they use it.
+ * The protocol version of 0.9.0. Raise it at most once per release, when peers must know about a feature before they
+ * use it.
  */
 export const PROTOCOL = 18;
 
