@@ -100,7 +100,8 @@ export const TIME_STATUS = 204;
  * stands for `failover=true` on the session's plain writes from then on.
  *
  * `IN_LINE` makes a change with `IF_ABSENT` fail while other claims wait for the key. `NO_HOLD` is `hold=false`, and
- * `CACHE` is `cache=true`. `MARKS` asks only for `CUT_OFF_BIT`. Earlier releases treat it as `PLAIN`.
+ * `CACHE` is `cache=true`. `MARKS` asks only for `CUT_OFF_BIT`.
+ * Releases up to 0.8.0 treat it as `PLAIN`.
  */
 export const MODES = { PLAIN: 0, QUORUM: 1, FAILOVER: 2, IN_LINE: 3, NO_HOLD: 4, CACHE: 5, MARKS: 6 } as const;
 
