@@ -47,6 +47,8 @@ export async function bundleCli() {
     comments: false,
     // Short local names make the start about 5 % quicker. Lines stay, because Node.js prints that of an uncaught error.
     minify: { compress: false, mangle: { toplevel: false, keepNames: true }, codegen: { removeWhitespace: false } },
+    // If the files' exports share short names, V8 looks them all up slowly, and a call costs up to 10 % more.
+    minifyInternalExports: false,
     sourcemap: true,
     sourcemapExcludeSources: true,
     // Makes paths relative to the repository root, which is how `runtime/stack.ts` prints them.
