@@ -61,7 +61,8 @@ test('offline, a listing fails, but a watch starts without it', async () => {
   await Promise.all(members.map((member) => member.stop()));
   await expect.poll(async () => (await ask(child.port, 'GET', '/v1/keys')).status, { timeout: 30_000 }).toBe(503);
   // The test would time out before the listing's retries do.
-  const client = connect(child.url, { timeout: 600 });
+  // Without a session, the watch opens a stream, which the node counts.
+  const client = connect(child.url, { timeout: 600, WebSocket: false });
   onTestFinished(() => client.close());
   const change = client.watch('n/')[Symbol.asyncIterator]().next();
   await metricIs(child, 'repram_watch_streams', 1);
