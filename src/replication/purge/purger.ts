@@ -25,6 +25,8 @@ import type { Purges } from './purges.js';
 const PERIOD_MS = 2000;
 /** A node starts no purge for this long after a step of another's, which usually has the same deletions. */
 const YIELD_MS = 4000;
+/** A new process waits this long. If it keeps crashing during its own purges, the others must still get a turn. */
+const FIRST_MS = 10_000;
 /** Finished tasks and expired versions are purged this often, however much room there is. */
 const ROUTINE_MS = 20_000;
 /** The purge time must pass an expired version before the store forgets it. This leaves half of the time for that. */
@@ -43,7 +45,7 @@ const MAX_NAMED = 3;
 interface Purge {
   readonly ms: number;
   readonly list: VoterList;
-  /** The live members, with their instances. */
+  /** The members that take part, with their instances. */
   readonly members: ReadonlyMap<Member, string>;
   /** A removed node may be waiting for room to hand its values over. It can do that only if it misses no purge. */
   readonly removed: Set<Member>;
@@ -78,6 +80,8 @@ export class Purger {
   #shared: Pick<Purge, 'ms' | 'list' | 'members'> | undefined;
   /** The last purge of values, and the store's `expiryTurnover` when this node noticed it. */
   #lastOfValues = { ms: 0, turnover: 0 };
+  /** The instances of all members at the start of the last purge, if it failed. */
+  #failedWith: ReadonlySet<string> | undefined;
   /** Why the last purge failed. */
   #failure: string | undefined;
 
@@ -104,7 +108,7 @@ export class Purger {
 
   start(): void {
     this.#running ??= new AbortController();
-    this.#schedule(PERIOD_MS);
+    this.#schedule(FIRST_MS);
   }
 
   stop(): void {
@@ -149,7 +153,7 @@ export class Purger {
     const ms = clock.clusterMs() - this.#minAgeMs;
     const entries = await this.#search(ms);
     const isNeeded = entries.length > 0 || this.#forgetsExpired;
-    const isDone = !isNeeded || (await this.#purge(ms, entries));
+    const isDone = !isNeeded || (await this.#attempt(ms, entries));
     const isMore = costOf(entries) >= MAX_BYTES;
     if (isNeeded) this.#outcomes[isDone ? 'done' : 'failed'].inc();
     if (isDone) this.#failure = undefined;
@@ -181,31 +185,45 @@ export class Purger {
     return entries;
   }
 
+  async #attempt(ms: number, entries: readonly Entry[]): Promise<boolean> {
+    const instances = new Set(this.#enclave().map(instanceOf));
+    const isDone = await this.#purge(ms, entries);
+    this.#failedWith = isDone ? undefined : instances;
+    return isDone;
+  }
+
   async #purge(ms: number, entries: readonly Entry[]): Promise<boolean> {
     const [{ list }, { purges }] = [this.#peers.voterTable, this.#parts.repair];
     if (list === undefined) return false;
-    const live = this.#members().filter(isLive);
     const purge = {
       ms,
       list,
-      members: new Map(live.map((each) => [each, each.extension?.instance ?? ''])),
+      members: new Map(this.#party().map((each) => [each, instanceOf(each)])),
       removed: new Set(
         this.#enclave().filter((each) => each.state === 'removed' && !each.isNonVoting && supports(each, 'purges')),
       ),
     };
     const parts = entries.length === 0 ? [[]] : [...batches(entries, ({ key }) => entryCost(key, 0))];
     for (const part of parts) if (!(await this.#askAll(purge, 'apply', part))) return false;
-    if (!(await this.#share(purge)) || !(await this.#askAll(purge, 'check'))) return false;
-    await this.#ports.clock.sleep(GAP_MS);
+    if (!(await this.#check(purge))) return false;
 
-    // A member that has returned meanwhile would miss this purge, and lose the offline writes that it is handing over.
-    const hasAllLive = this.#members().every((member) => !isLive(member) || purge.members.has(member));
-    if (!hasAllLive || !this.#takes(purge, 'check')) return false;
     const hasValues = this.#forgetsExpired || entries.some(({ key }) => !isReservedKey(key));
     purges.hear({ ...purges.stamp, ms, ...(hasValues && { valuesMs: ms }) });
     if (!(await this.#askAll(purge, 'check'))) return false;
     for (const part of parts) if (!(await this.#askAll(purge, 'forget', part))) return false;
     return true;
+  }
+
+  /** Has all members note that they have checked the purge. Returns true if its time may rise now. */
+  async #check(purge: Purge): Promise<boolean> {
+    const instances = [this.#peers.self.instance, ...purge.members.values()];
+    const hasAllVoters = purge.list.voters.every(({ instance }) => instances.includes(instance));
+    if (!hasAllVoters && !(await this.#share(purge))) return false;
+    if (!(await this.#askAll(purge, 'check'))) return false;
+    // After `#share`, no confirmed value is still on its way.
+    if (hasAllVoters) await this.#ports.clock.sleep(GAP_MS);
+    // A member that has returned meanwhile would miss this purge, and lose the offline writes that it is handing over.
+    return this.#party().every((member) => purge.members.has(member)) && this.#takes(purge, 'check');
   }
 
   /**
@@ -215,7 +233,6 @@ export class Purger {
   async #share({ ms, list, members }: Purge): Promise<boolean> {
     const [{ self, state }, { clock }, signal] = [this.#peers, this.#ports, this.#running?.signal];
     const voters = [...members].filter(([, instance]) => isIn(list.voters, { instance }));
-    if (voters.length + Number(isIn(list.voters, self)) === list.voters.length) return true;
     const shared = this.#shared;
     if (shared?.list === list && shared.ms >= ms && voters.every(([member]) => shared.members.has(member))) return true;
     const lacks = (id: string): false => {
@@ -266,6 +283,16 @@ export class Purger {
     else if (!answer.isDone) removed.delete(member);
   }
 
+  /**
+   * Returns the live members. If room is short, it leaves out those that have restarted since the last purge failed, as if
+   * they were dead. Otherwise a member that keeps crashing would stop every purge.
+   */
+  #party(): readonly Member[] {
+    const known = this.#needsRoom && this.#mayMissMembers ? this.#failedWith : undefined;
+    const isNew = (member: Member): boolean => known !== undefined && !known.has(instanceOf(member));
+    return this.#members().filter((member) => isLive(member) && !isNew(member));
+  }
+
   #members(): readonly Member[] {
     return this.#enclave().filter((each) => !each.isNonVoting && !isGone(each) && (each.verified || isLive(each)));
   }
@@ -276,18 +303,23 @@ export class Purger {
   }
 
   /** With smaller quorums, a dead member may have the only copy of a confirmed value. */
+  get #mayMissMembers(): boolean {
+    return this.#peers.voterTable.hasVoters && this.#parts.quorums.readsAskVoters;
+  }
+
   #unfitNodes(): string | undefined {
-    const [{ self, voterTable }, members] = [this.#peers, this.#members()];
-    const mayMiss = voterTable.hasVoters && this.#parts.quorums.readsAskVoters;
-    const known = new Set([self.instance, ...this.#enclave().map(({ extension }) => extension?.instance)]);
+    const [{ voterTable }, members, mayMiss] = [this.#peers, this.#members(), this.#mayMissMembers];
+    const { voters = [] } = voterTable.list ?? {};
     const reasons = [
       ...members.filter((each) => !supports(each, 'purges')).map(({ id }) => `${id} runs an earlier release`),
       ...members.filter((each) => !mayMiss && !isLive(each)).map(({ id }) => `${id} is dead`),
-      ...(voterTable.list?.voters ?? [])
-        .filter(({ instance }) => !known.has(instance))
-        .map(({ id }) => `voter ${id} is missing`),
+      ...voters.filter((voter) => !voterTable.nodeOf(voter, voters)).map(({ id }) => `voter ${id} is missing`),
     ];
     if (reasons.length > 0) return reasons.slice(0, MAX_NAMED).join(' and ');
     return voterTable.list && this.#parts.repair.purges.stamp.era ? undefined : 'there are no voters';
   }
+}
+
+function instanceOf({ extension }: Member): string {
+  return extension?.instance ?? '';
 }

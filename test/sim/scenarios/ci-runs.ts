@@ -65,6 +65,8 @@ const SLOW_REGRESSIONS: readonly Regression[] = [
     seed: 4,
     protects: 'no false alarm when a member meets the voters one by one',
   },
+  { scenario: 'one-failure-crash-loop', seed: 2, protects: 'purges while a member crashes during each of its own' },
+  { scenario: 'one-failure-crash-loop', seed: 12, protects: 'purges while the voter list changes every 0.7 s' },
   { scenario: 'one-failure-flap', seed: 1, protects: 'a cache that has missed a deletion' },
   { scenario: 'one-failure', seed: 1717618344, protects: 'offline writes of a member that returns during a purge' },
 ];

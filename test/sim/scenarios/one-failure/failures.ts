@@ -30,6 +30,17 @@ const crash: Failure['strike'] = async (stage, victim, ms) => {
   stage.fleet.cluster.start(victim);
 };
 
+const crashLoop: Failure['strike'] = async (stage, victim, ms) => {
+  const { world, rng } = stage;
+  const [upMs, downMs] = [between(rng, 200, 3000), between(rng, 100, 2000)];
+  await crash(stage, victim, downMs);
+  for (const endMs = world.elapsedMs + ms; world.elapsedMs < endMs; stage.fleet.cluster.start(victim)) {
+    await world.run(upMs);
+    world.kill(nodeOf(victim));
+    await world.run(downMs);
+  }
+};
+
 const wipe: Failure['strike'] = (stage, victim, ms) => {
   victim.disk = new SimDisk();
   return crash(stage, victim, ms);
@@ -118,6 +129,9 @@ const flap: Failure['strike'] = async (stage, victim, ms) => {
   revoked.isReserved = false;
   fleet.reconnect(victim);
 };
+
+/** This failure has only its own scenario. It needs minutes to matter, and most rounds of `one-failure` are short. */
+export const CRASH_LOOP: Failure = { name: 'crash-loop', summary: 'crashes every few seconds', strike: crashLoop };
 
 export const FAILURES: readonly Failure[] = [
   { name: 'crash', summary: 'crashes or loses power, and restarts', strike: crash },
