@@ -80,7 +80,7 @@ export class Purger {
   #shared: Pick<Purge, 'ms' | 'list' | 'members'> | undefined;
   /** The last purge of values, and the store's `expiryTurnover` when this node noticed it. */
   #lastOfValues = { ms: 0, turnover: 0 };
-  /** The instances of all members at the start of the last purge, if it failed. */
+  /** The instances of all members at the start of the last purge, if it failed and room is still short. */
   #failedWith: ReadonlySet<string> | undefined;
   /** Why the last purge failed. */
   #failure: string | undefined;
@@ -146,7 +146,7 @@ export class Purger {
 
   async #run(): Promise<void> {
     this.#notePurgeOfValues();
-    if (!this.#needsRoom) this.#failure = undefined;
+    if (!this.#needsRoom) [this.#failure, this.#failedWith] = [undefined, undefined];
     if (!this.#isDue || this.#unfitNodes()) return this.#schedule(PERIOD_MS);
     const { clock } = this.#ports;
     this.#isBusy = true;
@@ -288,7 +288,7 @@ export class Purger {
    * they were dead. Otherwise a member that keeps crashing would stop every purge.
    */
   #party(): readonly Member[] {
-    const known = this.#needsRoom && this.#mayMissMembers ? this.#failedWith : undefined;
+    const known = this.#mayMissMembers ? this.#failedWith : undefined;
     const isNew = (member: Member): boolean => known !== undefined && !known.has(instanceOf(member));
     return this.#members().filter((member) => isLive(member) && !isNew(member));
   }
