@@ -123,7 +123,9 @@ test('two recreated containers serve data at once, and locks after `begin`', asy
 
   const claim = () =>
     first.request('/v1/data/lock?ttl=30s', { method: 'PUT', headers: { 'If-None-Match': '*' }, body: 'x' });
-  expect(await claim()).toMatchObject({ status: 503, text: expect.stringContaining(ids[0]) });
+  expect((await claim()).status).toBe(503);
+  // The status has the names from any voter, and this voter may still be asking the members.
+  await expect.poll(claim).toMatchObject({ status: 503, text: expect.stringContaining(ids[0]) });
   expect((await first.request('/v1/cluster/begin', { method: 'POST' })).status).toBe(200);
   await expect.poll(async () => (await claim()).status).toBe(201);
 });
