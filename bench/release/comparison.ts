@@ -17,6 +17,8 @@ const IDLE = { nodes: 10, afterMs: 25_000, windows: 18, windowMs: 4000 } as cons
 const COLD = { starts: 24, pollMs: 5, withinMs: 15_000 } as const;
 /** Values keep spreading after their 201, and that work belongs to the turn. */
 const SPREAD_MS = 300;
+/** The share of a turn's calls that may fail. Nobody can fix an old release, and so few failures hardly change a cost. */
+const MAY_FAIL = { 'this build': 0, 'the baseline': 0.01 } as const;
 
 type Nodes = readonly KindNode[];
 type Both<T> = readonly [measured: T, baseline: T];
@@ -120,7 +122,7 @@ async function measureLoad([ours, theirs]: Both<Nodes>, workload: Workload, reco
  * lacks the calls.
  */
 async function runTurn(
-  build: string,
+  build: keyof typeof MAY_FAIL,
   nodes: Nodes,
   { title, callers, calls, isSpread, isSupported, call }: Workload,
   turn: number,
@@ -131,17 +133,20 @@ async function runTurn(
   }
   const targets = isSpread ? nodes : nodes.slice(0, 1);
   const clients = Array.from({ length: callers }, () => targets.map(({ port }) => new RawConnection(port)));
-  let next = turn * calls;
+  let [next, failed] = [turn * calls, 0];
   const work = async (own: readonly RawConnection[]): Promise<void> => {
     while (next < (turn + 1) * calls) {
       const client = own[next % own.length] as RawConnection;
-      if (!(await call(client, next++))) throw new Error(`${build} failed a call (${title}):\n${client.unexpected}`);
+      if (await call(client, next++)) continue;
+      if (++failed > MAY_FAIL[build] * calls)
+        throw new Error(`${build} failed a call (${title}):\n${client.unexpected}`);
     }
   };
   try {
     const [beforeMs, startMs] = [cpuMsOf(nodes), performance.now()];
     await Promise.all(clients.map(work));
     const elapsedMs = performance.now() - startMs;
+    if (failed > 0) process.stderr.write(`${build} failed ${failed} of ${calls} calls (${title})\n`);
     await delay(SPREAD_MS);
     return { time: (1000 * elapsedMs) / calls, cpu: (1000 * (cpuMsOf(nodes) - beforeMs)) / calls };
   } finally {
