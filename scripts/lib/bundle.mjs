@@ -45,7 +45,8 @@ export async function bundleCli() {
     format: 'cjs',
     chunkFileNames: '[name].js',
     comments: false,
-    // Short local names make the start about 5 % quicker. Lines stay, because Node.js prints that of an uncaught error.
+    // Short local names make the start about 5 % quicker. Line breaks stay, because Node.js prints the whole source line
+    // of an uncaught error.
     minify: { compress: false, mangle: { toplevel: false, keepNames: true }, codegen: { removeWhitespace: false } },
     // If the files' exports share short names, V8 looks them all up slowly, and a call costs up to 10 % more.
     minifyInternalExports: false,

@@ -80,7 +80,7 @@ export class SessionCalls {
 
   /** Catches errors, so that they fail the call instead of crashing the process. */
   make(session: Session, call: DecodedCall): void {
-    session.wantsCutOff ||= call.canFailOver;
+    session.endsPollsEarly ||= call.canFailOver;
     session.wantsMarks ||= call.canFailOver || call.wantsMarks;
     // A mirror's watch has that mode even if its client has only one node.
     session.mayFailOver ||= call.canFailOver && call.operation !== OPERATIONS.WATCH;
@@ -272,7 +272,7 @@ export class SessionCalls {
   /** The session equivalent of `?wait=`. */
   #wait(session: Session, call: DecodedCall, declared: ReadCall, key: string): void {
     const { core, waits } = this.#parts;
-    const { address, wantsCutOff: canFailOver } = session;
+    const { address, endsPollsEarly: canFailOver } = session;
     const { cluster } = core;
     const isNews = (entry: Entry | undefined): boolean => hasNews(knownBy(call), entry);
     if (isNews(waits.currentEntry(key))) return this.#read(session, call, declared, key);
@@ -298,7 +298,12 @@ export class SessionCalls {
     if (denial !== undefined) return session.answer(call.operation, denial);
     const prefixes = this.#rightsOf(session).holder.scope.within('key-prefix', prefix);
     this.#hold(session, call, declared, prefix, async (ms, onGone) => {
-      const events = await this.#parts.watch.poll({ prefixes, canFailOver: session.wantsCutOff }, position, ms, onGone);
+      const events = await this.#parts.watch.poll(
+        { prefixes, canFailOver: session.endsPollsEarly },
+        position,
+        ms,
+        onGone,
+      );
       // The token may have lost some of the prefixes by now.
       const outside = this.#rightsOf(session).holder.scope.refusalOfKeys(prefixes);
       if (outside !== undefined) return outOfScope(call, outside);

@@ -186,7 +186,7 @@ export class DecisionCopier {
    * Records that the voters may have lost values, unless the `unreached` voters turn up. A node that returns from a
    * partition meets them one by one, and a needless era would let deleted values return.
    *
-   * @returns false if those voters have turned up
+   * @returns false if those voters have turned up, or `signal` has aborted the wait
    */
   async markLostValues(unreached: readonly Voter[], signal: AbortSignal): Promise<boolean> {
     if (unreached.length > 0) {

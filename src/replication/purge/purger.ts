@@ -47,6 +47,8 @@ interface Purge {
   readonly list: VoterList;
   /** The members that take part, with their instances. */
   readonly members: ReadonlyMap<Member, string>;
+  /** The instances of those members and of this node. */
+  readonly instances: ReadonlySet<string>;
   /** A removed node may be waiting for room to hand its values over. It can do that only if it misses no purge. */
   readonly removed: Set<Member>;
 }
@@ -80,7 +82,7 @@ export class Purger {
   #shared: Pick<Purge, 'ms' | 'list' | 'members'> | undefined;
   /** The last purge of values, and the store's `expiryTurnover` when this node noticed it. */
   #lastOfValues = { ms: 0, turnover: 0 };
-  /** The instances of all members at the start of the last purge, if it failed and room is still short. */
+  /** The instances of all members at the start of the last purge, if it failed. `#run` clears it if there is room. */
   #failedWith: ReadonlySet<string> | undefined;
   /** Why the last purge failed. */
   #failure: string | undefined;
@@ -195,10 +197,12 @@ export class Purger {
   async #purge(ms: number, entries: readonly Entry[]): Promise<boolean> {
     const [{ list }, { purges }] = [this.#peers.voterTable, this.#parts.repair];
     if (list === undefined) return false;
+    const members = new Map(this.#party().map((each) => [each, instanceOf(each)]));
     const purge = {
       ms,
       list,
-      members: new Map(this.#party().map((each) => [each, instanceOf(each)])),
+      members,
+      instances: new Set([this.#peers.self.instance, ...members.values()]),
       removed: new Set(
         this.#enclave().filter((each) => each.state === 'removed' && !each.isNonVoting && supports(each, 'purges')),
       ),
@@ -216,8 +220,7 @@ export class Purger {
 
   /** Has all members note that they have checked the purge. Returns true if its time may rise now. */
   async #check(purge: Purge): Promise<boolean> {
-    const instances = [this.#peers.self.instance, ...purge.members.values()];
-    const hasAllVoters = purge.list.voters.every(({ instance }) => instances.includes(instance));
+    const hasAllVoters = purge.list.voters.every(({ instance }) => purge.instances.has(instance));
     if (!hasAllVoters && !(await this.#share(purge))) return false;
     if (!(await this.#askAll(purge, 'check'))) return false;
     // After `#share`, no confirmed value is still on its way.
@@ -254,10 +257,9 @@ export class Purger {
 
   /** Takes the step on this node, if the purge may go on. */
   #takes(purge: Purge, step: QuestionOf<'purge'>['step'], entries: readonly Entry[] = []): boolean {
-    const [{ self, voterTable }, { list, members }] = [this.#peers, purge];
+    const [{ self, voterTable }, { list, instances }] = [this.#peers, purge];
     if (this.#running === undefined || list !== voterTable.list || this.#unfitNodes() !== undefined) return false;
-    const instances = [self.instance, ...members.values()];
-    if (!holdsForMajority(list.voters, ({ instance }) => instances.includes(instance))) return false;
+    if (!holdsForMajority(list.voters, ({ instance }) => instances.has(instance))) return false;
     return this.#parts.own.take({ ...this.#questionOf(purge, step, entries), from: self.id });
   }
 
@@ -284,8 +286,8 @@ export class Purger {
   }
 
   /**
-   * Returns the live members. If room is short, it leaves out those that have restarted since the last purge failed, as if
-   * they were dead. Otherwise a member that keeps crashing would stop every purge.
+   * Returns the live members, without those that have restarted since `#failedWith`. The purge treats those as dead.
+   * Otherwise a member that keeps crashing would stop every purge.
    */
   #party(): readonly Member[] {
     const known = this.#mayMissMembers ? this.#failedWith : undefined;
