@@ -124,7 +124,7 @@ test('an agent that starts offline becomes a client, delivers its notes, and nam
   expect(await ada.exit()).toEqual({ code: 75, stderr: expect.stringMatching(/lost the note .payroll/) });
 });
 
-test('an agent that starts offline lists and waits for its own notes, and is told that others may exist', async () => {
+test('an agent that starts offline lists and waits for its own notes, and learns that its list may be incomplete', async () => {
   const member = newCluster().add('member', (await freePorts(1))[0]);
   const ada = startAgent({ REPRAM_PEERS: member.endpoint });
   const incomplete = { ...OUTDATED, incomplete: true };
