@@ -315,12 +315,14 @@ export class RegisterTable {
 
   /**
    * Checks that accepted values have reached the store. Drops the register's copy of each value that has, and reports
-   * the overdue ones that the store has room for.
+   * as many overdue ones as the store has room for. A report starts a vote, which keeps the key's deletion from being
+   * purged on every voter. So a nearly full voter must not keep reporting what it can't store.
    */
   readonly #share = (): void => {
     this.#sharing = undefined;
     const monotonicMs = this.#clock.monotonicMs();
-    const [unshared, capacity] = [this.#unshared, this.budget.uncounted(() => this.#store.capacity)];
+    const unshared = this.#unshared;
+    let capacity = this.budget.uncounted(() => this.#store.capacity);
     this.#unshared = [];
     for (const register of unshared) {
       const { key, decided, unsharedMs = monotonicMs } = register;
@@ -333,8 +335,9 @@ export class RegisterTable {
       if (monotonicMs - unsharedMs < SHARED_MS) continue;
       register.unsharedMs = monotonicMs;
       const size = sizeOf(decided);
-      if (size < capacity || size <= (this.#store.get(key)?.bytes.byteLength ?? -1))
-        this.#options.onUnshared?.(key, size);
+      if (size >= capacity && size > (this.#store.get(key)?.bytes.byteLength ?? -1)) continue;
+      capacity -= Math.max(0, this.#store.growthFor(key, size));
+      this.#options.onUnshared?.(key, size);
     }
     if (this.#unshared.length > 0) this.#sharing ??= this.#clock.setTimer(SHARED_MS, this.#share);
   };

@@ -207,6 +207,16 @@ test('an accepted value is reported if it has not reached the store after a seco
   expect(unshared).toEqual(['lost']);
 });
 
+test('only as many accepted values are reported as fit in the store together', () => {
+  const { time, stored, unshared, accept } = voter();
+  for (const key of ['a', 'b', 'c']) accept(key, ballot(1), new Uint8Array(40));
+  time.advance(1000);
+  expect(unshared.splice(0)).toEqual(['a', 'b']);
+  stored.set('a', ballot(1));
+  time.advance(1000);
+  expect(unshared).toEqual(['b', 'c']);
+});
+
 test('a key is forgotten 10 s after it expires, but its promise still holds', () => {
   const { time, stored, accept, look, prepare } = voter();
   accept('k', ballot(5));
