@@ -308,6 +308,18 @@ test('a small member copies old values once a purge has made room', async () => 
   await until(() => nodes[2].core.store.held.values === 10);
 });
 
+test.each([3, 5])("a small member's own purges leave the other members a turn, among %i", async (size) => {
+  const { site, nodes, churn } = await setUp(size, (machine) => ({
+    maxStorageBytes: machine === 3 ? CAP / 5 : 4 * CAP,
+  }));
+  // The small member keeps purging the few deletions that it has room for. All of them would fill the others twice.
+  for (let second = 0; second < 120; second++) {
+    await churn(nodes[0], 10);
+    await site.run(1);
+  }
+  expect(nodes[2].metrics.value('repram_purges_total', { outcome: 'done' })).toBeGreaterThan(0);
+});
+
 test('a released lock stays free, and a held lock stays held', async () => {
   const { site, nodes, calls, purge } = await setUp();
   const value = { bytes: Buffer.from('v'), ttlSeconds: 3600 };

@@ -10,6 +10,12 @@ import { compareLists } from '../../wire/voter-list.js';
 import type { Purges } from './purges.js';
 import { isSameEra, type PurgeName, takesStep } from './rule.js';
 
+/**
+ * How long a node waits for the next step of another node's purge, before it may start its own. After `forget`, the wait
+ * is shorter than a leader's pause. Otherwise a full leader, which lacks most deletions, would never leave the others a turn.
+ */
+const YIELD_MS = { apply: 4000, check: 4000, forget: 500 } as const;
+
 /** What a purge needs from this node's votes. */
 export interface PurgedVotes {
   /** While a voter learns, it may still get a vote for a deleted value. */
@@ -38,6 +44,7 @@ export class PurgeAnswers {
   readonly #votes: PurgedVotes;
   readonly #counters;
   #joined: PurgeName | undefined;
+  #yieldMs = 0;
   /** Monotonic time at which another node's purge last got past its first step here. */
   askedMs: number = Number.NEGATIVE_INFINITY;
 
@@ -51,11 +58,18 @@ export class PurgeAnswers {
     });
   }
 
+  /** Whether another node's purge may still be running. */
+  get isYielding(): boolean {
+    return this.#ports.clock.monotonicMs() - this.askedMs < this.#yieldMs;
+  }
+
   /** Answers another node. A purge that fails at its first step must not keep this node from trying. */
   receive(request: PurgeStep): ReplicaReply<'purge'> {
-    const isDone = this.take(request);
-    if (isDone && request.step !== 'apply') this.askedMs = this.#ports.clock.monotonicMs();
-    return { op: 'purge', ...(isDone && { isDone }) };
+    const { step } = request;
+    if (step === undefined || !this.take(request)) return { op: 'purge' };
+    if (step !== 'apply') this.askedMs = this.#ports.clock.monotonicMs();
+    this.#yieldMs = YIELD_MS[step];
+    return { op: 'purge', isDone: true };
   }
 
   /** Returns false if this node refuses the step. */

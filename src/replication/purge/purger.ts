@@ -23,8 +23,6 @@ import type { PurgeAnswers } from './purge-answers.js';
 import type { Purges } from './purges.js';
 
 const PERIOD_MS = 2000;
-/** A node starts no purge for this long after a step of another's, which usually has the same deletions. */
-const YIELD_MS = 4000;
 /** A new process waits this long. If it keeps crashing during its own purges, the others must still get a turn. */
 const FIRST_MS = 10_000;
 /** Finished tasks and expired versions are purged this often, however much room there is. */
@@ -126,9 +124,9 @@ export class Purger {
 
   get #isDue(): boolean {
     const [{ clock, store }, { hasCaughtUp, isNonVoting }] = [this.#ports, this.#peers.state.now];
-    const [nowMs, { askedMs }] = [clock.monotonicMs(), this.#parts.own];
-    if (!hasCaughtUp || isNonVoting || nowMs - askedMs < YIELD_MS) return false;
-    const isTime = nowMs - Math.max(this.#searchedMs, askedMs) >= ROUTINE_MS;
+    const { askedMs, isYielding } = this.#parts.own;
+    if (!hasCaughtUp || isNonVoting || isYielding) return false;
+    const isTime = clock.monotonicMs() - Math.max(this.#searchedMs, askedMs) >= ROUTINE_MS;
     return (isTime && (store.forgettableBytes.tasks > 0 || this.#forgetsExpired)) || this.#needsRoom;
   }
 
