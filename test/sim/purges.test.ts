@@ -320,6 +320,18 @@ test.each([3, 5])("a small member's own purges leave the other members a turn, a
   expect(nodes[2].metrics.value('repram_purges_total', { outcome: 'done' })).toBeGreaterThan(0);
 });
 
+test("a small member doesn't interrupt a purge that takes seconds to send", async () => {
+  const { site, nodes, remove, until } = await setUp(3, (machine) => ({
+    maxStorageBytes: machine === 3 ? CAP : 100 * CAP,
+  }));
+  for (const key of times(1000, (at) => `${at}/`.padEnd(900, 'x'))) {
+    expect(await site.put(nodes[0], key)).toBe(201);
+    await remove(key);
+  }
+  site.world.network.setBase({ delay: { kind: 'uniform', minMs: 250, maxMs: 250 } });
+  await until(() => nodes[0].core.store.size < 400);
+});
+
 test('a released lock stays free, and a held lock stays held', async () => {
   const { site, nodes, calls, purge } = await setUp();
   const value = { bytes: Buffer.from('v'), ttlSeconds: 3600 };

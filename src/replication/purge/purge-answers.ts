@@ -11,10 +11,10 @@ import type { Purges } from './purges.js';
 import { isSameEra, type PurgeName, takesStep } from './rule.js';
 
 /**
- * How long a node waits for the next step of another node's purge, before it may start its own. After `forget`, the wait
- * is shorter than a leader's pause. Otherwise a full leader, which lacks most deletions, would never leave the others a turn.
+ * How long a node starts no purge after a step of another node's. A leader pauses for longer than this after `forget`,
+ * and after a failed `apply`. So every node gets a turn, even if the leader lacks most deletions or keeps failing.
  */
-const YIELD_MS = { apply: 4000, check: 4000, forget: 500 } as const;
+const YIELD_MS = { apply: 1000, check: 4000, forget: 500 } as const;
 
 /** What a purge needs from this node's votes. */
 export interface PurgedVotes {
@@ -44,7 +44,7 @@ export class PurgeAnswers {
   readonly #votes: PurgedVotes;
   readonly #counters;
   #joined: PurgeName | undefined;
-  #yieldMs = 0;
+  #yieldsUntilMs = Number.NEGATIVE_INFINITY;
   /** Monotonic time at which another node's purge last got past its first step here. */
   askedMs: number = Number.NEGATIVE_INFINITY;
 
@@ -60,15 +60,16 @@ export class PurgeAnswers {
 
   /** Whether another node's purge may still be running. */
   get isYielding(): boolean {
-    return this.#ports.clock.monotonicMs() - this.askedMs < this.#yieldMs;
+    return this.#ports.clock.monotonicMs() < this.#yieldsUntilMs;
   }
 
   /** Answers another node. A purge that fails at its first step must not keep this node from trying. */
   receive(request: PurgeStep): ReplicaReply<'purge'> {
     const { step } = request;
     if (step === undefined || !this.take(request)) return { op: 'purge' };
-    if (step !== 'apply') this.askedMs = this.#ports.clock.monotonicMs();
-    this.#yieldMs = YIELD_MS[step];
+    const nowMs = this.#ports.clock.monotonicMs();
+    if (step !== 'apply') this.askedMs = nowMs;
+    this.#yieldsUntilMs = nowMs + YIELD_MS[step];
     return { op: 'purge', isDone: true };
   }
 
