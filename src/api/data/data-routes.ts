@@ -261,7 +261,7 @@ export class DataRoutes {
       const address = clientAddress(req, this.#trustProxy);
       const refusal = this.waits.refusalOf(address);
       if (refusal !== undefined) return replyUnavailable(req, res, busy(refusal));
-      const waiter = { key, address, isNews: isNews.bind(undefined, req), canFailOver: failover.value };
+      const waiter = { key, address, isNews: isNews.bind(undefined, req), wantsCutOff: failover.value };
       countAsWait(res);
       lacked = await this.waits.hold(waiter, seconds * 1000, (end) => {
         // A half-close almost always means that the client is gone. Otherwise we'd only notice when a write fails.

@@ -218,7 +218,7 @@ export class JobRoutes {
       onGone?.(end);
       void result.then(end);
     };
-    const waiter = { key: RESERVED_PREFIX, address: request.address, isNews: () => false, canFailOver: true };
+    const waiter = { key: RESERVED_PREFIX, address: request.address, isNews: () => false, wantsCutOff: true };
     await this.#data.waits.hold(waiter, waitMs, onEnd);
     stopWaiting();
     return result;

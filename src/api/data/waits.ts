@@ -37,7 +37,7 @@ export interface ValueWaiter {
   /** Whether the client would get this value or deletion as its response. */
   readonly isNews: (entry: Entry | undefined) => boolean;
   /** Whether the client has other nodes, and wants the wait to end early if this node is cut off. */
-  readonly canFailOver?: boolean;
+  readonly wantsCutOff?: boolean;
 }
 
 interface Wait extends ValueWaiter {
@@ -146,7 +146,7 @@ export class Waits {
   hold(waiter: ValueWaiter, ms: number, onGone: (end: () => void) => void): Promise<Entry | undefined> {
     return new Promise((resolve) => {
       const nowMs = this.#clock.monotonicMs();
-      const cutOffMs = waiter.canFailOver ? Math.min(ms, CUT_OFF_NOTICE_MS) : ms;
+      const cutOffMs = waiter.wantsCutOff ? Math.min(ms, CUT_OFF_NOTICE_MS) : ms;
       const wait: Wait = { ...waiter, untilMs: nowMs + ms, cutOffUntilMs: nowMs + cutOffMs, resolve };
       this.#add(wait);
       onGone(() => this.#end(wait));

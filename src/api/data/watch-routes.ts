@@ -42,7 +42,7 @@ export const MAX_WATCHERS = 2048;
 interface Subscription {
   readonly prefixes: readonly string[];
   /** Whether the client has other nodes, and wants to be told while this node is cut off. */
-  readonly canFailOver: boolean;
+  readonly wantsCutOff: boolean;
 }
 
 interface EventSubscription extends Subscription {
@@ -134,14 +134,14 @@ export class WatchRoutes {
     const outside = scope.refusalOf(this, prefix);
     if (outside !== undefined) return replyRefusal(req, res, 'out_of_scope', outside);
     const prefixes = scope.within(this.names, prefix);
-    const reader = { prefixes, canFailOver: failover.value, since: 0, maxValueBytes: values.value };
+    const reader = { prefixes, wantsCutOff: failover.value, since: 0, maxValueBytes: values.value };
     this.#streams.serve(req, res, reader, () => {
       // A stream's ids are public, and may be used to resume any prefix.
       this.#changes.begin();
       const events = this.#missed(prefixes, since.value, values.value);
       reader.since = this.#changes.lastId;
       // The notice comes first, so that the client can leave before it relies on this node's keys.
-      const notice = reader.canFailOver && this.#state.now.isCutOff ? [this.#cutOff(since.value ?? reader.since)] : [];
+      const notice = reader.wantsCutOff && this.#state.now.isCutOff ? [this.#cutOff(since.value ?? reader.since)] : [];
       return Buffer.concat([formatRetry(RETRY_MS), ...notice, ...events]);
     });
   }
@@ -154,7 +154,7 @@ export class WatchRoutes {
    * @param onGone registers a callback to run when the client disconnects
    */
   poll(
-    { prefixes, canFailOver }: Subscription,
+    { prefixes, wantsCutOff }: Subscription,
     since: number | undefined,
     ms: number,
     onGone: (end: () => void) => void,
@@ -168,7 +168,7 @@ export class WatchRoutes {
     return new Promise((resolve) => {
       const poll: Poll = {
         prefixes,
-        canFailOver,
+        wantsCutOff,
         since: this.#changes.lastId,
         end: () => this.#endPoll(poll, timer, resolve),
       };
@@ -229,8 +229,8 @@ export class WatchRoutes {
   #tellIfCutOff(): void {
     if (!this.#isRead) return this.#notices.stop();
     if (!this.#state.now.isCutOff) return;
-    this.#streams.broadcast(({ canFailOver, since }) => (canFailOver ? this.#cutOff(since) : undefined));
-    for (const { canFailOver, end } of this.#polls) if (canFailOver) end();
+    this.#streams.broadcast(({ wantsCutOff, since }) => (wantsCutOff ? this.#cutOff(since) : undefined));
+    for (const { wantsCutOff, end } of this.#polls) if (wantsCutOff) end();
   }
 
   /** @param id the position that the subscriber would resume from */

@@ -80,7 +80,7 @@ export class SessionCalls {
 
   /** Catches errors, so that they fail the call instead of crashing the process. */
   make(session: Session, call: DecodedCall): void {
-    session.endsPollsEarly ||= call.canFailOver;
+    session.wantsCutOff ||= call.canFailOver;
     session.wantsMarks ||= call.canFailOver || call.wantsMarks;
     // A mirror's watch has that mode even if its client has only one node.
     session.mayFailOver ||= call.canFailOver && call.operation !== OPERATIONS.WATCH;
@@ -272,7 +272,7 @@ export class SessionCalls {
   /** The session equivalent of `?wait=`. */
   #wait(session: Session, call: DecodedCall, declared: ReadCall, key: string): void {
     const { core, waits } = this.#parts;
-    const { address, endsPollsEarly: canFailOver } = session;
+    const { address, wantsCutOff } = session;
     const { cluster } = core;
     const isNews = (entry: Entry | undefined): boolean => hasNews(knownBy(call), entry);
     if (isNews(waits.currentEntry(key))) return this.#read(session, call, declared, key);
@@ -283,7 +283,7 @@ export class SessionCalls {
         ? readAnswer(call, declared, valueIn(lacked))
         : answerToRead(call, declared, await cluster.calls.lookups.findCurrent(key));
     this.#hold(session, call, declared, key, (ms, onGone) =>
-      waits.hold({ key, address, isNews, canFailOver }, ms, onGone).then(answer),
+      waits.hold({ key, address, isNews, wantsCutOff }, ms, onGone).then(answer),
     );
   }
 
@@ -298,12 +298,7 @@ export class SessionCalls {
     if (denial !== undefined) return session.answer(call.operation, denial);
     const prefixes = this.#rightsOf(session).holder.scope.within('key-prefix', prefix);
     this.#hold(session, call, declared, prefix, async (ms, onGone) => {
-      const events = await this.#parts.watch.poll(
-        { prefixes, canFailOver: session.endsPollsEarly },
-        position,
-        ms,
-        onGone,
-      );
+      const events = await this.#parts.watch.poll({ prefixes, wantsCutOff: session.wantsCutOff }, position, ms, onGone);
       // The token may have lost some of the prefixes by now.
       const outside = this.#rightsOf(session).holder.scope.refusalOfKeys(prefixes);
       if (outside !== undefined) return outOfScope(call, outside);

@@ -55,7 +55,7 @@ export class Session {
   /** What the token allows. Looked up lazily. */
   rights: Rights | undefined;
   /** Whether the client has sent `MODES.FAILOVER`. Its long polls then end early while this node is cut off. */
-  endsPollsEarly = false;
+  wantsCutOff = false;
   /** Whether the client has sent that mode or `MODES.MARKS`. Other clients may not understand `CUT_OFF_BIT`. */
   wantsMarks = false;
   /** Whether the client has said that it has other nodes, on which it may repeat its writes. */

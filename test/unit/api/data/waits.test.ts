@@ -61,8 +61,8 @@ test('limits waiting requests in total and per address', () => {
 test('ends waits early while the node is cut off, but only for clients that have other nodes', async () => {
   let isCutOff = false;
   const { clock, metrics, waits } = setUp(() => isCutOff);
-  const hold = (canFailOver: boolean) =>
-    void waits.hold({ key: 'k', address: '192.0.2.1', isNews: () => false, canFailOver }, 60_000, () => undefined);
+  const hold = (wantsCutOff: boolean) =>
+    void waits.hold({ key: 'k', address: '192.0.2.1', isNews: () => false, wantsCutOff }, 60_000, () => undefined);
   const waitingAfter = async (ms: number) => {
     clock.advance(ms);
     await Promise.resolve();

@@ -29,7 +29,7 @@ function watching(budgets?) {
     cluster,
   };
   const routes = new WatchRoutes(ports, 'self', core as unknown as Core, { trustProxy: false });
-  const poll = (since?: number) => routes.poll({ prefixes: [''], canFailOver: false }, since, 1000, () => undefined);
+  const poll = (since?: number) => routes.poll({ prefixes: [''], wantsCutOff: false }, since, 1000, () => undefined);
   return { virtual, store, poll, parent };
 }
 
