@@ -11,8 +11,9 @@ import type { Purges } from './purges.js';
 import { isSameEra, type PurgeName, takesStep } from './rule.js';
 
 /**
- * How long a node starts no purge after a step of another node's. A leader pauses for longer than this after `forget`,
- * and after a failed `apply`. So every node gets a turn, even if the leader lacks most deletions or keeps failing.
+ * How long a node starts no purge after a step of another node's. `Purger` pauses for longer than this after a failed
+ * `apply`, and after `forget` unless it has more to purge. So every node gets a turn, even if the leader lacks most
+ * deletions or keeps failing.
  */
 const YIELD_MS = { apply: 1000, check: 4000, forget: 500 } as const;
 
