@@ -17,7 +17,6 @@ export const PURGES: readonly Mutation[] = [
     name: 'members-take-old-copies-from-anybody',
     caughtBy: STAYS_DELETED,
     scenario: 'purges',
-    seed: 4,
     plant: method(Purges, 'refuses', () => false),
   },
   {
