@@ -56,3 +56,18 @@ test('a call that fails for an exhausted budget says so, unless the majority is 
   site.cut([1]);
   expect(await claim(nodes[0])).toEqual({ kind: 'undecided', why: expect.stringContaining('no majority') });
 });
+
+test('if one voter has no budget left, calls go on after the other voter has answered late', async () => {
+  const { site, nodes } = await cluster(3);
+  vi.spyOn(nodes[2].core.cluster.voteBudget, 'hasRoom').mockReturnValue(false);
+  vi.spyOn(nodes[2].core.cluster.voteBudget, 'pauseMs', 'get').mockReturnValue(MAX_VOTE_PAUSE_MS);
+  const claim = async (node, key) =>
+    (await site.result(node.core.cluster.calls.writeIf(key, Buffer.from('x'), 60, { ifNoneMatch: '*' }))).kind;
+  expect(await claim(nodes[0], 'first')).toBe('written');
+  for (const [proposer, late] of [nodes.slice(0, 2), nodes.slice(0, 2).reverse()]) {
+    const startMs = site.world.elapsedMs;
+    site.world.stall(late, 300);
+    for (const key of times(5, (at) => `${proposer.id}/${at}`)) expect(await claim(proposer, key)).toBe('written');
+    expect(site.world.elapsedMs - startMs).toBeLessThan(1000);
+  }
+});

@@ -71,7 +71,8 @@ class Poll implements Asking {
   #declined = 0;
   #promised: Ballot | undefined;
   #isFull = false;
-  /** Number of voters that have no memory for the key's register. */
+  #refusals = 0;
+  /** Number of voters that have refused because they have no memory for the key's register. */
   #busy = 0;
   /** Number of voters that haven't answered `unsaved`. */
   #able: number;
@@ -104,9 +105,12 @@ class Poll implements Asking {
     return this.#waiting > 0 && this.#links.length - this.#waiting >= this.#rules.needed;
   }
 
-  /** After a refusal, a new ballot is faster than waiting for a voter that may be frozen. */
+  /**
+   * After a refusal, a new ballot is faster than waiting for a voter that may be frozen. But a busy voter would refuse
+   * that ballot too.
+   */
   get #isStuck(): boolean {
-    if (this.#promised === undefined || this.#asked < this.#links.length) return false;
+    if (this.#refusals === this.#busy || this.#asked < this.#links.length) return false;
     return this.#votes + this.#pending.filter((link) => !link.isSilent).length < this.#rules.needed;
   }
 
@@ -183,6 +187,7 @@ class Poll implements Asking {
   /** A busy voter names the step's own ballot. So does a voter that waits for a TTL limit, but it asks for no pause. */
   #addRefusal({ pauseMs }: VoterLink, promised: Ballot): void {
     this.#promised = higher(this.#promised, promised);
+    this.#refusals++;
     if (pauseMs > 0 && compareVersions(promised, this.step.ballot) === 0) this.#busy++;
   }
 
