@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { usageOf } from '../../src/api/status/usage.js';
 import { MAX_EXPIRED_VERSIONS } from '../../src/store/expiry.js';
 import { adding, cluster, newId, times } from './world/job-cluster.js';
+import { runInBursts } from './world/slowness.js';
 
 const CAP = 40_000;
 const BEFORE_PURGES = 17;
@@ -330,6 +331,20 @@ test("a small member doesn't interrupt a purge that takes seconds to send", asyn
   }
   site.world.network.setBase({ delay: { kind: 'uniform', minMs: 250, maxMs: 250 } });
   await until(() => nodes[0].core.store.size < 400);
+});
+
+test.each([
+  ['a member', 6000, 500, 4 * CAP],
+  ['a member', 20_000, 600, 4 * CAP],
+  ['a small member', 2000, 100, CAP / 5],
+])("%s that keeps freezing for %i ms doesn't stop purges", async (_, pauseMs, runMs, cap) => {
+  const { site, nodes, churn } = await setUp(3, (machine) => ({ maxStorageBytes: machine === 3 ? cap : 4 * CAP }));
+  runInBursts(site.world, nodes[2], runMs, () => pauseMs);
+  for (let second = 0; second < 180; second++) {
+    await churn(nodes[0], 10);
+    await site.run(1);
+  }
+  expect(nodes[0].core.store.held.bytes).toBeLessThan(3 * CAP);
 });
 
 test('a released lock stays free, and a held lock stays held', async () => {

@@ -8,7 +8,7 @@ import { NO_PURGES } from '../../wire/purge-stamp.js';
 import type { KeyVersion, QuestionOf, ReplicaReply } from '../../wire/requests.js';
 import { compareLists } from '../../wire/voter-list.js';
 import type { Purges } from './purges.js';
-import { isSameEra, type PurgeName, takesStep } from './rule.js';
+import { isBehind, isSameEra, type PurgeName, takesStep } from './rule.js';
 
 /**
  * How long a node starts no purge after a step of another node's. `Purger` pauses for longer than this after a failed
@@ -82,7 +82,9 @@ export class PurgeAnswers {
     const isSameList = list && (state.now.removal || (voterTable.list && compareLists(voterTable.list, list) === 0));
     if (step === undefined || !isSameList) return false;
     purges.join(theirs);
-    if (!isSameEra(purges.stamp, theirs) || !takesStep(purges.stamp, this.#joined, request)) return false;
+    // A leader that is behind would bring back the deletions that the others have forgotten.
+    if (!isSameEra(purges.stamp, theirs) || isBehind(theirs, purges.stamp)) return false;
+    if (!takesStep(purges.stamp, this.#joined, request)) return false;
     this.#joined = { ms, from };
     if (step === 'forget') this.#forget(entries);
     else if (this.#votes.adopter.isLearning) return false;

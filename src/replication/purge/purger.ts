@@ -80,8 +80,11 @@ export class Purger {
   #shared: Pick<Purge, 'ms' | 'list' | 'members'> | undefined;
   /** The last purge of values, and the store's `expiryTurnover` when this node noticed it. */
   #lastOfValues = { ms: 0, turnover: 0 };
-  /** The instances of all members at the start of the last purge, if it failed. `#run` clears it if there is room. */
-  #failedWith: ReadonlySet<string> | undefined;
+  /**
+   * If the last purge failed: the instances that ran at its start, and weren't suspected at its end. `#run` clears it if
+   * there is room.
+   */
+  #steady: ReadonlySet<string> | undefined;
   /** Why the last purge failed. */
   #failure: string | undefined;
 
@@ -146,22 +149,30 @@ export class Purger {
 
   async #run(): Promise<void> {
     this.#notePurgeOfValues();
-    if (!this.#needsRoom) [this.#failure, this.#failedWith] = [undefined, undefined];
+    if (!this.#needsRoom) [this.#failure, this.#steady] = [undefined, undefined];
     if (!this.#isDue || this.#unfitNodes()) return this.#schedule(PERIOD_MS);
-    const { clock } = this.#ports;
     this.#isBusy = true;
+    const pauseMs = await this.#lead();
+    this.#isBusy = false;
+    this.#schedule(pauseMs);
+  }
+
+  /** Purges what is due. Returns the pause before the next purge. */
+  async #lead(): Promise<number> {
+    const { clock, rng } = this.#ports;
     const ms = clock.clusterMs() - this.#minAgeMs;
     const entries = await this.#search(ms);
+    // After a pause, the timer fires before the waiting requests are read. One of them may be another node's purge.
+    if (this.#parts.own.isYielding) return PERIOD_MS;
     const isNeeded = entries.length > 0 || this.#forgetsExpired;
     const isDone = !isNeeded || (await this.#attempt(ms, entries));
     const isMore = costOf(entries) >= MAX_BYTES;
     if (isNeeded) this.#outcomes[isDone ? 'done' : 'failed'].inc();
     if (isDone) this.#failure = undefined;
     if (isDone && !isMore) this.#searchedMs = clock.monotonicMs();
-    this.#isBusy = false;
     // Two purges that start at once stop each other.
-    if (!isDone) this.#schedule(PERIOD_MS * (0.5 + this.#ports.rng.next()));
-    else this.#schedule(isMore ? 0 : PERIOD_MS);
+    if (!isDone) return PERIOD_MS * (0.5 + rng.next());
+    return isMore ? 0 : PERIOD_MS;
   }
 
   /** The deletions of values stay while there is room, because a purge can cost absent nodes their unconfirmed writes. */
@@ -188,7 +199,8 @@ export class Purger {
   async #attempt(ms: number, entries: readonly Entry[]): Promise<boolean> {
     const instances = new Set(this.#enclave().map(instanceOf));
     const isDone = await this.#purge(ms, entries);
-    this.#failedWith = isDone ? undefined : instances;
+    for (const member of this.#enclave()) if (member.state === 'suspect') instances.delete(instanceOf(member));
+    this.#steady = isDone ? undefined : instances;
     return isDone;
   }
 
@@ -284,13 +296,12 @@ export class Purger {
   }
 
   /**
-   * Returns the live members, without those that have restarted since `#failedWith`. The purge treats those as dead.
-   * Otherwise a member that keeps crashing would stop every purge.
+   * Returns the live members. After a failed purge, it returns only the steady members, and the purge treats the others
+   * as dead. Otherwise a member that keeps crashing or freezing would stop every purge.
    */
   #party(): readonly Member[] {
-    const known = this.#mayMissMembers ? this.#failedWith : undefined;
-    const isNew = (member: Member): boolean => known !== undefined && !known.has(instanceOf(member));
-    return this.#members().filter((member) => isLive(member) && !isNew(member));
+    const steady = this.#mayMissMembers ? this.#steady : undefined;
+    return this.#members().filter((member) => isLive(member) && (steady?.has(instanceOf(member)) ?? true));
   }
 
   #members(): readonly Member[] {
