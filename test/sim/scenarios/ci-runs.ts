@@ -67,6 +67,7 @@ const SLOW_REGRESSIONS: readonly Regression[] = [
   },
   { scenario: 'one-failure-crash-loop', seed: 2, protects: 'purges while a member crashes during each of its own' },
   { scenario: 'one-failure-crash-loop', seed: 12, protects: 'purges while the voter list changes every 0.7 s' },
+  { scenario: 'one-failure-freeze-loop', seed: 7, protects: 'purges while a member keeps freezing' },
   { scenario: 'one-failure-flap', seed: 1, protects: 'a cache that has missed a deletion' },
   { scenario: 'one-failure', seed: 1717618344, protects: 'offline writes of a member that returns during a purge' },
   { scenario: 'one-failure', seed: 5059, protects: "the majority's purges while a full member leads its own" },

@@ -1,4 +1,5 @@
 import { SimDisk } from '../../world/node.js';
+import { runInBursts } from '../../world/slowness.js';
 import { reached, type Seat } from '../cluster.js';
 import { finish } from '../programs/programs.js';
 import { between, chance } from '../random.js';
@@ -50,6 +51,15 @@ const freeze: Failure['strike'] = async (stage, victim, ms) => {
   await missDeletions(stage, victim);
   stage.world.stall(nodeOf(victim), ms);
   await stage.world.run(ms);
+};
+
+const freezeLoop: Failure['strike'] = async (stage, victim, ms) => {
+  const { world, rng } = stage;
+  const [runMs, pauseMs] = [between(rng, 100, 2000), between(rng, 1000, 12_000)];
+  await missDeletions(stage, victim);
+  const end = runInBursts(world, nodeOf(victim), runMs, () => pauseMs);
+  await world.run(ms);
+  end();
 };
 
 function cutOff(firewall: Firewall): Failure['strike'] {
@@ -130,8 +140,11 @@ const flap: Failure['strike'] = async (stage, victim, ms) => {
   fleet.reconnect(victim);
 };
 
-/** This failure has only its own scenario. It needs minutes to matter, and most rounds of `one-failure` are short. */
-export const CRASH_LOOP: Failure = { name: 'crash-loop', summary: 'crashes every few seconds', strike: crashLoop };
+/** These failures have only their own scenarios. They need minutes to matter, and most rounds of `one-failure` are short. */
+export const LOOPS: readonly Failure[] = [
+  { name: 'crash-loop', summary: 'crashes every few seconds', strike: crashLoop },
+  { name: 'freeze-loop', summary: 'runs only for moments between freezes', strike: freezeLoop },
+];
 
 export const FAILURES: readonly Failure[] = [
   { name: 'crash', summary: 'crashes or loses power, and restarts', strike: crash },

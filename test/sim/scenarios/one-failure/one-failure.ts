@@ -5,7 +5,7 @@ import type { Seat } from '../cluster.js';
 import { FIRST_LIST_MS } from '../programs/programs.js';
 import { between, chance, pick } from '../random.js';
 import type { Scenario } from '../scenario.js';
-import { CRASH_LOOP, FAILURES, type Failure, type Role } from './failures.js';
+import { FAILURES, type Failure, LOOPS, type Role } from './failures.js';
 import { Fleet } from './fleet.js';
 import { Findings, PROMISES } from './promises.js';
 import { missDeletions, offlineWork, type Stage } from './stories.js';
@@ -133,6 +133,6 @@ export const oneFailure: Scenario = scenarioOf(
   'every kind of single failure in turn breaks no promise, while purges run',
 );
 
-export const ONE_KIND_OF_FAILURE: readonly Scenario[] = [...FAILURES, CRASH_LOOP].map((failure) =>
+export const ONE_KIND_OF_FAILURE: readonly Scenario[] = [...FAILURES, ...LOOPS].map((failure) =>
   scenarioOf(`one-failure-${failure.name}`, `one-failure with a single kind: a node ${failure.summary}`, failure),
 );
