@@ -1,7 +1,8 @@
-import { expect, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { FULL_BUDGETS } from '../../src/ports/budgets.js';
 import { MAX_VOTE_PAUSE_MS } from '../../src/wire/votes.js';
 import { adding, cluster, counting, times } from './world/job-cluster.js';
+import { runInBursts } from './world/slowness.js';
 
 test.each([
   ['all voters have', [1, 2, 3]],
@@ -57,17 +58,37 @@ test('a call that fails for an exhausted budget says so, unless the majority is 
   expect(await claim(nodes[0])).toEqual({ kind: 'undecided', why: expect.stringContaining('no majority') });
 });
 
-test('if one voter has no budget left, calls go on after the other voter has answered late', async () => {
-  const { site, nodes } = await cluster(3);
-  vi.spyOn(nodes[2].core.cluster.voteBudget, 'hasRoom').mockReturnValue(false);
-  vi.spyOn(nodes[2].core.cluster.voteBudget, 'pauseMs', 'get').mockReturnValue(MAX_VOTE_PAUSE_MS);
-  const claim = async (node, key) =>
-    (await site.result(node.core.cluster.calls.writeIf(key, Buffer.from('x'), 60, { ifNoneMatch: '*' }))).kind;
-  expect(await claim(nodes[0], 'first')).toBe('written');
-  for (const [proposer, late] of [nodes.slice(0, 2), nodes.slice(0, 2).reverse()]) {
-    const startMs = site.world.elapsedMs;
-    site.world.stall(late, 300);
-    for (const key of times(5, (at) => `${proposer.id}/${at}`)) expect(await claim(proposer, key)).toBe('written');
-    expect(site.world.elapsedMs - startMs).toBeLessThan(1000);
+describe('if one voter has no budget left', () => {
+  async function setUp() {
+    const { site, nodes } = await cluster(3);
+    const claim = async ({ core }, key) =>
+      (await core.cluster.calls.writeIf(key, Buffer.from('x'), 60, { ifNoneMatch: '*' })).kind;
+    expect(await site.result(claim(nodes[0], 'first'))).toBe('written');
+    vi.spyOn(nodes[2].core.cluster.voteBudget, 'hasRoom').mockReturnValue(false);
+    vi.spyOn(nodes[2].core.cluster.voteBudget, 'pauseMs', 'get').mockReturnValue(MAX_VOTE_PAUSE_MS);
+    return { site, others: nodes.slice(0, 2), claim };
   }
+
+  test('calls go on after another voter has answered late', async () => {
+    const { site, others, claim } = await setUp();
+    for (const [proposer, late] of [others, others.toReversed()]) {
+      const startMs = site.world.elapsedMs;
+      site.world.stall(late, 300);
+      for (const key of times(5, (at) => `${proposer.id}/${at}`))
+        expect(await site.result(claim(proposer, key))).toBe('written');
+      expect(site.world.elapsedMs - startMs).toBeLessThan(1000);
+    }
+  });
+
+  test('no call fails while the other voters are overloaded', async () => {
+    const { site, others, claim } = await setUp();
+    const rng = site.world.fork('pauses');
+    for (const node of others) runInBursts(site.world, node, 30, () => 1 + rng.next() * 300);
+    const calls = [];
+    for (let at = 0; at < 1000; at++) {
+      calls.push(claim(others[at % 2], `k${at}`));
+      await site.run(0.01);
+    }
+    expect(new Set(await site.result(Promise.all(calls)))).toEqual(new Set(['written']));
+  });
 });

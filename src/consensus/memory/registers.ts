@@ -74,7 +74,8 @@ export class Registers {
     const promised = register?.promised ?? this.table.floor;
     const order = compareVersions(ballot, promised);
     if (kind === 'offer' && order <= 0) return this.#mayHaveTaken(ballot) ? { kind: 'refused', promised } : DECLINED;
-    if (order < 0) return this.#refuse(register);
+    // Declined offers keep raising a busy voter's floor. If it named that floor, proposers would take it for a rival.
+    if (order < 0) return register || this.table.budget.hasRoom(false) ? this.#refuse(register) : tryLater(step);
     if (kind === 'accept') return this.#accept(step, register);
     return kind === 'offer' ? this.#consider(step, register, mayTakeOffer) : this.#prepare(step, register);
   }
