@@ -111,16 +111,16 @@ export function findSystemdAnalyze(): string | undefined {
   return program;
 }
 
-/** Finds a browser. If there is none, installs the headless shell, which is the smallest package. */
+/** Finds a browser. If there is none, installs Chromium. Its smaller headless shell never throttles a hidden tab. */
 export function findChromium(): string | undefined {
-  const programs = ['chromium', 'chromium-headless-shell', 'google-chrome'];
+  const programs = ['chromium', 'google-chrome'];
   const found = programs.find(isThere);
   if (found !== undefined) return pathOf(found);
   if (!isThere('apt-get') || process.getuid?.() !== 0) return missing('Chromium');
   const startedMs = performance.now();
-  aptInstall(['chromium-headless-shell']);
+  aptInstall(['chromium']);
   process.stderr.write(`installed Chromium in ${Math.round((performance.now() - startedMs) / 1000)} s\n`);
-  return pathOf('chromium-headless-shell');
+  return pathOf('chromium');
 }
 
 /** Installs Wine if needed. Throws instead of skipping, because no Windows test can run without it. */
