@@ -28,6 +28,13 @@ async function setUp(size = 3, configOf = () => ({})) {
   };
   return {
     ...{ ...parts, calls, remove, until, churn, purged },
+    /** Writes and deletes ten keys a second, and fails if a write finds no room. */
+    churnFor: async (seconds) => {
+      for (let second = 0; second < seconds; second++) {
+        await churn(nodes[0], 10);
+        await site.run(1);
+      }
+    },
     purge: async (key, members = nodes) => {
       await remove(key, members[0]);
       await churn(members[0]);
@@ -310,14 +317,11 @@ test('a small member copies old values once a purge has made room', async () => 
 });
 
 test.each([3, 5])("a small member's own purges leave the other members a turn, among %i", async (size) => {
-  const { site, nodes, churn } = await setUp(size, (machine) => ({
+  const { nodes, churnFor } = await setUp(size, (machine) => ({
     maxStorageBytes: machine === 3 ? CAP / 5 : 4 * CAP,
   }));
   // The small member keeps purging the few deletions that it has room for. All of them would fill the others twice.
-  for (let second = 0; second < 120; second++) {
-    await churn(nodes[0], 10);
-    await site.run(1);
-  }
+  await churnFor(120);
   expect(nodes[2].metrics.value('repram_purges_total', { outcome: 'done' })).toBeGreaterThan(0);
 });
 
@@ -338,12 +342,9 @@ test.each([
   ['a member', 20_000, 600, 4 * CAP],
   ['a small member', 2000, 100, CAP / 5],
 ])("%s that keeps freezing for %i ms doesn't stop purges", async (_, pauseMs, runMs, cap) => {
-  const { site, nodes, churn } = await setUp(3, (machine) => ({ maxStorageBytes: machine === 3 ? cap : 4 * CAP }));
+  const { site, nodes, churnFor } = await setUp(3, (machine) => ({ maxStorageBytes: machine === 3 ? cap : 4 * CAP }));
   runInBursts(site.world, nodes[2], runMs, () => pauseMs);
-  for (let second = 0; second < 180; second++) {
-    await churn(nodes[0], 10);
-    await site.run(1);
-  }
+  await churnFor(180);
   expect(nodes[0].core.store.held.bytes).toBeLessThan(3 * CAP);
 });
 

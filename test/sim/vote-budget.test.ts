@@ -4,6 +4,11 @@ import { MAX_VOTE_PAUSE_MS } from '../../src/wire/votes.js';
 import { adding, cluster, counting, times } from './world/job-cluster.js';
 import { runInBursts } from './world/slowness.js';
 
+function useUpBudget({ core }) {
+  vi.spyOn(core.cluster.voteBudget, 'hasRoom').mockReturnValue(false);
+  vi.spyOn(core.cluster.voteBudget, 'pauseMs', 'get').mockReturnValue(MAX_VOTE_PAUSE_MS);
+}
+
 test.each([
   ['all voters have', [1, 2, 3]],
   ["the proposer's peers have", [2, 3]],
@@ -38,10 +43,7 @@ test('a call that fails for an exhausted budget says so, unless the majority is 
   const { site, nodes, run } = await cluster(3);
   const child = site.start('child', 4, { seeds: [1], config: { inbound: 'false' } });
   await site.run(5);
-  for (const { core } of nodes) {
-    vi.spyOn(core.cluster.voteBudget, 'hasRoom').mockReturnValue(false);
-    vi.spyOn(core.cluster.voteBudget, 'pauseMs', 'get').mockReturnValue(MAX_VOTE_PAUSE_MS);
-  }
+  for (const node of nodes) useUpBudget(node);
   const claim = ({ core }, untilMs) =>
     site.result(core.cluster.calls.writeIf('k', Buffer.from('x'), 60, { ifNoneMatch: '*' }, untilMs));
   const busy = { kind: 'undecided', why: expect.stringContaining('budget for vote records') };
@@ -64,8 +66,7 @@ describe('if one voter has no budget left', () => {
     const claim = async ({ core }, key) =>
       (await core.cluster.calls.writeIf(key, Buffer.from('x'), 60, { ifNoneMatch: '*' })).kind;
     expect(await site.result(claim(nodes[0], 'first'))).toBe('written');
-    vi.spyOn(nodes[2].core.cluster.voteBudget, 'hasRoom').mockReturnValue(false);
-    vi.spyOn(nodes[2].core.cluster.voteBudget, 'pauseMs', 'get').mockReturnValue(MAX_VOTE_PAUSE_MS);
+    useUpBudget(nodes[2]);
     return { site, others: nodes.slice(0, 2), claim };
   }
 
