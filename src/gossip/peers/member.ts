@@ -96,7 +96,17 @@ export function supports(member: Member, feature: Feature): member is Member & {
 
 /** Whether the member runs another implementation, or only such nodes have described it so far. */
 export function isOlder(member: Member): boolean {
-  return !supports(member, 'membership');
+  return member.protocol === 0;
+}
+
+/** The opposite of `isOlder`: the member runs repram-node, and so understands all our extensions. */
+export function isOurs(member: Member): member is Member & { readonly extension: NodeExtension } {
+  return !isOlder(member);
+}
+
+/** Whether the member is alive, verified and runs repram-node. */
+export function isAvailable(member: Member): boolean {
+  return member.state === 'alive' && member.verified && isOurs(member);
 }
 
 /** Whether the member is alive, verified and supports the feature. */
