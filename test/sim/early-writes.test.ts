@@ -81,9 +81,9 @@ test('a client that is still waiting when the node attaches gets the version tha
   expect(core.tree.transient.status.outbox).toEqual({ writes: 0, bytes: 0 });
 });
 
-test('a node that has attached to a parent of 0.5.0 keeps its versions when its clock is set back', async () => {
+test('a node that has attached keeps its versions when its clock is set back', async () => {
   const site = await network(ROOTS, []);
-  await site.join([4], { config: { protocol: 10 }, seeds: [1] });
+  await site.join([4], { seeds: [1] });
   await site.join([5], { config: { inbound: 'false' }, seeds: [4] });
   const { core, self } = site.node(5);
   expect(core.tree.transient.status.parent?.id).toBe('n4');

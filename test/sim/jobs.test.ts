@@ -278,7 +278,7 @@ test("an attached node's old copy brings no task back, and is dropped", async ()
   expect(child.metrics.value('repram_queue_tasks_expired_total')).toBe(0);
   expect(child.core.store.inventory.root()).toEqual(parent.core.store.inventory.root());
 
-  // A child of an earlier release sends its copy.
+  // The parent doesn't take a child's copy of a task.
   const request = { op: 'give', from: 'child', enclave: child.self.enclave, entries };
   expect(parent.core.cluster.replica.receiveOfAttached(request).answer).toMatchObject({ taken: 1, stored: 0 });
   expect(await run(taking(), child)).toMatchObject({ kind: 'empty' });

@@ -5,7 +5,6 @@ import { adding, cluster, newId, times } from './world/job-cluster.js';
 import { runInBursts } from './world/slowness.js';
 
 const CAP = 40_000;
-const BEFORE_PURGES = 17;
 
 async function setUp(size = 3, configOf = () => ({})) {
   const parts = await cluster(size, (machine) => ({ maxStorageBytes: CAP, ...configOf(machine) }));
@@ -273,35 +272,6 @@ test('with smaller quorums, a dead member stops purges, and is named', async () 
   await site.run(40);
   expect(usageOf(nodes[0].core).detail).toContain('deleted keys cannot be freed, because n3 is dead');
   expect(nodes[0].core.store.size).toBe(60);
-});
-
-test('a member of an earlier release is named', async () => {
-  const { site, nodes, churn } = await setUp(3, (machine) => (machine === 3 ? { protocol: BEFORE_PURGES } : {}));
-  await churn();
-  await site.run(30);
-  expect([usageOf(nodes[0].core).purge_obstacle, nodes[0].core.store.size]).toEqual(['n3 runs an earlier release', 60]);
-});
-
-test('a laptop of an earlier release ends its copy', async () => {
-  const { site, nodes, laptop, purge, staysGone } = await setUp();
-  for (const { core } of nodes) {
-    const { replica } = core.cluster;
-    const receive = replica.receiveOfAttached.bind(replica);
-    replica.receiveOfAttached = (request) => {
-      const { answer } = receive({ ...request, purges: undefined });
-      return { kind: 'ok', answer: { ...answer, purges: undefined } };
-    };
-  }
-  const away = await laptop({ protocol: BEFORE_PURGES });
-  away.core.cluster.purges.hear = () => undefined;
-  for (const key of ['kept', 'k']) await site.put(nodes[0], key);
-  await site.run(1);
-  site.cut([9]);
-  await site.put(away, 'offline');
-  await purge('k');
-  site.heal();
-  await staysGone('k');
-  expect(['k', 'kept', 'offline'].map((key) => site.holders(key))).toEqual(['', ...times(2, () => 'laptop9 n1 n2 n3')]);
 });
 
 test('a small member copies old values once a purge has made room', async () => {

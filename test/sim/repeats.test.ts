@@ -133,16 +133,6 @@ describe('a repeat never counts twice', () => {
     await site.run(4);
     expect([await count(restarted, repeat), await count(restarted)]).toEqual(['unknown', 2]);
   });
-
-  test('beside an earlier release', async () => {
-    const { site, nodes, count, attempts } = await repeating(3, (machine) => (machine === 2 ? { protocol: 10 } : {}));
-    const [first, repeat] = attempts();
-    await count(nodes[0], first);
-    const child = site.start('child', 9, { seeds: [1], config: { inbound: 'false' } });
-    await site.run(3);
-    expect([nodes[0], child].map(({ core }) => core.cluster.calls.backend.knowsRepeats)).toEqual([false, false]);
-    expect([await count(nodes[2], repeat), await count(nodes[2])]).toEqual(['unknown', 2]);
-  });
 });
 
 describe.each([3, 5])('on %i nodes, increments without ids all count once', (size) => {

@@ -9,9 +9,8 @@ const CAP = 50_000;
 const LARGE = 'x'.repeat(2000);
 const NOTHING = () => undefined;
 
-async function laptop({ fillSeconds = 3600, isEarlierParent = false } = {}) {
+async function laptop({ fillSeconds = 3600 } = {}) {
   const { site, nodes, run } = await cluster(3);
-  if (isEarlierParent) for (const node of nodes) answerLikeEarlierRelease(node);
   const child = site.start('child', 4, { seeds: [1], config: { inbound: 'false', maxStorageBytes: CAP } });
   const { core } = child;
   const { lookups } = core.cluster.calls;
@@ -67,18 +66,9 @@ function follow(routes, prefix) {
   return events;
 }
 
-function answerLikeEarlierRelease({ core: { cluster } }) {
-  cluster.proxyWriter.isOutdated = () => false;
-  const receive = cluster.replica.receiveOfAttached.bind(cluster.replica);
-  cluster.replica.receiveOfAttached = (request) => {
-    const receipt = receive({ ...request, since: undefined });
-    return { ...receipt, answer: { ...receipt.answer, bytes: undefined, maxBytes: undefined } };
-  };
-}
-
-describe.each([false, true])('a cache (parent of 0.7.0: %s)', (isEarlierParent) => {
+describe('a cache', () => {
   test('passes on writes of any size, and reads them back', async () => {
-    const { nodes, child, core, put, read } = await laptop({ isEarlierParent });
+    const { nodes, child, core, put, read } = await laptop();
     for (const text of ['hi', LARGE, 'y'.repeat(2 * CAP)]) {
       expect(await put(child, 'note', text)).toBe('quorum');
       expect([await read('note'), nodes[0].get('note').bytes.length]).toEqual([text, text.length]);
@@ -88,7 +78,7 @@ describe.each([false, true])('a cache (parent of 0.7.0: %s)', (isEarlierParent) 
   });
 
   test('serves nothing that has changed while it was offline', async () => {
-    const { site, nodes, child, put, read, list, remove, offline, wait, watch } = await laptop({ isEarlierParent });
+    const { site, nodes, child, put, read, list, remove, offline, wait, watch } = await laptop();
     for (const key of ['n/changed', 'n/deleted', 'n/awaited']) await put(child, key, 'old');
     const [events, created, deleted] = [await watch('n/'), wait('n/new'), wait('n/awaited', '*')];
     await offline(async () => {
@@ -105,7 +95,7 @@ describe.each([false, true])('a cache (parent of 0.7.0: %s)', (isEarlierParent) 
   });
 
   test('drops the copies from before it reattached, even if nobody reads them', async () => {
-    const { site, child, put, read, remove, offline } = await laptop({ isEarlierParent });
+    const { site, child, put, read, remove, offline } = await laptop();
     for (const key of ['deleted', 'read']) await put(child, key, 'old');
     await offline(() => remove('deleted'));
     await site.run(2);
@@ -114,7 +104,7 @@ describe.each([false, true])('a cache (parent of 0.7.0: %s)', (isEarlierParent) 
   });
 
   test("doesn't report another laptop's write that has lost to an evicted one", async () => {
-    const { site, nodes, child, put, fill, watch, until } = await laptop({ isEarlierParent });
+    const { site, nodes, child, put, fill, watch, until } = await laptop();
     const other = site.start('other', 5, { seeds: [1], config: { inbound: 'false' } });
     await site.run(3);
     site.cut([5]);
@@ -128,11 +118,11 @@ describe.each([false, true])('a cache (parent of 0.7.0: %s)', (isEarlierParent) 
     site.world.network.partition([[other.machine], strangers.map(({ machine }) => machine)]);
     await until(() => other.core.tree.transient.status.outbox.writes === 0);
     await site.run(6);
-    expect([child.get('n/k'), events]).toEqual([undefined, isEarlierParent ? ['gap'] : []]);
+    expect([child.get('n/k'), events]).toEqual([undefined, []]);
   });
 
   test('replaces an older value with a write that has expired offline', async () => {
-    const { site, nodes, child, put, offline } = await laptop({ isEarlierParent });
+    const { site, nodes, child, put, offline } = await laptop();
     await put(nodes[0], 'note', 'old');
     await offline(() => put(child, 'note', 'brief', 1).then(() => site.run(2)));
     await site.run(30);
@@ -140,19 +130,19 @@ describe.each([false, true])('a cache (parent of 0.7.0: %s)', (isEarlierParent) 
   });
 
   test('compares nothing until the data fits, and then catches up', async () => {
-    const { site, nodes, child, core, put, fill, until } = await laptop({ isEarlierParent, fillSeconds: 100 });
+    const { site, nodes, child, core, put, fill, until } = await laptop({ fillSeconds: 100 });
     await put(nodes[0], 'lasting', LARGE);
     await fill();
     const spies = nodes.map((node) => vi.spyOn(node.core.cluster.replica, 'receiveOfAttached'));
     await site.run(60);
     expect(new Set(spies.flatMap(({ mock }) => mock.calls.map(([{ op }]) => op)))).toEqual(new Set(['digest']));
     expect(child.get('lasting')).toBeUndefined();
-    await until(() => core.cluster.calls.lookups.isSure, isEarlierParent ? 600_000 : 60_000);
+    await until(() => core.cluster.calls.lookups.isSure, 60_000);
     expect(child.get('lasting')).toBeDefined();
   });
 
   test("reports expiries and the parent's repairs, but neither evictions nor reads", async () => {
-    const { site, nodes, put, read, fill, watch } = await laptop({ isEarlierParent });
+    const { site, nodes, put, read, fill, watch } = await laptop();
     await put(nodes[0], 'n/brief', LARGE, 30);
     const events = await watch('n/');
     await fill();
@@ -161,8 +151,7 @@ describe.each([false, true])('a cache (parent of 0.7.0: %s)', (isEarlierParent) 
     const entry = { ...nodes[0].get('other/1'), key: 'n/repaired', bytes: Buffer.from('copy') };
     for (const { core } of nodes) core.cluster.applier.merge(entry);
     await site.run(30);
-    if (isEarlierParent) expect(events.join()).toMatch(/^gap(,gap){2,3}$/);
-    else expect(events).toEqual(['expired n/brief', 'written n/repaired']);
+    expect(events).toEqual(['expired n/brief', 'written n/repaired']);
   });
 });
 

@@ -1,7 +1,6 @@
 // Careless volunteers of today's release. The scenario `lying-volunteer` has one that lies.
 import { expect, test } from 'vitest';
 import { ABSORBED_MS } from '../../src/ports/cluster-clock.js';
-import { serve } from './scenarios/jobs/callers.js';
 import { SimDisk, type SimNode } from './world/node.js';
 import { network, OPEN, OpenSite } from './world/open-site.js';
 import { ALL_WORK } from './world/operated-site.js';
@@ -217,15 +216,6 @@ test("if one root has room for a volunteer's write, the others store it in their
   expect([status, site.holders(key)]).toEqual([507, '']);
   expect(site.node(1).core.store.held.values).toBe(site.node(3).core.store.held.values);
   expect(site.node(1).core.store.held.bytes).toBeGreaterThan(0.8 * MIB);
-});
-
-test('a volunteer of an earlier release does not turn off task results', async () => {
-  const site = await network([1, 2, 3], []);
-  await site.join([4], { config: { ...OPEN, protocol: 7 } });
-  const [id, data] = ['0'.repeat(16), Buffer.from('x')];
-  const task = { id, requestId: id, data, ttlSeconds: 60, delayMs: 0, maxAttempts: 1, resultSeconds: 60 };
-  const { outcome } = await site.result(serve(site.node(1), { kind: 'add', queue: 'q', ...task }));
-  expect([site.node(1).peers, outcome.kind]).toEqual([['n2', 'n3', 'n4'], 'added']);
 });
 
 test('two roots start their cluster although the third has a wrong address and rejects them', async () => {

@@ -6,7 +6,7 @@ import { ONE_OUTCOME } from '../scenarios/jobs/endings.js';
 import { ONE_LEASE } from '../scenarios/jobs/working.js';
 import { MODELS } from '../scenarios/programs/subject.js';
 import { both, type Mutation, method } from './patch.js';
-import { withoutRequestIds } from './programs.js';
+import { withoutReceipts } from './programs.js';
 
 export const JOBS: readonly Mutation[] = [
   {
@@ -15,7 +15,7 @@ export const JOBS: readonly Mutation[] = [
     scenario: 'duplicated-increments',
     plant: both(
       method(Tickets, 'once', (_self, _once, _from, _ticket, run) => run()),
-      withoutRequestIds,
+      withoutReceipts,
     ),
   },
   {

@@ -1,17 +1,16 @@
 // Deliberate bugs that let a call act after it has returned, or miss what an earlier call did.
 
 import { ValueChanges } from '../../../src/api/calls/value-changes.js';
-import { Decider } from '../../../src/consensus/deciding/decider.js';
 import { Receipts } from '../../../src/consensus/deciding/receipts.js';
 import { SilentPeers } from '../../../src/gossip/peers/silent-peers.js';
 import type { CallOf } from '../../../src/jobs/calls.js';
 import { Coordinator } from '../../../src/jobs/forwarding/coordinator.js';
 import { Queues } from '../../../src/jobs/queues/queues.js';
 import { MODELS } from '../scenarios/programs/subject.js';
-import { both, getter, type Mutation, method, type Plant } from './patch.js';
+import { both, type Mutation, method, type Plant } from './patch.js';
 
-/** Request ids would hide a bug in the rules that protect calls without them, as in a cluster with 0.5.0 nodes. */
-export const withoutRequestIds: Plant = getter(Decider, 'knowsReceipts', () => false);
+/** Receipts would hide a bug in the rules that protect calls without request ids. */
+export const withoutReceipts: Plant = method(Receipts, 'textAt', () => '');
 
 const ignoreDeadlines = method(ValueChanges, 'start', (_, start, change, ...rest) =>
   start({ ...change, attempt: { deadline: undefined, requestId: change.attempt.requestId } }, ...rest),
@@ -37,19 +36,19 @@ export const PROGRAMS: readonly Mutation[] = [
     name: 'a-decision-loses-the-receipts',
     caughtBy: MODELS.counters,
     scenario: 'lost-answer',
-    plant: method(Receipts, 'textAt', () => ''),
+    plant: withoutReceipts,
   },
   {
     name: 'a-thawed-node-undoes-a-logout',
     caughtBy: MODELS.sessions,
     scenario: 'thaw-after-logout',
-    plant: both(ignoreDeadlines, withoutRequestIds),
+    plant: both(ignoreDeadlines, withoutReceipts),
   },
   {
     name: 'a-thawed-node-takes-a-released-lock',
     caughtBy: MODELS.claims,
     scenario: 'thaw-after-release',
-    plant: both(ignoreDeadlines, withoutRequestIds),
+    plant: both(ignoreDeadlines, withoutReceipts),
   },
   {
     name: 'a-late-request-undoes-a-later-write',

@@ -80,8 +80,8 @@ members have the defaults. For each other node, the seed chooses any of these:
 
 - A storage cap of 10 to 60 kB, which other clients' values then fill.
 - A --max-ttl of 10 to 60 s, while values live for ten minutes or more.
-- An earlier protocol version, from 3. The node runs today's code, but announces and uses only that version's
-  features. Only the upgrade drill runs the code of earlier releases.
+- The previous release's protocol version. The node still runs today's code. Only the upgrade drill runs the code of
+  that release.
 - An outdated root list, or one that the node's owner has signed. Both call the node a root.
 - An advertised address that leads nowhere, or to another node.
 
@@ -91,8 +91,7 @@ its end, and reports the first of these checks that fails:
 
 1. The results fit one sequential order, as in "programs".
 2. If most deciding nodes run, have room and can be dialled, every kind of call works on each ordinary node within
-   60 s. Beside a 0.1 node, that holds only while at most one member is missing, because writes need only two
-   copies.
+   60 s.
 3. No plain read says that a confirmed value is absent. A node may answer with an error instead.
 `,
   },
@@ -140,7 +139,7 @@ The run goes on after a broken promise, and reports them all at the end, joined 
     scenarios: ['addresses'],
     text: `
 Three to seven nodes run on plain machines, behind a Vagrant NAT interface, or behind 1:1 NAT. Some have --address
-or an earlier protocol version. They can always find each other: a seed, a member or the roots keep their addresses,
+or the previous protocol version. They can always find each other: a seed, a member or the roots keep their addresses,
 or the seed is a DNS name or a floating address. Clients write, read and compete for a lock during two to five of
 these events:
 
@@ -190,7 +189,7 @@ give it --run-timeout 3600.
     scenarios: ['lying-volunteer'],
     text: `
 Three or five roots run with one to four honest volunteers, or ten in every sixth seed. A volunteer may have
---max-ttl 10m, a clock that is a day off, or an earlier protocol version. Some seeds add a transient or an older
+--max-ttl 10m, a clock that is a day off, or the previous protocol version. Some seeds add a transient or an older
 node. Clients write, read, lock and count, while a minority of the roots crashes or stops, and restarts.
 
 One more volunteer sends 20 lies a second, and 150 more to a root that has just started. It sends every kind of
@@ -208,8 +207,7 @@ Checks:
 - Every write gets 201, and most roots hold it by then.
 - Locks, counters and quorum reads work, and no lock has two holders. Limit: A call may be retried for 30 s.
 
-Calls through a volunteer with an earlier protocol version may fail, because it believes the liar. So may a
-transient's calls in such a run. The liar never acts as a parent, and overwrites only its own keys.
+The liar never acts as a parent, and overwrites only its own keys.
 
 To see every lie, add --events all --node liar.
 `,

@@ -173,7 +173,7 @@ export interface SimConfig extends NodeConfig {
   readonly localHealth?: boolean;
   /** Treats the id as generated. A real generated id contains the host's name, which would make runs irreproducible. */
   readonly isUnnamed?: boolean;
-  /** An earlier protocol version. The node runs today's code, but announces and uses only that version's features. */
+  /** The protocol version that the node announces. It still runs today's code. */
   readonly protocol?: number;
   /** The address that a node without `--address` has chosen at its start. */
   readonly firstGuess?: string;

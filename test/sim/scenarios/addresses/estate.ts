@@ -1,5 +1,5 @@
 import type { HostPort } from '../../../../src/basics/address.js';
-import { type Rng, shuffled } from '../../../../src/ports/ports.js';
+import type { Rng } from '../../../../src/ports/ports.js';
 import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { DOMAIN, PUBLIC_KEY } from '../../world/discovery.js';
 import type { World } from '../../world/world.js';
@@ -22,10 +22,6 @@ const SEED_NAME = 'nodes.sim';
 const FLOATING_IP = '10.1.9.9';
 const ROOTS = 3;
 const LIST_LIFETIME_S = 86_400;
-/** The first version with voter lists. */
-const OLDEST_PROTOCOL = 4;
-/** An older volunteer waits for a seat, and never reports ready (docs/operate/upgrading.md). */
-const OLDEST_VOLUNTEER = 9;
 /** DNS follows a change within this time. */
 const DNS_LAG_MS = 5000;
 
@@ -156,15 +152,6 @@ export class Estate {
       else if (this.#anchors.has(server) && chance(rng, 0.3)) server.explicit = server.ip;
       else if (!isRoot && chance(rng, 0.1)) server.explicit = `${server.name}.sim`;
     }
-    if (chance(rng, 0.25)) this.#makeEarlier(shuffled(rng, this.servers)[0] as Computer);
-  }
-
-  /** An earlier release can neither correct its address nor stop being a transient, so it must not need to. */
-  #makeEarlier(server: Computer): void {
-    const oldest = this.way === 'roots' && !this.roots.includes(server) ? OLDEST_VOLUNTEER : OLDEST_PROTOCOL;
-    const protocol = chance(this.#rng, 0.5) ? PROTOCOL - 1 : wholeBetween(this.#rng, oldest, PROTOCOL - 1);
-    Object.assign(server.config, { protocol, inbound: 'true' });
-    server.explicit = server.ip;
-    this.#anchors.add(server);
+    if (chance(rng, 0.25)) Object.assign((pick(rng, this.servers) as Computer).config, { protocol: PROTOCOL - 1 });
   }
 }

@@ -24,8 +24,6 @@ const REPAIR_MS = 60_000;
 
 /** Honest clients that write, read, lock and count through any ready node, and check what the roots store. */
 export class Clients implements WorldObserver {
-  /** Calls through these nodes may fail. */
-  readonly excused = new Set<SimNode>();
   readonly #network: OpenNetwork;
   readonly #roots: RootChecks;
   readonly #rng: Rng;
@@ -45,7 +43,7 @@ export class Clients implements WorldObserver {
   }
 
   writing(write: WriteOperation): void {
-    if (!this.excused.has(write.host as SimNode)) this.#notes.set(write.key, { write, holders: new Set() });
+    this.#notes.set(write.key, { write, holders: new Set() });
   }
 
   stored(node: SimNode, { key }: { readonly key: string }, outcome: string): void {
@@ -57,7 +55,6 @@ export class Clients implements WorldObserver {
 
   wrote(write: WriteOperation): void {
     const { key, host, status } = write;
-    if (this.excused.has(host as SimNode)) return;
     if (status !== 201) return this.#failed(host as SimNode, `the write of ${key} got ${status}`);
     this.#network.world.count('writes that got 201');
     this.#confirmed.push(write);
@@ -109,7 +106,6 @@ export class Clients implements WorldObserver {
   /** @param call resolves with a description if it has failed */
   #insist(node: SimNode, call: () => Promise<string | undefined>, untilMs: number): void {
     const { world } = this.#network;
-    if (this.excused.has(node)) return;
     node.process.input(async () => {
       const failure = await call();
       if (failure === undefined) return;

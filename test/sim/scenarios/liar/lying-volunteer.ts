@@ -1,6 +1,6 @@
 import { readinessOf } from '../../../../src/api/status/readiness.js';
 import { isLive } from '../../../../src/gossip/peers/member.js';
-import { hasFeature, PROTOCOL } from '../../../../src/wire/protocol.js';
+import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { isIn } from '../../../../src/wire/voter-list.js';
 import { BoundsHold } from '../../oracle/bounds.js';
 import { INVARIANTS } from '../../oracle/invariant.js';
@@ -23,16 +23,9 @@ const RECOVERY_MS = 60 * SECOND_MS;
 const OUTAGES = 2;
 /** A crowded run costs four times as much, so the first few seeds have none. */
 const CROWDED_EVERY = 6;
-/** The first version with conditional writes. The model of the older nodes stands for earlier ones. */
-const OLDEST_PROTOCOL = 3;
 
 function isReady({ core }: SimNode): boolean {
   return readinessOf(core).ready;
-}
-
-/** An earlier release believes every member, so any lie or wrong clock can lead it astray. */
-function isGullible({ self }: SimNode): boolean {
-  return !hasFeature(self.protocol, 'authority');
 }
 
 function startVolunteer(network: OpenNetwork, isTransient = false): void {
@@ -40,7 +33,7 @@ function startVolunteer(network: OpenNetwork, isTransient = false): void {
   const offsetMs = pick(rng, [0, 0, 0, 0, DAY_MS, -DAY_MS]) ?? 0;
   const config = {
     ...(chance(rng, 0.3) && { maxTtlSeconds: 600 }),
-    ...(chance(rng, 0.2) && { protocol: wholeBetween(rng, OLDEST_PROTOCOL, PROTOCOL - 1) }),
+    ...(chance(rng, 0.2) && { protocol: PROTOCOL - 1 }),
     ...(isTransient && { inbound: 'false' as const }),
   };
   world.network.machineAt(world.freeAddress()).wall.offsetMs = offsetMs;
@@ -62,7 +55,7 @@ async function startNodes(network: OpenNetwork): Promise<void> {
     startLegacy(world, { id: 'old', enclave: ENCLAVE, seeds, flavour: 'go' });
   }
   await world.run(3 * SECOND_MS);
-  const late = (): readonly SimNode[] => world.members.filter((node) => !isGullible(node) && !isReady(node));
+  const late = (): readonly SimNode[] => world.members.filter((node) => !isReady(node));
   if (!(await world.runUntil(() => late().length === 0, RECOVERY_MS)))
     network.fail(INVARIANTS.volunteersServe, `not ready: ${idsOf(late())}`);
 }
@@ -115,9 +108,6 @@ export async function playWith(world: World, oracle: Oracle, tricks: readonly Tr
   const network = new OpenNetwork(world, 'lan', 7 * DAY_MS);
   await startNodes(network);
   const clients = new Clients(network, new RootChecks(network));
-  // A transient may attach to a gullible volunteer.
-  const gullible = world.nodes.filter(isGullible);
-  for (const node of gullible.length > 0 ? [...gullible, ...world.transients] : []) clients.excused.add(node);
   await world.run(3 * SECOND_MS);
   network.log(`the liar starts, and uses: ${tricks.join(', ')}`);
   const liar = world.adopt(new Liar(network, tricks));

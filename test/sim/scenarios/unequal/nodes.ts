@@ -1,7 +1,7 @@
 import { formatHostPort } from '../../../../src/basics/address.js';
 import { formatPublicKey } from '../../../../src/omega/root-list.js';
 import { type Rng, shuffled } from '../../../../src/ports/ports.js';
-import { type Feature, hasFeature, PROTOCOL } from '../../../../src/wire/protocol.js';
+import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { KEYS, OTHER_KEYS, signedLine } from '../../../support/root-lists.js';
 import { DOMAIN, PUBLIC_KEY } from '../../world/discovery.js';
 import type { SimConfig } from '../../world/node.js';
@@ -10,8 +10,6 @@ import { type Seat, SimCluster } from '../cluster.js';
 import { chance, pick, wholeBetween } from '../random.js';
 
 export const MAX_SMALL_BYTES = 60_000;
-/** The first version with conditional writes. The nodes of `test/sim/legacy` stand for earlier ones. */
-const OLDEST_PROTOCOL = 3;
 /** These members never differ, so that the data survives the crash of any one node. */
 const ORDINARY_MEMBERS = 2;
 /** The share of the seeds in which a kind of difference may occur, and then the share of the nodes that have it. */
@@ -28,7 +26,7 @@ type Draw = (nodes: UnequalNodes, seat: Seat, rng: Rng) => Partial<SimConfig>;
 const DRAWS: Readonly<Record<Difference, Draw>> = {
   memory: (_nodes, _seat, rng) => ({ maxStorageBytes: wholeBetween(rng, 10_000, MAX_SMALL_BYTES) }),
   TTL: (_nodes, _seat, rng) => ({ maxTtlSeconds: wholeBetween(rng, 10, 60) }),
-  protocol: (_nodes, _seat, rng) => ({ protocol: wholeBetween(rng, OLDEST_PROTOCOL, PROTOCOL - 1) }),
+  protocol: () => ({ protocol: PROTOCOL - 1 }),
   // The address leads nowhere, or to another node. Most such nodes ask a seed to dial them back, as by default.
   address: ({ cluster }, seat, rng) => {
     const other = pick(rng, without(cluster.seats, [seat])) as Seat;
@@ -50,10 +48,6 @@ const DRAWS: Readonly<Record<Difference, Draw>> = {
 
 export function without(seats: readonly Seat[], left: readonly Seat[]): readonly Seat[] {
   return seats.filter((seat) => !left.includes(seat));
-}
-
-export function speaks({ config }: Seat, feature: Feature): boolean {
-  return hasFeature(config.protocol ?? PROTOCOL, feature);
 }
 
 /** A private cluster or an open network, in which the seed chooses how each node differs from the defaults. */
@@ -112,17 +106,14 @@ export class UnequalNodes {
     return this.members.filter((seat) => !this.#differences.has(seat));
   }
 
-  /** The nodes whose majority the calls need. Volunteers vote until all roots know that they shouldn't. */
+  /** The nodes whose majority the calls need. */
   get #deciders(): readonly Seat[] {
-    return this.roots.length > 0 && this.roots.every((root) => speaks(root, 'rootVoters')) ? this.roots : this.members;
+    return this.roots.length > 0 ? this.roots : this.members;
   }
 
   /** Whether the other nodes must serve every call while some nodes are `away`. */
   mustServeWithout(away: readonly Seat[]): boolean {
-    // Beside a 0.1 node, a write needs only two copies. A quorum read must then reach all members but one.
-    const hasSmallQuorum = !this.#deciders.every((seat) => speaks(seat, 'lists'));
-    const unheard = this.members.filter((seat) => away.includes(seat) || this.has(seat, 'address'));
-    return this.hasMajorityWithout(away, 'memory', 'address') && !(hasSmallQuorum && unheard.length > 1);
+    return this.hasMajorityWithout(away, 'memory', 'address');
   }
 
   /** Whether most deciding nodes are neither `away` nor differ in one of the given ways. */

@@ -121,7 +121,7 @@ async function play(world: World): Promise<void> {
 
 export const unequal: Scenario = {
   name: 'unequal',
-  summary: 'nodes with less memory, a lower TTL limit, an earlier protocol, another root list or a wrong address',
+  summary: 'nodes with less memory, a lower TTL limit, the previous protocol, another root list or a wrong address',
   isUnrestricted: true,
   play: (world, oracle) => {
     // The other invariants know only the writes of the oracle's own clients.

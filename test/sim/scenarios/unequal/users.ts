@@ -14,7 +14,7 @@ import { type Subject, TTL_S } from '../programs/subject.js';
 import { queue } from '../programs/tasks.js';
 import { conditionalValue, plainValue } from '../programs/values.js';
 import { chance, pick } from '../random.js';
-import { MAX_SMALL_BYTES, speaks, type UnequalNodes, without } from './nodes.js';
+import { MAX_SMALL_BYTES, type UnequalNodes, without } from './nodes.js';
 
 const KINDS = [plainValue, conditionalValue, conditionalValue, lock, session, session, session];
 const JOB_KINDS = [counter, counter, counter, counter, queue];
@@ -39,8 +39,7 @@ export class Users {
   readonly #nodes: UnequalNodes;
   readonly #rng: Rng;
   readonly #programs: ReadonlyMap<Seat, Program>;
-  readonly #jobs = subjectsOf(JOB_KINDS);
-  readonly #subjects = [...subjectsOf(KINDS), ...this.#jobs];
+  readonly #subjects = [...subjectsOf(KINDS), ...subjectsOf(JOB_KINDS)];
   /** The keys of confirmed values that nobody changes. */
   readonly #notes: string[] = [];
   /** The first violation of each invariant. The run goes on, so that it can report the gravest. */
@@ -84,7 +83,7 @@ export class Users {
         await program.pause(1000);
         await (this.#grantsFullTtl(seat) && chance(program.rng, 0.7) ? pick(program.rng, changes) : read)?.(program);
       };
-      await Promise.all([...this.#servedBy(seat, subjects).map(use), this.#readNotes(program, seat)]);
+      await Promise.all([...subjects.map(use), this.#readNotes(program, seat)]);
     });
   }
 
@@ -129,20 +128,13 @@ export class Users {
   /** Reads everything through every node once more, and reports the gravest violation of the run. */
   async conclude(): Promise<void> {
     const world = this.#world;
-    await this.#onEveryNode((program, seat) =>
-      Promise.all(this.#servedBy(seat, this.#subjects).map(({ read }) => read(program))),
-    );
+    await this.#onEveryNode((program) => Promise.all(this.#subjects.map(({ read }) => read(program))));
     for (const { histories, invariant } of this.#subjects) for (const each of histories) each.check(world, invariant);
     for (const invariant of [INVARIANTS.service, INVARIANTS.absence]) {
       const detail = this.#findings.get(invariant);
       if (detail !== undefined) world.violated(invariant, detail);
     }
     await world.run(0);
-  }
-
-  /** A simulated node has today's routes, but the release that it stands for may have no counters and queues. */
-  #servedBy(seat: Seat, subjects: readonly Subject[]): readonly Subject[] {
-    return subjects.filter((subject) => speaks(seat, 'jobs') || !this.#jobs.includes(subject));
   }
 
   #onEveryNode(use: (program: Program, seat: Seat) => Promise<unknown>): Promise<void> {

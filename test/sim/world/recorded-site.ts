@@ -1,19 +1,16 @@
 import { decode } from 'cbor-x/index-no-eval';
 import { expect } from 'vitest';
 import { IF_ABSENT } from '../../../src/wire/conditional-change.js';
-import { decodeReplicaAnswer, decodeReplicaRequest } from '../../../src/wire/replica-codec.js';
-import { startLegacy } from '../../sim/world/legacy-host.js';
-import { type NodeOptions, SimDisk } from '../../sim/world/node.js';
-import { at, isReady, Site } from '../../sim/world/site.js';
+import { decodeReplicaRequest } from '../../../src/wire/replica-codec.js';
+import { startLegacy } from './legacy-host.js';
+import { type NodeOptions, SimDisk } from './node.js';
+import { at, isReady, Site } from './site.js';
 
 /** Decodes times as they were sent. */
 const SENDERS_TIME = { nowMs: () => 0, sinceMs: () => 0 };
 
-/**
- * A simulated cluster that records its traffic. The node called `peer` speaks the version under test, and the others
- * speak the current version. Machines are numbered in the order in which their nodes first start.
- */
-export class Cluster extends Site {
+/** A simulated cluster that records its traffic. Machines are numbered in the order in which their nodes first start. */
+export class RecordedSite extends Site {
   /** The latest process of each node, by id. */
   readonly nodes = {};
   readonly #options: NodeOptions;
@@ -31,51 +28,43 @@ export class Cluster extends Site {
     });
   }
 
-  /** @param ids separated by spaces */
-  static async of(ids: string, version: number, options: NodeOptions = {}): Promise<Cluster> {
-    const cluster = new Cluster(options);
-    await cluster.join(ids, version);
-    return cluster;
+  /** @param ids separated by spaces. The id `older` starts the model of an older node. */
+  static async of(ids: string, options: NodeOptions = {}): Promise<RecordedSite> {
+    const site = new RecordedSite(options);
+    await site.join(ids);
+    return site;
   }
 
-  /** Starts or restarts a node. Version 0 is the model of an older node. */
-  launch(id: string, protocol?: number, { config, ...options }: NodeOptions = {}) {
+  /** Starts or restarts a node. */
+  #launch(id: string, { config, ...options }: NodeOptions = {}) {
     const address = this.nodes[id]?.address ?? at(Object.keys(this.nodes).length + 1);
     this.#disks[id] ??= new SimDisk();
     this.nodes[id] =
-      protocol === 0
+      id === 'older'
         ? startLegacy(this.world, { id, address, enclave: 'default', seeds: [at(1)], flavour: 'go' })
         : this.world.startNode({
             ...{ id, address, seeds: [at(1)], disk: this.#disks[id], ...options },
-            config: { ...this.#options.config, ...config, protocol },
+            config: { ...this.#options.config, ...config },
           });
     return this.nodes[id];
   }
 
-  async join(ids: string, version?: number, options: NodeOptions = {}): Promise<void> {
+  /** Starts nodes, and waits until all members are ready and the voter list has had time to change. */
+  async join(ids: string, options: NodeOptions = {}): Promise<void> {
     for (const id of ids.split(' ')) {
-      this.launch(id, id === 'peer' ? version : undefined, options);
+      this.#launch(id, options);
       await this.run(0.01);
     }
-    await this.settle();
-  }
-
-  /** Starts a transient called `child`, which can reach only `parent`. */
-  async attach(parent: string, options: NodeOptions = {}, protocol?: number) {
-    const child = this.launch('child', protocol, {
-      ...options,
-      seeds: [this.nodes[parent].address],
-      config: { ...options.config, inbound: 'false' },
-    });
-    for (const { id } of this.world.members) if (id !== parent) this.link('child', id, { path: 'refused' });
-    await this.run(1);
-    return child;
-  }
-
-  /** Waits until all members are ready and the voter list has had time to change. */
-  async settle(): Promise<void> {
     expect(await this.world.runUntil(() => this.world.members.every(isReady), 30_000)).toBe(true);
     await this.run(0.5);
+  }
+
+  /** Starts a transient called `child`, which can reach only `n1`. */
+  async attach(options: NodeOptions = {}) {
+    const child = this.#launch('child', { ...options, config: { inbound: 'false' } });
+    for (const { id } of this.world.members) if (id !== 'n1') this.link('child', id, { path: 'refused' });
+    await this.run(1);
+    return child;
   }
 
   /** Sets the conditions in one direction. Without `conditions`, it repairs the link. */
@@ -119,23 +108,14 @@ export class Cluster extends Site {
     return this.#exchanges.filter((each) => each.from === from && each.to === to && each.type === (type ?? each.type));
   }
 
-  /** The replica requests that have arrived, decoded, each with its `answer`. */
-  requests(from: string, to: string, op?: string) {
+  /** The replica requests of one kind that have arrived, decoded. */
+  requests(from: string, to: string, op: string) {
     return this.exchanges(from, to, 'REPLICA')
-      .map(({ body, answer }) => {
-        const { request } = decodeReplicaRequest(body, SENDERS_TIME);
-        return { ...request, answer: decodeReplicaAnswer(answer, request.op, SENDERS_TIME) };
-      })
-      .filter((request) => request.op === (op ?? request.op));
+      .map(({ body }) => decodeReplicaRequest(body, SENDERS_TIME).request)
+      .filter((request) => request.op === op);
   }
 
-  /** The types of the frames with writes or ACKs that a node has sent. */
-  writeFramesOf(id: string): string[] {
-    const types = this.#frames.filter(({ from }) => from === id).map(({ data }) => String(decode(data).t));
-    return types.filter((type) => /^(put|ack|outcome)s?$/.test(type));
-  }
-
-  /** The replica requests that `child` has sent to its parent, decoded. */
+  /** The replica requests of one kind that `child` has sent to its parent, decoded. */
   requestsOfChild(op: string) {
     return this.#frames
       .filter(({ from }) => from === 'child')
@@ -147,5 +127,3 @@ export class Cluster extends Site {
 }
 
 export const json = (body: Uint8Array) => JSON.parse(Buffer.from(body).toString());
-
-export const distinct = <Item>(items: readonly Item[]): Item[] => [...new Set(items)].sort();
