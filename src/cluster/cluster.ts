@@ -479,6 +479,7 @@ export class Cluster {
     this.#received[message.type].inc();
     if (this.isMisdirected(message)) return { kind: 'misdirected' };
     const speaker = speakerOf(message);
+    if (speaker !== undefined && this.members.refusesAsTooOld(speaker, 'direct')) return { kind: 'too-old' };
     const isOfOtherCluster = speaker !== undefined && isForeign(this.#peers.self, speaker.extension);
     if (isOfOtherCluster) return this.#receiveForeign(message, speaker);
     if (speaker !== undefined && this.members.hasOtherIdentity(speaker)) return this.#receiveOther(message, speaker);

@@ -12,6 +12,7 @@ export type BoundedTable =
   | 'relayed_operations'
   | 'rival_voters'
   | 'token_issuers'
+  | 'too_old_nodes'
   | 'undone_removals'
   | 'used_join_tokens'
   | 'watched_prefixes'

@@ -425,6 +425,7 @@ export type ReplyMessage = AckMessage | PongMessage;
  * - `misdirected`: the PING was addressed to another node.
  * - `declined`: this node refused a CONSENT or MOVE request.
  * - `early`: a volunteer's write has a version from the future, or this root hasn't caught up yet.
+ * - `too-old`: this node doesn't mix with the sender's release.
  */
 export type Receipt =
   | {
@@ -433,7 +434,7 @@ export type Receipt =
       readonly nodes?: readonly NodeInfo[];
       readonly updates?: readonly MembershipUpdate[];
     }
-  | { readonly kind: 'full' | 'misdirected' | 'declined' | 'early' };
+  | { readonly kind: 'full' | 'misdirected' | 'declined' | 'early' | 'too-old' };
 
 export type DecodedMessage = Message | UnknownMessage;
 

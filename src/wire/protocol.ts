@@ -1,11 +1,20 @@
 import type { FieldReader, JsonObject } from './fields.js';
 import type { NodeExtension } from './message.js';
 
-/**
- * The protocol version of 0.9.0. Raise it at most once per release, when peers must know about a feature before they
- * use it.
- */
-export const PROTOCOL = 18;
+/** This release's protocol version. Raise it at most once per release, when peers must know about a feature. */
+export const PROTOCOL = 19;
+
+/** The version of the previous release, 0.9.0. */
+export const PREVIOUS_PROTOCOL = 18;
+
+/** Whether a node with this version must be kept out. Older nodes have version 0, and are welcome. */
+export function isTooOld(protocol: number): boolean {
+  return protocol > 0 && protocol < PREVIOUS_PROTOCOL;
+}
+
+export function tooOldText(nodeId: string): string {
+  return `${nodeId} runs release 0.8.0 or earlier; upgrade it to 0.9.0 first`;
+}
 
 /** The first version that supports each feature. Every version supports the features of the versions below it. */
 const SINCE = {

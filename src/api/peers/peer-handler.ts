@@ -37,6 +37,7 @@ import {
   encodeBootstrapAnswer,
   isDialable,
 } from '../../wire/node-info.js';
+import { tooOldText } from '../../wire/protocol.js';
 import { decodePutsCbor, encodeAckCbor, isPutsCbor } from '../../wire/puts-cbor.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../wire/replica-codec.js';
 import type { ReplicaRequest } from '../../wire/requests.js';
@@ -281,6 +282,8 @@ export class PeerHandler {
         return DECLINED;
       case 'early':
         return EARLY;
+      case 'too-old':
+        return tooOldAnswer(message.from);
     }
   }
 
@@ -321,7 +324,7 @@ export class PeerHandler {
     const clock = request.clockMs === undefined ? {} : { clockMs: ageBound.clock.wallMs() };
     const admission = cluster.joinAdmission.receive(request, ip);
     const answer = (received: JoinDecision): PeerReply => {
-      const { status, headers, body } = answerTo(received, clock);
+      const { status, headers, body } = answerTo(request, received, clock);
       return status === 200 ? this.#signed(body, JSON_TYPE) : { status, headers, body };
     };
     return admission instanceof Promise ? admission.then(answer) : answer(admission);
@@ -415,11 +418,23 @@ function staleAnswer(ageBound: AgeBound): PeerReply {
   return textAnswer(403, 'Stale message', ageBound.refusalHeaders());
 }
 
+/**
+ * Not 400: only a 403 keeps a joiner from starting its own cluster. The id comes last, because the joiner logs only the
+ * first 100 characters.
+ */
+function tooOldAnswer(nodeId: string): PeerReply {
+  return textAnswer(403, `Too old: ${tooOldText('your node')} (${nodeId})`);
+}
+
 function textAnswer(status: number, text: string, headers: PeerReply['headers'] = {}): PeerReply {
   return { status, headers: { ...TEXT, ...headers }, body: Buffer.from(text) };
 }
 
-function answerTo(admission: JoinDecision, clock: Pick<BootstrapAnswer, 'clockMs'>): PeerReply {
+function answerTo(
+  request: BootstrapRequest,
+  admission: JoinDecision,
+  clock: Pick<BootstrapAnswer, 'clockMs'>,
+): PeerReply {
   switch (admission.kind) {
     case 'welcome':
       return { status: 200, headers: JSON_TYPE, body: encodeBootstrapAnswer({ ...admission.answer, ...clock }) };
@@ -434,6 +449,8 @@ function answerTo(admission: JoinDecision, clock: Pick<BootstrapAnswer, 'clockMs
       return textAnswer(403, TOKEN_REFUSAL + admission.why);
     case 'refused':
       return NOT_ADMITTED;
+    case 'too-old':
+      return tooOldAnswer(request.nodeId);
     case 'busy':
       return BUSY;
   }

@@ -4,6 +4,7 @@ import { sightingText } from '../../gossip/formation/sightings.js';
 import { slotShortage } from '../../operations/child-slots.js';
 import { expiryReport } from '../../operations/expiries.js';
 import { rejectionReport } from '../../operations/rejected-files.js';
+import { tooOldText } from '../../wire/protocol.js';
 import type { Core } from '../parts/core.js';
 import { attachedSeedsOf } from './attached-seeds.js';
 import { type ClusterView, disksOf } from './cluster-view.js';
@@ -13,6 +14,8 @@ import { lowReplication } from './low-replication.js';
 import { noDataDirOf } from './no-data-dir.js';
 import { noRootList } from './no-root-list.js';
 import { tokenGaps } from './token-gaps.js';
+
+const MAX_NAMED = 3;
 
 /** Without a view, only this node is covered. */
 const field = fieldOf<{ readonly core: Core; readonly view: ClusterView | undefined }>();
@@ -96,6 +99,17 @@ export const WARNINGS = {
     description: 'Present while members expect a root list and have none. Sent only with `verbose`.',
     schema: ({ object, list, text }) => object({ detail: text, nodes: list(text).describe('Ids of those members.') }),
     value: ({ view }) => view && noRootList(view.believed),
+  }),
+  too_old: field({
+    description: 'Present if the node has recently refused nodes of release 0.8.0 or earlier.',
+    schema: ({ object, list, text }) => object({ detail: text, nodes: list(text).describe('Ids of those nodes.') }),
+    value: ({ core }) => {
+      const { recent } = core.cluster.members.tooOld;
+      if (recent.length === 0) return undefined;
+      const named = recent.slice(0, MAX_NAMED).map(({ id, where }) => tooOldText(`${id} (${where})`));
+      const more = recent.length > MAX_NAMED ? [`The same goes for ${recent.length - MAX_NAMED} more`] : [];
+      return { detail: [...named, ...more].join('. '), nodes: recent.map(({ id }) => id) };
+    },
   }),
   other_cluster: field({
     description: 'Present if the node has recently met another cluster.',

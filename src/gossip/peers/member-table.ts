@@ -1,10 +1,10 @@
-import { type HostPort, parseHostPort, sameHostPort } from '../../basics/address.js';
+import { formatHostPort, type HostPort, parseHostPort, sameHostPort } from '../../basics/address.js';
 import { type Assertions, assertionsOf } from '../../ports/assertions.js';
 import { EventQueue } from '../../ports/event-queue.js';
 import type { Clock, Metrics, Ports } from '../../ports/ports.js';
 import type { NodeInfo, Tombstone } from '../../wire/message.js';
 import { isDialable } from '../../wire/node-info.js';
-import { hasFeature } from '../../wire/protocol.js';
+import { hasFeature, isTooOld, protocolOf } from '../../wire/protocol.js';
 import type { Voter } from '../../wire/voter-list.js';
 import { ownCopyCounts } from '../state/node-state.js';
 import { OwnState } from '../state/own-state.js';
@@ -28,6 +28,7 @@ import { OtherClusters } from './other-clusters.js';
 import { type RootList, Roots } from './roots.js';
 import { isForeign, type Self } from './self.js';
 import { bars, Tombstones } from './tombstones.js';
+import { TooOldNodes } from './too-old-nodes.js';
 import {
   accused,
   addressOf,
@@ -76,6 +77,7 @@ export class MemberTable {
   readonly tombstones: Tombstones;
   readonly roots: Roots;
   readonly otherClusters: OtherClusters;
+  readonly tooOld: TooOldNodes;
   /** `undefined` if nodes of this cluster can join without a token. */
   readonly gate: JoinGate | undefined;
   readonly #clock: Clock;
@@ -118,6 +120,7 @@ export class MemberTable {
     this.#self = self;
     this.gate = gate;
     this.otherClusters = new OtherClusters(ports.log, self);
+    this.tooOld = new TooOldNodes(ports);
     this.tombstones = new Tombstones(ports);
     this.#damping = new FlapDamping(ports.clock);
     this.#metrics = new MemberMetrics(ports.metrics, this);
@@ -309,6 +312,17 @@ export class MemberTable {
   }
 
   /**
+   * Rejects a node of a release that this one doesn't mix with, and returns true if it did. A member that now runs such
+   * a release counts as having left. So does one that only an older node had described.
+   */
+  refusesAsTooOld(info: NodeInfo, evidence: Evidence): boolean {
+    if (!isTooOld(protocolOf(info.extension))) return false;
+    if (evidence === 'direct') this.#dropReplaced(info);
+    this.tooOld.note(info.id, formatHostPort(addressOf(info)));
+    return true;
+  }
+
+  /**
    * Like `learn`, but skips the token check. Use it for a node that presented a valid join token, or that this node
    * contacted itself.
    */
@@ -343,7 +357,7 @@ export class MemberTable {
     if (!isDialable(info) || this.hasRootsId(info)) return false;
     if (isForeign(this.#self, info.extension)) return this.#keepOut(info);
     if (info.id === this.#self.id || sameHostPort(addressOf(info), this.#self.address)) return false;
-    if (this.hasOtherIdentity(info)) return false;
+    if (this.refusesAsTooOld(info, evidence) || this.hasOtherIdentity(info)) return false;
     if (this.tombstones.bars(info)) {
       this.#metrics.barred.inc();
       return false;
@@ -512,11 +526,16 @@ export class MemberTable {
 
   /** Rejects a node from another cluster. If it is a member whose cluster name has changed, it is marked as left. */
   #keepOut(info: NodeInfo): false {
+    this.#dropReplaced(info);
+    this.otherClusters.keptOut(info);
+    return false;
+  }
+
+  /** If a rejected node has a member's id and address, that member is gone. */
+  #dropReplaced(info: NodeInfo): void {
     const known = this.#members.get(info.id);
     const isMember = known !== undefined && sameHostPort(addressOf(info), known.address);
     if (isMember && compareIncarnations(info, known) !== 'earlier') this.replaced(info.id);
-    this.otherClusters.keptOut(info);
-    return false;
   }
 
   #add(info: NodeInfo, evidence: Evidence): boolean {
@@ -660,6 +679,7 @@ export class MemberTable {
       this.#metrics.joins.inc();
       this.otherClusters.joined(event.member.extension?.cluster);
     }
+    if (event.kind === 'verified') this.tooOld.forget(event.member.id, formatHostPort(event.member.address));
     if (event.kind === 'evicted') this.#metrics.evictions.inc();
     this.#events.add({ ...event, member: { ...event.member } });
   }

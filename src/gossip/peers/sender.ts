@@ -6,7 +6,7 @@ import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { EventQueue } from '../../ports/event-queue.js';
 import { type Counter, counters, countersBy, type Metrics, type Rng } from '../../ports/ports.js';
 import type { SendOutcome } from '../../ports/transport.js';
-import type { Message } from '../../wire/message.js';
+import type { Message, NodeInfo } from '../../wire/message.js';
 import { isGone, isOlder, type Member } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { RoundTrips } from './round-trips.js';
@@ -193,14 +193,18 @@ export class Sender {
     if (outcome.kind !== 'ok') return outcome;
     if (message.type === 'PING') this.#roundTrips.record(member, sentMs);
     this.#stalls.succeeded(member.id, sizeOf(message));
-    const author = outcome.reply?.type === 'PONG' ? outcome.reply.nodeInfo : undefined;
-    const isForeign = author !== undefined && this.#members.hasOtherIdentity(author);
+    const isForeign = outcome.reply?.type === 'PONG' && this.#isForeign(outcome.reply.nodeInfo);
     if (!isForeign && member.address === address && vouchesFor(member, message, outcome))
       this.#members.answered(member.id);
     // Emit the reply even if another process sent it, since the reply names its author. Node lists and batch ACKs
     // aren't emitted, only returned to the caller.
     if (outcome.reply !== undefined && message.type !== 'PUTS') this.replies.add(outcome.reply);
     return isForeign ? { kind: 'foreign' } : outcome;
+  }
+
+  #isForeign(author: NodeInfo | undefined): boolean {
+    if (author === undefined) return false;
+    return this.#members.refusesAsTooOld(author, 'direct') || this.#members.hasOtherIdentity(author);
   }
 
   /**

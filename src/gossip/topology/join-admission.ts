@@ -3,7 +3,6 @@ import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { sample } from '../../ports/ports.js';
 import type { BootstrapAnswer, BootstrapRequest, JoinerLinks, NodeInfo } from '../../wire/message.js';
 import { isDialable } from '../../wire/node-info.js';
-import { hasFeature } from '../../wire/protocol.js';
 import type { Formation } from '../formation/formation.js';
 import { wordToRemoved } from '../membership/word-to-removed.js';
 import { incarnationOf, isLive, type Member, memberInfo } from '../peers/member.js';
@@ -22,6 +21,7 @@ import { type JoinTokens, TOKEN_FAULTS, TOKEN_PROBLEMS, type TokenFault } from '
  * - `refused`: the member table is full, the joiner claims this node's address, or the joiner was removed.
  * - `foreign`: the joiner belongs to another cluster. `cluster` is this node's cluster name.
  * - `uninvited`: the joiner is unknown and has no valid join token. `why` gives the reason.
+ * - `too-old`: this node doesn't mix with the joiner's release.
  * - `busy`: too many dial-backs are in progress, or this node's own id is taken. A dial-back can't be skipped, because
  *   a joiner only requests it once.
  */
@@ -29,7 +29,7 @@ export type JoinDecision =
   | { readonly kind: 'welcome'; readonly answer: BootstrapAnswer }
   | { readonly kind: 'foreign'; readonly cluster: string }
   | { readonly kind: 'uninvited'; readonly why: string }
-  | { readonly kind: 'self' | 'id-taken' | 'refused' | 'busy' };
+  | { readonly kind: 'self' | 'id-taken' | 'refused' | 'too-old' | 'busy' };
 
 /** Maximum number of members to list in the reply to a joiner from another cluster. */
 const MAX_SAMPLED = 16;
@@ -71,6 +71,7 @@ export class JoinAdmission {
       return { kind: 'foreign', cluster };
     }
     const joiner = infoOf(request);
+    if (this.#peers.members.refusesAsTooOld(joiner, request.check ? 'hearsay' : 'direct')) return { kind: 'too-old' };
     if (this.isCheck(request)) return this.#check(request, seen);
     if (this.#peers.members.hasRootsId(joiner)) return { kind: 'id-taken' };
     // A new process with this node's id has no identity yet, but must still learn that the id is taken.
@@ -80,7 +81,7 @@ export class JoinAdmission {
 
   /** Whether the request only asks this node to dial some addresses. It admits nobody. */
   isCheck({ check }: BootstrapRequest): boolean {
-    return check !== undefined && hasFeature(this.#peers.self.protocol, 'addressChecks');
+    return check !== undefined;
   }
 
   /** An attached node lists nobody in its answer, and a member lists itself. */

@@ -4,6 +4,7 @@ import { sample } from '../../ports/ports.js';
 import { within } from '../../ports/timers.js';
 import type { BootstrapOutcome } from '../../ports/transport.js';
 import type { BootstrapAnswer, BootstrapRequest, NodeInfo, OtherCluster } from '../../wire/message.js';
+import { tooOldText } from '../../wire/protocol.js';
 import type { Formation } from '../formation/formation.js';
 import { DIAL_AGAIN_MS } from '../formation/reachability.js';
 import type { SeedFinding, SeedRefusal } from '../formation/seed-book.js';
@@ -42,6 +43,8 @@ export interface JoinOptions {
   /** An operator asked this node to join the seed's cluster, regardless of its identity. */
   readonly isOrdered?: boolean;
 }
+
+type JoinOutcome = BootstrapOutcome | { readonly kind: 'too-old'; readonly nodeId: string };
 
 /** One request to a seed, with its retries. */
 interface JoinAttempt {
@@ -129,7 +132,7 @@ export class Joiner {
   }
 
   /** The seed may have admitted this node although the request failed, and nothing else retries an ordered join. */
-  async #askForWelcome(seed: Seed, attempt: JoinAttempt): Promise<BootstrapOutcome> {
+  async #askForWelcome(seed: Seed, attempt: JoinAttempt): Promise<JoinOutcome> {
     for (let left = attempt.isOrdered ? ORDERED_RETRIES : 0; ; left--) {
       const outcome = await this.#askUntilDialled(seed, attempt);
       if (outcome.kind !== 'failed' || left === 0) return outcome;
@@ -142,7 +145,7 @@ export class Joiner {
    * A seed that has admitted this process welcomes every retry, even if its first welcome was lost. This node would then
    * reject the seed's members for their cluster identity. With `other-cluster`, it adopts that identity and asks again.
    */
-  #checked(outcome: BootstrapOutcome): BootstrapOutcome {
+  #checked(outcome: JoinOutcome): JoinOutcome {
     if (outcome.kind !== 'joined' || outcome.answer.atMs === undefined) return outcome;
     const members = outcome.answer.peers.filter(({ id }) => id !== this.#peers.self.id);
     const answerer = members.at(-1);
@@ -202,7 +205,7 @@ export class Joiner {
    * Records the outcome of a join request. Returns true if this node has joined, or if it turned out to be unreachable
    * and must attach to a member instead.
    */
-  #conclude(seed: Seed, outcome: BootstrapOutcome, { signal }: JoinAttempt): boolean {
+  #conclude(seed: Seed, outcome: JoinOutcome, { signal }: JoinAttempt): boolean {
     const { book, reachability } = this.#formation;
     if (reachability.isUndialable) return true;
     if (outcome.kind === 'joined') return this.#joined(seed, outcome.answer);
@@ -259,7 +262,7 @@ export class Joiner {
    * If the seed can't connect back to this node, lets it try the other addresses, and repeats the join request until it
    * is clear whether this node is reachable.
    */
-  async #askUntilDialled(seed: Seed, attempt: JoinAttempt): Promise<BootstrapOutcome> {
+  async #askUntilDialled(seed: Seed, attempt: JoinAttempt): Promise<JoinOutcome> {
     const { reachability, addressCheck } = this.#formation;
     for (;;) {
       const wasOpen = reachability.isOpen;
@@ -279,12 +282,12 @@ export class Joiner {
    * Sends a join request. If the seed has a later incarnation on record for this node's id, raises the incarnation and
    * retries once.
    */
-  async #request(seed: Seed, attempt: JoinAttempt): Promise<BootstrapOutcome> {
+  async #request(seed: Seed, attempt: JoinAttempt): Promise<JoinOutcome> {
     const { self, identity } = this.#peers;
     const onTaken = (): void => {
       attempt.isTaken = true;
     };
-    const ask = (): Promise<BootstrapOutcome> => {
+    const ask = async (): Promise<JoinOutcome> => {
       const { token } = this;
       const request: BootstrapRequest = {
         ...selfBootstrapRequest({ ...self, identity: identity.offered }),
@@ -294,13 +297,25 @@ export class Joiner {
         ...(this.#formation.reachability.isOpen && { wantsReach: true }),
       };
       const patience = { answerMs: BUSY_ANSWER_MS, onTaken };
-      return this.#ports.transport.bootstrap(seed, request, SEND_TIMEOUT_MS, attempt.signal, patience);
+      return this.#unlessTooOld(
+        await this.#ports.transport.bootstrap(seed, request, SEND_TIMEOUT_MS, attempt.signal, patience),
+      );
     };
     const outcome = await ask();
     const listed = outcome.kind === 'joined' ? outcome.answer.peers.find(({ id }) => id === self.id) : undefined;
     const conflict = listed?.extension === undefined ? 'none' : raiseAbove(self, listed.extension);
     if (conflict === 'duplicate-id') this.#ports.log.warn(DUPLICATE_ID_WARNING, { seed: formatSeed(seed) });
     return conflict === 'raised' ? ask() : outcome;
+  }
+
+  /** A seed that is too old would admit this node. It counts as a seed that has turned this node away. */
+  #unlessTooOld(outcome: BootstrapOutcome): JoinOutcome {
+    const { self, members } = this.#peers;
+    const listed = outcome.kind === 'joined' ? outcome.answer.peers : 'members' in outcome ? outcome.members : [];
+    // A member lists itself last.
+    const answerer = listed.findLast(({ id }) => id !== self.id);
+    const isTooOld = answerer !== undefined && members.refusesAsTooOld(answerer, 'hearsay');
+    return isTooOld ? { kind: 'too-old', nodeId: answerer.id } : outcome;
   }
 
   /**
@@ -336,7 +351,7 @@ const ID_TAKEN: SeedRefusal = {
   detail: `a running node has the same node id as this node; ${UNIQUE_IDS}`,
 };
 
-function findingOf(outcome: Exclude<BootstrapOutcome, { readonly kind: 'joined' }>): SeedFinding {
+function findingOf(outcome: Exclude<JoinOutcome, { readonly kind: 'joined' }>): SeedFinding {
   switch (outcome.kind) {
     case 'self':
       return { state: 'itself' };
@@ -344,6 +359,8 @@ function findingOf(outcome: Exclude<BootstrapOutcome, { readonly kind: 'joined' 
       return { state: 'closed', refusal: ID_TAKEN };
     case 'turned-away':
       return { state: 'closed', refusal: refusalFor(outcome.reason) };
+    case 'too-old':
+      return { state: 'closed', refusal: { cause: 'refused', detail: tooOldText(outcome.nodeId) } };
     case 'other-cluster':
       // A seed without an identity is still looking for its own cluster.
       if (outcome.cluster.identity.id === '') return { state: 'silent' };

@@ -5,6 +5,7 @@ import { Registers } from '../../../src/consensus/memory/registers.js';
 import { Sightings } from '../../../src/gossip/formation/sightings.js';
 import { MAX_OPERATIONS, OperationBook } from '../../../src/gossip/membership/operation-book.js';
 import { MAX_TOMBSTONES, Tombstones } from '../../../src/gossip/peers/tombstones.js';
+import { TooOldNodes } from '../../../src/gossip/peers/too-old-nodes.js';
 import { JoinTokens, MAX_USED_TOKENS } from '../../../src/gossip/topology/join-tokens.js';
 import { Tickets } from '../../../src/jobs/forwarding/tickets.js';
 import { MAX_REJECTED_TOKENS, RequestAdmission } from '../../../src/network/http/request-admission.js';
@@ -61,6 +62,14 @@ const TABLES = [
     (ports) => {
       const sightings = new Sightings(ports, {});
       return (id) => sightings.saw(id, { host: 'a.test', port: 8080 }, 'ours', true);
+    },
+  ],
+  [
+    'too_old_nodes',
+    64,
+    (ports) => {
+      const nodes = new TooOldNodes(ports);
+      return (id) => nodes.note(id, 'a.test:8080');
     },
   ],
   [
