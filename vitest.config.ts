@@ -10,8 +10,11 @@ import { noSkips } from './test/support/no-skips.js';
  */
 const NATIVE_IMPORTS = { viteModuleRunner: false, nodeLoader: false };
 
+/** `cli/text-width.ts` requires an ES module. The build converts it, but tests run the source. */
+const FLAGS = [...HEAP_FLAGS, ...(process.features.require_module ? [] : ['--experimental-require-module'])];
+
 /** Short tests end before the compiler's inlining pays off. Without it, they take about 10 % less CPU time. */
-const SHORT = { execArgv: [...HEAP_FLAGS, '--no-turbo-inlining'] };
+const SHORT = { execArgv: [...FLAGS, '--no-turbo-inlining'] };
 
 /** CPU-bound tests use every core (by default Vitest leaves one idle) and share loaded modules between files. */
 const COMPUTING = { maxWorkers: availableParallelism(), isolate: false, sequence: { groupOrder: 0 } };
@@ -46,7 +49,7 @@ const project = (name: string, options: Record<string, unknown>) => ({
     name,
     include: [filesIn(name)],
     experimental: NATIVE_IMPORTS,
-    execArgv: [...HEAP_FLAGS],
+    execArgv: FLAGS,
     setupFiles: [
       'test/support/load-typescript.mjs',
       'test/support/watchdog.ts',

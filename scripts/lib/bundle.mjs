@@ -31,6 +31,8 @@ export async function bundleCli() {
       library: source('node', 'index.ts'),
       // The library loads its MCP server from this entry.
       mcp: source('mcp', 'http-handler.ts'),
+      // Loaded on demand by `cli/text-width.ts`.
+      'string-width': 'string-width',
     },
     platform: 'node',
     // Some modules are deliberately imported both statically and dynamically.
@@ -43,6 +45,7 @@ export async function bundleCli() {
     dir: folder,
     // Node.js 20 loads CommonJS faster than ES modules.
     format: 'cjs',
+    exports: 'named',
     chunkFileNames: '[name].js',
     comments: false,
     // Short local names make the start about 5 % quicker. Line breaks stay, because Node.js prints the whole source line

@@ -11,6 +11,10 @@ export function selfContained(version) {
   const constant = (name, value) => `export const ${name} = ${JSON.stringify(value)};`;
   return {
     name: 'self-contained',
+    // V8 checks this package's Unicode patterns as soon as it parses them, so they stay in a file of their own.
+    resolveId(id, importer) {
+      if (id === 'string-width' && importer?.startsWith(SOURCE)) return { id: './string-width.js', external: true };
+    },
     // Replaces the modules that need other files.
     load(id) {
       if (id === join(SOURCE, 'runtime', 'version.ts')) return constant('VERSION', version);
@@ -18,10 +22,12 @@ export function selfContained(version) {
         return constant('PAGE_HTML', readFileSync(join(ROOT, 'dist', 'page', 'index.html'), 'utf8'));
       // We use no pino transports. Their workers are separate files, which some bundlers try to find.
       if (id.endsWith(join('pino', 'lib', 'transport.js'))) return 'module.exports = undefined;';
+      // `whatwg-encoding` only reads byte order marks for us, so it needs none of these code pages.
+      if (id.endsWith(join('iconv-lite', 'lib', 'index.js'))) return 'module.exports = undefined;';
     },
     transform(code, id) {
       // Rolldown doesn't follow `createRequire`, so it would leave those packages out.
-      if (id.startsWith(join(SOURCE, 'runtime'))) return replaced(code, 'createRequire(import.meta.url)', 'require');
+      if (id.startsWith(SOURCE)) return replaced(code, 'createRequire(import.meta.url)', 'require');
     },
     // Loads built-in modules without `require` if the runtime can. No line moves, so the source maps still apply.
     renderChunk(code) {

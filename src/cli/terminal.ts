@@ -10,7 +10,10 @@ export function columnsOf({ columns }: { readonly columns: number | undefined })
 /** A quoted command stays on one line, so that it can be pasted. */
 export const WORD_OR_COMMAND = /\s*(?:"repram-node [^"]+"\S*|\S+)/g;
 
-/** Breaks text into lines at spaces. A word that is longer than `width` gets its own line, and is never split. */
+/**
+ * Breaks text into lines at spaces. A word that is longer than `width` gets its own line, and is never split.
+ * `wrap-ansi` won't do: it adds 70 ms to `start --help`, and can't keep a quoted command on one line.
+ */
 export function wrapped(text: string, width: number, word: RegExp = /\s*\S+/g): string[] {
   return filledLines(text.match(word) ?? [], width);
 }

@@ -1,18 +1,6 @@
-const MAX_SUGGESTIONS = 3;
+import { distance } from 'fastest-levenshtein';
 
-/** Returns the Levenshtein distance: the number of insertions, deletions and substitutions that turn `a` into `b`. */
-function distance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, index) => index);
-  for (let i = 1; i <= a.length; i++) {
-    const next = [i];
-    for (let j = 1; j <= b.length; j++) {
-      const replace = (row[j - 1] ?? 0) + (a[i - 1] === b[j - 1] ? 0 : 1);
-      next.push(Math.min(replace, (row[j] ?? 0) + 1, (next[j - 1] ?? 0) + 1));
-    }
-    row = next;
-  }
-  return row[b.length] ?? 0;
-}
+const MAX_SUGGESTIONS = 3;
 
 function words(name: string): string[] {
   return name.toLowerCase().split(/[-_]+/);

@@ -40,7 +40,10 @@ class Series implements Histogram {
   }
 }
 
-/** All series of one histogram. prom-client only renders them, because its `observe` builds a label string each time. */
+/**
+ * All series of one histogram. prom-client only renders them. Every client call is timed, and prom-client's `observe`
+ * builds a label string each time: it takes 160 ns, against 5 ns here. A read in a session takes about 2 µs.
+ */
 export class HistogramFamily {
   readonly #buckets: readonly number[];
   /** Keyed by labels. Bounded, because labels are constants in the code. */

@@ -1,5 +1,6 @@
-import { isUtf8 } from 'node:buffer';
 import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import type * as whatwgEncoding from 'whatwg-encoding';
 import { errorText, RepramError } from '../basics/error.js';
 import { binaryKind } from './openssl.js';
 
@@ -43,70 +44,28 @@ export function quoted(text: string, limit = 100): string {
   return `"${printable(text.length > limit ? `${text.slice(0, limit)}…` : text)}"`;
 }
 
-const UTF8_MARK = '\xef\xbb\xbf';
-const UTF16_MARKS: Readonly<Record<string, string>> = { '\xff\xfe': 'utf-16le', '\xfe\xff': 'utf-16be' };
-
-/** Matches control characters that no editor writes. */
-const NO_TEXT = /[^\P{Cc}\s]/u;
+/** Returns the encoding that a byte order mark names. The package loads on demand, since most commands read no file. */
+export function markedEncoding(bytes: Uint8Array): whatwgEncoding.BOMEncoding | undefined {
+  const { getBOMEncoding } = createRequire(import.meta.url)('whatwg-encoding') as typeof whatwgEncoding;
+  return getBOMEncoding(bytes) ?? undefined;
+}
 
 /**
  * Decodes a text file that is UTF-8, or UTF-16 with a byte order mark, and strips the mark. Other encodings are
- * rejected, because guessing wrong would silently change names. The error gives the position but never the content,
- * since the file may contain a secret.
+ * rejected, because guessing wrong would silently change names. The error never quotes the file, which may be secret.
  *
  * @param path the file's path, used in a suggested conversion command
  */
 export function decodeText(bytes: Uint8Array, path = 'FILE'): Parsed<string> {
-  const raw = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const utf16 = UTF16_MARKS[raw.toString('latin1', 0, 2)];
-  if (utf16 !== undefined) return decodeUtf16(raw, utf16);
-  const body = raw.toString('latin1', 0, 3) === UTF8_MARK ? raw.subarray(3) : raw;
-  const text = body.toString();
-  if (isUtf8(body)) return withoutNul(text);
-  return refuse(binaryKind(raw, path) ?? `${placeOf(text, firstMisread(text, body))}: ${causeOf(text)}`);
-}
-
-function decodeUtf16(bytes: Uint8Array, encoding: string): Parsed<string> {
+  const decoder = new TextDecoder(markedEncoding(bytes), { fatal: true });
   try {
-    return withoutNul(new TextDecoder(encoding, { fatal: true }).decode(bytes));
+    const text = decoder.decode(bytes);
+    // UTF-16 without a mark can be valid UTF-8, but is full of zeros.
+    if (!text.includes('\0')) return accept(text);
   } catch {
-    return refuse('invalid UTF-16, possibly truncated; save the file as UTF-8');
+    // Reported below.
   }
-}
-
-function withoutNul(text: string): Parsed<string> {
-  const at = text.indexOf('\0');
-  return at < 0 ? accept(text) : refuse(`${placeOf(text, at)}: ${causeOf(text)}`);
-}
-
-function causeOf(text: string): string {
-  // In UTF-32, or in UTF-16 that is read as UTF-8, most bytes are zero.
-  if (text.split('\0').length > text.length / 3) {
-    return 'not UTF-8 (probably UTF-32, or UTF-16 without a byte order mark); save the file as UTF-8';
-  }
-  return NO_TEXT.test(text)
-    ? 'not UTF-8 (binary data); encode it as base64 or hex'
-    : 'not UTF-8 (probably a Windows "ANSI" code page); save the file as UTF-8';
-}
-
-/**
- * Returns the position of the first U+FFFD in `text` that came from a decoding error rather than from the file itself.
- */
-function firstMisread(text: string, bytes: Buffer): number {
-  let offset = 0;
-  let from = 0;
-  for (;;) {
-    const at = text.indexOf('\uFFFD', from);
-    offset += Buffer.byteLength(text.slice(from, at));
-    if (at < 0 || bytes.toString('latin1', offset, offset + 3) !== '\xef\xbf\xbd') return at;
-    offset += 3;
-    from = at + 1;
-  }
-}
-
-function placeOf(text: string, at: number): string {
-  const lines = text.slice(0, at).split('\n');
-  return `line ${lines.length}, column ${[...(lines.at(-1) ?? '')].length + 1}`;
+  return refuse(binaryKind(Buffer.from(bytes), path) ?? 'not UTF-8 text; save the file as UTF-8');
 }
 
 /** Reads a text file with `decodeText`. Throws on I/O errors and on an unsupported encoding. */

@@ -4,7 +4,7 @@ import { crc32 } from 'node:zlib';
 import { valueJson } from '../../api/calls/inline-values.js';
 import { RepramError } from '../../basics/error.js';
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../basics/limits.js';
-import { counted, jsonLine } from '../../runtime/text.js';
+import { counted, jsonLine, markedEncoding } from '../../runtime/text.js';
 import { type JsonObject, parseJsonText } from '../../wire/fields.js';
 
 const FORMAT = 'repram-export';
@@ -109,15 +109,23 @@ export async function* readExport(
   }
 }
 
-/** The first byte of a byte order mark. Windows PowerShell redirects output as UTF-16. */
-const ENCODINGS: Readonly<Record<number, string>> = { 255: 'utf-16le', 254: 'utf-16be' };
-
-/** Drops a byte order mark. Invalid bytes become U+FFFD, and then fail their line's checksum. */
+/**
+ * Honours a byte order mark, because Windows PowerShell redirects output as UTF-16. Invalid bytes become U+FFFD, and
+ * then fail their line's checksum.
+ */
 async function* textOf(source: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
   let decoder: InstanceType<typeof TextDecoder> | undefined;
+  let start = Buffer.alloc(0);
   for await (const chunk of source) {
-    decoder ??= new TextDecoder(ENCODINGS[chunk[0] ?? 0]);
-    yield decoder.decode(chunk, { stream: true });
+    if (decoder !== undefined) {
+      yield decoder.decode(chunk, { stream: true });
+      continue;
+    }
+    // A pipe may split the two bytes of a UTF-16 mark.
+    start = Buffer.concat([start, chunk]);
+    if (start.length < 2) continue;
+    decoder = new TextDecoder(markedEncoding(start));
+    yield decoder.decode(start, { stream: true });
   }
 }
 

@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { RepramError } from '../../basics/error.js';
+import { markedEncoding } from '../../runtime/text.js';
 
 const [NEWLINE, RETURN] = [0x0a, 0x0d];
-const BYTE_ORDER_MARK = Buffer.from('\ufeff');
-const UTF16_MARKS: readonly string[] = ['fffe', 'feff'];
+const UTF8_MARK_BYTES = 3;
 
 export interface InputLine {
   /** Starts at 1, and counts empty lines too. */
@@ -20,7 +20,7 @@ export async function* inputLines(
   source: AsyncIterable<Uint8Array>,
   maxBytes: number,
 ): AsyncGenerator<readonly InputLine[]> {
-  const maxHeld = BYTE_ORDER_MARK.length + maxBytes + 1;
+  const maxHeld = UTF8_MARK_BYTES + maxBytes + 1;
   const lines: InputLine[] = [];
   let parts: Uint8Array[] = [];
   let [number, size] = [1, 0];
@@ -55,10 +55,10 @@ export async function* inputLines(
 
 function contentOf(line: Buffer, number: number): Buffer {
   const bytes = line.at(-1) === RETURN ? line.subarray(0, -1) : line;
-  if (number > 1) return bytes;
+  const encoding = number === 1 ? markedEncoding(bytes) : undefined;
+  if (encoding === 'UTF-8') return bytes.subarray(UTF8_MARK_BYTES);
   // Windows PowerShell redirects output as UTF-16.
-  if (UTF16_MARKS.includes(bytes.toString('hex', 0, 2)) && bytes.includes(0))
+  if (encoding !== undefined && bytes.includes(0))
     throw new RepramError('BAD_USAGE', 'the input is UTF-16; convert it to UTF-8');
-  const markBytes = BYTE_ORDER_MARK.length;
-  return BYTE_ORDER_MARK.equals(bytes.subarray(0, markBytes)) ? bytes.subarray(markBytes) : bytes;
+  return bytes;
 }

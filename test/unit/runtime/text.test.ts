@@ -22,18 +22,15 @@ describe('a text file', () => {
   });
 
   test.each([
-    ['Windows-1252', windows, /^line 2, column 13: not UTF-8 .*"ANSI"/],
-    ['Windows-1252 after a BOM', Buffer.concat([Buffer.from('\uFEFF'), windows]), /^line 2, column 13: /],
-    [
-      'UTF-8 followed by Windows-1252',
-      Buffer.concat([Buffer.from('\uFFFD𝄞\n\uFFFD'), windows]),
-      /^line 3, column 13: /,
-    ],
-    ['UTF-16 without a BOM', Buffer.from('enclave', 'utf16le'), /^line 1, column 2: .*UTF-16/],
-    ['truncated UTF-16', utf16.subarray(0, 9), /possibly truncated/],
-    ['random bytes', Buffer.from('61ff0102', 'hex'), /^line 1, column 2: .*base64/],
-  ])('is rejected with the position and cause: %s', (_, bytes, message) => {
-    expect(decodeText(bytes)).toEqual({ ok: false, detail: expect.stringMatching(message) });
+    ['Windows-1252', windows],
+    ['Windows-1252 after a BOM', Buffer.concat([Buffer.from('\uFEFF'), windows])],
+    ['UTF-8 followed by Windows-1252', Buffer.concat([Buffer.from('\uFFFD𝄞\n\uFFFD'), windows])],
+    ['UTF-16 without a BOM', Buffer.from('enclave', 'utf16le')],
+    ['truncated UTF-16', utf16.subarray(0, 9)],
+    ['UTF-32', Buffer.from('fffe000061000000', 'hex')],
+    ['random bytes', Buffer.from('61ff0102', 'hex')],
+  ])('is rejected: %s', (_, bytes) => {
+    expect(decodeText(bytes)).toEqual({ ok: false, detail: 'not UTF-8 text; save the file as UTF-8' });
   });
 
   describe('on disk', () => {
@@ -53,8 +50,11 @@ describe('a text file', () => {
 
     test('is rejected by both readers if it is not text', async () => {
       const path = saved(windows);
-      expect(() => readTextFile(path)).toThrow('line 2, column 13');
-      expect(await systemFiles.read(path, 1000)).toMatchObject({ kind: 'failed', reason: /line 2, column 13/ });
+      expect(() => readTextFile(path)).toThrow('not UTF-8');
+      expect(await systemFiles.read(path, 1000)).toEqual({
+        kind: 'failed',
+        reason: expect.stringMatching('not UTF-8'),
+      });
     });
   });
 });
