@@ -5,7 +5,7 @@ import { listed } from '../basics/text.js';
 import type { VotersReport } from '../consensus/list/voter-status.js';
 import { BEGIN_ADVICE, type Blocked, beginAdvice, blockedText } from '../consensus/memory/blocks.js';
 import { STALLING_ADVICE } from '../gossip/peers/loop-lag.js';
-import { type Member, type MemberState, supports } from '../gossip/peers/member.js';
+import { isOlder, type Member, type MemberState } from '../gossip/peers/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
 import { type Counted, FOUNDING_ADVICE } from '../gossip/peers/voter-table.js';
 import type { ClusterForOperations } from './cluster-for-operations.js';
@@ -110,7 +110,7 @@ export interface ListRules {
   readonly seats: number;
   /** False with a low `--replication` or older nodes. Applies to quorum reads too. */
   readonly writesNeedVoters: boolean;
-  /** With older nodes or releases without the `lists` feature (0.1.0), a removal needs a majority of the replicas instead. */
+  /** With older nodes, a removal needs a majority of the replicas instead. */
   readonly isMixed: boolean;
   /** The copies that a write needs in any case. If unknown, they follow from the number of replicas. */
   readonly copies: number | undefined;
@@ -149,7 +149,7 @@ export function quorumFactsOf(member: Member): Pick<NodeFacts, 'uncounted' | 'is
   return {
     ...(uncounted && { uncounted }),
     ...(member.isRoot && { isRoot: true }),
-    ...(!supports(member, 'replicaRequests') && { isOlder: true }),
+    ...(isOlder(member) && { isOlder: true }),
   };
 }
 

@@ -1,6 +1,6 @@
 import type { HostPort } from '../basics/address.js';
 import { MAX_TOKEN_TTL_MS } from '../gossip/membership/operation-book.js';
-import { isAvailableFor } from '../gossip/peers/member.js';
+import { isAvailable } from '../gossip/peers/member.js';
 import type { Self } from '../gossip/peers/self.js';
 import { type JoinTokens, MAX_TOKEN_SEEDS, TOKEN_PROBLEMS } from '../gossip/topology/join-tokens.js';
 import type { Seeds } from '../omega/seeds.js';
@@ -87,11 +87,7 @@ export class Invitations {
     if (tree.role !== 'substrate' || cluster.state.now.removal !== undefined) {
       return { kind: 'no-member', detail: 'this node is not a cluster member; request the token from a member' };
     }
-    const others = sample(
-      rng,
-      cluster.members.enclavePeers().filter((member) => isAvailableFor(member, 'membership')),
-      MAX_TOKEN_SEEDS - 1,
-    );
+    const others = sample(rng, cluster.members.enclavePeers().filter(isAvailable), MAX_TOKEN_SEEDS - 1);
     const made = tokens.create([self.address, ...others.map(({ address }) => address)], { ttlMs, once });
     if (made === undefined) {
       const detail =

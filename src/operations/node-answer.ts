@@ -19,15 +19,15 @@ export interface NodeAnswer extends Problems {
   readonly attached?: readonly { readonly id: string; readonly enclave?: string | undefined }[];
   /** Ids of the members that the reporting node knows. */
   readonly peers: readonly string[];
-  /** Dead members that the node still counts towards the quorum. Absent for older versions. */
+  /** Dead members that the node still counts towards the quorum. Absent for older nodes. */
   readonly dead?: readonly NodeInfo[];
   /** Software version. Absent for older nodes. */
   readonly version?: string;
-  /** The node's storage usage and limit. Older versions don't report it. */
+  /** The node's storage usage and limit. Absent for older nodes. */
   readonly storage?: Storage;
-  /** The node's event loop lag. Reported since 0.7.0. */
+  /** The node's event loop lag. Absent for older nodes. */
   readonly lagMs?: number | undefined;
-  /** The node's report on the voters. Early builds of 0.1 don't send it. */
+  /** The node's report on the voters. Absent for older nodes. */
   readonly voters?: VotersReport;
 }
 

@@ -159,7 +159,7 @@ export function outcomeOf(steps: readonly OperationStep[]): Exclude<OperationSta
 function fitting(operation: Operation): Operation {
   let maxBytes = MAX_OPERATION_DETAIL_BYTES;
   let fitted = cut(operation, maxBytes);
-  while (maxBytes > 0 && updateBytes({ kind: 'task', operation: fitted }) > MAX_UPDATE_BYTES - SLACK_BYTES) {
+  while (maxBytes > 0 && updateBytes({ kind: 'task', operation: fitted, ageMs: 0 }) > MAX_UPDATE_BYTES - SLACK_BYTES) {
     maxBytes -= 20;
     fitted = cut(operation, maxBytes);
   }

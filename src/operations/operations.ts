@@ -5,10 +5,10 @@ import {
   isAnotherProcess,
   isGone,
   isLive,
+  isOurs,
   lastSignMs,
   type Member,
   type MemberEvent,
-  supports,
 } from '../gossip/peers/member.js';
 import type { Self } from '../gossip/peers/self.js';
 import { addressOf, newMember } from '../gossip/peers/transitions.js';
@@ -33,8 +33,6 @@ export interface NodeReport extends NodeFacts {
   readonly silentMs?: number;
   readonly strikes: number;
   readonly roundTripMs?: number | undefined;
-  /** Set for nodes without the `lists` feature (before 0.2.0). They keep the voter list at one, three or five nodes. */
-  readonly isEarlier?: true;
   /** The status that the node reported. Absent if it didn't answer. */
   readonly answer?: NodeAnswer;
 }
@@ -317,10 +315,7 @@ export class ClusterOperations implements Operations {
     const isRival = (member: Member): boolean => !members.roots.isOpen || Boolean(member.isRoot) === isRoot(members);
     return !members
       .live()
-      .some(
-        (member) =>
-          supports(member, 'membership') && member.state === 'alive' && member.id < self.id && isRival(member),
-      );
+      .some((member) => isOurs(member) && member.state === 'alive' && member.id < self.id && isRival(member));
   }
 
   #ownReport(): NodeReport {
@@ -345,7 +340,6 @@ export class ClusterOperations implements Operations {
       roundTripMs: cluster.latency.roundTripMs(member),
       ...quorumFactsOf(member),
       ...(member.extension?.zone && { zone: member.extension.zone }),
-      ...(!supports(member, 'lists') && { isEarlier: true }),
       ...(member.extension && { incarnation: member.extension.incarnation }),
       ...(lastMs > Number.NEGATIVE_INFINITY && { silentMs: Math.round(clock.monotonicMs() - lastMs) }),
       ...(answer && { answer }),

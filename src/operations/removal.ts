@@ -1,6 +1,6 @@
 import { listed } from '../basics/text.js';
 import type { PresenceFinding } from '../gossip/membership/presence.js';
-import { type Member, supports } from '../gossip/peers/member.js';
+import { isOlder, isOurs, type Member } from '../gossip/peers/member.js';
 import type { Clock } from '../ports/ports.js';
 import { mustConfirm } from './authority.js';
 import type { ClusterForOperations } from './cluster-for-operations.js';
@@ -190,8 +190,8 @@ export class Removal {
       const answers = await this.#answers(({ id }) => this.#mustConfirm(id));
       asked = answers.length;
       const listing = answers.filter(({ answer }) => answer === undefined || answer.peers.includes(this.#id));
-      older = listing.filter(({ member }) => !supports(member, 'membership')).map(({ member }) => member.id);
-      return listing.filter(({ member }) => supports(member, 'membership')).map(({ member }) => member.id);
+      older = listing.filter(({ member }) => isOlder(member)).map(({ member }) => member.id);
+      return listing.filter(({ member }) => isOurs(member)).map(({ member }) => member.id);
     });
     const note = older.length === 0 ? '' : `; these upstream nodes will drop it later: ${listed(older)}`;
     if (wrong.length > 0) return { state: 'failed', detail: `not confirmed by ${listed(wrong)}${note}` };

@@ -150,7 +150,7 @@ function votersObjection({ id, answer }: NodeReport, replicas: readonly NodeRepo
   const learning = reporting.find((node) => running.includes(node.id) && !votes(node));
   const spares = reporting.filter((node) => !running.includes(node.id) && node.uncounted !== 'non-voting');
   // A new voter is needed if a voter's process has exited, or if the voter list still has to grow.
-  const isMixed = replicas.some((node) => node.isEarlier);
+  const isMixed = replicas.some((node) => node.isOlder);
   const hasVacancy = running.length < Math.max(seats, votersFor(running.length + spares.length, isMixed));
   const awaited = learning ?? (hasVacancy ? spares[0] : undefined);
   return awaited && `${awaited.id} cannot vote on conditional writes yet`;

@@ -107,11 +107,8 @@ export interface Tombstone {
   /** `removedAtMs` and `expiresAtMs` are in the local time of the node `by`. They identify and order removals. */
   readonly removedAtMs: number;
   readonly expiresAtMs: number;
-  /**
-   * How long the tombstone had left when this copy was made. Absent if an early build of 0.1 sent it, in which case
-   * `expiresAtMs` is all there is to go by.
-   */
-  readonly leftMs?: number;
+  /** How long the tombstone had left when this copy was made. */
+  readonly leftMs: number;
   /** Id of the node that received the removal request. */
   readonly by: string;
   /** Set if no operator asked for the removal. It is undone if the process turns out to be running. */
@@ -150,8 +147,8 @@ export interface Operation {
 export interface OperationUpdate {
   readonly kind: 'task';
   readonly operation: Operation;
-  /** The time since the operation's last change. Absent if an early build of 0.1 sent the update. */
-  readonly ageMs?: number;
+  /** The time since the operation's last change. */
+  readonly ageMs: number;
 }
 
 /**

@@ -44,11 +44,7 @@ export function updateJson(update: MembershipUpdate): Readonly<Record<string, un
     case 'restored':
       return { k: update.kind, ...tombstoneJson(update.tombstone) };
     case 'task':
-      return {
-        k: update.kind,
-        ...operationJson(update.operation),
-        ...(update.ageMs !== undefined && { age: update.ageMs }),
-      };
+      return { k: update.kind, ...operationJson(update.operation), age: update.ageMs };
   }
 }
 
@@ -82,11 +78,7 @@ const READERS = {
   left: (fields) => ({ kind: 'left', ...readSubject(fields) }),
   removed: (fields) => ({ kind: 'removed', tombstone: readTombstone(fields) }),
   restored: (fields) => ({ kind: 'restored', tombstone: readTombstone(fields) }),
-  task: (fields) => ({
-    kind: 'task',
-    operation: readOperation(fields),
-    ...(fields.has('age') && { ageMs: fields.count('age', MAX_TIMESTAMP_MS) }),
-  }),
+  task: (fields) => ({ kind: 'task', operation: readOperation(fields), ageMs: fields.count('age', MAX_TIMESTAMP_MS) }),
 } as const satisfies Record<MembershipUpdate['kind'], UpdateDecoder>;
 
 function isKnown(kind: string): kind is keyof typeof READERS {
@@ -111,7 +103,7 @@ function readTombstone(fields: FieldReader): Tombstone {
     ...(fields.has('instance') && { instance: fields.id('instance', MAX_INSTANCE_BYTES) }),
     removedAtMs: fields.count('at', MAX_TIMESTAMP_MS),
     expiresAtMs: fields.count('until', MAX_TIMESTAMP_MS),
-    ...(fields.has('left') && { leftMs: fields.count('left', MAX_TIMESTAMP_MS) }),
+    leftMs: fields.count('left', MAX_TIMESTAMP_MS),
     by: fields.id('by'),
     ...(fields.flag('auto') && { isAutomatic: true }),
   };
@@ -124,7 +116,7 @@ function tombstoneJson(tombstone: Tombstone): Readonly<Record<string, unknown>> 
     ...(tombstone.instance !== undefined && { instance: tombstone.instance }),
     at: tombstone.removedAtMs,
     until: tombstone.expiresAtMs,
-    ...(tombstone.leftMs !== undefined && { left: tombstone.leftMs }),
+    left: tombstone.leftMs,
     by: tombstone.by,
     ...(tombstone.isAutomatic && { auto: true }),
   };

@@ -75,7 +75,7 @@ function apply(table: MemberTable, clock: VirtualClock, event: MembershipInput):
       return void table.probeFailed(event.id, event.certain);
     case 'remove': {
       const removedAtMs = clock.nowMs();
-      const times = { removedAtMs, expiresAtMs: removedAtMs + 7_200_000 };
+      const times = { removedAtMs, expiresAtMs: removedAtMs + 7_200_000, leftMs: 7_200_000 };
       return void table.remove({ id: event.id, incarnation: event.incarnation, by: 'operator', ...times });
     }
     default:

@@ -10,7 +10,7 @@ import { VIRTUAL_START_MS, VirtualClock } from '../support/virtual-clock.js';
 const IDS = ['a', 'b'] as const;
 const LONGEST_MS = REMOVAL_MEMORY_MS + MAX_CLOCK_SKEW_MS;
 
-const tombstones: fc.Arbitrary<Tombstone> = fc.record(
+const removals: fc.Arbitrary<Omit<Tombstone, 'leftMs'>> = fc.record(
   {
     id: fc.constantFrom(...IDS),
     incarnation: fc.nat(3),
@@ -24,6 +24,13 @@ const tombstones: fc.Arbitrary<Tombstone> = fc.record(
   },
   { requiredKeys: ['id', 'incarnation', 'removedAtMs', 'expiresAtMs', 'by'] },
 );
+
+/** Returns the copy that a peer with the right time sends at `nowMs`. */
+function copyAt(nowMs: number, removal: Omit<Tombstone, 'leftMs'>): Tombstone {
+  return { ...removal, leftMs: Math.max(0, removal.expiresAtMs - nowMs) };
+}
+
+const tombstones = removals.map((removal) => copyAt(VIRTUAL_START_MS, removal));
 
 type TombstoneStep = Tombstone | { readonly waitMs: number } | 'expire';
 
@@ -57,7 +64,7 @@ class CheckedTombstones {
     const before = IDS.map((id) => bar(this.#set, id));
     if (step === 'expire') this.#set.expire();
     else if ('waitMs' in step) this.clock.advance(step.waitMs);
-    else this.#hear(step);
+    else this.#hear(copyAt(this.clock.nowMs(), step));
     for (const [at, id] of IDS.entries()) {
       const after = bar(this.#set, id);
       expect(after, 'only an unexpired tombstone bars a node').toBeLessThanOrEqual(this.#highest(id));

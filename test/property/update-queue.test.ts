@@ -42,6 +42,7 @@ const items: fc.Arbitrary<MembershipUpdate> = fc.oneof(
       incarnation: incarnations,
       removedAtMs: fc.constant(0),
       expiresAtMs: fc.nat(1),
+      leftMs: fc.constant(0),
       by: fc.constant('x'),
     }),
   }),

@@ -25,7 +25,8 @@ class Side {
     const tombstones = { all: () => [...this.#tombstones.values()] };
     this.view = new View(new SeededRng(1), self, { live: () => members.live(), tombstones });
     for (const other of known) this.#learn(other);
-    for (const other of removed) this.#bury({ id: other, incarnation: 1, removedAtMs: 1, expiresAtMs: 2, by: id });
+    for (const other of removed)
+      this.#bury({ id: other, incarnation: 1, removedAtMs: 1, expiresAtMs: 2, leftMs: 1, by: id });
   }
 
   /** Sends this node's digest to `other` and applies the answer. The request also introduces this node to `other`. */

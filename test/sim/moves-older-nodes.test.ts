@@ -24,7 +24,7 @@ test('a migration succeeds with an older node in the enclave, but is refused if 
     { source: 'old', target: 'd' },
     { source: 'c', target: 'old' },
   ]) {
-    const reason = 'old does not support migrations: it has no --data-dir or runs an older version';
+    const reason = 'old does not support migrations: it has no --data-dir or is an upstream node';
     expect(await a.core.migrations.begin(wish)).toEqual({ kind: 'refused', reason });
   }
 

@@ -98,8 +98,8 @@ const subject = { id: names, incarnation: fc.maxSafeNat() };
 const wallTimes = fc.integer({ min: 0, max: MAX_TIMESTAMP_MS });
 
 const tombstones: fc.Arbitrary<Tombstone> = fc.record(
-  { ...subject, instance: instances, removedAtMs: wallTimes, expiresAtMs: wallTimes, by: names },
-  { requiredKeys: ['id', 'incarnation', 'removedAtMs', 'expiresAtMs', 'by'] },
+  { ...subject, instance: instances, removedAtMs: wallTimes, expiresAtMs: wallTimes, leftMs: wallTimes, by: names },
+  { requiredKeys: ['id', 'incarnation', 'removedAtMs', 'expiresAtMs', 'leftMs', 'by'] },
 );
 
 export const membershipUpdates: fc.Arbitrary<MembershipUpdate> = fc.oneof(

@@ -1,7 +1,7 @@
 import { type Ports, sample } from '../../ports/ports.js';
 import { within } from '../../ports/timers.js';
 import type { PingAckMessage, PingReqMessage } from '../../wire/message.js';
-import { isAvailableFor, isGone, type Member } from '../peers/member.js';
+import { isAvailable, isGone, type Member } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import type { DetectorTiming } from './timing.js';
 
@@ -46,7 +46,7 @@ export class IndirectProbes {
 
   /** Picks random live members that support indirect probes. A root asks only roots about another root. */
   helpersFor(target: Member): readonly Member[] {
-    const able = this.#peers.members.witnessesOf(target).filter((member) => isAvailableFor(member, 'membership'));
+    const able = this.#peers.members.witnessesOf(target).filter(isAvailable);
     return sample(
       this.#ports.rng,
       able.filter((member) => member !== target),

@@ -15,7 +15,7 @@ import type {
   Receipt,
   Tombstone,
 } from '../../wire/message.js';
-import { incarnationOf, isGone, lastSignMs, type Member, memberInfo, supports } from '../peers/member.js';
+import { incarnationOf, isGone, isOurs, lastSignMs, type Member, memberInfo } from '../peers/member.js';
 import type { MemberTable } from '../peers/member-table.js';
 import type { Peers } from '../peers/peers.js';
 import { DUPLICATE_ID_WARNING, raiseAbove, refute, type Self, selfInfo } from '../peers/self.js';
@@ -302,7 +302,7 @@ export class UpdateReceiver {
    */
   goodbye(id: string, incarnation: number): void {
     const member = this.#members.get(id);
-    if (member === undefined || !supports(member, 'membership') || incarnation < member.extension.incarnation) return;
+    if (member === undefined || !isOurs(member) || incarnation < member.extension.incarnation) return;
     this.#members.leave(id, incarnation);
   }
 

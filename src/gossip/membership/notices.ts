@@ -1,7 +1,7 @@
 import { type Rng, sample } from '../../ports/ports.js';
 import type { SendOutcome } from '../../ports/transport.js';
 import type { HeldSlot, Message, MigrationAsk, Operation, Tombstone } from '../../wire/message.js';
-import { isLive, type Member, supports } from '../peers/member.js';
+import { isLive, isOurs, type Member } from '../peers/member.js';
 import type { MemberTable } from '../peers/member-table.js';
 import type { Peers } from '../peers/peers.js';
 import { selfInfo } from '../peers/self.js';
@@ -42,7 +42,7 @@ export class Notices {
 
   /** Sends a message directly to every live member. */
   async toAll(message: Message): Promise<Reach> {
-    const members = this.#members.live().filter((member) => supports(member, 'membership'));
+    const members = this.#members.live().filter(isOurs);
     const told = members.map(async (member) => {
       const { kind } = await this.#peers.sender.once(member, message, NOTICE_TIMEOUT_MS);
       return kind === 'ok' ? [] : [member.id];
@@ -62,7 +62,7 @@ export class Notices {
    */
   async share(operation: Operation): Promise<void> {
     const { composer, sender } = this.#peers;
-    const members = this.#members.live().filter((member) => member.state === 'alive' && supports(member, 'membership'));
+    const members = this.#members.live().filter((member) => member.state === 'alive' && isOurs(member));
     const message = composer.news(this.#operations.updatesOf([operation]));
     const told = sample(this.#rng, members, TOLD_AT_ONCE).map(async (member) => {
       const { kind } = await sender.once(member, message, NOTICE_TIMEOUT_MS);
@@ -87,7 +87,7 @@ export class Notices {
     if (operation.state === 'running' || !this.#members.roots.includesSelf) return;
     // Gossip may reach only volunteers, and a root doesn't believe what they say about operations.
     const { composer, sender } = this.#peers;
-    const roots = this.#members.live().filter((member) => member.isRoot && supports(member, 'membership'));
+    const roots = this.#members.live().filter((member) => member.isRoot && isOurs(member));
     for (const root of roots) void sender.once(root, composer.news(updates), NOTICE_TIMEOUT_MS);
   }
 
@@ -98,7 +98,7 @@ export class Notices {
   async tellRemoved(member: Member): Promise<boolean> {
     const { self, composer, sender } = this.#peers;
     const tombstone = this.#members.tombstones.get(member.id);
-    if (!supports(member, 'membership') || tombstone?.by !== self.id) return false;
+    if (!isOurs(member) || tombstone?.by !== self.id) return false;
     await sender.once(member, composer.news(wordToRemoved(this.#members, tombstone)), NOTICE_TIMEOUT_MS);
     return true;
   }

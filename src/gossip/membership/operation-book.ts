@@ -97,12 +97,11 @@ export class OperationBook {
   /**
    * Merges an operation. Returns true if it has new information and wasn't immediately dropped for lack of room.
    *
-   * @param ageMs the time since the operation's last change. Without it, the operation's times count as current cluster
-   * time.
+   * @param ageMs the time since the operation's last change. Omit it for this node's own change, which is dated in the
+   * current cluster time.
    */
   set(operation: Operation, ageMs?: number): boolean {
     const clock = this.#clock;
-    if (ageMs === undefined && operation.changedMs - clock.clusterMs() >= OPERATION_MEMORY_MS) return false;
     const held = {
       operation,
       changedMs: ageMs === undefined ? clock.ownAt(operation.changedMs) : clock.nowMs() - ageMs,

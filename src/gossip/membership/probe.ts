@@ -2,7 +2,7 @@ import { MAX_PROBE_TIMEOUT_MS } from '../../basics/limits.js';
 import type { Clock } from '../../ports/ports.js';
 import { showsPause, within } from '../../ports/timers.js';
 import type { SendOutcome } from '../../ports/transport.js';
-import { isLive, type Member, supports } from '../peers/member.js';
+import { isLive, isOurs, type Member } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import type { IndirectProbes } from './indirect-probes.js';
 import type { DetectorTiming, LocalHealth } from './timing.js';
@@ -75,7 +75,7 @@ export class ProbeRound {
 
   #ask(member: Member, isAccused: boolean, timeoutMs: number): Promise<SendOutcome> {
     const { composer, sender } = this.#peers;
-    const accused = isAccused && supports(member, 'membership') && { accused: member.extension.incarnation };
+    const accused = isAccused && isOurs(member) && { accused: member.extension.incarnation };
     return sender.once(member, composer.ping(member, { ...accused, ...this.#updates.along(member) }), timeoutMs);
   }
 

@@ -2,7 +2,7 @@ import { MAX_UPDATES } from '../../basics/limits.js';
 import { EventQueue } from '../../ports/event-queue.js';
 import { type Clock, counters, type Log, type Ports } from '../../ports/ports.js';
 import type { MembershipUpdate, NodeInfo, Tombstone } from '../../wire/message.js';
-import { isGone, isLive, supports } from '../peers/member.js';
+import { isGone, isLive, isOurs } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { SEND_TIMEOUT_MS } from '../peers/sender.js';
 import { bars, isSameRemoval, REMOVAL_MEMORY_MS } from '../peers/tombstones.js';
@@ -118,8 +118,7 @@ export class Reunion {
     const { members, composer, sender } = this.#peers;
     const restored = tombstones.map((tombstone) => ({ kind: 'restored', tombstone }) as const);
     const news = composer.news(restored.slice(0, MAX_UPDATES));
-    for (const member of members.live().filter((member) => supports(member, 'membership')))
-      void sender.send(member, news);
+    for (const member of members.live().filter(isOurs)) void sender.send(member, news);
     const speaker = members.get(speakerId);
     if (speaker === undefined) return;
     const kept = members.tombstones.all().map((tombstone) => ({ kind: 'removed', tombstone }) as const);
@@ -142,7 +141,7 @@ export class Reunion {
    * Whether an operator here has removed the node, and it rejoined as a new process only after `removal` was made. It then
    * comes from the other half, although its tombstone no longer bars it.
    */
-  #hasRejoinedSince(id: string, { leftMs = REMOVAL_MEMORY_MS }: Tombstone): boolean {
+  #hasRejoinedSince(id: string, { leftMs }: Tombstone): boolean {
     const { members } = this.#peers;
     const [member, tombstone] = [members.get(id), members.tombstones.get(id)];
     if (member === undefined || tombstone === undefined || tombstone.isAutomatic) return false;

@@ -1,6 +1,6 @@
 import type { Clock, Ports, Timer } from '../../ports/ports.js';
 import { setMeasuredTimer, showsPause } from '../../ports/timers.js';
-import { lastSignMs, type Member, supports } from '../peers/member.js';
+import { isOurs, lastSignMs, type Member } from '../peers/member.js';
 import type { MemberTable } from '../peers/member-table.js';
 import type { RoundResult } from './probe.js';
 import {
@@ -412,5 +412,5 @@ export class SuspicionWatch {
 
 /** Older nodes can't confirm a suspicion, because they don't report unresponsive members. */
 function isAble(member: Member): boolean {
-  return member.state === 'alive' && supports(member, 'membership');
+  return member.state === 'alive' && isOurs(member);
 }

@@ -6,11 +6,11 @@ import { subjectOf, updateBytes } from '../../wire/update-codec.js';
 import {
   incarnationOf,
   isGone,
+  isOurs,
   lastSignMs,
   type Member,
   type MemberEvent,
   memberInfo,
-  supports,
 } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { compareTombstones } from '../peers/tombstones.js';
@@ -71,8 +71,8 @@ class QueuedUpdate {
     const { update } = this;
     const sinceMs = Math.max(0, Math.ceil(nowMs - this.#signMs));
     if ('silentMs' in update) return { ...update, silentMs: sinceMs };
-    if (update.kind === 'task' && update.ageMs !== undefined) return { ...update, ageMs: update.ageMs + sinceMs };
-    if (!('tombstone' in update) || update.tombstone.leftMs === undefined) return update;
+    if (update.kind === 'task') return { ...update, ageMs: update.ageMs + sinceMs };
+    if (!('tombstone' in update)) return update;
     return { ...update, tombstone: { ...update.tombstone, leftMs: Math.max(0, update.tombstone.leftMs - sinceMs) } };
   }
 
@@ -360,7 +360,7 @@ export class UpdateSender {
    * really leaving.
    */
   along(member: Member): Pick<PingMessage, 'room' | 'updates'> {
-    if (!supports(member, 'membership')) return {};
+    if (!isOurs(member)) return {};
     const updates = member.state === 'left' ? [departureOf(member)] : this.#queue.take(ALONG.items, ALONG.bytes);
     return { ...this.#rooms.along(), ...(updates.length > 0 && { updates }) };
   }
@@ -374,7 +374,7 @@ export class UpdateSender {
     this.#timer = undefined;
     const { members, composer, sender } = this.#peers;
     const queue = this.#queue;
-    const audience = members.live().filter((member) => supports(member, 'membership'));
+    const audience = members.live().filter(isOurs);
     for (const member of sample(this.#ports.rng, audience, this.#timing.gossipFanOut)) {
       const updates = queue.take(ALONE.items, ALONE.bytes);
       if (updates.length === 0) break;

@@ -1,5 +1,5 @@
 import type { MembershipUpdate, Tombstone } from '../../wire/message.js';
-import { isAvailableFor, memberInfo } from '../peers/member.js';
+import { isAvailable, memberInfo } from '../peers/member.js';
 import type { MemberTable } from '../peers/member-table.js';
 
 /** A removed node is sent at most this many live members, and at most this many tombstones of other nodes. */
@@ -13,9 +13,9 @@ export function wordToRemoved(members: MemberTable, tombstone: Tombstone): reado
   const enclave = members.get(tombstone.id)?.enclave;
   const there = members
     .live()
-    .filter((member) => isAvailableFor(member, 'membership') && member.enclave === (enclave ?? member.enclave));
+    .filter((member) => isAvailable(member) && member.enclave === (enclave ?? member.enclave));
   const others = members.tombstones.all().filter(({ id }) => id !== tombstone.id);
-  const latest = others.toSorted((a, b) => (b.leftMs ?? 0) - (a.leftMs ?? 0)).slice(0, MAX_TOLD);
+  const latest = others.toSorted((a, b) => b.leftMs - a.leftMs).slice(0, MAX_TOLD);
   return [
     ...[...latest, tombstone].map((removed) => ({ kind: 'removed', tombstone: removed }) as const),
     ...there.slice(0, MAX_TOLD).map((member) => ({ kind: 'alive', info: memberInfo(member) }) as const),

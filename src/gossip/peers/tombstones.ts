@@ -2,7 +2,7 @@ import { MAX_TIMESTAMP_MS } from '../../basics/limits.js';
 import { overflowsOf } from '../../ports/overflows.js';
 import { type Clock, counters, type Metrics } from '../../ports/ports.js';
 import type { NodeExtension, NodeInfo, Tombstone } from '../../wire/message.js';
-import { incarnationOf, type Member, supports } from './member.js';
+import { incarnationOf, isOurs, type Member } from './member.js';
 
 /** How long a removal bars a node. */
 export const REMOVAL_MEMORY_MS: number = 24 * 60 * 60 * 1000;
@@ -14,7 +14,7 @@ export const MAX_TOMBSTONES = 10_000;
 
 /**
  * - `new`: it bars more incarnations than the known tombstone, or lasts longer. Forward the result of `get`, which
- *   always says how much time is left.
+ *   has the current time left.
  * - `known`: it adds nothing to the known tombstone.
  * - `expired`: it has already expired.
  * - `refused`: the table is full, and all other tombstones expire later.
@@ -82,11 +82,11 @@ export class Tombstones {
   }
 
   isLifted(tombstone: Tombstone): boolean {
-    // Early builds of 0.1 drop the instance when they forward a tombstone.
-    if (tombstone.instance === undefined)
-      return [...this.#lifted.values()].some((lifted) => isSameRemoval(lifted, tombstone));
     const lifted = this.#lifted.get(processOf(tombstone));
-    return lifted !== undefined && (isSameRemoval(lifted, tombstone) || tombstone.incarnation <= lifted.incarnation);
+    if (lifted === undefined) return false;
+    // An older node has no instance, so two of its removals may be about different processes.
+    const isCovered = tombstone.instance !== undefined && tombstone.incarnation <= lifted.incarnation;
+    return isCovered || isSameRemoval(lifted, tombstone);
   }
 
   /**
@@ -131,10 +131,10 @@ export class Tombstones {
     }
   }
 
-  /** Caps the time that is left. Otherwise an early build of 0.1 with a wrong clock could ban a node for years. */
+  /** Caps the time that is left. Otherwise a faulty peer could ban a node for years. */
   #bounded(received: Tombstone): StoredTombstone {
     const nowMs = this.#clock.nowMs();
-    const leftMs = Math.min(received.leftMs ?? received.expiresAtMs - nowMs, REMOVAL_MEMORY_MS + MAX_CLOCK_SKEW_MS);
+    const leftMs = Math.min(received.leftMs, REMOVAL_MEMORY_MS + MAX_CLOCK_SKEW_MS);
     return { ...received, incarnation: highestBarred(received), untilMs: nowMs + leftMs };
   }
 
@@ -171,11 +171,10 @@ export function bars(
 export function tombstoneFor(member: Member, removedAtMs: number, by: string): Tombstone {
   return {
     id: member.id,
-    // Some nodes compare only incarnations, so this value must cover any that the removed process can reach. The
-    // removal time is high enough, unless that process's clock was ahead: an incarnation starts at the process's start
-    // time and only grows by one per refutation.
+    // Bars every process that started before the removal, unless its clock was ahead: an incarnation starts at the
+    // process's start time and only grows by one per refutation.
     incarnation: Math.max(incarnationOf(member), removedAtMs),
-    ...(supports(member, 'membership') && { instance: member.extension.instance }),
+    ...(isOurs(member) && { instance: member.extension.instance }),
     ...removalFields(removedAtMs, by),
   };
 }
@@ -193,10 +192,7 @@ function removalFields(
   return { removedAtMs, expiresAtMs: removedAtMs + REMOVAL_MEMORY_MS, leftMs: REMOVAL_MEMORY_MS, by };
 }
 
-/**
- * Orders two tombstones for the same node. The later incarnation wins, then the later expiry. Early builds of 0.1 drop
- * the instance when they forward a tombstone, and such a copy loses to the original.
- */
+/** Orders two tombstones for the same node. The later incarnation wins, then the later expiry. */
 export function compareTombstones(a: Tombstone, b: Tombstone): number {
   return (
     a.incarnation - b.incarnation ||

@@ -3,7 +3,6 @@ import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { counters } from '../../ports/ports.js';
 import type { NodeInfo } from '../../wire/message.js';
 import { isDialable } from '../../wire/node-info.js';
-import { hasFeature, protocolOf } from '../../wire/protocol.js';
 import { instanceIn } from '../peers/composer.js';
 import type { Peers } from '../peers/peers.js';
 import { addressOf } from '../peers/transitions.js';
@@ -53,17 +52,15 @@ export class DialBacks {
 
   /**
    * Whether the node answers at its address. Its PONG names its process, so neither a node with the same id nor a server
-   * that accepts every request can pass for it. A node without `addressChecks` only rejects a PING that is meant for
-   * another id.
+   * that accepts every request can pass for it. An older node names no process, so any 200 counts.
    */
   async reaches(node: NodeInfo): Promise<boolean> {
     if (!isDialable(node)) return false;
-    const { composer, self } = this.#peers;
+    const { composer } = this.#peers;
     const address = addressOf(node);
-    const isStrict = hasFeature(Math.min(self.protocol, protocolOf(node.extension)), 'addressChecks');
-    const ping = isStrict ? composer.dialBack(node.id, address) : composer.barePing(node.id);
+    const ping = node.extension ? composer.dialBack(node.id, address) : composer.barePing(node.id);
     const outcome = await this.#ports.transport.send(address, ping, DIAL_BACK_MS);
     if (outcome.kind !== 'ok') return false;
-    return !isStrict || instanceIn(outcome.reply?.messageId ?? '') === node.extension?.instance;
+    return node.extension === undefined || instanceIn(outcome.reply?.messageId ?? '') === node.extension.instance;
   }
 }

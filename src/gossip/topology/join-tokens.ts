@@ -163,8 +163,8 @@ export class JoinTokens {
   }
 
   /**
-   * Returns when a token expires, in local time. Falls back on cluster time if an early build of 0.1 created the token,
-   * or if this node doesn't know the issuer, as after a restart of the whole cluster.
+   * Returns when a token expires, in local time. Falls back on cluster time if the token names no issuer, or if this
+   * node doesn't know the issuer, as after a restart of the whole cluster.
    */
   #expiryOf({ issuer, expiresMs }: JoinToken): number {
     const firstMs =
@@ -304,7 +304,7 @@ export interface JoinToken {
   readonly expiresMs: number;
   /**
    * The process that created the token. The token expires `afterMs` after that process created its first token. Absent
-   * if the process runs an early build of 0.1.
+   * in the oldest tokens, which must still open.
    */
   readonly issuer?: { readonly instance: string; readonly afterMs: number };
   /** Admits only one process. */

@@ -1,9 +1,9 @@
 import { MAX_UPDATES } from '../../basics/limits.js';
 import { ceilingMs } from '../../ports/backoff.js';
 import { counters, type Ports, randomInt, sample, type Timer } from '../../ports/ports.js';
-import type { MembershipUpdate, NodeInfo, Operation, SyncMessage } from '../../wire/message.js';
+import type { MembershipUpdate, NodeInfo, SyncMessage } from '../../wire/message.js';
 import type { Membership } from '../membership/membership.js';
-import { isGone, type Member, type MemberEvent, supports } from '../peers/member.js';
+import { isGone, isOlder, type Member, type MemberEvent } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { FULL_FAN_OUT } from '../peers/quorum.js';
 import { askOlderNode, syncOneByOne } from './older-sync.js';
@@ -19,12 +19,6 @@ const FIRST_SYNC_MS = 1000;
  * because all members are then missing.
  */
 const MAX_DOUBTED = 8;
-
-/**
- * Maximum number of recent operations to send to an early build of 0.1, which doesn't report the operations it already
- * has.
- */
-const MAX_TOLD_BLINDLY = 16;
 
 /**
  * Records when a message was last sent to a member. If the member's `arrival` counter has changed since then, it has
@@ -130,7 +124,8 @@ export class TopologySync {
     this.#ask(member);
   }
 
-  #answer(member: Member, { wantsReply, digest, tasks: operations }: SyncMessage): ViewAnswer | undefined {
+  /** The defaults are the hashes of empty lists. */
+  #answer(member: Member, { wantsReply, digest = [0], tasks: operations = 0 }: SyncMessage): ViewAnswer | undefined {
     if (!this.#claim(this.#answered, member)) {
       this.#counters.repram_syncs_suppressed_total.inc();
       return undefined;
@@ -150,16 +145,12 @@ export class TopologySync {
    * Returns the operations to send to a peer. If the peer's operation hash differs from ours, returns all operations,
    * starting at a random one.
    */
-  #operationsFor(theirs: number | undefined): readonly MembershipUpdate[] {
-    const operations = this.#membership.operations.all();
-    const toTell = theirs === undefined ? operations.slice(0, MAX_TOLD_BLINDLY) : this.#rotated(operations, theirs);
-    return this.#membership.operations.updatesOf(toTell);
-  }
-
-  #rotated(operations: readonly Operation[], theirs: number): readonly Operation[] {
-    if (theirs === this.#membership.operations.hash()) return [];
-    const start = randomInt(this.#ports.rng, Math.max(1, operations.length));
-    return [...operations.slice(start), ...operations.slice(0, start)];
+  #operationsFor(theirs: number): readonly MembershipUpdate[] {
+    const { operations } = this.#membership;
+    if (theirs === operations.hash()) return [];
+    const all = operations.all();
+    const start = randomInt(this.#ports.rng, Math.max(1, all.length));
+    return operations.updatesOf([...all.slice(start), ...all.slice(0, start)]);
   }
 
   /**
@@ -167,7 +158,7 @@ export class TopologySync {
    * that the reply lists.
    */
   #ask(member: Member): void {
-    if (!supports(member, 'digests')) return void askOlderNode(this.#peers, member);
+    if (isOlder(member)) return void askOlderNode(this.#peers, member);
     const { sender, composer } = this.#peers;
     const digest = this.#view.digest();
     const { detector, operations, updateReceiver } = this.#membership;

@@ -133,21 +133,11 @@ export class View {
       .map(({ item }) => item);
   }
 
-  /** Builds the reply to a sync request. A peer that sends no digest gets the full list. */
-  answer(askerId: string, theirs: ViewDigest | undefined): ViewAnswer {
-    return theirs === undefined ? this.#everything(askerId) : this.#difference(askerId, theirs);
-  }
-
-  #everything(askerId: string): ViewAnswer {
-    const others = this.#members.live().filter(({ id }) => id !== askerId);
-    return { nodes: [selfInfo(this.#self), ...others.map(memberInfo)], updates: [] };
-  }
-
   /**
-   * Builds a reply with the entries from the buckets that differ. If they don't all fit, it sends as many as possible,
-   * starting at a random entry.
+   * Builds the reply to a sync request, with the entries from the buckets that differ. If they don't all fit, it sends
+   * as many as possible, starting at a random entry.
    */
-  #difference(askerId: string, theirs: ViewDigest): ViewAnswer {
+  answer(askerId: string, theirs: ViewDigest): ViewAnswer {
     const members = this.#memberEntries();
     const tombstones = this.#tombstoneEntries();
     const ours = digestOf([this.#selfEntry(), ...members, ...tombstones], theirs.length);

@@ -1,5 +1,4 @@
-// How an attached node answers a join request. Don't change these texts: every release since 0.2.0 sends them, and
-// joining nodes look for them.
+// How an attached node answers a join request. Don't change these texts: joining nodes look for them.
 
 /** With status 421, to its parent. */
 export const ATTACHED_TO_YOU = 'Misdirected: this node is attached to you';

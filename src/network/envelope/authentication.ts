@@ -9,7 +9,6 @@ import type { TokenKeys } from '../../gossip/topology/join-tokens.js';
 import { type ClusterClock, mostOnItsWayMs } from '../../ports/cluster-clock.js';
 import { type Counter, counters, type Log, type Metrics, type Ports } from '../../ports/ports.js';
 import type { Message } from '../../wire/message.js';
-import type { Sent } from '../../wire/requests.js';
 
 /** The header that carries the body's signature, as wire v1 spells it. */
 export const SIGNATURE_NAME = 'X-Repram-Signature';
@@ -225,16 +224,6 @@ export class AgeBound {
    */
   admitsData(sender: string, sentMs: number, bytes: number, arrivingMs = 0): boolean {
     return this.#admits(sender, sentMs, mostOnItsWayMs(bytes) + arrivingMs);
-  }
-
-  /**
-   * Like `admits`, for replica requests and responses. Early builds of 0.1 send only their local time, not the cluster
-   * time.
-   */
-  admitsReplica(sender: string, { sentMs, clusterMs }: Sent, bytes: number, arrivingMs = 0): boolean {
-    return clusterMs === undefined
-      ? this.admitsFrom(sender, sentMs)
-      : this.admitsData(sender, clusterMs, bytes, arrivingMs);
   }
 
   /** Returns the headers that tell a rejected sender our cluster time. */

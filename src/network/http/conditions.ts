@@ -1,6 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Entry } from '../../basics/entry.js';
-import { saysBlocked } from '../../client/earlier-nodes.js';
 import { type RefusalCode, statusOfCode } from '../../client/error-codes.js';
 import type { WriteOutcome } from '../../replication/writes/writer.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
@@ -69,8 +68,8 @@ export function answerToChange(outcome: WriteOutcome | ChangeOutcome): ChangeAns
   }
 }
 
-export function undecidedCode(outcome: { readonly why: string; readonly blockedMs?: number | undefined }): RefusalCode {
-  return outcome.blockedMs !== undefined || saysBlocked(outcome.why) ? 'blocked' : 'unavailable';
+export function undecidedCode({ blockedMs }: { readonly blockedMs?: number | undefined }): RefusalCode {
+  return blockedMs === undefined ? 'unavailable' : 'blocked';
 }
 
 /** Returns the seconds until a block ends. Any other cause may pass at any moment. */

@@ -138,21 +138,15 @@ export class HttpTransport implements Transport {
     return result.failure;
   }
 
-  /**
-   * Returns `undefined` if the message must be sent as JSON: either the peer hasn't announced CBOR support, or it has
-   * restarted with a version that lacks it.
-   */
+  /** Returns `undefined` if the message must be sent as JSON, for example because the peer hasn't answered yet. */
   async #sendCbor(to: HostPort, message: PutsMessage, timeoutMs: number): Promise<SendOutcome | undefined> {
     const link = this.#peers.get(formatHostPort(to));
-    // A large value takes several times its size in memory as JSON, so try CBOR even if the connection has closed.
-    const triesCbor = link?.takesCbor || (link?.tookCbor && largeWriteIn(message) !== undefined);
-    const signed = triesCbor ? this.#encodedCbor.of(message) : undefined;
+    const signed = link?.takesCbor ? this.#encodedCbor.of(message) : undefined;
     if (link === undefined || signed === undefined) return undefined;
     const request: PeerRequest = { path: MESSAGE_PATH, ...signed, timeoutMs, lane: 'bulk', followsProgress: true };
     const result = await link.post(this.#withPass(link, to, request), MAX_REPLY_BYTES.message);
     if ('failure' in result) return result.failure;
     const { answer } = result;
-    if (answer.status === 400) return undefined;
     const outcome = this.#statusOf(to, answer);
     const reply = outcome.kind === 'ok' && this.#isGenuine(answer) ? decodeAckCbor(answer.body, message) : undefined;
     return reply === undefined ? outcome : { kind: 'ok', reply };
@@ -189,7 +183,8 @@ export class HttpTransport implements Transport {
       this.#isGenuine(result.answer) &&
       decodeReplicaAnswer(result.answer.body, op, this.#ageBound.clock);
     if (!answer) return { kind: 'unreadable' };
-    return this.#ageOf(to).admitsReplica(answer.from, answer, result.answer.body.byteLength, result.answer.arrivingMs)
+    const { body: received, arrivingMs } = result.answer;
+    return this.#ageOf(to).admitsData(answer.from, answer.clusterMs ?? 0, received.byteLength, arrivingMs)
       ? { kind: 'ok', answer }
       : { kind: 'stale' };
   }
@@ -274,7 +269,7 @@ export class HttpTransport implements Transport {
 
   /**
    * Asks the process at `root` for the hash of the pass that it sends to `own`. The question travels with a PING, which
-   * every release accepts. It uses its own connection, because the other connections may be blocked while that process
+   * older nodes accept too. It uses its own connection, because the other connections may be blocked while that process
    * checks this node's pass.
    */
   async askForPass(root: HostPort, own: HostPort, ping: Message, timeoutMs: number): Promise<PassAnswer | undefined> {

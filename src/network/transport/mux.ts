@@ -16,7 +16,7 @@ import { scratch, sendScratch } from '../../runtime/scratch.js';
 import { systemClock } from '../../runtime/system-clock.js';
 import { parseJsonText } from '../../wire/fields.js';
 import { MAX_ANSWER_BYTES } from '../../wire/message-codec.js';
-import { MESSAGE_PATH, MUX_HEADER, MUX_PATH, MUX_WITH_CBOR } from '../envelope/paths.js';
+import { MESSAGE_PATH, MUX_HEADER, MUX_PATH } from '../envelope/paths.js';
 import { NO_PROGRESS_MS } from '../envelope/transfers.js';
 import { MAX_HEAD_BYTES, writeFrameHead } from '../envelope/websocket-frame.js';
 import { connectOptions, type DialTls } from './dialing.js';
@@ -91,12 +91,6 @@ export class MuxedLink implements PeerLink {
   #mux: Mux | undefined;
   /** Whether the peer's last response offered a WebSocket. */
   #isOffered = false;
-  #tookCbor = false;
-  /**
-   * Whether the peer accepts replica requests over the WebSocket. Early builds of 0.1 mistake them for gossip messages
-   * and reject them.
-   */
-  #takesQuestions = true;
   /**
    * Set if the last probe over the WebSocket failed. Later probes use HTTP requests, which show sooner why the peer
    * isn't answering.
@@ -120,10 +114,7 @@ export class MuxedLink implements PeerLink {
   }
 
   post(request: PeerRequest, keepBytes = 0): Promise<PeerResult> {
-    // Large writes don't use the WebSocket, but only its handshake tells us that the peer accepts CBOR.
-    if (request.lane === 'bulk' && request.body.byteLength > MAX_POST_BYTES && !this.#mux?.isOpen) this.keepConnected();
-    if (!isSmallMessage(request) || (request.isQuestion && !this.#takesQuestions))
-      return this.#postRequest(request, keepBytes);
+    if (!isSmallMessage(request)) return this.#postRequest(request, keepBytes);
     if (this.#mux?.isOpen) return this.#postSmall(request, keepBytes);
     if (request.lane === 'control') return this.#postRequest(request, keepBytes);
     if (this.#isOffered && this.#mayOpen) void this.#openMux();
@@ -133,11 +124,7 @@ export class MuxedLink implements PeerLink {
   }
 
   get takesCbor(): boolean {
-    return this.#mux?.isOpen === true && this.#mux.takesCbor;
-  }
-
-  get tookCbor(): boolean {
-    return this.#tookCbor && this.#isOffered;
+    return this.#isOffered;
   }
 
   keepConnected(): void {
@@ -163,8 +150,7 @@ export class MuxedLink implements PeerLink {
       return this.#postProbe(mux, request, keepBytes);
     const isShared =
       request.lane !== 'control' && mux?.isOpen && (mux.takesMore || (mux.hasRoom && this.#detours >= MAX_DETOURS));
-    if (!isShared) return this.#postDetour(request, keepBytes);
-    return request.isQuestion ? this.#postQuestion(mux, request, keepBytes) : mux.post(request, keepBytes);
+    return isShared ? mux.post(request, keepBytes) : this.#postDetour(request, keepBytes);
   }
 
   async #postDetour(request: PeerRequest, keepBytes: number): Promise<PeerResult> {
@@ -172,13 +158,6 @@ export class MuxedLink implements PeerLink {
     const result = await this.#postRequest(request, keepBytes);
     this.#detours--;
     return result;
-  }
-
-  async #postQuestion(mux: Mux, request: PeerRequest, keepBytes: number): Promise<PeerResult> {
-    const result = await mux.post(request, keepBytes);
-    if (!('answer' in result) || result.answer.status !== 400) return result;
-    this.#takesQuestions = false;
-    return this.#postRequest(request, keepBytes);
   }
 
   /**
@@ -210,7 +189,6 @@ export class MuxedLink implements PeerLink {
     const mux = await this.#open();
     this.#isOpening = false;
     this.#wasSlowToFail = mux === undefined && performance.now() - sinceMs >= HOLD_MS;
-    this.#tookCbor = mux?.takesCbor ?? this.#tookCbor;
     if (this.#closed) mux?.close();
     else this.#mux = mux;
     this.#hold?.release();
@@ -298,18 +276,14 @@ export class Mux {
   /** When the last post or PING was sent. */
   #usedMs = performance.now();
 
-  /** Whether the peer accepts writes encoded as CBOR. */
-  readonly takesCbor: boolean;
-
   /**
    * @param ws an open WebSocket
    * @param socket the underlying socket, passed only if messages need no masking
    * @param onLost called once if the connection fails or the peer closes it
    */
-  constructor(ws: WebSocket, socket: Socket | undefined, onLost: () => void, takesCbor = false) {
+  constructor(ws: WebSocket, socket: Socket | undefined, onLost: () => void) {
     this.#ws = ws;
     this.#socket = socket;
-    this.takesCbor = takesCbor;
     this.#onLost = onLost;
     ws.on('message', (data) => this.#receive(data));
     ws.on('pong', (data) => data.length > 0 && this.#progressed());
@@ -464,11 +438,11 @@ export async function openMux(
       clearTimeout(timer);
       resolve(undefined);
     });
-    ws.once('upgrade', ({ socket, headers }) => {
+    ws.once('upgrade', ({ socket }) => {
       masking.decide(socket);
       ws.once('open', () => {
         clearTimeout(timer);
-        const mux = new Mux(ws, masking.isNeeded ? undefined : socket, onLost, headers[MUX_HEADER] === MUX_WITH_CBOR);
+        const mux = new Mux(ws, masking.isNeeded ? undefined : socket, onLost);
         socket.setKeepAlive(true, KEEP_ALIVE_MS);
         socket.setTimeout(IDLE_TIMEOUT_MS, () => mux.close());
         resolve(mux);

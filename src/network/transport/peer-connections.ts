@@ -304,7 +304,7 @@ class PeerExchange {
 
   /**
    * Extends the timeout whenever the peer reports progress. A new connection or a `100 Continue` only restarts it. The
-   * kernel accepts connections for a paused process, and early builds of 0.1 report nothing after `100 Continue`.
+   * kernel accepts connections for a paused process, and a proxy may send `100 Continue` itself.
    */
   #follow(timeoutMs: number): void {
     this.#request.once('socket', (socket) => {

@@ -79,13 +79,8 @@ export interface PeerLink {
    * Never rejects.
    */
   post(request: PeerRequest, keepBytes?: number): Promise<PeerResult>;
-  /**
-   * Whether the peer accepts writes encoded as CBOR. The peer announces this when a connection opens, and it only holds
-   * while that connection stays open.
-   */
+  /** Whether the peer accepts writes encoded as CBOR. Every peer that offers the WebSocket does. */
   readonly takesCbor?: boolean;
-  /** Whether the peer accepted CBOR when a connection was last open. It may have been downgraded since. */
-  readonly tookCbor?: boolean;
   /** Opens the multiplexed WebSocket if necessary, and keeps it from being closed as idle. */
   keepConnected?(): void;
   /** Closes the connections. Requests in progress and later ones fail as `aborted`. */

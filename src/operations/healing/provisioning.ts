@@ -1,6 +1,6 @@
 import { distinctHostPorts, type HostPort } from '../../basics/address.js';
 import { durationText } from '../../basics/duration.js';
-import { isAvailableFor, isLive } from '../../gossip/peers/member.js';
+import { isAvailable, isLive } from '../../gossip/peers/member.js';
 import type { Seeds } from '../../omega/seeds.js';
 import type { Log, Metrics } from '../../ports/ports.js';
 import type { Invitations } from '../invitations.js';
@@ -144,7 +144,7 @@ export class Provisioning {
    */
   #peers(): readonly HostPort[] {
     const { self, cluster, seeds } = this.#parts;
-    const members = cluster.members.enclavePeers().filter((member) => isAvailableFor(member, 'membership'));
+    const members = cluster.members.enclavePeers().filter(isAvailable);
     const lost = [...cluster.members.all()].filter(
       (member) => !isLive(member) && !member.saidGoodbye && member.extension?.heldSlot !== undefined,
     );

@@ -11,18 +11,9 @@ import { MIGRATION } from './record.js';
 /** Replaces the progress text while the target is down, since the remaining time is unknown. */
 const AWAY = 'the new node is down; the migration will be aborted unless it comes back';
 
-/**
- * The status texts for a target that is down. Early builds of 0.1 write the second. A node never replaces either text,
- * or nodes on different releases would keep overwriting each other.
- */
-const AWAY_TEXTS: readonly (string | undefined)[] = [
-  AWAY,
-  'the new node is away; the move is given up unless that comes back',
-];
-
 /** Whether a step's detail reports that the migration's target is down. */
 export function saysTargetIsDown(detail: string | undefined): boolean {
-  return AWAY_TEXTS.includes(detail);
+  return detail === AWAY;
 }
 
 interface AwayTargetsParts {

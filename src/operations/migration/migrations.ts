@@ -184,8 +184,7 @@ export class Migrations {
     if (from.enclave !== to.enclave)
       return refused(`${source} is in enclave ${from.enclave}, but ${target} is in enclave ${to.enclave}`);
     for (const { id, canMigrate } of [from, to]) {
-      if (!canMigrate)
-        return refused(`${id} does not support migrations: it has no --data-dir or runs an older version`);
+      if (!canMigrate) return refused(`${id} does not support migrations: it has no --data-dir or is an upstream node`);
     }
     return slotObjection(from, to) ?? this.#busyObjection({ source, target }) ?? this.#quorumObjection(from.enclave);
   }
@@ -219,7 +218,7 @@ export class Migrations {
     return refused(`${held}; restart ${target} with a higher --max-storage-mb`);
   }
 
-  /** Returns `undefined` if the node doesn't answer, or runs an early build of 0.1 that doesn't report its storage. */
+  /** Returns `undefined` if the node doesn't answer. */
   async #storageOf(id: string): Promise<Storage | undefined> {
     const { answer, askNode, cluster, self } = this.#parts;
     if (id === self.id) return answer().storage;

@@ -48,6 +48,7 @@ const manyRemoved = Array.from({ length: 64 }, (_, n) => ({
   inc: MAX,
   at: 0,
   until: nowMs + 1000,
+  left: 1000,
   by: 'peer',
 }));
 
@@ -59,9 +60,25 @@ const NEWS: readonly HostileInput[] = [
   ...['under-attack', 'nobody', '__proto__', 'constructor'].flatMap((id) => carried(against(id), 200)),
   ...carried([{ k: 'suspect', id: 'i'.repeat(257), inc: 1, by: 'b', silent: 1 }], 200),
   ...carried([{ k: 'dead', id: 'n', inc: -1, by: 'b', silent: 1e300 }], 200),
-  ...carried([{ k: 'removed', id: 'nobody', inc: 1, at: nowMs, until: 253_402_300_799_999, by: 'peer' }], 200),
-  ...carried([{ k: 'removed', id: 'nobody', inc: 1, at: MAX, until: 0, by: 'peer' }], 200),
-  ...carried([{ k: 'removed', id: 'under-attack', inc: 1, at: nowMs, until: nowMs + 60_000, by: 'peer' }], 200),
+  ...carried(
+    [
+      {
+        k: 'removed',
+        id: 'nobody',
+        inc: 1,
+        at: nowMs,
+        until: 253_402_300_799_999,
+        left: 253_402_300_799_999,
+        by: 'peer',
+      },
+    ],
+    200,
+  ),
+  ...carried([{ k: 'removed', id: 'nobody', inc: 1, at: MAX, until: 0, left: 0, by: 'peer' }], 200),
+  ...carried(
+    [{ k: 'removed', id: 'under-attack', inc: 1, at: nowMs, until: nowMs + 60_000, left: 60_000, by: 'peer' }],
+    200,
+  ),
   ...carried([{ k: 'alive', n: { ...info, address: '127.0.0.1', http_port: 1 } }], 200),
   ...carried(manyDead, 200),
   ...carried(manyRemoved, 200),

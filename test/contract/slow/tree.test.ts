@@ -239,7 +239,15 @@ describe('admission and reassignment of children', () => {
     const [first, second] = (await tree.substrates('first', 'second')) as Pair;
     const child = await tree.child('child', [first]);
     const nowMs = Date.now();
-    const removal = { k: 'removed', id: 'first', inc: nowMs, at: nowMs, until: nowMs + 3_600_000, by: 'second' };
+    const removal = {
+      k: 'removed',
+      id: 'first',
+      inc: nowMs,
+      at: nowMs,
+      until: nowMs + 3_600_000,
+      left: 3_600_000,
+      by: 'second',
+    };
     const news = { type: 'NEWS', from: 'second', timestamp: 1, message_id: 'n', x: { news: [removal] } };
     await ask(first.port, 'POST', '/v1/gossip/message', { body: JSON.stringify(news) });
     await attachedTo(child, second);

@@ -76,7 +76,7 @@ export async function startScriptedNode(parts: Partial<NodeConfig> = {}, port = 
     remove: () =>
       cluster?.state.apply({
         kind: 'removed',
-        removal: { id: 'a', incarnation: 1, removedAtMs: 0, expiresAtMs: 1, by: 'b' },
+        removal: { id: 'a', incarnation: 1, removedAtMs: 0, expiresAtMs: 1, leftMs: 1, by: 'b' },
       }),
     hold: (entry) => void store?.put(entry),
     stop: () => {

@@ -258,17 +258,21 @@ describe('a link', () => {
     expect(requests).toEqual(['second']);
   });
 
-  it('sends requests with short answers over the WebSocket, and falls back to HTTP if a peer on an earlier release rejects them', async () => {
+  it('sends requests with short answers over the WebSocket', async () => {
     await shared();
     const question = { path: '/v1/replica', isQuestion: true };
     expect(await post('asked', question)).toMatchObject({ answer: { status: 200 } });
     expect(peer.batches.at(-1)).toMatchObject([{ status: 1 }]);
     expect(requests).toEqual([]);
-    peer.behave = (ws, posts) => ws.send(encodeFrames(posts.map((each) => ({ ...each, status: 400 }))));
-    expect(await post('refused', question)).toMatchObject({ answer: { status: 200 } });
-    peer.behave = silence;
-    await post('later', question);
-    expect(requests).toEqual(['refused', 'later']);
+  });
+
+  it('takes CBOR while the peer offers the WebSocket, even if that is closed', async () => {
+    expect(link.takesCbor).toBe(false);
+    await post('first');
+    expect([link.takesCbor, peer.sockets.length]).toEqual([true, 0]);
+    headers = {};
+    await post('probe', { lane: 'control' });
+    expect(link.takesCbor).toBe(false);
   });
 
   it('sends one HTTP request per message to older nodes', async () => {

@@ -16,7 +16,14 @@ afterEach(() => bench.cluster.stop());
 
 function tombstoneOf(id: string, incarnation: number): Tombstone {
   const removedAtMs = bench.clock.nowMs();
-  return { id, incarnation, removedAtMs, expiresAtMs: removedAtMs + REMOVAL_MEMORY_MS, by: 'b' };
+  return {
+    id,
+    incarnation,
+    removedAtMs,
+    expiresAtMs: removedAtMs + REMOVAL_MEMORY_MS,
+    leftMs: REMOVAL_MEMORY_MS,
+    by: 'b',
+  };
 }
 
 function pingOf(nodeInfo: NodeInfo, parts: Partial<PingMessage> = {}): PingMessage {

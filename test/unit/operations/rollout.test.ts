@@ -151,17 +151,17 @@ describe('voters', () => {
     expect(nextWith(one, none, none).ok).toBe(false);
   });
 
-  test('two nodes may have one voter only while the enclave has an earlier release', () => {
+  test('two nodes may have one voter only while the enclave has an older node', () => {
     const withVoters = (id, voters) => node(id, { answer: { ...node(id).answer, voters } });
     const next = (c) => nextNode([withVoters('a', one), withVoters('b', none), node('c', c)], []);
-    expect(next({ isEarlier: true }).ok).toBe(true);
+    expect(next({ isOlder: true }).ok).toBe(true);
     expect(next({})).toEqual({ ok: false, detail: 'b cannot vote on conditional writes yet' });
   });
 
   test.each([
     ['all can vote', [all, all, all]],
     ['there are no voters to lose', [none, none, none]],
-    ['a voter runs an earlier release', [all, all, undefined]],
+    ['a voter reports no voters', [all, all, undefined]],
     ['no node could take the vacancy', [two, two, undefined]],
   ])('yes if %s', (_, views) => {
     expect(nextWith(...views).ok).toBe(true);

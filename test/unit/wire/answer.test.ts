@@ -82,7 +82,7 @@ describe('answers that list nodes', () => {
   });
 
   it('round-trip removals', () => {
-    const tombstone = { id: 'gone', incarnation: 3, removedAtMs: 5, expiresAtMs: 6, by: 'n' };
+    const tombstone = { id: 'gone', incarnation: 3, removedAtMs: 5, expiresAtMs: 6, leftMs: 1, by: 'n' };
     const bytes = encodeNodesAnswer([info], [{ kind: 'removed', tombstone }]);
     expect(decodeNodesAnswer(bytes)).toEqual({ nodes: [info], skipped: 0, updates: [{ kind: 'removed', tombstone }] });
   });

@@ -124,10 +124,18 @@ describe('the description of another cluster in a bootstrap answer', () => {
 });
 
 describe('the update "restored"', () => {
-  const JSON_FORM = { k: 'restored', id: 'n', inc: 5, instance: 'i', at: 1000, until: 2000, by: 'a' };
+  const JSON_FORM = { k: 'restored', id: 'n', inc: 5, instance: 'i', at: 1000, until: 2000, left: 900, by: 'a' };
 
   it('has the fields of a removal, and survives a round trip', () => {
-    const tombstone = { id: 'n', incarnation: 5, instance: 'i', removedAtMs: 1000, expiresAtMs: 2000, by: 'a' };
+    const tombstone = {
+      id: 'n',
+      incarnation: 5,
+      instance: 'i',
+      removedAtMs: 1000,
+      expiresAtMs: 2000,
+      leftMs: 900,
+      by: 'a',
+    };
     expect(updateJson({ kind: 'restored', tombstone })).toEqual(JSON_FORM);
     expect(readUpdate(JSON_FORM)).toEqual({ kind: 'restored', tombstone });
   });

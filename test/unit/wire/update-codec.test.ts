@@ -15,7 +15,7 @@ const node = {
 const suspect = { k: 'suspect', id: 'n', inc: 5, by: 'b', silent: 1200 };
 const heard = { k: 'heard', id: 'n', inc: 5, silent: 7 };
 const left = { k: 'left', id: 'n', inc: 5 };
-const removed = { k: 'removed', id: 'n', inc: 5, at: 1000, until: 2000, by: 'b' };
+const removed = { k: 'removed', id: 'n', inc: 5, at: 1000, until: 2000, left: 900, by: 'b' };
 
 const task = {
   k: 'task',
@@ -31,6 +31,7 @@ const task = {
     ['confirm', 'done', 'it is gone'],
     ['tell', 'running', ''],
   ],
+  age: 30,
 };
 
 const info: NodeInfo = {
@@ -57,7 +58,10 @@ describe('an update on the wire', () => {
     [left, { kind: 'left', id: 'n', incarnation: 5 }],
     [
       removed,
-      { kind: 'removed', tombstone: { id: 'n', incarnation: 5, removedAtMs: 1000, expiresAtMs: 2000, by: 'b' } },
+      {
+        kind: 'removed',
+        tombstone: { id: 'n', incarnation: 5, removedAtMs: 1000, expiresAtMs: 2000, leftMs: 900, by: 'b' },
+      },
     ],
     [
       { k: 'removed', id: 'n', inc: 5, at: 1000, until: 2000, left: 0, by: 'b' },
@@ -67,10 +71,18 @@ describe('an update on the wire', () => {
       },
     ],
     [
-      { k: 'removed', id: 'n', inc: 5, instance: 'ab', at: 1000, until: 2000, by: 'b' },
+      { k: 'removed', id: 'n', inc: 5, instance: 'ab', at: 1000, until: 2000, left: 900, by: 'b' },
       {
         kind: 'removed',
-        tombstone: { id: 'n', incarnation: 5, instance: 'ab', removedAtMs: 1000, expiresAtMs: 2000, by: 'b' },
+        tombstone: {
+          id: 'n',
+          incarnation: 5,
+          instance: 'ab',
+          removedAtMs: 1000,
+          expiresAtMs: 2000,
+          leftMs: 900,
+          by: 'b',
+        },
       },
     ],
     [
@@ -91,6 +103,7 @@ describe('an update on the wire', () => {
             { name: 'tell', state: 'running', detail: '' },
           ],
         },
+        ageMs: 30,
       },
     ],
   ])('round-trips %j', (json, update) => {
@@ -122,8 +135,10 @@ describe('an update on the wire', () => {
     { ...heard, silent: null },
     { ...removed, at: -1 },
     { ...removed, until: MAX_TIMESTAMP_MS + 1 },
+    { ...removed, left: undefined },
     { ...removed, by: '' },
     { ...removed, instance: 'i'.repeat(65) },
+    { ...task, age: undefined },
     { ...task, state: 'skipped' },
     { ...task, steps: [['confirm', 'done']] },
     { ...task, steps: [['confirm', 'done', 'two\nlines']] },
@@ -167,6 +182,7 @@ describe('an update on the wire', () => {
           instance: extension.instance,
           removedAtMs: MAX_TIMESTAMP_MS,
           expiresAtMs: MAX_TIMESTAMP_MS,
+          leftMs: MAX_TIMESTAMP_MS,
           by: quotes,
         },
       },

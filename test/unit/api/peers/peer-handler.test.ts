@@ -260,22 +260,6 @@ describe('with several secrets', () => {
   });
 });
 
-test('keeps the expiry of a value from an earlier release, even if cluster time is a minute ahead', () => {
-  const parts = handler();
-  const ahead = encodeMessage(putOf('peer', 'ahead', { key: 'other', sentMs: bench.clock.nowMs() + 60_000 }));
-  for (const [path, body] of [
-    [BOOTSTRAP_PATH, JOIN],
-    [MESSAGE_PATH, ahead],
-  ] as const)
-    ask(parts, path, body, undefined);
-  const held = entry(bench.clock.nowMs());
-  const sent = { from: 'peer', enclave: 'default', sentMs: bench.clock.nowMs(), clusterMs: undefined };
-  expect(
-    ask(parts, REPLICA_PATH, encodeReplicaRequest({ op: 'give', ...sent, entries: [held] }), undefined).status,
-  ).toBe(200);
-  expect(bench.store.get('k')?.expiresAtMs).toBe(held.expiresAtMs);
-});
-
 describe('an old message', () => {
   const syncOf = (ageMs: number) =>
     encodeMessage({

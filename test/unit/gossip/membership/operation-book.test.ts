@@ -57,9 +57,8 @@ describe('OperationBook', () => {
     expect(heard).toEqual([1, 2, 3]);
   });
 
-  it('forgets an operation a day after its last change, and rejects an operation dated far in the future', async () => {
+  it('forgets an operation a day after its last change', async () => {
     book.set(operationOf());
-    expect(book.set(operationOf({ id: 'ahead', changedMs: clock.nowMs() + OPERATION_MEMORY_MS }))).toBe(false);
     await clock.run(OPERATION_MEMORY_MS - 1);
     expect(book.all()).toHaveLength(1);
     await clock.run(1);

@@ -42,7 +42,7 @@ const stateOf = (id: string) => bench.member(id).state;
 
 function tombstoneOf(id: string, incarnation: number): Tombstone {
   const nowMs = bench.clock.nowMs();
-  return { id, incarnation, removedAtMs: nowMs, expiresAtMs: nowMs + 3_600_000, by: 'b' };
+  return { id, incarnation, removedAtMs: nowMs, expiresAtMs: nowMs + 3_600_000, leftMs: 3_600_000, by: 'b' };
 }
 
 describe('UpdateReceiver', () => {
@@ -212,14 +212,15 @@ describe('UpdateReceiver', () => {
     it('that names an instance is forwarded unchanged, however far ahead its incarnation is', async () => {
       const tombstone = { ...tombstoneOf('a', bench.clock.nowMs() + 86_400_000), instance: 'a5' };
       tell('b', { kind: 'removed', tombstone });
-      expect([stateOf('a'), await told()]).toMatchObject(['removed', [{ kind: 'removed', tombstone }]]);
+      const aged = { ...tombstone, leftMs: expect.any(Number) };
+      expect([stateOf('a'), await told()]).toMatchObject(['removed', [{ kind: 'removed', tombstone: aged }]]);
     });
 
     it('is forwarded with the latest incarnation if the process has refuted a suspicion since', async () => {
       tell('b', { kind: 'alive', info: infoOf('a', { extension: { incarnation: 7, instance: 'a5' } }) });
       const tombstone = { ...tombstoneOf('a', 6), instance: 'a5' };
       tell('b', { kind: 'removed', tombstone });
-      const last = { ...tombstone, incarnation: 7 };
+      const last = { ...tombstone, incarnation: 7, leftMs: expect.any(Number) };
       expect([stateOf('a'), await told()]).toMatchObject(['removed', [{ kind: 'removed', tombstone: last }]]);
     });
 

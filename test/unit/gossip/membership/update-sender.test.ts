@@ -62,7 +62,7 @@ describe('update-queue', () => {
     process: { readonly instance?: string } = {},
   ): MembershipUpdate => ({
     kind: 'removed',
-    tombstone: { id: 'n', incarnation, ...process, removedAtMs: 1000, expiresAtMs, by: 'a' },
+    tombstone: { id: 'n', incarnation, ...process, removedAtMs: 1000, expiresAtMs, leftMs: 0, by: 'a' },
   });
 
   const ROOM = 1_000_000;

@@ -53,7 +53,14 @@ const replaced = () => table.replaced('a');
 /** Removes `a`. The tombstone blocks this and all lower incarnations for an hour. */
 function remove(incarnation: number): boolean {
   const removedAtMs = clock.nowMs();
-  return table.remove({ id: 'a', incarnation, removedAtMs, expiresAtMs: removedAtMs + 3_600_000, by: 'b' });
+  return table.remove({
+    id: 'a',
+    incarnation,
+    removedAtMs,
+    expiresAtMs: removedAtMs + 3_600_000,
+    leftMs: 3_600_000,
+    by: 'b',
+  });
 }
 
 /** Resolves once the listeners have received all pending events. */

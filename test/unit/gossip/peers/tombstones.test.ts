@@ -24,7 +24,15 @@ beforeEach(() => {
 /** A tombstone that bars `n` for one hour. */
 function tombstoneOf(parts: Partial<Tombstone> = {}): Tombstone {
   const nowMs = clock.nowMs();
-  return { id: 'n', incarnation: 5, removedAtMs: nowMs, expiresAtMs: nowMs + 3_600_000, by: 'a', ...parts };
+  return {
+    id: 'n',
+    incarnation: 5,
+    removedAtMs: nowMs,
+    expiresAtMs: nowMs + 3_600_000,
+    leftMs: 3_600_000,
+    by: 'a',
+    ...parts,
+  };
 }
 
 const barred = (incarnation?: number) => tombstones.bars(infoOf('n', incarnation === undefined ? {} : { incarnation }));
@@ -44,12 +52,6 @@ describe('Tombstones', () => {
     expect([barred(MAX_TIMESTAMP_MS), barred(MAX_TIMESTAMP_MS + 1)]).toEqual([true, false]);
   });
 
-  it('prefers a tombstone that names the instance to a copy forwarded without it by an earlier release', () => {
-    const named = tombstoneOf({ instance: 'removed' });
-    expect([tombstones.set(tombstoneOf()), tombstones.set(named)]).toEqual(['new', 'new']);
-    expect([tombstones.set(tombstoneOf()), tombstones.get('n')]).toMatchObject(['known', named]);
-  });
-
   it('bars an older node with incarnation 0, without barring repram-node processes', () => {
     tombstones.set(tombstoneOf({ incarnation: 0 }));
     expect([barred(), barred(0), barred(1)]).toEqual([true, true, false]);
@@ -67,16 +69,16 @@ describe('Tombstones', () => {
     tombstones.set(tombstone);
     clock.advance(1_800_000);
     const other = new Tombstones({ clock, metrics: new ReadableMetrics() });
-    expect(other.set(tombstone)).toBe('new');
+    expect(other.set(tombstones.get('n'))).toBe('new');
     expect(other.get('n')).toEqual({ ...tombstone, leftMs: 1_800_000 });
     clock.advance(1_800_000);
     tombstones.expire();
-    expect(tombstones.set(tombstone)).toBe('expired');
+    expect(tombstones.set({ ...tombstone, leftMs: 0 })).toBe('expired');
     expect(other.bars(infoOf('n'))).toBe(false);
   });
 
-  it('accepts an expiry from a clock that is ahead by no more than the allowed skew', () => {
-    const tombstone = tombstoneOf({ expiresAtMs: clock.nowMs() + REMOVAL_MEMORY_MS + MAX_CLOCK_SKEW_MS });
+  it('caps the time that is left', () => {
+    const tombstone = tombstoneOf({ leftMs: MAX_TIMESTAMP_MS });
     tombstones.set(tombstone);
     expect(tombstones.get('n')).toEqual({ ...tombstone, leftMs: REMOVAL_MEMORY_MS + MAX_CLOCK_SKEW_MS });
   });
@@ -145,6 +147,11 @@ describe('lifting a removal', () => {
     expect(tombstones.all()).toMatchObject([removal(parts)]);
   });
 
+  it('covers only the same removal of an older node', () => {
+    tombstones.lift(tombstoneOf());
+    expect([tombstones.set(tombstoneOf()), tombstones.set(tombstoneOf({ removedAtMs: 1 }))]).toEqual(['known', 'new']);
+  });
+
   it('lets an operator remove the node again, even from a node whose clock is behind', () => {
     tombstones.lift(removal());
     const again = tombstones.aboveLifted(removal({ incarnation: 3, removedAtMs: clock.nowMs() - 1000 }));
@@ -157,7 +164,7 @@ describe('lifting a removal', () => {
     tombstones.lift(tombstone);
     clock.advance(3_600_000);
     tombstones.expire();
-    expect([tombstones.isLifted(tombstone), tombstones.lift(tombstone)]).toEqual([false, false]);
+    expect([tombstones.isLifted(tombstone), tombstones.lift({ ...tombstone, leftMs: 0 })]).toEqual([false, false]);
   });
 
   it('is rejected when the table of lifted removals is full', () => {

@@ -11,7 +11,7 @@ import {
 } from '../../../../src/gossip/state/node-state.js';
 import { STARTING_NODE } from '../../../../src/gossip/state/state-events.js';
 
-const removal = { id: 'self', incarnation: 1, removedAtMs: 0, expiresAtMs: 1, by: 'other' };
+const removal = { id: 'self', incarnation: 1, removedAtMs: 0, expiresAtMs: 1, leftMs: 1, by: 'other' };
 const successor = { host: 'next.test', port: 8080 };
 const VOTER: NodeState = {
   ...STARTING_NODE,

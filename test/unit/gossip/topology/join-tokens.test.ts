@@ -54,7 +54,7 @@ test('a token contains its enclave, cluster, seeds and expiry', () => {
   expect(made?.text).toMatch(/^[\w.-]+$/);
 });
 
-test('a token of an earlier release, which names no issuer, is valid until its cluster time', async () => {
+test('a token that names no issuer is valid until its cluster time', async () => {
   const payload = { id: 'ab', enclave: 'default', seeds: ['a.test:8080'], until: clock.nowMs() + 1000 };
   const signed = `repram-join-1.${Buffer.from(JSON.stringify(payload)).toString('base64url')}`;
   const text = `${signed}.${new ClusterKeys({ metrics: new ReadableMetrics() }, ['secret']).signToken(signed)}`;

@@ -38,7 +38,7 @@ function viewOf(self: Self, infos: readonly NodeInfo[]): View {
 
 function removalOf(id: string): Tombstone {
   const removedAtMs = bench.clock.nowMs();
-  return { id, incarnation: 1, removedAtMs, expiresAtMs: removedAtMs + 3_600_000, by: 'operator' };
+  return { id, incarnation: 1, removedAtMs, expiresAtMs: removedAtMs + 3_600_000, leftMs: 3_600_000, by: 'operator' };
 }
 
 const answered = () => bench.transport.of('SYNC').map(({ to, message }) => `${to.host} ${message.nodeInfo.id}`);
@@ -61,7 +61,8 @@ describe('TopologySync', () => {
   it('replies with itself first and without the requester, then sends a request back', async () => {
     await bench.verify(infoOf('a'), infoOf('b'));
     const receipt = bench.cluster.receive(asking(infoOf('c', { incarnation: 1 })));
-    expect(listed(receipt)).toEqual(['self', 'a', 'b']);
+    const [first, ...others] = listed(receipt) ?? [];
+    expect([first, others.sort()]).toEqual(['self', ['a', 'b']]);
     await bench.clock.run(0);
     expect(bench.transport.of('SYNC').map(({ to, message }) => [to.host, message])).toEqual([
       ['c.test', expect.objectContaining({ nodeInfo: selfInfo(SELF), wantsReply: true })],
@@ -118,19 +119,19 @@ describe('TopologySync', () => {
     expect(bench.transport.of('PING').map(({ to }) => to.host)).toEqual(['c.test']);
   });
 
-  it('sends all operations if the operation hashes differ, and only the latest to an earlier release', () => {
+  it('sends all operations if the operation hashes differ', () => {
     const { operations } = bench.cluster;
     const nowMs = bench.clock.nowMs();
     for (let n = 0; n < 20; n++) {
       const times = { revision: 1, beganMs: nowMs, changedMs: nowMs + n };
       operations.set({ id: `${n}`, kind: 'join', target: 'x', by: 'a', state: 'done', steps: [], ...times });
     }
-    const toldTo = (id: string, known?: number) => {
-      const message = { ...asking(infoOf(id, { incarnation: 1 })), ...(known !== undefined && { tasks: known }) };
+    const toldTo = (id: string, tasks: number) => {
+      const message = { ...asking(infoOf(id, { incarnation: 1 })), tasks };
       const receipt = bench.cluster.receive(message);
       return receipt.kind === 'ok' ? receipt.updates?.length : undefined;
     };
-    expect([toldTo('b', operations.hash()), toldTo('c', 0), toldTo('d')]).toEqual([0, 20, 16]);
+    expect([toldTo('b', operations.hash()), toldTo('c', 0)]).toEqual([0, 20]);
   });
 
   it('sends a removal to a peer that still lists the removed node', async () => {

@@ -26,7 +26,7 @@ describe('hashOfText', () => {
 
 describe('a view digest', () => {
   const entryOf = (info: NodeInfo) => nodeEntry(info, info.id);
-  const tombstone = { id: 'a', incarnation: 1, removedAtMs: 5, expiresAtMs: 6, by: 'b' };
+  const tombstone = { id: 'a', incarnation: 1, removedAtMs: 5, expiresAtMs: 6, leftMs: 1, by: 'b' };
 
   it.each([
     [0, 1],

@@ -99,14 +99,6 @@ describe('data', () => {
   });
 });
 
-test.each([
-  [0, true],
-  [MAX_AGE_MS, true],
-  [MAX_AGE_MS + 1, false],
-])('admits a replica request from an earlier release, without cluster time, after %i ms: %s', (ageMs, expected) => {
-  expect(bound.admitsReplica('peer', { sentMs: clock.nowMs() - ageMs, clusterMs: undefined }, 0)).toBe(expected);
-});
-
 describe('the log', () => {
   test('warns about stale messages once a minute', async () => {
     for (let times = 0; times < 3; times++) bound.admitsFrom('peer', clock.nowMs() - 600_000);
@@ -126,7 +118,7 @@ describe('the log', () => {
   test.each([3600, -3600])('warns once for each node whose clock is %i s ahead', (aheadS) => {
     for (const peer of ['a', 'b', 'a']) bound.met(peer, clock.nowMs() + aheadS * 1000);
     bound.met('right', clock.nowMs() + 2000);
-    bound.met('of an earlier version', undefined);
+    bound.met('older', undefined);
     expect(log.lines.map(({ level, fields }) => [level, fields])).toEqual([
       ['warn', { peer: 'a', aheadS }],
       ['warn', { peer: 'b', aheadS }],

@@ -5,7 +5,7 @@ import { VirtualClock } from '../../../support/virtual-clock.js';
 const ROOT = { host: 'root', port: 8080 };
 const OWN = 'own:8080';
 
-/** `root.passes` is the root's process: `'none'` for an earlier release, and `undefined` while it is down. */
+/** `root.passes` is the root's process: `'none'` for an older node, and `undefined` while it is down. */
 function checking() {
   const clock = new VirtualClock();
   const root = { passes: new OwnPasses(), questions: 0 };
@@ -45,7 +45,7 @@ test('follows a root through a downgrade, an upgrade and a restart', async () =>
   }
 });
 
-test('stops believing requests without a pass once a root of an earlier release is down', async () => {
+test('stops believing requests without a pass once an older root is down', async () => {
   const { clock, root, check } = checking();
   root.passes = 'none';
   expect(await check(undefined)).toBe('genuine');

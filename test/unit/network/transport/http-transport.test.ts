@@ -89,21 +89,19 @@ describe('writes to a peer', () => {
     wantsReply: true,
   };
   const ACK = encodeAckCbor({ from: 'peer', lacking: [1] }, 2);
-  let link: { takesCbor: boolean; bodies: Uint8Array[]; status: number; headers: Record<string, string> };
+  let link: { takesCbor: boolean; bodies: Uint8Array[]; headers: Record<string, string> };
   let sender: HttpTransport;
 
   const connect = async (secrets: string[] = []) => {
-    link = { takesCbor: true, bodies: [], status: 200, headers: {} };
+    link = { takesCbor: true, bodies: [], headers: {} };
     const dial = () => ({
       get takesCbor() {
         return link.takesCbor;
       },
-      tookCbor: true,
       post: async ({ body }) => {
         link.bodies.push(body);
         const isCbor = isPutsCbor(body);
-        const status = isCbor ? link.status : 200;
-        return { answer: { status, headers: link.headers, body: isCbor ? ACK : encodeAnswer() } };
+        return { answer: { status: 200, headers: link.headers, body: isCbor ? ACK : encodeAnswer() } };
       },
       close: () => undefined,
     });
@@ -126,20 +124,6 @@ describe('writes to a peer', () => {
     link.takesCbor = false;
     expect(await sender.send(PEER, PUTS, 1000)).toEqual({ kind: 'ok' });
     expect(forms()).toEqual(['json']);
-  });
-
-  test('use CBOR for a large value even if the connection that announced it has closed', async () => {
-    await connect();
-    link.takesCbor = false;
-    await sender.send(PEER, { ...PUTS, puts: [PUT, { ...PUT, data: new Uint8Array(100_000) }] }, 1000);
-    expect(forms()).toEqual(['cbor']);
-  });
-
-  test('are resent as JSON if the peer was replaced by an earlier release', async () => {
-    await connect();
-    link.status = 400;
-    expect(await sender.send(PEER, PUTS, 1000)).toEqual({ kind: 'ok' });
-    expect(forms()).toEqual(['cbor', 'json']);
   });
 
   test('need a signed acknowledgement if the cluster has a secret', async () => {
