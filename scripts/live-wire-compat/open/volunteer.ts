@@ -12,8 +12,8 @@ import { decodeMuxFrames, decodeReplica, encodeMuxFrame, encodeReplica } from '.
 export const HOST = '127.0.0.1';
 export const ENCLAVE = 'default';
 export const PASS_HEADER = 'x-repram-pass';
-/** The first protocol version with passes. */
-const PROTOCOL = 15;
+/** The version of release 0.9.0. */
+export const PROTOCOL = 18;
 const ANSWER_MS = 5000;
 
 /** A `node_info` with its extension. */

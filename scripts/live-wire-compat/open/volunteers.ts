@@ -32,7 +32,17 @@ import {
   withRootsId,
 } from './forgeries.js';
 import { DAY_S, type Forge, type OpenNetwork, type Root, type Scene } from './open-network.js';
-import { ENCLAVE, gossip, HOST, joinRequest, newInstance, overHttp, PASS_HEADER, withExtension } from './volunteer.js';
+import {
+  ENCLAVE,
+  gossip,
+  HOST,
+  joinRequest,
+  newInstance,
+  overHttp,
+  PASS_HEADER,
+  PROTOCOL,
+  withExtension,
+} from './volunteer.js';
 
 const WAIT_MS = 10_000;
 /** Long enough for the voters to seat a node that is ready. */
@@ -104,13 +114,18 @@ export const volunteersGroup = group<OpenNetwork>('A volunteer that lies', {
       expectEqual(status, 403, 'a PING with the hash as its pass');
     },
   ),
-  'volunteer.role: A volunteer gets no seat by calling itself a root, or by announcing release 0.4 (Open networks)':
-    harmless(async (network) => {
-      for (const x of [{ root: nowSeconds() + 2 * DAY_S, named: true }, { protocol: 8 }]) {
-        await network.join(x);
-        await quiet(SEATING_MS);
-      }
-    }),
+  'volunteer.role: A volunteer gets no seat by calling itself a root (Open networks)': harmless(async (network) => {
+    await network.join({ root: nowSeconds() + 2 * DAY_S, named: true });
+    await quiet(SEATING_MS);
+  }),
+  'volunteer.too-old: A volunteer that announces protocol 8 is refused (Protocol versions)': harmless(
+    async ({ volunteer }, { roots }) => {
+      const old = withExtension(volunteer.info, { incarnation: Date.now(), instance: newInstance(), protocol: 8 });
+      for (const { url, info } of roots)
+        expectEqual((await overHttp(url, joinRequest(old))).status, 403, `joining ${info.id}`);
+      await quiet(SEATING_MS);
+    },
+  ),
   "volunteer.identity: A volunteer's later cluster identity doesn't replace the roots' identity (Open networks)":
     underEveryName(({ sender }) => {
       const identities = [{ cluster_id: '0'.repeat(16), epoch: 9 }, { epoch: 9 }];
@@ -186,7 +201,8 @@ export const volunteersGroup = group<OpenNetwork>('A volunteer that lies', {
       const [parent, other] = roots as [Root, Root];
       await expectIdTaken(parent, other);
       await asChild(parent, 'transient', async (child) => {
-        const x = { incarnation: 1, instance: newInstance(), at: tomorrowMs(), clock: tomorrowMs(), binding: true };
+        const identity = { incarnation: 1, instance: newInstance(), protocol: PROTOCOL };
+        const x = { ...identity, at: tomorrowMs(), clock: tomorrowMs(), binding: true };
         await child.attach(WAIT_MS, { address: HOST, http_port: 0, x });
         for (const from of [{ ...volunteer.info, id: child.id }, other.info])
           for (const key of [value.key, writeKey]) child.socket.send('put', earlyPut(from, key));
