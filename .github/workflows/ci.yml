@@ -16,7 +16,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The upgrade drill builds earlier releases from their commits.
+          # The checks build earlier releases from their commits.
           fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-node@v5

@@ -95,7 +95,7 @@ export function startGroup(
 
 /**
  * Keeps a node out of the user's state directory, where it would find the state of earlier runs. Unless `env` has a
- * home or state directory of its own, the node gets no default data directory. Earlier releases lack `--no-data-dir`.
+ * home or state directory of its own, the node gets no default data directory.
  */
 function withoutUserState(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const name = env['XDG_STATE_HOME'] === undefined ? 'HOME' : 'XDG_STATE_HOME';

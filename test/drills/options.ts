@@ -54,7 +54,7 @@ export interface DrillOptions extends DrillSettings {
   readonly environment: Readonly<Record<string, string>>;
   /** The only change or scenario that the `changes` drill should run. Default: all. */
   readonly only?: string;
-  /** The absolute path of an earlier release's executable, for the upgrade drill and scenarios. */
+  /** The absolute path of the previous release's executable, for the upgrade drill and scenarios. */
   readonly former?: string;
   /** Makes the `upgrade` drill wait for old claims to expire after a full stop, instead of running `begin`. */
   readonly patient?: boolean;
@@ -329,7 +329,7 @@ Drills, with their options and defaults
       Roll out correct and wrong configuration changes node by node, under --rate writes per second. The next node
       is stopped once the previous one's /readyz returns 200. Other rows check that nodes stay in their own
       cluster, for example when an address is reused or two halves remove each other. --only runs a single row.
-      --former adds an upgrade and a downgrade; PATH is the dist/node/cli/main.js of an earlier release.
+      --former adds an upgrade and a downgrade; PATH is the dist/node/cli/main.js of the previous release.
       Targets: no value is lost; a correct change reaches all nodes; a wrong change stops at the first node,
       which reports why.
       A node that isn't ready within a minute is rolled back. A wrong change that isolates no node is "harmless".
@@ -432,15 +432,15 @@ Drills, with their options and defaults
       its confirmed calls and those plus its unknown calls; no number is returned twice; no limit is passed;
       neither tasks nor counters stall for 20 s.
   upgrade --former PATH [--nodes ${DEFAULTS.upgrade.nodes}] [--seed ${DEFAULTS.upgrade.seed}] [--patient] [--open]
-      Upgrade 3 or 5 nodes with data directories one by one, and downgrade them again, with stops and kills. Then
-      do both with a stop of all nodes. Clients hold locks, compete for them and write values. PATH is the
-      dist/node/cli/main.js of an earlier release. After a full stop, the drill runs "begin"; with --patient it
-      waits the minute until old claims have expired. --open makes the nodes the roots of an open network, adds two
-      volunteers and locks of over a minute, and skips the full stops. It needs release 0.5.0 or later.
-      Targets: no value that returned 201 is lost, except in a full stop; no lock is granted twice; every node
-      grants locks within 10 s of each step; the cluster keeps its id; the history checker finds no wrong answer.
-      From 0.3.0, rolling rounds also keep all tasks, leases and counters. With --open, the roots change first in both
-      directions, so that each release's volunteers meet the other release's roots.
+      Upgrade 3 or 5 members with data directories one by one, and downgrade them again, with stops and kills. One
+      attached node changes with them, and another stays on the previous release. Then do both with a stop of all
+      members. Clients of both releases use locks, values, counters and queues. PATH is the dist/node/cli/main.js of
+      the previous release. After a full stop, the drill runs "begin"; with --patient it waits the minute until old
+      claims have expired. --open makes the members the roots of an open network, adds two volunteers and locks of
+      over a minute, and skips the full stops. The roots change first in both directions.
+      Targets: no confirmed value, lock, count, task or lease is lost, except in a full stop; no lock is granted
+      twice; every node grants locks within 10 s of each step; the cluster keeps its id; the history checker finds
+      no wrong answer.
 
 Options
   --env REPRAM_X=value    Set a variable on every node; can be repeated. Otherwise nodes use their defaults, except

@@ -54,10 +54,7 @@ export async function order(nodes: readonly DrillNode[], ...args: readonly strin
   return text;
 }
 
-/**
- * Returns the node's cluster id. Returns `undefined` if the node has no cluster yet, or if its release has no cluster
- * ids.
- */
+/** Returns `undefined` if the node has no cluster yet. */
 export async function clusterIdOf(node: DrillNode): Promise<string | undefined> {
   return (await node.json<{ cluster_id?: string | null }>('/v1/status')).cluster_id ?? undefined;
 }

@@ -5,9 +5,9 @@ export const QUEUE = 'drill';
 export const LEASE_SECONDS = 3;
 
 /** Creates a client that prefers the node at index `first`. Even indexes use a session, and odd ones use HTTP. */
-export function clientOf(urls: readonly string[], first: number): Repram {
+export function clientOf(urls: readonly string[], first: number, create: typeof connect = connect): Repram {
   const at = first % urls.length;
-  return connect([...urls.slice(at), ...urls.slice(0, at)], { WebSocket: first % 2 === 0 && WebSocket, secret: false });
+  return create([...urls.slice(at), ...urls.slice(0, at)], { WebSocket: first % 2 === 0 && WebSocket, secret: false });
 }
 
 /** Counts the errors that reached the program. */

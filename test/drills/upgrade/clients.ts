@@ -15,10 +15,7 @@ const HOLD_MS = 200;
 /** Clients move on to a new shared lock this often, because short histories are cheaper to check. */
 const ROTATE_MS = 10_000;
 
-/**
- * Clients that use every running node, ready or not. Locks and values have separate keys, because earlier releases
- * can't mix both kinds of write on five nodes.
- */
+/** HTTP clients that use every running node, ready or not. */
 export class UpgradeClients {
   /** The keys whose write returned 201. Each is written only once. */
   readonly written: string[] = [];

@@ -1,11 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Repram, Task } from '../../../src/client/index.js';
 import { type Figure, figureOf } from '../figures.js';
-import { CallErrors, clientOf, QUEUE } from '../jobs/clients.js';
+import { CallErrors, QUEUE } from '../jobs/clients.js';
 import { CounterLoad } from '../jobs/counter-load.js';
 import { endViolations, type LeaseRecord, leaseViolations, machineMs, reportViolations } from '../jobs/verdict.js';
 import { msUntil } from '../nodes.js';
 import type { Progress } from '../options.js';
+import { Holdings } from './holdings.js';
 
 const BACKLOG = 'backlog';
 const BACKLOG_TASKS = 50;
@@ -15,40 +16,39 @@ const DRAIN_MS = 40_000;
 const TERMS = { ttl: '1h', lease: '20s' } as const;
 
 /**
- * Uses counters and queues during the rolling rounds. One queue has a backlog that waits until the end. In the other,
+ * Uses the JavaScript client during the rolling rounds. One queue has a backlog that waits until the end. In the other,
  * a few leases last through all rounds, while workers add, take and finish tasks beside them.
  */
 export class UpgradeJobs {
-  readonly #urls: readonly string[];
-  readonly #otherUrls: readonly string[];
   readonly #errors = new CallErrors();
   /** Neither list is trimmed, because a run is finite. */
   readonly #confirmed: number[] = [];
   readonly #leases: LeaseRecord[] = [];
   #tasks = 0;
 
-  /** The first client uses `urls`, and the second `otherUrls`. */
-  constructor(urls: readonly string[], otherUrls: readonly string[]) {
-    this.#urls = urls;
-    this.#otherUrls = otherUrls;
-  }
-
-  /** Runs only `rounds` if the nodes' release has no queues. */
-  async during(rounds: () => Promise<void>, print: Progress): Promise<readonly Figure[]> {
-    const { status } = await fetch(`${this.#urls[0]}/v1/queues/${QUEUE}`);
-    if (status === 404) return rounds().then(() => []);
-    const clients = [clientOf(this.#urls, 0), clientOf(this.#otherUrls, 1)] as const;
+  /** Closes the clients at the end. The first client holds the long leases. */
+  async during(
+    clients: readonly [Repram, ...Repram[]],
+    rounds: () => Promise<void>,
+    print: Progress,
+  ): Promise<readonly Figure[]> {
     const [first] = clients;
     const counters = new CounterLoad(this.#errors);
+    const holdings = new Holdings(this.#errors);
     const stop = new AbortController();
     try {
       const held = await this.#fill(first);
       await Promise.all([
         rounds().finally(() => stop.abort()),
         counters.run(clients, stop.signal),
+        holdings.run(clients, stop.signal),
         ...clients.map((client) => this.#work(client, stop.signal)),
       ]);
-      return [...(await this.#judge(first, held, print)), ...(await counters.judge(first, print))];
+      return [
+        ...(await this.#judge(first, held, print)),
+        ...(await counters.judge(first, print)),
+        ...(await holdings.judge(first, print)),
+      ];
     } finally {
       for (const line of this.#errors.lines) print(line);
       await Promise.all(clients.map((client) => client.close()));

@@ -7,24 +7,17 @@ import { type Figure, figureOf, NONE } from '../figures.js';
 import type { Choices } from '../history/choices.js';
 import { BLOCKED_MS, msUntilGranted } from '../history/faults.js';
 import { Recorder } from '../history/recorder.js';
-import { type DrillNode, msUntil } from '../nodes.js';
+import { clientOf } from '../jobs/clients.js';
+import { type DrillNode, msUntil, type NodeLocation } from '../nodes.js';
 import type { DrillOptions, Progress } from '../options.js';
 import { UpgradeClients } from './clients.js';
 import { UpgradeJobs } from './jobs.js';
 import { OpenNetwork } from './open-network.js';
-
-export interface Release {
-  readonly name: string;
-  /** The path of its executable. */
-  readonly program: string;
-}
+import type { Release } from './release.js';
 
 export type Ending = 'stop' | 'kill';
 
-/**
- * How long each mix of releases serves the clients before the next node stops. It also lets the voter list settle,
- * because `next` doesn't check the voters of some earlier releases.
- */
+/** How long each mix of releases serves the clients before the next node stops. */
 const MIXED_MS = 1500;
 const SETTLE_MS = 10_000;
 /** How long clients try to get the held locks after a full stop. Nodes that forgot the locks would vote after 3 s. */
@@ -56,7 +49,10 @@ export class ReleaseChanges {
     this.#cluster = new RolledCluster(stage, { REPRAM_MIN_TTL: '1', ...environment, ...ADMIN });
     this.#choices = choices;
     this.#open = open ? new OpenNetwork(stage, this.recorder) : undefined;
-    this.#variablesOf = (_, number) => this.#open?.variablesOf(number) ?? withDataDir(stage, number);
+    this.#variablesOf = (_, number) => ({
+      ...(this.#open?.variablesOf(number) ?? withDataDir(stage, number)),
+      ...(number >= stage.places.length && { REPRAM_INBOUND: 'false' }),
+    });
     this.#isPatient = patient === true;
     this.#progress = progress;
   }
@@ -81,16 +77,19 @@ export class ReleaseChanges {
   }
 
   /**
-   * Restarts one node at a time on each release in turn. Every node is stopped in one round and killed in the next. On an
-   * open network the roots go first, so that each release's volunteers meet the other release's roots.
+   * Restarts one node at a time on the current release, and then on the former one. Every node is stopped in one round
+   * and killed in the next. Roots go first, then volunteers, and then one of two attached nodes. So each release's
+   * volunteers and children meet the other release's roots and parents. The other attached node keeps running.
    */
-  async roll(releases: readonly Release[], print: Progress): Promise<void> {
+  async roll(former: Release, current: Release, print: Progress): Promise<void> {
+    const cluster = this.#cluster;
+    const { roots = [...this.#stage.places.keys()], volunteers = [] } = this.#open ?? {};
+    const [kept, rolled] = [await this.#attach(0), await this.#attach(1)];
     const clients = await this.#newClients();
     const offset = this.#choices.between(0, 1);
-    const { roots = [...this.#stage.places.keys()], volunteers = [] } = this.#open ?? {};
     const rounds = async (): Promise<void> => {
-      for (const [round, release] of releases.entries()) {
-        for (const number of [...this.#choices.shuffled(roots), ...this.#choices.shuffled(volunteers)]) {
+      for (const [round, release] of [current, former].entries()) {
+        for (const number of [...this.#choices.shuffled(roots), ...this.#choices.shuffled(volunteers), rolled]) {
           await delay(MIXED_MS);
           if (volunteers.includes(number)) await this.#takeLongLock(number);
           await this.#restart(number, release, (number + round + offset) % 2 === 0 ? 'stop' : 'kill');
@@ -98,10 +97,18 @@ export class ReleaseChanges {
         await this.#countLost([...clients.written]);
       }
     };
-    const urlsOf = (numbers: readonly number[]): readonly string[] =>
-      numbers.map((number) => this.#cluster.node(number).url);
-    const jobs = new UpgradeJobs(urlsOf(roots), urlsOf(this.#open ? volunteers : roots));
-    this.#jobFigures = await jobs.during(() => clients.contesting(() => clients.writing(rounds)), print);
+    const urlsOf = (numbers: readonly number[]): readonly string[] => numbers.map((number) => cluster.node(number).url);
+    const programs = [
+      clientOf(urlsOf(roots), 0, former.connect),
+      clientOf(urlsOf([kept, rolled]), 1, former.connect),
+      clientOf(urlsOf(this.#open ? volunteers : roots), 1, current.connect),
+    ] as const;
+    this.#jobFigures = await new UpgradeJobs().during(
+      programs,
+      () => clients.contesting(() => clients.writing(rounds)),
+      print,
+    );
+    await Promise.all([kept, rolled].map((number) => cluster.stop(cluster.node(number))));
   }
 
   /** Ends all nodes while locks are held, and starts them on another release. Values don't survive that. */
@@ -132,15 +139,27 @@ export class ReleaseChanges {
     return this.#cluster.end();
   }
 
+  /** Starts an attached node, and returns its number. These numbers follow the members' numbers. */
+  async #attach(index: number): Promise<number> {
+    const number = this.#stage.places.length + index;
+    await this.#startNode(number, this.#stage.vacant[index] as NodeLocation);
+    return number;
+  }
+
+  async #startNode(number: number, place: NodeLocation): Promise<void> {
+    const cluster = this.#cluster;
+    await cluster.admit(await cluster.add(idOf(number), place, await this.#variablesOf(this.#stage, number)));
+  }
+
   async #newClients(): Promise<UpgradeClients> {
     const clients = new UpgradeClients(this.#cluster, this.recorder, this.#choices.fork(), this.#newLabel());
     expect(await clients.takeLocks(), 'no lock was granted, although all nodes are running');
     return clients;
   }
 
-  /** Waits until `repram-node next` allows a restart. The cluster must keep its id, if the release has ids. */
+  /** Waits until `repram-node next` allows a restart. The cluster must keep its id. */
   async #untilNext(): Promise<void> {
-    const { nodes } = this.#cluster;
+    const nodes = this.#stage.places.map((_, number) => this.#cluster.node(number));
     await order(nodes, 'next', '--wait', '1m');
     for (const id of await Promise.all(nodes.map(clusterIdOf))) if (id !== undefined) this.#clusterIds.add(id);
     expect(this.#clusterIds.size <= 1, `the cluster has had several ids: ${[...this.#clusterIds].join(', ')}`);
@@ -157,7 +176,7 @@ export class ReleaseChanges {
     await cluster.stop(cluster.node(number), ending);
     this.#grantsMs.push(await this.#untilEachGrants(`while ${id} is down`, BLOCKED_MS));
     cluster.program = release.program;
-    await cluster.admit(await cluster.add(idOf(number), place, await this.#variablesOf(this.#stage, number)));
+    await this.#startNode(number, place);
     await this.#untilNext();
     this.#grantsMs.push(await this.#untilEachGrants(`after the restart of ${id}`, BLOCKED_MS));
     await this.#open?.expectOnlyRootsVote(cluster.node(0));

@@ -6,7 +6,7 @@ import { staleRefusal, startFirst } from './refusals.js';
 import { halvesRemoved } from './split.js';
 import { upgrades } from './upgrades.js';
 
-/** @param former the path to an earlier release's executable */
+/** @param former the path to the previous release's executable */
 export function scenarios(former: string | undefined): readonly Scenario[] {
   return [
     oneNameStart,

@@ -7,13 +7,13 @@ import type { Trial } from '../trial.js';
 
 const LOOKS_PER_SECOND = 10;
 
-/** @param former the path to an earlier release's executable */
+/** @param former the path to the previous release's executable */
 export function upgrades(former: string | undefined): readonly Scenario[] {
   const row = (name: string, how: string, variablesOf: VariablesOf): Scenario => ({
     name,
-    title: `an upgrade from an earlier release and back, ${how}`,
+    title: `an upgrade from the previous release and back, ${how}`,
     whyLeftOut: () =>
-      former === undefined ? 'it needs --former PATH, the executable of an earlier release' : undefined,
+      former === undefined ? 'it needs --former PATH, the executable of the previous release' : undefined,
     play: (trial) => upAndDown(trial, former ?? CLI, variablesOf),
   });
   return [row('upgrade', 'without --data-dir', () => ({})), row('upgrade-data-dir', 'with --data-dir', withDataDir)];

@@ -7,18 +7,18 @@ import { Choices } from '../../history/choices.js';
 import { judge } from '../../history/verdict.js';
 import type { Drill } from '../../options.js';
 import { VOLUNTEERS } from '../../upgrade/open-network.js';
-import { type Release, ReleaseChanges } from '../../upgrade/releases.js';
-
-const CURRENT: Release = { name: 'this build', program: CLI };
+import { loadRelease } from '../../upgrade/release.js';
+import { ReleaseChanges } from '../../upgrade/releases.js';
 
 export const upgrade: Drill = {
   name: 'upgrade',
-  title: 'An upgrade from an earlier release and back, while clients use locks, values, queues and counters',
+  title: 'An upgrade from the previous release and back, while clients use locks, values, queues and counters',
   isolated: false,
   async run(options, progress, print) {
     if (options.former === undefined) throw new UsageError('the upgrade drill needs --former PATH');
     progress(`seed ${options.seed}`);
-    const former: Release = { name: 'the earlier release', program: options.former };
+    const former = await loadRelease('the previous release', options.former);
+    const current = await loadRelease('this build', CLI);
     const choices = new Choices(options.seed);
     const [up, down] = choices.oneOf([
       ['stop', 'kill'],
@@ -29,9 +29,9 @@ export const upgrade: Drill = {
     let failedSteps = 0;
     try {
       await changes.start(former);
-      await changes.roll([CURRENT, former], print);
+      await changes.roll(former, current, print);
       if (!options.open) {
-        await changes.restartAll(CURRENT, up);
+        await changes.restartAll(current, up);
         await changes.restartAll(former, down);
       }
     } catch (error) {
