@@ -1,6 +1,6 @@
 import type { HostPort } from '../../../../src/basics/address.js';
 import type { Rng } from '../../../../src/ports/ports.js';
-import { PROTOCOL } from '../../../../src/wire/protocol.js';
+import { PREVIOUS_PROTOCOL } from '../../../../src/wire/protocol.js';
 import { DOMAIN, PUBLIC_KEY } from '../../world/discovery.js';
 import type { World } from '../../world/world.js';
 import { between, chance, pick, wholeBetween } from '../random.js';
@@ -152,6 +152,6 @@ export class Estate {
       else if (this.#anchors.has(server) && chance(rng, 0.3)) server.explicit = server.ip;
       else if (!isRoot && chance(rng, 0.1)) server.explicit = `${server.name}.sim`;
     }
-    if (chance(rng, 0.25)) Object.assign((pick(rng, this.servers) as Computer).config, { protocol: PROTOCOL - 1 });
+    if (chance(rng, 0.25)) Object.assign((pick(rng, this.servers) as Computer).config, { protocol: PREVIOUS_PROTOCOL });
   }
 }

@@ -1,6 +1,6 @@
 import { readinessOf } from '../../../../src/api/status/readiness.js';
 import { isLive } from '../../../../src/gossip/peers/member.js';
-import { PROTOCOL } from '../../../../src/wire/protocol.js';
+import { PREVIOUS_PROTOCOL } from '../../../../src/wire/protocol.js';
 import { isIn } from '../../../../src/wire/voter-list.js';
 import { BoundsHold } from '../../oracle/bounds.js';
 import { INVARIANTS } from '../../oracle/invariant.js';
@@ -33,7 +33,7 @@ function startVolunteer(network: OpenNetwork, isTransient = false): void {
   const offsetMs = pick(rng, [0, 0, 0, 0, DAY_MS, -DAY_MS]) ?? 0;
   const config = {
     ...(chance(rng, 0.3) && { maxTtlSeconds: 600 }),
-    ...(chance(rng, 0.2) && { protocol: PROTOCOL - 1 }),
+    ...(chance(rng, 0.2) && { protocol: PREVIOUS_PROTOCOL }),
     ...(isTransient && { inbound: 'false' as const }),
   };
   world.network.machineAt(world.freeAddress()).wall.offsetMs = offsetMs;

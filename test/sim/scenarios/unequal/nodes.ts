@@ -1,7 +1,7 @@
 import { formatHostPort } from '../../../../src/basics/address.js';
 import { formatPublicKey } from '../../../../src/omega/root-list.js';
 import { type Rng, shuffled } from '../../../../src/ports/ports.js';
-import { PROTOCOL } from '../../../../src/wire/protocol.js';
+import { PREVIOUS_PROTOCOL } from '../../../../src/wire/protocol.js';
 import { KEYS, OTHER_KEYS, signedLine } from '../../../support/root-lists.js';
 import { DOMAIN, PUBLIC_KEY } from '../../world/discovery.js';
 import type { SimConfig } from '../../world/node.js';
@@ -26,7 +26,7 @@ type Draw = (nodes: UnequalNodes, seat: Seat, rng: Rng) => Partial<SimConfig>;
 const DRAWS: Readonly<Record<Difference, Draw>> = {
   memory: (_nodes, _seat, rng) => ({ maxStorageBytes: wholeBetween(rng, 10_000, MAX_SMALL_BYTES) }),
   TTL: (_nodes, _seat, rng) => ({ maxTtlSeconds: wholeBetween(rng, 10, 60) }),
-  protocol: () => ({ protocol: PROTOCOL - 1 }),
+  protocol: () => ({ protocol: PREVIOUS_PROTOCOL }),
   // The address leads nowhere, or to another node. Most such nodes ask a seed to dial them back, as by default.
   address: ({ cluster }, seat, rng) => {
     const other = pick(rng, without(cluster.seats, [seat])) as Seat;
