@@ -3,7 +3,7 @@
 import { eventually } from '../../lib/node-process.js';
 import { type CheckFunction, type CheckVerdict, expect, expectEqual, group, passed, quiet } from '../check.js';
 import { ChildRecorder } from '../recorders/child-recorder.js';
-import { under } from '../recorders/recorder.js';
+import type { WireFrame } from '../wire/frame.js';
 import { nowSeconds } from '../wire/message.js';
 import {
   earlyMessages,
@@ -33,6 +33,7 @@ import {
 } from './forgeries.js';
 import { DAY_S, type Forge, type OpenNetwork, type Root, type Scene } from './open-network.js';
 import {
+  type Described,
   ENCLAVE,
   gossip,
   HOST,
@@ -40,6 +41,7 @@ import {
   newInstance,
   overHttp,
   PASS_HEADER,
+  type PeerRequest,
   PROTOCOL,
   withExtension,
 } from './volunteer.js';
@@ -118,14 +120,17 @@ export const volunteersGroup = group<OpenNetwork>('A volunteer that lies', {
     await network.join({ root: nowSeconds() + 2 * DAY_S, named: true });
     await quiet(SEATING_MS);
   }),
-  'volunteer.too-old: A volunteer that announces protocol 8 is refused (Protocol versions)': harmless(
-    async ({ volunteer }, { roots }) => {
-      const old = withExtension(volunteer.info, { incarnation: Date.now(), instance: newInstance(), protocol: 8 });
-      for (const { url, info } of roots)
-        expectEqual((await overHttp(url, joinRequest(old))).status, 403, `joining ${info.id}`);
-      await quiet(SEATING_MS);
-    },
-  ),
+  'volunteer.too-old: Protocol 8 is refused, and evicts no root in whose name it is announced (Protocol versions)':
+    harmless(async (network, scene) => {
+      const tooOld = (info: Described): PeerRequest =>
+        joinRequest(withExtension(info, { incarnation: info.x.incarnation + 1, instance: newInstance(), protocol: 8 }));
+      for (const { url, info } of scene.roots) {
+        const { status } = await overHttp(url, tooOld(network.volunteer.info));
+        expectEqual(status, 403, `joining ${info.id}`);
+      }
+      await network.join();
+      await network.sendAsRoots(scene, ({ victim }) => [tooOld(victim)]);
+    }),
   "volunteer.identity: A volunteer's later cluster identity doesn't replace the roots' identity (Open networks)":
     underEveryName(({ sender }) => {
       const identities = [{ cluster_id: '0'.repeat(16), epoch: 9 }, { epoch: 9 }];
@@ -207,7 +212,9 @@ export const volunteersGroup = group<OpenNetwork>('A volunteer that lies', {
         for (const from of [{ ...volunteer.info, id: child.id }, other.info])
           for (const key of [value.key, writeKey]) child.socket.send('put', earlyPut(from, key));
         const honest = child.put(`${writeKey}-honest`, 'x');
-        await child.socket.frames.waitFor('the ACK of an honest write', 0, WAIT_MS, under(honest, 'ack'));
+        const isConfirmed = ({ type, payload }: WireFrame): boolean =>
+          type === 'outcome' && payload['outcome'] === 'quorum' && (payload['ids'] as string[]).includes(honest);
+        await child.socket.frames.waitFor('the outcome of an honest write', 0, WAIT_MS, isConfirmed);
       });
     },
   ),
