@@ -7,8 +7,6 @@ export type {
   ClusterNode,
   ClusterOperation,
   ClusterOperationStep,
-  ClusterTask,
-  ClusterTaskStep,
   Joined,
   JoinToken,
   Merged,

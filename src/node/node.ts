@@ -233,14 +233,6 @@ export async function startNodeWith(
   return Object.assign(run(config, node, replaced), { contact: node.contact });
 }
 
-/** Counters from early builds of 0.1. They stay at 0 so that existing dashboards keep working. */
-const RETIRED_COUNTERS = [
-  ['repram_announcements_skipped_total', 'Deprecated, always 0. Joining nodes announce themselves.'],
-  ['repram_versions_clamped_total', 'Deprecated, always 0. Clock skew cannot push a write version into the future.'],
-  ['repram_writes_outdated_total', 'Deprecated, always 0. Writes are never rejected because of clock skew.'],
-  ['repram_store_restamped_total', 'Deprecated, always 0. Entries do not depend on the wall clock.'],
-] as const;
-
 /** The fraction of the drain timeout that the node's own clients get to close. */
 const SHARE_OF_CLIENTS = 0.5;
 
@@ -408,7 +400,6 @@ function assemble(
     },
   };
   metrics.gauge('repram_connections_open', 'Open client and peer connections.', () => server.openConnections);
-  for (const [name, help] of RETIRED_COUNTERS) metrics.counter(name, help);
   registerProcessMetrics(metrics);
   registerPeerGauges(metrics, core.cluster);
   const parts = {

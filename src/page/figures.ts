@@ -23,13 +23,11 @@ export interface Sample extends Figures {
   readonly counts: { readonly pending: number; readonly refused: number };
 }
 
-/** Behind a proxy, a release before 0.4.0 may answer. It only counts plain writes. */
 function totalsOf({
   calls,
-  writes: { quorum, pending, refused, received },
+  writes: { pending, refused, received },
 }: Overview): Figures & Record<'refused' | 'full', number> {
-  const earlier = { reads: 0, writes: quorum + pending + refused, counters: 0, queues: 0, failed: refused, full: 0 };
-  return { ...(calls ?? earlier), pending, refused, received };
+  return { ...calls, pending, refused, received };
 }
 
 function callsIn({ reads, writes, counters, queues }: Sample): number {
@@ -120,7 +118,7 @@ export class UsagePanel {
   }
 
   show(overview: Overview, rates: Rates): void {
-    const { storage, memory_bytes: memory, contents = '' } = overview;
+    const { storage, memory_bytes: memory, contents } = overview;
     const { samples } = rates;
     const last = samples.at(-1);
     this.#paths.show(

@@ -43,7 +43,7 @@ export interface Recent {
 /** Returns the findings, most severe first. There is always at least one. */
 export function findingsOf(overview: Overview, cluster: DisplayedCluster, recent: Recent): readonly HealthFinding[] {
   const isHealthy = overview.assessment.state === 'healthy' && overview.role === 'substrate';
-  const { notices = [] } = overview;
+  const { notices } = overview;
   const state = notices.find(({ code }) => code === 'state');
   const others = notices.filter((notice) => notice !== state).map(noticeFinding);
   const all = [

@@ -31,7 +31,7 @@ export class QueuePanel {
 
   show(queue: OverviewQueue | undefined, stats: QueueStatsJson): void {
     byId('queue-details').hidden = queue === undefined;
-    setText(byId('queue-note'), queue ? '' : 'Upgrade this node to see the tasks.');
+    setText(byId('queue-note'), queue ? '' : 'Loading…');
     if (queue === undefined) return;
     drawBacklog(queue);
     for (const [list, items] of this.#lists) {

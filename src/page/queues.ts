@@ -36,7 +36,6 @@ export class QueueTable {
 
   /** Returns the open queue's counts. That queue stays in the table after its last task has ended. */
   #draw(open: string | undefined): Overview['queues'][number] | undefined {
-    // Behind a proxy, a release before 0.3.0 may answer. It sends neither field.
     const { queues = [], queues_total: total = 0 } = this.#overview;
     const byName = new Map(queues.map((queue) => [queue.name, queue]));
     if (open && !byName.has(open)) byName.set(open, { ...(this.#overview.queue?.stats ?? EMPTY), name: open });

@@ -39,6 +39,8 @@ function overview(nodes: readonly OverviewNode[], parts: Partial<Overview> = {})
     },
     writes: { quorum: 0, pending: 0, refused: 0, received: 0, waiting: 0 },
     enclaves: [{ name: 'default', replicas: nodes.length, live, quorum }],
+    calls: { reads: 0, writes: 0, counters: 0, queues: 0, failed: 0, full: 0 },
+    contents: '',
     notices: warningNotices(parts),
     queues: [],
     queues_total: 0,

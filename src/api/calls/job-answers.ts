@@ -27,7 +27,6 @@ export function refusal(code: RefusalCode, text: string): JobAnswer {
   return { status, code, body: text, isJson: false, ...(status === 503 && { retryAfter: 1 }) };
 }
 
-/** Released clients recognize the words "the task was cancelled" and "its time limit". */
 const LOST = {
   ended: refusal('lease_lost', 'Nothing was changed: the lease has ended, so another worker may get the task'),
   cancelled: refusal('task_cancelled', 'Nothing was changed: the task was cancelled'),
@@ -127,7 +126,7 @@ export function statusJson(id: string, task: OutcomeOf<'task'>): TaskStatusJson 
   return { id, state: stateJson(task.state), attempts: task.attempts, ...errorJson(task), ...result };
 }
 
-/** The answer to `retry` and `postpone`. A coordinator of release 0.3 reports no state. */
+/** The answer to `retry` and `postpone`. */
 export function returnAnswer(outcome: JobOutcome): JobAnswer {
   if (outcome.kind !== 'ok') return failure(outcome);
   return success({ set_aside: outcome.isSetAside, state: outcome.state && stateJson(outcome.state) });

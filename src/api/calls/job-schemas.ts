@@ -72,7 +72,7 @@ export const queueStats = object({
 export type QueueStatsJson = Infer<typeof queueStats>;
 
 const listedQueue = queueStats.extend({
-  data_bytes: whole.optional().describe("Total size of the tasks' data. Missing if an earlier release coordinates."),
+  data_bytes: whole.describe("Total size of the tasks' data."),
 });
 
 const added = object({

@@ -96,9 +96,9 @@ export interface Topology extends Infer<typeof topology> {}
 export const next = object({
   ok: z.boolean(),
   detail: z.string(),
-  /** Omitted until the node is in a cluster. Early builds of 0.1 never send this field. */
+  /** Omitted until the node is in a cluster. */
   cluster_id: z.string().optional(),
-  /** Omitted if stopping the queried node loses nothing, and by early builds of 0.1. */
+  /** Omitted if stopping the queried node loses nothing. */
   stop_warning: z.string().optional().describe('What would be lost if this node stopped now.'),
   command: z.string().optional().describe('A command that `detail` advises for this node, without `--url`.'),
 });
@@ -171,11 +171,6 @@ export const clusterOperation = openObject({
  * group, or a slot in a group. Its `state` is `running`, `done` or `failed`. Nodes may add fields and kinds.
  */
 export interface ClusterOperation extends Infer<typeof clusterOperation> {}
-/** @deprecated Use `ClusterOperation`. */
-export type ClusterTask = ClusterOperation;
-
-/** @deprecated Use `ClusterOperationStep`. */
-export type ClusterTaskStep = ClusterOperationStep;
 
 export const clusterOperations = z.object({ tasks: z.array(clusterOperation) });
 

@@ -219,16 +219,6 @@ export class ApiClient {
     return this.#find(idPath(OPERATIONS_PATH, id), ({ clusterOperation }) => clusterOperation);
   }
 
-  /** @deprecated Use `operations`. */
-  tasks(): Promise<readonly ClusterOperation[]> {
-    return this.operations();
-  }
-
-  /** @deprecated Use `operation`. */
-  task(id: string): Promise<ClusterOperation | undefined> {
-    return this.operation(id);
-  }
-
   /**
    * Stops the queried node gracefully. Returns the drain operation when it starts or, with `wait`, when it finishes.
    */
@@ -298,16 +288,11 @@ export class ApiClient {
     return this.#read(await this.#manage('POST', JOIN_PATH, Buffer.from(token)), JOIN_PATH, ({ joined }) => joined);
   }
 
-  /**
-   * Asks whether it is safe to stop another node. Early builds of 0.1 lack this route, so for them the result only
-   * reflects the queried node's own readiness.
-   */
+  /** Asks whether it is safe to stop another node. Older nodes lack this route, so for them the answer is no. */
   async next(): Promise<Next> {
     const answer = await this.#manage('GET', NEXT_PATH);
     if (answer.status !== 404) return this.#read(answer, NEXT_PATH, ({ next }) => next);
-    const { status } = await this.#call({ method: 'GET', path: '/readyz', maxBytes: MAX_JSON_BYTES });
-    const ok = status === 200;
-    return { ok, detail: `${this.url} runs an earlier release and is ${ok ? 'ready' : 'not ready'}` };
+    return { ok: false, detail: `${this.url} is an upstream node, which cannot tell whether a stop is safe` };
   }
 
   /** Makes the queried node start a new cluster or enclave when it cannot tell whether one already exists. */

@@ -5,9 +5,7 @@ import { entryFacts, keyEvent } from '../../store/key-json.js';
 import { OMISSIONS } from '../calls/inline-values.js';
 import { MAX_READ_KEYS } from '../data/read-routes.js';
 
-const max_value_size = whole.describe(
-  'Values of up to this many bytes are included. Upstream nodes and releases before 0.3.0 omit this field.',
-);
+const max_value_size = whole.describe('Values of up to this many bytes are included. Upstream nodes omit this field.');
 
 const keyValue = entryFacts.extend({
   created_at: time.optional().describe('When the value was written. Present if the value is included.'),

@@ -1,6 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { hasUrl } from '../../basics/address.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import { TOPOLOGY_PATH } from '../../network/envelope/paths.js';
 import { mayBeBrowser, shownToken, whyOtherSite } from '../../network/http/admin-access.js';
@@ -8,13 +7,9 @@ import type { ClientTokens } from '../../network/http/client-tokens.js';
 import type { UpgradeHandler } from '../../network/http/http-server.js';
 import { rawResponse, replyText } from '../../network/http/replies.js';
 import { schemeOf } from '../../network/http/request-target.js';
-import type { AskNode } from '../../operations/node-answer.js';
 import type { Log } from '../../ports/ports.js';
 import type { ParentInfo } from '../../tree/transient/parent.js';
 import type { DataPlane } from '../parts/core.js';
-import type { Report } from '../status/own-report.js';
-
-const ASK_MS = 3000;
 
 const PRIVATE =
   'This port is private to "repram-node mcp", because its cluster may require client tokens. ' +
@@ -28,15 +23,12 @@ const GAP =
 
 /**
  * Whether the cluster asks its clients for tokens. `yes` is final, because this node keeps the values that it has copied.
- *
- * - `pending`: no parent has answered yet.
- * - `unknown`: the parent runs 0.7.0 or earlier, and doesn't say.
+ * It is `pending` until a parent has answered.
  */
-type TokenUse = 'pending' | 'unknown' | 'yes' | 'no';
+type TokenUse = 'pending' | 'yes' | 'no';
 
 interface GuardPorts {
   readonly log: Log;
-  readonly askNode: AskNode;
   readonly clientTokens: ClientTokens;
 }
 
@@ -55,14 +47,13 @@ export class PortGuard {
   readonly #core: GuardCore;
   /** The open connections to drop if the guard turns on. Bounded by the number of connections. */
   readonly #tolerated = new Set<Socket>();
-  #parent: ParentInfo | undefined;
   #tokenUse: TokenUse = 'pending';
 
   constructor(ports: GuardPorts, config: GuardConfig, core: GuardCore) {
     this.#ports = ports;
     this.#config = config;
     this.#core = core;
-    core.tree.transient.subscribe(({ kind, parent }) => kind === 'attached' && void this.#attached(parent));
+    core.tree.transient.subscribe(({ kind, parent }) => kind === 'attached' && this.#attached(parent));
   }
 
   /** Returns true if the request may go on to the token checks. Otherwise sends the error response. */
@@ -115,24 +106,12 @@ export class PortGuard {
     return why && `${NO_PAGES}. This request ${why}`;
   }
 
-  /** Older nodes have no tokens. Release 0.7.0 mentions them only in its topology, which can't be read through a URL. */
-  async #attached(parent: ParentInfo): Promise<void> {
+  #attached({ isOurs, asksForTokens }: ParentInfo): void {
     if (this.#tokenUse === 'yes') return;
-    this.#parent = parent;
-    let asks = parent.isOurs && parent.asksForTokens;
-    if (asks === undefined && !hasUrl(parent.address)) {
-      if (this.#config.isPortPrivate) this.#learn('pending');
-      const report: Report | undefined = await this.#ports.askNode(parent.address, ASK_MS);
-      asks = report?.tokens?.client;
-    }
-    if (asks) this.#learn('yes');
-    else if (parent === this.#parent) this.#learn(asks === false ? 'no' : 'unknown');
-  }
-
-  #learn(tokenUse: TokenUse): void {
-    if (this.#tokenUse === 'yes') return;
-    this.#tokenUse = tokenUse;
-    if (this.#isOn) for (const socket of this.#tolerated) socket.destroy();
-    if (tokenUse === 'yes' && this.#core.self.access === 'open') this.#ports.log.warn(GAP);
+    // Older nodes have no tokens.
+    this.#tokenUse = isOurs && asksForTokens !== false ? 'yes' : 'no';
+    if (this.#tokenUse === 'no') return;
+    for (const socket of this.#tolerated) socket.destroy();
+    if (this.#core.self.access === 'open') this.#ports.log.warn(GAP);
   }
 }

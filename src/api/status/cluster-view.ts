@@ -111,7 +111,7 @@ export function viewFor(scope: Scope, core: Core, survey: Survey): ClusterView {
   });
 }
 
-/** Every release announces `canMigrate` if it has a data directory. */
+/** A node announces `canMigrate` if it has a data directory. */
 export function disksOf({ self }: Core, { members }: ClusterView): readonly DiskFacts[] {
   return [{ ...self, extension: self }, ...members].map(({ id, address, extension }) => ({
     id,

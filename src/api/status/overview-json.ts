@@ -78,10 +78,9 @@ export const overview = z.object({
   uptime_ms: whole,
   memory_bytes: whole,
   storage,
-  contents: z.string().optional().describe('What fills the storage.'),
+  contents: z.string().describe('What fills the storage.'),
   calls: z
     .object({ reads: whole, writes: whole, counters: whole, queues: whole, failed: whole, full: whole })
-    .optional()
     .describe('Client calls since the node started. Of these, `failed` returned 5xx, and `full` returned 507.'),
   /** Write counts since the node started. */
   writes: z.object({
@@ -99,8 +98,7 @@ export const overview = z.object({
   alone: z.string().nullable().describe('Why the node has no peers to replicate to.'),
   unready: z.array(z.string()).describe('Reasons why the node is not ready.'),
   assessment: assessment.describe('How well the cluster works.'),
-  /** Behind a proxy, release 0.8.0 or earlier may answer, and omit this field. */
-  notices: notices.optional().describe('The state, the advice on it, and the warnings.'),
+  notices: notices.describe('The state, the advice on it, and the warnings.'),
   loss: loss.optional().describe('Present for an hour after most voters lost their memory.'),
   rejected: rejected.optional().describe('Present while a node cannot reload a file.'),
   expiring: z.object(texts('detail')).optional().describe('Present if a certificate or root list needs renewal.'),

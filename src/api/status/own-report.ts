@@ -77,7 +77,7 @@ export const REPORT_FIELDS = {
     value: ({ core }) => core.outlook().unstartable,
   }),
   tokens: field({
-    description: 'Whether the node asks for a client token, and for an admin token. Since 0.6.0.',
+    description: 'Whether the node asks for a client token, and for an admin token.',
     schema: ({ object, flag }) =>
       object({
         client: flag,
@@ -94,7 +94,7 @@ export const REPORT_FIELDS = {
       unlessEmpty(tree.substrate.children.filter(({ isOpen }) => isOpen && askedTokens.client).map(({ id }) => id)),
   }),
   replication: field({
-    description: "The node's `--replication`. Since 0.8.0.",
+    description: "The node's `--replication`.",
     schema: ({ whole }) => whole,
     value: ({ core }) => core.cluster.replication,
   }),
@@ -105,7 +105,7 @@ export const REPORT_FIELDS = {
   }),
   slots: field({
     role: 'member',
-    description: "A member's slots for attached nodes. Since 0.8.0.",
+    description: "A member's slots for attached nodes.",
     schema: ({ object, whole }) => object({ used: whole, free: whole }),
     value: ({ core: { tree } }) => ({ used: tree.substrate.children.length, free: tree.substrate.room }),
   }),

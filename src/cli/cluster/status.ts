@@ -1,9 +1,9 @@
 import type { NodeStatus, Topology, TopologyPeer } from '../../api/client/answers.js';
 import type { EventMember } from '../../api/events/event-json.js';
-import { stateNotice, warningNotices } from '../../api/status/notices.js';
+import { stateNotice } from '../../api/status/notices.js';
 import { formatHostPort, normaliseHost } from '../../basics/address.js';
 import { durationText } from '../../basics/duration.js';
-import { commandLine, type Notice, urlHint } from '../../basics/notice.js';
+import { commandLine, type Notice } from '../../basics/notice.js';
 import { listed } from '../../basics/text.js';
 import { sizeText } from '../../operations/migration/progress.js';
 import { counted } from '../../runtime/text.js';
@@ -80,16 +80,10 @@ function noticeRows({ code, level, message, command, url }: Notice): StatusRow[]
 }
 
 /** @param url the answering node, if commands need `--url` to reach it */
-function noticesIn(status: NodeStatus, url: string | undefined): readonly Notice[] {
-  const { notices, assessment } = status;
-  if (notices) return notices.map((notice) => (notice.command ? { ...notice, url: notice.url ?? url } : notice));
-  // Release 0.8.0 and earlier send no list, and have their commands only in sentences.
-  const hint = assessment?.state === 'not ready' ? urlHint(url) : '';
-  const state = stateNotice(status.status, assessment && assessment.detail + hint);
-  const advice = assessment?.advice
-    ? [{ code: 'advice', level: 'advice', message: assessment.advice + urlHint(url) }]
-    : [];
-  return [state, ...advice, ...warningNotices(status)];
+function noticesIn({ status, notices }: NodeStatus, url: string | undefined): readonly Notice[] {
+  // Older nodes send no notices.
+  if (notices === undefined) return [stateNotice(status, undefined)];
+  return notices.map((notice) => (notice.command ? { ...notice, url: notice.url ?? url } : notice));
 }
 
 function storageText({ bytes, max_bytes: max }: NonNullable<NodeStatus['storage']>): string {
@@ -162,19 +156,6 @@ function readableField([name = '', value = '']: StatusRow): StatusRow {
   return [name, value === 'null' ? 'none' : value];
 }
 
-/**
- * Returns the state to show. A node's own `status` is `healthy` whenever it is serving, even if writes can't succeed.
- * Older nodes and early builds of 0.1 send no assessment, so their state is derived from the other fields.
- */
-function stateOf({ status, assessment, stalled, waiting, quorum, members }: NodeStatus): string {
-  if (assessment !== undefined) return assessment.state;
-  if (status !== 'healthy') return status;
-  if (stalled !== undefined) return 'stalled';
-  if (waiting !== undefined) return 'not ready';
-  if (quorum !== undefined && quorum.live < quorum.needed) return 'no quorum';
-  return members?.down ? 'degraded' : status;
-}
-
 export interface StatusFlags extends ClientFlags {
   readonly all?: true;
   readonly header?: true;
@@ -183,7 +164,8 @@ export interface StatusFlags extends ClientFlags {
 /** `status`: prints the status of the node and its cluster. */
 export async function runStatus(io: CliIo, flags: StatusFlags): Promise<number> {
   const { answer: status, clients } = await reach(io, clientsOf(io, flags), (node) => node.status({ verbose: true }));
-  const judged = { ...status, status: stateOf(status) };
+  // A node's own `status` is `healthy` whenever it is serving, even if writes can't succeed.
+  const judged = { ...status, status: status.assessment?.state ?? status.status };
   const notices = noticesIn(judged, needsUrl(clients, flags) ? clients[0].url : undefined);
   const rows = io.stdout.isTty
     ? [...notices.flatMap(noticeRows), ...readableRows(judged), ...ownRows(judged)]

@@ -180,10 +180,9 @@ export class LineTransport implements Transport {
   }
 }
 
-/** Parses a line of JSON, ignoring the byte order mark that PowerShell prepends. */
 function parsed(line: string): unknown {
   try {
-    return JSON.parse(line.replace(/^\uFEFF/, ''));
+    return JSON.parse(line);
   } catch {
     return undefined;
   }
@@ -206,6 +205,8 @@ function invalid(json: unknown): JSONRPCMessage {
 
 /** Splits a stream into lines. A line longer than `maxBytes` is discarded and yields `undefined`. */
 async function* linesOf(source: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<string | undefined> {
+  // Drops the byte order mark that PowerShell prepends.
+  const decoder = new TextDecoder();
   let parts: Uint8Array[] = [];
   let length = 0;
   const add = (part: Uint8Array): void => {
@@ -217,10 +218,10 @@ async function* linesOf(source: AsyncIterable<Uint8Array>, maxBytes: number): As
     let from = 0;
     for (let at = chunk.indexOf(NEWLINE); at >= 0; at = chunk.indexOf(NEWLINE, from)) {
       add(chunk.subarray(from, at));
-      yield length > maxBytes ? undefined : Buffer.concat(parts).toString();
+      yield length > maxBytes ? undefined : decoder.decode(Buffer.concat(parts));
       [parts, length, from] = [[], 0, at + 1];
     }
     add(chunk.subarray(from));
   }
-  if (length > 0) yield length > maxBytes ? undefined : Buffer.concat(parts).toString();
+  if (length > 0) yield length > maxBytes ? undefined : decoder.decode(Buffer.concat(parts));
 }

@@ -115,11 +115,9 @@ function emptyRow(key: string, prefix: string, separators: readonly string[]): R
 
 /** The keys are still worth showing if this fails, for example without a majority or with a token for keys only. */
 async function rankQueues(io: CliIo, client: Client, prefix: string, ranking: Ranking): Promise<void> {
-  let lacksSizes = false;
   try {
     for await (const queue of client.queuesJson(prefix)) {
       const count = queue.waiting + queue.running + queue.delayed + queue.set_aside;
-      lacksSizes ||= queue.data_bytes === undefined;
       ranking.add({
         kind: 'queue',
         name: queue.name,
@@ -131,10 +129,9 @@ async function rankQueues(io: CliIo, client: Client, prefix: string, ranking: Ra
     if (!(error instanceof ClientError)) throw error;
     await say(io, `queues are left out: ${reasonOf(error)}`);
   }
-  if (lacksSizes) await say(io, "the queues' sizes leave out the tasks' data, because a node runs an earlier release");
 }
 
-/** Names the memory that no listing shows. Says nothing if the node is too old, or a proxy hides its status. */
+/** Names the memory that no listing shows. Says nothing for an older node, or if a proxy hides the status. */
 async function sayStorage(io: CliIo, flags: ClientFlags): Promise<void> {
   const [node] = clientsOf(io, flags);
   const { storage, usage } = (await node.status({ verbose: true }).catch(() => undefined)) ?? {};

@@ -154,8 +154,7 @@ class Importer {
     const failure = results.find((result) => result !== undefined);
     if (failure === undefined) return;
     await this.#say(`cannot import key ${quoted(failure.value.key)} from line ${failure.value.line}`);
-    if (failure.error instanceof Full)
-      await this.#say('make room, and repeat the import; on nodes of 0.7.0 or earlier, waiting 15 s may be enough');
+    if (failure.error instanceof Full) await this.#say('make room, and repeat the import');
     throw failure.error;
   }
 

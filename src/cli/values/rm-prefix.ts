@@ -1,7 +1,6 @@
 import { RepramError } from '../../basics/error.js';
 import { Cipher } from '../../client/cipher.js';
 import type { Client } from '../../client/client.js';
-import { Full } from '../../client/errors.js';
 import type { HoldOptions } from '../../client/types.js';
 import { counted, quoted } from '../../runtime/text.js';
 import { type ClientFlags, secretsOf } from '../client-options.js';
@@ -39,11 +38,6 @@ export async function runRmPrefix(io: CliIo, prefix: string, flags: RmPrefixFlag
   } catch (error) {
     if (sweep.deleted > 0) await say(io, `${progress()} so far; run the command again to delete the rest`);
     await reportKept(io, sweep);
-    if (error instanceof Full)
-      await say(
-        io,
-        'nodes of 0.7.0 or earlier need room to delete; try again in 15 s, upgrade them, or raise --max-storage-mb',
-      );
     if (signal.aborted) return signal.reason as number;
     throw error;
   }

@@ -22,8 +22,7 @@ const FORMAT = 1;
 /**
  * Serializes a record as `claims.json`. `at` and `until` are wall-clock times, `up` is the machine's uptime, and `time`
  * is the cluster time at `until`, all in milliseconds. `journal` has two times on the clock of `claims.keys`.
- * Lists and ballots have the same rows as on the wire. Nodes of 0.1 ignore the fields after `voters`, and drop
- * them when they write the file.
+ * Lists and ballots have the same rows as on the wire.
  */
 export function claimsFileText(record: ClaimsRecord, { wallMs: at, upMs: up }: Clocks): string {
   const { leftMs, voters, clusterMs, list, instances, promised, scopes, gone, journal, testimony } = record;
@@ -31,8 +30,7 @@ export function claimsFileText(record: ClaimsRecord, { wallMs: at, upMs: up }: C
     ...{ format: FORMAT, at, until: at + Math.round(leftMs), up, voters },
     time: clusterMs,
     list: list && voterListFields(list),
-    // Release 0.2 would take these votes for a share of the past. Without `instances`, it treats them as lost.
-    [scopes?.current === 'votes' ? 'learners' : 'instances']: instances,
+    instances,
     scopes,
     gone,
     past: testimony && testimonyRow(testimony),
@@ -59,6 +57,7 @@ export function readClaimsFile(text: string, now: Clocks): ClaimsRecord | undefi
   // Records written by early builds of 0.1 have no `up` field.
   const upMs = isCount(up, MAX_TIMESTAMP_MS) ? up : Number.POSITIVE_INFINITY;
   const promised = readPromised(rest['promised']);
+  // Releases up to 0.9.0 wrote `learners` if the current scope was `votes`.
   const instances = readInstances(rest['instances'] ?? rest['learners']);
   return {
     leftMs: leftSince(until - at, { wallMs: at, upMs }, now),

@@ -76,14 +76,13 @@ function sentence(opening: string, names: readonly string[]): string {
 }
 
 test('the page has the metrics that the nodes export', async () => {
-  const deprecated = metrics.filter(({ help }) => help.startsWith('Deprecated, always 0.'));
   const tables = Object.keys(TOPICS).map((topic) => {
-    const rows = metrics.filter((metric) => topicOf(metric) === topic && !deprecated.includes(metric)).map(rowOf);
+    const rows = metrics.filter((metric) => topicOf(metric) === topic).map(rowOf);
     return heading(3, topic, table(['metric', 'meaning'], rows));
   });
   await expectGenerated(PAGE, {
     calls: sentence('The values of `call` are', matchesOf(scraped, /^repram_calls_total\{call="(\w+)"/gm).sort()),
-    metrics: [...tables, sentence('These are deprecated and always 0:', deprecated.map(shortName))].join('\n\n'),
+    metrics: tables.join('\n\n'),
   });
 });
 

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createHttpRequest } from '../../../src/network/requests/http.js';
 import type { HttpCall } from '../../../src/network/requests/http-call.js';
 import type { RunningNode } from '../../../src/node/node.js';
-import { answer, FakeWorld, jsonAnswer, run, type World } from '../../unit/cli/harness.js';
+import { answer, FakeWorld, run, type World } from '../../unit/cli/harness.js';
 import { startTestNode } from '../support/test-node.js';
 
 const request = createHttpRequest();
@@ -63,7 +63,6 @@ describe('du', () => {
   test.each([
     ['queues are left out', answer(403, 'no queues')],
     ['queues are left out', answer(404, 'Not found')],
-    ['earlier release', jsonAnswer({ queues: [{ name: 'q', waiting: 1, running: 0, delayed: 0, set_aside: 0 }] })],
   ])('still shows the keys, and warns: %s', async (warning, queues) => {
     const ran = await cli('du a:', { answer: (call) => (call.path.startsWith('/v1/queues') ? queues : request(call)) });
     expect(ran).toMatchObject({
@@ -159,7 +158,7 @@ describe('rm --prefix', () => {
     expect(stderr).toMatch(/deleted 99 values.*kept the blocked key "held\/0".*blocked for 60 min/s);
   });
 
-  test('says how far it got if an earlier release has no room to delete', async () => {
+  test('says how far it got if a delete fails', async () => {
     await fill('full/', 2);
     let refusals = 1;
     const world = {
@@ -170,7 +169,7 @@ describe('rm --prefix', () => {
     };
     expect(await cli('rm -p full/ -y', world)).toMatchObject({
       code: 1,
-      stderr: expect.stringMatching(/deleted 1 value so far.*0\.7\.0/s),
+      stderr: expect.stringContaining('deleted 1 value so far'),
     });
     expect(await cli('rm -p full/ -y', world)).toMatchObject({ code: 0, stdout: 'deleted 1 value\n' });
   });

@@ -364,19 +364,17 @@ describe('next', () => {
     expect([said.code, said.stdout.startsWith(line)]).toEqual([1, true]);
   });
 
-  test.each([
-    [200, 0, 'yes: http://localhost:8080 runs an earlier release and is ready\n'],
-    [503, 1, 'no: http://localhost:8080 runs an earlier release and is not ready\n'],
-  ])('falls back to /readyz if the node lacks the route: %d', async (status, code, line) => {
-    const answers = { 'GET /readyz': [answer(status, '')] };
-    const said = await run({ answer: script(answers) }, 'next');
-    expect([said.code, said.stdout]).toEqual([code, line]);
+  test('prints no for an upstream node, which lacks the route', async () => {
+    expect(await run({ answer: script({}) }, 'next')).toMatchObject({
+      code: 1,
+      stdout: 'no: http://localhost:8080 is an upstream node, which cannot tell whether a stop is safe\n',
+    });
   });
 
   test.each([
     ['prints no if the nodes are in different clusters', 'c2', 1, 'no: the nodes are in different clusters: c1, c2\n'],
     ['prints yes if the nodes are in the same cluster', 'c1', 0, 'yes: ready\n'],
-    ['prints yes if a node from an earlier release reports no cluster id', undefined, 0, 'yes: ready\n'],
+    ['prints yes if a node reports no cluster id', undefined, 0, 'yes: ready\n'],
   ])('%s', async (_, second, code, line) => {
     const readyIn = (id: string | undefined) => [jsonAnswer({ ok: true, detail: 'ready', cluster_id: id })];
     const answers = { [PATH]: readyIn('c1'), [`http://10.0.0.2:8080 ${PATH}`]: readyIn(second) };

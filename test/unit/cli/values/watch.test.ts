@@ -15,6 +15,7 @@ describe('status', () => {
     goroutines: 12,
   };
   const world = { answer: () => jsonAnswer(status) };
+  const assessedAs = (state: string) => ({ ...status, assessment: { state, detail: '' } });
 
   test('prints tab-separated fields without a terminal, including those from other implementations', async () => {
     const { stdout } = await run(world, 'status');
@@ -35,7 +36,10 @@ describe('status', () => {
   });
 
   test('shows a node whose transfers keep timing out as "stalled", with the reason', async () => {
-    const { stdout } = await run({ answer: () => jsonAnswer({ ...status, stalled: 'check the MTU' }) }, 'status');
+    const { stdout } = await run(
+      { answer: () => jsonAnswer({ ...assessedAs('stalled'), stalled: 'check the MTU' }) },
+      'status',
+    );
     expect(stdout.split('\n')).toEqual(expect.arrayContaining(['status\tstalled', 'stalled\tcheck the MTU']));
   });
 
@@ -43,7 +47,12 @@ describe('status', () => {
     ['healthy', 'not ready'],
     ['draining', 'draining'],
   ])('shows a waiting node that reports %s as "%s", with the reason', async (own, shown) => {
-    const waiting = { ...status, status: own, waiting: 'looking for its cluster', quorum: { needed: 2, live: 1 } };
+    const waiting = {
+      ...assessedAs(shown),
+      status: own,
+      waiting: 'looking for its cluster',
+      quorum: { needed: 2, live: 1 },
+    };
     const lines = (await run({ answer: () => jsonAnswer(waiting) }, 'status')).stdout.split('\n');
     expect(lines).toEqual(expect.arrayContaining([`status\t${shown}`, 'waiting\tlooking for its cluster']));
     expect(JSON.parse((await run({ answer: () => jsonAnswer(waiting) }, 'status', '--json')).stdout)).toEqual(waiting);
@@ -51,7 +60,11 @@ describe('status', () => {
 
   test("shows the node's assessment of the cluster, and still exits with 0", async () => {
     const assessment = { state: 'degraded', detail: 'b is down; writes still work', advice: 'restart it' };
-    const assessed = { answer: () => jsonAnswer({ ...status, assessment }) };
+    const notices = [
+      { code: 'state', level: 'error', message: 'degraded: b is down; writes still work' },
+      { code: 'down', level: 'advice', message: 'restart it' },
+    ];
+    const assessed = { answer: () => jsonAnswer({ ...status, assessment, notices }) };
     const { code, stdout, calls } = await run({ ...assessed, tty: true }, 'status');
     expect([code, calls[0]?.path]).toEqual([0, '/v1/status?verbose']);
     expect(stdout).toMatch(/^status +degraded: b is down; writes still work\nadvice +restart it\n/);
@@ -80,8 +93,6 @@ describe('status', () => {
       (await run({ answer: () => jsonAnswer({ ...status, ...fields }), tty }, 'status', '--url', url)).stdout;
     expect(await shown({ assessment, notices })).toContain(`"repram-node nodes rm --dead --url ${word}"`);
     expect(await shown({ assessment, notices }, false)).toContain(`"url":"http://${url}"`);
-    // Release 0.8.0 sends no notices.
-    expect((await shown({ assessment })).replace(/\s+/g, ' ')).toContain(`add --url ${word} to any command`);
   });
 
   test('shows a notice that it has never heard of, and keeps the URL of another node', async () => {
@@ -103,15 +114,10 @@ describe('status', () => {
     expect((await run({ answer }, 'nodes', 'ls', '--url', 'http://a:1')).stderr).toContain(hint);
   });
 
-  test('shows an earlier release with a dead member as "degraded"', async () => {
-    const earlier = { ...status, members: { up: 1, down: 1 }, quorum: { needed: 2, live: 2 } };
-    expect((await run({ answer: () => jsonAnswer(earlier) }, 'status')).stdout).toMatch(/^status\tdegraded\n/);
-  });
-
   test('keeps the raw fields for --all on a terminal, and prints no JSON there', async () => {
     const list = { expires_unix_seconds: 0, nodes: ['a:1', 'b:1'], key: 'k' };
     const omega = { state: 'expired', root: true, trusted_keys: ['k'], last_refresh_unix_seconds: 0, list };
-    const answer = () => jsonAnswer({ ...status, omega, waiting: 'no seed answers' });
+    const answer = () => jsonAnswer({ ...assessedAs('not ready'), omega, waiting: 'no seed answers' });
     const { stdout } = await run({ answer, tty: true }, 'status');
     expect(stdout.split('\n')).toEqual([
       'status     not ready',
@@ -128,11 +134,6 @@ describe('status', () => {
     expect((await run({ answer }, 'status', '--all')).stdout).toBe((await run({ answer }, 'status')).stdout);
   });
 
-  test('shows the warnings of a release that sends no notices', async () => {
-    const answer = () => jsonAnswer({ ...status, attached_seeds: { detail: 'set --address', seeds: ['b:1'] } });
-    expect((await run({ answer, tty: true }, 'status')).stdout).toMatch(/^warning +set --address$/m);
-  });
-
   test('describes a lone node in words on a terminal, and keeps the values in a pipe', async () => {
     const answer = () => jsonAnswer({ ...status, members: { up: 0, down: 0 }, rate_limit: null, role: 'substrate' });
     const { stdout } = await run({ answer, tty: true }, 'status', '--all');
@@ -145,7 +146,7 @@ describe('status', () => {
   test('shows cluster health and human-readable sizes on a terminal', async () => {
     const members = { up: 0, down: 2 };
     const storage = { keys: 3, bytes: 2048, max_bytes: null };
-    const lonely = { ...status, members, quorum: { needed: 2, live: 1 }, storage };
+    const lonely = { ...assessedAs('no quorum'), members, quorum: { needed: 2, live: 1 }, storage };
     const memory = { rss: 94 * 1024 ** 2 };
     const { stdout } = await run({ answer: () => jsonAnswer({ ...lonely, memory }), tty: true }, 'status');
     expect(stdout.split('\n').slice(0, 5)).toEqual([

@@ -58,7 +58,11 @@ describe('earlier releases', () => {
     expect(readClaimsFile(`${JSON.stringify(json)}\n`, LATER)).toEqual({ leftMs: 20_000, voters: VOTERS });
   });
 
-  test('find their fields in a new file', () => {
+  test('wrote the instances as `learners`, which still count', () => {
+    expect(readWith({ instances: undefined, learners: RECORD.instances })).toEqual(RECORD);
+  });
+
+  test('wrote fields that 0.9.0 still requires', () => {
     expect(JSON_OF_RECORD).toMatchObject({ ...EARLIER, up: THEN.upMs });
   });
 });
