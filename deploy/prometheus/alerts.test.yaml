@@ -343,7 +343,7 @@ tests:
     input_series:
       - *up
       - &expired { series: 'repram_omega_list_expires_unix_seconds{job="repram", instance="a"}', values: 300x20 }
-      - &unneeded { series: 'repram_omega_list_needed{job="repram", instance="a"}', values: 0x20 }
+      - { series: 'repram_omega_list_needed{job="repram", instance="a"}', values: 0x20 }
       - { series: 'repram_omega_list_expires_unix_seconds{job="repram", instance="renewed"}', values: 9000x20 }
       - { series: 'repram_omega_list_needed{job="repram", instance="renewed"}', values: 1x20 }
     promql_expr_test:
@@ -351,8 +351,7 @@ tests:
       - expr: ALERTS
         eval_time: 6m
         exp_samples:
-          - &warning
-            labels: ALERTS{alertname="RepramRootListExpired", alertstate="firing", job="repram", severity="warning"}
+          - labels: ALERTS{alertname="RepramRootListExpired", alertstate="firing", job="repram", severity="warning"}
             value: 1
 
   - name: an expired root list is critical if a node needs it
@@ -365,16 +364,5 @@ tests:
       - expr: ALERTS
         eval_time: 6m
         exp_samples:
-          - &critical
-            labels: ALERTS{alertname="RepramRootListExpired", alertstate="firing", job="repram", severity="critical"}
+          - labels: ALERTS{alertname="RepramRootListExpired", alertstate="firing", job="repram", severity="critical"}
             value: 1
-
-  - name: an expired root list is critical on a node of 0.7.0, even if the newer nodes don't need it
-    interval: 30s
-    input_series:
-      - *up
-      - *expired
-      - *unneeded
-      - { series: 'repram_omega_list_expires_unix_seconds{job="repram", instance="old"}', values: 300x20 }
-    promql_expr_test:
-      - { expr: ALERTS, eval_time: 6m, exp_samples: [*critical, *warning] }

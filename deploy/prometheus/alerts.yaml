@@ -200,12 +200,11 @@ groups:
             Sign and publish a new list. If you already have, `repram-node status` names the nodes that lack it, and
             `repram-node omega show` says why a node cannot fetch it.
 
-      # Nodes up to 0.7.0 don't say whether they need the list, so they count as needing it.
       - alert: RepramRootListExpired
         expr: >-
           count by (job) (
           (repram_omega_list_expires_unix_seconds{job="repram"} > 0) <= time()
-          unless repram_omega_list_needed{job="repram"} == 0
+          and repram_omega_list_needed{job="repram"} == 1
           )
         labels: { severity: critical }
         annotations:
