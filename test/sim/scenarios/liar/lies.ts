@@ -34,6 +34,7 @@ export const UPDATES: Readonly<Record<MembershipUpdate['kind'], (lie: Inventions
   restored: (lie) => ({ kind: 'restored', tombstone: lie.tombstone() }),
   task: (lie) => ({
     kind: 'task',
+    ageMs: 0,
     operation: {
       ...{ id: `lie${lie.serial % 8}`, kind: lie.one('remove', 'drain', 'migrate', 'pause'), state: 'running' },
       ...{ target: lie.subject().id, by: lie.subject().id, steps: [], revision: lie.serial },
