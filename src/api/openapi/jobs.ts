@@ -200,7 +200,6 @@ function described(
       // A turn involves no voters, and a list has these in its results.
       ...(path !== JOB_CALLS.turn.path &&
         each === undefined && {
-          501: text('Another node must be upgraded for this call.'),
           504: text('The outcome is unknown. Repeat the call with the same ids.'),
           ...(permission === 'write' && { 507: text('The voters have no room.') }),
         }),

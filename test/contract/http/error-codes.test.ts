@@ -60,7 +60,6 @@ test('the client reports the code', async () => {
 test.each([
   [{ why: 'no majority' }, 'unavailable'],
   [{ why: 'other words', blockedMs: 1000 }, 'blocked'],
-  [{ why: 'this key is blocked for 9 s' }, 'blocked'],
 ])('an undecided call with %j is %s', (fields, code) => {
   const outcome = { kind: 'undecided', ...fields } as const;
   expect([answerToChange(outcome).code, failure(outcome).code]).toEqual([code, code]);

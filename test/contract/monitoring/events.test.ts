@@ -15,6 +15,7 @@ import { UnreadAnswers } from '../../../src/network/http/answers.js';
 import { createHttpRequest, createHttpStreams } from '../../../src/network/requests/http.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { FULL_BUDGETS } from '../../../src/ports/budgets.js';
+import { PROTOCOL } from '../../../src/wire/protocol.js';
 import { listening } from '../../support/listening.js';
 import { ReadableMetrics, RecordingLog } from '../../support/ports.js';
 import { VirtualClock } from '../../support/virtual-clock.js';
@@ -38,7 +39,7 @@ async function read(port: number, query = '', headers: Readonly<Record<string, s
 
 /** Announces a member. Nothing listens at its address, so it becomes suspect and is eventually evicted. */
 async function join(node: RunningNode, id: string, incarnation = 1): Promise<void> {
-  const x = { incarnation, instance: `${id}-${incarnation}` };
+  const x = { incarnation, instance: `${id}-${incarnation}`, protocol: PROTOCOL };
   const who = { node_id: id, address: '127.0.0.1', gossip_port: 1, http_port: 1, enclave: 'lab', x };
   expect((await ask(node.port, 'POST', '/v1/bootstrap', { body: JSON.stringify(who) })).status).toBe(200);
 }
