@@ -2,8 +2,7 @@ import type { Entry } from '../basics/entry.js';
 import { MAX_WIRE_TTL_S } from '../basics/limits.js';
 import { isName } from '../basics/text.js';
 import { isClientKey, isCount, isJsonObject, type JsonObject } from '../wire/fields.js';
-import type { Feature } from '../wire/protocol.js';
-import { isRepeatText, MAX_REQUEST_ID_CHARS } from '../wire/request-id.js';
+import { MAX_REQUEST_ID_CHARS } from '../wire/request-id.js';
 
 // The calls on counters and queues, and their outcomes. Nodes send them to each other as they are, so each type is
 // derived from the checks of its fields.
@@ -79,7 +78,7 @@ export type Failure = (typeof FAILURES)[number];
 
 const isRequestId = (value: unknown): value is string => isText(value) && value.length <= MAX_REQUEST_ID_CHARS;
 
-/** `id` is the text of a `RequestId`. Releases up to 0.5.0 ignore it. */
+/** `id` is the text of a `RequestId`. */
 const INCREMENT = { by: isInteger, limit: optional(isInteger), ttlSeconds: isSeconds, id: optional(isRequestId) };
 const LEASED = { queue: isQueueName, id: isTaskId, leaseId: isRandomId };
 /**
@@ -101,16 +100,16 @@ const CALLS = {
     maxAttempts: between(1, MAX_ATTEMPTS),
     resultSeconds: optional(isSeconds),
     limitSeconds: optional(isSeconds),
-    /** Set if even a finished task keeps its id, for as long as it has a receipt. Releases up to 0.6.0 ignore it. */
+    /** Set if even a finished task keeps its id, for as long as it has a receipt. */
     isOnce: optional(isFlag),
     /**
      * Set on the first attempt with a generated id, which needs no vote: a cluster time that is the same in all copies of
-     * the attempt. Releases up to 0.8.0 ignore it.
+     * the attempt.
      */
     draftMs: optional(isNatural),
   },
   take: { ...TIMED, queue: isQueueName, leaseId: isRandomId, leaseSeconds: isSeconds },
-  /** `isFinished` lifts the attempt's time limit, while its result waits for room. Releases up to 0.7.0 ignore it. */
+  /** `isFinished` lifts the attempt's time limit, while its result waits for room. */
   renew: { ...LEASED, leaseSeconds: isSeconds, isFinished: optional(isFlag) },
   /** `data` is the result. `failure` says why the result can't be kept. */
   done: { ...LEASED, data: optional(isData), failure: optional(oneOf(...FAILURES)) },
@@ -130,10 +129,10 @@ const CALLS = {
 
 /**
  * What became of one increment. `value` is the counter after it. `isReused` means that a different request has used its
- * id. It comes with `unsure`, because release 0.6.0 rejects a higher code.
+ * id. It comes with `unsure`.
  */
 const COUNT = { value: isInteger, refusal: optional(between(1, 4)), isReused: optional(isFlag) };
-/** `unsure` answers a repeat whose receipt may be lost. Up to 0.5.0, a code above 2 reads as an unknown outcome. */
+/** `unsure` answers a repeat whose receipt may be lost. */
 export const REFUSALS = { limit: 1, range: 2, notANumber: 3, unsure: 4 } as const;
 
 const STATS = { waiting: isNatural, running: isNatural, delayed: isNatural, aside: isNatural, oldestMs: isNatural };
@@ -167,8 +166,6 @@ const OUTCOMES = {
     queues: listOf({ name: isQueueName, ...STATS, dataBytes: optional(isNatural) }),
     cursor: optional(isQueueName),
   },
-  /** A node's release lacks what the call needs. */
-  outdated: { why: isText },
   /** The task isn't in the state that the call needs. For a worker, the lease is lost. */
   unmet: { why: optional(oneOf('cancelled', 'time_limit')) },
   stats: STATS,
@@ -210,28 +207,11 @@ export const LATE: JobOutcome = { kind: 'late' };
 /** Asks a voter to finish its open votes on tasks, so that the sender can copy them from its store. */
 export const FINISH_VOTES = { kind: 'finish-votes' } as const;
 
-/** The kind of a notice that another node is using the counter `key` too. Releases up to 0.6.0 decline it. */
+/** The kind of a notice that another node is using the counter `key` too. */
 export const SHARED_COUNTER = 'shared';
 
 const CALL_SHAPES = new Map<unknown, Shape>(Object.entries(CALLS));
 const OUTCOME_SHAPES = new Map<unknown, Shape>(Object.entries(OUTCOMES));
-
-const SINCE_OUTCOMES: ReadonlySet<JobCall['kind']> = new Set(['postpone', 'get', 'cancel', 'clear', 'queues']);
-
-/** Returns the feature that a node needs for the call. Release 0.3 would ignore the fields that it doesn't know. */
-export function featureFor(call: JobCall): Feature | undefined {
-  if (call.kind === 'increment') return call.steps.some(({ id }) => isRepeatText(id)) ? 'receipts' : undefined;
-  const hasNewField =
-    (call.kind === 'add' && (call.resultSeconds ?? call.limitSeconds)) ||
-    (call.kind === 'done' && (call.data ?? call.failure)) ||
-    (call.kind === 'retry' && call.data);
-  return hasNewField || SINCE_OUTCOMES.has(call.kind) ? 'outcomes' : undefined;
-}
-
-/** Returns the feature that a coordinator needs. Release 0.3 lists the tasks that are set aside without their errors. */
-export function featureToCoordinate(call: JobCall): Feature {
-  return featureFor(call) ?? (call.kind === 'aside' ? 'outcomes' : 'jobs');
-}
 
 /** What a node publishes about its first waiter. `by` is its instance. Without `sinceMs`, it has no waiter left. */
 const PLACE = {

@@ -26,7 +26,7 @@ import type { ClusterForJobs } from './cluster-for-jobs.js';
 import { Batches } from './counters/batches.js';
 import { decodeCalls, encodeOutcomes } from './forwarding/call-batch.js';
 import { Coordinator } from './forwarding/coordinator.js';
-import { REPLY_MS, SINGLE_REPLY_MS } from './forwarding/coordinator-link.js';
+import { REPLY_MS } from './forwarding/coordinator-link.js';
 import { Forwarding } from './forwarding/forwarding.js';
 import { Gate } from './forwarding/gate.js';
 import { Tickets } from './forwarding/tickets.js';
@@ -43,7 +43,7 @@ import { Takes } from './waiting/takes.js';
 
 const UNSUPPORTED: JobOutcome = { kind: 'declined', why: "another node doesn't support this call; upgrade all nodes" };
 
-/** The only protection for a call without a deadline, such as one from curl or a client of 0.4.0 or earlier. */
+/** The only protection for a call without a deadline, such as one from curl. */
 export const JUST_RESUMED = 'the node has just resumed after a pause; try again';
 const THAWING: JobOutcome = { kind: 'declined', why: JUST_RESUMED };
 
@@ -105,7 +105,7 @@ export class Jobs {
     this.queues = queues;
     this.#coordinator = new Coordinator(ports, self, cluster, this.index, queues);
     this.#forwarding = new Forwarding(ports, self, cluster, this.#coordinator, timeoutMs);
-    this.#increments = new Batches(ports.clock, (call, onStuck) => this.#send(call, onStuck));
+    this.#increments = new Batches(ports.clock, (call) => this.#send(call));
     this.#tickets = new Tickets(ports, self.instance);
     this.#values = new PendingValues(ports);
     this.#gates = Object.fromEntries(
@@ -145,8 +145,8 @@ export class Jobs {
     this.#lines.stop();
   }
 
-  #send(call: JobCall, onSilence?: () => void): Promise<JobOutcome> {
-    const forward = (sent: JobCall): Promise<JobOutcome> => this.#forwarding.send(sent, onSilence);
+  #send(call: JobCall): Promise<JobOutcome> {
+    const forward = (sent: JobCall): Promise<JobOutcome> => this.#forwarding.send(sent);
     const send = (): Promise<JobOutcome> =>
       call.kind === 'add' ? this.#drafts.add(call, this.#coordinator.isSelf, forward) : forward(call);
     return this.#gates[call.kind]?.pass(bytesOf(call), send) ?? send();
@@ -168,18 +168,18 @@ export class Jobs {
     if (isAttached) return this.#receiveOfAttached(call, source);
     if (call['kind'] === FINISH_VOTES.kind) return this.#coordinator.finishVotes().then(() => ({ op: 'job' }));
     if (call['kind'] === SHARED_COUNTER) return this.#receiveShared(call);
-    if (ticket === undefined || instance === undefined) return replyOf(UNSUPPORTED);
+    const rows = decodeCalls(call);
+    if (rows === undefined || ticket === undefined || instance === undefined) return replyOf(UNSUPPORTED);
     // The sender of an old request may have moved on to another coordinator. If it hasn't, it asks again.
     if (this.#clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS) return { op: 'job' };
-    const [rows, { to, oldest }] = [decodeCalls(call), ticket];
+    const { to, oldest } = ticket;
     const outcomes: (JobOutcome | undefined)[] = [];
-    const running = (rows ?? [{ serial: ticket.serial, call }]).map(async ({ serial, call: each }, at) => {
+    const running = rows.map(async ({ serial, call: each }, at) => {
       outcomes[at] = undefined;
       outcomes[at] = await this.#tickets.once(instance, { to, serial, oldest }, () => this.#coordinate(each, source));
     });
-    await within(this.#clock, Promise.all(running), rows ? REPLY_MS : SINGLE_REPLY_MS);
-    if (rows !== undefined) return encodeOutcomes(outcomes);
-    return outcomes[0] === undefined ? { op: 'job' } : replyOf(outcomes[0]);
+    await within(this.#clock, Promise.all(running), REPLY_MS);
+    return encodeOutcomes(outcomes);
   }
 
   #receiveShared({ key }: JsonObject): ReplicaReply<'job'> {

@@ -12,7 +12,6 @@ import { JoinTokens } from '../gossip/topology/join-tokens.js';
 import type { LocalNetwork } from '../host/address/local-network.js';
 import { loopbackTrap } from '../host/address/loopback-trap.js';
 import { type AddressFacts, knownSeeds, ownAddresses } from '../host/address/own-address.js';
-import { probeOf } from '../jobs/calls.js';
 import { Jobs } from '../jobs/jobs.js';
 import { AgeBound, ClusterKeys } from '../network/envelope/authentication.js';
 import { HttpTransport } from '../network/transport/http-transport.js';
@@ -151,7 +150,6 @@ function buildDataPlane(
       isRepairBandwidthSet,
       ttl: cluster.ttl,
       answerTimeoutMs: 2 * timing.timeoutMs,
-      coordinatorProbe: probeOf(self.instance),
     },
     cluster,
     parentSeeds,

@@ -3,7 +3,6 @@ import type { Version } from '../basics/version.js';
 import type { ChangeOutcome, ConditionalChange } from '../wire/conditional-change.js';
 import type { LossWarning } from '../wire/loss-warnings.js';
 import type { PutMessage } from '../wire/message.js';
-import type { Feature } from '../wire/protocol.js';
 import type { QuestionOf, ReplicaReply } from '../wire/requests.js';
 import type { KeyPage } from './store.js';
 
@@ -27,14 +26,12 @@ export type UplinkRead =
   | { readonly kind: 'unreached'; readonly answered: number; readonly needed: number };
 
 /** The parent's reply, or why there is none. Only after `unknown` may the call have run. */
-export type UplinkJob = ReplicaReply<'job'> | 'detached' | 'unsupported' | 'outdated' | 'overloaded' | 'unknown';
+export type UplinkJob = ReplicaReply<'job'> | 'detached' | 'unsupported' | 'overloaded' | 'unknown';
 
 /** A transient's connection to the cluster. Members don't have one, because they contact each other directly. */
 export interface Uplink {
   /** Whether another write can be accepted. If not, the write isn't stored locally either. */
   readonly hasCapacity: boolean;
-  /** Whether the parent and its whole enclave know request ids. */
-  readonly knowsRepeats: boolean;
   /** Whether the current parent says so if the members are full. */
   readonly mayRefuse: boolean;
   /** Whether a write may go to the parent even if this node has no room for it. */
@@ -55,6 +52,6 @@ export interface Uplink {
   keys(query: Omit<QuestionOf<'keys'>, 'op'>): Promise<KeyPage | undefined>;
   /** Submits a conditional write to the cluster. Never rejects. */
   change(change: ConditionalChange): Promise<ChangeOutcome>;
-  /** Submits a call on a counter or a queue, if the parent has the feature that it `needs`. Never rejects. */
-  job(question: QuestionOf<'job'>, needs?: Feature): Promise<UplinkJob>;
+  /** Submits a call on a counter or a queue. Never rejects. */
+  job(question: QuestionOf<'job'>): Promise<UplinkJob>;
 }

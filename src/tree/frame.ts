@@ -49,7 +49,7 @@ export interface FrameExtension {
   readonly cluster?: string;
   /** The sender's cluster time, in milliseconds. */
   readonly sentMs: number;
-  /** The sender's wall clock, in milliseconds. Early builds of 0.1 don't send it. */
+  /** The sender's wall clock, in milliseconds. */
   readonly clockMs?: number;
   /** Set in a hello if another substrate redirected the child to balance load. The child won't be redirected again. */
   readonly isRedirected?: true;
@@ -62,15 +62,15 @@ export interface FrameExtension {
   readonly cutOffMs?: number;
   /** In a welcome on an open network: the child must set its cluster time back to `sentMs` if it is ahead. */
   readonly isTimeBinding?: true;
-  /** In a welcome, from protocol 18. The child needs it before it sends its old writes. */
+  /** In a welcome. The child needs it before it sends its old writes. */
   readonly purges?: PurgeStamp | undefined;
-  /** In a welcome, the parent's `--max-ttl`. Releases up to 0.3.0 don't send it. */
+  /** In a welcome, the parent's `--max-ttl`. */
   readonly maxTtlSeconds?: number;
-  /** The sender's protocol version. A welcome has it from version 8, and a hello from version 15. */
-  readonly protocol?: number;
+  /** The sender's protocol version. */
+  readonly protocol: number;
   /** In a hello, the child's `--replication`. Its writes need at least a majority of that many copies. */
   readonly replication?: number;
-  /** Whether the sender refuses clients that have no token. Releases up to 0.7.0 don't send it. */
+  /** Whether the sender refuses clients that have no token. */
   readonly asksForTokens?: boolean;
   /** In a hello, the child takes `MORE_ROOM_ELSEWHERE` from its parent as a suggestion. */
   readonly rebalances?: true;
@@ -89,10 +89,7 @@ export interface Candidate {
   readonly room?: number;
 }
 
-/**
- * Returns the part of a member's description that children read. The whole description can have more fields than
- * releases up to 0.7.0 accept in CBOR.
- */
+/** Returns the part of a member's description that children read, so that a welcome can list many members. */
 export function briefInfo({ extension, ...info }: NodeInfo): NodeInfo {
   if (extension === undefined) return info;
   const { incarnation, instance, identity, protocol } = extension;
@@ -100,10 +97,6 @@ export function briefInfo({ extension, ...info }: NodeInfo): NodeInfo {
     ...info,
     extension: { incarnation, instance, ...(identity && { identity }), ...(protocol && { protocol }) },
   };
-}
-
-export function pongFrame({ nodeInfo, ...message }: PongMessage): PongFrame {
-  return { type: 'pong', message: { ...message, ...(nodeInfo && { nodeInfo: briefInfo(nodeInfo) }) } };
 }
 
 export function candidateOf({ id, address, httpPort, enclave }: NodeInfo, room?: number): Candidate {
@@ -162,18 +155,10 @@ export interface AckFrame {
   readonly message: AckMessage;
 }
 
-/** Many writes, in the format that members use among themselves. Like `acks`, it needs a CBOR link. */
+/** Many writes, in the format that members use among themselves. It needs a CBOR link. */
 export interface PutsFrame {
   readonly type: 'puts';
   readonly message: PutsMessage;
-}
-
-/** The ACKs of one write. */
-export interface AckedWrite {
-  readonly messageId: string;
-  /** The ids of the members that have stored the write. */
-  readonly holders: readonly string[];
-  readonly lossWarning: LossWarning | undefined;
 }
 
 /** Maximum number of writes in a batch or its answer. Each counts as over 320 bytes towards `MAX_BATCH_BYTES`. */
@@ -189,14 +174,6 @@ export interface OutcomeFrame {
   readonly messageIds: readonly string[];
   readonly lossWarning?: LossWarning | undefined;
 }
-
-/** Confirms the writes of a 0.6.0 child. */
-export interface AcksFrame {
-  readonly type: 'acks';
-  readonly writes: readonly AckedWrite[];
-}
-
-export type BatchFrame = PutsFrame | AcksFrame;
 
 export interface PingFrame {
   readonly type: 'ping';
@@ -216,17 +193,15 @@ export interface TopologySyncFrame {
 /** The parent's view of the cluster. */
 export interface ViewFrame {
   readonly type: 'view';
-  /** The number of substrates in the child's enclave, which determines the quorum size. */
+  /** The number of substrates in the child's enclave. */
   readonly replicas: number;
   /** The parent first, then members of the child's enclave, then other members. At most `MAX_VIEW_MEMBERS`. */
   readonly members: readonly Candidate[];
   /**
    * Present only while the parent is cut off from the majority of the child's enclave. Lists up to `MAX_ALTERNATIVES`
-   * of the replicas that it can't reach. Early builds of 0.1 never send it.
+   * of the replicas that it can't reach.
    */
   readonly cutOffFrom?: readonly Candidate[];
-  /** Set while any member runs a release without request ids. */
-  readonly lacksRepeats?: true;
 }
 
 export const ASK_KINDS = ['replica', 'read'] as const;
@@ -263,7 +238,7 @@ export type Frame =
   | PutFrame
   | OutcomeFrame
   | AckFrame
-  | BatchFrame
+  | PutsFrame
   | PingFrame
   | PongFrame
   | TopologySyncFrame

@@ -8,7 +8,7 @@ import { MAX_MEMBERS } from '../../src/gossip/peers/member-table.js';
 import { MAX_CALLS } from '../../src/jobs/calls.js';
 import { encodeCalls, encodeOutcomes } from '../../src/jobs/forwarding/call-batch.js';
 import { entryCost, MAX_PAGE_BYTES } from '../../src/replication/pages.js';
-import { briefInfo, MAX_BATCH_WRITES, pongFrame } from '../../src/tree/frame.js';
+import { briefInfo, MAX_BATCH_WRITES } from '../../src/tree/frame.js';
 import { createFrameCodec } from '../../src/tree/messages/codecs.js';
 import { decodeCbor, encodeCbor } from '../../src/wire/cbor.js';
 import { countsAtMost } from '../../src/wire/fields.js';
@@ -22,9 +22,9 @@ import { OPEN } from '../support/frames.js';
 
 const MIB = 2 ** 20;
 
-/** These limits are the same in every release up to 0.7.0. They are copies, and must not follow the source. */
+/** These limits are those of 0.9.0. They are copies, and must not follow the source. */
 const RELEASED = {
-  keys: 16,
+  keys: 64,
   depth: 8,
   replica: { bytes: 16 * MIB, values: 262_144 },
   frame: { bytes: 24 * MIB, values: 8192 },
@@ -248,9 +248,9 @@ describe('frames', () => {
     hello: { ...texts('nodeId enclave address'), httpPort: 1, inbound: true, extension },
     welcome: { ...texts('parentId'), topology: members, depth: 1, extension },
     goodbye: { reason: key, alternatives: members },
-    view: { replicas: 1, members, cutOffFrom: members, lacksRepeats: true },
+    view: { replicas: 1, members, cutOffFrom: members },
     topology_sync: { message: { type: 'SYNC', ...envelope, nodeInfo: briefInfo(nodeInfo) } },
-    pong: pongFrame({ type: 'PONG', ...envelope, nodeInfo }),
+    pong: { message: { type: 'PONG', ...envelope, nodeInfo } },
     put: { message: put },
     ack: { message: complete({ type: 'ACK', ...envelope, key, lacking: [0], overtaken: [0], clusterMs: 1, witness }) },
     outcome: {

@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { signBody, verifyBody } from '../../src/network/envelope/authentication.js';
 import type { Candidate, Frame, FrameExtension } from '../../src/tree/frame.js';
 import type { Signer } from '../../src/tree/ports.js';
+import { PROTOCOL } from '../../src/wire/protocol.js';
 import { extensions, hosts, messages, names, nodeInfos, ports } from './messages.js';
 
 /** The signer for a cluster without a secret. */
@@ -18,7 +19,7 @@ export function signerOf(secret: string): Signer {
 const frameExtensions: fc.Arbitrary<FrameExtension> = fc
   .tuple(extensions, fc.oneof(fc.nat(), fc.constant(1_795_215_357_970)))
   // A welcome carries the cluster identity in its topology instead.
-  .map(([{ identity: _, ...extension }, sentMs]) => ({ ...extension, sentMs }));
+  .map(([{ identity: _, ...extension }, sentMs]) => ({ ...extension, protocol: PROTOCOL, sentMs }));
 
 const candidates: fc.Arbitrary<Candidate> = fc.record(
   { id: names, address: hosts, httpPort: ports, enclave: names, room: fc.maxSafeNat() },
@@ -101,7 +102,7 @@ export const frames: fc.Arbitrary<Frame> = fc.oneof(messageFrames, ownFrames);
 
 const node = { id: 'b', address: '10.0.0.2', port: 9090, httpPort: 8080, enclave: 'e' };
 const stamp = { from: 'a', timestampS: 1_795_215_357, messageId: 'm-1' };
-const extension = { incarnation: 1_795_215_357_970, instance: 'ab', sentMs: 1_795_215_357_980 };
+const extension = { incarnation: 1_795_215_357_970, instance: 'ab', sentMs: 1_795_215_357_980, protocol: 18 };
 const candidate = { id: 'c', address: '10.0.0.3', httpPort: 8081, enclave: 'e', room: 7 };
 
 /** Fully populated samples of every frame type. */

@@ -3,6 +3,7 @@ import { frame, handshake, OPCODE } from '../../scripts/lib/raw-websocket.js';
 import { createFrameCodec } from '../../src/tree/messages/codecs.js';
 import { CBOR_SUBPROTOCOL, type LinkCodec } from '../../src/tree/ports.js';
 import { encodeCbor } from '../../src/wire/cbor.js';
+import { PROTOCOL } from '../../src/wire/protocol.js';
 import { OPEN } from './frames.js';
 
 const END_OF_HEAD = Buffer.from('\r\n\r\n');
@@ -155,7 +156,7 @@ export function helloOf(id: string, parts: FrameFields = {}): FrameFields {
     address: '',
     http_port: 0,
     capabilities: { inbound: 'false' },
-    x: { incarnation: 1, instance: `instance of ${id}`.replaceAll(' ', '-'), at: Date.now() },
+    x: { incarnation: 1, instance: `instance of ${id}`.replaceAll(' ', '-'), at: Date.now(), protocol: PROTOCOL },
     ...parts,
   };
 }

@@ -10,6 +10,7 @@ import type { LinkCodec } from '../../src/tree/ports.js';
 import { Substrate, type SubstrateEvent } from '../../src/tree/substrate/substrate.js';
 import type { LossWarning } from '../../src/wire/loss-warnings.js';
 import type { NodeInfo, PutMessage } from '../../src/wire/message.js';
+import { PROTOCOL } from '../../src/wire/protocol.js';
 import { NO_PURGES } from '../../src/wire/purge-stamp.js';
 import type { ReplicaAnswer, ReplicaRequest } from '../../src/wire/requests.js';
 import type { VoterList } from '../../src/wire/voter-list.js';
@@ -95,10 +96,7 @@ export class FakeCluster {
         return answer === undefined ? { kind: 'foreign' } : { kind: 'ok', answer };
       },
     } satisfies Calls<'replica', 'receiveOfAttached'>,
-    calls: { read: (key) => this.readOf(key), backend: { knowsRepeats: true } } satisfies Calls<
-      'calls',
-      'read' | 'backend'
-    >,
+    calls: { read: (key) => this.readOf(key) } satisfies Calls<'calls', 'read'>,
   } as unknown as Cluster;
 
   #live(): Member[] {
@@ -202,7 +200,7 @@ export function helloOf(
   parts: Partial<HelloFrame> & { readonly foreign?: true; readonly instance?: string } = {},
 ): HelloFrame {
   const { foreign, instance = `${id}-${++processes}`, ...rest } = parts;
-  const extension = { incarnation: 1, instance, sentMs: 1_795_215_340_000 };
+  const extension = { incarnation: 1, instance, sentMs: 1_795_215_340_000, protocol: PROTOCOL };
   return {
     type: 'hello',
     nodeId: id,

@@ -15,6 +15,7 @@ import {
   type FrameType,
   type HelloFrame,
   NO_MAJORITY,
+  type OutcomeFrame,
   type WelcomeFrame,
 } from '../../src/tree/frame.js';
 import { CLOSE, type DialOutcome, type LinkCodec, type SeedList } from '../../src/tree/ports.js';
@@ -68,9 +69,9 @@ export class FakeSubstrate {
   onHello: 'welcome' | 'goodbye' | 'silent' | 'close' | 'refuse' | 'malformed' | 'unsigned' = 'welcome';
   isOurs = true;
   /** The version in the welcome. */
-  protocol: number | undefined;
+  protocol: number = PROTOCOL;
   enclave = 'default';
-  codec: LinkCodec = 'cbor';
+  codec: LinkCodec = 'json';
   /** The replica count in the view that follows the welcome. If undefined, no view is sent. */
   replicas: number | undefined = 1;
   /** The other nodes listed in welcomes and views. */
@@ -80,13 +81,11 @@ export class FakeSubstrate {
   reason = 'at capacity';
   /** If set, this substrate has no majority, and can't reach these nodes. */
   cutOffFrom: readonly Candidate[] | undefined;
-  /** False for an earlier release, which neither checks nor confirms a majority. */
-  knowsMajority = true;
   /** The id reported in the welcome. */
   parentId: string;
   instance: string;
-  /** Whether this substrate acknowledges every write immediately. */
-  acknowledges = false;
+  /** Whether this substrate reports a quorum for every write immediately. */
+  confirms = false;
   /** This substrate reports a cluster time that is ahead by this much. */
   aheadMs = 0;
   /** The data used to answer repair requests. If undefined, requests get no answer. */
@@ -149,6 +148,10 @@ export class FakeSubstrate {
     this.say({ type: 'view', replicas, members: [this.#own(), ...members], ...(cutOffFrom && { cutOffFrom }) }, link);
   }
 
+  tell(messageId: string, outcome: OutcomeFrame['outcome'], link: FakeLink = this.link): void {
+    this.say({ type: 'outcome', outcome, messageIds: [messageId] }, link);
+  }
+
   ack(messageId: string, from = this.id, link: FakeLink = this.link): void {
     const message = { type: 'ACK', from, timestampS: 1, messageId, to: 'child', key: 'k' } as const;
     this.say({ type: 'ack', message }, link);
@@ -160,7 +163,7 @@ export class FakeSubstrate {
 
   #heard(link: FakeLink, frame: Frame): void {
     if (frame.type === 'hello') this.#greeted(link, frame);
-    if (frame.type === 'put' && this.acknowledges) this.ack(frame.message.messageId, this.id, link);
+    if (frame.type === 'put' && this.confirms) this.tell(frame.message.messageId, 'quorum', link);
     if (frame.type === 'ask' && this.replica !== undefined) this.#asked(link, frame, this.replica);
   }
 
@@ -184,7 +187,7 @@ export class FakeSubstrate {
   welcome(): WelcomeFrame {
     const listed = this.isOurs ? [this.#own(), ...this.members] : this.members;
     const extension = { incarnation: 1, instance: this.instance, sentMs: this.#clock.nowMs(), protocol: this.protocol };
-    const hasMajority = this.knowsMajority && this.cutOffFrom === undefined;
+    const hasMajority = this.cutOffFrom === undefined;
     return {
       type: 'welcome',
       parentId: this.parentId,

@@ -49,8 +49,6 @@ export function failure(
   switch (outcome.kind) {
     case 'unmet':
       return LOST[outcome.why ?? 'ended'];
-    case 'outdated':
-      return refusal('cluster_outdated', `Nothing was changed: ${outcome.why}; upgrade all nodes`);
     case 'declined':
       return refusal('unavailable', `Nothing was changed: ${outcome.why}`);
     case 'undecided':

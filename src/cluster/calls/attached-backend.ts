@@ -135,6 +135,6 @@ export class AttachedBackend implements Backend {
   }
 
   get knowsRepeats(): boolean {
-    return this.parent.knowsRepeats;
+    return true;
   }
 }

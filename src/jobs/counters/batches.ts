@@ -1,8 +1,8 @@
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { type CallOf, type Increment, type JobOutcome, LATE, MAX_CALLS, OVERLOADED, REFUSALS } from '../calls.js';
 
-/** Never rejects. After `onStuck`, the key's next batch no longer waits for this one. */
-type Run = (call: CallOf<'increment'>, onStuck: () => void) => Promise<JobOutcome>;
+/** Never rejects. */
+type Run = (call: CallOf<'increment'>) => Promise<JobOutcome>;
 
 interface Waiting {
   readonly steps: CallOf<'increment'>['steps'];
@@ -42,7 +42,7 @@ export class Batches {
     await undefined;
     for (let [lastMs, usualMs] = [0, 0]; next.length > 0; ) {
       const startMs = this.#clock.monotonicMs();
-      await new Promise<void>((goOn) => void this.#decide(key, this.#inTime(next.splice(0), usualMs), goOn));
+      await this.#decide(key, this.#inTime(next.splice(0), usualMs));
       const tookMs = this.#clock.monotonicMs() - startMs;
       // One slow batch says little about the next.
       [lastMs, usualMs] = [tookMs, Math.min(lastMs, tookMs)];
@@ -61,20 +61,16 @@ export class Batches {
   }
 
   /** A batch uses the earliest deadline of its calls. If it is late, it retries the calls that still have time. */
-  async #decide(key: string, waiting: readonly Waiting[], goOn: () => void): Promise<void> {
+  async #decide(key: string, waiting: readonly Waiting[]): Promise<void> {
     let batch = waiting;
     while (batch.length > 0) {
       const [call, startMs] = [merged(key, batch), this.#clock.monotonicMs()];
-      const outcome = await this.#run(call, goOn);
+      const outcome = await this.#run(call);
       const isLate = outcome.kind === 'late' || (outcome.kind === 'declined' && this.#clock.isPast(call.untilMs));
-      if (!isLate || call.untilMs === undefined) {
-        this.#answer(batch, outcome);
-        break;
-      }
+      if (!isLate || call.untilMs === undefined) return this.#answer(batch, outcome);
       const neededMs = 2 * (this.#clock.monotonicMs() - startMs);
       batch = this.#withoutLate(batch, Math.max(call.untilMs, this.#clock.clusterMs() + neededMs));
     }
-    goOn();
   }
 
   #withoutLate(batch: readonly Waiting[], pastMs: number): readonly Waiting[] {

@@ -2,7 +2,7 @@ import type { Entry } from '../../basics/entry.js';
 import type { Version } from '../../basics/version.js';
 import type { Update } from '../../consensus/conditional-writer.js';
 import type { Receipts } from '../../consensus/deciding/receipts.js';
-import { isAvailableFor } from '../../gossip/peers/member.js';
+import { isAvailable } from '../../gossip/peers/member.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Store } from '../../ports/store.js';
 import { KEEP_TTL, type NewValue } from '../../wire/conditional-change.js';
@@ -124,14 +124,14 @@ export class Counters {
     const isPast = this.#ports.clock.isPast(untilMs);
     // Only a repeat can settle an open attempt elsewhere, and a repeat needs ids and time.
     const givesUp = isOpen ? !this.#isCoordinator() && haveIds && !isPast : !this.#isCoordinator() || isPast;
-    return givesUp && this.#cluster.calls.backend.knowsRepeats ? 'give-up' : 'retry';
+    return givesUp ? 'give-up' : 'retry';
   }
 
   /** A node that wins every race sees only its own writes, so the loser must tell it that the counter is shared. */
   #tellWinner(key: string): void {
     const [{ members, replicaClient }, version] = [this.#cluster, this.#ports.store.lastVersion(key)];
     const winner = this.#isOthers(version) ? members.get(version.origin) : undefined;
-    if (winner && isAvailableFor(winner, 'jobs'))
+    if (winner && isAvailable(winner))
       void replicaClient.ask(winner, { op: 'job', call: { kind: SHARED_COUNTER, key } }, VOTE_TIMEOUT_MS);
   }
 

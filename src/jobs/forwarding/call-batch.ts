@@ -55,20 +55,23 @@ export function encodeOutcomes(outcomes: readonly (JobOutcome | undefined)[]): R
   return { op: 'job', outcome: { kind: 'batch', rows }, entries };
 }
 
-/** Also reads the reply to a single call. The list is empty if the reply says nothing about the calls. */
+/** The list is empty if the reply says nothing about the calls. */
 export function decodeOutcomes({
   outcome,
-  entry,
   entries = [],
 }: ReplicaReply<'job'>): readonly (JobOutcome | typeof RUNNING)[] {
-  if (outcome === undefined) return [];
-  if (!Array.isArray(outcome['rows'])) return [withEntry(outcome, entry)];
+  if (!Array.isArray(outcome?.['rows'])) return [];
   return outcome['rows'].map((row: unknown) => {
     if (!isJsonObject(row)) return UNKNOWN;
     return row['kind'] === RUNNING
       ? RUNNING
       : withEntry(row, typeof row['entry'] === 'number' ? entries[row['entry']] : undefined);
   });
+}
+
+/** Reads a parent's reply to its child's call. */
+export function decodeOutcome({ outcome, entry }: ReplicaReply<'job'>): JobOutcome {
+  return outcome === undefined ? UNKNOWN : withEntry(outcome, entry);
 }
 
 function withEntry(outcome: JsonObject, entry: Entry | undefined): JobOutcome {

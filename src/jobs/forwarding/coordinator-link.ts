@@ -1,5 +1,5 @@
 import type { Latency } from '../../gossip/peers/latency.js';
-import { type Member, supports } from '../../gossip/peers/member.js';
+import type { Member } from '../../gossip/peers/member.js';
 import type { Clock, Timer } from '../../ports/ports.js';
 import type { ReplicaClient } from '../../replication/replica-client.js';
 import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
@@ -8,8 +8,6 @@ import { BATCH_BYTES, decodeOutcomes, encodeCalls, RUNNING, sizeOfCall } from '.
 
 /** A coordinator replies to a batch after this long even if calls are still running, so silence means trouble. */
 export const REPLY_MS = 50;
-/** The same for a single call, which is what release 0.3 sends and answers. */
-export const SINGLE_REPLY_MS = 250;
 /** A call's outcome is unknown once this many of its requests got no answer. */
 const MAX_FAILURES = 2;
 /** The pause between the probes of an avoided coordinator. */
@@ -90,10 +88,6 @@ export class CoordinatorLink {
     });
   }
 
-  get #takesBatches(): boolean {
-    return supports(this.#member, 'jobBatches');
-  }
-
   #queue(open: OpenCall): void {
     if (this.#unsent.push(open) === 1) this.#parts.clock.setTimer(0, () => this.#flush());
   }
@@ -101,7 +95,7 @@ export class CoordinatorLink {
   #flush(): void {
     let [batch, bytes]: [OpenCall[], number] = [[], 0];
     for (const open of this.#unsent.splice(0)) {
-      const size = this.#takesBatches ? sizeOfCall(open.call) : BATCH_BYTES;
+      const size = sizeOfCall(open.call);
       if (batch.length > 0 && bytes + size > BATCH_BYTES) {
         void this.#request(batch);
         [batch, bytes] = [[], 0];
@@ -114,14 +108,11 @@ export class CoordinatorLink {
   }
 
   #listen(): void {
-    const { clock } = this.#parts;
-    this.#silence ??= clock.setTimer(
-      Math.ceil(2 * (this.#takesBatches ? REPLY_MS : SINGLE_REPLY_MS) + this.#parts.latency.patienceMs(this.#member)),
-      () => {
-        // This process may have been the slow one, so first read what has arrived.
-        this.#silence = clock.setTimer(0, () => this.#fellSilent());
-      },
-    );
+    const { clock, latency } = this.#parts;
+    this.#silence ??= clock.setTimer(Math.ceil(2 * REPLY_MS + latency.patienceMs(this.#member)), () => {
+      // This process may have been the slow one, so first read what has arrived.
+      this.#silence = clock.setTimer(0, () => this.#fellSilent());
+    });
   }
 
   #fellSilent(): void {
@@ -140,7 +131,7 @@ export class CoordinatorLink {
     if (first === undefined || oldest === undefined) return;
     const rows = batch.map(({ serial, call, isSent }) => ({ serial, call: isSent ? undefined : call }));
     const ticket = { to: this.instance, serial: first.serial, oldest: oldest.serial };
-    const call = this.#takesBatches ? encodeCalls(rows) : first.call;
+    const call = encodeCalls(rows);
     const result = await client.ask<'job'>(this.#member, { op: 'job', call, ticket }, VOTE_TIMEOUT_MS);
     if (result.kind !== 'ok' || result.answer.instance !== this.instance) {
       for (const open of batch) this.#update(open, ++open.failures < MAX_FAILURES ? undefined : UNKNOWN);

@@ -1,6 +1,6 @@
 import { majorityOf } from '../../basics/majority.js';
 import { isReservedKey } from '../../basics/reserved-keys.js';
-import { isAvailableFor, type Member } from '../../gossip/peers/member.js';
+import { isAvailable, type Member } from '../../gossip/peers/member.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { FOUNDING_ADVICE } from '../../gossip/peers/voter-table.js';
 import { whyBehind, whyNotServing } from '../../gossip/state/node-state.js';
@@ -8,7 +8,7 @@ import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Store } from '../../ports/store.js';
 import { within } from '../../ports/timers.js';
 import type { HeldKey } from '../../wire/requests.js';
-import { type CallOf, FINISH_VOTES, featureFor, type JobCall, type JobOutcome, type QueueCall } from '../calls.js';
+import { type CallOf, FINISH_VOTES, type JobCall, type JobOutcome, type QueueCall } from '../calls.js';
 import type { ClusterForJobs } from '../cluster-for-jobs.js';
 import { Batches } from '../counters/batches.js';
 import { Counters } from '../counters/counters.js';
@@ -26,9 +26,6 @@ const RECHECK_MS = 2000;
 /** The calls that are wrong if the index lacks a task. */
 const NEEDS_ALL: ReadonlySet<JobCall['kind']> = new Set(['stats', 'aside', 'clear', 'queues']);
 const READS_INDEX: ReadonlySet<JobCall['kind']> = new Set(['take', 'release', ...NEEDS_ALL]);
-
-/** Any member may come to coordinate, and one of release 0.3 would drop these options from the task. */
-const MIXED: JobOutcome = { kind: 'outdated', why: 'results and time limits need release 0.4.0 on every member' };
 
 const PARTIAL: JobOutcome = {
   kind: 'unsure',
@@ -95,13 +92,10 @@ export class Coordinator {
     for (const { id, instance } of voterTable.list?.voters ?? []) {
       const member = members.get(id);
       if (instance === this.#self.instance) candidates.push({ instance });
-      else if (member?.extension?.instance === instance && isAvailableFor(member, 'jobs'))
-        candidates.push({ instance, member });
+      else if (member?.extension?.instance === instance && isAvailable(member)) candidates.push({ instance, member });
     }
     const isSlow = ({ member }: Candidate): boolean => latency.isSlow(member ?? 'self');
-    // A node without `slowVoters` would still send its calls to the slow voter, which would then lose every race.
-    if (!candidates.some(isSlow) || !voterTable.allReplicasSupport('slowVoters')) return candidates;
-    return candidates.sort((a, b) => Number(isSlow(a)) - Number(isSlow(b)));
+    return candidates.some(isSlow) ? candidates.sort((a, b) => Number(isSlow(a)) - Number(isSlow(b))) : candidates;
   }
 
   /** Never rejects. */
@@ -112,8 +106,6 @@ export class Coordinator {
       return { kind: 'declined', why };
     }
     if (call.kind === 'increment') return this.#increments.add(call);
-    if (call.kind === 'add' && featureFor(call) && !this.#cluster.voterTable.allReplicasSupport('outcomes'))
-      return MIXED;
     return await this.#runOnQueue(call);
   }
 
@@ -170,10 +162,8 @@ export class Coordinator {
    * can't tell that others have avoided it, and a voter may have a task only as a vote.
    */
   async #survey({ cursor }: CallOf<'clear'>): Promise<boolean> {
-    const { voterTable, replicaClient, repair } = this.#cluster;
-    // Releases without queues can't take part.
-    if ((cursor !== undefined && cursor === this.#surveyedCursor) || !voterTable.allReplicasSupport('jobs'))
-      return true;
+    const { replicaClient, repair } = this.#cluster;
+    if (cursor !== undefined && cursor === this.#surveyedCursor) return true;
     const stop = new AbortController();
     const copy = async ({ member, instance }: Candidate): Promise<boolean> => {
       if (member === undefined) return this.finishVotes().then(() => true);

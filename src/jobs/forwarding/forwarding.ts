@@ -1,24 +1,14 @@
-import { type Member, supports } from '../../gossip/peers/member.js';
+import type { Member } from '../../gossip/peers/member.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { backoffMs } from '../../ports/backoff.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Ports } from '../../ports/ports.js';
 import { within } from '../../ports/timers.js';
 import type { Uplink } from '../../ports/uplink.js';
-import {
-  type CallOf,
-  featureFor,
-  featureToCoordinate,
-  isTimed,
-  type JobCall,
-  type JobOutcome,
-  OVERLOADED,
-  probeOf,
-  UNKNOWN,
-} from '../calls.js';
+import { type CallOf, isTimed, type JobCall, type JobOutcome, OVERLOADED, probeOf, UNKNOWN } from '../calls.js';
 import type { ClusterForJobs } from '../cluster-for-jobs.js';
 import { nameOfTask } from '../queues/task.js';
-import { decodeOutcomes } from './call-batch.js';
+import { decodeOutcome } from './call-batch.js';
 import type { Coordinator } from './coordinator.js';
 import { CoordinatorLink, type LinkParts, REPLY_MS } from './coordinator-link.js';
 import { asRepeat, IncrementIds } from './increment-ids.js';
@@ -34,21 +24,21 @@ const UNCHANGED: ReadonlySet<JobOutcome['kind']> = new Set([
   'undecided',
   'full',
   'overloaded',
-  'outdated',
   'late',
 ]);
 
 /** After these outcomes, nothing has changed and another coordinator may do better. */
 const ASK_NEXT: ReadonlySet<JobOutcome['kind']> = new Set(['declined', 'unsure', 'full']);
 
+const REPEATED: ReadonlySet<JobOutcome['kind']> = new Set(['declined', 'late', 'unknown']);
+
 const WITHOUT_REPLY = {
   detached: { kind: 'declined', why: 'this node is not attached to a parent' },
   overloaded: { kind: 'declined', why: "too many calls are waiting for this node's parent" },
   unsupported: {
     kind: 'undecided',
-    why: "this node's parent refused the call; upgrade it to 0.3.0 or later, and check that it is in the same enclave",
+    why: "this node's parent refused the call; check that it runs repram-node and is in the same enclave",
   },
-  outdated: { kind: 'outdated', why: "this call needs release 0.4.0 on this node's parent" },
   unknown: UNKNOWN,
 } as const;
 
@@ -57,11 +47,8 @@ type ForwardingPorts = Pick<Ports, 'rng'> & { readonly clock: ClusterClock };
 /** One call on its way through the coordinators. */
 interface Journey {
   call: JobCall;
-  /** False for an increment without request ids, which must be sent only once. */
-  isRepeatable: boolean;
   /** The cluster time before the first attempt. */
   readonly sinceMs: number;
-  readonly onSilence: (() => void) | undefined;
   /** What a coordinator that has fallen silent may still answer. */
   abandoned: Promise<JobOutcome> | undefined;
   /** The least time that the next attempt gets. It grows when an attempt misses its deadline. */
@@ -71,8 +58,8 @@ interface Journey {
 
 /**
  * Brings a call to the coordinator, or to the parent if this node is attached. If that node declines, the next one is
- * asked. A call is also repeated after silence or an unknown outcome, but an increment only if all replicas support
- * receipts. Each attempt has a deadline, which must pass before the call is repeated.
+ * asked. A call is also repeated after silence or an unknown outcome. Each attempt has a deadline, which must pass
+ * before the call is repeated.
  */
 export class Forwarding {
   readonly #ports: ForwardingPorts;
@@ -104,23 +91,16 @@ export class Forwarding {
     };
   }
 
-  /**
-   * Never rejects.
-   *
-   * @param onSilence called if an increment that can't be repeated has to wait for a coordinator that has fallen silent
-   */
-  async send(call: JobCall, onSilence?: () => void): Promise<JobOutcome> {
+  /** Never rejects. */
+  async send(call: JobCall): Promise<JobOutcome> {
     const { clock, rng } = this.#ports;
     const deadlineMs = clock.monotonicMs() + this.#parts.timeoutMs;
     // `clear` compares the voters' data first.
     const windowMs = call.kind === 'clear' ? LONG_WINDOW_MS : 0;
-    const isRepeatable =
-      call.kind !== 'increment' || (this.#cluster.calls.backend.knowsRepeats && call.steps.every(({ id }) => id));
     const journey: Journey = {
-      call,
-      isRepeatable,
+      // Even this node's own vote can have an unknown outcome, if it falls behind in a race.
+      call: call.kind === 'increment' ? this.#ids.addTo(call) : call,
       sinceMs: clock.clusterMs(),
-      onSilence,
       abandoned: undefined,
       windowMs,
       mayHaveRun: false,
@@ -128,7 +108,7 @@ export class Forwarding {
     for (let attempt = 0; ; attempt++) {
       const outcome = await this.#attempt(journey);
       const isPast = isTimed(call) && clock.isPast(call.untilMs);
-      if (!mayRepeat(journey, outcome) || isPast || clock.monotonicMs() >= deadlineMs)
+      if (!REPEATED.has(outcome.kind) || isPast || clock.monotonicMs() >= deadlineMs)
         return this.#verdict(journey, outcome, isPast);
       if (outcome.kind === 'unknown') {
         journey.mayHaveRun = call.kind !== 'get';
@@ -140,17 +120,8 @@ export class Forwarding {
 
   #attempt(journey: Journey): Promise<JobOutcome> {
     const { parent } = this.#cluster.calls.backend;
-    this.#identify(journey);
     if (parent === undefined) return this.#askVoters(journey);
     return this.#withDeadline(journey, LONG_WINDOW_MS, (call) => this.#askParent(parent, call));
-  }
-
-  /** Makes an increment repeatable. Even this node's own vote can have an unknown outcome, if it falls behind in a race. */
-  #identify(journey: Journey): void {
-    const { call, isRepeatable } = journey;
-    if (isRepeatable || call.kind !== 'increment' || !this.#cluster.calls.backend.knowsRepeats) return;
-    journey.call = this.#ids.addTo(call);
-    journey.isRepeatable = true;
   }
 
   /** @param isPast whether the caller's own deadline has passed. An attempt's deadline may end earlier */
@@ -166,7 +137,7 @@ export class Forwarding {
     ask: (call: JobCall) => Promise<JobOutcome>,
   ): Promise<JobOutcome> {
     const [{ call }, { clock }] = [journey, this.#ports];
-    if (!isTimed(call) || !journey.isRepeatable) return ask(call);
+    if (!isTimed(call)) return ask(call);
     const startMs = clock.monotonicMs();
     const ownMs = clock.clusterMs() + Math.ceil(Math.max(windowMs, journey.windowMs));
     const untilMs = Math.min(ownMs, call.untilMs ?? ownMs);
@@ -184,14 +155,11 @@ export class Forwarding {
   }
 
   async #askParent(parent: Pick<Uplink, 'job'>, call: JobCall): Promise<JobOutcome> {
-    const reply = await parent.job({ op: 'job', call }, featureFor(call));
-    if (reply === 'outdated' && call.kind === 'increment') return UNKNOWN;
-    if (typeof reply === 'string') return WITHOUT_REPLY[reply];
-    const [outcome] = decodeOutcomes(reply);
-    return typeof outcome === 'object' ? this.#kept(outcome) : UNKNOWN;
+    const reply = await parent.job({ op: 'job', call });
+    return typeof reply === 'string' ? WITHOUT_REPLY[reply] : this.#kept(decodeOutcome(reply));
   }
 
-  /** If no voter can coordinate, as during an upgrade, this node does. */
+  /** If no voter can coordinate, this node does. */
   async #askVoters(journey: Journey): Promise<JobOutcome> {
     const { call } = journey;
     const { candidates } = this.#coordinator;
@@ -207,18 +175,14 @@ export class Forwarding {
     return asLast(await this.#coordinator.run(journey.call));
   }
 
-  /** Returns `undefined` if the member is avoided or too old for the call. */
+  /** Returns `undefined` if the member is avoided. */
   #ask(member: Member, instance: string, journey: Journey): Promise<JobOutcome> | undefined {
-    const { call, onSilence } = journey;
     const link = this.#linkTo(member, instance);
-    if (!supports(member, featureToCoordinate(call)) || !link.check()) return undefined;
-    if (!journey.isRepeatable) return link.ask(call, onSilence).then(this.#kept);
-    return this.#withDeadline(journey, link.windowMs, (timed) => this.#askUntilSilent(member, link, timed, journey));
+    if (!link.check()) return undefined;
+    return this.#withDeadline(journey, link.windowMs, (timed) => this.#askUntilSilent(link, timed, journey));
   }
 
-  #askUntilSilent(member: Member, link: CoordinatorLink, call: JobCall, journey: Journey): Promise<JobOutcome> {
-    // Release 0.3 doesn't say enough about a late task to give it back.
-    if (call.kind === 'take' && !supports(member, 'jobBatches')) return link.ask(call).then(this.#kept);
+  #askUntilSilent(link: CoordinatorLink, call: JobCall, journey: Journey): Promise<JobOutcome> {
     return new Promise((resolve) => {
       const asked: Promise<JobOutcome> = link.ask(call, () => {
         journey.abandoned = asked;
@@ -245,14 +209,10 @@ export class Forwarding {
   }
 
   /** Stores what the call wrote, so that the client's next read on this node sees it. */
-  readonly #kept = (outcome: JobOutcome): JobOutcome => {
+  #kept(outcome: JobOutcome): JobOutcome {
     if (outcome.entry !== undefined) this.#cluster.writer.keep(outcome.entry);
     return outcome;
-  };
-}
-
-function mayRepeat({ isRepeatable }: Journey, { kind }: JobOutcome): boolean {
-  return kind === 'declined' || kind === 'late' || (kind === 'unknown' && isRepeatable);
+  }
 }
 
 function asLast(outcome: JobOutcome): JobOutcome {

@@ -14,6 +14,7 @@ export class IncrementIds {
   }
 
   addTo(call: CallOf<'increment'>): CallOf<'increment'> {
+    if (call.steps.every(({ id }) => id !== undefined)) return call;
     const oldest = this.#serials;
     const next = (): string =>
       requestIdText({ client: this.#client, serial: this.#serials++, oldest, sinceMs: undefined });

@@ -39,7 +39,7 @@ export class Drafts {
   write(call: CallOf<'add'>, encode: (nowMs: number) => EncodedTask): JobOutcome | undefined {
     const [{ quorums, voterTable, writer }, { draftMs }] = [this.#cluster, call];
     if (draftMs === undefined || call.id !== call.requestId || !this.#isFresh(draftMs)) return undefined;
-    if (!quorums.readsAskVoters || !voterTable.hasVoters || !voterTable.allReplicasSupport('drafts')) return undefined;
+    if (!quorums.readsAskVoters || !voterTable.hasVoters) return undefined;
     const [key, nowMs] = [keyOfTask(call), this.#clock.nowMs()];
     if (this.#store.lastVersion(key) !== undefined || this.#clock.isPast(call.untilMs)) return undefined;
     const { bytes, ttlSeconds } = encode(nowMs);

@@ -13,8 +13,8 @@ export type Step = (task: Task, nowMs: number, present: Entry) => Task | NewValu
 const READ: Update = { plan: () => 'keep', isLikelyKept: true };
 
 /**
- * Reads and changes the keys of tasks. A task's last error message has its own key: renewals then needn't carry it, a
- * full node can do without it, and release 0.3 can still read the task.
+ * Reads and changes the keys of tasks. A task's last error message has its own key: renewals then needn't carry it, and
+ * a full node can do without it.
  */
 export class TaskKeys {
   readonly writer: Pick<ConditionalWriter, 'update'>;

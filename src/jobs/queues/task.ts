@@ -157,7 +157,7 @@ export function headOf(bytes: Uint8Array): string {
   return start.toString('latin1', 0, Math.max(0, start.indexOf(LINE_FEED)));
 }
 
-/** Returns `undefined` for no value, a receipt, or a client's own value, which releases up to 0.2.0 allowed here. */
+/** Returns `undefined` for no value, a receipt, or any other value that isn't a task. */
 export function decodeTask(entry: Entry | undefined): Task | undefined {
   if (entry === undefined) return undefined;
   const { bytes, createdMs } = entry;

@@ -99,7 +99,7 @@ export class Outcomes implements StoreObserver {
     }
   }
 
-  /** A key can expire with its task if the task has the maximum TTL, or a release up to 0.4.0 wrote it. */
+  /** A key can expire with its task if the task has the maximum TTL. */
   #withoutReceipt({ seen, endMs }: Waiter): JobOutcome {
     const sinceMs = this.#clock.monotonicMs() - endMs;
     return seen && sinceMs >= 0 && sinceMs < JUST_EXPIRED_MS ? { ...seen, state: 'expired' } : UNMET;

@@ -52,11 +52,10 @@ export class Places implements StoreObserver {
    * @param source the attached node's address, if `Store.admitsFrom` applies to it
    */
   publish({ line, by, sinceMs }: Place, source?: string): void {
-    const { calls, members, voterTable } = this.#cluster;
+    const { calls, members } = this.#cluster;
     const { parent } = calls.backend;
-    if (parent) return void parent.job({ op: 'job', call: { kind: 'place', line, by, sinceMs } }, 'lines');
-    // Releases before 0.3.0 would show the key to their clients.
-    if (!voterTable.allReplicasSupport('jobs') || !(members.enclavePeers().length > 0 || this.#hasChildren())) return;
+    if (parent) return void parent.job({ op: 'job', call: { kind: 'place', line, by, sinceMs } });
+    if (members.enclavePeers().length === 0 && !this.#hasChildren()) return;
     const { clock, store } = this.#ports;
     const key = `${PLACE_PREFIX}${by}/${markOf(line)}`;
     const [text, ttlSeconds] = sinceMs === undefined ? ['', 1] : [`place1 ${sinceMs} ${line}`, PLACE_TTL_S];

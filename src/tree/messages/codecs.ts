@@ -4,7 +4,7 @@ import { countsAtMost, encodeBase64, isJsonObject, type JsonObject, parseJsonTex
 import { encodeMessage } from '../../wire/message-codec.js';
 import type { Frame } from '../frame.js';
 import type { LinkCodec, Signer } from '../ports.js';
-import { decodeBatch, encodeBatch, isBatch } from './batches.js';
+import { decodeBatch, encodeBatch } from './batches.js';
 import {
   type FrameCodec,
   type FrameResult,
@@ -76,7 +76,7 @@ export class JsonCodec implements FrameCodec {
 }
 
 function payloadBytes(frame: Frame): Buffer {
-  if (isBatch(frame)) throw new TypeError('batches need a CBOR link');
+  if (frame.type === 'puts') throw new TypeError('batches need a CBOR link');
   if ('message' in frame) {
     const bytes = encodeMessage(frame.message);
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -212,13 +212,13 @@ export class CborCodec implements FrameCodec {
     const { t: type, p: payload, s: signature } = frame;
     if (!(payload instanceof Uint8Array)) return faultOf('malformed');
     if (this.#signer.areGiven && !this.#isSigned(payload, signature)) return faultOf('unsigned');
-    if (type !== 'puts' && type !== 'acks') return frameOf(type, payloadOf(type, payload));
-    const batch = decodeBatch(type, payload);
+    if (type !== 'puts') return frameOf(type, payloadOf(type, payload));
+    const batch = decodeBatch(payload);
     return batch === undefined ? faultOf('malformed') : { ok: true, frame: batch };
   }
 
   #encode(frame: Frame): Uint8Array {
-    const p = isBatch(frame) ? encodeBatch(frame) : encodeCbor(cborFields(payloadFields(frame)));
+    const p = frame.type === 'puts' ? encodeBatch(frame) : encodeCbor(cborFields(payloadFields(frame)));
     const signature = this.#signer.sign(p);
     return encodeCbor({
       t: frame.type,

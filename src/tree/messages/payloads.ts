@@ -15,7 +15,6 @@ import {
   type AnswerFrame,
   ASK_KINDS,
   type AskFrame,
-  type BatchFrame,
   type Candidate,
   type DecodedFrame,
   type Frame,
@@ -29,6 +28,7 @@ import {
   MAX_WELCOME_MEMBERS,
   OUTCOMES,
   type OutcomeFrame,
+  type PutsFrame,
   type UnknownFrame,
   type ViewFrame,
   type WelcomeFrame,
@@ -70,7 +70,7 @@ export function maxValuesOf(type: unknown): number {
 }
 
 /** The frames whose payload is a map of fields. */
-type MapFrame = Exclude<Frame, BatchFrame>;
+type MapFrame = Exclude<Frame, PutsFrame>;
 
 /** Returns the payload of a frame, independent of the codec. */
 export function payloadFields(frame: MapFrame): PayloadFields {
@@ -267,7 +267,7 @@ function readExtension(fields: FieldReader): { readonly extension?: FrameExtensi
     ...(x.has('cut_off_ms') && { cutOffMs: x.count('cut_off_ms', Number.MAX_SAFE_INTEGER) }),
     ...(x.flag('binding') && { isTimeBinding: true as const }),
     ...(x.has('purges') && { purges: x.certain('purges', readStamp) }),
-    ...(x.has('protocol') && { protocol: x.count('protocol', Number.MAX_SAFE_INTEGER) }),
+    protocol: x.optionalCount('protocol', Number.MAX_SAFE_INTEGER) || 1,
     ...(x.has('replication') && { replication: x.count('replication', Number.MAX_SAFE_INTEGER) }),
     ...(x.flag('rebalances') && { rebalances: true as const }),
     ...readRoom(x),
@@ -312,8 +312,7 @@ function reasonOf(text: string): string {
 function viewFields(view: ViewFrame): PayloadFields {
   const members = view.members.slice(0, MAX_VIEW_MEMBERS).map((member) => candidateFields(member, 'plain'));
   const lost = view.cutOffFrom?.slice(0, MAX_ALTERNATIVES).map((member) => candidateFields(member, 'plain'));
-  const x = { ...(lost && { cut_off_from: lost }), ...(view.lacksRepeats && { no_repeats: true }) };
-  return { basis: view.replicas, members, x: lost || view.lacksRepeats ? x : undefined };
+  return { basis: view.replicas, members, x: lost && { cut_off_from: lost } };
 }
 
 function readView(payload: JsonObject): ViewFrame | undefined {
@@ -321,10 +320,7 @@ function readView(payload: JsonObject): ViewFrame | undefined {
     type: 'view',
     replicas: fields.count('basis', Number.MAX_SAFE_INTEGER),
     members: readEntries(fields.list('members'), MAX_VIEW_MEMBERS, (entry) => readCandidate(entry, 'plain')),
-    ...fields.optional('x', (x) => ({
-      ...readCutOff(x),
-      ...(x.flag('no_repeats') && ({ lacksRepeats: true } as const)),
-    })),
+    ...fields.optional('x', readCutOff),
   }));
 }
 

@@ -1,8 +1,6 @@
-import type { Self } from '../../gossip/peers/self.js';
 import type { Clock, Timer } from '../../ports/ports.js';
 import type { Silence } from '../../ports/questions.js';
 import { fullBucket, type TokenBucket, takeToken } from '../../ports/timers.js';
-import { type Feature, hasFeature } from '../../wire/protocol.js';
 import {
   BATCHED_BYTES_PER_SECOND,
   type Candidate,
@@ -13,7 +11,6 @@ import {
   type HelloFrame,
 } from '../frame.js';
 import { heartbeatOf } from '../heartbeat.js';
-import { usesBatches, usesOutcomes } from '../messages/batches.js';
 import type { FrameCodec } from '../messages/payloads.js';
 import { type ChildLink, CLOSE, type CloseCode, type LinkCodec } from '../ports.js';
 import {
@@ -147,7 +144,7 @@ export class ChildSocket {
     return this.#hello?.extension?.instance;
   }
 
-  /** The child's `--replication`, or 0 if it hasn't said. */
+  /** The child's `--replication`, or 0 for an older node. */
   get replication(): number {
     return this.#hello?.extension?.replication ?? 0;
   }
@@ -157,16 +154,8 @@ export class ChildSocket {
     return this.#hello?.extension?.rebalances === true;
   }
 
-  supports(feature: Feature): boolean {
-    return hasFeature(this.#hello?.extension?.protocol ?? 0, feature);
-  }
-
-  takesOutcomesFrom(self: Self): boolean {
-    return usesOutcomes(self, this.#hello?.extension);
-  }
-
-  takesBatchesFrom(self: Self): boolean {
-    return usesBatches(self, this.#link.codec, this.#hello?.extension);
+  get takesBatches(): boolean {
+    return this.isOurs && this.#link.codec === 'cbor';
   }
 
   get clientAddress(): string {

@@ -2,20 +2,19 @@ import { ownedBytes } from '../../basics/entry.js';
 import { versionOf } from '../../basics/version.js';
 import type { Composer } from '../../gossip/peers/composer.js';
 import type { Self } from '../../gossip/peers/self.js';
-import { type Counter, countersBy, type Metrics } from '../../ports/ports.js';
+import { type Clock, type Counter, countersBy, type Metrics } from '../../ports/ports.js';
 import { forwarded } from '../../replication/outgoing-write.js';
 import { Dedup } from '../../replication/receiving/dedup.js';
 import type { WriteSource } from '../../replication/writes/proxy-writer.js';
 import { latestInPuts } from '../../wire/latest-time.js';
 import type { PutMessage } from '../../wire/message.js';
-import { MAX_QUEUED_UP_BYTES, pongFrame } from '../frame.js';
+import { MAX_QUEUED_UP_BYTES } from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
 import { childAge } from './child-admission.js';
 import type { ChildSocket } from './child-socket.js';
 import type { Children } from './children.js';
 import type { ClusterForParent } from './cluster-for-parent.js';
-import type { ClusterView } from './cluster-view.js';
-import { CountingChild, type CountingParts } from './counting-child.js';
+import { CountingChild } from './counting-child.js';
 import { WriteOutcomes } from './write-outcomes.js';
 import { WriteRounds } from './write-rounds.js';
 
@@ -29,7 +28,7 @@ type ChildWriteResult = 'held' | 'passed' | 'dropped' | 'misplaced';
 
 /** Forwards children's writes to the cluster, and the cluster's writes to the children. */
 export class ChildWrites {
-  readonly #countingParts: CountingParts;
+  readonly #clock: Clock;
   /** A child resends its writes on every new link, so the answers go to the link that a write came from. */
   readonly #sources = new WeakMap<ChildSocket, WriteSource>();
   readonly #self: Self;
@@ -50,26 +49,25 @@ export class ChildWrites {
     self: Self,
     cluster: ClusterForParent,
     children: Children,
-    view: ClusterView,
     composer: Composer,
   ) {
-    this.#countingParts = { clock: ports.clock, self, cluster, composer, view };
+    this.#clock = ports.clock;
     this.#self = self;
     this.#age = ports.age;
     this.#cluster = cluster;
     this.#children = children;
     this.#composer = composer;
     this.#sent = new Dedup(ports, 'repram_tree_sent_down', 'Ids of writes sent down to attached nodes');
-    this.#rounds = new WriteRounds(ports, self, cluster, children, composer);
+    this.#rounds = new WriteRounds(ports, cluster, children, composer);
     this.#outcomes = outcomeCounters(ports.metrics);
   }
 
   receive(child: ChildSocket, puts: readonly PutMessage[]): void {
     const source =
       this.#sources.get(child) ??
-      (child.takesOutcomesFrom(this.#self)
-        ? new WriteOutcomes(this.#countingParts.clock, child)
-        : new CountingChild(this.#countingParts, child));
+      (child.isOurs
+        ? new WriteOutcomes(this.#clock, child)
+        : new CountingChild(this.#self.id, this.#cluster.receiver, this.#composer, child));
     this.#sources.set(child, source);
     for (const put of puts) this.#outcomes[this.#proxy(child, put, source)].inc();
   }
@@ -107,15 +105,15 @@ export class ChildWrites {
       !childAge(this.#age, this.#cluster).admitsData(id, put.sentMs, bytes, child.arrivingMs)
     ) {
       // The pong carries the cluster time, so the child can correct its clock before it resends the write.
-      child.send(pongFrame(this.#composer.pong(id)));
+      child.send({ type: 'pong', message: this.#composer.pong(id) });
       return 'dropped';
     }
     if (!this.#isAllowed(child, put, source)) return 'dropped';
     const proxied = forwarded(put, this.#self.id, enclave);
     // The limits on pending writes count only the value, so it must not keep its whole batch in memory.
     proxied.data = ownedBytes(put.data);
-    // A child of 0.8.0 or earlier can't vouch for its writes, and would lose all that it wrote offline.
-    const isVouched = put.isNew === true || !child.supports('purges');
+    // An older node can't vouch for its writes, and would lose all that it wrote offline.
+    const isVouched = put.isNew === true || !child.isOurs;
     const outcome = this.#cluster.proxyWriter.write(proxied, source, isVouched);
     if (outcome === 'asked') return 'passed';
     if (outcome !== 'dropped' && !this.#cluster.proxyWriter.isOutdated(proxied)) this.sendDown(proxied, id);

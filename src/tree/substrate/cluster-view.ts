@@ -16,7 +16,6 @@ import { chooseUnreached, majorityFor, memberCandidates } from './alternatives.j
 import type { ChildSocket } from './child-socket.js';
 import type { Children } from './children.js';
 import type { ClusterForParent } from './cluster-for-parent.js';
-import { replicasFor } from './counting-child.js';
 
 /** How long membership updates are collected before they are sent, in milliseconds. */
 const BATCH_MS = 200;
@@ -83,14 +82,6 @@ export class ClusterView {
     if (child.isOurs) this.#send(child, this.#viewOf(child.enclave));
   }
 
-  /**
-   * Call this before sending an ACK to a child. A member becomes a replica when it is verified, which sends no view.
-   * The child needs the new replica count before it counts that member's ACK.
-   */
-  updateReplicas(child: ChildSocket): void {
-    if (this.#told.get(child)?.replicas !== replicasFor(this.#cluster, this.#self, child.enclave)) this.sendTo(child);
-  }
-
   memberChanged({ kind, member }: MemberEvent): void {
     if (this.#children.size === 0) return;
     if (ARRIVALS.has(kind)) this.#arrived.set(member.id, memberInfo(member));
@@ -99,16 +90,10 @@ export class ClusterView {
     this.#sendSoon();
   }
 
-  /** Sends new views if this node has lost or regained a majority since the last ones, or if fewer ACKs are enough. */
+  /** Sends new views if this node has lost or regained a majority since the last ones. */
   checkMajority(): void {
-    const isOutdated = (child: ChildSocket): boolean => {
-      if (!child.isOurs) return false;
-      const { cutOffFrom, replicas = 0 } = this.#told.get(child) ?? {};
-      return (
-        this.#isCutOff(child.enclave) !== (cutOffFrom !== undefined) ||
-        replicasFor(this.#cluster, this.#self, child.enclave) < replicas
-      );
-    };
+    const isOutdated = (child: ChildSocket): boolean =>
+      child.isOurs && this.#isCutOff(child.enclave) !== (this.#told.get(child)?.cutOffFrom !== undefined);
     if (this.#timer === undefined && this.#children.attached().some(isOutdated)) this.#sendSoon();
   }
 
@@ -163,9 +148,24 @@ export class ClusterView {
       replicas: replicasFor(this.#cluster, this.#self, enclave),
       members: [self, ...members],
       ...(this.#isCutOff(enclave) && { cutOffFrom: chooseUnreached(this.#rng, this.#cluster, enclave) }),
-      ...(!this.#cluster.calls.backend.knowsRepeats && { lacksRepeats: true }),
     };
   }
+}
+
+/**
+ * Includes voters that this node hasn't met, and one unknown replica unless this node may be alone. A child of 0.9.0
+ * compares this count with the ACKs that an older parent gave it, and must not take a single ACK for a quorum.
+ */
+function replicasFor(
+  { members, voterTable, quorums, formation }: ClusterForParent,
+  self: Self,
+  enclave: string,
+): number {
+  const known = voterTable.decidesFor(enclave)
+    ? Math.max(quorums.replicas, voterTable.list?.voters.length ?? 0)
+    : members.replicaCount(enclave);
+  const isAlone = known === 1 && enclave === self.enclave && members.otherReplicas === 0;
+  return isAlone && !formation.mayBeAlone ? 2 : known;
 }
 
 /**

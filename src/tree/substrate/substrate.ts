@@ -6,7 +6,7 @@ import { budgetsOf } from '../../ports/budgets.js';
 import type { Counter, Log, Metrics } from '../../ports/ports.js';
 import type { PutMessage } from '../../wire/message.js';
 import type { DecodedFrame, HelloFrame, WelcomeFrame } from '../frame.js';
-import { briefInfo, pongFrame } from '../frame.js';
+import { briefInfo } from '../frame.js';
 import { type ChildLink, CLOSE, type TreePorts } from '../ports.js';
 import { ChildAdmission, IdContests, isAliveMember } from './child-admission.js';
 import { type ChildInfo, type ChildListener, ChildSocket } from './child-socket.js';
@@ -78,7 +78,7 @@ export class Substrate implements ChildListener {
     this.#release = new ChildrenRelease(clock, children);
     this.#composer = new Composer(clock, self);
     this.#view = new ClusterView(ports, self, cluster, children, this.#composer);
-    this.#writes = new ChildWrites(ports, self, cluster, children, this.#view, this.#composer);
+    this.#writes = new ChildWrites(ports, self, cluster, children, this.#composer);
     this.#questions = new QuestionHandler(ports, self, cluster, children);
     this.#rebalancer = new Rebalancer(ports, self, cluster, children);
     this.#counters = countersOf(metrics);
@@ -206,7 +206,7 @@ export class Substrate implements ChildListener {
     if (frame.type === 'put') this.#writes.receive(socket, [frame.message]);
     else if (frame.type === 'puts') this.#writes.receive(socket, frame.message.puts);
     else if (frame.type === 'ask') this.#questions.receive(socket, frame);
-    else if (frame.type === 'ping') socket.send(pongFrame(this.#composer.pong(socket.id)));
+    else if (frame.type === 'ping') socket.send({ type: 'pong', message: this.#composer.pong(socket.id) });
   }
 
   detached(socket: ChildSocket, cause: ChildEvent): void {

@@ -1,5 +1,4 @@
 import type { Composer } from '../../gossip/peers/composer.js';
-import type { Self } from '../../gossip/peers/self.js';
 import { type Clock, counters, type Ports, type Timer } from '../../ports/ports.js';
 import { costOf, type Frame, type PutFrame } from '../frame.js';
 import { inBatches } from '../messages/batches.js';
@@ -34,7 +33,6 @@ interface WriteDown {
  */
 export class WriteRounds {
   readonly #clock: Clock;
-  readonly #self: Self;
   readonly #composer: Composer;
   readonly #cluster: ClusterForParent;
   readonly #children: Children;
@@ -50,12 +48,10 @@ export class WriteRounds {
 
   constructor(
     { clock, metrics }: Pick<Ports, 'clock' | 'metrics'>,
-    self: Self,
     cluster: ClusterForParent,
     children: Children,
     composer: Composer,
   ) {
-    this.#self = self;
     this.#composer = composer;
     this.#clock = clock;
     this.#cluster = cluster;
@@ -97,7 +93,7 @@ export class WriteRounds {
       this.#waitingBytes = 0;
       for (const child of this.#children.all()) {
         if (isAliveMember(this.#cluster, child.id)) continue;
-        const { frames, writes } = round.shareOf(child, child.takesBatchesFrom(this.#self));
+        const { frames, writes } = round.shareOf(child, child.takesBatches);
         if (writes > 0) child.sendAll(frames);
         this.#counters.repram_tree_writes_down_total.inc(writes);
         yield;

@@ -2,13 +2,14 @@ import { majorityOf } from '../../basics/majority.js';
 import { quorumSize } from '../../gossip/peers/quorum.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { counters } from '../../ports/ports.js';
-import { OVERTAKEN } from '../../wire/loss-warnings.js';
-import { type AckedWrite, MAX_WELCOME_MEMBERS, type ViewFrame, type WelcomeFrame } from '../frame.js';
+import { lossWarningIn, OVERTAKEN } from '../../wire/loss-warnings.js';
+import type { AckMessage } from '../../wire/message.js';
+import { MAX_WELCOME_MEMBERS, type WelcomeFrame } from '../frame.js';
 import type { TreePorts } from '../ports.js';
 import type { Outbox } from './outbox.js';
 import type { ParentInfo } from './parent.js';
 
-/** The adapter for parents that relay ACKs instead of reporting outcomes: older nodes, and releases up to 0.6.0. */
+/** The adapter for older parents, which relay ACKs instead of reporting outcomes. */
 export class AckCounter {
   readonly #outbox: Outbox;
   readonly #replication: number;
@@ -20,8 +21,6 @@ export class AckCounter {
    * parent has reported, including the parent itself. Holds at most `MAX_WELCOME_MEMBERS` plus the parent.
    */
   #named: Set<string> | undefined;
-  /** The replica count that the parent last reported. Set only if the parent runs repram-node. */
-  #told: number | undefined;
   readonly #counters;
 
   constructor(ports: Pick<TreePorts, 'metrics'>, self: Self, outbox: Outbox, replication: number) {
@@ -36,13 +35,12 @@ export class AckCounter {
     });
   }
 
-  /** The number of substrates, which determines the quorum size. `undefined` until the parent reports it. */
+  /** The number of substrates, which determines the quorum size. `undefined` without an older parent. */
   get replicas(): number | undefined {
-    return this.#named?.size ?? this.#told;
+    return this.#named?.size;
   }
 
   attached(parent: ParentInfo, welcome: WelcomeFrame): void {
-    this.#told = undefined;
     this.#named = undefined;
     if (parent.isOurs) return;
     // Count an older parent unless it reports another enclave. It stores its children's writes, and often reports no
@@ -55,16 +53,9 @@ export class AckCounter {
 
   /** The parent's copies may be lost. If it is still alive, it acknowledges again through the next parent. */
   detached({ id }: ParentInfo): void {
-    this.#told = undefined;
     this.#named = undefined;
     for (const acked of this.#acked.values()) acked.delete(id);
     this.#outbox.forgetCopies((messageId) => !this.#acked.get(messageId)?.size);
-  }
-
-  viewed({ replicas }: ViewFrame): void {
-    if (replicas === this.#told) return;
-    this.#told = replicas;
-    this.#recount();
   }
 
   named({ id, enclave }: { readonly id: string; readonly enclave: string }): void {
@@ -73,18 +64,12 @@ export class AckCounter {
     else if (!this.#named.has(id)) this.#counters.repram_tree_members_uncounted_total.inc();
   }
 
-  /**
-   * A repram-node parent forwards only ACKs that count, but an older parent forwards all of them.
-   *
-   * @param former set if the ACKs come from a previous parent
-   */
-  acked({ messageId, holders, lossWarning }: AckedWrite, former?: ParentInfo): void {
-    for (const from of holders) {
-      const isTrusted = former === undefined || (former.isOurs && from !== former.id);
-      if (!isTrusted || from === this.#self.id || this.#named?.has(from) === false)
-        this.#counters.repram_tree_acks_ignored_total.inc();
-      else if (this.#outbox.copied(messageId, lossWarning)) this.#add(messageId, from);
-    }
+  /** The parent forwards all ACKs, even those that don't count. */
+  acked(ack: AckMessage, isFromFormerParent: boolean): void {
+    const { messageId, from } = ack;
+    if (isFromFormerParent || from === this.#self.id || !this.#named?.has(from))
+      this.#counters.repram_tree_acks_ignored_total.inc();
+    else if (this.#outbox.copied(messageId, lossWarningIn(ack))) this.#add(messageId, from);
   }
 
   /** Keeps one ACK more than the largest quorum, because the parent's may be discarded. */

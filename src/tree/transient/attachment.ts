@@ -204,8 +204,8 @@ export class Attachment implements ParentListener, SearchListener {
   }
 
   /**
-   * Early builds of 0.1 and older nodes accept a child even if they have no majority. When leaving a parent that is cut
-   * off, such a node is only worth trying if it is on the other side of the partition.
+   * Older nodes accept a child even if they have no majority. When leaving a parent that is cut off,
+   * such a node is only worth trying if it is on the other side of the partition.
    */
   wants(target: ParentTarget, welcome: WelcomeFrame): boolean {
     const { parentId, extension } = welcome;

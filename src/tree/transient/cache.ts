@@ -16,9 +16,8 @@ import type { Outbox } from './outbox.js';
 
 /** The data fits again below this share of the cap. The margin keeps a node at its limit from switching all the time. */
 const FITTING_SHARE = 0.9;
-/** The pause between tries to catch up. It grows, because the heap may be the limit, or the parent may not tell its size. */
+/** The pause between tries to catch up. It grows, because the heap may be the limit. */
 const RETRY = { baseMs: 2000, capMs: 3_600_000 } as const;
-const BLIND_RETRY = { ...RETRY, baseMs: 600_000 } as const;
 
 /**
  * Decides when an attached node is a cache (see `NodeState.isCache`), and which copies its store may evict.
@@ -140,12 +139,12 @@ export class Cache implements EvictionPolicy {
 
   /** Called with each reply to the `ChangePoller`. */
   polled(reply: ReplicaReply<'digest'>, ask: AskReplica): void {
-    const [{ clock, store }, { bytes, branches, isCatchingUp }] = [this.#ports, reply];
+    const [{ clock, store }, { bytes, isCatchingUp }] = [this.#ports, reply];
     if (this.#hasOldCopies) this.dropCopies();
     this.#dropSpared();
     void this.#settleWrites(reply, ask);
     void this.#sendExpired(ask);
-    const pauseMs = ceilingMs(this.#failedTries, branches === undefined ? RETRY : BLIND_RETRY);
+    const pauseMs = ceilingMs(this.#failedTries, RETRY);
     const mayFit = !isCatchingUp && (bytes ?? 0) <= store.maxBytes * FITTING_SHARE;
     if (mayFit && clock.monotonicMs() - this.#triedMs >= pauseMs) this.#setCatchingUp(true);
   }

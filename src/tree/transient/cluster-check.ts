@@ -6,7 +6,7 @@ import type { WelcomeFrame } from '../frame.js';
 import type { Candidates } from './candidates.js';
 import type { ParentTarget } from './upstream-link.js';
 
-/** Returns `undefined` if the parent runs an early build of 0.1. */
+/** Returns `undefined` if the parent is an older node. */
 export function identityOf({ parentId, topology }: WelcomeFrame): ClusterIdentity | undefined {
   return topology.find(({ id }) => id === parentId)?.extension?.identity;
 }

@@ -15,7 +15,6 @@ import {
   type WelcomeFrame,
 } from '../frame.js';
 import { heartbeatOf } from '../heartbeat.js';
-import { isBatch, usesBatches, usesOutcomes } from '../messages/batches.js';
 import { CLOSE } from '../ports.js';
 import { type ParentAnswer, ParentRequests } from './parent-requests.js';
 import type { ParentTarget, UpstreamLink } from './upstream-link.js';
@@ -55,7 +54,6 @@ export interface ParentListener {
 export class Parent {
   readonly info: ParentInfo;
   readonly takesBatches: boolean;
-  readonly tellsOutcomes: boolean;
   /** Resolves when the link has closed. */
   readonly closed: Promise<void>;
   /** When the last frame arrived, in local time. */
@@ -82,8 +80,7 @@ export class Parent {
     listener: ParentListener,
   ) {
     this.info = infoOf(link.target, welcome);
-    this.takesBatches = usesBatches(self, link.codec, welcome.extension);
-    this.tellsOutcomes = usesOutcomes(self, welcome.extension);
+    this.takesBatches = this.info.isOurs && link.codec === 'cbor';
     this.heardMs = ports.clock.nowMs();
     this.#clock = ports.clock;
     this.#self = self;
@@ -170,7 +167,7 @@ export class Parent {
   #heard(frame: Frame): void {
     this.heardMs = this.#clock.nowMs();
     if (frame.type === 'answer') this.#requests.settle(frame.id, { status: frame.status, body: frame.body });
-    else if (frame.type === 'put' || frame.type === 'ack' || isBatch(frame)) this.#listener.heard(this, frame);
+    else if (frame.type === 'put' || frame.type === 'puts' || frame.type === 'ack') this.#listener.heard(this, frame);
     else if (this.#isLeft) return;
     else if (frame.type === 'ping') this.#pong(frame.message);
     else this.#listener.heard(this, frame);

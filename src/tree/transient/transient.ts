@@ -6,15 +6,12 @@ import { SEND_TIMEOUT_MS } from '../../gossip/peers/sender.js';
 import { addressOf } from '../../gossip/peers/transitions.js';
 import type { Clock, Histogram, Ports } from '../../ports/ports.js';
 import type { KeyPage } from '../../ports/store.js';
-import { Ticker, within } from '../../ports/timers.js';
+import { Ticker } from '../../ports/timers.js';
 import type { OnUplinkWrite, Uplink, UplinkJob, UplinkRead } from '../../ports/uplink.js';
 import type { RepairStatus } from '../../replication/repair/anti-entropy.js';
-import { type ChangeOutcome, type ConditionalChange, KEEP_TTL } from '../../wire/conditional-change.js';
-import { lossWarningIn } from '../../wire/loss-warnings.js';
+import type { ChangeOutcome, ConditionalChange } from '../../wire/conditional-change.js';
 import type { ClusterIdentity, PutMessage } from '../../wire/message.js';
-import { type Feature, hasFeature, protocolOf } from '../../wire/protocol.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../wire/replica-codec.js';
-import { isRepeat } from '../../wire/request-id.js';
 import type { QuestionOf, ReplicaAnswer } from '../../wire/requests.js';
 import type { Candidate, Frame, OutcomeFrame, WelcomeFrame } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
@@ -32,8 +29,6 @@ import { UpstreamRepair, type UpstreamRepairOptions } from './upstream-repair.js
 
 export interface TransientOptions extends OutboxOptions, UpstreamRepairOptions {
   readonly replication: number;
-  /** A call that changes nothing, and that a parent forwards to its coordinator. */
-  readonly coordinatorProbe?: QuestionOf<'job'>['call'];
 }
 
 export interface TransientStatus {
@@ -69,8 +64,6 @@ export type TransientChange =
     }
   | { readonly kind: 'detached'; readonly parent: ParentInfo; readonly cause: DetachCause };
 
-/** Calls on counters and queues wait at most this many milliseconds for the `coordinatorProbe`. */
-const PROBE_MS = 500;
 /** The deadline of a change whose client set none, in milliseconds. */
 const CHANGE_MS = 1000;
 const SWEEP_PERIOD_MS = 10_000;
@@ -83,7 +76,7 @@ const CHECK_PERIOD_MS = 20;
  * store in sync with the parent. If the data doesn't fit, `Cache` takes over.
  */
 export class Transient implements Uplink, AttachmentListener {
-  /** The members in the last welcome that run address checks. Bounded by that frame. */
+  /** The members in the last welcome that run repram-node, and so can check addresses. Bounded by that frame. */
   checkers: readonly HostPort[] = [];
   readonly #ports: TreePorts;
   readonly #self: Self;
@@ -100,10 +93,8 @@ export class Transient implements Uplink, AttachmentListener {
   /** Stays small: components subscribe only while the node is being set up. */
   readonly #listeners: ((change: TransientChange) => void)[] = [];
   #parentMaxTtlSeconds = Number.POSITIVE_INFINITY;
-  #parentProtocol = 0;
-  /** See `ViewFrame.lacksRepeats`. */
-  #lacksRepeats = false;
-  #probing: Promise<void> | undefined;
+  /** See `ViewFrame.replicas`. `undefined` until the current parent has sent a view. */
+  #replicas: number | undefined;
   #isUsed = false;
   /** The local time since which this node has had no parent with a majority. */
   #cutOffMs: number | undefined;
@@ -154,10 +145,6 @@ export class Transient implements Uplink, AttachmentListener {
   /** The last parent's `--max-ttl`, or `Infinity`. It still applies while detached, because writes wait for a parent. */
   get parentMaxTtlSeconds(): number {
     return this.#parentMaxTtlSeconds;
-  }
-
-  get knowsRepeats(): boolean {
-    return hasFeature(this.#parentProtocol, 'receipts') && !this.#lacksRepeats;
   }
 
   get hasCapacity(): boolean {
@@ -271,7 +258,7 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   get mayRefuse(): boolean {
-    return this.#attachment.parent?.tellsOutcomes === true;
+    return this.#attachment.parent?.info.isOurs === true;
   }
 
   write(message: PutMessage, entry: Entry, done: OnUplinkWrite, isDraft: boolean): void {
@@ -282,7 +269,8 @@ export class Transient implements Uplink, AttachmentListener {
     };
     this.#outbox.add(message, entry.expiresAtMs, answer, isDraft);
     // Without members in this node's enclave, or without a connection, no answer will come.
-    if (this.#acks.replicas === 0 || this.#attachment.isOffline) this.#outbox.ended(message.messageId, 'pending');
+    if ((this.#replicas ?? this.#acks.replicas) === 0 || this.#attachment.isOffline)
+      this.#outbox.ended(message.messageId, 'pending');
     this.#sender.added();
   }
 
@@ -293,7 +281,6 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   async keys(query: Omit<QuestionOf<'keys'>, 'op'>): Promise<KeyPage | undefined> {
-    if (!hasFeature(this.#parentProtocol, 'missedWrites')) return undefined;
     const answer = await this.#askToRead({ op: 'keys', ...query });
     const page = answer?.status === 'ok' ? decodeReplicaAnswer(answer.body, 'keys', this.#ports.clock) : undefined;
     return page && { keys: page.keys, ...(page.cursor !== undefined && { nextCursor: page.cursor }) };
@@ -332,7 +319,7 @@ export class Transient implements Uplink, AttachmentListener {
    */
   async change(change: ConditionalChange): Promise<ChangeOutcome> {
     if (this.#attachment.handover) await this.#attachment.handover;
-    if (change.untilMs !== undefined || !hasFeature(this.#parentProtocol, 'deadlines')) return this.#forward(change);
+    if (change.untilMs !== undefined) return this.#forward(change);
     const outcome = await this.#forwardWithin(change, CHANGE_MS);
     // The parent responds, so the line or the vote is just slow.
     return outcome.kind === 'late' ? this.#forwardWithin(change, 2 * this.#timeoutMs) : outcome;
@@ -353,55 +340,30 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   async #forward(change: ConditionalChange): Promise<ChangeOutcome> {
-    // The deadline may have passed during a handover, and a parent without `deadlines` wouldn't check it.
-    if (this.#ports.clock.isPast(change.untilMs)) return { kind: 'late' };
     if (this.#attachment.isOffline) return { kind: 'undecided', why: 'this node has no parent that responds' };
     const parent = this.#attachment.parent;
     if (parent === undefined || !this.#isAskable(parent.info)) {
       return { kind: 'undecided', why: 'this node has no parent that supports conditional writes' };
     }
-    // A node without `receipts` would treat the repeat as a new call.
-    if (isRepeat(change.requestId) && !this.knowsRepeats) return { kind: 'unknown' };
     const { id: from, enclave } = this.#self;
     const request = encodeReplicaRequest({ op: 'change', ...change, from, enclave, ...this.#ports.clock.sent() });
     const answer = await this.#ask(parent, request, 2 * this.#timeoutMs);
     if (answer.status === 'overloaded') return { kind: 'overloaded' };
-    if (answer.status === 'refused') {
-      const hint = change.value?.ttlSeconds === KEEP_TTL ? "; earlier releases don't support ttl=keep" : '';
-      return { kind: 'undecided', why: `this node's parent refused to forward the conditional write${hint}` };
-    }
+    if (answer.status === 'refused')
+      return { kind: 'undecided', why: "this node's parent refused to forward the conditional write" };
     return this.#decode(answer.body, 'change')?.outcome ?? { kind: 'unknown' };
   }
 
-  async job(question: QuestionOf<'job'>, needs?: Feature): Promise<UplinkJob> {
+  async job(question: QuestionOf<'job'>): Promise<UplinkJob> {
     if (this.#attachment.handover) await this.#attachment.handover;
-    if (this.#probing) await this.#probing;
     const parent = this.#attachment.parent;
     if (parent === undefined || this.#attachment.isOffline) return 'detached';
     if (!this.#isAskable(parent.info)) return 'unsupported';
-    if (needs !== undefined && !hasFeature(this.#parentProtocol, needs)) return 'outdated';
     const { id: from, enclave } = this.#self;
-    const [{ untilMs }, knowsDeadlines] = [question.call, hasFeature(this.#parentProtocol, 'deadlines')];
-    // The call expired while it waited for a parent, and this parent would still run it.
-    if (!knowsDeadlines && typeof untilMs === 'number' && this.#ports.clock.isPast(untilMs)) return 'detached';
-    // A parent without `deadlines` would pass the deadline on, and then not understand its coordinator's answer.
-    const call = knowsDeadlines ? question.call : { ...question.call, untilMs: undefined };
-    const request = encodeReplicaRequest({ ...question, call, from, enclave, ...this.#ports.clock.sent() });
+    const request = encodeReplicaRequest({ ...question, from, enclave, ...this.#ports.clock.sent() });
     const { status, body } = await this.#ask(parent, request, 2 * this.#timeoutMs);
     if (status === 'overloaded') return status;
     return status === 'refused' ? 'unsupported' : (this.#decode(body, 'job') ?? 'unknown');
-  }
-
-  /**
-   * A silent parent may have been the coordinator, and the new parent only notices that by forwarding a call. That call
-   * must not be an increment, which can't be repeated if any member lacks `receipts`.
-   */
-  #probeCoordinator(): void {
-    const call = this.#options.coordinatorProbe;
-    if (call === undefined) return;
-    this.#probing = within(this.#ports.clock, this.job({ op: 'job', call }), PROBE_MS).then(() => {
-      this.#probing = undefined;
-    });
   }
 
   /** Also follows the parent's clock. A node that is behind would set deadlines that have already passed. */
@@ -424,13 +386,10 @@ export class Transient implements Uplink, AttachmentListener {
   attached(parent: Parent, welcome: WelcomeFrame, cause: DetachCause, durationMs: number): void {
     const { info } = parent;
     if (welcome.extension?.isTimeBinding) this.#setClockBack(welcome.extension.sentMs);
-    // A 0.5.0 parent sends no binding time but forwards our writes to the roots, so we must not restamp them later.
+    // An older parent sends no binding time but may forward our writes to the roots, so we must not restamp them later.
     else this.#ports.clock.metRoots();
     this.#acks.attached(info, welcome);
-    this.checkers = welcome.topology
-      .filter(({ extension }) => hasFeature(protocolOf(extension), 'addressChecks'))
-      .map(addressOf);
-    this.#parentProtocol = Math.min(welcome.extension?.protocol ?? 0, this.#self.protocol);
+    this.checkers = welcome.topology.filter(({ extension }) => extension !== undefined).map(addressOf);
     // A parent in another enclave doesn't store this node's values.
     this.#parentMaxTtlSeconds = (this.#isAskable(info) && welcome.extension?.maxTtlSeconds) || Number.POSITIVE_INFINITY;
     this.#reattachments.add(cause, durationMs);
@@ -442,8 +401,7 @@ export class Transient implements Uplink, AttachmentListener {
       ms: Math.round(durationMs),
     });
     this.#remember(identityOf(welcome));
-    if (cause === 'silent') this.#probeCoordinator();
-    this.#cache.setSource(this.#isAskable(info) && hasFeature(this.#parentProtocol, 'missedWrites'));
+    this.#cache.setSource(this.#isAskable(info));
     if (this.#isAskable(info)) this.#cluster.purges.hear(welcome.extension?.purges);
     this.#sender.setParent(parent);
     this.#repair.setParent(this.#isAskable(info) ? parent : undefined);
@@ -457,6 +415,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#sender.setParent(undefined);
     this.#repair.setParent(undefined);
     this.#acks.detached(info);
+    this.#replicas = undefined;
     this.#ports.log.info('detached from the parent', { parent: info.id, cause });
     this.#report();
     this.#emit({ kind: 'detached', parent: info, cause });
@@ -466,37 +425,29 @@ export class Transient implements Uplink, AttachmentListener {
     // If this node's cluster clock is behind, the parent rejects its writes and sends the current time in a pong.
     if (frame.type === 'pong' && parent.info.isOurs)
       this.#ports.clock.follow({ ms: frame.message.timestampS * 1000, logical: 0 });
-    const former = parent === this.#attachment.parent ? undefined : parent.info;
+    const isFormer = parent !== this.#attachment.parent;
     switch (frame.type) {
       case 'put':
-        return this.#receive(frame.message);
+        this.#cluster.receive(frame.message);
+        break;
       case 'puts':
-        for (const put of frame.message.puts) this.#receive(put);
-        return;
+        for (const put of frame.message.puts) this.#cluster.receive(put);
+        break;
       case 'outcome':
-        if (former === undefined) this.#ended(frame);
-        return;
-      case 'ack': {
-        const { messageId, from } = frame.message;
-        return this.#acks.acked({ messageId, holders: [from], lossWarning: lossWarningIn(frame.message) }, former);
-      }
-      case 'acks':
-        for (const write of frame.writes) this.#acks.acked(write, former);
-        return;
+        if (!isFormer) this.#ended(frame);
+        break;
+      case 'ack':
+        this.#acks.acked(frame.message, isFormer);
+        break;
       case 'view':
-        if (parent.info.isOurs) this.#acks.viewed(frame);
-        if (parent !== this.#attachment.parent) break;
-        this.#lacksRepeats = frame.lacksRepeats === true;
+        if (isFormer) break;
+        if (parent.info.isOurs) this.#replicas = frame.replicas;
         this.#remember();
         break;
       case 'topology_sync':
         this.#acks.named(frame.message.nodeInfo);
         break;
     }
-  }
-
-  #receive(put: PutMessage): void {
-    if (!this.#repair.poller.skips(put)) this.#cluster.receive(put);
   }
 
   #ended({ messageIds, outcome, lossWarning }: OutcomeFrame): void {
@@ -520,9 +471,7 @@ export class Transient implements Uplink, AttachmentListener {
     const report = { kind: 'parent', majority, isCutOff: majority === 'lost' || isStranded } as const;
     if (isOffline) return state.apply({ ...report, parent: 'offline' });
     if (parent === undefined || this.#isAskable(parent.info)) {
-      // A parent without `missedWrites` can't list keys, so asking it would only fail reads.
-      const isAhead = this.#repair.isBehind && hasFeature(this.#parentProtocol, 'missedWrites');
-      return state.apply({ ...report, parent: isAhead ? 'ahead' : undefined });
+      return state.apply({ ...report, parent: this.#repair.isBehind ? 'ahead' : undefined });
     }
     state.apply({ ...report, parent: 'unaskable' });
     state.apply({ kind: 'caught-up' });

@@ -38,9 +38,9 @@ export interface UpstreamRepairOptions extends LocalReplicaOptions {
 
 /** Keeps this node's data in sync with its parent by running anti-entropy over the tree link. A cache polls instead. */
 export class UpstreamRepair {
-  /** From the last digest. Empty for a parent of 0.7.0 or earlier. */
+  /** From the last digest. */
   parentStorage: ParentStorage = {};
-  readonly poller: ChangePoller;
+  readonly #poller: ChangePoller;
   readonly #ports: TreePorts;
   readonly #self: Self;
   readonly #answerTimeoutMs: number;
@@ -57,7 +57,7 @@ export class UpstreamRepair {
     this.#answerTimeoutMs = options.answerTimeoutMs;
     this.#cluster = cluster;
     this.#cache = cache;
-    this.poller = new ChangePoller(ports, cluster.applier, () => cache.dropCopies());
+    this.#poller = new ChangePoller(ports, cluster.applier, () => cache.dropCopies());
     this.#partner = new ParentPartner(ports.clock, cluster, cache);
     this.#catchUp = new CatchUp(ports, cluster.state, this.#partner);
     this.#antiEntropy = new AntiEntropy(
@@ -85,7 +85,7 @@ export class UpstreamRepair {
 
   /** Starts syncing with a new parent, or stops if there is none. */
   setParent(parent: Parent | undefined): void {
-    this.poller.stop();
+    this.#poller.stop();
     if (parent !== undefined) this.parentStorage = {};
     this.#parent = parent && {
       id: parent.info.id,
@@ -108,15 +108,15 @@ export class UpstreamRepair {
       if (partner !== undefined) this.#antiEntropy.start();
     }
     if (this.#cluster.state.now.isBehind) this.#antiEntropy.compareWithin(CATCH_UP.periodMs);
-    if (parent === undefined || !this.#cache.isOn) return this.poller.stop();
-    this.poller.start(parent.ask, (reply) => this.#cache.polled(reply, parent.ask));
+    if (parent === undefined || !this.#cache.isOn) return this.#poller.stop();
+    this.#poller.start(parent.ask, (reply) => this.#cache.polled(reply, parent.ask));
     this.#cluster.state.apply({ kind: 'caught-up' });
   }
 
   /** Resolves when the current session has finished. */
   stop(): Promise<void> {
     this.#parent = undefined;
-    this.poller.stop();
+    this.#poller.stop();
     this.#catchUp.stop();
     return this.#antiEntropy.stop();
   }

@@ -232,8 +232,6 @@ describe('responses match the description for', () => {
       if (id === 'addTasks' || id === 'finishTasks') continue;
       answerWith(Jobs.prototype, 'run', async () => ({ kind: 'unknown' }));
       await call(id, 504, given);
-      answerWith(Jobs.prototype, 'run', async () => ({ kind: 'outdated', why: 'a member is too old' }));
-      await call(id, 501, given);
       answerWith(Jobs.prototype, 'run', async () => ({ kind: 'full' }));
       if (method === 'post') await call(id, 507, given);
     }

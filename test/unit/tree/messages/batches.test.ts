@@ -7,37 +7,25 @@ import { SELF } from '../../../support/cluster-bench.js';
 import { plain, signerOf } from '../../../support/frames.js';
 import { putsFrame, stampedPut } from '../../../support/stamped-puts.js';
 
-const FRAMES = [
-  putsFrame([stampedPut('a', 0), stampedPut('é', 1, 300)]),
-  {
-    type: 'acks',
-    writes: [
-      { messageId: 'm1', holders: ['a', 'é'], lossWarning: undefined },
-      { messageId: 'm2', holders: ['é'], lossWarning: { isOvertaken: true, clusterMs: 1_795_215_357_970 } },
-    ],
-  },
-];
+const frame = putsFrame([stampedPut('a', 0), stampedPut('é', 1, 300)]);
 
-it.each(FRAMES)('$type is signed, and is rejected if it is cut short', (frame) => {
+it('a batch is signed, and is rejected if it is cut short', () => {
   const codec = new CborCodec(signerOf('secret'));
   expect(plain(codec.decode(codec.encode(frame)))).toEqual(plain({ ok: true, frame }));
   expect(new CborCodec(signerOf('other')).decode(codec.encode(frame))).toEqual({ ok: false, fault: 'unsigned' });
   const payload = encodeBatch(frame);
-  expect([...payload.keys()].filter((end) => decodeBatch(frame.type, payload.subarray(0, end)))).toEqual([]);
+  expect([...payload.keys()].filter((end) => decodeBatch(payload.subarray(0, end)))).toEqual([]);
 });
 
-test.prop([fc.constantFrom(...FRAMES), fc.nat(), fc.nat(255)])(
-  'a changed byte never makes the decoder throw',
-  (frame, at, byte) => {
-    const payload = encodeBatch(frame);
-    payload[at % payload.length] = byte;
-    expect([frame.type, undefined]).toContain(decodeBatch(frame.type, payload)?.type);
-  },
-);
+test.prop([fc.nat(), fc.nat(255)])('a changed byte never makes the decoder throw', (at, byte) => {
+  const payload = encodeBatch(frame);
+  payload[at % payload.length] = byte;
+  expect([frame.type, undefined]).toContain(decodeBatch(payload)?.type);
+});
 
 test('an oversized batch is rejected', () => {
-  expect(decodeBatch('puts', encodeBatch(putsFrame([stampedPut('a', 0, MAX_BATCH_FRAME_BYTES)])))).toBeUndefined();
-  expect(decodeBatch('puts', encodeBatch(putsFrame(Array(257).fill(stampedPut('a', 0, 1)))))).toBeUndefined();
+  expect(decodeBatch(encodeBatch(putsFrame([stampedPut('a', 0, MAX_BATCH_FRAME_BYTES)])))).toBeUndefined();
+  expect(decodeBatch(encodeBatch(putsFrame(Array(257).fill(stampedPut('a', 0, 1)))))).toBeUndefined();
 });
 
 it.each(['k', '€'.repeat(341)])('batches with the longest names stay within the limit (%#)', (key) => {
@@ -50,5 +38,5 @@ it.each(['k', '€'.repeat(341)])('batches with the longest names stay within th
     cluster: name,
   }));
   const frames = inBatches(new Composer({ clusterMs: () => 1 }, SELF), writes);
-  expect(frames.flatMap((frame) => decodeBatch('puts', encodeBatch(frame)).message.puts)).toHaveLength(500);
+  expect(frames.flatMap((frame) => decodeBatch(encodeBatch(frame)).message.puts)).toHaveLength(500);
 });

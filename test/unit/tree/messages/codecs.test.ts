@@ -31,12 +31,12 @@ describe('JsonCodec', () => {
     const x = SAMPLES.map((frame) => new JsonCodec(OPEN).encode(frame)).filter((text) => text.includes('"x":'));
     expect(x).toEqual([
       '{"type":"hello","payload":{"node_id":"a","enclave":"e","address":"[2001:db8::1]","http_port":8080,' +
-        '"capabilities":{"inbound":"true"},"x":{"incarnation":1795215357970,"instance":"ab","at":1795215357980}}}',
+        '"capabilities":{"inbound":"true"},"x":{"incarnation":1795215357970,"instance":"ab","at":1795215357980,"protocol":18}}}',
       expect.stringMatching(
-        /"x":\{"incarnation":1795215357970,"instance":"ab","at":1795215357980,"redirected":true\}\}\}$/,
+        /"x":\{"incarnation":1795215357970,"instance":"ab","at":1795215357980,"redirected":true,"protocol":18\}\}\}$/,
       ),
       expect.stringContaining(
-        '"your_position":{"depth":1,"parent_id":"a"},"x":{"incarnation":1795215357970,"instance":"ab","at":1795215357980}}}',
+        '"your_position":{"depth":1,"parent_id":"a"},"x":{"incarnation":1795215357970,"instance":"ab","at":1795215357980,"protocol":18}}}',
       ),
       '{"type":"goodbye","payload":{"reason":"at capacity","alternative_parents":[' +
         '{"id":"c","address":"10.0.0.3","http_port":8081,"enclave":"e","x":{"room":7}},' +

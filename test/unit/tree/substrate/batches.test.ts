@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { BATCHED_BYTES_PER_SECOND, costOfAll } from '../../../../src/tree/frame.js';
-import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { infoOf, putOf } from '../../../support/cluster-bench.js';
 import { putsFrame, stampedPut } from '../../../support/stamped-puts.js';
 import { helloOf, SubstrateBench } from '../../../support/substrate-bench.js';
@@ -13,41 +12,17 @@ beforeEach(() => {
 });
 afterEach(() => bench.substrate.stop());
 
-function greet(id: string, { replication = 3, codec = 'cbor', protocol = PROTOCOL } = {}) {
-  const [link, hello] = [bench.open({ codec }), helloOf(id)];
-  link.receive({ ...hello, extension: { ...hello.extension, protocol, replication } });
+function greet(id: string, { codec = 'cbor' } = {}) {
+  const link = bench.open({ codec });
+  link.receive(helloOf(id));
   return link;
 }
 
 const PUTS = [stampedPut('child', 0), stampedPut('child', 1)];
 const end = (at: number, ...how) => bench.cluster.proxied[at].end(...how);
-const confirmed = (link) => link.of('acks').map(({ writes }) => writes.map(({ holders }) => holders.join()));
 const told = (link) =>
   link.of('outcome').map(({ outcome, messageIds, lossWarning }) => [outcome, messageIds.length, lossWarning]);
 const LOSS_WARNING = { isOvertaken: true, clusterMs: 7 };
-
-describe('the batch of a 0.6.0 child', () => {
-  it.each([
-    [3, 'held', 'self a', [['self', 'self'], ['a']]],
-    [3, 'passed', 'a b', [['a,b']]],
-    [1, 'held', 'self a', [['self,a']]],
-  ])(
-    'with --replication %i, if %s, gets enough ACKs only for a quorum',
-    (replication, proxyOutcome, holders, frames) => {
-      const link = greet('child', { replication, protocol: 15 });
-      bench.cluster.proxyOutcome = proxyOutcome;
-      link.receive(putsFrame(PUTS));
-      bench.clock.advance(0);
-      end(0, 'quorum', holders, LOSS_WARNING);
-      end(1, 'pending', holders);
-      bench.clock.advance(0);
-      expect([confirmed(link), told(link)]).toEqual([frames, []]);
-      expect(link.of('acks').at(-1).writes).toMatchObject([
-        { messageId: PUTS[0].messageId, lossWarning: LOSS_WARNING },
-      ]);
-    },
-  );
-});
 
 describe("a child's batch", () => {
   it('gets one frame for the writes that end alike, and a slow write delays no other', async () => {
@@ -63,7 +38,7 @@ describe("a child's batch", () => {
       ['quorum', 1, LOSS_WARNING],
       ['full', 1, undefined],
     ]);
-    expect([link.of('acks'), link.of('ack')]).toEqual([[], []]);
+    expect(link.of('ack')).toEqual([]);
   });
 
   it('counts by its writes and bytes towards the rate limit', () => {
@@ -82,7 +57,11 @@ describe('writes to the children', () => {
     link.sent.filter(({ type }) => type.startsWith('put')).map(({ message }) => message.puts?.length ?? 'single');
 
   it('are batched in order for the children that can read batches, without waiting for a timer', () => {
-    const links = [greet('current'), greet('behind-a-proxy', { codec: 'json' }), bench.greet('earlier')];
+    const links = [
+      greet('current'),
+      greet('behind-a-proxy', { codec: 'json' }),
+      bench.greet('upstream', { foreign: true }),
+    ];
     const small = (serial) => stampedPut('a', serial);
     for (const put of [small(0), small(1), putOf('older', 'm1'), small(2), stampedPut('a', 3, 100_000)])
       bench.substrate.sendDown(put);

@@ -22,9 +22,12 @@ const write = (link: FakeLink, id: string, parts: Parameters<typeof putOf>[2] = 
 const acks = (link: FakeLink): AckMessage[] => link.of('ack').map(({ message }) => message);
 const writes = (link: FakeLink): string[] => link.of('put').map(({ message }) => message.messageId);
 
+/** Only an older node gets ACKs. */
+const greetOlder = (enclave = 'default'): FakeLink => bench.greet('child', { foreign: true, enclave });
+
 describe('a write from a child', () => {
   it("is forwarded under this node's id and acknowledged as soon as it is stored", () => {
-    const link = bench.greet('child');
+    const link = greetOlder();
     write(link, 'm1', { from: 'whoever', wantsReply: true });
     const [proxied] = bench.cluster.proxied;
     expect(proxied?.enclave).toBe('default');
@@ -46,7 +49,7 @@ describe('a write from a child', () => {
 
   it('in another enclave is forwarded but not acknowledged by this node', () => {
     bench.cluster.proxyOutcome = 'passed';
-    const link = bench.greet('child', { enclave: 'other' });
+    const link = greetOlder('other');
     write(link, 'm1');
     expect(bench.cluster.proxied.map(({ enclave, put }) => [enclave, put.enclave])).toEqual([['other', 'other']]);
     expect(acks(link)).toEqual([]);
@@ -54,7 +57,7 @@ describe('a write from a child', () => {
 
   it('is neither acknowledged nor sent to siblings if it is dropped', () => {
     bench.cluster.proxyOutcome = 'dropped';
-    const [link, sibling] = [bench.greet('child'), bench.greet('sibling')];
+    const [link, sibling] = [greetOlder(), bench.greet('sibling')];
     write(link, 'm1');
     expect([acks(link), writes(sibling)]).toEqual([[], []]);
     bench.cluster.proxyOutcome = 'held';
@@ -63,29 +66,17 @@ describe('a write from a child', () => {
   });
 
   it("is ignored if its enclave differs from the child's", () => {
-    const link = bench.greet('child');
+    const link = greetOlder();
     write(link, 'm1', { enclave: 'other' });
     expect([bench.cluster.proxied, acks(link), link.ending]).toEqual([[], [], undefined]);
     expect(bench.metrics.value('repram_tree_child_writes_total', { outcome: 'misplaced' })).toBe(1);
   });
 
-  it('is acknowledged only after the child has been sent the new replica count', () => {
-    const [ours, foreign] = [bench.greet('child'), bench.greet('foreign', { foreign: true })];
-    bench.cluster.members = [infoOf('a'), infoOf('b')];
-    for (const link of [ours, foreign]) write(link, link === ours ? 'm1' : 'm2');
-    bench.cluster.proxied[0]?.end('quorum', 'self a');
-    const told = ours.sent.flatMap((frame) =>
-      frame.type === 'view' ? [String(frame.replicas)] : frame.type === 'ack' ? ['ack'] : [],
-    );
-    expect(told).toEqual(['1', '3', 'ack', 'ack']);
-    expect(foreign.of('view')).toEqual([]);
-  });
-
   it('is acknowledged only on the link that it came from, because the child resends it', () => {
-    const old = bench.greet('child');
+    const old = greetOlder();
     write(old, 'm1');
     old.end();
-    const link = bench.greet('child');
+    const link = greetOlder();
     write(link, 'm1');
     for (const { end } of bench.cluster.proxied) end('quorum', 'self a');
     expect(acks(link).map(({ from }) => from)).toEqual(['self', 'a']);
@@ -93,7 +84,7 @@ describe('a write from a child', () => {
   });
 
   it('reaches siblings in the same enclave, but not the writer or other enclaves', () => {
-    const child = bench.greet('child');
+    const child = greetOlder();
     const [sibling, foreign] = [bench.greet('sibling'), bench.greet('foreign', { foreign: true })];
     const elsewhere = bench.greet('elsewhere', { enclave: 'other' });
     write(child, 'm1');
@@ -103,17 +94,17 @@ describe('a write from a child', () => {
 
   it('is forwarded and acknowledged again if it is resent, but reaches siblings only once', () => {
     const sibling = bench.greet('sibling');
-    const old = bench.greet('child');
+    const old = greetOlder();
     write(old, 'm1');
     old.end();
-    const link = bench.greet('child');
+    const link = greetOlder();
     write(link, 'm1');
     expect([bench.cluster.proxied.length, acks(link).length, writes(sibling)]).toEqual([2, 1, ['m1']]);
   });
 
   it('reaches its siblings even if this node is in another enclave', () => {
     bench.cluster.proxyOutcome = 'passed';
-    const [child, sibling] = [bench.greet('child', { enclave: 'other' }), bench.greet('sibling', { enclave: 'other' })];
+    const [child, sibling] = [greetOlder('other'), bench.greet('sibling', { enclave: 'other' })];
     const here = bench.greet('here');
     write(child, 'm1');
     expect([writes(child), writes(sibling), writes(here)]).toEqual([[], ['m1'], []]);

@@ -186,18 +186,14 @@ describe('Attachment, when the parent says goodbye', () => {
     expect(b.got('put').map(({ message }) => message.messageId)).toEqual([early.messageId, late.messageId]);
   });
 
-  it('accepts frames from the old parent until its socket has closed', async () => {
+  it('accepts writes from the old parent until its socket has closed', async () => {
     a.link.lingers = true;
-    const written = bench.write();
     a.goodbye();
     await settle();
     expect([bench.parentId, a.link.closing]).toEqual(['b', CLOSE.normal]);
     a.put(putOf('x', 'm1'));
-    b.view(1);
-    a.ack(written.messageId, 'x');
     await settle();
     expect(bench.received.map(({ messageId }) => messageId)).toEqual(['m1']);
-    expect(written.outcome).toBe('quorum');
     a.link.end(1000);
     await settle();
     expect([bench.state, bench.parentId]).toEqual(['attached', 'b']);

@@ -1,5 +1,4 @@
 import { beforeEach, expect, it } from 'vitest';
-import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { putsFrame, stampedPut } from '../../../support/stamped-puts.js';
 import { candidate, type FakeSubstrate, TransientBench } from '../../../support/transient-bench.js';
 
@@ -10,7 +9,7 @@ let serials = 0;
 
 beforeEach(async () => {
   bench = new TransientBench(['a']);
-  a = bench.at('a', { protocol: PROTOCOL, replicas: 3, members: [candidate('b')] });
+  a = bench.at('a', { codec: 'cbor', replicas: 3, members: [candidate('b')] });
   b = bench.at('b', { replicas: 3 });
   await bench.start();
 });
@@ -37,19 +36,6 @@ it('the writes of one turn share a batch, and a single write waits for no timer'
   await write(1, 1);
   await write(5, 1);
   expect([sizes(), a.got('put')]).toEqual([[1, 5], []]);
-});
-
-it('a confirmation counts only distinct members', async () => {
-  const writes = await write(4);
-  const lossWarning = { isOvertaken: true, clusterMs: 0 };
-  const holders = [['a', 'b'], ['a'], ['a', 'a'], ['a', 'child']];
-  a.say({
-    type: 'acks',
-    writes: writes.map(({ messageId }, at) => ({ messageId, holders: holders[at], lossWarning })),
-  });
-  await bench.clock.run(5000);
-  expect(writes.map(({ outcome }) => outcome)).toEqual(['quorum', 'pending', 'pending', 'pending']);
-  expect(writes[0].lossWarning).toEqual(lossWarning);
 });
 
 it("the parent's batch is applied", () => {
@@ -87,7 +73,7 @@ it('batches stay small on a slow line', async () => {
   expect(Math.max(...sizes())).toBe(2);
 });
 
-it('a parent that freezes during a large batch is left within a second, and an earlier one gets single frames', async () => {
+it('a parent that freezes during a large batch is left within a second, and a parent on a JSON link gets single frames', async () => {
   await write(10);
   a.link.answersPings = false;
   await write(100);
@@ -112,7 +98,6 @@ it.each([
 
 it('a refusal is only pending if an earlier parent may have stored the write', async () => {
   const [written] = await write(1);
-  b.protocol = PROTOCOL;
   a.reach = 'refused';
   a.link.end();
   await bench.clock.run(300);

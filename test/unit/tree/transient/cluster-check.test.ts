@@ -33,7 +33,7 @@ const SEED: ParentTarget = { address: seedOf('seed') };
 describe('in the first round', () => {
   it.each([
     ['accepts a parent in its own cluster', checkOf('c1'), welcome('c1', 'a'), true],
-    ['accepts a parent that runs an earlier release', checkOf('c1'), welcome(undefined, 'a'), true],
+    ['accepts an older parent, which has no identity', checkOf('c1'), welcome(undefined, 'a'), true],
     ['accepts any cluster if it has never been in one', checkOf('', []), welcome('c2', 'a'), true],
     [
       'accepts another cluster that runs at a majority of the known addresses',

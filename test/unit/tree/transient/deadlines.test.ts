@@ -1,5 +1,4 @@
 import { expect, test, vi } from 'vitest';
-import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { encodeReplicaAnswer } from '../../../../src/wire/replica-codec.js';
 import { TransientBench } from '../../../support/transient-bench.js';
 import { settle } from '../../../support/virtual-clock.js';
@@ -9,8 +8,6 @@ const DELETION = { key: 'k', condition: {} };
 test('the repeat of a late change has a deadline, and is unknown only after it', async () => {
   const bench = new TransientBench(['a']);
   const [a, ended, sentMs] = [bench.at('a'), vi.fn(), bench.clock.nowMs()];
-  const welcome = a.welcome();
-  a.welcome = () => ({ ...welcome, extension: { ...welcome.extension, protocol: PROTOCOL } });
   await bench.start();
   void bench.transient.change(DELETION).then(ended);
   const sender = { from: 'a', instance: a.instance, sentMs, clusterMs: sentMs };
@@ -33,8 +30,6 @@ test.each([
 ])('a change of %i bytes gets %i ms, and is unknown only after that', async (size, allowedMs) => {
   const bench = new TransientBench(['a']);
   const [a, ended, sentMs] = [bench.at('a'), vi.fn(), bench.clock.nowMs()];
-  const welcome = a.welcome();
-  a.welcome = () => ({ ...welcome, extension: { ...welcome.extension, protocol: PROTOCOL } });
   await bench.start();
   const value = { bytes: new Uint8Array(size), ttlSeconds: 60 };
   void bench.transient.change({ key: 'k', condition: { ifNoneMatch: '*' }, value }).then(ended);
@@ -44,14 +39,4 @@ test.each([
   expect(ended).not.toHaveBeenCalled();
   await bench.clock.run(10);
   expect(ended).toHaveBeenCalledWith({ kind: 'unknown' });
-});
-
-test('an expired call is not sent to a parent that ignores deadlines', async () => {
-  const bench = new TransientBench(['a']);
-  const a = bench.at('a');
-  await bench.start();
-  const untilMs = bench.clock.nowMs() - 1;
-  expect(await bench.transient.change({ ...DELETION, untilMs })).toEqual({ kind: 'late' });
-  expect(await bench.transient.job({ op: 'job', call: { kind: 'increment', untilMs } })).toBe('detached');
-  expect(a.got('ask').filter(({ kind }) => kind === 'read')).toEqual([]);
 });

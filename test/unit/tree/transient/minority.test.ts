@@ -9,7 +9,7 @@ describe('a transient whose parent is cut off', () => {
 
   beforeEach(async () => {
     bench = new TransientBench(['a']);
-    a = bench.at('a', { replicas: 3, acknowledges: true });
+    a = bench.at('a', { replicas: 3, confirms: true });
     await bench.start();
     await bench.clock.run(60_000);
     bench.changes.length = 0;
@@ -77,8 +77,8 @@ describe('a transient whose parent is cut off', () => {
     expect(bench.parentId).toBe('b');
   });
 
-  it.each(['default', 'other'])('ignores an earlier release on its own side, in enclave %s', async (enclave) => {
-    const b = bench.at('b', { knowsMajority: false, enclave });
+  it.each(['default', 'other'])('ignores an older node on its own side, in enclave %s', async (enclave) => {
+    const b = bench.at('b', { isOurs: false, enclave });
     a.members = [candidate('b', { enclave })];
     report([candidate('c')]);
     await bench.clock.run(60_000);
@@ -86,8 +86,8 @@ describe('a transient whose parent is cut off', () => {
     expect(b.links.length).toBeLessThan(30);
   });
 
-  it('moves to an earlier release on the other side', async () => {
-    bench.at('b', { knowsMajority: false });
+  it('moves to an older node on the other side', async () => {
+    bench.at('b', { isOurs: false });
     report([candidate('b')]);
     await bench.clock.run(SPREAD_MS);
     expect(bench.parentId).toBe('b');

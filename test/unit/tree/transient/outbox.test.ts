@@ -20,6 +20,14 @@ describe('Outbox', () => {
     await bench.start();
   });
 
+  const older = async (
+    parts: Partial<FakeSubstrate> = { members: [candidate('b'), candidate('x')] },
+  ): Promise<void> => {
+    bench = new TransientBench(['a']);
+    a = bench.at('a', { isOurs: false, ...parts });
+    await bench.start();
+  };
+
   const sentTo = (substrate: FakeSubstrate): string[] => substrate.got('put').map(({ message }) => message.messageId);
   const outbox = (): number => bench.transient.status.outbox.writes;
   const detach = async (): Promise<void> => {
@@ -28,8 +36,17 @@ describe('Outbox', () => {
     await settle();
   };
 
-  describe('quorum', () => {
-    it('is reached as soon as a majority of the substrates has acknowledged', async () => {
+  it('sends a write but returns pending immediately if the parent reports no replicas', async () => {
+    a.view(0);
+    const written = bench.write();
+    await settle();
+    expect([written.outcome, bench.clock.monotonicMs(), sentTo(a)]).toEqual(['pending', 0, [written.messageId]]);
+    expect(outbox()).toBe(1);
+  });
+
+  describe('with an older node as parent', () => {
+    it('has a quorum as soon as a majority of the substrates has acknowledged', async () => {
+      await older();
       const written = bench.write();
       a.ack(written.messageId, 'a');
       await settle();
@@ -40,6 +57,7 @@ describe('Outbox', () => {
     });
 
     it('counts each substrate once', async () => {
+      await older();
       const written = bench.write();
       for (let i = 0; i < 5; i++) a.ack(written.messageId, 'a');
       await settle();
@@ -47,52 +65,13 @@ describe('Outbox', () => {
     });
 
     it('does not count an acknowledgement from this node itself', async () => {
-      a.view(1);
+      await older({});
       const written = bench.write();
       a.ack(written.messageId, 'child');
       await settle();
       expect(written.outcome).toBeUndefined();
       expect(bench.metrics.value('repram_tree_acks_ignored_total')).toBe(1);
     });
-
-    it("is reached if the parent's replica count drops far enough", async () => {
-      const written = bench.write();
-      a.ack(written.messageId);
-      a.view(1);
-      await settle();
-      expect(written.outcome).toBe('quorum');
-    });
-
-    it('waits for the parent to report its replica count', async () => {
-      bench = new TransientBench(['a']);
-      a = bench.at('a', { replicas: undefined });
-      await bench.start();
-      const written = bench.write();
-      a.ack(written.messageId);
-      await settle();
-      expect(written.outcome).toBeUndefined();
-      a.view(1);
-      await settle();
-      expect(written.outcome).toBe('quorum');
-    });
-
-    it('is impossible if the parent reports no replicas, so the write is sent but returns pending immediately', async () => {
-      a.view(0);
-      const written = bench.write();
-      await settle();
-      expect([written.outcome, bench.clock.monotonicMs(), sentTo(a)]).toEqual(['pending', 0, [written.messageId]]);
-      a.ack(written.messageId);
-      await settle();
-      expect(outbox()).toBe(1);
-    });
-  });
-
-  describe('with an older node as parent', () => {
-    const older = async (parts: Partial<FakeSubstrate>): Promise<void> => {
-      bench = new TransientBench(['a']);
-      a = bench.at('a', { isOurs: false, codec: 'json', ...parts });
-      await bench.start();
-    };
 
     it('counts the parent and the listed nodes in the same enclave', async () => {
       await older({ members: [candidate('b'), candidate('b'), candidate('c'), candidate('f', { enclave: 'other' })] });
@@ -149,8 +128,7 @@ describe('Outbox', () => {
     expect(written.outcome).toBeUndefined();
     await bench.clock.run(1);
     expect([written.outcome, outbox()]).toEqual(['pending', 1]);
-    a.ack(written.messageId, 'a');
-    a.ack(written.messageId, 'b');
+    a.tell(written.messageId, 'quorum');
     await settle();
     expect([written.outcome, outbox()]).toEqual(['pending', 0]);
   });
@@ -182,7 +160,7 @@ describe('Outbox', () => {
 
     it('resends writes without a quorum unchanged, oldest first', async () => {
       const [first, second, third] = [bench.write('k1'), bench.write('k2'), bench.write('k3')];
-      for (const by of ['a', 'b']) a.ack(second.messageId, by);
+      a.tell(second.messageId, 'quorum');
       const before = a.got('put');
       await lose();
       expect(sentTo(a).slice(3)).toEqual([first.messageId, third.messageId]);
@@ -206,9 +184,8 @@ describe('Outbox', () => {
     });
 
     it("discards the lost parent's acknowledgement until that node acknowledges again", async () => {
-      a.members = [candidate('b')];
-      a.view(3);
-      const b = bench.at('b', { replicas: 3 });
+      await older();
+      const b = bench.at('b', { isOurs: false, members: [candidate('a'), candidate('x')] });
       const written = bench.write();
       a.ack(written.messageId, 'a');
       a.reach = 'refused';
@@ -222,8 +199,9 @@ describe('Outbox', () => {
       expect(written.outcome).toBe('quorum');
     });
 
-    it('ignores a late acknowledgement from the former parent, but counts those it relays', async () => {
-      const b = bench.at('b', { replicas: 3 });
+    it('ignores late acknowledgements from the former parent', async () => {
+      await older();
+      const b = bench.at('b', { isOurs: false, members: [candidate('a'), candidate('x')] });
       a.alternatives = [candidate('b')];
       a.link.lingers = true;
       const written = bench.write();
@@ -231,15 +209,16 @@ describe('Outbox', () => {
       await settle();
       expect(bench.parentId).toBe('b');
       b.ack(written.messageId, 'b');
-      a.ack(written.messageId, 'a');
+      for (const from of ['a', 'x']) a.ack(written.messageId, from);
       await settle();
       expect(written.outcome).toBeUndefined();
-      a.ack(written.messageId, 'x');
+      b.ack(written.messageId, 'x');
       await settle();
       expect(written.outcome).toBe('quorum');
     });
 
     it('keeps acknowledgements that the lost parent relayed from other nodes', async () => {
+      await older();
       const written = bench.write();
       a.ack(written.messageId, 'x');
       await lose();
@@ -326,8 +305,7 @@ describe('Outbox', () => {
       for (let i = 0; i < maxOutboxWrites; i++) bench.write(`k${i}`, { ttlSeconds: 86_400 });
       await bench.clock.run(30_000);
       expect(bench.transient.hasCapacity).toBe(false);
-      a.acknowledges = true;
-      a.view(1);
+      a.confirms = true;
       await bench.clock.run(120_000);
       expect([outbox(), bench.transient.hasCapacity, bench.state]).toEqual([0, true, 'attached']);
     });
@@ -344,8 +322,8 @@ describe('Outbox', () => {
     it('makes room by dropping the write with the earliest acknowledgement', async () => {
       const written = Array.from({ length: maxOutboxWrites }, (_, i) => bench.write(`k${i}`));
       expect(bench.transient.hasCapacity).toBe(false);
-      a.ack(written[5]?.messageId ?? '');
-      a.ack(written[2]?.messageId ?? '');
+      a.tell(written[5]?.messageId ?? '', 'held');
+      a.tell(written[2]?.messageId ?? '', 'held');
       expect(bench.transient.hasCapacity).toBe(true);
       bench.write('more');
       await settle();
@@ -355,7 +333,7 @@ describe('Outbox', () => {
 
     it('does not count a completed write as droppable when making room', async () => {
       const gone = bench.write('gone');
-      for (const by of ['a', 'b']) a.ack(gone.messageId, by);
+      a.tell(gone.messageId, 'quorum');
       for (let i = 0; i < maxOutboxWrites; i++) bench.write(`k${i}`);
       expect(bench.transient.hasCapacity).toBe(false);
     });

@@ -105,13 +105,6 @@ describe('an attached node whose parent goes quiet', () => {
     expect(bench.parentId).toBe('b');
   });
 
-  it('moves to an earlier release, which confirms no majority', async () => {
-    b.knowsMajority = false;
-    bench.transient.watchParent();
-    await bench.clock.run(1000);
-    expect(bench.parentId).toBe('b');
-  });
-
   it('keeps looking for a majority if a cut-off parent responds again', async () => {
     b.reach = 'refused';
     a.cutOffFrom = [candidate('b')];

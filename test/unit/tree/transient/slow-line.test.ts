@@ -40,7 +40,7 @@ describe('an attached node on a slow line', () => {
     await bench.start();
     const { messageId } = bench.write('large', { bytes: 100_000 });
     const finish = await beBusy(100);
-    a.ack(messageId);
+    a.tell(messageId, 'quorum');
     await finish();
     await bench.clock.run(60_000);
     expect(a.got('put').length).toBe(1);

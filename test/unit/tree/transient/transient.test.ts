@@ -179,7 +179,9 @@ describe('Transient.stop', () => {
   });
 
   it('reports how many writes are lost if there is no parent', async () => {
-    const { bench, a } = await attached();
+    const bench = new TransientBench(['a']);
+    const a = bench.at('a', { isOurs: false, members: [candidate('elsewhere')] });
+    await bench.start();
     bench.write('held');
     a.ack('w1', 'elsewhere');
     a.reach = 'refused';

@@ -2,7 +2,6 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { HURRY_MS } from '../../../../src/replication/repair/anti-entropy.js';
 import { GIVE_UP_MS } from '../../../../src/replication/repair/catch-up.js';
 import { CATCHING_UP_MS } from '../../../../src/tree/transient/upstream-repair.js';
-import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { encodeReplicaAnswer } from '../../../../src/wire/replica-codec.js';
 import type { ReplicaQuestion, ReplicaReply } from '../../../../src/wire/requests.js';
 import { Replica } from '../../../support/replica.js';
@@ -35,8 +34,8 @@ describe('UpstreamRepair', () => {
   });
 
   describe('after a change of parent', () => {
-    async function moveTo(protocol: number): Promise<FakeSubstrate> {
-      const b = bench.at('b', { protocol });
+    async function moveTo(parts: Partial<FakeSubstrate> = {}): Promise<FakeSubstrate> {
+      const b = bench.at('b', parts);
       a.alternatives = [candidate('b')];
       await bench.start();
       await bench.clock.run(1000);
@@ -48,7 +47,7 @@ describe('UpstreamRepair', () => {
     }
 
     it('asks about missing keys until it has caught up', async () => {
-      const b = await moveTo(PROTOCOL);
+      const b = await moveTo();
       expect(bench.ownState.now.parent === 'ahead').toBe(true);
       b.replica = held;
       await bench.clock.run(30_000);
@@ -60,14 +59,14 @@ describe('UpstreamRepair', () => {
     });
 
     it('stops asking if it goes offline', async () => {
-      const b = await moveTo(PROTOCOL);
+      const b = await moveTo();
       a.reach = b.reach = 'refused';
       b.link.end();
       expect(bench.ownState.now.parent === 'ahead').toBe(false);
     });
 
-    it('does not ask an earlier release, which cannot list keys', async () => {
-      await moveTo(10);
+    it('does not ask an older node, which cannot list keys', async () => {
+      await moveTo({ isOurs: false });
       expect(bench.ownState.now.parent === 'ahead').toBe(false);
     });
   });
