@@ -2,10 +2,11 @@ import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { TestContext } from 'vitest';
 
-const CLI = resolve('build/release-93e07d0a/dist/node/cli/main.js');
+const COMMITS = { '0.8.0': '657a75d2', '0.9.0': '0c4c87be' } as const;
 
-/** Returns the command that starts a node of 0.5.0. Skips the test if that release isn't built, which fails in CI. */
-export function earlierRelease(skip: TestContext['skip']): readonly string[] {
-  skip(!existsSync(CLI), 'run .ci/release 93e07d0a first');
-  return [process.execPath, CLI];
+/** Returns the command that starts a node of that release. Skips the test if it isn't built, which fails in CI. */
+export function earlierRelease(skip: TestContext['skip'], release: keyof typeof COMMITS = '0.9.0'): readonly string[] {
+  const cli = resolve(`build/release-${COMMITS[release]}/dist/node/cli/main.js`);
+  skip(!existsSync(cli), `run .ci/release ${COMMITS[release]} first`);
+  return [process.execPath, cli];
 }

@@ -1,5 +1,6 @@
 import type { Cluster } from '../../src/cluster/cluster.js';
 import type { Member } from '../../src/gossip/peers/member.js';
+import { TooOldNodes } from '../../src/gossip/peers/too-old-nodes.js';
 import type { Budgets } from '../../src/ports/budgets.js';
 import { ClusterClock, mostOnItsWayMs } from '../../src/ports/cluster-clock.js';
 import type { WriteEnd } from '../../src/ports/uplink.js';
@@ -121,6 +122,7 @@ export class SubstrateBench {
   readonly log = new RecordingLog();
   readonly codec = new FakeCodec();
   readonly cluster = new FakeCluster();
+  readonly tooOld = new TooOldNodes(this);
   readonly events: SubstrateEvent[] = [];
   readonly substrate: Substrate;
   readonly own: ClusterClock;
@@ -143,6 +145,7 @@ export class SubstrateBench {
       },
     };
     const self = options.cluster === undefined ? SELF : { ...SELF, cluster: options.cluster };
+    Object.assign(this.cluster.cluster.members, { tooOld: this.tooOld });
     this.substrate = new Substrate(ports, self, { maxChildren: options.maxChildren ?? 100 }, this.cluster.cluster);
     this.substrate.subscribe((event) => void this.events.push(event));
   }

@@ -4,6 +4,7 @@ import type { Formation } from '../../src/gossip/formation/formation.js';
 import { NO_IDENTITY } from '../../src/gossip/peers/identity.js';
 import type { Self } from '../../src/gossip/peers/self.js';
 import { Stalls } from '../../src/gossip/peers/stalls.js';
+import { TooOldNodes } from '../../src/gossip/peers/too-old-nodes.js';
 import { OwnState } from '../../src/gossip/state/own-state.js';
 import { ClusterClock } from '../../src/ports/cluster-clock.js';
 import type { UplinkWrite } from '../../src/ports/uplink.js';
@@ -243,6 +244,7 @@ export class TransientBench {
   readonly changes: TransientChange[] = [];
   readonly transient: Transient;
   readonly ownState: OwnState = new OwnState(this.log);
+  readonly tooOld: TooOldNodes = new TooOldNodes(this);
   seeds: (string | Seed)[];
   /** The times at which the child refreshed its seeds. */
   readonly looks: number[] = [];
@@ -278,6 +280,7 @@ export class TransientBench {
     const cluster: ClusterForChild = {
       state,
       purges,
+      members: { tooOld: this.tooOld },
       repair: { stalls: new Stalls(ports), missedWrites } as ClusterForChild['repair'],
       formation: formation as Formation,
       receive: (message) => {

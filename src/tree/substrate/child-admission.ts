@@ -1,5 +1,7 @@
+import { formatHostPort } from '../../basics/address.js';
 import { isForeign, type Self } from '../../gossip/peers/self.js';
 import type { Clock, Rng, Timer } from '../../ports/ports.js';
+import { isTooOld } from '../../wire/protocol.js';
 import type { Candidate, HelloFrame } from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
 import { chooseAlternatives, chooseUnreached, LoadBalancer, majorityFor, memberCandidates } from './alternatives.js';
@@ -146,6 +148,12 @@ export class ChildAdmission {
       this.#cluster.otherClusters.keptOut({ id, address, httpPort, ...(extension && { extension }) });
       return 'foreign';
     }
+    const [{ tooOld }, where] = [this.#cluster.members, formatHostPort({ host: address, port: httpPort })];
+    if (extension !== undefined && isTooOld(extension.protocol)) {
+      tooOld.note(id, where);
+      return 'too-old';
+    }
+    tooOld.forget(id, where);
     if (extension !== undefined && !childAge(this.#age, this.#cluster).admitsFrom(id, extension.sentMs))
       return 'outdated';
     this.#age.met(id, extension?.clockMs);

@@ -25,7 +25,8 @@ export type ChildState = (typeof CHILD_STATES)[number];
  * - `elsewhere`: another member has much more room.
  * - `no-majority`: the child asked for a majority, and this node can't be sure that it has one.
  * - `draining`: this node is shutting down.
- * - `outdated`: the hello is too old.
+ * - `outdated`: the hello's timestamp is too old.
+ * - `too-old`: this node doesn't mix with the child's release.
  */
 export type AdmissionResult =
   | 'admitted'
@@ -37,7 +38,8 @@ export type AdmissionResult =
   | 'elsewhere'
   | 'no-majority'
   | 'draining'
-  | 'outdated';
+  | 'outdated'
+  | 'too-old';
 
 /**
  * The events of a socket. Besides the verdict on its hello, these are:
@@ -124,6 +126,8 @@ const WAITING: ChildTransitions = {
   'no-majority': refused(NO_MAJORITY, CLOSE.normal),
   draining: refused('shutdown', CLOSE.normal),
   outdated: VIOLATION,
+  // Such a child would ignore a goodbye with a new reason, but it logs a warning for this close code.
+  'too-old': VIOLATION,
   work: VIOLATION,
   talk: VIOLATION,
   unreadable: VIOLATION,

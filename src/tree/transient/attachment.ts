@@ -1,5 +1,6 @@
 import type { RosterEntry } from '../../gossip/formation/roster.js';
 import type { Self } from '../../gossip/peers/self.js';
+import type { TooOldNodes } from '../../gossip/peers/too-old-nodes.js';
 import { fullJitterMs } from '../../ports/backoff.js';
 import type { Timer } from '../../ports/ports.js';
 import {
@@ -123,13 +124,20 @@ export class Attachment implements ParentListener, SearchListener {
   #offlineTimer: Timer | undefined;
   #isStopped = false;
 
-  constructor(ports: TreePorts, self: Self, replication: number, seeds: SeedList, listener: AttachmentListener) {
+  constructor(
+    ports: TreePorts,
+    self: Self,
+    replication: number,
+    seeds: SeedList,
+    tooOld: TooOldNodes,
+    listener: AttachmentListener,
+  ) {
     this.#ports = ports;
     this.#self = self;
     this.#seeds = seeds;
     this.#listener = listener;
     this.#candidates = new Candidates(ports, self, seeds);
-    this.#search = new ParentSearch(ports, self, replication, this.#candidates, this);
+    this.#search = new ParentSearch(ports, self, replication, this.#candidates, tooOld, this);
     this.#watch = new ParentWatch(ports.clock, (isQuiet) => {
       if (isQuiet) this.#wentQuiet();
       else this.#respondsAgain();

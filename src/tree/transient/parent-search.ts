@@ -1,6 +1,8 @@
-import { formatSeed, type HostPort, hasUrl, sameHostPort } from '../../basics/address.js';
+import { formatHostPort, formatSeed, type HostPort, hasUrl, sameHostPort } from '../../basics/address.js';
 import { type Self, UNIQUE_IDS } from '../../gossip/peers/self.js';
+import type { TooOldNodes } from '../../gossip/peers/too-old-nodes.js';
 import { counters, type Log, type Timer } from '../../ports/ports.js';
+import { isTooOld, tooOldText } from '../../wire/protocol.js';
 import {
   type Frame,
   type GoodbyeFrame,
@@ -27,6 +29,8 @@ const OBJECTIONS = {
     level: 'warn',
     means: 'a candidate parent is not in the cluster that this node was last attached to',
   },
+  // `TooOldNodes` logs the warning.
+  'too old': { level: 'debug', means: 'a candidate parent is too old' },
   'at capacity': {
     level: 'info',
     means: 'a candidate parent has no room for this node; all its slots are taken (see --max-children)',
@@ -197,6 +201,7 @@ export class ParentSearch {
   readonly #self: Self;
   readonly #replication: number;
   readonly #candidates: Candidates;
+  readonly #tooOld: TooOldNodes;
   readonly #listener: SearchListener;
   readonly #objections: Objections;
   readonly #clusters: ClusterCheck;
@@ -211,11 +216,19 @@ export class ParentSearch {
   #nextTimer: Timer | undefined;
   #welcomeTimer: Timer | undefined;
 
-  constructor(ports: TreePorts, self: Self, replication: number, candidates: Candidates, listener: SearchListener) {
+  constructor(
+    ports: TreePorts,
+    self: Self,
+    replication: number,
+    candidates: Candidates,
+    tooOld: TooOldNodes,
+    listener: SearchListener,
+  ) {
     this.#replication = replication;
     this.#ports = ports;
     this.#self = self;
     this.#candidates = candidates;
+    this.#tooOld = tooOld;
     this.#listener = listener;
     this.#objections = new Objections(ports.log);
     this.#clusters = new ClusterCheck(self, candidates);
@@ -373,6 +386,13 @@ export class ParentSearch {
   #welcomed(link: UpstreamLink, welcome: WelcomeFrame): void {
     const { parentId, extension } = welcome;
     if (parentId === this.#self.id || extension?.instance === this.#self.instance) return this.#selfDialled(link);
+    const where = formatHostPort(link.target.address);
+    if (extension !== undefined && isTooOld(extension.protocol)) {
+      this.#tooOld.note(parentId, where);
+      this.#objections.add('too old', link.target, tooOldText(parentId));
+      return this.#failed(link);
+    }
+    this.#tooOld.forget(parentId, where);
     const { age } = this.#ports;
     if (extension !== undefined && !age.admitsFrom(parentId, extension.sentMs)) return this.#failed(link);
     if (!this.#clusters.accepts(link.target, welcome, !this.#listener.mayStay)) {

@@ -116,7 +116,7 @@ export class Transient implements Uplink, AttachmentListener {
       this.#sender.resend();
       this.#sender.send();
     });
-    this.#attachment = new Attachment(ports, self, options.replication, seeds, this);
+    this.#attachment = new Attachment(ports, self, options.replication, seeds, cluster.members.tooOld, this);
     cluster.state.reconcilers.add(() => this.#report());
     cluster.purges.unconfirmed.onSettled = () => {
       this.#outbox.reopen();

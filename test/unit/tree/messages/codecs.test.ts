@@ -27,6 +27,11 @@ describe('JsonCodec', () => {
     },
   );
 
+  it('reads an extension without a version as protocol 1', () => {
+    const hello = new JsonCodec(OPEN).encode(SAMPLES[0]).replace(',"protocol":18', '');
+    expect(new JsonCodec(OPEN).decode(hello)).toMatchObject({ frame: { extension: { protocol: 1 } } });
+  });
+
   it('puts repram-node extensions under x', () => {
     const x = SAMPLES.map((frame) => new JsonCodec(OPEN).encode(frame)).filter((text) => text.includes('"x":'));
     expect(x).toEqual([

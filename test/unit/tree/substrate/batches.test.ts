@@ -18,7 +18,6 @@ function greet(id: string, { codec = 'cbor' } = {}) {
   return link;
 }
 
-const PUTS = [stampedPut('child', 0), stampedPut('child', 1)];
 const end = (at: number, ...how) => bench.cluster.proxied[at].end(...how);
 const told = (link) =>
   link.of('outcome').map(({ outcome, messageIds, lossWarning }) => [outcome, messageIds.length, lossWarning]);

@@ -49,6 +49,7 @@ const EXPECTED: Readonly<Record<ChildEvent, readonly [string, string, string, st
   'no-majority': ['refuse no majority 1000, → closed', '–', '–', '–', '–'],
   draining: ['refuse shutdown 1000, → closed', '–', '–', '–', '–'],
   outdated: [BAD, '–', '–', '–', '–'],
+  'too-old': [BAD, '–', '–', '–', '–'],
   'hello-again': ['–', BAD, BAD, '–', '–'],
   work: [BAD, '–', 'handle', 'handle', '–'],
   talk: [BAD, '–', 'handle', '–', '–'],
@@ -77,7 +78,7 @@ describe('childTransition', () => {
 
   it('is tested for every event', () => {
     expect([...CHILD_EVENTS].sort()).toEqual(Object.keys(EXPECTED).sort());
-    expect(cells).toHaveLength(5 * 25);
+    expect(cells).toHaveLength(5 * 26);
   });
 
   it('closes the socket only as the last action, and then enters the closed state', () => {

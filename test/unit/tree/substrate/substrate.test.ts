@@ -174,6 +174,15 @@ describe('admission', () => {
     expect([bench.ids, bench.cluster.foreigners]).toEqual([['blue', 'nameless'], ['green']]);
   });
 
+  it.each([1, 17])('refuses a child of protocol %i until it has been upgraded', (protocol) => {
+    const extension = { incarnation: 1, instance: 'p', sentMs: bench.clock.nowMs(), protocol };
+    const link = bench.greet('old', { extension });
+    expect([link.code, link.sent, bench.ids]).toEqual([1008, [], []]);
+    expect(bench.tooOld.recent).toEqual([{ id: 'old', where: 'child.test:8080' }]);
+    bench.greet('old', { extension: { ...extension, protocol: 18 } });
+    expect([bench.ids, bench.tooOld.recent]).toEqual([['old'], []]);
+  });
+
   it('redirects a repram-node child once if another member has much more room', () => {
     const first = Array.from({ length: MIN_CHILDREN }, (_, index) => `c${index}`);
     for (const id of first) bench.greet(id);

@@ -9,7 +9,7 @@ describe('a transient whose parent is cut off', () => {
 
   beforeEach(async () => {
     bench = new TransientBench(['a']);
-    a = bench.at('a', { replicas: 3, confirms: true });
+    a = bench.at('a', { replicas: 3 });
     await bench.start();
     await bench.clock.run(60_000);
     bench.changes.length = 0;
@@ -21,7 +21,7 @@ describe('a transient whose parent is cut off', () => {
     a.view(3);
   }
 
-  it('moves to a node that the parent cannot reach, and resends what only the parent acknowledged', async () => {
+  it('moves to a node that the parent cannot reach, and resends the writes that have no quorum', async () => {
     const b = bench.at('b', { replicas: 3 });
     const { messageId } = bench.write();
     report([candidate('b')]);
