@@ -3,6 +3,7 @@ import { concurrently } from '../scripts/lib/concurrently.js';
 import { frame, handshake, OPCODE } from '../scripts/lib/raw-websocket.js';
 import { createFrameCodec } from '../src/tree/messages/codecs.js';
 import { CBOR_SUBPROTOCOL, PING_PERIOD_MS } from '../src/tree/ports.js';
+import { PROTOCOL } from '../src/wire/protocol.js';
 
 // Attaches many read-only children to one node. Prints `attached` once all are accepted, and then the number of writes
 // that have reached every child. Frames shorter than MIN_BYTES don't count as writes.
@@ -80,7 +81,7 @@ function attach(index: number): Promise<void> {
 
 function hello(index: number): Uint8Array {
   const nodeId = `attached-${index}`;
-  const extension = { incarnation: 1, instance: nodeId, sentMs: Date.now() };
+  const extension = { incarnation: 1, instance: nodeId, sentMs: Date.now(), protocol: PROTOCOL };
   const data = codec.encode({
     type: 'hello',
     nodeId,

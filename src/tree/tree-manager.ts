@@ -57,7 +57,7 @@ export class TreeManager {
     return this.#cluster.state.now.role === 'attached' ? 'transient' : 'substrate';
   }
 
-  /** Whether responses should ask clients to prefer another node. Released clients know only one such signal. */
+  /** Whether responses should ask clients to prefer another node. Clients know only one such signal. */
   get sendsClientsAway(): boolean {
     return this.#cluster.state.now.isCutOff || this.#cluster.lag.isStalling;
   }

@@ -30,6 +30,7 @@ const UNCHANGED: ReadonlySet<JobOutcome['kind']> = new Set([
 /** After these outcomes, nothing has changed and another coordinator may do better. */
 const ASK_NEXT: ReadonlySet<JobOutcome['kind']> = new Set(['declined', 'unsure', 'full']);
 
+/** After these outcomes, the call is tried again while it has time. */
 const REPEATED: ReadonlySet<JobOutcome['kind']> = new Set(['declined', 'late', 'unknown']);
 
 const WITHOUT_REPLY = {

@@ -255,7 +255,7 @@ export class CarriedQuorumIsHeld implements Invariant {
 /** Returns true for the frame types that can complete a child's quorum: views, acknowledgements and outcomes. */
 function isWord(data: Uint8Array): boolean {
   const type = readFrame(data)?.type;
-  return type === 'view' || type === 'ack' || type === 'acks' || type === 'outcome';
+  return type === 'view' || type === 'ack' || type === 'outcome';
 }
 
 /** Added to the write timeout, because writes wait up to a second for the seeds and a stalled process answers late. */

@@ -9,6 +9,7 @@ import {
   MIGRATION_ASKS,
   type NodeInfo,
 } from '../../../../src/wire/message.js';
+import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { fitsPutsCbor } from '../../../../src/wire/puts-cbor.js';
 import { encodeReplicaRequest } from '../../../../src/wire/replica-codec.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply, ReplicaRequest } from '../../../../src/wire/requests.js';
@@ -220,7 +221,12 @@ type FrameLie = (lie: Inventions, child: NodeInfo, to: string) => Frame;
 export const FRAMES: Readonly<Record<FrameType, FrameLie>> = {
   hello: (lie, child) => ({
     ...{ type: 'hello', nodeId: child.id, enclave: ENCLAVE, address: '', httpPort: 0, inbound: false },
-    extension: { incarnation: lie.incarnationOf(child), instance: lie.instanceOf(child), sentMs: lie.time() },
+    extension: {
+      incarnation: lie.incarnationOf(child),
+      instance: lie.instanceOf(child),
+      sentMs: lie.time(),
+      protocol: PROTOCOL,
+    },
   }),
   welcome: (lie) => ({
     type: 'welcome',
@@ -235,10 +241,6 @@ export const FRAMES: Readonly<Record<FrameType, FrameLie>> = {
     return { type: 'puts', message: { ...batch, puts: batch.puts.filter(fitsPutsCbor) } };
   },
   outcome: (lie) => ({ type: 'outcome', outcome: 'quorum', messageIds: [lie.put().messageId] }),
-  acks: (lie) => ({
-    type: 'acks',
-    writes: [{ messageId: lie.put().messageId, holders: [lie.subject().id], lossWarning: undefined }],
-  }),
   ack: (lie, _, to) => ({ type: 'ack', message: MESSAGES.ACK(lie, lie.subject(), to) }),
   ping: (lie, child, to) => ({ type: 'ping', message: MESSAGES.PING(lie, lie.one(child, lie.subject()), to) }),
   pong: (lie, child, to) => ({ type: 'pong', message: MESSAGES.PONG(lie, lie.one(child, lie.subject()), to) }),
