@@ -1,3 +1,4 @@
+import { PROTOCOL } from '../../../src/wire/protocol.js';
 import { each, type HostileInput, requestBytes } from './input.js';
 
 const MESSAGE = '/v1/gossip/message';
@@ -171,13 +172,13 @@ const NODE_INFO: readonly HostileInput[] = [
   sync('id', '__proto__', 200),
   ...ODD_HOSTS.map((value) => sync('address', value, 200)),
   ...[0, -1, 65_536].map((value) => sync('http_port', value, 200)),
-  sync('x', { incarnation: Number.MAX_SAFE_INTEGER, instance: 'i' }, 200),
+  sync('x', { incarnation: Number.MAX_SAFE_INTEGER, instance: 'i', protocol: PROTOCOL }, 200),
   ...[
     'L1',
     { group: 'g'.repeat(65), size: 3, place: 1, since: 1 },
     { group: 'g', size: 16, place: 1, since: 1 },
     { group: 'g', size: 3, place: 1, since: -1 },
-  ].map((seat) => sync('x', { incarnation: 1, instance: 'i', seat }, 200)),
+  ].map((seat) => sync('x', { incarnation: 1, instance: 'i', protocol: PROTOCOL, seat }, 200)),
 ];
 
 /** Malformed and unusual gossip messages. */

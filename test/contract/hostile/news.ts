@@ -1,3 +1,4 @@
+import { PROTOCOL } from '../../../src/wire/protocol.js';
 import { type HostileInput, requestBytes } from './input.js';
 
 const MESSAGE = '/v1/gossip/message';
@@ -10,7 +11,7 @@ const info = {
   port: 9090,
   http_port: 1,
   enclave: 'default',
-  x: { incarnation: 1, instance: 'i' },
+  x: { incarnation: 1, instance: 'i', protocol: PROTOCOL },
 };
 
 type NewsFields = Readonly<Record<string, unknown>>;
@@ -38,7 +39,7 @@ const against = (id: string): readonly NewsFields[] => [
   { k: 'dead', id, inc: 0, by: 'another', silent: 0 },
   { k: 'heard', id, inc: MAX, silent: 0 },
   { k: 'left', id, inc: MAX },
-  { k: 'alive', n: { ...info, id, x: { incarnation: MAX, instance: 'i' } } },
+  { k: 'alive', n: { ...info, id, x: { incarnation: MAX, instance: 'i', protocol: PROTOCOL } } },
 ];
 
 const manyDead = Array.from({ length: 600 }, (_, n) => ({ k: 'dead', id: `d${n}`, inc: 1, by: `b${n}`, silent: 1 }));
