@@ -38,7 +38,7 @@ describe('a single node', () => {
   );
 });
 
-describe('with one of two members unresponsive', () => {
+describe('if one of two members is an older node', () => {
   let node: RunningNode;
   let peer: FakePeer;
   beforeAll(async () => {
@@ -49,13 +49,15 @@ describe('with one of two members unresponsive', () => {
     peer.stop();
     await node.stop();
   });
-  beforeEach(() => peer.join(node.port));
+  beforeEach(() => peer.join(node.port, { isOlder: true }));
 
   test('a quorum read fails and reports how many replicas can answer; a plain read succeeds', async () => {
     await put(node, 'k', 'value');
     const answer = await get(node, 'k?consistency=quorum');
     expect(answer).toMatchObject({ status: 503, headers: { 'retry-after': '1' } });
-    expect(answer.body.toString()).toBe('Quorum not reached: 2 replicas must answer, but only 1 can');
+    expect(answer.body.toString()).toBe(
+      'Quorum not reached: 2 replicas must answer, but only 1 can; upstream nodes do not support quorum reads',
+    );
     expect(await get(node, 'k')).toMatchObject({ status: 200 });
   });
 });

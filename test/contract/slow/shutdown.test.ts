@@ -51,7 +51,7 @@ async function startWrite(overrides: Partial<NodeConfig>) {
   await peer.join(node.port);
   const client = await RawConnection.open(node.port);
   client.send(requestText('PUT', '/v1/data/in-flight', ['Content-Length: 5'], 'value'));
-  const put = await peer.message('PUT');
+  const put = await peer.message('PUTS');
   return { node, client, put };
 }
 
@@ -119,7 +119,7 @@ test('a stopping node finishes a write in flight before it announces its leave, 
   expect(await ask(node.port, 'POST', '/v1/gossip/message', { body: JSON.stringify(write) })).toMatchObject(turnedAway);
 
   expect(peer.received.map(({ type }) => type)).not.toContain('LEAVE');
-  expect(await peer.acknowledge(node.port, put)).toBe(200);
+  peer.acknowledge(put);
   expect(statusOf(await client.answer())).toBe(201);
   await stopped;
   expect(peer.received.at(-1)).toMatchObject({ type: 'LEAVE', from: node.nodeId });

@@ -157,7 +157,7 @@ describe('an attached transient', () => {
     const patient = await tree.child('patient', [parent]);
     peer.received.length = 0;
     const writing = put(patient, 'acknowledged', 'x');
-    await peer.acknowledge(parent.port, await peer.message('PUT'));
+    peer.acknowledge(await peer.message('PUTS'));
     expect(await writing).toBe(201);
     peer.stop();
   });

@@ -1,5 +1,7 @@
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import { expect } from 'vitest';
+import { encodeAnswer } from '../../../src/wire/message-codec.js';
+import { PROTOCOL } from '../../../src/wire/protocol.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../../src/wire/replica-codec.js';
 import type { ReplicaReply, ReplicaRequest } from '../../../src/wire/requests.js';
 import { listening } from '../../support/listening.js';
@@ -18,6 +20,8 @@ export class FakePeer {
   /** If true, replica requests get no response. */
   isMute = false;
   readonly #server: Server;
+  /** The open response to each batch of writes. */
+  readonly #responses = new WeakMap<GossipBody, ServerResponse>();
   #port = 0;
   #onMessage: () => void = () => undefined;
 
@@ -29,8 +33,10 @@ export class FakePeer {
         if (req.url === '/v1/replica') return this.#replica(Buffer.concat(chunks), res);
         // A node may also try to open a WebSocket here.
         if (req.method !== 'POST') return void res.writeHead(404).end();
-        res.end('{"success":true}');
-        this.received.push(JSON.parse(Buffer.concat(chunks).toString()) as GossipBody);
+        const message = JSON.parse(Buffer.concat(chunks).toString()) as GossipBody;
+        if (message['type'] === 'PUTS') this.#responses.set(message, res);
+        else res.end('{"success":true}');
+        this.received.push(message);
         this.#onMessage();
       });
     });
@@ -43,13 +49,13 @@ export class FakePeer {
   }
 
   /** Joins the node at `port` and waits for its first PING. */
-  async join(port: number): Promise<void> {
+  async join(port: number, { isOlder = false } = {}): Promise<void> {
     const body = JSON.stringify({
       node_id: this.id,
       address: '127.0.0.1',
       gossip_port: 1,
       http_port: this.#port,
-      x: { incarnation: 1, instance: 'fake' },
+      x: isOlder ? undefined : { incarnation: 1, instance: 'fake', protocol: PROTOCOL },
     });
     expect((await ask(port, 'POST', '/v1/bootstrap', { body })).status).toBe(200);
     await this.message('PING');
@@ -66,10 +72,12 @@ export class FakePeer {
     }
   }
 
-  /** Sends an ACK for a write to the node at `port`, and returns the response status. */
-  async acknowledge(port: number, put: GossipBody): Promise<number> {
-    const body = JSON.stringify({ type: 'ACK', from: this.id, timestamp: 1, message_id: put['message_id'] });
-    return (await ask(port, 'POST', '/v1/gossip/message', { body })).status;
+  /** Answers a PUTS message with an ACK. */
+  acknowledge(puts: GossipBody): void {
+    const sent = { from: this.id, to: String(puts['from']), timestampS: Math.floor(Date.now() / 1000) };
+    this.#responses
+      .get(puts)
+      ?.end(encodeAnswer({ type: 'ACK', ...sent, messageId: String(puts['message_id']), key: '' }));
   }
 
   #replica(body: Uint8Array, res: ServerResponse): void {
