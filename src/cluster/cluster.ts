@@ -144,7 +144,7 @@ export class Cluster {
   readonly proxyWriter: ProxyWriter;
   /** Applies the writes of other nodes. */
   readonly receiver: Receiver;
-  /** Exchanges writes with nodes that don't use batches. */
+  /** Exchanges writes with older nodes, and with other enclaves. */
   readonly older: OlderNodes;
   /** Handles requests from other replicas. */
   readonly replica: ReplicaHandler;
@@ -451,15 +451,13 @@ export class Cluster {
    * may answer it too. Returns `undefined` for any other message.
    */
   receiveDialBack(message: Message): Receipt | undefined {
-    if (message.type !== 'PING' || message.nodeInfo !== undefined) return undefined;
+    if (message.type !== 'PING' || message.nodeInfo !== undefined || message.dialed === undefined) return undefined;
     const { reachability, addressCheck } = this.formation;
-    // Without `addressChecks`, a dial-back looks like an older node's probe, which an attached node must fail.
-    const isEarlier = message.dialed === undefined;
     const isMember = this.state.now.role === 'member';
-    if (isMember ? isEarlier : !addressCheck.isRunning) return undefined;
+    if (!isMember && !addressCheck.isRunning) return undefined;
     if (this.isMisdirected(message)) return { kind: 'misdirected' };
     if (isMember) reachability.heard(message);
-    return isEarlier ? OK : { kind: 'ok', reply: this.#peers.composer.barePong(message.from) };
+    return { kind: 'ok', reply: this.#peers.composer.barePong(message.from) };
   }
 
   /** Returns a PING that asks for nothing, and that any node accepts. */

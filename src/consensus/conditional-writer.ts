@@ -72,7 +72,7 @@ interface Turn {
 export class ConditionalWriter {
   readonly #ports: Pick<ClusterPorts, 'clock' | 'store'>;
   readonly #options: ConditionalOptions;
-  readonly #adopter: Pick<ListAdopter, 'blocked' | 'waitMs' | 'waitMsOf'>;
+  readonly #adopter: Pick<ListAdopter, 'blocked'>;
   readonly #changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'whyUnfounded' | 'cannotSave'>;
   readonly #decider: Decider;
   /** For each key, the result of this node's latest proposal. Bounded by `MAX_PENDING_CHANGES`. */
@@ -87,7 +87,7 @@ export class ConditionalWriter {
   constructor(
     ports: Pick<ClusterPorts, 'clock' | 'store' | 'budgets'>,
     options: ConditionalOptions,
-    adopter: Pick<ListAdopter, 'blocked' | 'waitMs' | 'waitMsOf'>,
+    adopter: Pick<ListAdopter, 'blocked'>,
     changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'whyUnfounded' | 'cannotSave'>,
     decider: Decider,
     registers: Pick<RegisterTable, 'unsharedBytes' | 'unsharedKeys'>,
@@ -138,11 +138,6 @@ export class ConditionalWriter {
   /** A voter keeps a value until it reaches its store, even after its write has been answered or has timed out. */
   get isBacklogged(): boolean {
     return this.#registers.unsharedBytes() > this.#maxUnsharedBytes;
-  }
-
-  /** Whether a repeated call gets its first result here. */
-  get knowsRepeats(): boolean {
-    return this.#decider.knowsReceipts;
   }
 
   /** Returns the voters' newest state of a key, for a quorum read. Never rejects. */
@@ -322,13 +317,11 @@ export class ConditionalWriter {
     advice = BEGIN_ADVICE,
   ): UpdateFailure {
     const { waitMs, isOneKey, isMinority } = verdict;
-    // While all keys are blocked, voters without `blockedKeys` report only that wait.
-    const ownMs = this.#adopter.waitMsOf(key);
-    const seconds = Math.ceil(Math.max(waitMs, ownMs) / 1000);
+    const seconds = Math.ceil(waitMs / 1000);
     // If only a minority waits, the next attempt may reach the others.
     const blockedMs = (isMinority ? 1 : seconds) * 1000;
     const { missing, lost } = (!isReservedKey(key) && this.#adopter.blocked) || {};
-    const isAll = missing !== undefined || (!isOneKey && ownMs <= this.#adopter.waitMs);
+    const isAll = missing !== undefined || !isOneKey;
     const all = isReservedKey(key)
       ? `taking tasks is blocked for ${waitText(seconds, 'leases')}`
       : blockedText({ seconds, missing, lost });

@@ -61,7 +61,6 @@ export class Voting {
       ports,
       {
         timeoutMs: options.timeoutMs,
-        mayForgetData: () => this.polls.forgetsData,
         onUnshared: (key, valueBytes) => this.#recall(key, valueBytes),
         onForgotten: (key) => memory.release({ key }),
       },

@@ -10,6 +10,7 @@ import { ATTEMPT_MS, type PeerResult } from '../network/transport/peer-link.js';
 import type { AskNode, NodeAnswer, Storage } from '../operations/node-answer.js';
 import { DEFAULT_ENCLAVE } from '../wire/fields.js';
 import type { NodeInfo } from '../wire/message.js';
+import { PROTOCOL } from '../wire/protocol.js';
 
 /** Maximum response size in bytes. Enough for a node that lists ten thousand peers. */
 const MAX_BYTES: number = 4 * 1024 * 1024;
@@ -64,8 +65,10 @@ function answerIn(data: Topology, url: string): NodeAnswer {
 
 function infoOf({ id, address, http_port: httpPort, enclave = DEFAULT_ENCLAVE, x = {} }: TopologyPeer): NodeInfo {
   const { incarnation, instance } = x;
-  const extension = incarnation === undefined || instance === undefined ? {} : { extension: { incarnation, instance } };
-  return { id, address, port: 0, httpPort, enclave, ...extension };
+  const info = { id, address, port: 0, httpPort, enclave };
+  if (incarnation === undefined || instance === undefined) return info;
+  // The topology names no protocol. That doesn't matter, because these nodes are dead.
+  return { ...info, extension: { incarnation, instance, protocol: PROTOCOL } };
 }
 
 /** Tries the tokens in order until the response is not a 403. */

@@ -15,6 +15,7 @@ import { addressOf, newMember } from '../gossip/peers/transitions.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { Log } from '../ports/ports.js';
 import type { NodeInfo, Operation, OperationStep } from '../wire/message.js';
+import { PROTOCOL } from '../wire/protocol.js';
 import { type NodeFacts, quorumFactsOf, withVoters } from './assessment.js';
 import { isRoot, isVolunteer, mayRemove } from './authority.js';
 import type { ClusterForOperations } from './cluster-for-operations.js';
@@ -396,7 +397,7 @@ export function lostMembers(
         id,
         port: 0,
         enclave: self.enclave,
-        extension: { instance, incarnation, ...(rootListS !== undefined && { rootListS }) },
+        extension: { instance, incarnation, protocol: PROTOCOL, ...(rootListS !== undefined && { rootListS }) },
       };
       return address === undefined ? [] : [{ ...info, address: address.host, httpPort: address.port }];
     },

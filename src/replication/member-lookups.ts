@@ -1,7 +1,7 @@
 import type { Entry } from '../basics/entry.js';
 import { majorityOf } from '../basics/majority.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
-import { type Member, supports } from '../gossip/peers/member.js';
+import { isOurs, type Member } from '../gossip/peers/member.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import type { Counted } from '../gossip/peers/voter-table.js';
 import { isSettled } from '../gossip/state/formation-states.js';
@@ -80,7 +80,7 @@ export class MemberLookups {
     // An answer has revealed a purge, so `held` may be a deleted value.
     if (purges.lapses !== lapses) return this.find(key, missed);
     // The newer version is lost if no member has it. But older nodes can't be asked.
-    const mayBeOld = isBehind() && !this.#peers.members.votingPeers().every(isAskable);
+    const mayBeOld = isBehind() && !this.#peers.members.votingPeers().every(isOurs);
     return isComplete && !mayBeOld ? { version: newest, entry: found } : undefined;
   }
 
@@ -134,7 +134,6 @@ export class MemberLookups {
     member: Member,
     question: QuestionOf<Op>,
   ): Promise<ReplicaReply<Op> | undefined> {
-    if (question.op === 'keys' && !supports(member, 'missedWrites')) return undefined;
     const outcome = await this.#parts.client.ask<Op>(member, question, ASK_MS);
     const answer = outcome.kind === 'ok' ? outcome.answer : undefined;
     if (answer !== undefined && lacksNothing(answer)) this.#preferred = member.id;
@@ -142,19 +141,13 @@ export class MemberLookups {
     return answer;
   }
 
-  /** A node without `missedWrites` comes late, because it doesn't say if it is full. Older nodes can't be asked. */
+  /** Older nodes can't be asked. */
   #askingOrder(): readonly Member[] {
     const rankOf = (member: Member): number =>
-      4 * Number(member.state !== 'alive') +
-      2 * Number(!supports(member, 'missedWrites')) +
-      Number(member.id !== this.#preferred);
-    const askable = this.#peers.members.votingPeers().filter(isAskable);
+      2 * Number(member.state !== 'alive') + Number(member.id !== this.#preferred);
+    const askable = this.#peers.members.votingPeers().filter(isOurs);
     return shuffled(this.#ports.rng, askable).sort((a, b) => rankOf(a) - rankOf(b));
   }
-}
-
-function isAskable(member: Member): boolean {
-  return supports(member, 'replicaRequests');
 }
 
 function lacksNothing({ mayLack, isCatchingUp }: Pick<ReplicaReply<'read'>, 'mayLack' | 'isCatchingUp'>): boolean {

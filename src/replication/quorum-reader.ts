@@ -2,7 +2,7 @@ import type { Entry } from '../basics/entry.js';
 import { majorityOf } from '../basics/majority.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 import type { Formation } from '../gossip/formation/formation.js';
-import { countsForQuorum, isLive, type Member, supports } from '../gossip/peers/member.js';
+import { countsForQuorum, isLive, isOlder, isOurs, type Member } from '../gossip/peers/member.js';
 import type { MemberTable } from '../gossip/peers/member-table.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import { forwards, readQuorumSize } from '../gossip/peers/quorum.js';
@@ -225,7 +225,7 @@ export class QuorumReader {
     const theirs = answer.witness?.list;
     const isSame = theirs !== undefined && compareLists(theirs, list) === 0;
     if (!isSame) this.#peers.voterTable.doubts.add(member);
-    return isSame && (answer.canRead === true || answer.cover !== undefined) && isIn(list.voters, answer);
+    return isSame && answer.cover !== undefined && isIn(list.voters, answer);
   }
 
   #tooFewVoters({ voters }: VoterList): ReadOutcome {
@@ -248,7 +248,7 @@ export class QuorumReader {
     const peers = members.enclavePeers();
     const others = readQuorumSize(members.replicaCount(), replication) - members.ownCopies;
     const needed = members.ownCopies + (this.#formation.mayBeAlone ? others : Math.max(1, others));
-    const askable = peers.filter((member) => countsForQuorum(member) && supports(member, 'replicaRequests'));
+    const askable = peers.filter((member) => countsForQuorum(member) && isOurs(member));
     const reading = new ReadTally(this.#ownVersion(key), members.ownCopies, this.#peers.state.now.hasCaughtUp);
     if (needed === members.ownCopies) return this.#conclude(key, reading);
     const available = askable.length + members.ownCopies;
@@ -259,7 +259,7 @@ export class QuorumReader {
         key,
         reading,
         needed,
-        hasGaps: peers.some((member) => !member.verified && supports(member, 'replicaRequests')),
+        hasGaps: peers.some((member) => !member.verified && isOurs(member)),
         settle,
         waiting: asksSome ? shuffled(this.#ports.rng, askable) : [...askable],
         deadlineMs: this.#ports.clock.monotonicMs() + timeoutMs,
@@ -313,7 +313,7 @@ export class QuorumReader {
     const members = this.#members;
     const live = members.enclavePeers().filter(({ verified }) => verified);
     const hasDead = Math.max(replicas, members.replicaCount()) > live.length + 1;
-    const hasOlder = live.some((member) => !supports(member, 'replicaRequests'));
+    const hasOlder = live.some(isOlder);
     const why = [
       `${needed} replicas must answer, but only ${available} can`,
       ...(hasOlder ? ['upstream nodes do not support quorum reads'] : []),

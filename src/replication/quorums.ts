@@ -1,9 +1,8 @@
 import { majorityOf } from '../basics/majority.js';
-import { supports } from '../gossip/peers/member.js';
+import { isOurs } from '../gossip/peers/member.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import { quorumSize } from '../gossip/peers/quorum.js';
 import type { Counted } from '../gossip/peers/voter-table.js';
-import type { Feature } from '../wire/protocol.js';
 import { areMostVoters, MAX_VOTERS, MIN_TOLERANT_VOTERS, type Witness } from '../wire/voter-list.js';
 
 export interface ReplicationOptions {
@@ -19,7 +18,7 @@ export interface ReplicationOptions {
  * copies, and a read must reach nearly all replicas:
  *
  * - The operator set `--replication` to 1 or 2, and its majority is smaller than the list's.
- * - The enclave has older nodes or nodes of 0.1.
+ * - The enclave has older nodes.
  */
 export class Quorums {
   readonly #peers: Peers;
@@ -68,24 +67,18 @@ export class Quorums {
 
   /** Whether a majority of the voters is enough for a quorum read. */
   get readsAskVoters(): boolean {
-    const { self, voterTable } = this.#peers;
-    if (voterTable.list === undefined || !this.writesNeedVoters) return false;
-    // With the same setting, a node without `fullQuorums` writes to fewer nodes.
-    return (
-      !this.#asksForLess(voterTable.list.voters.length) ||
-      this.#allSupport(voterTable.replicasIn(self.enclave), 'fullQuorums')
-    );
+    return this.#peers.voterTable.list !== undefined && this.writesNeedVoters;
   }
 
   /** Whether these ACKs are a quorum of another enclave. This node doesn't know its list, so the voters name it. */
   isReachedIn(enclave: string, acks: readonly (Witness | undefined)[], replication: number): boolean {
     const replicas = this.#peers.members.replicaCount(enclave);
     if (acks.length < quorumSize(replicas, Math.max(replication, this.replication))) return false;
-    const hasMost = acks.length >= majorityOf(replicas);
-    const nodes = this.#peers.voterTable.replicasIn(enclave);
-    if (!this.#allSupport(nodes, 'listSizes')) return hasMost || !this.needsMostOf(nodes);
+    if (!this.#countsByList(this.#peers.voterTable.replicasIn(enclave))) return true;
     const witnesses = acks.filter((witness) => witness !== undefined);
-    return witnesses.some(({ list }) => list !== undefined) ? areMostVoters(witnesses) : hasMost;
+    return witnesses.some(({ list }) => list !== undefined)
+      ? areMostVoters(witnesses)
+      : acks.length >= majorityOf(replicas);
   }
 
   /**
@@ -93,14 +86,12 @@ export class Quorums {
    * needs a majority of them.
    */
   needsMostOf(replicas: readonly Counted[]): boolean {
-    return this.#allSupport(replicas, 'lists') && replicas.length <= MAX_VOTERS;
+    return this.#countsByList(replicas) && replicas.length <= MAX_VOTERS;
   }
 
-  /** False also if `--replication` asks for less than a majority of that enclave's voters. */
-  #allSupport(replicas: readonly Counted[], feature: Feature): boolean {
-    return (
-      replicas.every((node) => typeof node !== 'object' || supports(node, feature)) && this.#covers(replicas.length)
-    );
+  /** False if that enclave has older nodes, or `--replication` asks for less than a majority of its voters. */
+  #countsByList(replicas: readonly Counted[]): boolean {
+    return replicas.every((node) => typeof node !== 'object' || isOurs(node)) && this.#covers(replicas.length);
   }
 
   /** Whether `--replication` allows a quorum that is a majority of this many voters. */

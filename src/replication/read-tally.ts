@@ -64,7 +64,7 @@ export class ReadTally {
     return this.#entry;
   }
 
-  /** When the newest version expired on the replica that reported it. Early builds of 0.1 don't send this. */
+  /** When the newest version expired on the replica that reported it. */
   get expiredMs(): number | undefined {
     return this.#expiredMs;
   }

@@ -11,7 +11,7 @@ import type { Applier } from './receiving/receiver.js';
 /** Maximum number of attempts for a repair request that times out. Only members that are still `alive` are retried. */
 const MAX_ATTEMPTS = 3;
 
-/** The throughput assumed until a peer shows progress. Early builds of 0.1 never report the progress of an upload. */
+/** The throughput assumed until a peer shows progress. A proxy may hide the progress of an upload. */
 const SLOWEST_BYTES_PER_MS = 250;
 
 /**

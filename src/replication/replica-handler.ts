@@ -1,7 +1,7 @@
 import type { Entry } from '../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../basics/limits.js';
 import { isReservedKey } from '../basics/reserved-keys.js';
-import { compareVersions, isDeletion, readingAfter } from '../basics/version.js';
+import { compareVersions } from '../basics/version.js';
 import { isGone, mayBeProcessOf } from '../gossip/peers/member.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import { isForeign } from '../gossip/peers/self.js';
@@ -14,7 +14,6 @@ import { sameDigest } from '../wire/key-space.js';
 import { NO_PURGES } from '../wire/purge-stamp.js';
 import type {
   Delivery,
-  ExpiredKey,
   HeldKey,
   QuestionOf,
   ReplicaAnswer,
@@ -158,9 +157,7 @@ export class ReplicaHandler {
       ? this.#dispatch(request)
       : this.#volunteers.receive(request, { address, mayVote }, (allowed) => this.#dispatch(allowed));
     if (reply === 'early') return { kind: reply };
-    return reply instanceof Promise
-      ? reply.then((later) => this.#answer(request, later))
-      : this.#answer(request, reply);
+    return reply instanceof Promise ? reply.then((later) => this.#answer(later)) : this.#answer(reply);
   }
 
   #dispatch(request: ReplicaRequest): LaterReply {
@@ -190,8 +187,8 @@ export class ReplicaHandler {
       return { kind: 'foreign' };
     }
     this.#applier.purges.unconfirmed.exposeAll();
-    if (request.op === 'digest') return this.#answer(request, this.#digestForAttached(request));
-    return this.#answer(request, request.op === 'give' ? this.#giveOfAttached(request) : this.#replyTo(request));
+    if (request.op === 'digest') return this.#answer(this.#digestForAttached(request));
+    return this.#answer(request.op === 'give' ? this.#giveOfAttached(request) : this.#replyTo(request));
   }
 
   #digestForAttached(request: ReplicaRequest<'digest'>): ReplicaReply<'digest'> {
@@ -214,31 +211,12 @@ export class ReplicaHandler {
     const values = entries.filter(({ key }) => !isReservedKey(key));
     const told = expired.filter(({ key }) => !isReservedKey(key));
     const reply = this.#give({ op, entries: values, purges, expired: told });
-    const ended = [...(reply.expired ?? []), ...(purges === undefined ? this.#purgedAmong(values) : [])];
-    return {
-      ...reply,
-      taken: reply.taken + entries.length - values.length,
-      ...(ended.length > 0 && { expired: ended }),
-    };
+    return { ...reply, taken: reply.taken + entries.length - values.length };
   }
 
-  /**
-   * Attached nodes up to 0.7.0 don't support purges, and would keep serving deleted values. To make them drop such a
-   * value, we report a slightly newer version as expired. Members refuse that version too, so it doesn't spread.
-   */
-  #purgedAmong(entries: readonly Entry[]): readonly ExpiredKey[] {
-    if (!maySayAbsent(this.#peers.state.now)) return [];
-    const nowMs = this.#clock.nowMs();
-    return entries
-      .filter(({ version, expiresAtMs }) => !isDeletion(version) && nowMs < expiresAtMs)
-      .filter((entry) => this.#applier.purges.refuses(entry) && !this.#store.lastVersion(entry.key))
-      .map(({ key, version }) => ({ key, version: { ...version, ...readingAfter(version) }, expiresAtMs: nowMs - 1 }));
-  }
-
-  /** Releases up to 0.7.0 limit the number of fields, and the largest replies to `learn` have no room for a stamp. */
-  #answer(request: ReplicaRequest, reply: ReplicaReply): ReplicaReceipt {
+  #answer(reply: ReplicaReply): ReplicaReceipt {
     const { id, instance } = this.#peers.self;
-    const purges = request.op === 'learn' && request.purges === undefined ? undefined : this.#applier.purges.stamp;
+    const purges = this.#applier.purges.stamp;
     this.#asked[reply.op].inc();
     return { kind: 'ok', answer: Object.assign(this.#clock.sent(), { from: id, instance, purges }, reply) };
   }
@@ -254,8 +232,6 @@ export class ReplicaHandler {
       witness: voterTable.witness,
       ...this.#progress,
       ...(cover && { cover }),
-      // A node of 0.5.0 or earlier would trust a voter that lacks values.
-      ...(cover && cover !== 'lacking' && { canRead: true }),
     };
   }
 
@@ -370,7 +346,7 @@ export class RepairAnswers {
       if (!livesUnder(question, entry, nowMs)) return { ...held, gone: true };
       return keptUntilMs === undefined ? held : { ...held, keptMs: keptUntilMs - nowMs };
     });
-    return { op: 'list', items, ...next, ...formatFor(question, items) };
+    return { op: 'list', items, ...next };
   }
 
   /** Omits unknown keys, and entries that don't fit in the reply. */
@@ -385,7 +361,7 @@ export class RepairAnswers {
       entries.push(entry);
     }
     const pauseMs = this.#isBulk(question) ? 0 : this.#local.sent(entries);
-    return { op: 'fetch', entries, ...formatFor(question, entries), ...(pauseMs > 0 && { pauseMs }) };
+    return { op: 'fetch', entries, ...(pauseMs > 0 && { pauseMs }) };
   }
 
   /** If the bandwidth is used up, returns no entries and the same cursor, which tells the sender to wait. */
@@ -405,7 +381,6 @@ export class RepairAnswers {
       op: 'pull',
       entries,
       ...next,
-      ...formatFor(question, entries),
       ...(longer && ({ longer: true } as const)),
     };
   }
@@ -437,11 +412,6 @@ export class RepairAnswers {
     }
     return { entries };
   }
-}
-
-/** A single entry may be large, and packing it would need one more copy of it. */
-function formatFor({ inRows }: Delivery, items: readonly unknown[]): Pick<Delivery, 'inRows'> {
-  return inRows && items.length > 1 ? { inRows } : {};
 }
 
 function wireCost({ key, bytes }: Entry): number {

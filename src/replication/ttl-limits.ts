@@ -7,7 +7,7 @@ export interface TtlRange {
   readonly maxSeconds: number;
 }
 
-/** A root of 0.5.0 or earlier doesn't announce its limit. This is the default of all releases. */
+/** The default limit. An older node doesn't announce its limit, nor does a root that has no list yet. */
 const USUAL_MAX_SECONDS = 86_400;
 
 /**

@@ -95,7 +95,7 @@ export function briefInfo({ extension, ...info }: NodeInfo): NodeInfo {
   const { incarnation, instance, identity, protocol } = extension;
   return {
     ...info,
-    extension: { incarnation, instance, ...(identity && { identity }), ...(protocol && { protocol }) },
+    extension: { incarnation, instance, protocol, ...(identity && { identity }) },
   };
 }
 

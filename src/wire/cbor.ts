@@ -5,7 +5,7 @@ import { isJsonObject, type JsonObject, textOf } from './fields.js';
 /**
  * The subset of CBOR (RFC 8949) that nodes exchange: maps with ASCII keys, arrays, byte strings, numbers and booleans,
  * all of definite length. Arbitrary text is sent as bytes, because the library accepts invalid UTF-8 and strips byte
- * order marks. Numbers must not be negative, because early builds of 0.1 would reject the message.
+ * order marks.
  *
  * Writes between nodes use `CborOutput` instead.
  */
@@ -92,7 +92,7 @@ const DOUBLE = 0xfb;
 
 /** Maximum nesting depth. The version of an entry in a list is at depth 4. */
 export const MAX_DEPTH = 8;
-/** Maximum number of keys in a received map. Releases up to 0.7.0 allow only 16: see `largest-messages.test.ts`. */
+/** Maximum number of keys in a received map. */
 const MAX_NAMES = 64;
 
 /**

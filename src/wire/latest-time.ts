@@ -25,7 +25,7 @@ export function latestInRequest(request: ReplicaRequest): number {
     case 'change':
     case 'job':
       // Their deadlines are on the sender's clock.
-      return request.clusterMs ?? 0;
+      return request.clusterMs;
     default:
       return 0;
   }

@@ -32,14 +32,11 @@ export interface NodeExtension {
   readonly incarnation: number;
   /** A random name, generated each time the process starts. */
   readonly instance: string;
-  /**
-   * The cluster name. Absent if the node has none, or if the node that forwarded this doesn't support cluster names.
-   */
+  /** The cluster name, if the node has one. */
   readonly cluster?: string;
-  /** Absent if an early build of 0.1 sent or forwarded the description. */
   readonly identity?: ClusterIdentity;
-  /** The node's protocol version, which determines its features (see `protocol.ts`). Absent for version 1. */
-  readonly protocol?: number;
+  /** The node's protocol version (see `protocol.ts`). */
+  readonly protocol: number;
   /** The node's slot in a manager group, if it has one. */
   readonly heldSlot?: HeldSlot;
   /**
@@ -53,7 +50,7 @@ export interface NodeExtension {
   readonly isNamed?: true;
   /**
    * Sent by a root: the expiry of its newest root list, in Unix seconds. It tells other nodes that a newer list exists,
-   * but never makes the sender a root. Only release 0.5 treats the sender as a root.
+   * but never makes the sender a root.
    */
   readonly rootListS?: number;
   /** Set by a root: its `--max-ttl`. */
@@ -276,7 +273,7 @@ export interface PingMessage extends MessageBase {
    * incarnation.
    */
   readonly accused?: number;
-  /** The address that the sender dialed (`x.dialed`). Older nodes and version 0.1 omit it. */
+  /** The address that the sender dialed (`x.dialed`). Older nodes omit it. */
   readonly dialed?: HostPort;
   /** How many more nodes may attach to the sender (`x.room`). */
   readonly room?: number;
@@ -456,7 +453,7 @@ export interface BootstrapRequest {
   readonly clockMs?: number;
   /** The join token (`x.token`). */
   readonly token?: string;
-  /** Why the joining node contacted this address. Absent if it runs an early build of 0.1. */
+  /** Why the joining node contacted this address. Older nodes don't say. */
   readonly links?: JoinerLinks;
 }
 

@@ -38,7 +38,6 @@ import type {
   OtherCluster,
   ViewDigest,
 } from './message.js';
-import { protocolJson, readProtocol } from './protocol.js';
 import { originOf, readRoute } from './sopholeth.js';
 
 export const MAX_MAJORITY_MS = 1000;
@@ -83,7 +82,8 @@ export function readNodeExtension(fields: FieldReader): NodeExtension {
     instance: fields.id('instance', MAX_INSTANCE_BYTES),
     ...readCluster(fields),
     ...readIdentity(fields),
-    ...readProtocol(fields),
+    // An unknown, higher version is kept, so that it is forwarded unchanged. A missing one is too old.
+    protocol: Math.max(1, fields.optionalCount('protocol', Number.MAX_SAFE_INTEGER)),
     ...readHeldSlotOf(fields),
     ...(fields.flag('learner') && { learner: true }),
     ...(fields.flag('moves') && { canMigrate: true }),
@@ -160,7 +160,7 @@ export function nodeExtensionJson(extension: NodeExtension | undefined): JsonObj
     instance,
     ...(cluster !== undefined && { cluster }),
     ...(identity && identityJson(identity)),
-    ...protocolJson(extension),
+    protocol: extension.protocol,
     ...(heldSlot && { seat: heldSlotJson(heldSlot) }),
     ...(learner && { learner }),
     ...(canMigrate && { moves: true }),

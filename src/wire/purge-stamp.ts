@@ -2,7 +2,7 @@ import type { ListName } from './voter-list.js';
 
 /** What a node knows about purges. The times are cluster times, and `replication/purge/rule` says what they mean. */
 export interface PurgeStamp {
-  /** The voter list since which the members have lost no values. `undefined` on a new node, and from 0.8.0. */
+  /** The voter list since which the members have lost no values. `undefined` on a new node. */
   readonly era: ListName | undefined;
   /** The purge time: deletions up to this time may be forgotten. */
   readonly ms: number;

@@ -15,7 +15,7 @@ import { fitsUtf8 } from '../basics/text.js';
 import { type CborFields, type CborValue, cborFields, decodeCbor, encodeCbor, textFields } from './cbor.js';
 import { FieldReader, isJsonObject, isKey, type JsonObject } from './fields.js';
 import { BRANCHES, DIGEST_BYTES, LEAVES } from './key-space.js';
-import { marksFields, stampIn, stampRow } from './purge-fields.js';
+import { readStamp, stampRow } from './purge-fields.js';
 import { decodeEntryRows, decodeListedRows, encodeEntryRows, encodeListedRows } from './repair-rows.js';
 import {
   certainVersion,
@@ -45,9 +45,9 @@ import type {
   Ticket,
 } from './requests.js';
 import { PURGE_STEPS } from './requests.js';
-import { decidedByOwnTime, VOTE_CODECS } from './vote-codec.js';
+import { decidedByOwnTime, listFields, readListName, VOTE_CODECS } from './vote-codec.js';
 import { readCover } from './voter-list.js';
-import { eraRow, readEra, readWitness, witnessRow } from './voter-list-codec.js';
+import { readWitness, witnessRow } from './voter-list-codec.js';
 
 /** Why a request or response was rejected. Names the invalid field but never includes its content. */
 export type ReplicaError = 'Invalid CBOR' | `Invalid request: ${string}` | `Invalid answer: ${string}`;
@@ -59,20 +59,7 @@ export type ReplicaRequestResult =
 const BOUNDS = { maxBytes: MAX_REPLICA_BYTES, maxValues: MAX_REPLICA_VALUES };
 
 /** The fields that contain bytes. `branches` and `leaves` can also be lists of numbers. */
-const BYTE_FIELDS: readonly string[] = [
-  'data',
-  'message',
-  'more',
-  'blocked',
-  'offers',
-  'root',
-  'branches',
-  'leaves',
-  'receipts',
-];
-
-/** The replies in which 0.8.0 expects its own form of the purge stamp. */
-const MARKED: ReadonlySet<ReplicaOp> = new Set(['read', 'digest', 'fetch', 'pull']);
+const BYTE_FIELDS: readonly string[] = ['data', 'message', 'more', 'blocked', 'root', 'branches', 'leaves', 'receipts'];
 
 const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
   ...VOTE_CODECS,
@@ -84,28 +71,14 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       ...present({ held: fields.parsed('held', readVersion) }),
       ...(fields.flag('lineage') && { lineage: true }),
     }),
-    reply: ({
-      entry,
-      version,
-      expiredMs,
-      newer,
-      replicas,
-      isCatchingUp,
-      lineage,
-      witness,
-      canRead,
-      cover,
-      mayLack,
-    }) => ({
+    reply: ({ entry, version, expiredMs, newer, replicas, isCatchingUp, lineage, witness, cover, mayLack }) => ({
       cover,
       lacks: mayLack,
       witness: witness && witnessRow(witness),
-      voter: canRead,
       entries: entry === undefined ? [] : [entryFields(entry)],
       version: versionFields(version),
       expired: rounded(expiredMs),
-      // Releases up to 0.7.0 accept no further field, and an expired copy is never served.
-      newer: expiredMs === undefined ? versionFields(newer) : undefined,
+      newer: versionFields(newer),
       replicas,
       behind: isCatchingUp,
       lineage: lineage?.map(versionFields),
@@ -121,7 +94,6 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
         ...present({ entry, version, expiredMs, replicas, lineage, witness: fields.parsed('witness', readWitness) }),
         ...present({ cover: fields.parsed('cover', readCover), newer: fields.parsed('newer', readVersion) }),
         ...readMayLack(fields),
-        ...(fields.flag('voter') && { canRead: true }),
         ...(fields.flag('behind') && { isCatchingUp: true }),
       };
     },
@@ -162,23 +134,14 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
     }),
   },
   purge: {
-    question: ({ step, ms, list, entries }) => ({
-      step,
-      ms,
-      era: list && eraRow(list.era),
-      number: list?.number,
-      data: encodeEntryRows(entries),
+    question: ({ step, ms, list, entries }) => ({ step, ms, ...listFields(list), data: encodeEntryRows(entries) }),
+    readQuestion: (fields) => ({
+      op: 'purge',
+      step: fields.certain('step', (value) => PURGE_STEPS.find((step) => step === value)) ?? 'apply',
+      ms: fields.count('ms', MAX_TIMESTAMP_MS),
+      list: readListName(fields),
+      entries: fields.certain('data', decodeEntryRows) ?? [],
     }),
-    readQuestion: (fields) => {
-      const era = fields.parsed('era', readEra);
-      return {
-        op: 'purge',
-        step: fields.parsed('step', (value) => PURGE_STEPS.find((step) => step === value)),
-        ms: fields.optionalCount('ms', MAX_TIMESTAMP_MS),
-        list: era && { era, number: fields.count('number', Number.MAX_SAFE_INTEGER) },
-        entries: fields.certain('data', decodeEntryRows) ?? [],
-      };
-    },
     reply: ({ isDone }) => ({ ok: isDone }),
     readReply: (fields) => ({ op: 'purge', ...(fields.flag('ok') && { isDone: true }) }),
   },
@@ -244,14 +207,14 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
     }),
   },
   list: {
-    question: ({ leaves, cursor, ...rest }) => ({ leaves, cursor, ...termsFields(rest), ...deliveryFields(rest) }),
-    readQuestion: (fields) => ({ op: 'list', ...readRange(fields), ...readTerms(fields), ...readDelivery(fields) }),
-    reply: ({ items, cursor, inRows }) =>
-      inRows ? { data: encodeListedRows(items), cursor } : { items: items.map(heldKeyFields), cursor },
+    question: ({ leaves, cursor, ...terms }) => ({ leaves, cursor, ...termsFields(terms), ...deliveryFields({}) }),
+    readQuestion: (fields) => ({ op: 'list', ...readRange(fields), ...readTerms(fields) }),
+    reply: ({ items, cursor }) => ({ data: encodeListedRows(items), cursor }),
     readReply: (fields) => {
       const rows = fields.parsed('data', decodeListedRows);
+      // 0.9.0 sends fewer than two items as maps.
       const items = rows ?? fields.certain('items', listOf(MAX_REPLICA_ITEMS, readHeldKey)) ?? [];
-      return { op: 'list', items, ...readCursor(fields), ...(rows && { inRows: true }) };
+      return { op: 'list', items, ...readCursor(fields) };
     },
   },
   fetch: {
@@ -281,8 +244,7 @@ export function encodeReplicaRequest<Op extends ReplicaOp>(request: ReplicaReque
   const { from, instance, enclave, cluster, op, sentMs: at, clusterMs: time } = request;
   const question = codecOf<Op>(op).question(request);
   const purges = request.purges && stampRow(request.purges);
-  const marks = request.purges && op === 'give' ? marksFields(request.purges, false) : undefined;
-  return encodeCbor(mapOf(op, { from, instance, enclave, cluster, at, time, purges }, question, marks));
+  return encodeCbor(mapOf(op, { from, instance, enclave, cluster, at, time, purges }, question));
 }
 
 /**
@@ -297,7 +259,7 @@ export function decodeReplicaRequest(bytes: Uint8Array, clock: OwnTime): Replica
   if (!isOp(op)) return { ok: false, error: 'Invalid request: op' };
   const fields = new FieldReader(textFields(map, BYTE_FIELDS));
   const { sentMs, clusterMs } = readSent(fields);
-  const purges = op === 'purge' && !fields.has('step') ? undefined : stampIn(fields);
+  const purges = fields.parsed('purges', readStamp);
   const origin = {
     sentMs,
     clusterMs,
@@ -316,8 +278,7 @@ export function encodeReplicaAnswer<Op extends ReplicaOp>(answer: ReplicaAnswer<
   const { from, instance, op, sentMs: at, clusterMs: time } = answer;
   const reply = codecOf<Op>(op).reply(answer);
   const purges = answer.purges && stampRow(answer.purges);
-  const marks = answer.purges && MARKED.has(op) ? marksFields(answer.purges, op === 'digest') : undefined;
-  return encodeCbor(mapOf(op, { from, instance, at, time, purges }, reply, marks));
+  return encodeCbor(mapOf(op, { from, instance, at, time, purges }, reply));
 }
 
 /**
@@ -336,7 +297,7 @@ export function decodeReplicaAnswer<Op extends ReplicaOp>(
   const from = fields.id('from');
   const instance = fields.id('instance', MAX_INSTANCE_BYTES);
   const { sentMs, clusterMs } = readSent(fields);
-  const purges = stampIn(fields);
+  const purges = fields.parsed('purges', readStamp);
   const sender = purges ? { from, instance, sentMs, clusterMs, purges } : { from, instance, sentMs, clusterMs };
   const answer: ReplicaAnswer<Op> = byOwnTime(Object.assign(sender, codecOf<Op>(op).readReply(fields)), clock);
   return fields.wrongField === undefined ? answer : undefined;
@@ -350,13 +311,13 @@ function isOp(op: unknown): op is ReplicaOp {
   return typeof op === 'string' && Object.hasOwn(CODECS, op);
 }
 
-function mapOf(op: ReplicaOp, sender: CborFields, body: CborFields, marks: CborFields | undefined): CborValue {
-  return cborFields(marks ? { ...body, ...marks } : body, cborFields(sender, { op }));
+function mapOf(op: ReplicaOp, sender: CborFields, body: CborFields): CborValue {
+  return cborFields(body, cborFields(sender, { op }));
 }
 
 function readSent(fields: FieldReader): Sent {
   const sentMs = fields.count('at', MAX_TIMESTAMP_MS);
-  return { sentMs, clusterMs: fields.parsed('time', upTo(MAX_TIMESTAMP_MS)) };
+  return { sentMs, clusterMs: fields.count('time', MAX_TIMESTAMP_MS) };
 }
 
 /** The part of `ClusterClock` that converts times. */
@@ -375,12 +336,11 @@ interface Moments {
 
 /**
  * Converts all times in a message that was just decoded to local time, in place. An entry with a minute left on the
- * sender also has a minute left here, regardless of clock skew. Messages from early builds of 0.1 carry no cluster time
- * and are treated as just sent.
+ * sender also has a minute left here, regardless of clock skew.
  */
 function byOwnTime<Message extends Sent>(message: Message, clock: OwnTime): Message {
   const { sentMs, clusterMs, entry, entries, expired, expiredMs }: Sent & Moments = message;
-  const byMs = clock.nowMs() - (clusterMs === undefined ? 0 : clock.sinceMs(clusterMs)) - sentMs;
+  const byMs = clock.nowMs() - clock.sinceMs(clusterMs) - sentMs;
   return Object.assign(message, decidedByOwnTime(message, clock.nowMs() - sentMs), {
     ...(entry && { entry: movedEntry(entry, byMs) }),
     ...(entries && { entries: entries.map((each) => movedEntry(each, byMs)) }),
@@ -408,22 +368,24 @@ function readRange(fields: FieldReader): Omit<QuestionOf<'list'>, 'op'> {
   return { leaves: readIndices(fields, 'leaves', LEAVES), ...readCursor(fields) };
 }
 
-function termsFields({ capacity, maxTtl, markers }: Terms): CborFields {
-  return { room: capacity, ttl: maxTtl, markers };
+/** Without `markers`, 0.9.0 would leave out the markers of expired keys. */
+function termsFields({ capacity, maxTtl }: Terms): CborFields {
+  return { room: capacity, ttl: maxTtl, markers: true };
 }
 
 function readTerms(fields: FieldReader): Terms {
   const capacity = fields.parsed('room', upTo(MAX_VALUE_BYTES));
   const maxTtl = fields.parsed('ttl', upTo(MAX_WIRE_TTL_S));
-  return { ...present({ capacity, maxTtl }), ...(fields.flag('markers') && { markers: true }) };
+  return present({ capacity, maxTtl });
 }
 
-function deliveryFields({ inRows, isBulk }: Delivery): CborFields {
-  return { rows: inRows, bulk: isBulk };
+/** Without `rows`, 0.9.0 would send a map for each item. */
+function deliveryFields({ isBulk }: Delivery): CborFields {
+  return { rows: true, bulk: isBulk };
 }
 
 function readDelivery(fields: FieldReader): Delivery {
-  return { ...(fields.flag('rows') && { inRows: true }), ...(fields.flag('bulk') && { isBulk: true }) };
+  return fields.flag('bulk') ? { isBulk: true } : {};
 }
 
 function readPause(fields: FieldReader): Pause {
@@ -432,13 +394,13 @@ function readPause(fields: FieldReader): Pause {
 
 type Copies = Omit<ReplicaReply<'fetch'>, 'op'>;
 
-function copiesFields({ entries, inRows }: Copies): CborFields {
-  return inRows ? { data: encodeEntryRows(entries) } : { entries: entries.map(entryFields) };
+/** A single entry may be large, and packing it would need one more copy of it. */
+function copiesFields({ entries }: Copies): CborFields {
+  return entries.length > 1 ? { data: encodeEntryRows(entries) } : { entries: entries.map(entryFields) };
 }
 
 function readCopies(fields: FieldReader): Copies {
-  const entries = fields.parsed('data', decodeEntryRows);
-  return entries === undefined ? { entries: readEntries(fields) } : { entries, inRows: true };
+  return { entries: fields.parsed('data', decodeEntryRows) ?? readEntries(fields) };
 }
 
 function readKeys(fields: FieldReader): readonly string[] {
@@ -480,10 +442,6 @@ function readEntries(fields: FieldReader): ReplicaReply<'fetch'>['entries'] {
 
 function readExpired(fields: FieldReader): { readonly expired?: readonly ExpiredKey[] } {
   return present({ expired: fields.parsed('expired', listOf(MAX_REPLICA_ITEMS, readExpiredKey)) });
-}
-
-function heldKeyFields({ key, bytes, version, gone, keptMs }: HeldKey): CborFields {
-  return { key, bytes, version: versionFields(version), gone, kept: keptMs };
 }
 
 function readHeldKey(value: unknown): HeldKey | undefined {

@@ -22,16 +22,6 @@ export interface Terms {
   readonly capacity?: number;
   /** The replica's maximum TTL in seconds. Absent means no limit. */
   readonly maxTtl?: number;
-  /**
-   * Set if the replica stores markers for expired keys. Early builds of 0.1 don't, so they get a marker only if it
-   * replaces an older value.
-   */
-  readonly markers?: true;
-}
-
-/** Asks for a compact reply, or marks one. Releases up to 0.5.0 ignore it. */
-interface Compact {
-  readonly inRows?: true;
 }
 
 /** Asks the sender of a request to wait, because the responder is short of bandwidth, or of memory for votes. */
@@ -40,12 +30,12 @@ export interface Pause {
 }
 
 interface Stamped {
-  /** The sender's stamp from when it read the entries or votes in this message. Releases up to 0.7.0 have none. */
+  /** The sender's stamp from when it read the entries or votes in this message. */
   readonly purges?: PurgeStamp | undefined;
 }
 
 /** How the sender of a request wants its entries. */
-export interface Delivery extends Compact {
+export interface Delivery {
   /** Set while the sender is catching up, so that only an explicit `--repair-bandwidth` applies. */
   readonly isBulk?: true | undefined;
 }
@@ -94,7 +84,7 @@ export const PURGE_STEPS = ['apply', 'check', 'forget'] as const;
  * - `give`: stores the entries. `expired` lists newer versions of the receiver's keys that recently expired on the
  *   sender.
  * - `purge`: takes a step of the purge at `ms`, under the named list. The receiver stores the deletions in `entries`
- *   (`apply`), notes that it has them all (`check`), or forgets them (`forget`). Release 0.8.0 sends no step.
+ *   (`apply`), notes that it has them all (`check`), or forgets them (`forget`).
  * - `digest`: checks whether both sides have the same data. `root` is the digest of all the sender's entries.
  *   With `since`, an attached node asks for `ParentChanges` instead.
  * - `leaves`: returns the leaf digests of the given branches.
@@ -122,15 +112,14 @@ export type ReplicaQuestion =
   | { readonly op: 'give'; readonly entries: readonly Entry[]; readonly expired?: readonly ExpiredKey[] }
   | {
       readonly op: 'purge';
-      readonly step: (typeof PURGE_STEPS)[number] | undefined;
+      readonly step: (typeof PURGE_STEPS)[number];
       readonly ms: number;
-      readonly list: ListName | undefined;
+      readonly list: ListName;
       readonly entries: readonly Entry[];
     }
   | { readonly op: 'digest'; readonly root: Uint8Array; readonly since?: number }
   | { readonly op: 'leaves'; readonly branches: readonly number[] }
-  | ({ readonly op: 'list'; readonly leaves: readonly number[]; readonly cursor?: string } & Omit<Terms, 'capacity'> &
-      Compact)
+  | ({ readonly op: 'list'; readonly leaves: readonly number[]; readonly cursor?: string } & Omit<Terms, 'capacity'>)
   | ({ readonly op: 'pull'; readonly leaves: readonly number[]; readonly cursor?: string } & Terms & Delivery)
   | ({ readonly op: 'fetch'; readonly keys: readonly string[] } & Delivery)
   | ({ readonly op: 'vote'; readonly steps: readonly VoteStep[] } & ListName)
@@ -167,15 +156,15 @@ export type QuestionOf<Op extends ReplicaOp> = ReplicaQuestion & Stamped & { rea
 export interface Sent {
   /** The send time on the sender's local clock, which all other times in the message use too. See `ClusterClock`. */
   readonly sentMs: number;
-  /** The send time in cluster time. Early builds of 0.1 don't send it. */
-  readonly clusterMs: number | undefined;
+  /** The send time in cluster time. */
+  readonly clusterMs: number;
 }
 
 /** A request together with its sender. */
 export type ReplicaRequest<Op extends ReplicaOp = ReplicaOp> = QuestionOf<Op> &
   Sent & {
     readonly from: string;
-    /** The instance id of the sender's process. Early builds of 0.1 and transients don't send it. */
+    /** The instance id of the sender's process. Transients don't send it. */
     readonly instance?: string;
     readonly enclave: string;
     /** The sender's cluster name, if it has one. */
@@ -185,7 +174,7 @@ export type ReplicaRequest<Op extends ReplicaOp = ReplicaOp> = QuestionOf<Op> &
   };
 
 interface Admission {
-  /** The responder may lack values that other replicas have. Nodes without `missedWrites` don't say so. */
+  /** The responder may lack values that other replicas have. */
   readonly mayLack?: true;
 }
 
@@ -199,7 +188,7 @@ interface Replies {
     readonly entry?: Entry;
     readonly version?: Version;
     readonly expiredMs?: number;
-    /** A version that has replaced the responder's copy, but didn't fit. Releases up to 0.8.0 don't send it. */
+    /** A version that has replaced the responder's copy, but didn't fit. */
     readonly newer?: Version;
     /** The responder's replica count. It may include dead replicas that the sender has never met. */
     readonly replicas?: number;
@@ -207,9 +196,7 @@ interface Replies {
     readonly isCatchingUp?: true;
     readonly lineage?: readonly Version[];
     readonly witness?: Witness;
-    /** The responder is a voter of the list in `witness`, and has the values written under earlier lists. */
-    readonly canRead?: true;
-    /** How many of the earlier lists' values this voter has. Unlike `canRead`, it is also set if some are missing. */
+    /** Set if the responder is a voter of the list in `witness`: how many of the earlier lists' values it has. */
     readonly cover?: Cover;
   } & Admission;
   readonly purge: { readonly isDone?: true };
@@ -235,10 +222,10 @@ interface Replies {
     ParentChanges;
   /** The leaf digests of the requested branches, in request order, plus the responder's size and TTL limits. */
   readonly leaves: { readonly leaves: Uint8Array } & Terms;
-  readonly list: { readonly items: readonly HeldKey[]; readonly cursor?: string } & Compact;
-  readonly fetch: { readonly entries: readonly Entry[] } & Pause & Compact;
+  readonly list: { readonly items: readonly HeldKey[]; readonly cursor?: string };
+  readonly fetch: { readonly entries: readonly Entry[] } & Pause;
   /** `longer` is set if values were omitted because they exceed the sender's capacity. */
-  readonly pull: { readonly entries: readonly Entry[]; readonly cursor?: string; readonly longer?: true } & Compact;
+  readonly pull: { readonly entries: readonly Entry[]; readonly cursor?: string; readonly longer?: true };
   /**
    * One result per step, or the responder's voter list if it differs from the sender's. `waitMs` is set while the voter
    * waits for claims that it couldn't learn to expire.
@@ -285,12 +272,11 @@ interface Replies {
     readonly blocked?: readonly BlockedKey[];
     /** Decisions that are missing from the pages expire within this time. With `blocked`, those of all other keys. */
     readonly waitMs?: number;
-    readonly lacksValues?: true;
-    /** Also set with `lacksValues` if the responder has only some of them. */
+    /** Absent if the responder doesn't have the values that were written under its list. */
     readonly cover?: Cover;
     /** Set if the records hold all that this process has voted for or merged from a rival list. */
     readonly isIntact?: true;
-    /** Absent if the responder only guesses `waitMs`, or runs release 0.2. The answer then counts as a `share`. */
+    /** Absent if the responder only guesses `waitMs`. The answer then counts as a `share`. */
     readonly scope?: Scope;
   };
 }

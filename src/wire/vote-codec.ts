@@ -25,7 +25,6 @@ import {
   addMore,
   addReceipts,
   decodeBlockedKeys,
-  decodeOffers,
   decodeRecords,
   decodeResults,
   decodeSteps,
@@ -123,7 +122,6 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       }),
     }),
     reply: ({ outcome }) => ({
-      // Release 0.6.0 doesn't know `reused`.
       kind: outcome.kind === 'reused' ? 'unknown' : outcome.kind,
       reused: outcome.kind === 'reused' || undefined,
       entries: 'entry' in outcome ? [entryFields(outcome.entry)] : undefined,
@@ -235,13 +233,14 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       }),
       ...(fields.flag('merge') && { isMerge: true }),
     }),
-    reply: ({ page, waitMs, lacksValues, blocked, scope, isIntact, cover }) => ({
+    reply: ({ page, waitMs, blocked, scope, isIntact, cover }) => ({
       cover,
       scope,
       intact: isIntact,
       blocked: blocked && encodeBlockedKeys(blocked),
       wait: waitMs,
-      behind: lacksValues,
+      // Without this flag, 0.9.0 takes a missing cover for a `share`.
+      behind: (page && !cover) || undefined,
       ...(page && rowFields(page.records, encodeRecords, page.lossMs)),
       floor: versionFields(page?.floor),
       next: page?.next,
@@ -257,16 +256,14 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
           blocked: fields.parsed('blocked', rowsOf(decodeBlockedKeys)),
         }),
         ...(fields.flag('intact') && ({ isIntact: true } as const)),
-        ...(fields.flag('behind') && ({ lacksValues: true } as const)),
       } as const;
       if (!fields.has('data')) return reply;
       const { rows: records, lossMs } = readRows(fields, decodeRecords);
       const floor = fields.certain('floor', readBallot) ?? LOWEST;
       const next = fields.count('next', Number.MAX_SAFE_INTEGER);
-      const offers = fields.parsed('offers', rowsOf(decodeOffers));
       return {
         ...reply,
-        page: { records, ...present({ offers, lossMs }), floor, next, isLast: fields.flag('last') },
+        page: { records, ...present({ lossMs }), floor, next, isLast: fields.flag('last') },
       };
     },
   },
@@ -279,7 +276,6 @@ function readText(value: unknown): string | undefined {
   return typeof value === 'string' && fitsUtf8(value, MAX_TEXT_BYTES) ? value : undefined;
 }
 
-/** Nodes of 0.1 reject `KEEP_TTL`, because it isn't a number. */
 function readTtl(value: unknown): number | typeof KEEP_TTL | undefined {
   return value === KEEP_TTL ? value : upTo(MAX_WIRE_TTL_S)(value);
 }
@@ -309,10 +305,7 @@ function readResults(fields: FieldReader): readonly StepResult[] {
   return lossMs ? results.map((result) => (result.kind === 'told' ? { ...result, lossMs } : result)) : results;
 }
 
-/**
- * These flags aren't part of the rows, because a node that doesn't know them would reject the row. `keepsExpiry` came
- * in 0.2.0, and `isFromStore` in 0.6.0.
- */
+/** These flags travel beside the rows, as lists of positions. */
 type StepFlag = 'keepsExpiry' | 'isFromStore';
 
 function positionsOf(steps: readonly VoteStep[], flag: StepFlag): readonly number[] | undefined {
@@ -430,11 +423,11 @@ function readBallot(value: unknown): Ballot | undefined {
   return readVersion(value);
 }
 
-function listFields({ era, number }: ListName): CborFields {
+export function listFields({ era, number }: ListName): CborFields {
   return { era: eraRow(era), number };
 }
 
-function readListName(fields: FieldReader): ListName {
+export function readListName(fields: FieldReader): ListName {
   return {
     era: fields.certain('era', readEra) ?? NO_ERA,
     number: fields.count('number', Number.MAX_SAFE_INTEGER),

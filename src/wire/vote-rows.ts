@@ -10,8 +10,7 @@ import {
 import { MAX_LOGICAL, type Version } from '../basics/version.js';
 import { CborInput, CborOutput, HEAD_BYTES } from './cbor-stream.js';
 import { isKey } from './fields.js';
-import { MAX_LISTED_VOTERS } from './voter-list-codec.js';
-import type { Ballot, BlockedKey, Told } from './votes.js';
+import type { BlockedKey, Told } from './votes.js';
 import {
   type Decided,
   MAX_FORMER,
@@ -26,18 +25,15 @@ import {
  * The encoding of per-key voting data. A message can contain thousands of rows, so they are packed into one byte string
  * as CBOR items without field names. An optional field is a list of zero or one items.
  *
- *     step = kind, key, ballot, with value, [decided], and for `offer` needed, replaces value
+ *     step = kind, key, ballot, with value, [decided], and for `offer` 1, replaces value
  *     result = kind, and for `told` [ballot], [decided], [held], is decided; for `refused` the ballot; for
- *              `waiting` the milliseconds. If `is decided` has bit 2 set, [offer, …] follows
- *     offer = ballot, decided, needed, [taker, …]
+ *              `waiting` the milliseconds
  *     record = key, [ballot], [decided]
  *     decided = version, [former version, …], ttl, expires, until, [value]
  *     more = [hold], [former version beyond the eighth, …]
  *     receipts = time of the last loss, [[text], …]
  *     blocked key = hash, milliseconds
  *     ballot, version = ms, logical, origin
- *
- * Only release 0.3 sends `offer` rows, or a `needed` above 1.
  */
 const KINDS: readonly VoteStep['kind'][] = ['look', 'prepare', 'accept', 'offer', 'commit'];
 const RESULTS: readonly StepResult['kind'][] = [
@@ -47,11 +43,10 @@ const RESULTS: readonly StepResult['kind'][] = [
   'full',
   'unsaved',
   'waiting',
-  // Code 6 answers only offers that this release never sends.
+  // Code 6 is unused.
   'declined',
   'declined',
 ];
-const HAS_OFFERS = 2;
 
 /** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 const MAX_UNIT_BYTES = 3;
@@ -82,15 +77,10 @@ export function decodeSteps(bytes: Uint8Array): readonly VoteStep[] | undefined 
     const ballot = readVersion(input);
     const withValue = input.count(1) === 1;
     const decided = readOptional(input, readDecided);
-    if (kind === 'offer')
-      return {
-        kind,
-        key,
-        ballot,
-        decided,
-        needsOthers: input.count(MAX_LISTED_VOTERS) > 1,
-        replacesValue: input.count(1) === 1,
-      };
+    if (kind === 'offer') {
+      input.count(1);
+      return { kind, key, ballot, decided, replacesValue: input.count(1) === 1 };
+    }
     return { kind, key, ballot, decided, withValue: withValue || undefined };
   });
 }
@@ -127,10 +117,7 @@ export function decodeResults(bytes: Uint8Array): readonly StepResult[] | undefi
     const accepted = readOptional(input, readVersion);
     const decided = readOptional(input, readDecided);
     const held = readOptional(input, readDecided);
-    const flags = input.count(1 | HAS_OFFERS);
-    // A stored offer may have been decided, so this answer is no vote. The voter settles its offers within seconds.
-    if (flags >= HAS_OFFERS && input.items(MAX_REPLICA_ITEMS, readOffer).length > 0) return { kind: 'declined' };
-    const isDecided = (flags & 1) === 1;
+    const isDecided = input.count(1) === 1;
     return {
       kind,
       ...(accepted && { accepted }),
@@ -165,29 +152,13 @@ export function decodeRecords(bytes: Uint8Array): readonly RegisterRecord[] | un
   });
 }
 
-/** Returns only the offers' ballots. */
-export function decodeOffers(bytes: Uint8Array): readonly Ballot[] | undefined {
-  return rowsIn(bytes, (input) => {
-    readKey(input);
-    return readOffer(input);
-  });
-}
-
-function readOffer(input: CborInput): Ballot {
-  const ballot = readVersion(input);
-  readDecided(input);
-  input.count(MAX_LISTED_VOTERS);
-  input.items(MAX_LISTED_VOTERS, (from) => from.text(MAX_ID_BYTES));
-  return ballot;
-}
-
 export type VoteRow = VoteStep | StepResult | RegisterRecord;
 
 function decidedIn(row: VoteRow | undefined): Decided | undefined {
   return row !== undefined && 'decided' in row ? row.decided : undefined;
 }
 
-/** Encodes the parts of each row's decision that releases up to 0.3.0 would reject. `undefined` if there are none. */
+/** Encodes the hold and the long history of each row's decision. Returns `undefined` if no row has either. */
 export function encodeMore(rows: readonly VoteRow[]): Uint8Array | undefined {
   const all = rows.map(decidedIn);
   if (!all.some((each) => each && (each.holdSeconds !== undefined || each.former.length > MIN_FORMER)))
@@ -214,10 +185,7 @@ export function addMore<Row extends VoteRow>(rows: readonly Row[], bytes: Uint8A
   return more?.length === rows.length ? rows : undefined;
 }
 
-/**
- * Encodes the receipts of each row's decision, which releases up to 0.5.0 ignore. Returns `undefined` if there is
- * nothing to say. The sender's `lossMs` is part of this field, because a message can have only 16 fields.
- */
+/** Encodes the sender's `lossMs`, and the receipts of each row's decision. Returns `undefined` if there are none. */
 export function encodeReceipts(rows: readonly VoteRow[], lossMs = 0): Uint8Array | undefined {
   const all = rows.map((row) => decidedIn(row)?.receipts);
   if (lossMs === 0 && all.every((text) => text === undefined)) return undefined;

@@ -33,11 +33,11 @@ export interface VoterList {
   readonly former: readonly Voter[];
   /** The maximum TTL of a conditional write under this list. */
   readonly longestSeconds: number;
-  /** The maximum length of a task's lease, if that is shorter. A node that doesn't know this field waits longer. */
+  /** The maximum length of a task's lease, if that is shorter. */
   readonly leaseSeconds?: number | undefined;
   /**
    * A former voter that still votes on the next list, but on nothing else. Only a list of even size has one, so a
-   * majority is as large with it as without it. A node that doesn't know this field therefore still counts safely.
+   * majority is as large with it as without it.
    */
   readonly tieBreaker?: Voter | undefined;
   /** Set while the voters can't rule out an unknown list after this origin. They grant no lock meanwhile. */
@@ -190,8 +190,7 @@ export function readCover(value: unknown): Cover | undefined {
 }
 
 /**
- * Whether a group of voters has every confirmed value. A voter of 0.5.0 or earlier names no cover, and counts as a
- * `share`.
+ * Whether a group of voters has every confirmed value. A missing cover counts as a `share`.
  *
  * @param needed the size of a quorum
  */
@@ -208,8 +207,8 @@ export const MAX_VOTERS = 7;
 export const MIN_TOLERANT_VOTERS = 3;
 
 /**
- * Returns how many of the `available` nodes become voters. Nodes without `lists` change any list that doesn't have one,
- * three or five voters, so a mixed enclave keeps to these sizes.
+ * Returns how many of the `available` nodes become voters. A list in an enclave with older nodes has one, three or
+ * five voters, because 0.9.0 would change any other.
  */
 export function votersFor(available: number, isMixed: boolean): number {
   if (!isMixed) return Math.min(available, MAX_VOTERS);
@@ -221,8 +220,6 @@ export function votersFor(available: number, isMixed: boolean): number {
  * writes are unavailable for at most that TTL. Each step is at most twice the one before.
  */
 const STEPS_S: readonly number[] = [60, 120, 180, 300, 600, 1200, 1800, 3600, 7200, 14_400, 28_800, 43_200, 86_400];
-/** Releases up to 0.6.0 accept any limit, but choose only these. */
-export const COARSE_STEPS_S: readonly number[] = [60, 600, 3600, 86_400];
 export const FIRST_LONGEST_S = 60;
 
 export function leaseLimitOf({ longestSeconds, leaseSeconds = longestSeconds }: VoterList): number {
@@ -235,6 +232,6 @@ export function holdLimitOf(list: VoterList, key: string): number {
 }
 
 /** Returns the smallest limit that allows this TTL. */
-export function longestFor(seconds: number, steps: readonly number[] = STEPS_S): number {
-  return steps.find((step) => step >= seconds) ?? seconds;
+export function longestFor(seconds: number): number {
+  return STEPS_S.find((step) => step >= seconds) ?? seconds;
 }

@@ -13,16 +13,13 @@ export function lookAt(key: string): VoteStep {
 }
 const LOOK: Ballot = { ...LOWEST, origin: 'look' };
 
-/**
- * Appended to a ballot's origin if the proposer won't create a new version. A separate field isn't an option, because
- * early builds of 0.1 would reject it.
- */
+/** Appended to a ballot's origin if the proposer won't create a new version. */
 export const NO_CHANGE_SUFFIX = '=';
 
 /** In a reported ballot's origin, marks a vote that the voter has copied, or has cast under an earlier list. */
 export const INHERITED_MARK = '+';
 
-/** A decision records at least this many previous versions, if the key has them. Up to 0.3.0, this was the maximum. */
+/** A decision records at least this many previous versions, if the key has them. */
 export const MIN_FORMER = 8;
 export const MAX_FORMER = 32;
 
@@ -38,14 +35,14 @@ export interface Decided {
    */
   readonly former: readonly Version[];
   readonly ttlSeconds: number;
-  /** See `NewValue`. Nodes without `holds` drop it, so that the value counts as held for its whole TTL. */
+  /** See `NewValue`. If it is missing, the value counts as held for its whole TTL. */
   readonly holdSeconds?: number | undefined;
   readonly expiresAtMs: number;
   /** The latest time at which any replica may still have a value for the key. */
   readonly untilMs: number;
   /** The value. Omitted once it is in the sender's store. */
   readonly bytes?: Uint8Array | undefined;
-  /** The results of the key's recent calls (see `Receipts`). `undefined` if a node without `receipts` dropped them. */
+  /** The results of the key's recent calls (see `Receipts`). A stored entry has none. */
   readonly receipts?: string | undefined;
 }
 
@@ -72,8 +69,6 @@ export interface VoteStep {
    * because each message would add its transit time.
    */
   readonly keepsExpiry?: true | undefined;
-  /** Marks an offer of release 0.3 that the receiver must store but not accept. This release declines it. */
-  readonly needsOthers?: boolean | undefined;
   /** For an offer, whether the state that it replaces is a live value. */
   readonly replacesValue?: boolean | undefined;
   /** Marks an offer that builds on a stored entry. If that entry was a decision, the offer lacks its receipts. */
@@ -87,8 +82,7 @@ export interface VoteStep {
  * - `refused`: the voter has promised a higher ballot.
  * - `full`: the voter has no room for the value, or for the key's register.
  * - `unsaved`: the voter can't write to its data directory. This only answers a `prepare` that announces a value.
- *   Early builds of 0.1 don't know this result, and never send such a step.
- * - `waiting`: the key is blocked for another `waitMs` (see `Blocks`). Releases before 0.2 don't get this result.
+ * - `waiting`: the key is blocked for another `waitMs` (see `Blocks`).
  */
 export type StepResult =
   | {
@@ -168,8 +162,6 @@ export function readScope(value: unknown): Scope | undefined {
 /** One page of a voter's state, as sent to a new voter. */
 export interface RegisterPage {
   readonly records: readonly RegisterRecord[];
-  /** The ballots of the offers that a voter of release 0.3 has stored for these keys. */
-  readonly offers?: readonly Ballot[] | undefined;
   readonly floor: Ballot;
   /** See `RegisterTable.lossMs`. */
   readonly lossMs?: number | undefined;

@@ -355,7 +355,7 @@ export class PeerHandler {
     if (!decoded.ok) return this.#refuse(decoded.error);
     const { request } = decoded;
     return this.#ifGenuine(cluster.filter.claimedAddress(request.from), body, origin, (age) =>
-      age.admitsData(request.from, request.clusterMs ?? 0, body.byteLength, arrivingMs)
+      age.admitsData(request.from, request.clusterMs, body.byteLength, arrivingMs)
         ? this.#ask(request, origin.address)
         : staleAnswer(age),
     );

@@ -146,8 +146,12 @@ export class SessionCalls {
     if (!deadline.ok) return session.refuse('invalid deadline: expected FROM-UNTIL');
     session.deadline = deadline.value;
     const { core } = this.#parts;
-    const cluster = { id: clusterIdOf(core), knowsRepeats: core.cluster.calls.backend.knowsRepeats };
-    session.answer(operation, { id, status: TIME_STATUS, cluster, body: Buffer.from(core.cluster.enclave) });
+    session.answer(operation, {
+      id,
+      status: TIME_STATUS,
+      clusterId: clusterIdOf(core),
+      body: Buffer.from(core.cluster.enclave),
+    });
   }
 
   /** An invalid id also ends the session. */

@@ -89,7 +89,7 @@ export interface CallAnswer {
   /** For errors, the number of seconds to wait before retrying. */
   readonly retryAfter?: number | undefined;
   /** Set with `TIME_STATUS`. */
-  readonly cluster?: { readonly id: string; readonly knowsRepeats: boolean };
+  readonly clusterId?: string;
 }
 
 /** The clock used for the timestamps and remaining TTLs in responses. */
@@ -130,15 +130,15 @@ export function encodeAnswers(answers: readonly CallAnswer[], clock: EncodingClo
   return frame;
 }
 
-function tagOrCode({ status, code, present, cluster }: CallAnswer): string {
-  return hasCodeInTag(status) ? (code ?? codeOfStatus(status)) : (present?.tag ?? cluster?.id ?? '');
+function tagOrCode({ status, code, present, clusterId }: CallAnswer): string {
+  return hasCodeInTag(status) ? (code ?? codeOfStatus(status)) : (present?.tag ?? clusterId ?? '');
 }
 
 /** @param setMs offset of the wall clock from the node's clock */
 function writeFacts(
   frame: Buffer,
   at: number,
-  { status, entry, present, cluster, retryAfter = 0 }: CallAnswer,
+  { status, entry, present, retryAfter = 0 }: CallAnswer,
   nowMs: number,
   setMs: number,
   clock: EncodingClock,
@@ -147,7 +147,8 @@ function writeFacts(
   if (told === undefined) {
     frame.fill(0, at + ANSWER.ttl, at + ANSWER.headBytes);
     frame.writeUInt32LE(retryAfter, at + ANSWER.ttl);
-    if (cluster?.knowsRepeats) frame.writeUInt32LE(1, at + ANSWER.size);
+    // A client of 0.9.0 repeats calls only if it finds this.
+    if (status === TIME_STATUS) frame.writeUInt32LE(1, at + ANSWER.size);
     if (status === TIME_STATUS || status === LATE_STATUS) frame.writeDoubleLE(clock.clusterMs(), at + ANSWER.created);
     return;
   }

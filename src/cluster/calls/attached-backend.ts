@@ -87,8 +87,7 @@ export class AttachedBackend implements Backend {
     const [held, version] = [this.#ports.store.entry(key), versionIn(outcome)];
     const isNewer = held && (version === undefined || compareVersions(held.version, version) > 0);
     if (isNewer && !this.#applier.purges.doubts(held)) return outcomeOf(held);
-    // A parent running an early build of 0.1 returns a deletion as if it were a value.
-    return outcome.kind === 'found' ? outcomeOf(outcome.entry) : outcome;
+    return outcome;
   }
 
   async find(key: string): Promise<NewestCopy | 'overloaded' | undefined> {
@@ -132,9 +131,5 @@ export class AttachedBackend implements Backend {
 
   hasCapacity(held: number): boolean {
     return held < MAX_PENDING_WRITES && this.parent.hasCapacity;
-  }
-
-  get knowsRepeats(): boolean {
-    return true;
   }
 }

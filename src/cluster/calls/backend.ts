@@ -28,8 +28,6 @@ export interface Backend {
 
   /** Whether it has room for another write, besides those that the caller is holding back. */
   hasCapacity(held: number): boolean;
-  /** Whether a repeated call gets its first result. */
-  readonly knowsRepeats: boolean;
   /** What to tell a client whose lookup has failed. */
   readonly whyUnsure: string;
   /** Runs calls on counters and queues. Without it, this node asks a coordinator itself. */

@@ -51,10 +51,6 @@ export class MemberBackend implements Backend {
     return this.#parts.writer.pending + held < MAX_PENDING_WRITES;
   }
 
-  get knowsRepeats(): boolean {
-    return this.#parts.conditional.knowsRepeats;
-  }
-
   get whyUnsure(): string {
     const { address, hasMissedWrites } = this.#parts.state.now;
     if (address === 'unreachable') return 'this node misses writes because its peers cannot reach it; check --address';

@@ -1,5 +1,4 @@
 import type { Entry } from '../../basics/entry.js';
-import { type Member, supports } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { within } from '../../ports/timers.js';
@@ -99,16 +98,14 @@ export class Acceptor {
   receive(request: ReplicaRequest<'vote'>): ReplicaReply<'vote'> | Promise<ReplicaReply<'vote'>> {
     const { voterTable, members, latency } = this.#peers;
     const { list } = voterTable;
-    const transitMs = request.clusterMs === undefined ? 0 : this.#clock.sinceMs(request.clusterMs);
+    const transitMs = this.#clock.sinceMs(request.clusterMs);
     if (transitMs > VOTE_TIMEOUT_MS && transitMs > voteTimeoutMs(latency.majorityMs)) return { op: 'vote' };
     if (list === undefined || compareLists(list, request) !== 0) {
       voterTable.doubts.add(members.get(request.from));
       return { op: 'vote', ...(list && { list }) };
     }
-    const proposer = members.get(request.from);
-    const reply = proposer !== undefined && supports(proposer, 'blockedData') ? this.#reply : this.#replyToEarlier;
     const results = this.#vote(request.steps, transitMs);
-    return results instanceof Promise ? results.then((saved) => reply(saved, proposer)) : reply(results, proposer);
+    return results instanceof Promise ? results.then(this.#reply) : this.#reply(results);
   }
 
   readonly #reply = (results: Results): ReplicaReply<'vote'> => {
@@ -119,21 +116,6 @@ export class Acceptor {
     const reply: ReplicaReply<'vote'> =
       waitMs > 0 ? { op: 'vote', results, cover, waitMs } : { op: 'vote', results, cover };
     return pauseMs > 0 ? { ...reply, pauseMs } : reply;
-  };
-
-  /** A proposer without `blockedData` trusts every answer. So it gets none that may lack a value or a claim. */
-  readonly #replyToEarlier = (own: Results, proposer?: Member): ReplicaReply<'vote'> => {
-    const { waitMs, cover } = this.#voter.rightToVote;
-    if (own === undefined || waitMs > 0) return { op: 'vote', ...(waitMs > 0 && { waitMs }) };
-    if (cover === 'lacking' && own.some(({ kind }) => kind === 'told')) return { op: 'vote' };
-    const results = own.map(
-      (result): StepResult =>
-        result.kind === 'told' && result.waitMs ? { kind: 'waiting', waitMs: result.waitMs } : result,
-    );
-    const waits = results.flatMap((result) => (result.kind === 'waiting' ? [result.waitMs] : []));
-    if (waits.length === 0 || (proposer !== undefined && supports(proposer, 'blockedKeys')))
-      return { op: 'vote', results };
-    return { op: 'vote', ...(waits.length === results.length && { waitMs: Math.min(...waits) }) };
   };
 
   /** Returns a promise if the values' expiry times have to be saved first. */
@@ -199,8 +181,7 @@ export class Acceptor {
     if (!ttlLimit.allows(step)) return { kind: 'refused', promised: ballot };
     // An offer needs only half of the list, which may include no other voter that knows the earlier decisions. So this
     // voter must know them all.
-    if (kind === 'offer' && (!rightToVote.knowsAll || step.needsOthers || this.#registers.isContested(key)))
-      return { kind: 'declined' };
+    if (kind === 'offer' && (!rightToVote.knowsAll || this.#registers.isContested(key))) return { kind: 'declined' };
     return this.#memory.disk.isFailing && kind !== 'accept' && isHeld ? { kind: 'unsaved' } : undefined;
   }
 

@@ -55,10 +55,6 @@ export class Decider {
     this.#onDecided = onDecided;
   }
 
-  get knowsReceipts(): boolean {
-    return this.#polls.knowsReceipts;
-  }
-
   /**
    * Runs a proposal, retrying until it is decided or times out. Run only one per key at a time, since concurrent
    * proposals just delay each other. Never rejects.
@@ -131,7 +127,7 @@ export class Decider {
    */
   async keepWithoutVote(key: string, proposal: Proposal): Promise<ProposalResult | undefined> {
     if (needsVote(proposal)) return undefined;
-    const seen = await this.look(key, proposal.isData === true && this.#polls.passesBlocks, proposal.isSmall);
+    const seen = await this.look(key, proposal.isData, proposal.isSmall);
     if (seen === undefined) return undefined;
     const { decided, newest } = seen;
     const present = presentOf(this.#ports, key, newest, proposal);

@@ -52,7 +52,7 @@ export function stateOf(told: readonly Told[]): KeyState {
   };
 }
 
-/** Up to 0.5.0, a node cuts its copy short to its own maximum TTL. That must not end the value for everybody. */
+/** On an open network, a node may cut its copy short to the roots' TTL limit. That must not end the value for all. */
 function newestStored(known: Decided | undefined, { held }: Told): Decided | undefined {
   if (known === undefined || held === undefined) return known ?? held;
   const order = compareVersions(held.version, known.version);

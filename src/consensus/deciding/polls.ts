@@ -1,6 +1,6 @@
 import { majorityOf } from '../../basics/majority.js';
 import { compareVersions } from '../../basics/version.js';
-import { isAvailableFor } from '../../gossip/peers/member.js';
+import { isAvailable } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { type Deadline, Deadlines } from '../../ports/timers.js';
@@ -46,8 +46,6 @@ interface PollRules {
   readonly accepted?: number;
   /** See `Polls.ask`. */
   readonly isData?: boolean;
-  /** Whether a blocked voter that tells nothing counts as an empty answer. */
-  readonly countsWaiting?: boolean;
   /** If this returns true for the replies of a majority, the poll asks the other voters too. */
   readonly wantsMore?: ((told: readonly Told[]) => boolean) | undefined;
 }
@@ -162,7 +160,7 @@ class Poll implements Asking {
     const waitMs = answer?.kind === 'told' && !this.#rules.isData ? answer.waitMs : undefined;
     const result = waitMs ? ({ kind: 'waiting', waitMs } as const) : answer;
     this.#pending.splice(this.#pending.indexOf(link), 1);
-    if (result?.kind === 'waiting' || (result === undefined && link.waitMs > 0)) this.#addWaiting(link, result?.waitMs);
+    if (result?.kind === 'waiting') this.#addWaiting(link, result.waitMs);
     if (result !== undefined) this.#count(link, result);
     if (result !== undefined && this.#hasLost(result)) this.#end(this.#failure);
     else this.advance();
@@ -196,13 +194,11 @@ class Poll implements Asking {
     this.#covers.push(cover);
   }
 
-  /** @param keyWaitMs the wait for this key, if the voter has named it */
-  #addWaiting(link: VoterLink, keyWaitMs: number | undefined): void {
+  #addWaiting(link: VoterLink, keyWaitMs: number): void {
     this.#waiting++;
-    const isOneKey = keyWaitMs !== undefined && (link.waitMs === 0 || keyWaitMs > link.waitMs + SAME_WAIT_MS);
+    const isOneKey = link.waitMs === 0 || keyWaitMs > link.waitMs + SAME_WAIT_MS;
     if (isOneKey) this.#keyWaitMs = Math.max(this.#keyWaitMs, keyWaitMs);
-    else this.#waitMs = Math.max(this.#waitMs, keyWaitMs ?? link.waitMs);
-    if (this.#rules.countsWaiting) this.#addTold(link, { kind: 'told' });
+    else this.#waitMs = Math.max(this.#waitMs, keyWaitMs);
   }
 
   get #outcome(): PollOutcome {
@@ -280,9 +276,7 @@ export class Polls {
     const { list, mayUseList } = this.#adopter;
     if (list === undefined || !mayUseList) return Promise.resolve({ kind: 'none' });
     const wantsMore = step.withValue ? this.#lacksBytes : undefined;
-    // While a member lacks `blockedData`, nothing is decided on a blocked key. So a blocked voter hides no vote.
-    const countsWaiting = isData && step.kind === 'look' && !this.passesBlocks;
-    const rules = { needed: majorityOf(list.voters.length), isData, countsWaiting, wantsMore };
+    const rules = { needed: majorityOf(list.voters.length), isData, wantsMore };
     return new Promise((resolve) => this.#poll(step, this.#askingOrder(list), rules, resolve));
   }
 
@@ -295,28 +289,9 @@ export class Polls {
 
   readonly #lacksBytes = (told: readonly Told[]): boolean => lacksBytes(stateOf(told), this.#clock.nowMs());
 
-  /** A voter without `holds` treats every value as a claim, so it needs a TTL limit that allows them all. */
-  get knowsHolds(): boolean {
-    return this.#peers.voterTable.allSupport('holds');
-  }
-
-  /** A voter without `receipts` drops them. */
-  get knowsReceipts(): boolean {
-    return this.#peers.voterTable.allReplicasSupport('receipts');
-  }
-
-  /** Whether data may change on a blocked key. A reader without `blockedData` would miss such a change. */
-  get passesBlocks(): boolean {
-    return this.#peers.voterTable.allSupport('blockedData');
-  }
-
   /** See `VoterTable.listedMs`. */
   get listedMs(): number {
     return this.#peers.voterTable.listedMs;
-  }
-
-  get forgetsData(): boolean {
-    return this.#peers.voterTable.allSupport('idleData');
   }
 
   /**
@@ -325,7 +300,7 @@ export class Polls {
    */
   get takesOffers(): boolean {
     const { list, mayUseList } = this.#adopter;
-    if (list === undefined || !mayUseList || !this.#peers.voterTable.allSupport('offers')) return false;
+    if (list === undefined || !mayUseList) return false;
     return electorsOf(list).length <= 4 && isIn(list.voters, this.#peers.self);
   }
 
@@ -391,7 +366,7 @@ export class Polls {
 
   #isAvailable({ voter }: VoterLink): boolean {
     const member = this.#peers.members.get(voter.id);
-    return member?.extension?.instance === voter.instance && isAvailableFor(member, 'offers');
+    return member?.extension?.instance === voter.instance && isAvailable(member);
   }
 
   #poll(

@@ -112,7 +112,7 @@ export class ProposalState {
     this.#key = key;
     this.#proposal = proposal;
     this.#needsValue = proposal.isSmall === true;
-    this.#passesBlocks = proposal.isData === true && polls.passesBlocks;
+    this.#passesBlocks = proposal.isData === true;
     this.#startMs = ports.clock.monotonicMs();
   }
 
@@ -371,8 +371,7 @@ export class ProposalState {
    */
   #restated(ballot: Ballot, { decided, newest, isPartlyStored }: KeyState): Decided | undefined {
     const isRecent = decided !== undefined && this.#ports.clock.sinceMs(decided.version.ms) < REMEMBERED_MS / 2;
-    const isAtRisk =
-      (isPartlyStored && !isRecent && this.#polls.forgetsData) || (this.#mayMissClaim && newest !== decided);
+    const isAtRisk = (isPartlyStored && !isRecent) || (this.#mayMissClaim && newest !== decided);
     if (newest && isAtRisk && !isShareable(newest.version)) return inheriting(adopted(newest), decided);
     const isDeleted = decided !== undefined && decided === newest && isDeletion(decided.version);
     return isDeleted && !needsVote(this.#proposal) ? inheriting(this.#deletion(ballot, decided), decided) : decided;
@@ -435,7 +434,7 @@ export class ProposalState {
         ? this.#deletion(ballot, newest, this.#proposal.lastingSeconds)
         : this.#value(ballot, newest, plan);
     this.#proposal.sign?.(receipts, next, present);
-    const decided = withReceipts(next, this.#polls.knowsReceipts ? receipts.textAt(ballot.ms) : undefined);
+    const decided = withReceipts(next, receipts.textAt(ballot.ms));
     const keepsExpiry = (plan !== 'nothing' && plan.ttlSeconds === KEEP_TTL) || undefined;
     return { kind: 'accept', key: this.#key, ballot, decided, keepsExpiry };
   }
@@ -451,7 +450,7 @@ export class ProposalState {
   }
 
   #value({ ms, logical }: Ballot, newest: Decided | undefined, value: NewValue): Decided {
-    const { bytes, ttlSeconds: ttl } = value;
+    const { bytes, ttlSeconds: ttl, holdSeconds } = value;
     const nowMs = this.#ports.clock.nowMs();
     const kept = ttl === KEEP_TTL ? newest : undefined;
     // A kept TTL counts from now, because watchers and older nodes take a value's age from it.
@@ -461,7 +460,6 @@ export class ProposalState {
     const expiresAtMs = kept?.expiresAtMs ?? nowMs + 1 + ttlSeconds * 1000;
     const version = { ms, logical, origin: this.#self.id };
     const untilMs = Math.max(expiresAtMs, newest?.untilMs ?? 0);
-    const holdSeconds = this.#polls.knowsHolds ? value.holdSeconds : undefined;
     return { version, former: formerOf(newest, this.#history), ttlSeconds, holdSeconds, expiresAtMs, untilMs, bytes };
   }
 

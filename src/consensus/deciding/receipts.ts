@@ -10,7 +10,6 @@ import { REMEMBERED_MS } from '../memory/retention.js';
 //     line = line feed, client, space, time of its last change, space, JSON of [oldest serial, row, hash, row, hash, …]
 //
 // Times are cluster times in base 36. Receipts from the horizon or earlier may be missing.
-// The hash of a request stands beside its row, because release 0.6.0 drops a longer row. That release drops only the hash.
 
 /** Consecutive increments that added the same amount. `value` is the counter after the first. */
 type CountRow = [serial: number, calls: number, value: number, by: number];
@@ -32,7 +31,7 @@ type Found<Receipt> = Receipt | 'unsure' | 'reused' | undefined;
 
 interface Kept {
   readonly row: Row;
-  readonly hash: number | undefined;
+  readonly hash: number;
 }
 
 interface Client {
@@ -43,10 +42,7 @@ interface Client {
   isChanged: boolean;
 }
 
-/**
- * Returns the receipts that the next decision inherits. A node without `receipts` drops them, so its decision is a
- * horizon.
- */
+/** Returns the receipts that the next decision inherits. A stored entry has none, so its version is a horizon. */
 export function receiptsOf(decided: Decided | undefined): string {
   return decided === undefined ? '' : (decided.receipts ?? decided.version.ms.toString(36));
 }
@@ -135,7 +131,7 @@ export class Receipts {
       serial > client.highest ? undefined : client.rows.find(({ row }) => row[0] <= serial && serial < endOf(row));
     if (kept === undefined) return sinceMs !== undefined && sinceMs <= this.#unsureMs ? 'unsure' : undefined;
     this.hasFound = true;
-    return kept.hash === undefined || kept.hash === hash ? kept.row : 'reused';
+    return kept.hash === hash ? kept.row : 'reused';
   }
 
   #changing({ client: name, serial, oldest }: RequestId): Client {
@@ -198,7 +194,7 @@ function clientIn(text: string, name: string): Client {
   const rows: Kept[] = [];
   for (const [at, row] of items.entries()) {
     const hash = items[at + 1];
-    if (isRow(row)) rows.push({ row, hash: typeof hash === 'number' ? hash : undefined });
+    if (isRow(row) && typeof hash === 'number') rows.push({ row, hash });
   }
   const highest = rows.reduce((most, { row }) => Math.max(most, endOf(row) - 1), -1);
   return { oldest: typeof oldest === 'number' ? oldest : 0, highest, rows, isChanged: false };

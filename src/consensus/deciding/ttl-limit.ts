@@ -1,7 +1,7 @@
 import { isReservedKey } from '../../basics/reserved-keys.js';
 import type { VoterTable } from '../../gossip/peers/voter-table.js';
 import type { Clock } from '../../ports/ports.js';
-import { COARSE_STEPS_S, FIRST_LONGEST_S, leaseLimitOf, longestFor } from '../../wire/voter-list.js';
+import { FIRST_LONGEST_S, leaseLimitOf, longestFor } from '../../wire/voter-list.js';
 import { holdLeftMs, type RegisterRecord, type VoteStep } from '../../wire/votes.js';
 import type { RightToVote } from '../learning/right-to-vote.js';
 import type { RegisterTable } from '../memory/register-table.js';
@@ -114,8 +114,6 @@ export class TtlLimit {
       if (seconds >= this.#seconds) break;
       seconds = Math.max(seconds, longestFor(this.#ttlOf(register)));
     }
-    // A node without `fineLimits` would refuse a finer step, and each attempt would change the list in vain.
-    if (!this.#table.allReplicasSupport('fineLimits')) seconds = longestFor(seconds, COARSE_STEPS_S);
     return Math.min(seconds, this.#seconds);
   }
 

@@ -248,7 +248,7 @@ export class RemoteLink implements VoterLink {
     if (list !== undefined) this.#adopter.heard(list);
     // Discard a late reply. Its remaining TTLs were correct when it was sent, but this process may have been paused
     // since.
-    const isLate = clusterMs !== undefined && this.#clock.sinceMs(clusterMs) > timeoutMs;
+    const isLate = this.#clock.sinceMs(clusterMs) > timeoutMs;
     if (isLate) this.waitMs = 0;
     return results.length === steps.length && !isLate && this.#lapses === this.#adopter.lapses ? results : [];
   }

@@ -1,5 +1,5 @@
 import { MAX_REPLICA_ITEMS } from '../../basics/limits.js';
-import { isAvailableFor, type Member, supports } from '../../gossip/peers/member.js';
+import { isAvailable, isOurs, type Member } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { FULL_FAN_OUT } from '../../gossip/peers/quorum.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
@@ -117,7 +117,7 @@ export class DecisionCopier {
   async decisions(member: Member, list: VoterList, isMerge = false): Promise<VoteHistory | undefined> {
     const question = { op: 'learn', list, ...(isMerge && { isMerge }) } as const;
     // The blocks come first, because the member drops a block once it has learned the key's decision.
-    const byKey = supports(member, 'blockedKeys') ? await this.#blocks(member, question) : 'unknown';
+    const byKey = await this.#blocks(member, question);
     if (byKey === undefined) return undefined;
     const history = await this.#records(member, question);
     // The rival may have gone on deciding since the merge started.
@@ -133,10 +133,8 @@ export class DecisionCopier {
       const position = this.#positions.get(instance);
       const answer = await this.#ask(member, { ...question, ...(position !== undefined && { position }) });
       if (answer === undefined) return undefined;
-      const { page, waitMs = 0, lacksValues, scope, isIntact, cover = lacksValues ? undefined : 'share' } = answer;
+      const { page, waitMs = 0, scope, isIntact, cover } = answer;
       if (page === undefined) return { instance, blocks: undefined, cover: undefined, records };
-      // An offer under an earlier list may have been decided. The member settles it within seconds, so ask again.
-      if (page.offers?.some(({ ms }) => ms <= this.#peers.voterTable.listedMs)) return undefined;
       this.#registers.learn(page.records, page.floor, page.lossMs);
       // Save the expiry times here too. The voters that saved them may all be replaced before the values expire.
       this.#memory.covers(page.records);
@@ -173,8 +171,7 @@ export class DecisionCopier {
     const outcome = await this.#client.ask<'learn'>(member, question, VOTE_TIMEOUT_MS);
     if (outcome.kind !== 'ok' || outcome.answer.instance !== instance) return undefined;
     // If this process was paused since the answer was sent, its values would expire that much too late.
-    const { clusterMs } = outcome.answer;
-    return clusterMs !== undefined && this.#ports.clock.sinceMs(clusterMs) > LATE_MS ? undefined : outcome.answer;
+    return this.#ports.clock.sinceMs(outcome.answer.clusterMs) > LATE_MS ? undefined : outcome.answer;
   }
 
   /** Records that this voter may lack receipts from before now. */
@@ -209,11 +206,9 @@ export class DecisionCopier {
    */
   async valuesFromAll(list: VoterList, signal: AbortSignal): Promise<CopyOutcome> {
     const { members } = this.#peers;
-    const peers = members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests'));
+    const peers = members.enclavePeers().filter(isAvailable);
     let isPartial = false;
-    let hasFailed = members
-      .votingPeers()
-      .some((member) => supports(member, 'replicaRequests') && !peers.includes(member));
+    let hasFailed = members.votingPeers().some((member) => isOurs(member) && !peers.includes(member));
     const copy = async (member: Member): Promise<void> => {
       // Once the member knows the list, it acknowledges no more writes under an earlier one.
       const outcome = await this.#client.ask(member, { op: 'voters', list, gone: [] }, VOTE_TIMEOUT_MS);

@@ -1,5 +1,5 @@
 import { overlapOf } from '../../basics/majority.js';
-import { isLive, type Member, supports } from '../../gossip/peers/member.js';
+import { isLive, isOurs, type Member } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { isUp } from '../../gossip/peers/voter-table.js';
 import { ceilingMs } from '../../ports/backoff.js';
@@ -208,9 +208,9 @@ export class GapFiller {
 
   async #askForDecisions(previousVoter: PreviousVoter, member: Member): Promise<boolean> {
     const history = await this.#parts.copier.decisions(member, this.#term.list);
-    // A current release withholds its decisions only during a merge.
-    if (history === undefined || (history.blocks === undefined && supports(member, 'lists'))) return false;
-    const { blocks = previousVoter.blocks } = history;
+    // A member withholds its decisions during a merge.
+    if (history?.blocks === undefined) return false;
+    const { blocks } = history;
     const isNews = previousVoter.values === 'unknown' || blocks.allMs < previousVoter.blocks.allMs - SHORTER_MS;
     const isSameProcess = history.instance === previousVoter.voter.instance;
     const isIntact = isSameProcess && history.isIntact === true;
@@ -336,7 +336,7 @@ export class GapFiller {
   /** Returns the running member in the voter's place, if it can be asked. */
   #memberOf({ voter }: PreviousVoter): Member | undefined {
     const node = this.#parts.peers.voterTable.nodeOf(voter, this.#term.list.former);
-    return typeof node === 'object' && isLive(node) && supports(node, 'replicaRequests') ? node : undefined;
+    return typeof node === 'object' && isLive(node) && isOurs(node) ? node : undefined;
   }
 }
 

@@ -235,7 +235,7 @@ export class RightToVote {
   mustMark(origin: Origin | undefined): boolean {
     const { list } = this.#peers.voterTable;
     if (origin === undefined || list?.era.losses !== 0 || compareEras(origin.era, list.era) <= 0) return false;
-    return isLater(origin, list.unproven) && this.#peers.voterTable.allReplicasSupport('proofs');
+    return isLater(origin, list.unproven);
   }
 
   /** Learns from the voters of a list that lost to the current one. This node doesn't vote until it has. */
@@ -258,14 +258,12 @@ export class RightToVote {
   /**
    * Returns what this node can tell a voter of `list`, or `undefined` if it must finish a merge first. The decisions
    * themselves are in the registers.
-   *
-   * @param knowsScopes false if the learner lacks `scopes`, and so treats every answer as a `share`
    */
-  historyFor(list: VoterList, knowsScopes: boolean): Known | undefined {
+  historyFor(list: VoterList): Known | undefined {
     if (this.#progress.merges > 0) return undefined;
     const known = this.#knownBefore(list);
-    if (known === undefined || (known.scope === 'votes' && !knowsScopes))
-      return { blocks: worstCaseUnder(list, this.#ports.clock.monotonicMs()).guess, cover: known?.cover };
+    if (known === undefined)
+      return { blocks: worstCaseUnder(list, this.#ports.clock.monotonicMs()).guess, cover: undefined };
     return { ...known, blocks: known.blocks.or(this.rivalBlocks) };
   }
 

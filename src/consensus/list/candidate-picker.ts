@@ -1,5 +1,5 @@
 import { formatHostPort } from '../../basics/address.js';
-import { countsForQuorum, isAvailableFor, isGone, isLive, type Member, supports } from '../../gossip/peers/member.js';
+import { countsForQuorum, isAvailable, isGone, isLive, isOurs, type Member } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { hasYieldedTo } from '../../gossip/peers/self.js';
 import { type Counted, isAlive, isUp } from '../../gossip/peers/voter-table.js';
@@ -43,8 +43,6 @@ export class CandidatePicker {
   readonly #peers: Peers;
   readonly #client: ReplicaClient;
   readonly #adopter: ListAdopter;
-  /** Ids of members that reject voter list requests. Bounded by the size of the enclave. */
-  readonly #silent = new Set<string>();
   /** Monotonic time since which each of the last candidates has been ready, by instance. */
   #readyMs: ReadonlyMap<string, number> = new Map();
   /** Monotonic time since which each voter has been away, by instance. */
@@ -55,11 +53,6 @@ export class CandidatePicker {
     this.#peers = peers;
     this.#client = client;
     this.#adopter = adopter;
-  }
-
-  /** Only some builds of 0.1 with protocol version 2 can vote, so this node has to find out by asking. */
-  rejectsVoting({ id }: Member): boolean {
-    return this.#silent.has(id);
   }
 
   async wanted(list: VoterList): Promise<Wanted> {
@@ -137,9 +130,6 @@ export class CandidatePicker {
   /** Sends this node's list to a member, and adopts the member's list if that is later. */
   async exchange(member: Member, timeoutMs: number): Promise<ReplicaOutcome<'voters'>> {
     const outcome = await this.#client.ask(member, this.#adopter.announcement, timeoutMs);
-    // Releases without voting reject this request.
-    if (outcome.kind === 'rejected' && outcome.status === 400) this.#silent.add(member.id);
-    else this.#silent.delete(member.id);
     if (outcome.kind === 'ok') this.#adopter.heardFrom(outcome.answer);
     return outcome;
   }
@@ -203,7 +193,7 @@ export class CandidatePicker {
     const { self, members } = this.#peers;
     return [...members.all()]
       .filter((member) => member.enclave === self.enclave && (member.state === 'left' || member.state === 'dead'))
-      .flatMap((member) => (supports(member, 'lists') ? [voterOf(member, member.extension)] : []));
+      .flatMap((member) => (isOurs(member) ? [voterOf(member, member.extension)] : []));
   }
 
   #idAt(voter: Voter, voters: readonly Voter[]): string | undefined {
@@ -220,7 +210,7 @@ export class CandidatePicker {
   #maySpread(voters: readonly Voter[]): boolean {
     const free = this.#peers.members
       .enclavePeers()
-      .filter((member) => supports(member, 'lists'))
+      .filter(isOurs)
       .map((member) => voterOf(member, member.extension))
       .filter((voter) => !isIn(voters, voter));
     return improving(voters, this.#eligible(free), this.#zoneOf).length > 0;
@@ -249,9 +239,7 @@ export class CandidatePicker {
     const { self, members } = this.#peers;
     const placed = voters.map((voter) => this.#idAt(voter, voters));
     const isFit = (member: Member): boolean =>
-      isAvailableFor(member, 'replicaRequests') &&
-      countsForQuorum(member) &&
-      (!member.extension?.seeking || placed.includes(member.id));
+      isAvailable(member) && countsForQuorum(member) && (!member.extension?.seeking || placed.includes(member.id));
     const others = members.enclavePeers().filter(isFit);
     const able = others.flatMap((member) => (member.extension ? [voterOf(member, member.extension)] : []));
     const hasLostId = voters.some(({ instance }) => hasYieldedTo(self, instance));
@@ -259,17 +247,16 @@ export class CandidatePicker {
     // The list may name a later process of a node than the member table does.
     const isListed = ({ id, instance }: Voter): boolean =>
       voters.some((voter) => voter.instance === instance || (voter.id === id && !this.#adopter.isGoneForGood(voter)));
-    const order = ({ id }: Voter): number => Number(this.#silent.has(id));
     const free = able
       .filter((voter) => !isListed(voter) && !isIn(chosen, voter))
-      .sort((a, b) => order(a) - order(b) || a.incarnation - b.incarnation);
+      .sort((a, b) => a.incarnation - b.incarnation);
     const useful = isFull ? improving(chosen, free, this.#zoneOf) : free;
     const returned = useful.filter(({ id }) => placed.includes(id));
     const newcomers = this.#eligible(useful).filter(({ id }) => !placed.includes(id));
     return [...returned, ...spread([...chosen, ...returned], newcomers, this.#zoneOf)].slice(0, MAX_VOTERS);
   }
 
-  /** A verified member without voting support can't become a voter until it restarts. */
+  /** A verified older node can't become a voter until it restarts. */
   #mayJoin(): readonly string[] {
     const { self, members } = this.#peers;
     const isEligible = ({ address }: Pick<Member, 'address'>): boolean =>
@@ -277,8 +264,8 @@ export class CandidatePicker {
     const others = members
       .enclavePeers()
       .filter(isEligible)
-      .filter((member) => supports(member, 'replicaRequests') || !member.verified)
-      .filter(({ id, extension }) => !this.#silent.has(id) && extension?.learner === undefined);
+      .filter((member) => isOurs(member) || !member.verified)
+      .filter(({ extension }) => extension?.learner === undefined);
     const isOut = this.#adopter.isLeaving || members.ownCopies === 0 || !isEligible(self);
     return others.map(({ id }) => id).concat(isOut ? [] : [self.id]);
   }

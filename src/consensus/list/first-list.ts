@@ -77,9 +77,7 @@ export class FirstList {
 
   /** Number of members that could propose a list and have a lower id than this node. */
   get lowerIds(): number {
-    return this.#search.capable.filter(
-      (member) => member.id < this.#peers.self.id && !this.#picker.rejectsVoting(member),
-    ).length;
+    return this.#search.capable.filter((member) => member.id < this.#peers.self.id).length;
   }
 
   /** Time until this node may create the first list, or until it should check again. */
@@ -113,10 +111,7 @@ export class FirstList {
     memory.forget();
     const era = { losses: (list?.era.losses ?? 0) + 1, sinceMs: this.#ports.clock.clusterMs(), by: self.instance };
     const longestSeconds = list?.longestSeconds ?? FIRST_LONGEST_S;
-    const limits = {
-      longestSeconds,
-      leaseSeconds: voterTable.allSupport('blockedData') ? list?.leaseSeconds : undefined,
-    };
+    const limits = { longestSeconds, leaseSeconds: list?.leaseSeconds };
     this.#search.announce({ era, number: 1, voters: this.#picker.first(list?.voters), former: [], ...limits });
     return true;
   }

@@ -1,5 +1,5 @@
 import { majorityOf } from '../../basics/majority.js';
-import { isAvailableFor } from '../../gossip/peers/member.js';
+import { isAvailable } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { haveAllValues, isIn, type VoterList } from '../../wire/voter-list.js';
@@ -120,7 +120,7 @@ export class Leaving {
   async #isOtherChanging(): Promise<boolean> {
     const { voterTable } = this.#peers;
     const others = voterTable.nodesOf(this.#adopter.list?.voters ?? []).filter((node) => typeof node === 'object');
-    const asked = others.filter((member) => isAvailableFor(member, 'scopes'));
+    const asked = others.filter(isAvailable);
     const outcomes = await Promise.all(asked.map((member) => this.#picker.exchange(member, TURN_MS)));
     return outcomes.some((outcome) => outcome.kind === 'ok' && outcome.answer.isChanging);
   }

@@ -3,7 +3,7 @@ import { dropOldest } from '../../basics/bounded.js';
 import { holdsForMajority } from '../../basics/majority.js';
 import type { Version } from '../../basics/version.js';
 import type { Formation } from '../../gossip/formation/formation.js';
-import { isGone, isLive, supports } from '../../gossip/peers/member.js';
+import { isGone, isLive } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { type Counted, isUp } from '../../gossip/peers/voter-table.js';
 import { isSettled } from '../../gossip/state/formation-states.js';
@@ -12,7 +12,6 @@ import { assertionsOf } from '../../ports/assertions.js';
 import { ceilingMs } from '../../ports/backoff.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import type { ReplicaClient } from '../../replication/replica-client.js';
-import type { Feature } from '../../wire/protocol.js';
 import type { QuestionOf, ReplicaAnswer, ReplicaReply, ReplicaRequest } from '../../wire/requests.js';
 import {
   type Cover,
@@ -168,8 +167,8 @@ export class ListAdopter implements VotersView, ElectorView {
   }
 
   /**
-   * Whether this node has a list that can decide. If most voters of a mixed enclave have exited, the nodes without
-   * `lists` wait for their claims to expire before they elect a list.
+   * Whether this node has a list that can decide. If most voters of a mixed enclave have exited, its quorum reads
+   * don't wait for the next list, because they ask the replicas.
    */
   get areThere(): boolean {
     return this.list !== undefined && !(this.#peers.voterTable.isMixed && this.isLost);
@@ -192,13 +191,7 @@ export class ListAdopter implements VotersView, ElectorView {
   get blocked(): Blocked | undefined {
     const [{ list }, { leftMs }] = [this, this.memory];
     if (list === undefined) return leftMs > 0 ? { seconds: Math.ceil(leftMs / 1000) } : undefined;
-    // The nodes without `lists` decide when this wait ends, and they don't say how much of it is left.
-    return this.#peers.voterTable.isMixed && this.isLost ? { seconds: list.longestSeconds } : this.rightToVote.blocked;
-  }
-
-  /** Like `waitMs`, for one key. */
-  waitMsOf(key: string): number {
-    return this.isLearning ? 0 : this.rightToVote.waitMsOf(key);
+    return this.rightToVote.blocked;
   }
 
   /** Whether this node votes, and whether its answer counts for a quorum read. */
@@ -405,11 +398,6 @@ export class ListAdopter implements VotersView, ElectorView {
     return this.acceptor.receive(request);
   }
 
-  #supports(id: string, feature: Feature): boolean {
-    const member = this.#peers.members.get(id);
-    return member !== undefined && supports(member, feature);
-  }
-
   /** Handles another node's announcement of, or request for, the voter list. */
   receiveList(question: QuestionOf<'voters'> & { readonly instance?: string }): ReplicaReply<'voters'> {
     const { list, rival } = question;
@@ -441,29 +429,26 @@ export class ListAdopter implements VotersView, ElectorView {
    * Returns past decisions to a new voter. This node adopts `list` first, which stops it from voting under the previous
    * list. The returned records are therefore complete, apart from those that expire within `waitMs`.
    */
-  receiveLearner({ from, list, position, isMerge, fromHash }: ReplicaRequest<'learn'>): ReplicaReply<'learn'> {
+  receiveLearner({ list, position, isMerge, fromHash }: ReplicaRequest<'learn'>): ReplicaReply<'learn'> {
     this.heard(list);
     // This node may have votes for values that have been deleted since.
     if (this.#peers.state.now.isBehind) return { op: 'learn' };
     const { rightToVote } = this;
     const history: Known | undefined = isMerge
       ? { blocks: rightToVote.rivalBlocks, cover: 'share' }
-      : rightToVote.historyFor(list, this.#supports(from, 'scopes'));
+      : rightToVote.historyFor(list);
     if (history === undefined || this.list === undefined || compareLists(this.list, list) < 0) return { op: 'learn' };
     const { blocks, scope, cover } = history;
     const reply = { op: 'learn', ...(scope && { scope }) } as const;
     const nowMs = this.#ports.clock.monotonicMs();
     if (fromHash !== undefined) return { ...reply, ...pageOfBlocks(blocks, fromHash, nowMs) };
     const waitMs = Math.ceil(blocks.endMs - nowMs);
-    // A node without `lists` would take the page and ignore the wait.
-    if (waitMs > 0 && !this.#supports(from, 'lists')) return { op: 'learn' };
     return {
       ...reply,
       page: this.#registers.table.page(position),
       ...(rightToVote.rivalBlocks.endMs <= nowMs && { isIntact: true }),
       ...(waitMs > 0 && { waitMs }),
       ...(cover && { cover }),
-      ...((cover === undefined || cover === 'lacking') && { lacksValues: true }),
     };
   }
 

@@ -78,7 +78,7 @@ export class ListProposer {
     const { ttlLimit, succession, rightToVote } = this.#adopter;
     const { electors, isLater, dueMs } = await this.#picker.wanted(list);
     if (this.#adopter.list !== list) return { kind: 'retry' };
-    const mayLower = rank === 0 && list.longestSeconds > FIRST_LONGEST_S && table.allSupport('lowerLimits');
+    const mayLower = rank === 0 && list.longestSeconds > FIRST_LONGEST_S;
     const limits = { longestSeconds: ttlLimit.wanted(mayLower), leaseSeconds: ttlLimit.wantedForLeases };
     const isUnfinished = succession.isClosed || ttlLimit.isPromised || rightToVote.hasLateVotes;
     // Both rounds wait for the disks, perhaps behind another write. On slow disks, rivals would time each other out.
@@ -145,8 +145,7 @@ export class ListProposer {
     const { longestSeconds = before.longestSeconds, leaseSeconds: lease = leaseLimitOf(before) } = change;
     // The voters may refuse to lower the limit for claims.
     const isLower = lease < Math.max(longestSeconds, before.longestSeconds);
-    // A node without `blockedData` would grant longer leases.
-    const leaseSeconds = isLower && this.#peers.voterTable.allSupport('blockedData') ? lease : undefined;
+    const leaseSeconds = isLower ? lease : undefined;
     const next = { ...before, ...change, leaseSeconds, voters, number: before.number + 1, former: before.voters };
     const writtenOff = this.#picker.writtenOff(before);
     // A sole voter needs nobody's vote, so it wouldn't notice that its saved list is outdated. Ask the members first.

@@ -1,10 +1,10 @@
-import { incarnationOf, isAvailableFor, isLive, type Member, supports } from '../../gossip/peers/member.js';
+import { incarnationOf, isAvailable, isLive, isOlder, isOurs, type Member } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { FULL_FAN_OUT } from '../../gossip/peers/quorum.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { sample } from '../../ports/ports.js';
 import type { ReplicaOutcome } from '../../ports/transport.js';
-import { compareLists, MAX_VOTERS, type VoterList } from '../../wire/voter-list.js';
+import { MAX_VOTERS, type VoterList } from '../../wire/voter-list.js';
 import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import type { CandidatePicker } from './candidate-picker.js';
 import type { ListAdopter } from './list-adopter.js';
@@ -56,8 +56,8 @@ export class ListSearch {
   async unite(signal: AbortSignal): Promise<boolean> {
     while (!signal.aborted) {
       const { list } = this.#adopter;
-      const members = this.#peers.members.votingPeers().filter((member) => supports(member, 'replicaRequests'));
-      const haveAgreed = (await this.#askAt(members)).every((outcome) => agreesWith(list, outcome));
+      const members = this.#peers.members.votingPeers().filter(isOurs);
+      const haveAgreed = (await this.#askAt(members)).every(agrees);
       if (haveAgreed && this.#adopter.list === list && !this.#adopter.hasRival) return true;
       await this.#ports.clock.sleep(AGAIN_MS, signal);
     }
@@ -66,15 +66,14 @@ export class ListSearch {
 
   /** The members that could vote on a list. */
   get capable(): readonly Member[] {
-    return this.#peers.members.votingPeers().filter((member) => isAvailableFor(member, 'replicaRequests'));
+    return this.#peers.members.votingPeers().filter(isAvailable);
   }
 
   /** Adopts a list and announces it to the enclave. */
   announce(list: VoterList): void {
     this.#adopter.heard(list);
     const { members } = this.#peers;
-    if (!members.isNonVoting)
-      void this.#askAt(members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests')));
+    if (!members.isNonVoting) void this.#askAt(members.enclavePeers().filter(isAvailable));
   }
 
   /** Asks a few members for a later list. */
@@ -83,13 +82,7 @@ export class ListSearch {
   }
 
   async askOnce(member: Member): Promise<void> {
-    if (
-      this.#adopter.isStopped ||
-      this.#asking.has(member.id) ||
-      !isLive(member) ||
-      !supports(member, 'replicaRequests')
-    )
-      return;
+    if (this.#adopter.isStopped || this.#asking.has(member.id) || !isLive(member) || isOlder(member)) return;
     this.#asking.add(member.id);
     await this.#picker.exchange(member, VOTE_TIMEOUT_MS);
     this.#asking.delete(member.id);
@@ -113,9 +106,7 @@ export class ListSearch {
     // A member that has just joined may not have heard of the list yet.
     const isStillAsking = (member: Member, at: number): boolean => {
       const outcome = outcomes[at];
-      return (
-        supports(member, 'lists') && !member.extension.seeking && outcome?.kind === 'ok' && !outcome.answer.isReady
-      );
+      return isOurs(member) && !member.extension.seeking && outcome?.kind === 'ok' && !outcome.answer.isReady;
     };
     const isSure = hasAsked && !oldest.some(isStillAsking);
     if (!isSure) return false;
@@ -128,18 +119,13 @@ export class ListSearch {
   get likelyVoters(): readonly Member[] {
     const { self, members } = this.#peers;
     const mayVote = (member: Member): boolean =>
-      member.enclave === self.enclave &&
-      supports(member, 'replicaRequests') &&
-      !member.extension.seeking &&
-      !member.isNonVoting;
+      member.enclave === self.enclave && isOurs(member) && !member.extension.seeking && !member.isNonVoting;
     return oldestOf([...members.all()].filter(mayVote), MAX_VOTERS);
   }
 
   /** Asks up to ten members for their list, including suspects. Returns whether all of them answered. */
   async askAround(): Promise<boolean> {
-    const askable = this.#peers.members
-      .votingPeers()
-      .filter((member) => member.verified && supports(member, 'replicaRequests'));
+    const askable = this.#peers.members.votingPeers().filter((member) => member.verified && isOurs(member));
     return (await this.#askAt(sample(this.#ports.rng, askable, FULL_FAN_OUT))).every(isAnswer);
   }
 
@@ -148,21 +134,15 @@ export class ListSearch {
   }
 }
 
-/** Nodes of 0.1 return their list even if it is the same. */
-function agreesWith(own: VoterList | undefined, outcome: ReplicaOutcome<'voters'>): boolean {
-  if (outcome.kind !== 'ok') return isAnswer(outcome);
-  const { list, hasRival } = outcome.answer;
-  return !hasRival && (list === undefined || (own !== undefined && compareLists(list, own) === 0));
+/** A member returns its list only if that differs from the one in the request. */
+function agrees(outcome: ReplicaOutcome<'voters'>): boolean {
+  return outcome.kind === 'ok' && !outcome.answer.hasRival && outcome.answer.list === undefined;
 }
 
 function oldestOf(members: readonly Member[], count: number): readonly Member[] {
   return members.toSorted((a, b) => incarnationOf(a) - incarnationOf(b)).slice(0, count);
 }
 
-/**
- * Whether the member answered the voter list request. A 400 counts, because it means that the release has no voting. A
- * 403 doesn't: the member just doesn't know this process yet.
- */
 function isAnswer(outcome: ReplicaOutcome<'voters'>): boolean {
-  return outcome.kind === 'ok' || (outcome.kind === 'rejected' && outcome.status === 400);
+  return outcome.kind === 'ok';
 }

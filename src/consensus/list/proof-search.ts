@@ -1,4 +1,4 @@
-import { isAvailableFor, type Member } from '../../gossip/peers/member.js';
+import { isAvailable, type Member } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { compareEras, type Era, isLater, type Origin, type Testimony, type VoterList } from '../../wire/voter-list.js';
@@ -83,7 +83,7 @@ export class ProofSearch {
     if (testimony !== undefined) answers.set(self.id, { ...testimony, instance: self.instance });
     const unasked = members
       .votingPeers()
-      .filter((member) => isAvailableFor(member, 'proofs'))
+      .filter(isAvailable)
       .filter(({ id, extension }) => answers.get(id)?.instance !== extension?.instance);
     for (const member of unasked) if (!this.#asking.has(member.id)) void this.#ask(member, answers);
     return testimony !== undefined && unasked.length === 0;

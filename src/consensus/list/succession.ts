@@ -1,6 +1,6 @@
 import { holdsForMajority } from '../../basics/majority.js';
 import { compareVersions } from '../../basics/version.js';
-import { supports } from '../../gossip/peers/member.js';
+import { isOlder, isOurs } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { type Counted, isUp } from '../../gossip/peers/voter-table.js';
 import { assertionsOf } from '../../ports/assertions.js';
@@ -11,7 +11,6 @@ import {
   compareEras,
   compareLists,
   electorsOf,
-  isIn,
   isLater,
   type ListName,
   leaseLimitOf,
@@ -34,8 +33,6 @@ export interface ElectorView {
   /** Whether this node may vote on the enclave's first list. */
   readonly mayBegin: boolean;
   readonly isLeaving: boolean;
-  /** Whether so many voters' processes have exited that the others aren't a majority. */
-  readonly isLost: boolean;
   readonly ttlLimit: Pick<TtlLimit, 'promise'>;
 }
 
@@ -109,7 +106,7 @@ class Votes {
     if (reply !== undefined && order === 0) {
       this.replies.push(reply);
       this.#ways[at] = reply.hasForgotten ? (isReplacement ? 'replaced' : 'wiped') : 'remembers';
-    } else if (couldAgree(node, this.#list)) this.isComplete = false;
+    } else if (typeof node !== 'object' || isOurs(node)) this.isComplete = false;
     this.isRefused ||= order > 0;
     if (isLater(reply?.list, this.#list)) this.known = reply?.list;
   }
@@ -138,7 +135,7 @@ export class Succession {
   #next: Promised | undefined;
   /** The last proposal for that successor that reached the disk. */
   #saved: Promised['accepted'];
-  /** The promise about a first list. Nodes without `lists` also start a new era this way. */
+  /** The promise about a first list. */
   #first: Promised | undefined;
 
   constructor(ports: ClusterPorts, peers: Peers, client: ReplicaClient, memory: ClaimsMemory, view: ElectorView) {
@@ -164,8 +161,6 @@ export class Succession {
   get isClosed(): boolean {
     const { list } = this.#peers.voterTable;
     if (list === undefined) return false;
-    const first = this.#first?.accepted?.next;
-    if (first !== undefined && first.era.losses > list.era.losses) return true;
     return this.#next?.accepted !== undefined && compareLists(this.#next.after, list) === 0;
   }
 
@@ -251,10 +246,10 @@ export class Succession {
     return data && (locks || isMarked || !this.#needsProof(before, votes));
   }
 
-  /** Without data directories, or beside a node without `proofs`, a new era trusts that it knows the latest list. */
+  /** Without data directories, a new era trusts that it knows the latest list. */
   #needsProof(before: VoterList, { hasReplaced }: Votes): boolean {
     const { voterTable } = this.#peers;
-    return hasReplaced || (voterTable.allReplicasSupport('proofs') && voterTable.haveDirectories(electorsOf(before)));
+    return hasReplaced || voterTable.haveDirectories(electorsOf(before));
   }
 
   /** Returns false if the promise can't be saved. An unsaved proposal is dropped, so that this node keeps voting. */
@@ -274,7 +269,7 @@ export class Succession {
   #mayElect(after: ListName): boolean {
     const { list } = this.#peers.voterTable;
     if (after.number > 0) return list !== undefined && compareLists(list, after) === 0 && !this.#view.isLearning;
-    if (list !== undefined) return list.era.losses < after.era.losses && this.#view.isLost;
+    if (list !== undefined) return false;
     // A stopping node stays only for an election that it has already joined.
     return this.#view.mayBegin && (!this.#view.isLeaving || this.isElectingFirst);
   }
@@ -303,7 +298,7 @@ export class Succession {
 
   async #askOne(node: Counted, question: Question): Promise<SuccessionReply | undefined> {
     if (node === 'self') return this.receive(question);
-    if (node === undefined || !supports(node, 'replicaRequests')) return undefined;
+    if (node === undefined || isOlder(node)) return undefined;
     const outcome = await this.#client.ask<'succeed'>(node, question, VOTE_TIMEOUT_MS);
     return outcome.kind === 'ok' ? outcome.answer : undefined;
   }
@@ -313,12 +308,6 @@ function promiseFor({ after, ballot, next }: Question, before: Promised | undefi
   const accepted = next === undefined ? before?.accepted : { ballot, next };
   const overruled = accepted?.next.unproven && provenProposalOf(before);
   return { after: { era: after.era, number: after.number }, ballot, accepted, overruled };
-}
-
-/** A node without `lists` loses its vote when it restarts. */
-function couldAgree(node: Counted, list: VoterList | undefined): boolean {
-  if (typeof node !== 'object' || supports(node, 'lists')) return true;
-  return node.extension !== undefined && isIn(list?.voters ?? [], node.extension);
 }
 
 function lowering(before: VoterList | undefined, { longestSeconds }: VoterList): Pick<Question, 'longestSeconds'> {

@@ -124,7 +124,7 @@ export const LOSS_TEXT = 'values and tasks may be lost, counters may start again
 
 const ALL_CLAIMS = 'claims, and conditional writes and deletes with a hold,';
 
-/** Says what is blocked, for how long and why. Clients recognize a block by the words "blocked for". */
+/** Says what is blocked, for how long and why. */
 export function blockedText({ seconds, keys, missing, lost }: Blocked): string {
   if (missing !== undefined) {
     const text = `${ALL_CLAIMS} are blocked for as long as the voters can't rule out an unknown holder`;

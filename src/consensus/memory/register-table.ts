@@ -60,8 +60,6 @@ export type RegisterPorts = Pick<ClusterPorts, 'clock' | 'store' | 'metrics' | '
 export interface RegisterOptions {
   /** How long a write may take. A plain write needs the registers until it is answered. */
   readonly timeoutMs?: number;
-  /** Whether every proposer can handle live values that have no register. */
-  readonly mayForgetData?: () => boolean;
   /** Called if a key's accepted value doesn't reach the store, for example because its proposer died. */
   readonly onUnshared?: (key: string, valueBytes: number) => void;
   readonly onForgotten?: (key: string) => void;
@@ -96,9 +94,8 @@ export class RegisterTable {
   #sharing: Timer | undefined;
 
   constructor(ports: RegisterPorts, options: RegisterOptions) {
-    const { timeoutMs = 0, mayForgetData = () => true } = options;
     this.#options = options;
-    this.#retention = new Retention(ports, timeoutMs, mayForgetData);
+    this.#retention = new Retention(ports, options.timeoutMs ?? 0);
     this.#clock = ports.clock;
     this.#store = ports.store;
     ports.metrics.gauge('repram_registers', 'Keys for which this voter stores decisions.', () => this.#registers.size);

@@ -33,17 +33,11 @@ export class Retention {
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #idleMs: number;
-  readonly #mayForgetData: () => boolean;
 
-  constructor(
-    ports: { readonly clock: ClusterClock; readonly store: Store },
-    timeoutMs: number,
-    mayForgetData: () => boolean,
-  ) {
+  constructor(ports: { readonly clock: ClusterClock; readonly store: Store }, timeoutMs: number) {
     this.#clock = ports.clock;
     this.#store = ports.store;
     this.#idleMs = idleMsFor(timeoutMs);
-    this.#mayForgetData = mayForgetData;
   }
 
   isIdle({ steppedMs }: Retained): boolean {
@@ -53,20 +47,19 @@ export class Retention {
   isOver(register: Retained): boolean {
     if (!this.isIdle(register)) return false;
     const endedMs = this.#clock.nowMs() - REMEMBERED_MS;
-    return (register.untilMs <= endedMs || this.#isSettled(register, endedMs)) && !this.#mayAbort(register);
+    return (register.untilMs <= endedMs || this.#isSettled(register)) && !this.#mayAbort(register);
   }
 
   /**
    * Whether the store's entry makes the register redundant. That requires a deletion, or data that nobody holds. The
    * entry must be at least as new as the accepted ballot, so that it outranks the same proposals as the register.
    */
-  #isSettled({ key, accepted, decided, untilMs }: Retained, endedMs: number): boolean {
+  #isSettled({ key, accepted, decided, untilMs }: Retained): boolean {
     const version = this.#store.lastVersion(key);
     if (accepted === undefined || version === undefined) return false;
     if (!(isDeletion(version) || decided?.holdSeconds === 0)) return false;
     const entry = compareReadings(version, accepted) >= 0 ? this.#store.entryOrMarker(key) : undefined;
-    if (entry === undefined || endOf(entry) + (isDeletion(version) ? TRANSIT_MS : LATE_VOTE_MS) < untilMs) return false;
-    return isDeletion(version) || decided === undefined || decided.expiresAtMs <= endedMs || this.#mayForgetData();
+    return entry !== undefined && endOf(entry) + (isDeletion(version) ? TRANSIT_MS : LATE_VOTE_MS) >= untilMs;
   }
 
   /**

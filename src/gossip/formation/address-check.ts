@@ -48,8 +48,6 @@ export class AddressCheck {
   readonly #counters;
   #dialled: readonly string[] = [];
   #judges: readonly Seed[] = [];
-  /** Number of failed dial-backs since the last good one. */
-  #failures = 0;
   #running = 0;
 
   /** @param addresses `undefined` if the address is fixed */
@@ -85,7 +83,6 @@ export class AddressCheck {
   }
 
   failedAt(peers: readonly Seed[]): void {
-    this.#failures++;
     this.#judges = distinctHostPorts([...peers, ...this.#judges]).slice(0, MAX_ASKED);
   }
 
@@ -102,7 +99,7 @@ export class AddressCheck {
       return { kind: 'failed', works: answers.flatMap(({ hosts }) => hosts)[0] };
     }
     const witnesses = answers.filter(({ hosts }) => hosts.includes(host));
-    [this.#failures, this.#judges] = [0, []];
+    this.#judges = [];
     this.#moveTo(host, 'a peer has reached this node there');
     for (const { peer } of witnesses) this.#reachability.reached(peer.ip ?? peer.host);
     return { kind: 'confirmed', byMember: witnesses.some(({ isMember }) => isMember) };
@@ -118,17 +115,15 @@ export class AddressCheck {
   async #askOne(peer: Seed, signal: AbortSignal | undefined): Promise<Answer | undefined> {
     const { self, identity } = this.#peers;
     const check = await this.#candidatesFor(peer);
-    // A peer without `addressChecks` takes this for a join request, and dials only `address`. So candidates take turns.
-    const address = { ...self.address, host: check[this.#failures % check.length] ?? self.address.host };
-    const request = { ...selfBootstrapRequest({ ...self, address, identity: identity.offered }), check };
+    const request = { ...selfBootstrapRequest({ ...self, identity: identity.offered }), check };
     const outcome = await this.#ports.transport.bootstrap(
       peer,
       { ...request, wantsReach: true },
       SEND_TIMEOUT_MS,
       signal && AbortSignal.any([signal]),
     );
-    if (outcome.kind !== 'joined' || outcome.answer.reachable === undefined) return undefined;
-    const { reachable, reachedAt = reachable ? [address.host] : [], peers } = outcome.answer;
+    if (outcome.kind !== 'joined' || outcome.answer.reachedAt === undefined) return undefined;
+    const { reachedAt, peers } = outcome.answer;
     return { peer, hosts: reachedAt, isMember: peers.length > 0 };
   }
 

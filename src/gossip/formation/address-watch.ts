@@ -5,7 +5,7 @@ import type { OwnAddresses } from '../../ports/own-addresses.js';
 import type { Timer } from '../../ports/ports.js';
 import { Ticker } from '../../ports/timers.js';
 import { isIn } from '../../wire/voter-list.js';
-import { isGone, isLive, type Member, supports } from '../peers/member.js';
+import { isGone, isLive, isOurs, type Member } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import type { NodeState } from '../state/node-state.js';
 import type { AddressCheck } from './address-check.js';
@@ -264,7 +264,7 @@ export class AddressWatch {
     const { formation, reachability, periodMs } = this.#parts;
     const isNewcomer = formation.isOnTrial || (voterTable.list !== undefined && !isIn(voterTable.list.voters, self));
     const counts = (member: Member): boolean =>
-      supports(member, 'membership') && !member.extension.seeking && members.roots.decides(member);
+      isOurs(member) && !member.extension.seeking && members.roots.decides(member);
     const all = isNewcomer && reachability.isChecked ? [...members.all()].filter(counts) : [];
     const isUndialable = (member: Member): boolean =>
       !member.verified &&
@@ -276,11 +276,11 @@ export class AddressWatch {
     return nowMs - (this.#undialableMs ?? nowMs) >= UNDIALABLE_PERIODS * periodMs;
   }
 
-  /** Prefers members on other machines, then those that are alive, and then those that dial all candidates at once. */
+  /** Prefers members on other machines, and then those that are alive. */
   #nextPeers(): readonly HostPort[] {
     const all = this.#askable;
     const far = all.filter((member) => this.#isElsewhere(member));
-    const rank = (member: Member): number => 2 * +(member.state !== 'alive') + +!supports(member, 'addressChecks');
+    const rank = (member: Member): number => Number(member.state !== 'alive');
     return this.#inTurn(far.length > 0 ? far : all)
       .sort((a, b) => rank(a) - rank(b))
       .map(({ address }) => address);
@@ -298,7 +298,7 @@ export class AddressWatch {
 
   /** Older nodes run no checks, and volunteers answer no join requests. */
   #mayAsk(member: Member): boolean {
-    const isRunner = supports(member, 'membership') && this.#peers.members.roots.trusts(member.address);
+    const isRunner = isOurs(member) && this.#peers.members.roots.trusts(member.address);
     return isRunner && member.verified && !isGone(member);
   }
 

@@ -12,7 +12,7 @@ import type { OwnAddresses } from '../../ports/own-addresses.js';
 import { counters } from '../../ports/ports.js';
 import { Ticker, within } from '../../ports/timers.js';
 import type { ClusterIdentity, JoinerLinks, NodeExtension, NodeInfo, OtherCluster } from '../../wire/message.js';
-import { isAvailableFor, isGone, isQuiet, type Member, type MemberEvent } from '../peers/member.js';
+import { isAvailable, isGone, isQuiet, type Member, type MemberEvent } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { quorumSize } from '../peers/quorum.js';
 import { addressOf } from '../peers/transitions.js';
@@ -586,7 +586,7 @@ export class Formation {
   #metInEnclave(member: Member): void {
     if (member.verified) this.#onMetEnclave();
     const isSeeking = member.extension?.seeking === true;
-    if (this.#hasMetEnclave || !(isSeeking || isAvailableFor(member, 'membership'))) return;
+    if (this.#hasMetEnclave || !(isSeeking || isAvailable(member))) return;
     this.#hasMetEnclave = true;
     if (!isSeeking) this.#handle('found-enclave');
   }

@@ -2,7 +2,7 @@ import { sameHostPort } from '../../basics/address.js';
 import type { Clock, Ports } from '../../ports/ports.js';
 import { within } from '../../ports/timers.js';
 import type { Message, PingMessage } from '../../wire/message.js';
-import { isAvailableFor } from '../peers/member.js';
+import { isAvailable } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 
 /** A node counts as unreachable after this many failed dial-backs, if no PING has arrived in the meantime. */
@@ -106,7 +106,7 @@ export class Reachability {
 
   /** Whether this node should be receiving messages. Members that run repram-node probe each other regularly. */
   get isAwaited(): boolean {
-    return this.#peers.members.live().some((member) => isAvailableFor(member, 'membership'));
+    return this.#peers.members.live().some(isAvailable);
   }
 
   /** Whether there are members that should be contacting this node, but none ever has. */

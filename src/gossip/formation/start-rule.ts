@@ -71,7 +71,7 @@ export function judgeStart(facts: StartFacts): StartVerdict {
   const settled = live.filter(({ verified, extension }) => verified && extension?.seeking !== true);
   if (settled.some(({ enclave }) => enclave === self.enclave)) {
     // Wait if the cluster identity is still unknown and some member has yet to answer. That member may know the
-    // identity, which early builds of 0.1 don't pass on.
+    // identity, which older nodes don't pass on.
     const isOpen = self.identity.id === '' && live.some(({ reachable, strikes }) => !reachable && strikes === 0);
     return isOpen ? WAIT : { kind: 'arrived' };
   }
@@ -166,7 +166,7 @@ function judgeReturn(facts: StartFacts, remembered: ClusterRecord, what: Started
 }
 
 /**
- * Returns `undefined` if the list doesn't decide: release 0.1 saved none, and a node that has met no other node
+ * Returns `undefined` if the list doesn't decide: the data directory may have none, and a node that has met no other node
  * waits for the other enclaves too.
  */
 function awaitedVoters(

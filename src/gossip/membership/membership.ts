@@ -199,7 +199,7 @@ export class Membership {
     // Report the highest known incarnation, because the new process must exceed it and may not get there by its clock
     // alone.
     const incarnation = Math.max(tombstone.incarnation, former === undefined ? 0 : incarnationOf(former));
-    const known = { incarnation, instance: instance ?? '' };
+    const known = { incarnation, instance: instance ?? '', protocol: own.protocol };
     const along = isNew ? { known } : { updates: wordToRemoved(members, tombstone) };
     return { kind: 'ok', reply: composer.pong(from, along) };
   }

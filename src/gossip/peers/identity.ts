@@ -6,9 +6,7 @@ import { isGone, type Member } from './member.js';
 import type { Self } from './self.js';
 import { addressOf, isSameProcess } from './transitions.js';
 
-/**
- * The identity that a node announces until it has found or started a cluster. Early builds of 0.1 announce none at all.
- */
+/** The identity that a node announces until it has found or started a cluster. */
 export const NO_IDENTITY: ClusterIdentity = { id: '', epoch: 0 };
 
 /** A total order on identities, so that connected nodes converge on the same one. */

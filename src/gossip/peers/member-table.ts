@@ -4,7 +4,7 @@ import { EventQueue } from '../../ports/event-queue.js';
 import type { Clock, Metrics, Ports } from '../../ports/ports.js';
 import type { NodeInfo, Tombstone } from '../../wire/message.js';
 import { isDialable } from '../../wire/node-info.js';
-import { hasFeature, isTooOld, protocolOf } from '../../wire/protocol.js';
+import { isTooOld, protocolOf } from '../../wire/protocol.js';
 import type { Voter } from '../../wire/voter-list.js';
 import { ownCopyCounts } from '../state/node-state.js';
 import { OwnState } from '../state/own-state.js';
@@ -16,12 +16,13 @@ import {
   incarnationOf,
   isGone,
   isLive,
+  isOlder,
+  isOurs,
   longestGone,
   type Member,
   type MemberEvent,
   type MemberEventKind,
   memberInfo,
-  supports,
   verifiedByEnclave,
 } from './member.js';
 import { OtherClusters } from './other-clusters.js';
@@ -167,7 +168,7 @@ export class MemberTable {
   /** Whether a dead member may have values of this enclave that it could pass on. */
   get hasDeadReplica(): boolean {
     const isReplica = (member: Member): boolean => member.enclave === this.#self.enclave && countsForQuorum(member);
-    return this.dead().some((member) => isReplica(member) && supports(member, 'replicaRequests'));
+    return this.dead().some((member) => isReplica(member) && isOurs(member));
   }
 
   /** Returns the live members of this node's enclave. The array is shared, so don't modify it. */
@@ -242,7 +243,7 @@ export class MemberTable {
 
   #guardedVolunteer(id: string): Member | undefined {
     const member = this.roots.includesSelf ? this.#members.get(id) : undefined;
-    if (member === undefined || !supports(member, 'authority')) return undefined;
+    if (member === undefined || isOlder(member)) return undefined;
     // Another node's suspicion may come from probing a false address.
     const isRunning = member.state === 'alive' || (member.state === 'suspect' && member.strikes === 0);
     return isRunning && !this.roots.guards(member.address) ? member : undefined;
@@ -632,11 +633,10 @@ export class MemberTable {
     member.protocol = Math.min(member.protocol, this.#self.protocol);
   }
 
-  /** Marks a new or changed member as a root or a volunteer. Roots and nodes before 0.5.0 affect who else may vote. */
+  /** Marks a new or changed member as a root or a volunteer. Roots affect who else may vote. */
   #classify(member: MutableMember): void {
     if (this.roots.list === undefined) return;
-    const isOld = !hasFeature(member.protocol, 'rootVoters');
-    if (member.isRoot || this.roots.has(member.address) || isOld) this.#reviewRoots();
+    if (member.isRoot || this.roots.has(member.address)) this.#reviewRoots();
     else member.isNonVoting = this.roots.isNonVoting(member);
   }
 

@@ -1,6 +1,5 @@
 import { isHttps, type Seed } from '../../basics/address.js';
 import type { NodeExtension, NodeInfo } from '../../wire/message.js';
-import { type Feature, hasFeature } from '../../wire/protocol.js';
 
 /**
  * - `alive`: there is no sign of failure.
@@ -30,7 +29,6 @@ export interface Member {
   readonly formerInstance?: string | undefined;
   /**
    * The highest protocol version that both this node and the member's current process speak, or 0 for an older node.
-   * Query it with `supports`.
    */
   readonly protocol: number;
   readonly state: MemberState;
@@ -89,11 +87,6 @@ export function isGone(member: Member): boolean {
   return member.state === 'left' || member.state === 'removed';
 }
 
-/** Whether the member's protocol version has the feature. Older nodes have none of the features. */
-export function supports(member: Member, feature: Feature): member is Member & { readonly extension: NodeExtension } {
-  return hasFeature(member.protocol, feature);
-}
-
 /** Whether the member runs another implementation, or only such nodes have described it so far. */
 export function isOlder(member: Member): boolean {
   return member.protocol === 0;
@@ -107,11 +100,6 @@ export function isOurs(member: Member): member is Member & { readonly extension:
 /** Whether the member is alive, verified and runs repram-node. */
 export function isAvailable(member: Member): boolean {
   return member.state === 'alive' && member.verified && isOurs(member);
-}
-
-/** Whether the member is alive, verified and supports the feature. */
-export function isAvailableFor(member: Member, feature: Feature): boolean {
-  return member.state === 'alive' && member.verified && supports(member, feature);
 }
 
 /**

@@ -1,9 +1,8 @@
 import { formatHostPort, type HostPort } from '../../basics/address.js';
 import { EventQueue } from '../../ports/event-queue.js';
 import type { Log } from '../../ports/ports.js';
-import { hasFeature } from '../../wire/protocol.js';
 import { MIN_TOLERANT_VOTERS, type Voter } from '../../wire/voter-list.js';
-import { isLive, type Member } from './member.js';
+import { isOurs, type Member } from './member.js';
 import type { Self } from './self.js';
 
 /** A root list whose signature this node has verified. */
@@ -56,9 +55,7 @@ export class Roots {
 
   /** Whether only roots have authority. */
   get isOpen(): boolean {
-    return (
-      (this.#list !== undefined || this.#source?.isRequired() === true) && hasFeature(this.#self.protocol, 'authority')
-    );
+    return this.#list !== undefined || this.#source?.isRequired() === true;
   }
 
   /** True while this node waits for its first list. It may be a root, but can't yet tell whom to trust. */
@@ -143,8 +140,7 @@ export class Roots {
     const unmet = this.#listed.size - known.size;
     const homes = [...known.values()].filter((enclave) => enclave !== undefined);
     const isRun = (enclave: string): boolean =>
-      homes.filter((home) => home === enclave).length + unmet >= MIN_TOLERANT_VOTERS &&
-      !this.#listsVolunteers(enclave, members);
+      homes.filter((home) => home === enclave).length + unmet >= MIN_TOLERANT_VOTERS;
     const isUnknown = known.size === 0 && this.#voters.length === 0 && unmet >= MIN_TOLERANT_VOTERS;
     const enclaves = isUnknown && this.isOpen ? 'any' : [...new Set(homes)].filter(isRun).sort();
     if (JSON.stringify(enclaves) !== JSON.stringify(this.#enclaves)) this.changes.add();
@@ -156,24 +152,10 @@ export class Roots {
     const { enclave } = this.#self;
     const known = new Map<string, string | undefined>();
     for (const { address } of this.#voters) if (this.#listed.has(address)) known.set(address, enclave);
-    const roots = members.filter((member) => this.has(member.address) && (member.protocol > 0 || member.verified));
+    const roots = members.filter((member) => this.has(member.address) && (isOurs(member) || member.verified));
     for (const root of roots.sort((a, b) => a.arrival - b.arrival))
-      known.set(formatHostPort(root.address), root.protocol > 0 ? root.enclave : undefined);
+      known.set(formatHostPort(root.address), isOurs(root) ? root.enclave : undefined);
     return this.includesSelf ? known.set(this.#address, enclave) : known;
-  }
-
-  /**
-   * Whether a root without `authority` would give votes to volunteers, which it does beside any node of 0.4 or before.
-   * The other roots must then do the same, or they would undo each other's changes.
-   */
-  #listsVolunteers(enclave: string, members: readonly Member[]): boolean {
-    const running = [this.#self, ...members.filter(isLive)].filter(
-      (node) => node.enclave === enclave && hasFeature(node.protocol, 'replicaRequests'),
-    );
-    return (
-      running.some(({ address, protocol }) => this.has(address) && !hasFeature(protocol, 'authority')) &&
-      running.some(({ protocol }) => !hasFeature(protocol, 'rootVoters'))
-    );
   }
 
   #hasVoterAt(address: HostPort): boolean {

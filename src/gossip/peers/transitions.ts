@@ -2,7 +2,7 @@ import { isHttps, type Seed, sameHostPort } from '../../basics/address.js';
 import type { NodeExtension, NodeInfo } from '../../wire/message.js';
 import { protocolOf } from '../../wire/protocol.js';
 import { originOf } from '../../wire/sopholeth.js';
-import { incarnationOf, isGone, isLive, type Member, type MemberEventKind, supports } from './member.js';
+import { incarnationOf, isGone, isLive, isOurs, type Member, type MemberEventKind } from './member.js';
 
 /** A member is evicted after this many probes in a row are refused or reset. */
 export const REFUSALS_TO_EVICT = 3;
@@ -160,7 +160,7 @@ export function introduced(known: Member, info: NodeInfo, nowMs: number): Member
  */
 export function mentioned(known: Member, info: NodeInfo): MemberChange | undefined {
   const settled = known.state === 'alive' && known.reachable;
-  if (isGone(known) || settled || supports(known, 'membership') || !hasMoved(info, known)) return undefined;
+  if (isGone(known) || settled || isOurs(known) || !hasMoved(info, known)) return undefined;
   return { fields: { address: addressOf(info), gossipPort: info.port, reachable: false }, kind: 'moved' };
 }
 
@@ -266,24 +266,17 @@ function detailsOf(info: NodeInfo, known: Member): MemberDetails {
 }
 
 /**
- * Returns the extension data to store. A node drops the fields that it doesn't know when it forwards a description, so
- * the known values are kept for the same process. An older node that replaces a manager doesn't inherit its slot.
+ * Returns the extension data to store. A root drops a volunteer's slot when it forwards a description, so the known
+ * slot is kept for the same process. An older node that replaces a manager doesn't inherit its slot.
  */
 function extensionOf({ extension }: NodeInfo, { extension: known }: Member): NodeExtension | undefined {
   if (known === undefined) return extension;
   const { heldSlot, ...bound } = known;
   if (extension === undefined) return bound;
-  if (extension.instance !== known.instance) return extension;
-  return {
-    ...extension,
-    ...(heldSlot && extension.heldSlot === undefined && { heldSlot }),
-    ...(known.isNamed && { isNamed: true }),
-    ...(known.zone && { zone: known.zone }),
-    ...(protocolOf(known) > protocolOf(extension) && { protocol: protocolOf(known) }),
-  };
+  return heldSlot && extension.instance === known.instance ? { heldSlot, ...extension } : extension;
 }
 
-/** A report without `isHttps` changes nothing, because releases up to 0.7.0 drop that flag. */
+/** A report without `isHttps` changes nothing, because REPRAM nodes drop that flag when they forward it. */
 function hasMoved(info: NodeInfo, known: Member): boolean {
   return !sameHostPort(addressOf(info), known.address) || (info.isHttps === true && !isHttps(known.address));
 }

@@ -4,9 +4,8 @@ import { holdsForMajority, type Majority, overlapOf } from '../../basics/majorit
 import { listed } from '../../basics/text.js';
 import { EventQueue } from '../../ports/event-queue.js';
 import type { Log } from '../../ports/ports.js';
-import { type Feature, hasFeature } from '../../wire/protocol.js';
 import { electorsOf, isIn, isNamed, type Voter, type VoterList, voterOf, type Witness } from '../../wire/voter-list.js';
-import { countsForQuorum, countsOnceVerified, isGone, isLive, type Member, supports } from './member.js';
+import { countsForQuorum, countsOnceVerified, isGone, isLive, isOlder, type Member } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { Self } from './self.js';
 
@@ -27,8 +26,6 @@ interface Counts {
   readonly majorities: Map<string, Majority>;
   hasVoters?: boolean;
   unverified?: readonly Counted[];
-  /** The lowest protocol version among the running members that can propose values. */
-  protocol?: number;
 }
 
 /**
@@ -125,27 +122,9 @@ export class VoterTable {
     return isIn(voters, this.#self) ? { ...this.#witness, listSize: voters.length } : this.#witness;
   }
 
-  /** Whether the enclave has older nodes or nodes of 0.1, which don't count writes by the list. */
+  /** Whether the enclave has older nodes, which don't count writes by the list. */
   get isMixed(): boolean {
     return this.#counted.isMixed;
-  }
-
-  /** Whether every running member that can propose values has the feature. */
-  allSupport(feature: Feature): boolean {
-    const counts = this.#counted;
-    counts.protocol ??= this.#members
-      .enclavePeers()
-      .filter((member) => supports(member, 'replicaRequests'))
-      .reduce((lowest, { protocol }) => Math.min(lowest, protocol), this.#self.protocol);
-    return hasFeature(counts.protocol, feature);
-  }
-
-  /** Like `allSupport`, but a non-voting volunteer can't take a feature away from the others. */
-  allReplicasSupport(feature: Feature): boolean {
-    const has = (member: Member): boolean => supports(member, feature) || !supports(member, 'replicaRequests');
-    return (
-      this.allSupport(feature) || (hasFeature(this.#self.protocol, feature) && this.#members.votingPeers().every(has))
-    );
   }
 
   /** Whether the list says who counts in this enclave. */
@@ -195,7 +174,7 @@ export class VoterTable {
   replacementOf(voter: Voter, voters: readonly Voter[]): Counted {
     const isHere = (each: Voter): boolean => isUp(this.#sameNodeAs(each, voters));
     if (!voter.isNamed || isHere(voter) || holdsForMajority(voters, isHere)) return undefined;
-    if (this.isWrittenOff(voter) || !this.allReplicasSupport('proofs')) return undefined;
+    if (this.isWrittenOff(voter)) return undefined;
     const fits = ({ id, address }: Self | Member, process: Self | Member['extension']): boolean =>
       process?.canMigrate === true &&
       // A manager gets a voter's place by healing.
@@ -282,7 +261,7 @@ export class VoterTable {
     if (node === undefined || process?.instance !== voter.instance || process.incarnation <= voter.incarnation)
       return voter;
     const address = formatHostPort(node.address);
-    const isSame = address === voter.address && (voter.isNamed || !isNamed(process) || !this.allSupport('proofs'));
+    const isSame = address === voter.address && (voter.isNamed || !isNamed(process));
     return isSame ? voter : { ...voter, ...voterOf(node, process) };
   }
 
@@ -350,9 +329,7 @@ export class VoterTable {
       this.#counts.ownCopies !== ownCopies ||
       this.#counts.list !== this.#list
     ) {
-      const isMixed = this.replicasIn(this.#self.enclave).some(
-        (node) => typeof node === 'object' && !supports(node, 'lists'),
-      );
+      const isMixed = this.replicasIn(this.#self.enclave).some((node) => typeof node === 'object' && isOlder(node));
       this.#counts = { revision, ownCopies, list: this.#list, isMixed, majorities: new Map() };
     }
     return this.#counts;

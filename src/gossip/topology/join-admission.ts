@@ -181,7 +181,7 @@ export class JoinAdmission {
     if (fault !== undefined) return this.#keepOut(joiner, fault);
     const known = members.get(joiner.id);
     const isListed = known !== undefined && isLive(known);
-    if (!members.admit(joiner)) return this.#turnAway(joiner, isInvited);
+    if (!members.admit(joiner)) return this.#turnAway(joiner);
     if (isInvited) this.#tokens?.use(request);
     const peers = this.#listWith(this.#asKnown(joiner));
     // If join tokens are required, the other members only accept the joiner once a member vouches for it.
@@ -203,22 +203,17 @@ export class JoinAdmission {
    * join. If the new process's clock is behind, the answer contains the barred incarnation, so that it can retry with a
    * higher one.
    *
-   * The tombstone names no instance in two cases:
-   *
-   * - The removed node was an older node. The joiner runs repram-node, so it must be a different process.
-   * - Only early builds of 0.1 forwarded the removal. A join token then shows that the joiner is meant to return.
+   * A tombstone without an instance is for an older node. The joiner runs repram-node, so it is a different process.
    */
-  #turnAway(joiner: NodeInfo, isInvited: boolean): JoinDecision {
+  #turnAway(joiner: NodeInfo): JoinDecision {
     const { members } = this.#peers;
     const tombstone = members.tombstones.get(joiner.id);
     if (tombstone === undefined || joiner.extension === undefined) return { kind: 'refused' };
     const former = members.get(joiner.id);
     const instance = tombstone.instance ?? former?.extension?.instance;
-    const isAnother =
-      instance === undefined ? isInvited || former !== undefined : joiner.extension.instance !== instance;
-    if (!isAnother) return { kind: 'refused' };
+    if (joiner.extension.instance === instance) return { kind: 'refused' };
     const incarnation = Math.max(tombstone.incarnation, former === undefined ? 0 : incarnationOf(former));
-    const extension = { incarnation, instance: instance ?? UNKNOWN_INSTANCE };
+    const extension = { incarnation, instance: instance ?? UNKNOWN_INSTANCE, protocol: joiner.extension.protocol };
     return { kind: 'welcome', answer: { peers: [{ ...joiner, extension }] } };
   }
 

@@ -43,11 +43,11 @@ export function clusterIdOf({ cluster }: { readonly cluster: Cluster }): string 
   return /^[\w-]+$/.test(id) ? id : '';
 }
 
-/** Returns what a client must know to repeat a call: the cluster's time and id, the enclave, and whether ids work. */
+/** Returns what a client must know to repeat a call: the cluster's time and id, the enclave, and that ids work. */
 export function timeHeaders(core: { readonly clock: ClusterClock; readonly cluster: Cluster }): readonly string[] {
   const [headers, id] = [[CLUSTER_TIME_HEADER, String(core.clock.clusterMs())], clusterIdOf(core)];
   if (id !== '') headers.push(CLUSTER_ID_HEADER, id);
   headers.push(ENCLAVE_HEADER, encodeURIComponent(core.cluster.enclave));
-  if (core.cluster.calls.backend.knowsRepeats) headers.push(REPEATS_HEADER, 'true');
+  headers.push(REPEATS_HEADER, 'true');
   return headers;
 }

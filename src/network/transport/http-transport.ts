@@ -184,7 +184,7 @@ export class HttpTransport implements Transport {
       decodeReplicaAnswer(result.answer.body, op, this.#ageBound.clock);
     if (!answer) return { kind: 'unreadable' };
     const { body: received, arrivingMs } = result.answer;
-    return this.#ageOf(to).admitsData(answer.from, answer.clusterMs ?? 0, received.byteLength, arrivingMs)
+    return this.#ageOf(to).admitsData(answer.from, answer.clusterMs, received.byteLength, arrivingMs)
       ? { kind: 'ok', answer }
       : { kind: 'stale' };
   }

@@ -1,5 +1,5 @@
 import { dropOldest } from '../../basics/bounded.js';
-import { isGone, type Member, supports } from '../../gossip/peers/member.js';
+import { isGone, isOlder, isOurs, type Member } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { fanOut, forwards, writeTargets } from '../../gossip/peers/quorum.js';
 import type { Ports, Rng } from '../../ports/ports.js';
@@ -21,7 +21,7 @@ interface Expected {
 }
 
 /**
- * The adapter for writes in plain wire v1, which older nodes and protocol version 1 use instead of batches. A PUT
+ * The adapter for writes in plain wire v1, which older nodes use instead of batches. A PUT
  * carries one write, its receivers forward it in a large enclave, and each ACK names it by message id.
  *
  * The adapter hands incoming writes to `Receiver`, and incoming ACKs to the write's `AckWaiter`. Neither can tell them
@@ -74,14 +74,14 @@ export class OlderNodes {
   }
 
   /**
-   * Sends each write separately to the `members` that don't accept batches. This includes members of other groups,
+   * Sends each write separately to the older nodes among `members`. This includes members of other groups,
    * because their relays only send batches.
    *
    * @param except a member that already has the writes
    */
   send(members: readonly Member[], writes: readonly OutgoingWrite[], except?: string): void {
     if (!this.#hasOlder) return;
-    const older = members.filter((member) => !supports(member, 'batches') && member.id !== except);
+    const older = members.filter((member) => isOlder(member) && member.id !== except);
     const verified = older.filter((member) => member.verified);
     const fresh = older.filter((member) => !member.verified);
     for (const write of writes) {
@@ -111,7 +111,7 @@ export class OlderNodes {
     if (outcome === 'ignored') return OK;
     const origin = members.get(message.from);
     // An origin that sends batches reaches its whole enclave by itself, and gets its ACKs in the responses.
-    const isSpread = origin !== undefined && supports(origin, 'batches') && origin.enclave === self.enclave;
+    const isSpread = origin !== undefined && isOurs(origin) && origin.enclave === self.enclave;
     const isNew = outcome !== 'repeated';
     if (isNew && !isSpread && hops < MAX_HOPS) this.#forward({ ...message, hops: hops + 1 });
     if (origin === undefined || isGone(origin)) return OK;
@@ -124,7 +124,7 @@ export class OlderNodes {
   #ackFor(origin: Member, message: PutMessage): AckMessage {
     const { composer, voterTable } = this.#peers;
     const ack = composer.ack(message);
-    return supports(origin, 'listSizes') ? { ...ack, witness: voterTable.witnessForOutsiders } : ack;
+    return isOurs(origin) ? { ...ack, witness: voterTable.witnessForOutsiders } : ack;
   }
 
   /** Handles the ACK of a single write. */
@@ -142,7 +142,7 @@ export class OlderNodes {
   get #hasOlder(): boolean {
     const enclave = this.#peers.members.enclavePeers();
     if (this.#known?.enclave !== enclave) {
-      this.#known = { enclave, hasOlder: enclave.some((member) => !supports(member, 'batches')) };
+      this.#known = { enclave, hasOlder: enclave.some(isOlder) };
     }
     return this.#known.hasOlder;
   }

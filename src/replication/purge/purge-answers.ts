@@ -67,7 +67,7 @@ export class PurgeAnswers {
   /** Answers another node. A purge that fails at its first step must not keep this node from trying. */
   receive(request: PurgeStep): ReplicaReply<'purge'> {
     const { step } = request;
-    if (step === undefined || !this.take(request)) return { op: 'purge' };
+    if (!this.take(request)) return { op: 'purge' };
     const nowMs = this.#ports.clock.monotonicMs();
     if (step !== 'apply') this.askedMs = nowMs;
     this.#yieldsUntilMs = nowMs + YIELD_MS[step];
@@ -79,8 +79,8 @@ export class PurgeAnswers {
     const [{ step, ms, from, list, entries, purges: theirs = NO_PURGES }, { purges }] = [request, this.#applier];
     const { voterTable, state } = this.#peers;
     // A removed node doesn't follow the list any more.
-    const isSameList = list && (state.now.removal || (voterTable.list && compareLists(voterTable.list, list) === 0));
-    if (step === undefined || !isSameList) return false;
+    const isSameList = state.now.removal || (voterTable.list && compareLists(voterTable.list, list) === 0);
+    if (!isSameList) return false;
     purges.join(theirs);
     // A leader that is behind would bring back the deletions that the others have forgotten.
     if (!isSameEra(purges.stamp, theirs) || isBehind(theirs, purges.stamp)) return false;

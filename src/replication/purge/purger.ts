@@ -8,7 +8,7 @@ import type { Entry } from '../../basics/entry.js';
 import { holdsForMajority } from '../../basics/majority.js';
 import { isReservedKey } from '../../basics/reserved-keys.js';
 import { isLasting } from '../../basics/version.js';
-import { isGone, isLive, type Member, supports } from '../../gossip/peers/member.js';
+import { isGone, isLive, isOlder, isOurs, type Member } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { maySayAbsent } from '../../gossip/state/node-state.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
@@ -213,9 +213,7 @@ export class Purger {
       list,
       members,
       instances: new Set([this.#peers.self.instance, ...members.values()]),
-      removed: new Set(
-        this.#enclave().filter((each) => each.state === 'removed' && !each.isNonVoting && supports(each, 'purges')),
-      ),
+      removed: new Set(this.#enclave().filter((each) => each.state === 'removed' && !each.isNonVoting && isOurs(each))),
     };
     const parts = entries.length === 0 ? [[]] : [...batches(entries, ({ key }) => entryCost(key, 0))];
     for (const part of parts) if (!(await this.#askAll(purge, 'apply', part))) return false;
@@ -322,7 +320,7 @@ export class Purger {
     const [{ voterTable }, members, mayMiss] = [this.#peers, this.#members(), this.#mayMissMembers];
     const { voters = [] } = voterTable.list ?? {};
     const reasons = [
-      ...members.filter((each) => !supports(each, 'purges')).map(({ id }) => `${id} runs an earlier release`),
+      ...members.filter(isOlder).map(({ id }) => `${id} is an upstream node`),
       ...members.filter((each) => !mayMiss && !isLive(each)).map(({ id }) => `${id} is dead`),
       ...voters.filter((voter) => !voterTable.nodeOf(voter, voters)).map(({ id }) => `voter ${id} is missing`),
     ];

@@ -110,17 +110,16 @@ export class Purges {
   }
 
   /** Called if the voters may have lost values. An absent node may then have the last copy, and must not drop it. */
-  startEra(before: PurgeStamp = NO_PURGES): void {
+  startEra(): void {
     const { list } = this.#voterTable;
-    if (list !== undefined) this.#set({ ...before, era: { era: list.era, number: list.number } });
+    if (list !== undefined) this.#set({ ...NO_PURGES, era: { era: list.era, number: list.number } });
   }
 
-  /** A voter has copied from the previous voters, so it knows their era if they have one. Release 0.8.0 has none. */
+  /** A voter has copied from the previous voters, so it knows their era if they have one. */
   #nameEra(): void {
     const [{ list }, { era }] = [this.#voterTable, this.#stamp];
     if (list === undefined || !this.#state.now.isVoter) return;
-    if (era === undefined) this.startEra(this.#stamp);
-    else if (compareEras(era.era, list.era) !== 0) this.startEra();
+    if (era === undefined || compareEras(era.era, list.era) !== 0) this.startEra();
   }
 
   /** Like `#set`, but within the era. */

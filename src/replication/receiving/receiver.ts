@@ -1,6 +1,5 @@
 import { type Entry, endOf, expiredEntry } from '../../basics/entry.js';
 import { compareVersions, type Version, versionOf, writeIdOf } from '../../basics/version.js';
-import { supports } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { isForeign } from '../../gossip/peers/self.js';
 import type { OwnState } from '../../gossip/state/own-state.js';
@@ -196,9 +195,8 @@ export class Applier {
   }
 
   /**
-   * Returns when the write was created, in local time. `sentMs` is missing if an older node forwarded the write or an
-   * early build of 0.1 sent it. In that case, use the local copy of the same write if there is one, and otherwise the
-   * time in the version.
+   * Returns when the write was created, in local time. `sentMs` is missing if an older node forwarded the write. In
+   * that case, use the local copy of the same write if there is one, and otherwise the time in the version.
    */
   #createdMs({ key, sentMs, ageMs = 0 }: PutMessage, version: Version, ttlSeconds: number): number {
     const nowMs = this.#clock.nowMs();
@@ -259,7 +257,7 @@ export class Receiver {
    *
    * @param hasRoomFor set if the sender may use less room than the store has
    */
-  receiveAll({ from, puts }: PutsMessage, hasRoomFor?: (put: PutMessage) => boolean): AckNotes | undefined {
+  receiveAll({ puts }: PutsMessage, hasRoomFor?: (put: PutMessage) => boolean): AckNotes | undefined {
     const { self } = this.#peers;
     const lacking: number[] = [];
     const overtaken: number[] = [];
@@ -272,25 +270,20 @@ export class Receiver {
       else if (this.#mayBeOvertaken(put)) overtaken.push(at);
       isOutdated ||= outcome === 'outdated' || this.#seemsLate(put);
     }
-    return this.#notesFor(from, { lacking, overtaken }, isOutdated);
+    return this.#notes(lacking, overtaken, isOutdated);
+  }
+
+  #notes(lacking: readonly number[], overtaken: readonly number[], isOutdated: boolean): AckNotes {
+    return {
+      ...(lacking.length > 0 && { lacking }),
+      ...(overtaken.length > 0 && { overtaken }),
+      ...(isOutdated && { clusterMs: this.#ports.clock.clusterMs() }),
+      witness: this.#peers.voterTable.witness,
+    };
   }
 
   #lacksRoom(put: PutMessage, hasRoomFor?: (put: PutMessage) => boolean): boolean {
     return hasRoomFor?.(put) === false || (put.isNew === true && !this.#applier.hasRoomFor(put));
-  }
-
-  /** Leaves out what the sender's release can't read. */
-  #notesFor(from: string, positions: { lacking: number[]; overtaken: number[] }, isOutdated: boolean): AckNotes {
-    const { members, voterTable } = this.#peers;
-    const { lacking, overtaken } = positions;
-    const sender = members.get(from);
-    const readsWarnings = sender !== undefined && supports(sender, 'lossWarnings');
-    return {
-      ...(lacking.length > 0 && { lacking }),
-      ...(readsWarnings && overtaken.length > 0 && { overtaken }),
-      ...(readsWarnings && isOutdated && { clusterMs: this.#ports.clock.clusterMs() }),
-      ...(sender !== undefined && supports(sender, 'lists') && { witness: voterTable.witness }),
-    };
   }
 
   /** Returns the loss warning for a write that this node applied for an attached node. */

@@ -1,6 +1,6 @@
 import type { Entry } from '../../basics/entry.js';
 import { compareVersions, MAX_LOGICAL, RAISED, readingAfter, type Version } from '../../basics/version.js';
-import { supports } from '../../gossip/peers/member.js';
+import { isOurs } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import type { PutMessage } from '../../wire/message.js';
@@ -72,7 +72,7 @@ export class UnversionedWrites {
   /** Whether the sender runs repram-node, and so only passed the write on for an attached older node. */
   #isProxy(from: string): boolean {
     const sender = this.#peers.members.get(from);
-    return from === this.#peers.self.id || (sender !== undefined && supports(sender, 'membership'));
+    return from === this.#peers.self.id || (sender !== undefined && isOurs(sender));
   }
 }
 

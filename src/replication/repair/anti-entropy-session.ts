@@ -172,7 +172,7 @@ export class AntiEntropySession {
     this.#options = options;
     this.#selection = new Selection(ports.clock, local, options);
     this.#purges = new MissedPurges(local);
-    this.#delivery = { inRows: true, ...(options.isBulk && { isBulk: true }) };
+    this.#delivery = options.isBulk ? { isBulk: true } : {};
     this.#window = new CopyWindow(options.isBulk ? Math.floor(budgetsOf(ports).peerQueue / PART_BYTES) : 1);
     this.#startedAtMs = ports.clock.monotonicMs();
     this.#startedMs = ports.clock.clusterMs();
@@ -359,7 +359,6 @@ export class AntiEntropySession {
       const answer = await this.#ask({
         op: 'list',
         leaves,
-        inRows: true,
         ...terms,
         ...(from !== undefined && { cursor: from }),
       });

@@ -1,15 +1,19 @@
-import type { Entry } from '../../basics/entry.js';
 import { PLACE_PREFIX } from '../../basics/reserved-keys.js';
-import { countsForQuorum, incarnationOf, isAvailableFor, type Member, supports } from '../../gossip/peers/member.js';
+import {
+  countsForQuorum,
+  incarnationOf,
+  isAvailable,
+  isOlder,
+  isOurs,
+  type Member,
+} from '../../gossip/peers/member.js';
 import type { MemberTable } from '../../gossip/peers/member-table.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { quorumSize } from '../../gossip/peers/quorum.js';
-import { SEND_TIMEOUT_MS } from '../../gossip/peers/sender.js';
 import { ceilingMs } from '../../ports/backoff.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import type { Ports } from '../../ports/ports.js';
 import { LEAVES } from '../../wire/key-space.js';
-import { batches, costOf } from '../pages.js';
 import type { ReplicaClient } from '../replica-client.js';
 import { AntiEntropySession, SETTLING_MS } from './anti-entropy-session.js';
 import type { HintedHandoff } from './hinted-handoff.js';
@@ -26,14 +30,6 @@ const BACKOFF = { baseMs: AGAIN_MS, capMs: 500 } as const;
 /** An empty transfer that checks whether a member is shutting down too. The member has `STAYS_MS` to answer. */
 const OFFER = { op: 'give', entries: [] } as const;
 const STAYS_MS = 1000;
-
-/**
- * After this many rejected requests, send a member ordinary writes instead. The first rejections may only mean that it
- * doesn't know this node yet.
- */
-const REFUSALS = 3;
-/** Approximate batch size when values are sent as ordinary writes. */
-const WRITTEN_BYTES = 16 * 1024;
 
 /** Delay before retrying when no other node could accept the remaining values. */
 const OFFERED_AGAIN_MS = 1000;
@@ -119,9 +115,7 @@ export class HandOver {
 
   get copies(): Copies {
     const members = this.#staying().filter(countsForQuorum);
-    const older = this.#members
-      .enclavePeers()
-      .filter((member) => member.verified && !supports(member, 'replicaRequests'));
+    const older = this.#members.enclavePeers().filter((member) => member.verified && isOlder(member));
     const quorum = quorumSize(members.length + older.length, this.#replication);
     const holders = members.filter((member) => this.#lackedBy(member) === 0).length;
     return { values: this.#values, holders, wanted: Math.min(quorum, members.length) };
@@ -160,9 +154,7 @@ export class HandOver {
   /** Tries the dead members. Any that answers is marked alive and receives values like the others. */
   async #askDead(): Promise<void> {
     const { enclave } = this.#peers.self;
-    const dead = this.#members
-      .dead()
-      .filter((member) => member.enclave === enclave && supports(member, 'replicaRequests'));
+    const dead = this.#members.dead().filter((member) => member.enclave === enclave && isOurs(member));
     await Promise.all(dead.map((member) => this.#client.ask(member, OFFER, STAYS_MS)));
     this.#hasAskedDead = true;
   }
@@ -189,8 +181,7 @@ export class HandOver {
 
   /** Live members that are not stopping. */
   #staying(): readonly Member[] {
-    const isStaying = (member: Member): boolean =>
-      supports(member, 'replicaRequests') && !this.#recipientOf(member).isLeaving;
+    const isStaying = (member: Member): boolean => isOurs(member) && !this.#recipientOf(member).isLeaving;
     return this.#members.enclavePeers().filter(isStaying);
   }
 
@@ -208,7 +199,7 @@ export class HandOver {
     const isLastCopy = this.#leastLacked() > 0;
     const failures = (member: Member): number => this.#recipientOf(member).failures;
     return this.#staying()
-      .filter((member) => isAvailableFor(member, 'replicaRequests') && this.#lackedBy(member) > 0)
+      .filter((member) => isAvailable(member) && this.#lackedBy(member) > 0)
       .filter(
         (member) => this.#recipientOf(member).giving === undefined && (isLastCopy || !this.#recipientOf(member).isFull),
       )
@@ -232,30 +223,7 @@ export class HandOver {
     if (offer.kind === 'busy') recipient.isLeaving = true;
     if (offer.kind === 'busy' || signal.aborted) return;
     if (offer.kind === 'ok' && (await this.#compare(member, recipient, signal))) return;
-    const isDeaf = offer.kind === 'rejected' && recipient.failures >= REFUSALS;
-    if (isDeaf && (await this.#write(member, signal))) recipient.lacked = 0;
-    else await this.#ports.clock.sleep(ceilingMs(recipient.failures++, BACKOFF), signal);
-  }
-
-  /**
-   * Sends a member all values as ordinary writes. Early builds of 0.1 reject replica requests from a removed node, but
-   * still accept its writes. Returns whether the member accepted them all.
-   */
-  async #write(member: Member, signal: AbortSignal): Promise<boolean> {
-    const { clock } = this.#ports;
-    const { composer, sender } = this.#peers;
-    for (const batch of batches(this.#entries(), (entry) => costOf([entry]), WRITTEN_BYTES)) {
-      const unexpired = batch.filter(({ expiresAtMs }) => expiresAtMs > clock.nowMs());
-      const writes = unexpired.map(({ key, bytes, ttlSeconds, version, createdMs }) => {
-        const ageMs = Math.max(0, Math.round(clock.nowMs() - createdMs));
-        const put = { ...composer.put(key, bytes, ttlSeconds, version), ageMs, wantsReply: true } as const;
-        return sender.once(member, put, SEND_TIMEOUT_MS);
-      });
-      const outcomes = await Promise.all(writes);
-      if (signal.aborted || outcomes.some(({ kind }) => kind !== 'ok')) return false;
-      await this.#local.gave(batch, batch.length, signal);
-    }
-    return true;
+    await this.#ports.clock.sleep(ceilingMs(recipient.failures++, BACKOFF), signal);
   }
 
   /** Returns whether the session made progress. */
@@ -299,11 +267,6 @@ export class HandOver {
     for (let leaf = 0; leaf < LEAVES; leaf++) count += inventory.count(leaf, what);
     // Nothing is lost with a place in a waiting line.
     return what === 'values' ? Math.max(0, count - this.#local.store.countValues(PLACE_PREFIX)) : count;
-  }
-
-  *#entries(): Generator<Entry, void, undefined> {
-    const { inventory } = this.#local.store;
-    for (let leaf = 0; leaf < LEAVES; leaf++) yield* inventory.entries(leaf);
   }
 }
 

@@ -1,7 +1,7 @@
 import type { Entry } from '../../basics/entry.js';
 import { ownedText, textBytes } from '../../basics/text.js';
 import { compareVersions, type Version } from '../../basics/version.js';
-import { isGone, type Member, supports } from '../../gossip/peers/member.js';
+import { isGone, isOlder, isOurs, type Member } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { counters } from '../../ports/ports.js';
@@ -143,9 +143,7 @@ export class HintedHandoff {
    * any older node is still missing, or Infinity if there are no older nodes.
    */
   async flush(): Promise<number> {
-    const older = this.#peers.members
-      .enclavePeers()
-      .filter((member) => member.state === 'alive' && !supports(member, 'replicaRequests'));
+    const older = this.#peers.members.enclavePeers().filter((member) => member.state === 'alive' && isOlder(member));
     await Promise.all(older.map((member) => this.#resend(member)));
     return Math.min(...older.map(({ id }) => this.keptFor(id)));
   }
@@ -157,7 +155,7 @@ export class HintedHandoff {
   #resendAll(): void {
     for (const id of this.#hints.keys()) {
       const member = this.#peers.members.get(id);
-      if (member === undefined || supports(member, 'replicaRequests')) this.#forget(id);
+      if (member === undefined || isOurs(member)) this.#forget(id);
       else void this.#resend(member);
     }
   }

@@ -74,7 +74,6 @@ export class LocalReplica {
     return {
       ...(capacity < MAX_VALUE_BYTES && { capacity }),
       ...(Number.isFinite(maxTtl) && { maxTtl }),
-      markers: true,
     };
   }
 
@@ -156,12 +155,8 @@ export class LocalReplica {
 }
 
 /** Whether a replica with these limits would keep the entry or its marker. */
-export function livesUnder(
-  { maxTtl = Number.POSITIVE_INFINITY, markers }: Terms,
-  entry: Entry,
-  nowMs: number,
-): boolean {
-  return Math.min(markers ? endOf(entry) : entry.expiresAtMs, entry.createdMs + maxTtl * 1000) > nowMs;
+export function livesUnder({ maxTtl = Number.POSITIVE_INFINITY }: Terms, entry: Entry, nowMs: number): boolean {
+  return Math.min(endOf(entry), entry.createdMs + maxTtl * 1000) > nowMs;
 }
 
 interface Flow {

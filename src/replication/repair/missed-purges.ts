@@ -93,7 +93,7 @@ async function versionsOf(keys: ReadonlySet<string>, ask: AskForList): Promise<M
   const versions = new Map<string, Version>();
   let cursor: string | undefined;
   do {
-    const page = await ask({ op: 'list', leaves, inRows: true, ...(cursor !== undefined && { cursor }) });
+    const page = await ask({ op: 'list', leaves, ...(cursor !== undefined && { cursor }) });
     if (page === undefined || (page.cursor !== undefined && !leadsOn(leaves, page.cursor, cursor))) return undefined;
     for (const { key, version } of page.items) if (keys.has(key)) versions.set(key, version);
     cursor = page.cursor;

@@ -2,13 +2,13 @@ import type { Version } from '../../basics/version.js';
 import {
   incarnationOf,
   isAnotherProcess,
-  isAvailableFor,
+  isAvailable,
   isGone,
   isLive,
+  isOurs,
   type Member,
   type MemberEvent,
   type MemberEventKind,
-  supports,
 } from '../../gossip/peers/member.js';
 import type { MemberTable } from '../../gossip/peers/member-table.js';
 import type { Peers } from '../../gossip/peers/peers.js';
@@ -217,7 +217,7 @@ export class Repair {
 
   /** Called when an enclave member missed a write. A member without anti-entropy gets a hint instead. */
   missed(member: Member, key: string): void {
-    if (supports(member, 'replicaRequests')) this.#antiEntropy.missed(member.id);
+    if (isOurs(member)) this.#antiEntropy.missed(member.id);
     else this.#hints.add(member, key);
   }
 
@@ -330,7 +330,7 @@ class MemberPartners implements Partners {
 
   /** The cluster time up to which this node has compared its data with every running root of its enclave. */
   get comparedWithRootsMs(): number {
-    const roots = this.#members.enclavePeers().filter((member) => member.isRoot && supports(member, 'replicaRequests'));
+    const roots = this.#members.enclavePeers().filter((member) => member.isRoot && isOurs(member));
     return Math.min(...roots.map(({ id }) => this.#comparedMs.get(id) ?? 0));
   }
 
@@ -340,11 +340,11 @@ class MemberPartners implements Partners {
   }
 
   get exist(): boolean {
-    return this.#members.enclavePeers().some((member) => supports(member, 'replicaRequests'));
+    return this.#members.enclavePeers().some(isOurs);
   }
 
   get mustTell(): boolean {
-    return this.#members.enclavePeers().some((member) => supports(member, 'replicaRequests') && this.#awaits(member));
+    return this.#members.enclavePeers().some((member) => isOurs(member) && this.#awaits(member));
   }
 
   get unheld(): number {
@@ -374,9 +374,7 @@ class MemberPartners implements Partners {
     const isAwaited = ({ id, isRoot }: Member): boolean =>
       !!isRoot && (this.#comparedMs.get(id) ?? 0) <= this.#awaitedMs;
     const able = peers
-      .filter(
-        (member) => isAvailableFor(member, 'replicaRequests') && (phase !== 'catching-up' || this.#awaits(member)),
-      )
+      .filter((member) => isAvailable(member) && (phase !== 'catching-up' || this.#awaits(member)))
       .filter((member) => !isNewcomer(member) || isAwaited(member));
     const member = able.find(({ id }) => id === again) ?? able[randomInt(this.#rng, able.length)];
     if (member?.extension === undefined) return undefined;
@@ -414,7 +412,7 @@ class MemberPartners implements Partners {
 
   /** If every member may lack values, only all of them together have everything. */
   get #copiedFromAllMs(): number {
-    const peers = this.#members.votingPeers().filter((member) => supports(member, 'replicaRequests'));
+    const peers = this.#members.votingPeers().filter(isOurs);
     const times = peers.map(({ id }) => this.#copiedMs.get(id) ?? Number.NEGATIVE_INFINITY);
     return this.#members.hasDeadReplica || peers.length === 0 ? Number.NEGATIVE_INFINITY : Math.min(...times);
   }
@@ -448,7 +446,7 @@ class MemberPartners implements Partners {
   #awaits(member: Member): boolean {
     // A volunteer may have shortened the TTLs of its copies.
     if (member.isNonVoting) return false;
-    if (supports(member, 'replicaRequests')) return !this.#through.has(member.extension.instance);
+    if (isOurs(member)) return !this.#through.has(member.extension.instance);
     // Older nodes can't sync, so they aren't awaited. But wait for a member that hasn't answered yet, because it may
     // turn out to run repram-node.
     return member.state === 'alive' && !member.reachable && member.strikes === 0;

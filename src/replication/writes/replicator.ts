@@ -1,5 +1,5 @@
 import type { Formation } from '../../gossip/formation/formation.js';
-import { type Member, type MemberEvent, supports } from '../../gossip/peers/member.js';
+import { isOurs, type Member, type MemberEvent } from '../../gossip/peers/member.js';
 import { forwards } from '../../gossip/peers/quorum.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { Deadlines } from '../../ports/timers.js';
@@ -162,7 +162,7 @@ export class Replicator {
 
   get #countingPeers(): readonly Member[] {
     const { members, voterTable } = this.#parts.peers;
-    return members.votingPeers().filter((member) => voterTable.countsCopyOf(member) && supports(member, 'lists'));
+    return members.votingPeers().filter((member) => voterTable.countsCopyOf(member) && isOurs(member));
   }
 
   #memberChanged(event: MemberEvent): void {

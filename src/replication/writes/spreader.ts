@@ -1,5 +1,5 @@
 import { majorityOf } from '../../basics/majority.js';
-import { isAvailableFor, isLive, type Member, type MemberEvent, supports } from '../../gossip/peers/member.js';
+import { isAvailable, isLive, isOlder, isOurs, type Member, type MemberEvent } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { FULL_FAN_OUT } from '../../gossip/peers/quorum.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
@@ -240,13 +240,13 @@ export class Spreader implements BatchListener {
   }
 
   #canRelay(member: Member): boolean {
-    return isAvailableFor(member, 'batches') && this.#mayRelay(member);
+    return isAvailable(member) && this.#mayRelay(member);
   }
 
   #mayRelay(member: Member): boolean {
     const untilMs = this.#passedOver.get(member.id);
     const isPassedOver = untilMs !== undefined && untilMs > this.#ports.clock.monotonicMs();
-    return supports(member, 'batches') && member.state === 'alive' && !isPassedOver;
+    return isOurs(member) && member.state === 'alive' && !isPassedOver;
   }
 
   /** @param soon number of further members that `--replication` asks for */
@@ -315,16 +315,15 @@ export class Spreader implements BatchListener {
   ): number {
     let rank = 0;
     for (const member of members) {
-      if (member.id === except || !supports(member, 'batches')) continue;
-      const urgency = isAvailableFor(member, 'batches') ? urgencyOf(rank++, acks, soon) : 'later';
+      if (member.id === except || isOlder(member)) continue;
+      const urgency = isAvailable(member) ? urgencyOf(rank++, acks, soon) : 'later';
       this.#batcher.add(member, undefined, writes, urgency);
     }
     return rank;
   }
 
   #sendSpare(members: readonly Member[], writes: readonly OutgoingWrite[]): void {
-    for (const member of members)
-      if (supports(member, 'batches')) this.#batcher.add(member, undefined, writes, 'spare');
+    for (const member of members) if (isOurs(member)) this.#batcher.add(member, undefined, writes, 'spare');
   }
 
   /** Sends the writes to another group's relay, or directly to the group's members if it has no relay. */

@@ -85,7 +85,7 @@ export class QuestionHandler {
     const request = asked && this.#cluster.volunteers.ofAttached(asked, child.clientAddress);
     if (request === undefined) return this.#reply(child, ask.id, REFUSED);
     // A repeated call must get a later version than its earlier attempts, whose deadlines are on the child's clock.
-    if (request.op === 'change' || request.op === 'job') this.#clock.follow({ ms: request.clusterMs ?? 0, logical: 0 });
+    if (request.op === 'change' || request.op === 'job') this.#clock.follow({ ms: request.clusterMs, logical: 0 });
     if (ask.kind === 'replica') this.#answerInTurn(child, ask.id, request, ask.body.byteLength);
     else if (request.op === 'read' && request.lineage) void this.#lineage(child, ask.id, request.key);
     else if (request.op === 'read') void this.#read(child, ask.id, request);
@@ -111,11 +111,7 @@ export class QuestionHandler {
    * clock.
    */
   #isRecent({ op, from, clusterMs }: ReplicaRequest, body: Uint8Array, arrivingMs: number): boolean {
-    return (
-      op !== 'give' ||
-      clusterMs === undefined ||
-      childAge(this.#age, this.#cluster).admitsData(from, clusterMs, body.byteLength, arrivingMs)
-    );
+    return op !== 'give' || childAge(this.#age, this.#cluster).admitsData(from, clusterMs, body.byteLength, arrivingMs);
   }
 
   /** A response can take several milliseconds to compute, so each gets its own turn of the event loop. */

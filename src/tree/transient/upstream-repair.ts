@@ -139,7 +139,7 @@ export class UpstreamRepair {
     if (answer === undefined || answer.from !== parent.info.id) return undefined;
     // A long catch-up may lose its link several times. Large values arriving in between show that the path works.
     if ('entries' in answer && body.byteLength > LARGE_VALUE_BYTES) this.#cluster.repair.stalls.succeeded(ANY_PARENT);
-    if (answer.clusterMs !== undefined) this.#ports.clock.follow({ ms: answer.clusterMs, logical: 0 });
+    this.#ports.clock.follow({ ms: answer.clusterMs, logical: 0 });
     this.#cluster.purges.hear(answer.purges);
     if ('expired' in answer) for (const expired of answer.expired ?? []) this.#cluster.applier.mergeExpired(expired);
     if ('bytes' in answer) this.parentStorage = answer;
