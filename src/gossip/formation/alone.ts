@@ -11,6 +11,7 @@ import { refusalText, strangersText } from './start-rule.js';
  * - `lost`: its enclave had other nodes, but none of them is answering.
  * - `itself`: its seeds lead only to the node itself, or to nodes attached to it.
  * - `secret`, `tls`, `cluster`, `token`, `id-taken`, `refused`: a seed rejected the node.
+ * - `too-old`: a seed runs a release that this one doesn't mix with.
  * - `bad-answer`: a seed's address answers, but neither admits nor rejects the node. It may be a proxy.
  * - `no-answer`: no seed has answered yet.
  * - `unattached`: the node accepts no inbound connections and has no parent.

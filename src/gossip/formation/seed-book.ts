@@ -6,7 +6,7 @@ import type { Self } from '../peers/self.js';
 
 /** Why a running seed rejects this node. `token` means that this node is unknown and has no valid join token. */
 export interface SeedRefusal {
-  readonly cause: 'id-taken' | 'secret' | 'tls' | 'cluster' | 'token' | 'refused';
+  readonly cause: 'id-taken' | 'secret' | 'tls' | 'cluster' | 'token' | 'too-old' | 'refused';
   /** Human-readable explanation. The word "it" in this text refers to the seed. */
   readonly detail: string;
 }

@@ -157,6 +157,9 @@ function judgeReturn(facts: StartFacts, remembered: ClusterRecord, what: Started
   const missing = awaited.filter(({ isBack }) => !isBack);
   if (missing.length === 0) return { kind: 'start', what };
   if (holdsForMajority(awaited, ({ isBack }) => isBack)) return facts.hasListened ? { kind: 'start', what } : WAIT;
+  // A member that is too old is running, so the operator must not be advised to go on without it.
+  const tooOld = remembered.members.find(({ address }) => facts.book.refusalOf(address)?.cause === 'too-old');
+  if (tooOld !== undefined) return refused(facts, tooOld.address);
   const named = missing.slice(0, MAX_NAMED).map(({ id, address }) => `${id} at ${address}`);
   const more = missing.length > MAX_NAMED ? ` and ${missing.length - MAX_NAMED} more` : '';
   const reason =

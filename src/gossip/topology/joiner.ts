@@ -360,7 +360,7 @@ function findingOf(outcome: Exclude<JoinOutcome, { readonly kind: 'joined' }>): 
     case 'turned-away':
       return { state: 'closed', refusal: refusalFor(outcome.reason) };
     case 'too-old':
-      return { state: 'closed', refusal: { cause: 'refused', detail: tooOldText(outcome.nodeId) } };
+      return { state: 'closed', refusal: { cause: 'too-old', detail: tooOldText(outcome.nodeId) } };
     case 'other-cluster':
       // A seed without an identity is still looking for its own cluster.
       if (outcome.cluster.identity.id === '') return { state: 'silent' };

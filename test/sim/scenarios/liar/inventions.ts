@@ -135,13 +135,16 @@ export class Inventions {
   extensionOf(node: NodeInfo): NodeExtension {
     const identity = { id: this.one(node.extension?.identity?.id || 'other', 'other'), epoch: this.one(0, 1000) };
     return {
+      protocol: PROTOCOL,
       ...node.extension,
       incarnation: this.incarnationOf(node),
       instance: this.instanceOf(node),
       ...this.maybe({ rootListS: Math.floor(this.#farFuture() / 1000) }),
       ...this.maybe({ heldSlot: { group: 'managers', size: 3, slot: 1, since: this.time() } }, 0.3),
       ...this.maybe(this.one({ learner: true }, { seeking: true }, { returning: true }, { zone: 'moon' }), 0.3),
-      ...(this.uses('earlier protocols', 0.5) && { protocol: wholeBetween(this.rng, 1, PROTOCOL - 1) }),
+      ...(this.uses('earlier protocols', 0.5) && {
+        protocol: this.one(PROTOCOL - 1, PROTOCOL - 1, wholeBetween(this.rng, 1, PROTOCOL - 2)),
+      }),
       ...(this.uses('other clusters', 0.3) && this.one({ identity }, { identity }, { cluster: 'other' })),
     };
   }

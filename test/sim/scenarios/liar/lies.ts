@@ -125,7 +125,7 @@ export const QUESTIONS: { readonly [Op in ReplicaOp]: (lie: Inventions) => Quest
     entries: entries(lie),
     step: lie.one('apply', 'check', 'forget'),
     ms: EVER.ms,
-    list: undefined,
+    list: lie.list(),
     purges: EVER,
   }),
   digest: () => ({ op: 'digest', root: new Uint8Array(DIGEST_BYTES), purges: EVER }),
@@ -160,7 +160,7 @@ export const QUESTIONS: { readonly [Op in ReplicaOp]: (lie: Inventions) => Quest
 };
 
 export function replicaRequest(lie: Inventions, op: ReplicaOp, from: NodeInfo): ReplicaRequest {
-  const sent = { sentMs: lie.nowMs, clusterMs: lie.one(lie.time(), lie.time(), undefined) };
+  const sent = { sentMs: lie.nowMs, clusterMs: lie.time() };
   return {
     ...QUESTIONS[op](lie),
     ...sent,
@@ -172,7 +172,7 @@ export function replicaRequest(lie: Inventions, op: ReplicaOp, from: NodeInfo): 
 
 export const REPLIES: { readonly [Op in ReplicaOp]: (lie: Inventions) => ReplicaReply<Op> } = {
   read: (lie) => ({
-    ...{ op: 'read', replicas: lie.one(1, 1000), witness: lie.witness(), canRead: true },
+    ...{ op: 'read', replicas: lie.one(1, 1000), witness: lie.witness(), cover: 'whole' },
     ...lie.one({}, { entry: lie.entry() }, { version: lie.entry().version, expiredMs: lie.nowMs }),
   }),
   keys: (lie) => ({ op: 'keys', keys: [lie.entry().key] }),
