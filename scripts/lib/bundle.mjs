@@ -86,7 +86,6 @@ const CLIENT_FILES = [
   'types.d.ts',
   'errors.d.ts',
   'secrets.d.ts',
-  'earlier-nodes.js',
   'error-codes.js',
   'error-codes.d.ts',
   'http-api.js',

@@ -53,7 +53,7 @@ export class RepramStore {
 
   async decrement(key: string): Promise<void> {
     try {
-      await this.#patience.changeOnce((signal) =>
+      await this.#patience.change((signal) =>
         this.#client.increment(keyFor(this.prefix, key), { by: -1, limit: 0, signal }),
       );
     } catch (error) {

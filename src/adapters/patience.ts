@@ -4,7 +4,6 @@ import { afterSilence } from '../client/time.js';
 
 /** A visitor can't wait for the client's timeout. A cut-off node may hold a write for 5 s, and a failover takes 2 s. */
 const SILENCE_MS = 7000;
-const MAX_ATTEMPTS = 5;
 
 type Call<T> = (signal: AbortSignal) => Promise<T>;
 
@@ -36,21 +35,8 @@ export class Patience {
   }
 
   /** Runs a write that needs a vote. */
-  changeOnce<T>(call: Call<T>): Promise<T> {
-    return this.#run(call, SILENCE_MS, OutcomeUnknown);
-  }
-
-  /** Like `changeOnce`, but retries after an unknown outcome, which 0.5.0 nodes need. The write may apply twice. */
   change<T>(call: Call<T>): Promise<T> {
-    return this.changeOnce(async (signal) => {
-      for (let attempt = 1; ; attempt++) {
-        try {
-          return await call(signal);
-        } catch (error) {
-          if (!(error instanceof OutcomeUnknown) || signal.aborted || attempt === MAX_ATTEMPTS) throw error;
-        }
-      }
-    });
+    return this.#run(call, SILENCE_MS, OutcomeUnknown);
   }
 
   async #run<T>(

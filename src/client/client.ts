@@ -213,7 +213,6 @@ export class Client implements Repram {
       body: () => this.#bodyOf(key, typeof value === 'function' ? value() : value),
       put: async (body, limits) => (await this.#write(key, body, ttl, limits)).ttl,
       putExactly: async (body, limits) => (await this.#write(key, body, askedTtl('ttl', ttl, true), limits)).ttl,
-      overwrite: (body, limited) => this.#overwrite(key, body, ttl, limited),
       abandoned: (given) => this.#nodes.unconfirmed.add(key, given || assumedTtl(ttl)),
       granted: (given) => this.#ttlWarnings.check('value', key, asked, given),
       failed: (error) => this.#warn(`cannot renew ${JSON.stringify(key)}, still trying: ${String(error)}`),
@@ -221,19 +220,11 @@ export class Client implements Repram {
     return this.#order.run('write', key, options.signal, () => keep(kept, this.#renewals, options.signal));
   }
 
-  /** Writes conditionally, whether or not the key exists, and returns the TTL. Only `signal` limits the attempts. */
-  async #overwrite(key: string, body: RequestBody, ttl: number, signal: AbortSignal): Promise<number> {
-    for (let exists = true; ; exists = !exists) {
-      const written = decided(key, ttl, await this.#propose(key, body, ttl, exists ? '*' : IF_ABSENT, signal));
-      if (written !== undefined) return written.ttl;
-    }
-  }
-
   async #write(
     key: string,
     body: RequestBody,
     sent: AskedTtl,
-    { signal, timeoutMs, hasFallback }: Pick<NodeRequest, 'signal' | 'timeoutMs' | 'hasFallback'>,
+    { signal, timeoutMs }: Pick<NodeRequest, 'signal' | 'timeoutMs'>,
     isCache = false,
   ): Promise<Written> {
     const path = dataPath(key);
@@ -243,7 +234,6 @@ export class Client implements Repram {
       method: 'PUT',
       path: isCache ? withQuery(path + query, 'cache=true') : path + query,
       value: { key, ttl: sent, isCache },
-      hasFallback,
       body,
       signal,
       timeoutMs,

@@ -75,8 +75,6 @@ const TABLE = {
   storage_full: { status: 507, happened: 'no', repeat: 'elsewhere' },
   /** The result doesn't fit yet. The task's lease was renewed. */
   no_room_for_result: { status: 507, happened: 'no', repeat: 'yes' },
-  /** A node of 0.7.0 or earlier had no room for the result, and set the task aside. */
-  result_not_stored: { status: 507, happened: 'partly', repeat: 'no' },
 
   /** An argument is invalid. */
   bad_usage: { happened: 'no', repeat: 'no' },
@@ -96,11 +94,11 @@ const TABLE = {
   bad_response: { happened: 'maybe', repeat: 'no' },
   /** The key can't reach this node intact. */
   unsendable_key: { happened: 'no', repeat: 'elsewhere' },
-  /** The node is too old for this call. */
+  /** The node's release is too old for this client. If the node was new to the client, it may have run the call. */
+  node_too_old: { happened: 'maybe', repeat: 'elsewhere' },
+  /** An upstream node doesn't have this call. */
   unknown_call: { happened: 'no', repeat: 'elsewhere' },
-  /** The node is too old for an option. */
-  unknown_option: { happened: 'no', repeat: 'no' },
-  /** An old node wrote the value, but ignored the condition or exact TTL. */
+  /** An upstream node wrote the value, but ignored the condition or exact TTL. */
   option_ignored: { happened: 'partly', repeat: 'no' },
   /** The value isn't text or JSON, or has a newer encryption format. */
   not_readable: { happened: 'no', repeat: 'no' },
@@ -136,6 +134,11 @@ export function codeOfStatus(status: number): ErrorCode {
   if (status < 400) return 'bad_response';
   const fallback = status < 500 ? 'invalid_request' : 'internal_error';
   return CODES.find((code) => ERROR_CODES[code].status === status) ?? fallback;
+}
+
+/** @param sent the code that the node sent. Upstream nodes send none, and a later release may send an unknown one. */
+export function codeOfRefusal(status: number, sent: string | null | undefined): ErrorCode {
+  return isErrorCode(sent) ? sent : codeOfStatus(status);
 }
 
 export function isErrorCode(text: unknown): text is ErrorCode {

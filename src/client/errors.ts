@@ -1,6 +1,5 @@
 import { durationText } from '../basics/duration.js';
-import { codeOfRefusal, upgradeHint } from './earlier-nodes.js';
-import { codeOfStatus, ERROR_CODES, type ErrorCode } from './error-codes.js';
+import { codeOfRefusal, codeOfStatus, ERROR_CODES, type ErrorCode } from './error-codes.js';
 import {
   ERROR_HEADER,
   FAILURES,
@@ -68,7 +67,7 @@ export class NotReachable extends ClientError {
 
 /**
  * A conditional write, a delete, an increment or a call on a queue may or may not have been applied, because no
- * majority answered in time, or the nodes are too old for a safe repeat. Read the key with `quorum` to find out.
+ * majority answered in time. Read the key with `quorum` to find out.
  */
 export class OutcomeUnknown extends ClientError {
   override readonly name = 'OutcomeUnknown';
@@ -170,15 +169,24 @@ export function unsendableKey(url: string): Refused {
   return Object.assign(new Refused(unsendableKeyText(url), 400, 'unsendable_key'), { isFromNode: false });
 }
 
-/** A node doesn't know the calls on counters and queues. */
-export class TooOld extends Refused {
-  /** @param isRecent whether 0.3.0 lacks the call too */
-  constructor(url: string, isRecent: boolean) {
-    const text = isRecent
-      ? "doesn't know this call; upgrade the node"
-      : 'has no counters or queues; upgrade the node to 0.3.0 or later';
-    super(`${url} ${text}${pathHelp(url, 404)}`, 501, 'unknown_call');
-  }
+/** Builds the error for a call on a counter or a queue that a node answered with 404. */
+export function unknownCall(url: string): Refused {
+  const help = pathHelp(url, 404) || ' (upstream nodes serve only plain values)';
+  return new Refused(`${url} has no counters or queues${help}`, 501, 'unknown_call');
+}
+
+/** The versions of our releases before 0.9.0. Upstream nodes send 1.0.0 or more. */
+const TOO_OLD = /^0\.[0-8]\./;
+
+/** Returns an error if `version`, the value of `NODE_HEADER`, names a release that this client can't use. */
+export function tooOld(url: string, version: string | null): Refused | undefined {
+  if (version === null || !TOO_OLD.test(version)) return undefined;
+  const advice = 'upgrade the nodes first, to 0.9.0 and then to this release';
+  return new Refused(
+    `${url} runs repram-node ${version}, which is too old for this client; ${advice}`,
+    501,
+    'node_too_old',
+  );
 }
 
 export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean {
@@ -190,19 +198,14 @@ export function isDenial(error: unknown): boolean {
   return hasCode(error, 'token_required', 'forbidden', 'out_of_scope');
 }
 
-/** Whether the node's release lacks the call or an option. It changed nothing, and another node may be upgraded. */
-export function needsUpgrade(error: Error): boolean {
-  return hasCode(error, 'unknown_call', 'unknown_option');
-}
-
-/** Whether the node, its parent or another member is too old for the call. */
-export function isOutdated(error: unknown): boolean {
-  return hasCode(error, 'unknown_call', 'unknown_option', 'cluster_outdated');
+/** Whether the node can't serve the call at all. Waiting won't help, but another node may. */
+export function isUnsuitable(error: unknown): boolean {
+  return hasCode(error, 'node_too_old', 'unknown_call');
 }
 
 /** Whether a node set the task aside because it couldn't keep the result. That answer is final. */
 export function wasSetAside(error: unknown): boolean {
-  return hasCode(error, 'result_too_large', 'result_not_stored');
+  return hasCode(error, 'result_too_large');
 }
 
 /** Whether no voter has room for a task's result yet. The worker still has the task, with a renewed lease. */
@@ -238,8 +241,8 @@ function refusalOf(
   body: Uint8Array,
   againMs: number,
 ): Refused {
-  const code = codeOfRefusal(status, sentCode, body);
-  const help = code === 'unknown_option' ? upgradeHint(body) : tokenHelp(status, code, body) || pathHelp(who, status);
+  const code = codeOfRefusal(status, sentCode);
+  const help = tokenHelp(status, code, body) || pathHelp(who, status);
   return refusedWith(refusalText(who, status, body) + help, status, code, againMs);
 }
 

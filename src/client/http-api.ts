@@ -16,14 +16,11 @@ export function isFromNode({ headers }: { readonly headers: Pick<Headers, 'has'>
  */
 export const CUT_OFF_HEADER = 'X-REPRAM-Cut-Off';
 
-/** A node sends this header if it took the key from the query string. Early builds of 0.1 and older nodes can't. */
+/** A node sends this header if it took the key from the query string. Upstream nodes can't. */
 export const KEY_HEADER = 'X-REPRAM-Key';
 
 /** A change may carry `FROM-UNTIL` in this header: the span of cluster time in which it may take effect. */
 export const DEADLINE_HEADER = 'X-REPRAM-Deadline';
-
-/** Ends the deadline of an HTTP request that has an id. 0.5.0 then rejects the request instead of ignoring its id. */
-export const NEEDS_ID_SUFFIX = '-id';
 
 /** The cluster time in milliseconds. Nodes send it in answer to a deadline and to a health check. */
 export const CLUSTER_TIME_HEADER = 'X-REPRAM-Time';
@@ -39,17 +36,17 @@ export const REQUEST_ID_PARAMETER = 'request';
 
 /**
  * The query parameter of a delete whose client has an unconfirmed write to the key: the seconds that this write may still
- * live. The voters keep the deletion that long, even if they have no value. Releases up to 0.8.0 ignore it.
+ * live. The voters keep the deletion that long, even if they have no value.
  */
 export const UNCONFIRMED_PARAMETER = 'unconfirmed';
 
-/** Sent with the cluster time if the node and its whole enclave know request ids. */
+/** Sent with the cluster time. Clients of 0.9.0 send request ids only after they have seen it. */
 export const REPEATS_HEADER = 'X-REPRAM-Repeats';
 
 /** Sent with the cluster time once the node knows its cluster. */
 export const CLUSTER_ID_HEADER = 'X-REPRAM-Cluster-Id';
 
-/** The node's enclave, percent-encoded. Sent with the cluster time, but not by releases up to 0.7.0. */
+/** The node's enclave, percent-encoded. Sent with the cluster time. */
 export const ENCLAVE_HEADER = 'X-REPRAM-Enclave';
 
 /** Names the cause of a refusal with one of `ERROR_CODES`. */
@@ -61,10 +58,7 @@ export const LATE_STATUS = 408;
 /** A call may send its TTL in this header instead of the query string. */
 export const TTL_HEADER = 'X-TTL';
 
-/**
- * Starts a TTL that the node must grant exactly, as in `exact:10s`. Releases up to 0.3.0 reject such a TTL, but they
- * would ignore a separate parameter.
- */
+/** Starts a TTL that the node must grant exactly, as in `exact:10s`. */
 export const EXACT_PREFIX = 'exact:';
 
 // Response headers that describe a value.
@@ -227,7 +221,6 @@ const MAX_EVENT_CHARS = 16 * 1024 * 1024;
  * data.
  */
 export function dataIn(event: string): string | undefined {
-  // `.` and `$` would stop at U+2028 and U+2029, which early builds of 0.1 don't escape.
   return /(?:^|\n)data: ?([^\r\n]*)/.exec(event)?.[1];
 }
 

@@ -27,7 +27,7 @@ interface KeyRequester<T extends KeyResponse> {
 }
 
 export function unsendableKeyText(url: string): string {
-  const advice = 'Upgrade the node, or make the proxy pass paths and queries unchanged';
+  const advice = 'Make the proxy pass paths and queries unchanged';
   return `${url} cannot take this key: a proxy or the node would rewrite it in the URL path. ${advice}`;
 }
 
@@ -35,8 +35,8 @@ export function unsendableKeyText(url: string): string {
  * Puts keys into URLs so that no proxy turns them into other keys.
  *
  * Most keys go in the path, with literal slashes because Apache rejects `%2F`. Fragile keys go in the query string,
- * which proxies leave alone. Early builds of 0.1 and older nodes reject that form. They get the key in the path, but
- * only after a probe has shown that such paths arrive unchanged.
+ * which proxies leave alone. Upstream nodes reject that form. They get the key in the path, but only after
+ * a probe has shown that such paths arrive unchanged.
  */
 export class KeyPaths {
   /** URLs of the probes that passed. At most two per node. */

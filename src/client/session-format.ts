@@ -17,7 +17,7 @@ export const CALL = {
   keyBytes: 6,
   /**
    * Seconds (u32). For PUT and CHANGE, this is the TTL, and 0 selects the node's default. For WAIT and WATCH, it is the
-   * maximum wait. For DELETE, it is `UNCONFIRMED_PARAMETER` or 0, and releases up to 0.8.0 ignore it.
+   * maximum wait. For DELETE, it is `UNCONFIRMED_PARAMETER` or 0.
    */
   ttl: 8,
   /** Length of the body in bytes (u32). */
@@ -35,23 +35,21 @@ export const CALL = {
  *
  * `CHANGE` is a conditional PUT. Its body is the condition, a line feed, and the value. The body of `DELETE` is an
  * optional condition. A condition is `IF_ABSENT` or an `If-Match` value. The answer's body is the fencing number in
- * decimal for `CHANGE`, and empty for `DELETE`. A 412 answer describes the current value, with size 0. Early builds of
- * 0.1 return 400 for both operations.
+ * decimal for `CHANGE`, and empty for `DELETE`. A 412 answer describes the current value, with size 0.
  *
- * `CHANGE_KEEPING_EXPIRY` is a `CHANGE` with `ttl=keep`. It needs an `If-Match` value and ignores `ttl`. It is a
- * separate operation so that nodes of 0.1 return 400. They would take a special `ttl` for a number of seconds.
+ * `CHANGE_KEEPING_EXPIRY` is a `CHANGE` with `ttl=keep`. It needs an `If-Match` value and ignores `ttl`.
  *
- * `EXACT_PUT` and `EXACT_CHANGE` are a `PUT` and a `CHANGE` with an exact TTL. Releases up to 0.3.0 return 400.
+ * `EXACT_PUT` and `EXACT_CHANGE` are a `PUT` and a `CHANGE` with an exact TTL.
  *
  * The body of `DEADLINE` has the same format as `DEADLINE_HEADER`. It applies to all later changes, and is answered
- * with `TIME_STATUS`. Releases up to 0.4.0 return 400.
+ * with `TIME_STATUS`.
  *
  * The body of `REQUEST_ID` has the same format as `REQUEST_ID_HEADER`. It gets no answer, and applies only to the next
- * call. Releases up to 0.5.0 return 400.
+ * call.
  *
  * The other operations are the calls on counters and queues. The key is the counter's key or the queue's name. The body
  * is the query string of the HTTP call, followed by a line feed and the HTTP body if there is one. The answer has the
- * same status and body as over HTTP. Releases that lack the call return 400.
+ * same status and body as over HTTP.
  */
 export const OPERATIONS = {
   TOKEN: 0,
@@ -95,13 +93,11 @@ export const TIME_STATUS = 204;
 
 /**
  * `FAILOVER` says that the client has other nodes to go to. From that call on, a node that is cut off from its cluster
- * sets `CUT_OFF_BIT` in the session's answers and ends its long polls early. Early builds of 0.1 treat it as `PLAIN`.
- * The modes can't be combined, because those builds would then ignore `QUORUM`. On any call but `WATCH`, the mode also
+ * sets `CUT_OFF_BIT` in the session's answers and ends its long polls early. On any call but `WATCH`, the mode also
  * stands for `failover=true` on the session's plain writes from then on.
  *
  * `IN_LINE` makes a change with `IF_ABSENT` fail while other claims wait for the key. `NO_HOLD` is `hold=false`, and
- * `CACHE` is `cache=true`. `MARKS` asks only for `CUT_OFF_BIT`.
- * Releases up to 0.8.0 treat it as `PLAIN`.
+ * `CACHE` is `cache=true`. `MARKS` asks only for `CUT_OFF_BIT`. The modes can't be combined.
  */
 export const MODES = { PLAIN: 0, QUORUM: 1, FAILOVER: 2, IN_LINE: 3, NO_HOLD: 4, CACHE: 5, MARKS: 6 } as const;
 

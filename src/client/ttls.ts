@@ -51,11 +51,11 @@ export function secondsIn(ttl: AskedTtl): number | undefined {
   return ttl === KEEP_TTL ? undefined : ttl;
 }
 
-/** Older nodes ignore a TTL that they can't parse, and a parent up to 0.3.0 doesn't announce its maximum. */
+/** Upstream nodes ignore a TTL that they can't parse. */
 export function checkExact(key: string, asked: AskedTtl, given: number): void {
   if (!isExact(asked) || secondsIn(asked) === given) return;
   const message = `the node stored ${JSON.stringify(key)} for ${given} s instead of exactly ${secondsIn(asked)} s`;
-  throw new Refused(`${message}; upgrade the nodes, and give them the same --max-ttl`, 400, 'option_ignored');
+  throw new Refused(`${message} (upstream nodes have no exact TTLs)`, 400, 'option_ignored');
 }
 
 /** The subject of each kind of warning. */

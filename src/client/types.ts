@@ -38,8 +38,8 @@ export interface ConnectOptions extends TtlOptions {
   readonly WebSocket?: WebSocketClass | false | undefined;
   /**
    * Called if a node grants a different TTL than a call asked for, if `keep` can't renew its value, if a read
-   * comes from a node that is cut off, and if the platform denies access to `REPRAM_VALUE_SECRET`. Defaults to
-   * `console.warn`.
+   * comes from a node that is cut off, if the client skips a URL, and if the platform denies access to
+   * `REPRAM_VALUE_SECRET`. Defaults to `console.warn`.
    */
   readonly onWarning?: ((message: string) => void) | undefined;
 }

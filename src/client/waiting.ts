@@ -1,7 +1,7 @@
 import { POLL_MS } from './connection/node-request.js';
 import type { Nodes } from './connection/nodes.js';
 import { ERROR_CODES } from './error-codes.js';
-import { blocksUntil, type ClientError, isBlock, isOutdated, isPassing, Refused } from './errors.js';
+import { blocksUntil, type ClientError, hasCode, isBlock, isPassing, isUnsuitable, Refused } from './errors.js';
 import { pause } from './time.js';
 
 /** Minimum interval between polls. A poll ends at once if it fails, finds no connection, or reaches an older node. */
@@ -82,7 +82,8 @@ export class Wait {
   /** Whether the error may pass before the deadline. */
   survives(error: unknown): boolean {
     const { endMs, signal, throwsAll } = this.#limit;
-    if (throwsAll || signal?.aborted || this.isOver || !isPassing(error) || isOutdated(error)) return false;
+    if (throwsAll || signal?.aborted || this.isOver || !isPassing(error)) return false;
+    if (isUnsuitable(error) || hasCode(error, 'cluster_outdated')) return false;
     if (error instanceof Refused && DENIALS.includes(error.status)) return false;
     if (isBlock(error)) return !blocksUntil(error, endMs);
     return this.#isAccepted || this.#mayStartAfter(error as ClientError);

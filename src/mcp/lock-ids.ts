@@ -13,7 +13,7 @@ const UUID = /^[\da-f]{8}(-?[\da-f]{4}){3}-?[\da-f]{12}$/i;
 
 /**
  * Models copy these UUIDs from documentation. No list can be complete: two agents without a session that choose the same
- * unlisted UUID count as one. We still trust other UUIDs, because programs written for 0.4 repeat calls with their own.
+ * unlisted UUID count as one. We still trust other UUIDs, because programs may repeat calls with their own.
  */
 const EXAMPLE_UUID = /^(123e4567|550e8400|f47ac10b|3fa85f64|6ba7b810|a1b2c3d4|12345678|(.)\2{7})/i;
 
@@ -44,7 +44,7 @@ export function lockerOf(lockId: string | undefined, session: string | undefined
   // Without a session, only a random id shows that two calls come from the same agent.
   const caller = session ?? (looksRandom ? '' : randomUUID());
   const id = isIssued ? given : issue(`${given} ${caller}`);
-  // Programs written for 0.4 renew and unlock with their own id, even after a reconnect.
+  // A program may renew and unlock with its own id, even after a reconnect.
   const keepsGiven = !isIssued && (looksRandom || session === undefined);
   const sinceMs = Math.min(Number(since ?? Date.now()), Date.now());
   const ids = keepsGiven ? [id, given] : [id];
@@ -54,13 +54,11 @@ export function lockerOf(lockId: string | undefined, session: string | undefined
     idFor: (value) => (hasMark(value, id) ? id : given),
     waitingId: `${looksRandom ? given : id}.${sinceMs}`,
     sinceMs,
-    // Nodes of 0.4 search the claim for `"value":"<mark>"}`, so they accept each id in this form.
     value: marks.length > 1 ? marks : markOf(id),
     isOfSession: (value) => sessionId !== undefined && hasMark(value, sessionId),
-    // Only a node of 0.4 writes the mark of a UUID alone.
-    hasTaken: (value) => hasMark(value, id) || (looksRandom && value === markOf(given)),
+    hasTaken: (value) => hasMark(value, id),
     // A waiter's id must not change the claim of a holder that chose the same UUID.
-    mayChange: (value) => hasMark(value, id) || (since === undefined ? hasMark(value, given) : value === markOf(given)),
+    mayChange: (value) => hasMark(value, id) || (since === undefined && hasMark(value, given)),
   };
 }
 

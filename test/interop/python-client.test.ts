@@ -109,12 +109,12 @@ test.concurrent.for(classes('test_clusters.TwoClusters'))('%s passes with a seco
   await runPythonTests(name, [...cluster.nodes, other]).finally(() => other.stop());
 });
 
-test.concurrent.for(classes('test_repeats.EarlierRelease'))('%s passes on release 0.5.0', async (name, { skip }) => {
-  const command = earlierRelease(skip);
+test.concurrent.for(classes('test_errors.TooOld'))('%s passes with a node of 0.8.0', async (name, { skip }) => {
+  const command = earlierRelease(skip, '0.8.0');
   const node = new NodeProcess('earlier', await freePort(), {});
   try {
     await node.start({ command });
-    await runPythonTests(name, [node]);
+    await runPythonTests(name, [node, ...cluster.nodes]);
   } finally {
     await node.kill();
   }

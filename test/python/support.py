@@ -150,11 +150,15 @@ def raw_proxy(reply, received):
     return Raw
 
 
-def way_to_node(loses=lambda method: False, path=lambda path: path, etag=lambda etag: etag, has_ids=True, seen=None):
+def expired_receipts():
+    """Makes the client act as if the nodes had forgotten each result by the time of a repeat."""
+    return mock.patch("repram._retry_policy._RECEIPT", 0)
+
+
+def way_to_node(loses=lambda method: False, path=lambda path: path, etag=lambda etag: etag, seen=None):
     """
     Returns a handler that forwards to the first node, and drops the response if `loses(method)` is true. `path` and
-    `etag` rewrite what passes through. Without `has_ids`, the node looks like a release without request ids. The list
-    `seen` gets the method, path and request id of each request.
+    `etag` rewrite what passes through. The list `seen` gets the method, path and request id of each request.
 
     A busy machine must not change what a test sees. So health checks skip `loses` and `path`, and changes lose their
     deadline, because a missed deadline would repeat them.
@@ -183,8 +187,7 @@ def way_to_node(loses=lambda method: False, path=lambda path: path, etag=lambda 
                 return
             self.send_response_only(answer.status)
             for name, value in answer.getheaders():
-                if has_ids or name.lower() not in ("x-repram-repeats", "x-repram-cluster-id"):
-                    self.send_header(name, etag(value) if name.lower() == "etag" else value)
+                self.send_header(name, etag(value) if name.lower() == "etag" else value)
             self.end_headers()
             self.wfile.write(content)
 

@@ -12,7 +12,7 @@ from contextlib import ExitStack
 
 import repram
 from repram import connect
-from support import FOLDER, URLS, served, way_to_node
+from support import FOLDER, URLS, expired_receipts, served, way_to_node
 
 
 class Claims(unittest.TestCase):
@@ -80,9 +80,10 @@ class Renewals(unittest.TestCase):
             self.assertTrue(held.held)
         self.assertIsNone(client.get("kept", quorum=True))
 
+    @expired_receipts()
     def test_recovers_claims_and_reports_writes_whose_response_was_lost(self):
         losses = []
-        with served(way_to_node(lambda method: method in losses and not losses.remove(method), has_ids=False)) as url:
+        with served(way_to_node(lambda method: method in losses and not losses.remove(method))) as url:
             with connect(url) as client:
                 losses.append("PUT")
                 with client.claim("found", ttl=6, wait=0) as held:

@@ -29,7 +29,7 @@ class Node:
 
     def headers(self):
         names = {"X-REPRAM-Cluster-Id": self.cluster, "X-REPRAM-Enclave": "" if self.is_old else quote(self.enclave)}
-        return {"X-REPRAM-Repeats": "true", **{header: name for header, name in names.items() if name}}
+        return {header: name for header, name in names.items() if name}
 
     def respond(self, method, path):
         if path == "/v1/topology":

@@ -158,7 +158,7 @@ class Connections(unittest.TestCase):
         with forgetful_proxy() as (url, drop), connect(url) as client:
             client.get("thawed")
             drop()
-            with mock.patch.object(repram._pool, "FRESH", 0):
+            with mock.patch.object(repram._pool, "_FRESH", 0):
                 first = client.create("thawed", 1)
             drop()
             with mock.patch.object(repram._pool, "_connection_end", side_effect=[0, *[float("inf")] * 9]):

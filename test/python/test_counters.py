@@ -7,7 +7,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import ODD, URLS, dead_node, refusing, served, way_to_node
+from support import ODD, URLS, dead_node, expired_receipts, refusing, served, way_to_node
 
 
 class Counters(unittest.IsolatedAsyncioTestCase):
@@ -26,13 +26,14 @@ class Counters(unittest.IsolatedAsyncioTestCase):
         self.assertEqual({count.value for count in counts}, {1, 2})
 
     @mock.patch("repram._liveness.LEAVE", 20)
-    def test_without_an_id_fails_over_only_if_the_call_had_no_effect(self):
-        for handler in (way_to_node(lambda method: method == "POST", has_ids=False), refusing(504)):
+    @expired_receipts()
+    def test_without_a_receipt_fails_over_only_if_the_call_had_no_effect(self):
+        for handler in (way_to_node(lambda method: method == "POST"), refusing(504)):
             with served(handler) as url, connect([url, URLS[0]]) as client:
                 self.assertRaisesRegex(repram.OutcomeUnknown, "incremented", client.increment, "once")
         with served(refusing(503)) as busy, served(refusing(404)) as old, dead_node() as dead:
             self.assertEqual(connect([busy, dead, old, URLS[0]]).increment("once").value, 2)
-            self.assertRaisesRegex(repram.Refused, "upgrade", connect(old).increment, "once")
+            self.assertRaisesRegex(repram.Refused, "has no counters", connect(old).increment, "once")
             self.assertRaises(repram.NotReachable, connect([old, dead]).increment, "once")
 
     def test_rejects_anything_but_whole_numbers(self):

@@ -187,7 +187,7 @@ class Deadlines(unittest.TestCase):
         class Balancer(stand_in(lambda *_: reply[0], lambda: reply[0])):
             def answer(self):
                 now_ms = int(1000 * time.time()) - next(lags)
-                headers = {"X-REPRAM-Time": now_ms, "X-REPRAM-Repeats": "true", "X-Original-TTL": 60, "ETag": '"1"'}
+                headers = {"X-REPRAM-Time": now_ms, "X-Original-TTL": 60, "ETag": '"1"'}
                 reply[:] = [(201 if self.command == "PUT" else 200, {**headers, "X-Fencing-Number": 1}, "{}")]
                 if now_ms < int(self.headers.get("X-REPRAM-Deadline", "0").split("-")[0]):
                     refused.append(self.path)

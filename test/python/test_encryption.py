@@ -12,7 +12,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import ODD, OTHER_SECRET, SECRET, URLS, VECTORS, increment, served, way_to_node
+from support import ODD, OTHER_SECRET, SECRET, URLS, VECTORS, expired_receipts, increment, served, way_to_node
 
 
 class Secrets(unittest.TestCase):
@@ -158,9 +158,10 @@ class Encryption(unittest.TestCase):
                 self.assertFalse(held._lease._is_renewed(repram._clock.now()))
         self.assertEqual(self.client(OTHER_SECRET).get("taken over", quorum=True), "x")
 
+    @expired_receipts()
     def test_recognizes_its_claim_after_lost_responses(self):
         losses = ["PUT"]
-        with served(way_to_node(lambda method: method in losses and not losses.remove(method), has_ids=False)) as url:
+        with served(way_to_node(lambda method: method in losses and not losses.remove(method))) as url:
             with connect(url, secret=SECRET) as client:
                 with client.claim("found encrypted", ttl=60, wait=0) as held:
                     losses.append("PUT")

@@ -17,11 +17,21 @@ from unittest import mock
 import repram
 import support
 from repram import connect, connect_async
-from support import NODES, URLS, raw_proxy, result, run_program, served, stand_in, timeouts_stopped_until
+from support import (
+    NODES,
+    URLS,
+    expired_receipts,
+    raw_proxy,
+    result,
+    run_program,
+    served,
+    stand_in,
+    timeouts_stopped_until,
+)
 
 
-def heard_as_earlier_release(client, url):
-    """The node then gets a change without a health check, and without a request id."""
+def mark_as_known(client, url):
+    """The node then gets a change without a health check."""
     client._calls.nodes.liveness[url].heard()
     client._calls.nodes.identities.heard(url, repram._request.Answer(200, {}))
 
@@ -55,7 +65,7 @@ class CutOff(unittest.TestCase):
             over.wait()
             return 503, {}, ""
 
-        headers = {"X-REPRAM-Cut-Off": "true", "X-REPRAM-Repeats": "true"}
+        headers = {"X-REPRAM-Cut-Off": "true"}
         with served(stand_in(respond, lambda: (200, headers, ""))) as stuck:
             self.addCleanup(over.set)
             # The test would time out before the call does.
@@ -193,23 +203,15 @@ class HungNode(unittest.TestCase):
 
         self.with_both_clients(put, create, first_key)
 
-    def test_an_increment_without_an_id_stays_off_the_other_nodes(self):
-        async def increment(client, key):
-            heard_as_earlier_release(client, URLS[2])
-            with self.assertRaisesRegex(repram.OutcomeUnknown, f"{URLS[2]}: the node has been unresponsive"):
-                await result(client.increment(key))
-            self.assertIsNone(await result(client.get(key, quorum=True)))
-
-        self.with_both_clients(increment)
-
     @mock.patch("repram._liveness._LINGER", 30)
+    @expired_receipts()
     def test_one_call_with_a_short_deadline_moves_the_client(self):
         def cancelled(call):
             return connect_async, lambda client: asyncio.run(asyncio.wait_for(call(client), 0.05))
 
         def timed_out(client):
             nodes = client._calls.nodes
-            heard_as_earlier_release(client, URLS[2])
+            mark_as_known(client, URLS[2])
             with mock.patch.object(nodes.connections, "_request", wraps=nodes.connections._request) as request:
                 with timeouts_stopped_until(lambda: request.called):
                     with self.assertRaisesRegex(repram.OutcomeUnknown, f"{URLS[2]}: no response within"):

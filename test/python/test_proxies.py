@@ -19,7 +19,7 @@ def normalized(target):
 
 
 def without_query_keys(target):
-    """Makes the node reject a key in the query, like an earlier release."""
+    """Makes the node reject a key in the query, like an upstream node."""
     return "/v1/unknown" if "?key=" in target else target
 
 

@@ -121,11 +121,11 @@ class Queues(unittest.TestCase):
             workers[0].result()
         worker.assert_not_called()
 
-    def test_skips_an_earlier_release_or_asks_for_an_upgrade(self):
+    def test_skips_an_upstream_node_or_says_that_it_has_no_queues(self):
         with served(refusing(404)) as old:
             jobs = connect(old).queue("q")
             for call in (jobs.stats, jobs.take, lambda: jobs.add("x"), lambda: jobs.work(print, concurrency=2)):
-                self.assertRaisesRegex(repram.Refused, "upgrade", call)
+                self.assertRaisesRegex(repram.Refused, "has no queues", call)
             self.assertTrue(connect([old, URLS[0]]).queue(self.jobs.name).add("x").added)
 
     def test_rejects_bad_arguments(self):

@@ -21,11 +21,9 @@ from support import HEALTH, URLS, increment, patience, result, run_program, serv
 
 TABLE = json.loads((Path(__file__).parents[1] / "support" / "retry-cases.json").read_bytes())
 
-NAMES = {"doubtMs": "doubt_age", "saidMs": "said_age"}
+NAMES = {"doubtMs": "doubt_age"}
 
-WITH_IDS = (200, {"X-REPRAM-Repeats": "true"}, "")
-ID_REJECTED = (400, {}, 'Unknown parameter "request": this call takes key')
-COUNTED = (200, {}, '{"counted": true, "value": 1, "expires_in": 1}')
+COUNTED = (200, {}, '{"counted": true, "value": 1, "expires_in": 1, "ttl": 1}')
 
 
 def cases_of(section):
@@ -217,8 +215,8 @@ class RequestIds(Case):
         first, second, third, later = (numbers(id) for *_, id in seen if id)
         self.assertEqual((first, second[:2], len(second), third, later), ([1, 1], [1, 1], 3, second, [2, 2]))
 
-    def test_a_healthy_call_needs_no_health_check_after_a_pause(self):
-        with lossy() as (url, _, seen), connect(url) as client, mock.patch.object(policy, "FRESH", 0):
+    def test_a_healthy_call_needs_only_the_first_health_check(self):
+        with lossy() as (url, _, seen), connect(url) as client:
             for _ in range(3):
                 client.increment(self.key)
         self.assertEqual([method for method, *_ in seen], ["GET", "POST", "POST", "POST"])
@@ -226,40 +224,19 @@ class RequestIds(Case):
     def test_a_refusal_of_the_repeat_leaves_the_outcome_unknown(self):
         for status in (400, 401, 429, 507):
             answers = [(status, {"Retry-After": "60"}, "refused"), (504, {}, "first")]
-            with served(stand_in(lambda *_, answers=answers: answers.pop(), lambda: WITH_IDS)) as url:
+            with served(stand_in(lambda *_, answers=answers: answers.pop())) as url:
                 self.assertRaisesRegex(repram.OutcomeUnknown, "first.*refused", connect(url).increment, "a")
 
     @mock.patch.object(policy, "_RECEIPT", 3)
     def test_repeats_end_with_the_receipt(self):
-        with served(stand_in(lambda *_: (504, {}, ""), lambda: WITH_IDS)) as url:
+        with served(stand_in(lambda *_: (504, {}, ""))) as url:
             self.assertRaises(repram.OutcomeUnknown, connect(url, timeout=600).increment, "a")
 
     def test_a_call_in_doubt_returns_to_a_node_that_failed_before(self):
         answers = [COUNTED, (503, {}, "")]
-        with served(stand_in(lambda *_: answers.pop(), lambda: WITH_IDS)) as first:
-            with served(stand_in(lambda *_: (504, {}, ""), lambda: WITH_IDS)) as second:
+        with served(stand_in(lambda *_: answers.pop())) as first:
+            with served(stand_in(lambda *_: (504, {}, ""))) as second:
                 self.assertEqual(connect([first, second]).increment("a").value, 1)
-
-    def test_an_earlier_release_gets_no_repeat(self):
-        answers, asked = [(400, {}, ""), (504, {}, "")], []
-        with served(stand_in(lambda *_: answers.pop(), lambda: WITH_IDS)) as new:
-            with served(stand_in(lambda *_: asked.append(1) or COUNTED)) as old:
-                self.assertRaises(repram.OutcomeUnknown, connect([new, old]).increment, "a")
-        self.assertEqual((answers, asked), ([], []))
-
-    def test_a_node_that_was_rolled_back_gets_the_increment_without_an_id(self):
-        with served(stand_in(lambda _, path: ID_REJECTED if "request=" in path else COUNTED, lambda: WITH_IDS)) as url:
-            self.assertEqual(connect(url).increment("a").value, 1)
-
-    def test_a_repeat_is_never_sent_again_without_its_id(self):
-        answers = [COUNTED, ID_REJECTED, (504, {}, "")]
-        with served(stand_in(lambda *_: answers.pop(), lambda: WITH_IDS)) as url:
-            self.assertRaises(repram.OutcomeUnknown, connect(url).increment, "a")
-
-    def test_a_failed_condition_settles_nothing_if_an_earlier_release_answers_the_repeat(self):
-        answers = [(412, {"X-REPRAM-Time": int(time.time() * 1000)}, ""), (504, {}, "")]
-        with served(stand_in(lambda *_: answers.pop(), lambda: WITH_IDS)) as url:
-            self.assertRaises(repram.OutcomeUnknown, connect(url).create, "a", 1)
 
     def test_a_proxy_may_reject_health_checks(self):
         class Strict(way_to_node()):
@@ -268,51 +245,3 @@ class RequestIds(Case):
 
         with served(Strict) as url, connect(url) as client:
             self.assertEqual(client.increment(self.key).value, 1)
-
-
-class EarlierRelease(Case):
-    """The node ignores request ids."""
-
-    def test_a_change_is_sent_once_and_without_an_id(self):
-        async def case(client, key, losses, seen):
-            await result(client.create(key, 1))
-            for method, call in (("POST", client.increment), ("DELETE", client.delete)):
-                losses.append(method)
-                with self.assertRaises(repram.OutcomeUnknown):
-                    await result(call(key))
-            changes = [(method, id) for method, _, id in seen if method != "GET"]
-            self.assertEqual(changes[-3:], [("PUT", None), ("POST", None), ("DELETE", None)])
-
-        self.with_both_clients(case)
-
-    def test_it_gets_no_id_to_ignore_if_it_shares_its_url_with_a_current_node(self):
-        applied = []
-
-        def apply(_, path):
-            applied.append(path)
-            return 200, {}, "Deleted"
-
-        rejecting = stand_in(lambda *_: (400, {}, 'Invalid deadline "1-2-id": expected FROM-UNTIL'))
-
-        class Mixed(stand_in(apply, lambda: WITH_IDS)):
-            def do_DELETE(self):
-                is_valid = self.headers["X-REPRAM-Deadline"].replace("-", "", 1).isdigit()
-                (Mixed if is_valid else rejecting).answer(self)
-
-        with served(Mixed) as url, connect(url) as client:
-            self.assertTrue(client.delete("k"))
-        self.assertEqual(applied, ["/v1/data/k"])
-
-    def test_a_replace_that_worked_is_not_reported_as_failed(self):
-        with lossy() as (url, losses, _), connect(url) as client:
-            first = client.create(self.key, 1)
-            losses.append("PUT")
-            self.assertRaises(repram.OutcomeUnknown, client.replace, self.key, 2, etag=first)
-
-    def test_a_claim_survives_lost_responses(self):
-        with lossy() as (url, losses, _), connect(url) as client:
-            client.create("first decision", 1)
-            losses += ["PUT", "DELETE"]
-            with client.claim(self.key, 60, wait=0) as held:
-                self.assertTrue(held.held)
-            self.assertEqual((losses, client.get(self.key, quorum=True)), ([], None))

@@ -10,7 +10,7 @@ from urllib.parse import parse_qsl
 
 import repram
 from repram import NewTask, connect, connect_async
-from support import ODD, URLS, clock_ahead, dead_node, patience, served, stand_in, way_to_node
+from support import ODD, URLS, dead_node, patience, served, stand_in, way_to_node
 
 
 def drained(queue):
@@ -145,18 +145,16 @@ class Attempts(unittest.TestCase):
             results = queue.add_many([1, NewTask(2, id="mine")])
         self.assertEqual(([result.added for result in results], forms(requests)), ([None, True], ["list!", "add"]))
 
-    def test_remembers_a_refusal_for_a_minute(self):
-        cases = (
-            ((404, {}, "Not found"), [1, 2], ["list!", "add", "add"]),
-            ((403, {}, "Forbidden"), [1, 2], ["list!", "add", "add"]),
-            ((400, {}, 'Unknown parameter "first": this call takes id'), [1], ["add!", "add"]),
-        )
-        for refusal, tasks, expected in cases:
-            with self.subTest(refusal), scripted(refusal, OK) as (queue, requests):
-                self.assertTrue(all(result.added for result in queue.add_many(tasks) + queue.add_many([3, 4])))
-                with clock_ahead(61):
-                    queue.add(5)
-                self.assertEqual(forms(requests), [*expected, "add", "add", "add!"])
+    def test_names_the_path_if_a_proxy_rejects_a_list(self):
+        class Strict(way_to_node()):
+            def do_POST(self):
+                self.rfile.read(int(self.headers["Content-Length"]))
+                self.send_error(404)
+
+        with served(Strict) as url, connect(url) as client:
+            results = client.queue("q").add_many([1, 2])
+        self.assertEqual([(result.added, result.error.code) for result in results], [(False, "not_a_node")] * 2)
+        self.assertIn("must pass on POST /v1/queues/q/add-many", str(results[0].error))
 
     def test_an_outage_takes_no_timeout_for_each_task(self):
         with scripted((504, {}, "Unknown"), timeout=0.3) as (queue, requests):

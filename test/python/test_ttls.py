@@ -58,14 +58,6 @@ class Presences(unittest.IsolatedAsyncioTestCase):
                     entry = client.wait("present", after=entry)
         self.assertEqual(sum("cannot renew 'present'" in line and "why" in line for line in logs.output), 1)
 
-    def test_repeats_a_conditional_write_whose_outcome_is_unknown(self):
-        fenced = {"X-Original-TTL": 60, "X-Fencing-Number": 7, "ETag": '"a-b"'}
-        rejected = (400, {}, 'Invalid ttl "exact:60"')
-        writes = iter([rejected, (201, {"X-Original-TTL": 300}, ""), (504, {}, "no answer"), (200, fenced, "")])
-        node = stand_in(lambda method, _: next(writes) if method == "PUT" else (200, {}, ""))
-        with served(node) as url, connect(url) as client, mock.patch.object(repram._keep, "_MAX_CONDITIONAL", 100):
-            self.assertEqual(client.keep("k", 1, ttl=60).ttl, 60)
-
     def test_falls_back_to_the_minimum_ttl_of_an_older_node(self):
         older = stand_in(lambda method, _: (201 if method == "PUT" else 200, {"X-Original-TTL": 300}, ""))
         with served(older) as url, connect(url) as client, self.assertLogs("repram"):

@@ -9,7 +9,7 @@ from unittest import mock
 import repram
 from repram import connect, connect_async
 from repram._nodes import Nodes
-from support import URLS, increment, served, stand_in, way_to_node
+from support import URLS, expired_receipts, increment, served, stand_in, way_to_node
 
 
 def expiry_of(entry):
@@ -34,11 +34,6 @@ class Updates(unittest.IsolatedAsyncioTestCase):
             with self.assertRaisesRegex(repram.BadUsage, "replace and update"):
                 write("same-expiry", 3, ttl="keep")
 
-    def test_says_that_an_earlier_release_cannot_keep_the_expiry(self):
-        earlier = stand_in(lambda method, _: (400, {}, "Invalid ttl") if method == "PUT" else (200, {}, ""))
-        with served(earlier) as url, self.assertRaisesRegex(repram.Refused, "upgrade the node"):
-            self.client(url).replace("k", 1, etag="*", ttl="keep")
-
     def test_creates_changes_extends_or_writes_nothing(self):
         client = self.client()
         self.assertIsNone(client.update("updated", lambda entry: entry, ttl=900))
@@ -61,10 +56,11 @@ class Updates(unittest.IsolatedAsyncioTestCase):
             list(pool.map(lambda _: client.update("turns", fn), range(20)))
         self.assertEqual(fn.call_count, 20)
 
-    def test_does_not_retry_an_unknown_outcome_without_an_id(self):
+    @expired_receipts()
+    def test_does_not_retry_an_unknown_outcome_without_a_receipt(self):
         self.client().create("uncertain", 1)
         losses = ["PUT"]
-        with served(way_to_node(lambda method: method in losses and losses.pop(), has_ids=False)) as url:
+        with served(way_to_node(lambda method: method in losses and losses.pop())) as url:
             with self.assertRaises(repram.OutcomeUnknown):
                 self.client(url).update("uncertain", increment)
         self.assertEqual(self.client().get("uncertain", quorum=True), "2")

@@ -323,7 +323,6 @@ class Values(unittest.TestCase):
             def do_GET(self):
                 self.send_response(200)
                 self.send_header("X-REPRAM-Node", "1")
-                self.send_header("X-REPRAM-Repeats", "true")
                 self.end_headers()
 
         with served(Former) as url:

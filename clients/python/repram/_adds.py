@@ -8,15 +8,10 @@ from dataclasses import dataclass
 from typing import Any, Dict, Optional
 
 from ._arguments import Duration, body_of, lifetime, milliseconds, seconds_of, text_of, utf8
-from ._clock import now
-from ._earlier_nodes import rejects_first
-from ._errors import Refused, TooLarge
+from ._errors import TooLarge
 from ._queue_calls import MAX_TASK_BYTES, QueueCalls, attempts
 from ._request import Answer, Call, EarlierAttempt
 from ._results import Added
-
-# After a node or a proxy has refused a list or `first`, the client uses neither for this many seconds.
-PAUSE = 60
 
 
 @dataclass(frozen=True)
@@ -66,16 +61,10 @@ class Add:
 
     async def send(self) -> Added:
         """Only for a task that has never been sent."""
-        nodes, call = self._queue.calls.nodes, self._call()
-        if call.has_generated_id and now() >= nodes.plain_adds_until:
+        call = self._call()
+        if call.has_generated_id:
             call.retry_path, call.path = call.path, f"{call.path}&first=true"
-        try:
-            return self._result_in(await self._queue.settle(call, self.doubt_text))
-        except Refused as error:
-            if not rejects_first(error.status, error.words):
-                raise
-        nodes.plain_adds_until = now() + PAUSE
-        return await self.repeat(None)
+        return self._result_in(await self._queue.settle(call, self.doubt_text))
 
     async def repeat(self, earlier: Optional[EarlierAttempt]) -> Added:
         """`earlier` is set if the request that has carried this task may have added it."""

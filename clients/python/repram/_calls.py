@@ -26,7 +26,6 @@ from typing import (
 from ._arguments import KEEP, AskedTtl, path_of, utf8
 from ._cipher import Cipher
 from ._clock import now
-from ._earlier_nodes import cannot_keep_expiry
 from ._errors import BadUsage, NotReadable, OutcomeUnknown, Refused, timed_out, with_code
 from ._io import Limits
 from ._lines import Claimants, Line, Turn
@@ -156,7 +155,6 @@ class Calls:
         body: bytes,
         asked: Optional[int],
         warns: bool = True,
-        has_fallback: bool = False,
         cache: bool = False,
     ) -> Written:
         if not isinstance(cache, bool):
@@ -167,7 +165,7 @@ class Calls:
         if self.nodes.can_fail_over:
             # A cut-off node must know that this write may be repeated, and then deleted, elsewhere.
             path += ("&" if "?" in path else "?") + "failover=true"
-        call = Call("PUT", path, self.open, body=self.encrypted(key, body), has_fallback=has_fallback)
+        call = Call("PUT", path, self.open, body=self.encrypted(key, body))
         call.stores, call.assumed_ttl = key, assumed_ttl(asked, self.exact_ttl)
         answer = told = await self.nodes.ask(call)
         if "x-original-ttl" not in answer.headers:
@@ -229,14 +227,7 @@ class Calls:
         if in_line:
             # If other claims are waiting, the node refuses without a vote. That wouldn't settle an earlier attempt.
             call.path, call.repeat_path = path + ("?" if ttl is None else "&") + "in_line=true", path
-        try:
-            answer = await self._change(call, "written")
-        except Refused as error:
-            if ttl == KEEP and cannot_keep_expiry(error.status, error.words):
-                hint = "this node's release can't keep an expiry; upgrade the node, or pass a duration as 'ttl'"
-                error.args = (f"{error} ({hint})",)
-                error.code = "unknown_option"
-            raise
+        answer = await self._change(call, "written")
         if answer.status == 412:
             return None
         if "x-fencing-number" not in answer.headers:
@@ -256,8 +247,7 @@ class Calls:
         if unconfirmed:
             path += f"?unconfirmed={unconfirmed}"
         # `*` would fail if only a cut-off node has the value.
-        # On nodes of 0.5, only a delete without a condition and a hold works while the key is blocked.
-        condition = {"If-Match": version} if version != "*" or (self.hold and not unconfirmed) else {}
+        condition = {"If-Match": version} if version != "*" or not unconfirmed else {}
         call = Call("DELETE", path, limits or self.open, condition, changes=key)
         return (await self._change(call, "deleted")).status == 200
 
@@ -278,12 +268,9 @@ class Calls:
         """Reports and returns how the node changed the TTL of a value."""
         how = adjustment(asked, given)
         if how and self.exact_ttl:
-            # Older nodes ignore a TTL that they can't parse, and a parent up to 0.3.0 doesn't announce its maximum.
-            advice = "upgrade the nodes, and give them the same --max-ttl"
-            raise with_code(
-                Refused(f"the node stored {key!r} for {given} s instead of exactly {asked} s; {advice}", 400),
-                "option_ignored",
-            )
+            # Upstream nodes ignore a TTL that they can't parse.
+            message = f"the node stored {key!r} for {given} s instead of exactly {asked} s"
+            raise with_code(Refused(f"{message} (upstream nodes have no exact TTLs)", 400), "option_ignored")
         if warns:
             self.ttl_warnings.check("value", key, asked, given)
         return how

@@ -32,7 +32,6 @@ async def increment(calls: Calls, key: str, by: int, limit: Optional[int], initi
     call = Call("POST", path, calls.open, body=b"", changes=key, feature="counters", doubt_text=doubt)
     answer = await calls.nodes.ask(call)
     count = json.loads(answer.body)
-    # 0.3.0 doesn't report the TTL.
-    given = count.get("ttl", asked)
+    given = count["ttl"]
     calls.ttl_warnings.check("counter", key, asked, given)
     return Count(count["counted"], count["value"], count["expires_in"], None if asked in (None, given) else given)

@@ -31,7 +31,7 @@ class OwnEnclave:
             self._update()
 
     def heard_health(self, url: str, body: bytes) -> None:
-        """Releases up to 0.7.0 name their enclave only in this body."""
+        """Upstream nodes name their enclave only in this body."""
         try:
             name = json.loads(body)["enclave"]
         except (ValueError, LookupError, TypeError):

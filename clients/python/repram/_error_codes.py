@@ -49,7 +49,6 @@ ERROR_CODES: Mapping[str, ErrorRule] = {
     "outcome_unknown": ErrorRule(504, happened="maybe", repeat="yes"),
     "storage_full": ErrorRule(507, happened="no", repeat="elsewhere"),
     "no_room_for_result": ErrorRule(507, happened="no", repeat="yes"),
-    "result_not_stored": ErrorRule(507, happened="partly", repeat="no"),
     "bad_usage": ErrorRule(None, happened="no", repeat="no"),
     "client_closed": ErrorRule(None, happened="maybe", repeat="no"),
     "not_reachable": ErrorRule(None, happened="maybe", repeat="yes"),
@@ -59,8 +58,8 @@ ERROR_CODES: Mapping[str, ErrorRule] = {
     "proxy_failed": ErrorRule(None, happened="maybe", repeat="yes"),
     "bad_response": ErrorRule(None, happened="maybe", repeat="no"),
     "unsendable_key": ErrorRule(None, happened="no", repeat="elsewhere"),
+    "node_too_old": ErrorRule(None, happened="maybe", repeat="elsewhere"),
     "unknown_call": ErrorRule(None, happened="no", repeat="elsewhere"),
-    "unknown_option": ErrorRule(None, happened="no", repeat="no"),
     "option_ignored": ErrorRule(None, happened="partly", repeat="no"),
     "not_readable": ErrorRule(None, happened="no", repeat="no"),
     "secret_needed": ErrorRule(None, happened="no", repeat="no"),
@@ -76,3 +75,8 @@ def code_of_status(status: int) -> str:
         return "bad_response"
     fallback = "invalid_request" if status < 500 else "internal_error"
     return next((code for code, rule in ERROR_CODES.items() if rule.status == status), fallback)
+
+
+def code_of_refusal(status: int, sent: Optional[str]) -> str:
+    """`sent` is the code that the node sent. Upstream nodes send none, and a later release may send an unknown one."""
+    return sent if sent and sent in ERROR_CODES else code_of_status(status)

@@ -5,8 +5,7 @@ from __future__ import annotations
 from math import inf
 from typing import Any, Mapping, Optional, Tuple, TypeVar
 
-from ._earlier_nodes import code_of_refusal
-from ._error_codes import ERROR_CODES
+from ._error_codes import ERROR_CODES, code_of_status
 
 
 class ClientError(Exception):
@@ -62,8 +61,8 @@ class NotReachable(ClientError):
 
 class OutcomeUnknown(ClientError):
     """
-    A change may or may not have been applied, and repeating it didn't tell. No majority responded in time, or some
-    nodes run 0.5.0 or earlier. After a conditional write or a delete, read the key with `quorum=True` to find out.
+    A change may or may not have been applied, and repeating it didn't tell. No majority responded in time. After a
+    conditional write or a delete, read the key with `quorum=True` to find out.
     """
 
     code = "outcome_unknown"
@@ -87,7 +86,7 @@ class Refused(ClientError):
     def __init__(self, message: str, status: int, words: str = "", is_from_node: bool = True, retry_after: float = inf):
         super().__init__(message)
         if is_from_node:
-            self.code = code_of_refusal(status, None, words)
+            self.code = code_of_status(status)
         else:
             self.code = "not_a_node" if status < 500 else "proxy_failed"
         self.status = status
@@ -116,10 +115,6 @@ class Busy(Refused):
     """The nodes are overloaded, this client is being rate limited, or `update` ran out of time."""
 
 
-class Outdated(Refused):
-    """The node's release doesn't have this call, or exact TTLs."""
-
-
 class TimeUp(OSError):
     """A request timed out."""
 
@@ -140,8 +135,13 @@ def with_code(error: _E, code: str) -> _E:
 
 
 def is_passing(error: BaseException) -> bool:
-    """Whether the call is worth retrying, on another node or later. Only `Retries` looks for an upgraded node."""
-    return isinstance(error, ClientError) and ERROR_CODES[error.code].repeat != "no" and error.code != "unknown_call"
+    """Whether the call is worth retrying, on another node or later. Only `Retries` looks for a suitable node."""
+    return isinstance(error, ClientError) and ERROR_CODES[error.code].repeat != "no" and not is_unsuitable(error)
+
+
+def is_unsuitable(error: ClientError) -> bool:
+    """Whether the node can't serve the call at all. Waiting won't help, but another node may."""
+    return error.code in ("node_too_old", "unknown_call")
 
 
 def is_denial(error: ClientError) -> bool:
@@ -174,7 +174,8 @@ def blocks_for(error: BaseException, seconds: float) -> bool:
 def may_have_happened(error: ClientError) -> bool:
     """Whether the node may have applied the request despite this error."""
     if isinstance(error, Refused):
-        return ERROR_CODES[error.code].happened == "maybe"
+        # A node that is too old may have run the call, but repeating it there can never give a result.
+        return ERROR_CODES[error.code].happened == "maybe" and not is_unsuitable(error)
     return isinstance(error, NotReachable) and error._may_have_happened
 
 

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import re
 import ssl
 import urllib.parse
 from math import inf
+from typing import Optional
 
-from ._earlier_nodes import lacks_exact_ttls
-from ._errors import Busy, ClientError, Full, NotReachable, Outdated, Refused, TooLarge, with_code
+from ._errors import Busy, ClientError, Full, NotReachable, Refused, TooLarge, with_code
 from ._proxies import proxy_for
 from ._request import Answer
 
 LOGIN_HELP = " (put a valid user:password@ in the proxy's URL)"
+
+# The versions of our releases before 0.9.0. Upstream nodes send 1.0.0 or more.
+_TOO_OLD = re.compile(r"0\.[0-8]\.")
 
 
 def _route_to(url: str) -> str:
@@ -40,9 +44,14 @@ def unreachable(url: str, error: BaseException, is_sent: bool) -> NotReachable:
     return fault
 
 
-def lacks_outcomes(answer: Answer) -> bool:
-    """Whether the node, or another member, is too old for a call on a queue."""
-    return answer.code in ("unknown_option", "not_found", "cluster_outdated") and not lacks_exact_ttls(answer.words)
+def too_old(url: str, answer: Answer) -> Optional[Refused]:
+    """Returns an error if the response names a release that this client can't use."""
+    version = answer.headers.get("x-repram-node", "")
+    if not _TOO_OLD.match(version):
+        return None
+    advice = "upgrade the nodes first, to 0.9.0 and then to this release"
+    message = f"{url} runs repram-node {version}, which is too old for this client; {advice}"
+    return with_code(Refused(message, 501), "node_too_old")
 
 
 def refusal(url: str, answer: Answer) -> ClientError:
@@ -62,9 +71,6 @@ def refusal(url: str, answer: Answer) -> ClientError:
     if code in ("token_required", "forbidden") or (code == "out_of_scope" and not words):
         scope = " that may use this key" if status == 403 and not words else ""
         message += f" (set REPRAM_CLIENT_TOKEN to a valid token{scope})"
-    elif code == "unknown_option" and lacks_exact_ttls(words):
-        message += " (this node's release has no exact TTLs; upgrade it, or use its --min-ttl and --max-ttl instead)"
-        return with_code(Outdated(message, status, words), code)
     elif status == 407 and route != url:
         message += LOGIN_HELP
     elif status < 500 and not is_from_node:

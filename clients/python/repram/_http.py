@@ -61,9 +61,7 @@ class Connection:
         for name, value in call.headers.items():
             head += f"{name}: {value}\r\n"
         if deadline is not None:
-            # The suffix makes 0.5.0 reject the request instead of ignoring its id.
-            suffix = "-id" if attempt.request_id else ""
-            head += f"X-REPRAM-Deadline: {deadline.from_ms}-{deadline.until_ms}{suffix}\r\n"
+            head += f"X-REPRAM-Deadline: {deadline.from_ms}-{deadline.until_ms}\r\n"
         if call.body is not None:
             head += f"Content-Length: {len(call.body)}\r\n"
         try:

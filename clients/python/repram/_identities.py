@@ -10,18 +10,21 @@ from typing import Dict, Iterable, NamedTuple, Set
 
 from ._clock import now
 from ._enclave import OwnEnclave
-from ._errors import NotReachable
+from ._errors import ClientError, NotReachable
 from ._request import Answer
-from ._retry_policy import Repeats
 
 # A node of another cluster is asked again after this many seconds, because the clusters may have merged.
 _RECHECK = 1
 
 
 class Identity(NamedTuple):
-    repeats: Repeats = "unknown"
     cluster: str = ""
     said_at: float = -inf
+
+    @property
+    def is_known(self) -> bool:
+        """Whether the node has answered a health check or a deadline."""
+        return self.said_at > -inf
 
 
 class Identities:
@@ -36,6 +39,8 @@ class Identities:
     def __init__(self, urls: Iterable[str]):
         self.of = dict.fromkeys(urls, Identity())
         self.enclave = OwnEnclave(self.of)
+        # The nodes whose latest response named a release that is too old.
+        self.too_old: Set[str] = set()
         self._used: Set[str] = set()
         # The first URL that became ours, under the key 0. `setdefault` lets only one thread choose it.
         self._first: Dict[int, str] = {}
@@ -46,13 +51,18 @@ class Identities:
     def heard(self, url: str, answer: Answer) -> None:
         """`answer` is a health check or has the cluster time. Only those answers say who the node is."""
         before = self.of[url].cluster
-        repeats: Repeats = "yes" if answer.headers.get("x-repram-repeats") == "true" else "no"
         cluster = answer.headers.get("x-repram-cluster-id", "")
-        self.of[url] = Identity(repeats, cluster, now())
+        self.of[url] = Identity(cluster, now())
         if enclave := answer.headers.get("x-repram-enclave"):
             self.enclave.heard(url, urllib.parse.unquote(enclave))
         if cluster != before:
             self._update()
+
+    def heard_too_old(self, url: str, error: ClientError) -> None:
+        """Warns if calls can fail over, because the program then sees no error."""
+        if len(self.of) > 1 and url not in self.too_old:
+            logging.getLogger("repram").warning("repram: %s", error)
+        self.too_old.add(url)
 
     def use(self, url: str) -> None:
         self.enclave.use(url)
@@ -69,12 +79,14 @@ class Identities:
 
     def needs_check(self, url: str) -> bool:
         """Whether the node must say who it is before it gets a call."""
+        if url in self.too_old:
+            return True
         identity = self.of[url]
         if self.enclave.is_unknown(url) or (self.enclave.is_outside(url) and identity.said_at < now() - _RECHECK):
             return True
         if url in self._ours or not self._first:
             return False
-        return identity.repeats == "unknown" or (identity.cluster != "" and identity.said_at < now() - _RECHECK)
+        return not identity.is_known or (identity.cluster != "" and identity.said_at < now() - _RECHECK)
 
     def is_foreign(self, url: str) -> bool:
         if url in self._ours or not self._first or not self.of[url].cluster:

@@ -12,20 +12,15 @@ from typing import Optional
 from ._arguments import Duration, body_of, lifetime, path_of
 from ._calls import Calls
 from ._clock import now
-from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, Refused, is_passing
+from ._errors import ClientError, Ended, NotReachable, Refused
 from ._io import TICK, Asyncio, Limits, run_blocking
 from ._renewal import ATTEMPTS, RENEWALS, Handle, Renewal
-from ._retry_policy import AGAIN
 
 # The default TTL in seconds. It matches the default minimum TTL of a node.
 _DEFAULT_TTL = 300
 
-# A conditional write may take a third of the value's TTL, within these limits in seconds. The minimum leaves time for a
-# plain write before a TTL of one second runs out.
-_MIN_CONDITIONAL = 0.5
-_MAX_CONDITIONAL = 5
-
-# How many seconds after a rejection to ask for the exact TTL again, because the node may have been upgraded.
+# How many seconds after a rejection to ask for the exact TTL again, because the node or its `--max-ttl` may
+# have changed.
 _EXACT_AGAIN = 60
 
 
@@ -33,9 +28,7 @@ class Keeper(Renewal):
     """
     Renews a value with plain writes and an exact TTL. They need no majority.
 
-    A node rejects those if the TTL is above its maximum, or if it runs 0.3.0 or earlier. Then we let it change the
-    TTL. If it raises the TTL, we switch to conditional writes, which have no minimum. Whenever one of those fails, we
-    fall back to a plain write: listing a dead program for too long is better than dropping a live one.
+    If the TTL is above the node's maximum, or if it is an upstream node, we let the node change the TTL.
     """
 
     def __init__(self, calls: Calls, key: str, value: object, ttl: Optional[Duration]):
@@ -49,7 +42,6 @@ class Keeper(Renewal):
         self._key = key
         self._value = value
         self._asked = lifetime(ttl)
-        self._is_raised = False
         self._is_writing = False
         self._period = 0.0
         self._loop = asyncio.get_running_loop() if isinstance(calls.open.io, Asyncio) else None
@@ -123,51 +115,17 @@ class Keeper(Renewal):
         if self._asked is not None and now() >= self._exact_from:
             try:
                 calls = self._calls.exactly(True).under(limits.before(now() + timeout))
-                await calls.put(self._key, body, self._asked, has_fallback=not self._must_be_exact)
-                return self._written(self._asked, self._asked)
+                await calls.put(self._key, body, self._asked)
+                return self._written(self._asked)
             except Refused as error:
                 if self._must_be_exact or error.status != 400:
                     raise
                 self._exact_from = now() + _EXACT_AGAIN
-        await self._write_with_any_ttl(body, limits, timeout)
+        calls = self._calls.under(limits.before(now() + timeout))
+        self._written((await calls.put(self._key, body, self._asked or _DEFAULT_TTL, warns=False)).ttl)
 
-    async def _write_with_any_ttl(self, body: bytes, limits: Limits, timeout: float) -> None:
-        asked = self._asked or _DEFAULT_TTL
-
-        async def put() -> int:
-            calls = self._calls.under(limits.before(now() + timeout))
-            return (await calls.put(self._key, body, asked, warns=False)).ttl
-
-        plain = None if self._is_raised else await put()
-        if plain is not None and (self._asked is None or plain <= asked):
-            return self._written(plain, plain)
-        self._is_raised = True
-        # After a plain write the value can't expire soon, so there is time to wait for a node that has just started.
-        seconds = min(max((plain or asked) / RENEWALS, _MIN_CONDITIONAL), _MAX_CONDITIONAL)
-        try:
-            ttl = pace = await self._overwrite(body, asked, limits.before(now() + seconds))
-        except ClientError as error:
-            limits.check()
-            ttl = plain or await put()
-            # A majority may be back soon, but an older node will never support conditional writes.
-            pace = min(ttl, asked) if isinstance(error, Ended) or is_passing(error) else ttl
-        self._written(ttl, pace)
-
-    async def _overwrite(self, body: bytes, ttl: int, limits: Limits) -> int:
-        """Writes conditionally, whether or not the key exists, and returns the TTL."""
-        while True:
-            try:
-                for condition in ("If-Match", "If-None-Match"):
-                    if written := await self._calls.write(self._key, body, ttl, {condition: "*"}, limits):
-                        return written.ttl
-            except OutcomeUnknown:
-                # Releases up to 0.5.0 have no request ids.
-                # Writing twice is harmless, and a plain write would raise the TTL.
-                await limits.pause(AGAIN)
-
-    def _written(self, ttl: int, pace: int) -> None:
-        """`pace` is the TTL that determines the renewal period."""
-        self.ttl, self._period = ttl, pace / RENEWALS
+    def _written(self, ttl: int) -> None:
+        self.ttl, self._period = ttl, ttl / RENEWALS
         self._calls.ttl_warnings.check("value", self._key, self._asked, ttl)
 
 

@@ -18,8 +18,8 @@ from typing import Callable, Dict, Iterable, List, Optional, Set, Tuple
 from ._arguments import DATA, base_url
 from ._clock import now
 from ._deadlines import Deadlines
-from ._errors import BadUsage, ClientError, NotReachable, Outdated, Refused, TimeUp, with_code
-from ._failures import lacks_outcomes, refusal, unreachable
+from ._errors import BadUsage, ClientError, NotReachable, Refused, TimeUp, with_code
+from ._failures import refusal, too_old, unreachable
 from ._http import Connection
 from ._identities import Identities
 from ._io import TICK, Limits, in_background, run_blocking
@@ -124,8 +124,6 @@ class Nodes:
         self._path_only: Set[Tuple[str, str]] = set()
         # Ends the query string of a wait or a watch. It asks the node to tell us early if it is cut off.
         self.failover_query = "&failover=true" if self.can_fail_over else ""
-        # Until then, adds use neither lists nor `first`, because a node or a proxy has refused them.
-        self.plain_adds_until = -inf
         # The latest search for a node that isn't cut off, and when a search last found none.
         self._search: Optional[_Search] = None
         self._search_failed = -inf
@@ -183,9 +181,6 @@ class Nodes:
 
     def move_to_majority(self, cut_off: str) -> bool:
         """Moves new calls to a node that reaches a majority. Blocks, and returns false if there is none."""
-        # Without request ids, the open changes couldn't be repeated.
-        if self.identities.of[cut_off].repeats != "yes":
-            return False
         better = run_blocking(self.better_than(cut_off, Limits()))
         if better is not None:
             self.avoid(cut_off)
@@ -306,20 +301,15 @@ class Nodes:
         answer = await send(url, call, attempt)
         if answer.is_from_node and call.is_expected(answer):
             return answer
-        if call.needs_outcomes and lacks_outcomes(answer):
-            call.met_outdated = True
-            why = f" ({refusal(url, answer)})" if answer.status != 404 else ""
-            message = f"{url} does not support this call or option: upgrade all nodes{why}"
-            raise with_code(Outdated(message, answer.status), "unknown_call" if answer.status == 404 else answer.code)
         if call.feature and answer.is_from_node and answer.status == 404:
-            message = f"{url} does not support {call.feature}: upgrade it to repram-node 0.3.0 or later"
-            raise with_code(Outdated(message, 404), "unknown_call")
+            message = f"{url} has no {call.feature} (upstream nodes serve only plain values)"
+            raise with_code(Refused(message, 404), "unknown_call")
         raise refusal(url, answer)
 
     async def _exchange_key(self, url: str, call: Call, attempt: Attempt) -> Answer:
         """
         Sends an ordinary key in the path with literal slashes, because Apache rejects `%2F`. Sends a fragile key in the
-        query. Early builds of 0.1 reject that form, so they get it in the path if a probe shows that it arrives intact.
+        query. Upstream nodes reject that form, so they get it in the path if a probe shows that it arrives intact.
         """
         escaped, _, query = call.path[len(DATA) :].partition("?")
         key = urllib.parse.unquote(escaped.replace("%2F", "/"))
@@ -351,8 +341,8 @@ class Nodes:
             raise refusal(url, rejection)
         if not (answer.is_from_node and probe.is_expected(answer)):
             message = (
-                f"{url} cannot take this key: a proxy or the node would rewrite it in the URL path. Upgrade the node, "
-                "or make the proxy pass paths and queries unchanged"
+                f"{url} cannot take this key: a proxy or the node would rewrite it in the URL path. "
+                "Make the proxy pass paths and queries unchanged"
             )
             raise with_code(Refused(message, 400, is_from_node=False), "unsendable_key")
 
@@ -379,6 +369,11 @@ class Nodes:
             except BaseException as error:
                 self._unanswered(attempt, error)
                 raise
+            if (old := too_old(url, response)) is not None:
+                connection.wire.close()
+                self.liveness[url].heard()
+                self.identities.heard_too_old(url, old)
+                raise old
             is_moved = moves < _MAX_MOVES and response.status in _MOVED and not call.is_once
             place = _place_after(target, call.path_with(attempt.request_id), response) if is_moved else None
             if place is None:
@@ -393,10 +388,11 @@ class Nodes:
         if not response.is_from_node:
             if response.status < 500:
                 self.liveness[url].heard()
-                if call.path == _HEALTH and self.identities.of[url].repeats == "unknown":
+                if call.path == _HEALTH and not self.identities.of[url].is_known:
                     self.identities.heard(url, Answer(response.status, {}))
             return
         self.has_answered = True
+        self.identities.too_old.discard(url)
         self.liveness[url].heard(response.is_cut_off)
         if "x-repram-time" in response.headers or (call.path == _HEALTH and response.status == 200):
             self.identities.heard(url, response)

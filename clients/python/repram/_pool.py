@@ -17,7 +17,6 @@ from ._failures import unreachable
 from ._http import Connection
 from ._io import Io
 from ._request import Answer, Attempt, Call
-from ._retry_policy import FRESH
 
 # Maximum number of reads and writes that a client runs at once in one event loop, and of its idle connections.
 # Long polls don't count, so they can never block the write that they are waiting for.
@@ -29,6 +28,9 @@ MAX_CALLS = 64
 _OVERDUE = 1
 _CHANGE_OVERDUE = 10
 _CHANGE_WITH_ID_OVERDUE = 6
+
+# A change uses a connection only if it has been idle for less than this many seconds.
+_FRESH = 5
 
 # An upload gets extra time at this rate, in bytes per second.
 _SLOW_UPLOAD = 50_000
@@ -132,7 +134,7 @@ class Connections:
             except IndexError:  # Another thread took the last one.
                 return None
             # A dropped connection would stall a change for seconds, or leave its outcome unknown.
-            end = min(connection.idle_until, connection.idle_since + FRESH) if call.changes else connection.idle_until
+            end = min(connection.idle_until, connection.idle_since + _FRESH) if call.changes else connection.idle_until
             if now() < end and connection.is_quiet():
                 return connection
             connection.wire.close()

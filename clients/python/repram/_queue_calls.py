@@ -52,7 +52,7 @@ async def list_queues(calls: Calls, prefix: str) -> List[QueueInfo]:
     cursor = None
     while True:
         path = with_query("/v1/queues", prefix=prefix or None, cursor=cursor)
-        call = Call("GET", path, calls.open, feature="queues", needs_outcomes=True)
+        call = Call("GET", path, calls.open, feature="queues")
         page = json.loads((await calls.nodes.ask(call)).body)
         queues += (QueueInfo(*_counts(item), item["name"]) for item in page["queues"])
         if not (cursor := page.get("next_cursor")):
@@ -84,7 +84,6 @@ class QueueCalls:
         self.max_attempts = attempts(max_attempts)
         self.result_ttl = lifetime(result_ttl, "result_ttl")
         self.time_limit = lifetime(time_limit, "time_limit")
-        self._has_warned = False
         self._quiet_until = now()
 
     def exactly(self, exact_ttl: Optional[bool]) -> QueueCalls:
@@ -103,28 +102,20 @@ class QueueCalls:
 
     def post(self, verb: str, limits: Limits, body: bytes = b"", **parameters: object) -> Call:
         path = with_query(f"/v1/queues/{self.name}/{verb}", **parameters)
-        needs_outcomes = (
-            verb in ("postpone", "cancel", "clear")
-            or (verb not in ("add", "add-many") and body != b"")
-            or any(map(parameters.get, ("result_ttl", "time_limit", "set_aside")))
-        )
         guarded = verb in ("renew", "done", "retry", "release", "postpone")
-        return Call(
-            "POST", path, limits, body=body, feature="queues", needs_outcomes=needs_outcomes, is_guarded=guarded
-        )
+        return Call("POST", path, limits, body=body, feature="queues", is_take=verb == "take", is_guarded=guarded)
 
     async def _get(self, path: str) -> Any:
         call = Call("GET", f"/v1/queues/{self.name}{path}", self.calls.open, feature="queues")
         return json.loads((await self.calls.nodes.ask(call)).body)
 
-    async def settle(self, call: Call, doubt: str, insists_until: float = 0, may_drop_body: bool = False) -> Answer:
+    async def settle(self, call: Call, doubt: str, insists_until: float = 0) -> Answer:
         """
         Raises `OutcomeUnknown` with the text `doubt` if the call may have been applied. Until `insists_until`, it
         starts over if the call had no effect.
-        With `may_drop_body`, nodes that are too old for an error message get the call without it.
         """
         limits, end = call.limits, call.clock.now() + self.calls.nodes.timeout
-        call.doubt_text, call.may_drop_body = doubt, may_drop_body
+        call.doubt_text = doubt
         while True:
             try:
                 return await self.calls.nodes.ask(call)
@@ -132,10 +123,6 @@ class QueueCalls:
                 limits.check()
                 raise OutcomeUnknown(f"{doubt}: no node responded in time") from None
             except ClientError as error:
-                if may_drop_body and call.body and call.met_outdated:
-                    call.body, call.needs_outcomes = b"", False
-                    self._warn_of_lost_errors()
-                    continue
                 left = end - call.clock.now()
                 may_repeat = _may_pass(error) and left > 2 * AGAIN and not blocks_for(error, left)
                 if call.is_in_doubt or not (may_repeat and now() < insists_until):
@@ -151,17 +138,10 @@ class QueueCalls:
                 "repram: finished tasks of queue %r are waiting until the nodes have room for their results", self.name
             )
 
-    def _warn_of_lost_errors(self) -> None:
-        if not self._has_warned:
-            self._has_warned = True
-            logging.getLogger("repram").warning(
-                "repram: queue %r can't keep error messages: upgrade all nodes", self.name
-            )
-
     def _status_call(self, id: str) -> Call:
         utf8("id", id)
         path = with_query(f"/v1/queues/{self.name}/task", id=id)
-        return Call("GET", path, self.calls.open, feature="queues", needs_outcomes=True)
+        return Call("GET", path, self.calls.open, feature="queues")
 
     async def get(self, id: str) -> Any:
         return json.loads((await self.calls.nodes.ask(self._status_call(id))).body)["task"]

@@ -10,7 +10,7 @@ from typing import Callable, Mapping, NamedTuple, Optional
 from ._cipher import MARKER
 from ._clock import CallClock, now
 from ._deadlines import Deadline, Deadlines
-from ._earlier_nodes import code_of_refusal
+from ._error_codes import code_of_refusal
 from ._errors import ClientError, TimeUp
 from ._io import TICK, Limits
 from ._liveness import CHECK, Liveness
@@ -61,7 +61,7 @@ class Answer:
         """The error code, if this is a node's refusal."""
         if self.status < 400 or not self.is_from_node:
             return ""
-        return code_of_refusal(self.status, self.headers.get("x-repram-error"), self.words)
+        return code_of_refusal(self.status, self.headers.get("x-repram-error"))
 
     def entry(self, key: str) -> Entry:
         created = self.headers.get("x-created-at", "")
@@ -92,17 +92,9 @@ class Call:
     """The key, if this is a conditional write, a delete or an increment. These calls must not be applied twice."""
     clock: CallClock = field(default_factory=CallClock)
     feature: str = ""
-    """'counters' or 'queues'. The voters decide these calls, and releases up to 0.2.0 don't have them."""
-    has_fallback: bool = False
-    """The caller can do without an exact TTL, so the call spends no time on finding an upgraded node."""
+    """'counters' or 'queues'. The voters decide these calls, and upstream nodes don't have them."""
     is_optional: bool = False
     """The caller can do without the answer, so the call doesn't wait for a busy node that is cut off."""
-    needs_outcomes: bool = False
-    """The call uses a part of queues that release 0.3 doesn't have."""
-    met_outdated: bool = False
-    """Whether a node has rejected the call for that reason."""
-    may_drop_body: bool = False
-    """The caller can repeat the call without its body for such a node."""
     sent_to: str = ""
     sent_at: float = 0
     """Where and when the request was last sent."""
@@ -123,6 +115,7 @@ class Call:
     """The deadline of the last request that was sent."""
     may_check: bool = True
     """Whether there is time for a health check before the call."""
+    is_take: bool = False
     is_guarded: bool = False
     """The call needs a version or a lease that ends with it, so it can be repeated before its deadline has passed."""
     has_generated_id: bool = False
@@ -179,7 +172,7 @@ class Call:
         if self.method == "PUT":
             return answer.status in ((200, 201, 412) if self.changes else (201, 202))
         if self.method == "POST":
-            if self.feature and answer.code in ("result_too_large", "result_not_stored", "no_room_for_result"):
+            if self.feature and answer.code in ("result_too_large", "no_room_for_result"):
                 return True
             return answer.status in ((200, 201, 409) if self.feature else (200,))
         if self.method == "DELETE":

@@ -7,22 +7,20 @@ from typing import Dict, Iterable, List, Optional, Protocol, Tuple
 
 from ._clock import now
 from ._deadlines import Deadline, Deadlines
-from ._earlier_nodes import rejects_request_id
 from ._errors import (
     Busy,
     ClientError,
     Ended,
     NotReachable,
     OutcomeUnknown,
-    Outdated,
     Refused,
     TimeUp,
     final_denial,
     is_block,
     is_denial,
     is_passing,
+    is_unsuitable,
     may_have_happened,
-    with_code,
 )
 from ._failures import unreachable
 from ._identities import Identities
@@ -30,7 +28,7 @@ from ._io import POLL, Limits
 from ._liveness import Liveness, Unresponsive
 from ._request import Answer, Attempt, Call
 from ._request_ids import RequestId, RequestIds
-from ._retry_policy import AfterFault, BeforeAttempt, Doubt, Fault, FirstStep, can_be_in_doubt, first_step, next_step
+from ._retry_policy import AfterFault, BeforeAttempt, Fault, FirstStep, can_be_in_doubt, first_step, next_step
 from ._unconfirmed import UnconfirmedWrites
 
 # Whatever the timeout, a claim in doubt gets this many seconds for its repeats. Otherwise its key may stay taken.
@@ -56,13 +54,11 @@ class Sender(Protocol):
     async def send(self, url: str, call: Call, attempt: Attempt) -> Answer: ...
 
 
-def _fault_of(call: Call, error: ClientError) -> Fault:
+def _fault_of(error: ClientError) -> Fault:
     """'needs-http' and 'closed' don't occur here, because sessions carry only polls, and `Wait` replaces those."""
     cause = error.__cause__
-    if isinstance(error, Outdated):
-        return "refused" if call.has_fallback or (call.may_drop_body and call.is_in_doubt) else "elsewhere"
-    if isinstance(error, Refused) and rejects_request_id(error.status, error.words):
-        return "id-rejected"
+    if is_unsuitable(error):
+        return "elsewhere"
     if is_denial(error):
         return "denied"
     if not is_passing(error):
@@ -102,7 +98,6 @@ class Retries:
         self.errors: Dict[str, ClientError] = {}
         self._faults: Dict[str, List[Fault]] = {}
         self._id: Optional[RequestId] = None
-        self._doubt: Doubt = "without-id" if call.is_in_doubt else "none"
         # The error and the deadline of the first attempt in doubt.
         self._doubt_error = call.earlier.error if call.earlier else None
         self._doubt_deadline: Optional[Deadline] = None
@@ -182,8 +177,7 @@ class Retries:
         answer = await (self._send_plain(url, attempt) if call.stores else nodes.send(url, call, attempt))
         if attempt.deadline is not None and not call.waits:
             nodes.deadlines.met(now() - attempt.sent_at)
-        # The answer may show that the URL now leads to a node of 0.5.0 or earlier, which has ignored the id.
-        if attempt.request_id and nodes.identities.of[url].repeats == "yes":
+        if attempt.request_id:
             call.is_in_doubt = False
         return answer
 
@@ -209,17 +203,15 @@ class Retries:
     def _first_step(self, url: str, attempt: Attempt, faults: List[Fault], may_check: bool) -> FirstStep:
         if not can_be_in_doubt(self._kind):
             return "send"
-        identity, moment = self._nodes.identities.of[url], now()
+        # On a node that is too old, the take would cost a task an attempt.
+        if self._call.is_take and may_check and self._nodes.liveness[url].heard_at == -inf:
+            return "check"
         state = BeforeAttempt(
             self._kind,
-            self._doubt,
+            self._call.is_in_doubt,
             self._doubt_age(),
             left=attempt.end - self._call.clock.now(),
-            # If the URL leads to several releases, another call's answer may have changed the identity again.
-            repeats="no" if "id-rejected" in faults else identity.repeats,
-            # A node that was down may come back with a release that has no request ids (up to 0.5.0).
-            said_age=inf if may_check and "unsent" in faults else moment - identity.said_at,
-            quiet=moment - self._nodes.liveness[url].heard_at,
+            is_known=self._nodes.identities.of[url].is_known,
             may_check=may_check,
             was_busy="busy" in faults or "blocked" in faults,
             was_denied=self._was_denied,
@@ -240,9 +232,7 @@ class Retries:
         # `Ended` counts too, because `take` and `keep` set their own limits and then try again.
         if may_have_happened(error) or isinstance(error, Ended):
             await self._wait_out(url, attempt)
-        fault, faults = _fault_of(call, error), self._faults.setdefault(url, [])
-        if fault == "id-rejected":
-            nodes.identities.heard(url, Answer(400, {}))
+        fault, faults = _fault_of(error), self._faults.setdefault(url, [])
         if fault == "denied":
             self._was_denied = True
             await nodes.denied_by(url, call.limits)
@@ -253,7 +243,7 @@ class Retries:
         may_wait = not (call.is_optional and nodes.liveness[url].is_cut_off)
         state = AfterFault(
             self._kind,
-            self._doubt,
+            self._call.is_in_doubt,
             self._doubt_age(),
             left=attempt.timeout(self.end) if fault == "late" else self.end - moment,
             fault=fault,
@@ -290,8 +280,8 @@ class Retries:
     def _note_doubt(self, url: str, attempt: Attempt, error: ClientError) -> None:
         call = self._call
         self._add_age = attempt.add_age
-        if self._doubt == "none":
-            self._doubt, self._doubt_error, self._doubt_deadline = "with-id", error, attempt.deadline
+        if not call.is_in_doubt:
+            self._doubt_error, self._doubt_deadline = error, attempt.deadline
             call.path = call.repeat_path or call.path
             # A node that failed earlier may be back, and may now be the only one that can give the result.
             kept = {url, *(other for _, other in self._queue)}
@@ -299,8 +289,6 @@ class Retries:
             if self._kind == "queue" or call.is_claim:
                 start = max(now(), attempt.deadline.end if attempt.deadline else 0) - call.clock.stalled
                 self.end = max(self.end, start + (_MIN_SETTLING if call.is_claim else self._nodes.timeout))
-        if not attempt.request_id:
-            self._doubt = "without-id"
         call.is_in_doubt = True
 
     async def _wait_out(self, url: str, attempt: Attempt) -> None:
@@ -320,13 +308,11 @@ class Retries:
         if denial := final_denial(self.errors, self._nodes.served_by):
             return denial
         errors = list(self.errors.values())
-        # An upgrade is needed only if no other node may take the call later.
-        outdated = [error for error in errors if isinstance(error, Outdated)]
-        if outdated and len(outdated) == len(errors):
-            first = outdated[0]
-            return with_code(Refused("; ".join(map(str, outdated)), first.status, first.words), first.code)
+        # An unsuitable node is to blame only if all are. Otherwise the call may work when another node is back.
+        if errors and all(map(is_unsuitable, errors)):
+            return errors[0]
         # Prefer a node's response to a connection error.
-        said = [error for error in errors if not isinstance(error, (NotReachable, Outdated)) and not is_denial(error)]
+        said = [e for e in errors if not (isinstance(e, NotReachable) or is_unsuitable(e) or is_denial(e))]
         if not said:
             return NotReachable("; ".join(map(str, errors)))
         if isinstance(said[0], Busy) and said[0].retry_after < inf:

@@ -6,13 +6,12 @@ against test/support/retry-cases.json, which also explains the kinds and the fau
 from __future__ import annotations
 
 from math import inf
-from typing import Literal, NamedTuple
+from typing import Literal, NamedTuple, Union
 
 Kind = Literal["read", "put", "change", "exclusive", "queue"]
 
 Fault = Literal[
     "needs-http",
-    "id-rejected",
     "unsent",
     "late",
     "busy",
@@ -27,12 +26,6 @@ Fault = Literal[
     "all-silent",
     "unknown",
 ]
-
-# Whether an attempt may have taken effect, and if so, whether all such attempts carried the request id.
-Doubt = Literal["none", "with-id", "without-id"]
-
-# What a node last said about request ids.
-Repeats = Literal["yes", "no", "unknown"]
 
 FirstStep = Literal["send", "send-with-id", "check", "skip"]
 
@@ -49,9 +42,6 @@ _RECEIPT = 10
 # finished task for at least 60 s. After that, a repeat would add it again.
 REPEAT_ADD = 55
 
-# How long we trust a node's last response, and its report on request ids.
-FRESH = 5
-
 # With less time than this, an attempt could turn a clear refusal into an unknown outcome.
 _SHORT = 0.5
 
@@ -61,14 +51,13 @@ _MAX_MISSES = 8
 
 class BeforeAttempt(NamedTuple):
     kind: Kind
-    doubt: Doubt
+    is_in_doubt: bool
+    """Whether an attempt may have taken effect."""
     doubt_age: float
     """The age of the first attempt in doubt, counted from the start of its deadline."""
     left: float
-    repeats: Repeats
-    said_age: float
-    quiet: float
-    """The time since the node's last response of any kind."""
+    is_known: bool
+    """Whether the node has answered a health check or a deadline."""
     may_check: bool
     was_busy: bool
     """Whether this node has answered this call with 'busy' or 'blocked'."""
@@ -80,7 +69,7 @@ class BeforeAttempt(NamedTuple):
 
 class AfterFault(NamedTuple):
     kind: Kind
-    doubt: Doubt
+    is_in_doubt: bool
     """Includes the attempt that has just failed."""
     doubt_age: float
     left: float
@@ -111,9 +100,9 @@ def can_be_in_doubt(kind: Kind) -> bool:
     return kind not in ("read", "put")
 
 
-def _has_receipt(doubt: Doubt, age: float) -> bool:
+def _has_receipt(state: Union[BeforeAttempt, AfterFault]) -> bool:
     """Whether a node can still recognize a repeat of the call."""
-    return doubt == "with-id" and age < _RECEIPT
+    return state.is_in_doubt and state.doubt_age < _RECEIPT
 
 
 def first_step(state: BeforeAttempt) -> FirstStep:
@@ -122,37 +111,29 @@ def first_step(state: BeforeAttempt) -> FirstStep:
         return "send"
     if state.add_age >= REPEAT_ADD:
         return "skip"
-    if state.doubt == "none" and state.was_busy and state.left < _SHORT:
+    if not state.is_in_doubt and state.was_busy and state.left < _SHORT:
         return "skip"
     # A silent node must not turn a wrong token into an unknown outcome.
-    if state.doubt == "none" and state.was_denied and state.may_check:
+    if not state.is_in_doubt and state.was_denied and state.may_check:
         return "check"
     if state.kind == "queue":
         return "send"
-    if state.doubt == "none":
-        if state.repeats == "yes":
-            return "send-with-id"
-        # Without an id, a node that has died meanwhile would leave the outcome unknown.
-        return "check" if state.may_check and (state.repeats == "unknown" or state.quiet > FRESH) else "send"
-    if _has_receipt(state.doubt, state.doubt_age):
-        is_fresh = state.repeats != "unknown" and state.said_age <= FRESH
-        if not is_fresh and state.may_check:
-            return "check"
-        if is_fresh and state.repeats == "yes":
-            return "send-with-id"
-    return "send" if state.kind == "exclusive" else "skip"
+    if state.is_in_doubt and not _has_receipt(state):
+        return "send" if state.kind == "exclusive" else "skip"
+    # The check brings the cluster time, and keeps the change from a node that is too old.
+    return "check" if state.may_check and not state.is_known else "send-with-id"
 
 
 def next_step(state: AfterFault) -> Step:
     """Decides what follows a failed attempt."""
-    fault, is_in_doubt = state.fault, state.doubt != "none"
+    fault, is_in_doubt = state.fault, state.is_in_doubt
     if fault == "refused":
         return _FAIL
-    if state.kind == "change" and is_in_doubt and not _has_receipt(state.doubt, state.doubt_age):
+    if state.kind == "change" and is_in_doubt and not _has_receipt(state):
         return _FAIL
     if fault == "denied":
         return _NEXT
-    if fault == "needs-http" or (fault == "id-rejected" and state.times == 0):
+    if fault == "needs-http":
         return _AGAIN
     if fault == "late" and state.times + 1 < _MAX_MISSES and state.left > min(state.took, _SHORT):
         return _AGAIN
@@ -167,7 +148,7 @@ def next_step(state: AfterFault) -> Step:
 def _when_busy(state: AfterFault) -> Step:
     # A node that names no delay may be stopping or electing a coordinator. That is worth waiting for only in doubt.
     if state.retry_after == inf:
-        return _NEXT if state.doubt == "none" else Step("later", AGAIN)
+        return Step("later", AGAIN) if state.is_in_doubt else _NEXT
     if state.retry_after >= state.left:
         return _NEXT
     return Step("later", _BLOCK_POLL if state.fault == "blocked" else state.retry_after)
@@ -191,9 +172,9 @@ def _without_doubt(state: AfterFault) -> Step:
 
 def _in_doubt(state: AfterFault) -> Step:
     # The node may be restarting, and the other voters still have the result.
-    if state.fault == "unsent" and _has_receipt(state.doubt, state.doubt_age):
+    if state.fault == "unsent" and _has_receipt(state):
         return Step("later", AGAIN)
-    had_no_effect = state.fault in ("unsent", "elsewhere", "id-rejected", "late")
+    had_no_effect = state.fault in ("unsent", "elsewhere", "late")
     # A call on a queue waits for a node to come back, because its task would be lost or run twice.
     if state.kind == "queue" and had_no_effect:
         return Step("later", AGAIN)

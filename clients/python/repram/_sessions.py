@@ -65,7 +65,7 @@ class Sessions:
             raise NoSession
         id = next(self._ids) % 2**32
         answer = await self._reserve(id).ask(id, poll_call(id, call, self._can_fail_over), attempt)
-        # HTTP handles large values, redirects, refusals, and operations that the node doesn't know.
+        # HTTP handles large values, redirects and refusals.
         if answer.status not in ((200,) if call.feature else (200, 304, 404)):
             raise NoSession
         return answer

@@ -74,13 +74,11 @@ class TaskLease(Lease):
         self.was_answered = False
         # Whether that call reports to the nodes, so that the lease's thread must not.
         self._is_ending = False
-        # Whether the nodes were too old for that call.
-        self.is_refused = False
         # When the attempt passes its time limit.
         self.limit_at = inf
         self.retry_delay = retry_delay
-        # Whether further tasks were waiting behind this one. Release 0.3 doesn't say.
-        self.more: Optional[bool] = False
+        # Whether further tasks were waiting behind this one.
+        self.more = False
         # The take that `done` starts in the same request. Its owner must `take` or `cancel` it if it `is_started`.
         self.next: Optional[TaskLease] = None
         # The task that came with the previous task's `done`.
@@ -138,7 +136,7 @@ class TaskLease(Lease):
             in_thread(lambda: run_blocking(self._release(Limits())), daemon=False, or_here=True)
 
     def _receive(self, response: Any, call: Call) -> Any:
-        item, self.more = response["task"], response.get("more")
+        item, self.more = response["task"], response.get("more", False)
         self._extend(item["lease"], min(now(), call.sent_at + item["waited_ms"] / 1000))
         return item
 
@@ -267,7 +265,7 @@ class TaskLease(Lease):
     async def _fail(self, limits: Limits, error: Failure, delay: Optional[float]) -> None:
         body = error_body(self.queue, self._task_id, error)
         with suppress(ClientError):
-            await self.queue.settle(self._last_call("retry", limits.before(now() + _GRACE), body, delay), "", 0, True)
+            await self.queue.settle(self._last_call("retry", limits.before(now() + _GRACE), body, delay), "")
 
     def _last_call(self, verb: str, limits: Limits, body: bytes, delay: Optional[float]) -> Call:
         if verb == "set_aside":
@@ -324,12 +322,8 @@ class TaskLease(Lease):
         call = self._last_call(verb, replace(self._calls.open, grace=_GRACE), body, delay)
         call.is_in_doubt, self._maybe_ended_by = self._maybe_ended_by == verb, verb
         doubt = f"{verb}() may or may not have worked on {self.queue.subject_of(self._task_id)}"
-        try:
-            answer = await self.next._start_with(call) if self.next and verb == "done" else None
-            answer = answer or await self.queue.settle(call, doubt, self._end, verb == "retry")
-        except ClientError:
-            self.is_refused = call.met_outdated and not call.is_in_doubt
-            raise
+        answer = await self.next._start_with(call) if self.next and verb == "done" else None
+        answer = answer or await self.queue.settle(call, doubt, self._end)
         if answer.code == _NO_ROOM:
             call, answer = await self._wait_for_room(call, refusal(call.sent_to, answer), doubt)
         if answer.status == 200:

@@ -7,9 +7,9 @@ import json
 from dataclasses import replace
 from typing import Any, Dict, Iterable, List, Mapping, Optional, Union
 
-from ._adds import PAUSE, Add, NewTask
+from ._adds import Add, NewTask
 from ._clock import now
-from ._earlier_nodes import code_of_refusal
+from ._error_codes import code_of_refusal
 from ._errors import (
     BadUsage,
     ClientError,
@@ -18,6 +18,7 @@ from ._errors import (
     Refused,
     is_denial,
     is_passing,
+    is_unsuitable,
     may_have_happened,
     with_code,
 )
@@ -27,15 +28,15 @@ from ._results import Added, FailedAdd
 
 Result = Union[Added, FailedAdd]
 
-# What a list did for a task: added it, may have added it, or certainly didn't.
-_Outcome = Union[Added, EarlierAttempt, None]
+# What a list did for a task: added it, may have added it, failed for good, or did nothing.
+_Outcome = Union[Added, EarlierAttempt, FailedAdd, None]
 
 # The nodes' limits for one request. The bytes leave room for the JSON around the tasks.
 _MAX_TASKS = 100
 _MAX_BYTES = MAX_TASK_BYTES - 16
 
-# Releases up to 0.8.0 don't know lists, and a proxy may not know their path.
-_REFUSALS = (400, 403, 404, 405, 413, 501)
+# What a proxy may answer if it doesn't know the path of a list.
+_PROXY_REFUSALS = (400, 403, 404, 405)
 
 
 async def add_many(queue: QueueCalls, tasks: Iterable[object], shared: NewTask) -> List[Result]:
@@ -63,7 +64,8 @@ def _failed(id: object, error: ClientError) -> FailedAdd:
 
 def _is_outage(result: Result) -> bool:
     """Whether a task failed for a reason that isn't its own."""
-    return result.error is not None and (is_passing(result.error) or is_denial(result.error))
+    error = result.error
+    return error is not None and (is_passing(error) or is_denial(error) or is_unsuitable(error))
 
 
 def _not_sent(cause: ClientError) -> ClientError:
@@ -110,7 +112,7 @@ class _Batch:
         results: List[Result]
         if self._outage is not None:
             results = [_failed(add.parameters.get("id"), self._outage) for add in adds]
-        elif len(adds) > 1 and now() >= self._nodes.plain_adds_until:
+        elif len(adds) > 1:
             results = await self._settle(adds, await self._send(adds, items), is_new=False)
         else:
             results = await self._settle(adds, [None] * len(adds), is_new=True)
@@ -128,8 +130,9 @@ class _Batch:
         except Ended:
             raise
         except ClientError as error:
-            if isinstance(error, Refused) and error.status in _REFUSALS:
-                self._nodes.plain_adds_until = now() + PAUSE
+            if isinstance(error, Refused) and not error.is_from_node and error.status in _PROXY_REFUSALS:
+                error.args = (f"{error}; a proxy must pass on POST {call.path.partition('?')[0]}",)
+                return [_failed(add.id, error) for add in adds]
             return [EarlierAttempt(error, age, call.deadline) if call.is_in_doubt else None] * len(adds)
         outcomes: List[_Outcome] = []
         for add, result in zip(adds, _results_in(answer.body, len(adds))):
@@ -137,7 +140,7 @@ class _Batch:
             if status in (200, 201):
                 outcomes.append(add.result_of(result))
                 continue
-            refusal = with_code(Refused(words, status), code_of_refusal(status, result.get("code"), words))
+            refusal = with_code(Refused(words, status), code_of_refusal(status, result.get("code")))
             outcomes.append(EarlierAttempt(refusal, age, call.deadline) if may_have_happened(refusal) else None)
         return outcomes
 
@@ -147,7 +150,7 @@ class _Batch:
         moved_at = now()
         given_up: Optional[ClientError] = None
         for add, outcome in zip(adds, outcomes):
-            if isinstance(outcome, Added):
+            if isinstance(outcome, (Added, FailedAdd)):
                 results.append(outcome)
             elif given_up is None:
                 results.append(result := await _alone(add, outcome, is_new))

@@ -96,7 +96,7 @@ class TakenTask(_Content):
     async def _conclude(self, error: Optional[BaseException], result: object = None) -> None:
         """Ends the task after the program's work, unless the program has done so. Never hides `error`."""
         lease = self._lease
-        if lease.is_inherited or (lease.was_answered and (error is None or not lease.is_refused)):
+        if lease.is_inherited or lease.was_answered:
             return
         if error is None:
             if not await self._done(result):

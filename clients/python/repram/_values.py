@@ -17,7 +17,7 @@ from ._results import Entry
 _MAX_KEYS = 1000
 _MAX_KEYS_BYTES = 1_000_000
 
-# What nodes without `/v1/read` return. They take it for a write, so a read-only token gets 403.
+# How upstream nodes, and proxies that allow no POST, reject `/v1/read`.
 _UNSUPPORTED = (403, 404, 405)
 
 

@@ -12,7 +12,7 @@ from typing import Any, AsyncGenerator, Dict, List, Mapping, Optional, Set, Tupl
 from ._arguments import Duration, end_after, is_zero, path_of, utf8
 from ._calls import Calls
 from ._clock import now
-from ._errors import Busy, ClientError, Ended, NotReachable, Refused, final_denial, is_denial, is_passing
+from ._errors import Busy, ClientError, Ended, NotReachable, Refused, final_denial, is_denial, is_passing, is_unsuitable
 from ._failures import refusal, unreachable
 from ._io import Limits, closing
 from ._listing import list_keys, with_query
@@ -126,7 +126,7 @@ class _Watch:
         if is_denial(error):
             await self._nodes.denied_by(url, self._limits)
         # Older nodes have no `/v1/watch` and return 404, so try the next node.
-        elif not (is_passing(error) or (isinstance(error, Refused) and error.status == 404)):
+        elif not (is_passing(error) or is_unsuitable(error) or (isinstance(error, Refused) and error.status == 404)):
             raise error
         denial = final_denial(self._errors, self._last[0] if self._last else None)
         if denial and len(self._errors) == len(self._nodes.urls):

@@ -112,7 +112,7 @@ class Work:
         # Held by the worker whose take may wait.
         self._waiting = threading.Lock()
         # `TaskLease.more` of the latest take.
-        self._more: Optional[bool] = False
+        self._more = False
         self._report_lock = threading.Lock()
         self._quiet_until = now()
 
@@ -184,7 +184,7 @@ class Work:
 
     async def _find_task(self, kind: Type[TakenTask]) -> TakenTask:
         while not self._waiting.acquire(blocking=False):
-            if self._more is not False and (task := await self._take_now(kind, self._new_lease())):
+            if self._more and (task := await self._take_now(kind, self._new_lease())):
                 return task
             await self._idle.enter(self._limits)
             self._limits.check()
@@ -192,7 +192,7 @@ class Work:
             task = await self._wait_for_task(kind)
         finally:
             self._waiting.release()
-        self._wake(1 if self._more is False else 2)
+        self._wake(2 if self._more else 1)
         return task
 
     async def _wait_for_task(self, kind: Type[TakenTask]) -> TakenTask:
@@ -213,7 +213,7 @@ class Work:
         except ClientError as error:
             await self._report(error)
             return None
-        self._wake(0 if lease.more is False else 2)
+        self._wake(2 if lease.more else 0)
         return task
 
     async def _take(self, kind: Type[TakenTask], lease: TaskLease, seconds: float) -> Optional[TakenTask]:

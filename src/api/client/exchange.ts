@@ -2,7 +2,7 @@ import { durationText } from '../../basics/duration.js';
 import { RepramError } from '../../basics/error.js';
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_WIRE_TTL_S } from '../../basics/limits.js';
 import { isName } from '../../basics/text.js';
-import { codeOfRefusal } from '../../client/earlier-nodes.js';
+import { codeOfRefusal } from '../../client/error-codes.js';
 import {
   DATA_PREFIX,
   ERROR_HEADER,
@@ -88,7 +88,7 @@ export function reasonOf(error: unknown, timeoutMs: number): string {
 /** Builds the error for a response with an unexpected status. */
 export function refused(url: string, answer: Head & Pick<HttpAnswer, 'body'>): RepramError {
   const { status, body } = answer;
-  const code = codeOfRefusal(status, headerText(answer, ERROR_HEADER), body);
+  const code = codeOfRefusal(status, headerText(answer, ERROR_HEADER));
   return new RepramError('REQUEST_FAILED', printable(refusalText(url, status, body)), { meta: { url, status, code } });
 }
 

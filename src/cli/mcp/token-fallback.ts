@@ -190,8 +190,10 @@ async function deliver(
     cluster.put(note.key, note.bytes(), { ttl: Math.max(1, note.expiresIn), exactTtl, signal });
   try {
     if (!overwrites && (await isReplaced(cluster, note, signal))) return undefined;
-    // The TTL may be above the cluster's maximum.
-    await put(true).catch((error: unknown) => (hasCode(error, 'invalid_request') ? put(false) : Promise.reject(error)));
+    // The TTL may be above the cluster's maximum, or the node may be an upstream node.
+    await put(true).catch((error: unknown) =>
+      hasCode(error, 'invalid_request', 'option_ignored') ? put(false) : Promise.reject(error),
+    );
     return undefined;
   } catch (error) {
     // Waiting for room would keep the agent offline, where it can't delete anything.

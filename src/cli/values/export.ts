@@ -3,7 +3,7 @@ import { open, readlink, realpath, rename, stat, unlink, writeFile } from 'node:
 import { dirname, isAbsolute, sep } from 'node:path';
 import { RepramError } from '../../basics/error.js';
 import type { Client } from '../../client/client.js';
-import { TooOld } from '../../client/errors.js';
+import { hasCode } from '../../client/errors.js';
 import type { Repram } from '../../client/types.js';
 import { unwritable } from '../../omega/ports.js';
 import { syncDirectory } from '../../runtime/file-writes.js';
@@ -231,7 +231,7 @@ async function tasksLeft(client: Repram, isCutOff: boolean, signal: AbortSignal)
     for await (const { waiting, running, delayed, setAside } of client.queues({ signal }))
       tasks += waiting + running + delayed + setAside;
   } catch (error) {
-    if (!(error instanceof TooOld))
+    if (!hasCode(error, 'unknown_call'))
       return [`queues aren't exported, and counting their tasks failed: ${reasonOf(error)}`];
   }
   if (tasks === 0) return [];

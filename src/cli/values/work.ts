@@ -1,6 +1,6 @@
 import type { ChildProcess } from 'node:child_process';
 import { RepramError } from '../../basics/error.js';
-import { secretNeeded, TooOld } from '../../client/errors.js';
+import { secretNeeded } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
 import type { HeldTask } from '../../client/jobs/task.js';
 import type { Queue, Task } from '../../client/types.js';
@@ -190,7 +190,6 @@ class CommandWorker {
       if (await task.postpone({ delay })) void say(this.#io, `postponed task ${quoted(task.id)} by ${delay} s`);
     } catch (error) {
       void say(this.#io, `cannot postpone task ${quoted(task.id)}: ${printable(reasonOf(error))}`);
-      if (error instanceof TooOld) this.#halt(EXIT.failure, 'the nodes cannot postpone tasks');
       await this.#putBack(task);
     }
   }

@@ -1,8 +1,6 @@
-import { KEEP_TTL } from '../../wire/conditional-change.js';
 import type { RequestBody } from '../arguments.js';
 import { type NodeRequest, withQuery } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
-import { cannotKeepExpiry } from '../earlier-nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { BadUsage, Refused } from '../errors.js';
 import { UNCONFIRMED_PARAMETER } from '../http-api.js';
@@ -12,8 +10,6 @@ import type { Decided, HoldOptions } from '../types.js';
 
 /** Matches a single ETag, but not a list or `*`. */
 const ONE_TAG = /^"[^"]*"$/;
-
-const KEEP_HINT = "this node's release can't keep an expiry; upgrade the node, or pass a duration as 'ttl'";
 
 export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal' | 'isRenewal' | 'settleMs'> {
   readonly method: 'PUT' | 'DELETE';
@@ -38,16 +34,10 @@ export function marksOf({ hold = true }: HoldOptions): ChangeMarks {
 
 /** Performs a conditional write or a delete at most once. */
 export async function change(nodes: Nodes, call: ChangeCall): Promise<ClientAnswer> {
-  try {
-    const answer = await nodes.ask(requestOf(call));
-    // Our own first attempt may have made the condition fail. Only a claim can find that out, from its value.
-    if (answer.doubt !== undefined && answer.status >= 400 && call.settleMs === undefined) throw answer.doubt;
-    return answer;
-  } catch (error) {
-    if (call.ttl === KEEP_TTL && error instanceof Refused && cannotKeepExpiry(error))
-      throw new Refused(`${error.message} (${KEEP_HINT})`, error.status, 'unknown_option');
-    throw error;
-  }
+  const answer = await nodes.ask(requestOf(call));
+  // Our own first attempt may have made the condition fail. Only a claim can find that out, from its value.
+  if (answer.doubt !== undefined && answer.status >= 400 && call.settleMs === undefined) throw answer.doubt;
+  return answer;
 }
 
 function requestOf(call: ChangeCall): NodeRequest {
@@ -83,7 +73,7 @@ function headersOf(condition: string): Readonly<Record<string, string>> {
 export function decided(key: string, asked: AskedTtl, answer: ClientAnswer): Decided | undefined {
   const { status, facts } = answer;
   if (status === 412) return undefined;
-  // Nodes that predate conditional writes ignore the condition and always write.
+  // Upstream nodes ignore the condition and always write.
   if (facts.fence === undefined) {
     throw new Refused(
       `the node does not support conditional writes and wrote '${key}' unconditionally`,

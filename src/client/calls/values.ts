@@ -15,7 +15,7 @@ const MAX_REQUEST_BYTES = 1024 * 1024;
 /** Each single read in progress may hold a value of 10 MiB. */
 const READS_AT_A_TIME = 4;
 
-/** How releases up to 0.2.0, and proxies that allow no POST, reject `/v1/read`. */
+/** How upstream nodes, and proxies that allow no POST, reject `/v1/read`. */
 const UNSUPPORTED: readonly number[] = [403, 404, 405];
 
 /** A key with whatever the node sent about it. `undefined` stands for a key that has no value. */
@@ -24,8 +24,8 @@ type Item = string | ValueMetadata | undefined;
 type Limits = Pick<ListQuery, 'signal' | 'urls'>;
 
 /**
- * Turns the items of listings, watches and `/v1/read` into entries. If the node left a value out, or is too old to
- * include values, it reads that key by itself.
+ * Turns the items of listings, watches and `/v1/read` into entries. If the node left a value out, or is an upstream
+ * node, it reads that key by itself.
  */
 export class Values {
   readonly #nodes: Nodes;

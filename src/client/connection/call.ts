@@ -18,16 +18,7 @@ import type { Link } from './link.js';
 import { type EarlierAttempt, kindOf, type NodeRequest, waitMsOf } from './node-request.js';
 import type { OwnCluster } from './own-cluster.js';
 import type { RequestId, RequestIds } from './request-ids.js';
-import {
-  canBeInDoubt,
-  type Doubt,
-  type Fault,
-  type FirstStep,
-  firstStep,
-  type Kind,
-  nextStep,
-  type Step,
-} from './retry-policy.js';
+import { canBeInDoubt, type Fault, type FirstStep, firstStep, type Kind, nextStep, type Step } from './retry-policy.js';
 import { assumedTtl, type UnconfirmedWrites } from './unconfirmed-writes.js';
 
 /** What the calls of one client share. See `Nodes`. */
@@ -76,7 +67,6 @@ export class Call {
   /** The most useful error from each node that has failed. */
   #errors: Map<string, Error> | undefined;
   #id: RequestId | undefined;
-  #doubt: Doubt = 'none';
   #wasDenied = false;
   /** Whether an attempt of this plain write may be stored without a quorum. */
   #isUnconfirmed = false;
@@ -116,7 +106,6 @@ export class Call {
   /** Continues a call whose first attempt was part of another request. */
   async #takeOver({ cause, age, waitOut }: EarlierAttempt): Promise<void> {
     const { hasGeneratedId, isGuarded, signal } = this.#request;
-    this.#doubt = 'without-id';
     this.#first = { error: outcomeUnknown(this.#request, cause) };
     if (hasGeneratedId) this.#addAge = age;
     if (!isGuarded) await waitOut?.(signal);
@@ -161,14 +150,14 @@ export class Call {
       if (step === 'skip') return undefined;
       if (step === 'check' || !(isChecked || this.#nodes.cluster.accepts(link))) {
         const error = await this.#check(link, attempt, step === 'check');
-        if (error !== undefined) return refusedFailure(this.#request, error);
+        if (error !== undefined) return refusedFailure(error);
         return void this.#queue.unshift({ ...turn, isChecked: true });
       }
       if (step === 'send-with-id') attempt.requestId = this.#idText();
       // Even if the call gets no answer, it must not be repeated in another enclave.
       this.#nodes.cluster.enclave.use(link);
       const outcome = await link.send(attempt);
-      return outcome instanceof Error ? refusedFailure(this.#request, outcome) : outcome;
+      return outcome instanceof Error ? refusedFailure(outcome) : outcome;
     } catch (error) {
       if (attempt.deadline !== undefined && this.#request.signal?.aborted) this.#noteUnconfirmed(attempt.deadline);
       this.#request.signal?.throwIfAborted();
@@ -177,19 +166,14 @@ export class Call {
   }
 
   #firstStep({ times }: Turn, link: Link, mayCheck: boolean): FirstStep {
-    const { report, liveness } = link;
-    if (mayCheck && liveness.failover !== undefined && this.#isRiskyOn(link)) return 'check';
+    if (mayCheck && this.#isRiskyOn(link)) return 'check';
     if (!canBeInDoubt(this.#kind)) return 'send';
     return firstStep({
       kind: this.#kind,
-      doubt: this.#doubt,
+      isInDoubt: this.#first !== undefined,
       doubtMs: this.#doubtMs,
       leftMs: this.endMs - performance.now(),
-      // If the URL leads to several releases, another call's answer may have changed the report again.
-      repeats: times?.['id-rejected'] === undefined ? report.repeats : 'no',
-      // A node that was down may come back with a release that has no request ids (up to 0.5.0).
-      saidMs: mayCheck && times?.unsent !== undefined ? Number.POSITIVE_INFINITY : report.ageMs,
-      quietMs: liveness.quietMs,
+      isKnown: link.report.isKnown,
       mayCheck,
       wasDenied: this.#wasDenied,
       wasBusy: (times?.busy ?? times?.blocked) !== undefined,
@@ -197,15 +181,14 @@ export class Call {
     });
   }
 
-  /** Whether the call needs a health check first, which shows that the node responds, and brings the cluster time. */
+  /** Whether the call needs a health check first, which shows the node's release and brings the cluster time. */
   #isRiskyOn({ report, liveness }: Link): boolean {
     const { job, signal } = this.#request;
-    // A node of 0.4.0 or earlier could lease a task to an abandoned take when it thaws.
+    // On a node that is too old, the take would cost a task an attempt.
     if (job?.operation === OPERATIONS.TAKE) return liveness.responses === 0;
+    if (liveness.failover === undefined) return false;
     // Waiting out a deadline from a fast wall clock can take 10 s, and a caller with a signal may not have that long.
-    return (
-      this.#kind === 'put' && signal !== undefined && this.#nodes.deadlines.isGuessing && report.repeats === 'unknown'
-    );
+    return this.#kind === 'put' && signal !== undefined && this.#nodes.deadlines.isGuessing && !report.isKnown;
   }
 
   get #doubtMs(): number {
@@ -243,10 +226,8 @@ export class Call {
     const { deadline } = attempt;
     if (deadline && this.#request.isOnce)
       return { ...answer, waitOut: (signal) => deadlines.waitOut(deadline, signal) };
-    if (this.#first === undefined) return answer;
-    // The answer may show that the URL now leads to a node of 0.5.0 or earlier, which has ignored the id.
-    const isSettled = attempt.requestId !== undefined && this.#nodes.linkTo(url).report.repeats === 'yes';
-    return isSettled ? answer : { ...answer, doubt: this.#first.error };
+    const isSettled = this.#first === undefined || attempt.requestId !== undefined;
+    return isSettled ? answer : { ...answer, doubt: this.#first?.error };
   }
 
   /** A long poll's wait doesn't count toward the timeout. A node that refuses at once gains no time. */
@@ -271,7 +252,7 @@ export class Call {
     const tookMs = performance.now() - (attempt.deadline?.sentMs ?? attempt.startMs);
     this.#extendBy(attempt);
     if (open !== undefined) this.#noteDoubt(turn, attempt, open, error);
-    if (this.#first !== undefined && outweighsDoubt(request, error)) throw error;
+    if (this.#first !== undefined && outweighsDoubt(error)) throw error;
     const next = this.#nextStep(turn, failure, tookMs);
     // Other calls shouldn't meet the same fault while this one waits.
     if (open !== undefined && next.step !== 'again') nodes.avoid(turn.url);
@@ -291,9 +272,8 @@ export class Call {
     this.#nodes.unconfirmed.add(value.key, grantedTtl ?? assumedTtl(value.ttl), unanswered?.endMs);
   }
 
-  #noteDoubt(turn: Turn, { requestId, addAge }: Attempt, deadline: Deadline, cause: Error): void {
+  #noteDoubt(turn: Turn, { addAge }: Attempt, deadline: Deadline, cause: Error): void {
     if (!canBeInDoubt(this.#kind)) return this.#noteUnconfirmed(deadline);
-    this.#doubt = requestId === undefined || this.#doubt === 'without-id' ? 'without-id' : 'with-id';
     if (this.#first !== undefined) return;
     const request = this.#request;
     this.#first = { deadline, error: outcomeUnknown(request, cause) };
@@ -309,7 +289,6 @@ export class Call {
   #nextStep(turn: Turn, { fault, error }: Failure, tookMs: number): Step {
     const times = turn.times?.[fault] ?? 0;
     turn.times = { ...turn.times, [fault]: times + 1 };
-    if (fault === 'id-rejected') this.#nodes.linkTo(turn.url).report.heard(false, null);
     this.#wasDenied ||= fault === 'denied';
     this.#errors ??= new Map();
     this.#errors.set(turn.url, moreTelling(this.#errors.get(turn.url), error));
@@ -317,7 +296,7 @@ export class Call {
     const mayWait = !(this.#request.isOptional && liveness.isCutOff);
     return nextStep({
       kind: this.#kind,
-      doubt: this.#doubt,
+      isInDoubt: this.#first !== undefined,
       doubtMs: this.#doubtMs,
       leftMs: this.endMs - performance.now(),
       fault,

@@ -1,15 +1,13 @@
-import { rejectsRequestId } from '../earlier-nodes.js';
 import {
   Busy,
   isBlock,
   isDenial,
   isLate,
-  isOutdated,
   isPassing,
+  isUnsuitable,
   lacksRoomForResult,
   mayHaveHappened,
   NotReachable,
-  needsUpgrade,
   OutcomeUnknown,
   Refused,
   stillBusy,
@@ -45,20 +43,21 @@ export class Failure {
 }
 
 /** For an error that a link returned: the node refused the call, or nothing was sent. */
-export function refusedFailure(call: NodeRequest, error: Error): Failure {
-  return new Failure(faultOfRefusal(call, error), error, mayHaveHappened(error));
+export function refusedFailure(error: Error): Failure {
+  // A node that is too old may have run the call, but repeating it there can never give a result.
+  if (isUnsuitable(error)) return new Failure('elsewhere', error, false);
+  return new Failure(faultOfRefusal(error), error, mayHaveHappened(error));
 }
 
-function faultOfRefusal({ hasFallback }: NodeRequest, error: Error): Fault {
+function faultOfRefusal(error: Error): Fault {
   if (error instanceof NeedsHttp) return 'needs-http';
   if (error instanceof NotReachable) return silenceOf(error.cause) ?? 'unsent';
   if (error instanceof Busy) return isBlock(error) ? 'blocked' : 'busy';
-  if (rejectsRequestId(error)) return 'id-rejected';
   if (isDenial(error)) return 'denied';
   if (isLate(error)) return 'late';
   if (lacksRoomForResult(error)) return 'refused';
   if (mayHaveHappened(error) && isPassing(error)) return 'unknown';
-  return isPassing(error) || (needsUpgrade(error) && !hasFallback) ? 'elsewhere' : 'refused';
+  return isPassing(error) ? 'elsewhere' : 'refused';
 }
 
 /** For an error that a link threw: a request got no response. */
@@ -74,8 +73,8 @@ function silenceOf(cause: unknown): Fault | undefined {
 }
 
 /** Whether the caller must see this refusal even if an earlier attempt may have taken effect. */
-export function outweighsDoubt({ hasFallback }: NodeRequest, error: Error): boolean {
-  return wasSetAside(error) || lacksRoomForResult(error) || (hasFallback === true && isOutdated(error));
+export function outweighsDoubt(error: Error): boolean {
+  return wasSetAside(error) || lacksRoomForResult(error);
 }
 
 export function outcomeUnknown(call: NodeRequest, cause: Error): OutcomeUnknown {
@@ -108,10 +107,10 @@ export function finalDenial(errors: ReadonlyMap<string, Error>, servedBy: string
 
 /** Picks the error to throw if there is no `finalDenial`, preferring a response to a connection error. */
 export function mostTelling(errors: readonly Error[], timeoutMs: number): Error {
-  // An old node is to blame only if all are old. Otherwise the call may work when another node is back.
-  const isAllOld = errors.every(needsUpgrade);
+  // An unsuitable node is to blame only if all are. Otherwise the call may work when another node is back.
+  const areAllUnsuitable = errors.every(isUnsuitable);
   const said = errors.find(
-    (error) => isAllOld || !(error instanceof NotReachable || needsUpgrade(error) || isDenial(error)),
+    (error) => areAllUnsuitable || !(error instanceof NotReachable || isUnsuitable(error) || isDenial(error)),
   );
   if (said instanceof Busy) return stillBusy(said, timeoutMs);
   return said ?? new NotReachable(errors.map(({ message }) => message).join('; '), { cause: errors[0]?.cause });

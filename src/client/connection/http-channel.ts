@@ -1,5 +1,5 @@
 import { type ClientAnswer, factsIn, whole } from '../entry.js';
-import { refusal, TooOld, unsendableKey } from '../errors.js';
+import { refusal, tooOld, unknownCall, unsendableKey } from '../errors.js';
 import {
   CLUSTER_ID_HEADER,
   CLUSTER_TIME_HEADER,
@@ -9,13 +9,12 @@ import {
   ERROR_HEADER,
   HEALTH_PATH,
   isFromNode,
-  NEEDS_ID_SUFFIX,
+  NODE_HEADER,
   READY_PATH,
-  REPEATS_HEADER,
   REQUEST_ID_PARAMETER,
 } from '../http-api.js';
 import { KeyPaths } from '../key-paths.js';
-import { MAX_BODY_BYTES, OPERATIONS } from '../session-format.js';
+import { MAX_BODY_BYTES } from '../session-format.js';
 import { noAnswerWithin, within } from '../time.js';
 import type { Attempt } from './attempt.js';
 import type { Deadlines } from './deadlines.js';
@@ -42,17 +41,8 @@ export const MAX_REQUESTS = 64;
 /** On a connection in use, a call that needs a quorum counts as dropped only after this time. It may be queued. */
 const QUORUM_MS = 6000;
 
-/** A proxy that compresses drops Content-Length, and early builds of 0.1 give the size only in that header. */
+/** A proxy that compresses drops Content-Length, and upstream nodes give the size only in that header. */
 const UNCOMPRESSED = { 'accept-encoding': 'identity' } as const;
-
-/** The calls on queues that 0.3.0 lacks. */
-const RECENT_JOBS: readonly number[] = [
-  OPERATIONS.POSTPONE,
-  OPERATIONS.TASK,
-  OPERATIONS.CANCEL,
-  OPERATIONS.CLEAR,
-  OPERATIONS.QUEUES,
-];
 
 type Topology = Partial<Record<'peers' | 'dead', readonly { readonly address: string; readonly http_port: number }[]>>;
 
@@ -63,6 +53,7 @@ export interface HttpParts {
   readonly deadlines: Deadlines;
   readonly timeoutMs: number;
   readonly canFailOver: boolean;
+  warn(message: string): void;
 }
 
 /** The HTTP requests to one node. */
@@ -77,6 +68,7 @@ export class HttpChannel {
   /** An estimate, because `fetch` hides its connections. */
   #idleConnections = 0;
   #calls = 0;
+  #hasWarned = false;
 
   constructor(url: string, parts: HttpParts, { liveness, report }: { liveness: Liveness; report: Report }) {
     this.#url = url;
@@ -130,17 +122,17 @@ export class HttpChannel {
       get: (sent) => this.#read(sent, { method: 'GET', signal }),
       hasHeader: (answer, name) => answer.headers.has(name),
     });
-    return reply === undefined ? unsendableKey(this.#url) : answerIn(this.#url, attempt.call, reply);
+    if (reply === undefined) return unsendableKey(this.#url);
+    return tooOld(this.#url, reply.headers.get(NODE_HEADER)) ?? answerIn(this.#url, attempt.call, reply);
   }
 
   #headOf(attempt: Attempt): { readonly path: string; readonly headers: Readonly<Record<string, string>> } {
-    const [{ call, requestId }, span] = [attempt, attempt.stamp(this.#parts.deadlines)];
+    const [{ call, requestId }, deadline] = [attempt, attempt.stamp(this.#parts.deadlines)];
     const plain = pathOf(call, this.#url, this.#parts.canFailOver || attempt.isRepeatedWrite);
     const { headers = {} } = call;
     const path = requestId === undefined ? plain : withQuery(plain, `${REQUEST_ID_PARAMETER}=${requestId}`);
-    if (span === undefined)
+    if (deadline === undefined)
       return { path, headers: call.method === 'HEAD' ? { ...headers, ...UNCOMPRESSED } : headers };
-    const deadline = requestId === undefined ? span : span + NEEDS_ID_SUFFIX;
     // Older nodes would make a browser reject the header.
     if (call.job === undefined && hasCors() && !this.#isTimed)
       return { path: withQuery(path, `deadline=${deadline}`), headers };
@@ -160,15 +152,26 @@ export class HttpChannel {
   #hear(reply: HttpReply, path: string): boolean {
     if (reply.status >= 500 && !isFromNode(reply)) return false;
     this.#liveness.heard(reply.headers.has(CUT_OFF_HEADER));
+    // Such a node must not set the client's time, cluster or enclave.
+    if (this.#isTooOld(reply)) return true;
     const clusterMs = whole(reply.headers.get(CLUSTER_TIME_HEADER) ?? '');
     if (clusterMs !== undefined) this.#parts.deadlines.heard(clusterMs);
     this.#isTimed ||= clusterMs !== undefined;
     const isHealth = path === HEALTH_PATH && (reply.status === 200 || hidesHealth(reply.status, isFromNode(reply)));
     this.#report.enclave = enclaveIn(reply, isHealth) ?? this.#report.enclave ?? (isHealth ? '' : undefined);
-    // Releases without deadlines report nothing, even in their health.
-    if (clusterMs !== undefined || (path === HEALTH_PATH && reply.status === 200))
-      this.#report.heard(reply.headers.has(REPEATS_HEADER), reply.headers.get(CLUSTER_ID_HEADER));
-    else if (isHealth && this.#report.repeats === 'unknown') this.#report.heard(false, null);
+    // Upstream nodes report no time. A proxy's rejection of a health check counts only until the node has reported.
+    if (clusterMs !== undefined || (isHealth && (reply.status === 200 || !this.#report.isKnown)))
+      this.#report.heard(reply.headers.get(CLUSTER_ID_HEADER));
+    return true;
+  }
+
+  /** Warns if calls can fail over, because the program then sees no error. */
+  #isTooOld({ headers }: HttpReply): boolean {
+    const error = tooOld(this.#url, headers.get(NODE_HEADER));
+    this.#report.tooOld = error;
+    if (error === undefined) return false;
+    if (this.#parts.canFailOver && !this.#hasWarned) this.#parts.warn(error.message);
+    this.#hasWarned = true;
     return true;
   }
 
@@ -229,7 +232,7 @@ export class HttpChannel {
   }
 }
 
-/** Releases up to 0.7.0 name their enclave only in the body of their health. */
+/** Upstream nodes name their enclave only in the body of their health. */
 function enclaveIn({ headers, body }: HttpReply, isHealth: boolean): string | undefined {
   const header = headers.get(ENCLAVE_HEADER);
   try {
@@ -247,8 +250,7 @@ function needsQuorum(call: NodeRequest): boolean {
 
 function answerIn(url: string, call: NodeRequest, response: HttpReply): ClientAnswer | Error {
   const { status, body } = response;
-  if (call.job !== undefined && status === 404 && isFromNode(response))
-    return new TooOld(url, RECENT_JOBS.includes(call.job.operation));
+  if (call.job !== undefined && status === 404 && isFromNode(response)) return unknownCall(url);
   const facts = factsIn(response.headers);
   // A 404 with a body means that the path is unknown, not that the key is missing. DELETE is the exception.
   const size = call.method === 'HEAD' ? facts.size : body.length;

@@ -1,6 +1,7 @@
 import type { ClientAnswer } from '../entry.js';
 import { isInterruption, mayHaveHappened, Refused, sessionRefusal, unreachable } from '../errors.js';
 import { HEALTH_PATH } from '../http-api.js';
+import { BY_HTTP } from '../session-format.js';
 import { Slots } from '../slots.js';
 import { noAnswerWithin, TimeUp, unlessAborted, within } from '../time.js';
 import { Attempt } from './attempt.js';
@@ -12,7 +13,7 @@ import { canShareWork } from './platform.js';
 import { hidesHealth, Report } from './report.js';
 import { answerOf } from './session-calls.js';
 import type { SessionAnswer } from './session-frames.js';
-import { needsHttp, type PollTerms, type SessionParts, Sessions } from './sessions.js';
+import { type PollTerms, type SessionParts, Sessions } from './sessions.js';
 
 type Outcome = ClientAnswer | Error;
 
@@ -148,7 +149,7 @@ export class Link {
     const answer = asking && (await asking);
     if (answer !== undefined) {
       if (isExpected(call, answer.status)) return answerOf(call, answer);
-      return needsHttp(call, answer.status)
+      return answer.status === BY_HTTP
         ? new NeedsHttp(`${this.url} takes this call only over HTTP`)
         : sessionRefusal(this.url, answer);
     }

@@ -19,8 +19,6 @@ const EXPECTED_OF_JOB: readonly number[] = [200, 201, 409];
 const EXPECTED_OF_CHANGE: readonly number[] = [200, 201, 412];
 
 export interface NodeRequest {
-  /** The caller can do without an exact TTL or a task's error, so the call doesn't look for an upgraded node. */
-  readonly hasFallback?: boolean | undefined;
   /** The caller can do without the answer, so the call doesn't wait for a busy node that is cut off. */
   readonly isOptional?: boolean | undefined;
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';

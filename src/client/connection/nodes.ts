@@ -55,7 +55,7 @@ export class Nodes {
     const request = fetchOf(send, token);
     const parts = {
       ...{ fetch: request, exchange: exchange ?? exchangeOver(request), Socket, token },
-      ...{ timeoutMs, deadlines: this.deadlines, canFailOver: this.canFailOver },
+      ...{ timeoutMs, deadlines: this.deadlines, canFailOver: this.canFailOver, warn },
     };
     const linkTo = (url: string): Link =>
       new Link(url, parts, {
@@ -144,8 +144,6 @@ export class Nodes {
   }
 
   async #moveToMajority(url: string): Promise<boolean> {
-    // Without request ids, the open changes couldn't be repeated.
-    if (this.linkTo(url).report.repeats !== 'yes') return false;
     const better = await this.betterThan(url, undefined);
     if (better === undefined) return false;
     this.avoid(url);
@@ -163,10 +161,11 @@ export class Nodes {
     return true;
   }
 
-  /** For requests that bypass `ask`. Rejects if the node belongs to another cluster, or can't be asked. */
+  /** For requests that bypass `ask`. Rejects if the node is too old, belongs to another cluster, or can't be asked. */
   async admit(url: string, signal: AbortSignal | undefined): Promise<void> {
     const link = this.linkTo(url);
-    if (this.cluster.accepts(link)) return;
+    // A session doesn't show the node's release.
+    if ((link.liveness.responses > 0 || link.isInProcess) && this.cluster.accepts(link)) return;
     const health = this.cluster.needsReport(link) ? await this.#check(link, signal) : undefined;
     const error = health instanceof Error ? health : await this.cluster.refusalOf(link, signal);
     if (error !== undefined) throw error;

@@ -1,4 +1,4 @@
-import { NotReachable } from '../errors.js';
+import { type ClientError, NotReachable } from '../errors.js';
 import { later, unlessAborted } from '../time.js';
 import type { Link } from './link.js';
 import { OwnEnclave } from './own-enclave.js';
@@ -16,7 +16,7 @@ const RECHECK_MS = 1000;
  * A URL is ours once it has named the same cluster id as another URL of ours. It stays ours if its id changes, so the
  * client follows a merge or a complete restart. A node that names no id is always used.
  *
- * A node must also pass `OwnEnclave`.
+ * A node must also pass `OwnEnclave`, and must not be too old.
  */
 export class OwnCluster {
   readonly enclave: OwnEnclave;
@@ -43,14 +43,14 @@ export class OwnCluster {
 
   /** Whether the node may be used, as far as its last report tells. The first node that is used sets the cluster. */
   accepts(link: Link): boolean {
-    return this.enclave.accepts(link) && this.#isInCluster(link);
+    return link.report.tooOld === undefined && this.enclave.accepts(link) && this.#isInCluster(link);
   }
 
   #isInCluster(link: Link): boolean {
-    const [ours, { clusterId, repeats }] = [this.#ours, link.report];
+    const [ours, { clusterId, isKnown }] = [this.#ours, link.report];
     for (const { report } of ours) if (report.clusterId !== undefined) this.#ourIds.add(report.clusterId);
     if (ours.has(link)) return true;
-    if (clusterId === undefined) return ours.size === 0 || repeats !== 'unknown';
+    if (clusterId === undefined) return ours.size === 0 || isKnown;
     if (ours.size === 0) this.#ourIds.add(clusterId);
     const isOurs = this.#ourIds.has(clusterId);
     if (isOurs) ours.add(link);
@@ -59,20 +59,20 @@ export class OwnCluster {
 
   /** Whether a node that isn't accepted should get a health check before `refusalOf`. */
   needsReport({ report }: Link): boolean {
-    return report.ageMs > RECHECK_MS || report.enclave === undefined;
+    return report.tooOld !== undefined || report.ageMs > RECHECK_MS || report.enclave === undefined;
   }
 
-  /** Returns an error if the node belongs to another cluster or enclave. */
-  async refusalOf(link: Link, signal: AbortSignal | undefined): Promise<NotReachable | undefined> {
-    const refusal = this.enclave.refusalOf(link);
+  /** Returns an error if the node is too old, or belongs to another cluster or enclave. */
+  async refusalOf(link: Link, signal: AbortSignal | undefined): Promise<ClientError | undefined> {
+    const refusal = link.report.tooOld ?? this.enclave.refusalOf(link);
     if (refusal !== undefined || this.#isInCluster(link)) return refusal;
     if (await unlessAborted(this.#hasPeerOfOurs(link), signal)) this.#ours.add(link);
     return this.knownRefusalOf(link);
   }
 
   /** Like `refusalOf`, but sends no request. */
-  knownRefusalOf(link: Link): NotReachable | undefined {
-    const refusal = this.enclave.refusalOf(link);
+  knownRefusalOf(link: Link): ClientError | undefined {
+    const refusal = link.report.tooOld ?? this.enclave.refusalOf(link);
     if (refusal !== undefined || link.report.clusterId === undefined || this.#isInCluster(link)) return refusal;
     const urls = [...this.#ours].map(({ url }) => url).join(', ');
     const message = `${link.url} belongs to a different cluster than ${urls}, so this client doesn't use it`;

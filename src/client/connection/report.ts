@@ -1,18 +1,24 @@
+import type { Refused } from '../errors.js';
+
 /** What a node last said about itself, in answer to a health check or a deadline. */
 export class Report {
-  /** Whether the node and its cluster know request ids. */
-  repeats: 'yes' | 'no' | 'unknown' = 'unknown';
+  /** Set if the node's latest HTTP response named a release that is too old. */
+  tooOld: Refused | undefined;
   clusterId: string | undefined;
   /** `undefined` until the node was asked, and empty if it names none. */
   enclave: string | undefined;
   #atMs = Number.NEGATIVE_INFINITY;
 
+  /** Whether the node has been asked. */
+  get isKnown(): boolean {
+    return Number.isFinite(this.#atMs);
+  }
+
   get ageMs(): number {
     return performance.now() - this.#atMs;
   }
 
-  heard(repeats: boolean, clusterId: string | null): void {
-    this.repeats = repeats ? 'yes' : 'no';
+  heard(clusterId: string | null): void {
     this.clusterId = clusterId || undefined;
     this.#atMs = performance.now();
   }

@@ -5,7 +5,6 @@ export type Kind = 'read' | 'put' | 'change' | 'exclusive' | 'queue';
 
 export type Fault =
   | 'needs-http'
-  | 'id-rejected'
   | 'unsent'
   | 'late'
   | 'busy'
@@ -19,9 +18,6 @@ export type Fault =
   | 'silent'
   | 'all-silent'
   | 'unknown';
-
-/** Whether an attempt may have taken effect, and if so, whether all such attempts carried the request id. */
-export type Doubt = 'none' | 'with-id' | 'without-id';
 
 /** The pause between the repeats of a call in doubt. */
 export const AGAIN_MS = 200;
@@ -38,9 +34,6 @@ export const RECEIPT_MS = 10_000;
  */
 export const REPEAT_ADD_MS = 55_000;
 
-/** How long we trust a node's last response, and its report on request ids. */
-const FRESH_MS = 5000;
-
 /** With less time than this, an attempt could turn a clear refusal into an unknown outcome. */
 const SHORT_MS = 500;
 
@@ -49,7 +42,8 @@ const MAX_MISSES = 8;
 
 interface CallState {
   readonly kind: Kind;
-  readonly doubt: Doubt;
+  /** Whether an attempt may have taken effect. */
+  readonly isInDoubt: boolean;
   /** The age of the first attempt in doubt, counted from the start of its deadline. */
   readonly doubtMs: number;
   /** What is left of the call's timeout. */
@@ -59,11 +53,8 @@ interface CallState {
 }
 
 export interface BeforeAttempt extends CallState {
-  /** What the node last said about request ids, and how long ago. */
-  readonly repeats: 'yes' | 'no' | 'unknown';
-  readonly saidMs: number;
-  /** The time since the node's last response of any kind. */
-  readonly quietMs: number;
+  /** Whether the node has answered a health check or a deadline. */
+  readonly isKnown: boolean;
   /** False for a renewal, for a node in this process, and right after a health check. */
   readonly mayCheck: boolean;
   /** Whether this node has answered this call with `busy` or `blocked`. */
@@ -103,51 +94,40 @@ export function canBeInDoubt(kind: Kind): boolean {
 }
 
 /** Whether a node can still recognize a repeat of the call. */
-function hasReceipt({ doubt, doubtMs }: CallState): boolean {
-  return doubt === 'with-id' && doubtMs < RECEIPT_MS;
+function hasReceipt({ isInDoubt, doubtMs }: CallState): boolean {
+  return isInDoubt && doubtMs < RECEIPT_MS;
 }
 
 /** Decides how to send a call to a node. After `check`, ask for the node's health and call this again. */
 export function firstStep(state: BeforeAttempt): FirstStep {
-  const { kind, doubt, repeats, mayCheck } = state;
+  const { kind, isInDoubt, isKnown, mayCheck } = state;
   if (!canBeInDoubt(kind)) return 'send';
   if (state.addAgeMs >= REPEAT_ADD_MS) return 'skip';
-  if (doubt === 'none' && state.wasBusy && state.leftMs < SHORT_MS) return 'skip';
+  if (!isInDoubt && state.wasBusy && state.leftMs < SHORT_MS) return 'skip';
   // A silent node must not turn a wrong token into an unknown outcome.
-  if (doubt === 'none' && state.wasDenied && mayCheck) return 'check';
+  if (!isInDoubt && state.wasDenied && mayCheck) return 'check';
   if (kind === 'queue') return 'send';
-  if (doubt !== 'none') return firstStepInDoubt(state);
-  if (repeats === 'yes') return 'send-with-id';
-  // Without an id, a node that has died meanwhile would leave the outcome unknown.
-  return mayCheck && (repeats === 'unknown' || state.quietMs > FRESH_MS) ? 'check' : 'send';
+  if (isInDoubt && !hasReceipt(state)) return kind === 'exclusive' ? 'send' : 'skip';
+  // The check brings the cluster time, and keeps the change from a node that is too old.
+  return mayCheck && !isKnown ? 'check' : 'send-with-id';
 }
 
-function firstStepInDoubt(state: BeforeAttempt): FirstStep {
-  const { kind, repeats, mayCheck } = state;
-  if (hasReceipt(state)) {
-    const isFresh = repeats !== 'unknown' && state.saidMs <= FRESH_MS;
-    if (!isFresh && mayCheck) return 'check';
-    if (isFresh && repeats === 'yes') return 'send-with-id';
-  }
-  return kind === 'exclusive' ? 'send' : 'skip';
-}
-
-/** Decides what follows a failed attempt. `doubt` already includes that attempt. */
+/** Decides what follows a failed attempt. `isInDoubt` already includes that attempt. */
 export function nextStep(state: AfterFault): Step {
-  const { kind, fault, doubt, times } = state;
-  if (fault === 'refused' || (kind === 'change' && doubt !== 'none' && !hasReceipt(state))) return FAIL;
+  const { kind, fault, isInDoubt, times } = state;
+  if (fault === 'refused' || (kind === 'change' && isInDoubt && !hasReceipt(state))) return FAIL;
   if (fault === 'denied') return NEXT;
-  if (fault === 'needs-http' || (fault === 'id-rejected' && times === 0)) return AGAIN;
+  if (fault === 'needs-http') return AGAIN;
   if (fault === 'late' && times + 1 < MAX_MISSES && state.leftMs > Math.min(state.tookMs, SHORT_MS)) return AGAIN;
   // Behind one URL, each attempt may reach a node with another time. Their times soon agree again.
   if (fault === 'late' && state.leftMs > AGAIN_MS + SHORT_MS) return later(AGAIN_MS);
   if (fault === 'busy' || fault === 'blocked') return stepWhenBusy(state);
-  return doubt === 'none' ? stepWithoutDoubt(state) : stepInDoubt(state);
+  return isInDoubt ? stepInDoubt(state) : stepWithoutDoubt(state);
 }
 
-function stepWhenBusy({ fault, doubt, retryAfterMs, leftMs }: AfterFault): Step {
+function stepWhenBusy({ fault, isInDoubt, retryAfterMs, leftMs }: AfterFault): Step {
   // A node that names no delay may be stopping or electing a coordinator. That is worth waiting for only in doubt.
-  if (!Number.isFinite(retryAfterMs)) return doubt === 'none' ? NEXT : later(AGAIN_MS);
+  if (!Number.isFinite(retryAfterMs)) return isInDoubt ? later(AGAIN_MS) : NEXT;
   if (retryAfterMs >= leftMs) return NEXT;
   return later(fault === 'blocked' ? BLOCK_POLL_MS : retryAfterMs);
 }
@@ -167,7 +147,7 @@ function stepInDoubt(state: AfterFault): Step {
   const { kind, fault, times } = state;
   // The node may be restarting, and the other voters still have the result.
   if (fault === 'unsent' && hasReceipt(state)) return later(AGAIN_MS);
-  const hadNoEffect = fault === 'unsent' || fault === 'elsewhere' || fault === 'id-rejected' || fault === 'late';
+  const hadNoEffect = fault === 'unsent' || fault === 'elsewhere' || fault === 'late';
   // A call on a queue waits for a node to come back, because its task would be lost or run twice.
   if (kind === 'queue' && hadNoEffect) return later(AGAIN_MS);
   if (kind !== 'queue' && (hadNoEffect || fault === 'all-silent')) return NEXT;

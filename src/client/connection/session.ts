@@ -14,11 +14,6 @@ const IDLE_MS = 300;
 /** Maximum number of concurrent long polls. This leaves half of a session's capacity for other calls. */
 const MAX_HELD = 512;
 
-/** The status that a node returns for an operation that its release doesn't have. */
-export const UNKNOWN = 400;
-
-/** The ping for releases without deadlines. Any answer will do. */
-const OLD_PING: SessionCall = { operation: OPERATIONS.HEAD, key: 'ping' };
 /** Only pings and deadlines have this id. */
 const PING_ID = 0;
 /** The id of calls that get no answer. */
@@ -73,9 +68,8 @@ export class Session {
   #unusedMs = 0;
   #isPinging = false;
   #hasAnswered = false;
-  #knowsIds: boolean | undefined;
-  /** The deadline that applies to the next change, or false if the node's release has none. */
-  #deadline: string | false = '0-0';
+  /** The deadline that applies to the next change. */
+  #deadline = '0-0';
   /** Whether the node has been quiet for so long that the connection may be gone. */
   #isStale = false;
   /** Whether the current watch expects a message soon. */
@@ -127,17 +121,6 @@ export class Session {
     return this.#hasAnswered;
   }
 
-  /** What this session's node has said about request ids. The URL's `Report` may come from another node behind it. */
-  get knowsIds(): boolean | undefined {
-    return this.#isInProcess || (this.#deadline !== false && this.#knowsIds);
-  }
-
-  /** Sets `knowsIds` by repeating the current deadline. Fails like `ask`. */
-  async askAboutIds(ms: number, signal: AbortSignal | undefined): Promise<void> {
-    await this.ask({ operation: OPERATIONS.DEADLINE, key: '', body: this.#deadline || '' }, ms, signal);
-    this.#knowsIds ??= false;
-  }
-
   /** Whether the session is about to open. Ticks measure that, because a burst of calls can stall the process. */
   get opensSoon(): boolean {
     return !this.#isOpen && this.#ticks < OPENING_TICKS;
@@ -185,7 +168,7 @@ export class Session {
 
   /** Also sends `canFailOver`, because a change may need its mode for another option. */
   setDeadline(text: string | undefined, canFailOver: boolean): void {
-    if (text === undefined || this.#deadline === false || text === this.#deadline) return;
+    if (text === undefined || text === this.#deadline) return;
     this.#deadline = text;
     this.#send(PING_ID, { operation: OPERATIONS.DEADLINE, key: '', body: text, canFailOver });
   }
@@ -235,7 +218,7 @@ export class Session {
     if (this.#isPinging || !this.#isOpen) return;
     this.#isPinging = true;
     const [body, canFailOver] = [this.#deadline, this.#owner.liveness.failover !== undefined];
-    this.#send(PING_ID, body === false ? OLD_PING : { operation: OPERATIONS.DEADLINE, key: '', body, canFailOver });
+    this.#send(PING_ID, { operation: OPERATIONS.DEADLINE, key: '', body, canFailOver });
   }
 
   #send(id: number, call: SessionCall): void {
@@ -263,11 +246,9 @@ export class Session {
       if (answer.isCutOff) this.#owner.liveness.heard(true);
       if (answer.status === TIME_STATUS || answer.status === LATE_STATUS) this.#owner.toldTime(answer.createdMs);
       if (answer.status === TIME_STATUS) {
-        this.#knowsIds = answer.size === 1;
-        this.#owner.report.heard(this.#knowsIds, answer.tag);
-        if (answer.body.length > 0) this.#owner.report.enclave = new TextDecoder().decode(answer.body);
+        this.#owner.report.heard(answer.tag);
+        this.#owner.report.enclave = new TextDecoder().decode(answer.body);
       }
-      if (id === PING_ID && answer.status === UNKNOWN) this.#deadline = false;
       this.#held.delete(id);
       this.#asked.settle(id, answer);
     };

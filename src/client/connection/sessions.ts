@@ -1,5 +1,4 @@
 import { BY_HTTP, IN_PROCESS, MAX_BODY_BYTES, OPERATIONS } from '../session-format.js';
-import { isExact } from '../ttls.js';
 import type { WebSocketClass } from '../types.js';
 import type { Attempt } from './attempt.js';
 import type { Deadlines } from './deadlines.js';
@@ -8,7 +7,7 @@ import { FAIL_MS, type Liveness } from './liveness.js';
 import { isOnQueue, type NodeRequest, POLL_MS, waitMsOf } from './node-request.js';
 import { mustUseFetch } from './platform.js';
 import type { Report } from './report.js';
-import { Session, type SessionEnd, UNKNOWN } from './session.js';
+import { Session, type SessionEnd } from './session.js';
 import { sessionCallOf } from './session-calls.js';
 import type { SessionAnswer } from './session-frames.js';
 
@@ -68,8 +67,6 @@ export class Sessions {
   #hasOpened = false;
   /** The last session that met a burst. Calls keep waiting for it to open, even after the HTTP requests have ended. */
   #inBurst: Session | undefined;
-  /** Whether the node supports waits for values over sessions. Assumed true until it rejects one. */
-  #holds = true;
   #isClosed = false;
 
   constructor(url: string, parts: SessionParts, owner: SessionsOwner) {
@@ -102,7 +99,8 @@ export class Sessions {
   ask(attempt: Attempt): Promise<SessionAnswer | undefined> | undefined {
     const { call } = attempt;
     if (attempt.mustUseHttp || !this.#isAllowed || !fitsSession(call)) return undefined;
-    if (call.untilMs !== undefined) return this.#poll(attempt);
+    if (call.untilMs !== undefined)
+      return this.#hold(waitMsOf(call), call.signal, (session) => this.#send(session, attempt));
     const session = this.#sessions[0] ?? this.#openIfBusy();
     // In a burst, each call would otherwise open a connection of its own.
     if (this.#owner.http.calls >= BURST_CALLS) this.#inBurst = session;
@@ -110,19 +108,10 @@ export class Sessions {
     return session.opened(attempt.leftMs / 2, call.signal, true).then(() => this.#sendIfFresh(session, attempt));
   }
 
-  async #poll(attempt: Attempt): Promise<SessionAnswer | undefined> {
-    const { call } = attempt;
-    const answer = await this.#hold(waitMsOf(call), call.signal, (session) => this.#send(session, attempt));
-    if (answer?.status === UNKNOWN && call.job === undefined) this.#holds = false;
-    return answer;
-  }
-
   #sendIfFresh(session: Session | undefined, attempt: Attempt): Promise<SessionAnswer | undefined> | undefined {
     if (!session?.isOpen || !(isOnQueue(attempt.call) || session.checkFresh())) return undefined;
-    if (attempt.requestId === undefined || session.knowsIds) return this.#send(session, attempt);
-    // A node of 0.5.0 or earlier would reject the id, but still run the call behind it.
-    if (session.knowsIds === false) return undefined;
-    return session.askAboutIds(attempt.leftMs, attempt.call.signal).then(() => this.#sendIfFresh(session, attempt));
+    // While the call waited for the session, an HTTP response may have shown that the node is too old.
+    return this.#owner.report.tooOld === undefined ? this.#send(session, attempt) : undefined;
   }
 
   #send(session: Session, attempt: Attempt): Promise<SessionAnswer> | undefined {
@@ -142,8 +131,7 @@ export class Sessions {
     const canFailOver = this.#parts.canFailOver || wantsCutOff;
     const call = { operation: OPERATIONS.WATCH, key: '', body, isHeld: true, ttl: waitMs / 1000, canFailOver };
     const answer = await this.#hold(POLL_MS, signal, (session) => session.ask(call, waitMs + FAIL_MS, signal));
-    if (answer?.status === UNKNOWN) this.#holds = false;
-    return this.#holds && answer?.status !== BY_HTTP ? answer : undefined;
+    return answer?.status === BY_HTTP ? undefined : answer;
   }
 
   /** Sends a long poll over a session that has room for it. */
@@ -152,7 +140,7 @@ export class Sessions {
     signal: AbortSignal | undefined,
     send: (session: Session) => Promise<SessionAnswer | undefined> | undefined,
   ): Promise<SessionAnswer | undefined> {
-    while (this.#holds && this.#isAllowed) {
+    while (this.#isAllowed) {
       // A wait spaces out its own polls, so only a long backoff applies.
       const session = this.#sessions.find(({ canHoldMore }) => canHoldMore) ?? this.#open(REST_MS.lost);
       if (session?.isOpen === false) await session.opened(waitMs, signal);
@@ -218,10 +206,4 @@ function fitsSession({ method, value, job, body = '' }: NodeRequest): boolean {
 function unlessClosed(answer: SessionAnswer | undefined): SessionAnswer {
   if (answer === undefined) throw new SessionClosed();
   return answer;
-}
-
-/** Every release knows plain reads and writes, so there `UNKNOWN` means that the call is invalid. */
-export function needsHttp({ value, untilMs }: NodeRequest, status: number): boolean {
-  if (status !== UNKNOWN) return status === BY_HTTP;
-  return value === undefined || untilMs !== undefined || value.condition !== undefined || isExact(value.ttl);
 }

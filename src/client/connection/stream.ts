@@ -13,7 +13,7 @@ export interface WatchEvent extends ValueMetadata {
   readonly id: number;
   /** `hello`, `written`, `expired`, `deleted`, `gap` or `cut-off`. Later releases may add more kinds. */
   readonly kind: string;
-  /** In a `hello`, the parts of the prefix that the token may read. Missing up to 0.7.0. */
+  /** In a `hello`, the parts of the prefix that the token may read. */
   readonly prefixes?: readonly string[];
 }
 

@@ -1,6 +1,5 @@
-import { checkOptions, delayText, taskId, waitingMs, wholeNumber } from '../arguments.js';
+import { checkOptions, delayText, taskId, wholeNumber } from '../arguments.js';
 import type { NodeRequest } from '../connection/node-request.js';
-import { isDelayBeyondDefault } from '../earlier-nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { BadUsage, Busy, ClientError, isDenial, isPassing, OutcomeUnknown, withCode } from '../errors.js';
 import { MAX_TASKS_PER_REQUEST } from '../http-api.js';
@@ -13,8 +12,6 @@ import { type ListedCall, type QueueContext, queueRequest } from './requests.js'
 
 /** The nodes' limit. */
 export const MAX_ATTEMPTS = 1000;
-
-const DEFAULT_TTL_S = 3600;
 
 /** How many adds a client sends to a queue at once. A larger burst can time out on slow nodes, and repeats add load. */
 export const MAX_ADDS = 64;
@@ -41,7 +38,6 @@ interface AddedJson extends Pick<Added, 'id' | 'added' | 'ttl'> {
 interface Prepared extends ListedCall {
   readonly id: string;
   readonly asked: Parameters & Readonly<Record<'ttl' | 'result_ttl' | 'time_limit', AskedTtl>>;
-  readonly delay: AddOptions['delay'];
 }
 
 /** Adds tasks to one queue. */
@@ -128,7 +124,7 @@ export class Adds {
     const request = this.#requestOf(asked, { body, signal });
     const first = (): NodeRequest =>
       Object.assign(this.#requestOf({ ...asked, first: 'true' }, request), { retry: request });
-    return { id, asked, delay, request, first: asked.id === undefined ? first : undefined, parameters: () => asked };
+    return { id, asked, request, first: asked.id === undefined ? first : undefined, parameters: () => asked };
   }
 
   #requestOf(parameters: Parameters, { body, signal }: Pick<NodeRequest, 'body' | 'signal'>): NodeRequest {
@@ -137,15 +133,7 @@ export class Adds {
   }
 
   async #resultOf(task: Prepared, asking: ClientAnswer | Promise<ClientAnswer>): Promise<Added> {
-    const [{ nodes, ttlWarnings }, { asked, request }] = [this.#context, task];
-    let answer: ClientAnswer;
-    try {
-      answer = await asking;
-    } catch (error) {
-      if (asked.ttl !== undefined || !isDelayBeyondDefault(error)) throw error;
-      const ttl = Math.ceil(waitingMs('delay', task.delay) / 1000) + DEFAULT_TTL_S;
-      answer = await this.#inTurn(request.signal, () => nodes.ask(this.#requestOf({ ...asked, ttl }, request)));
-    }
+    const [{ ttlWarnings }, { asked }, answer] = [this.#context, task, await asking];
     const { id, added, ttl, result_ttl: resultTtl, time_limit: timeLimit } = jsonIn<AddedJson>(answer, 'added');
     const name = `${this.#queue}/${id}`;
     if (added) ttlWarnings.check('task', name, asked.ttl, ttl);

@@ -2,24 +2,21 @@ import { sizeOf } from '../arguments.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import { canShareWork } from '../connection/platform.js';
-import { rejectsFirst } from '../earlier-nodes.js';
 import type { ClientAnswer } from '../entry.js';
-import { isInterruption, needsUpgrade, OutcomeUnknown, Refused } from '../errors.js';
+import { isInterruption, OutcomeUnknown, Refused } from '../errors.js';
 import { MAX_TASKS_PER_REQUEST } from '../http-api.js';
 import { inlineJson, jsonIn } from '../json-answers.js';
 import { type Stopwatch, unlessAborted } from '../time.js';
 import { MAX_TASK_BYTES } from './content.js';
 import { type ListedCall, type ListOperation, type Lists, queueRequest } from './requests.js';
 
-/** After a node or a proxy has refused a list, the client sends single calls for this long. */
-const PAUSE_MS = 60_000;
 /** Leaves room for the last task's parameters. */
 const MAX_LIST_BYTES = MAX_TASK_BYTES - 2048;
 /** The statuses that are final for a task. */
 const ANSWERED: readonly number[] = [200, 201, 409];
 const IN_DOUBT: readonly number[] = [500, 504];
 /** What a proxy may answer if it doesn't know the path of a list. */
-const PROXY_REFUSALS: readonly number[] = [400, 403, 404, 405, 413];
+const PROXY_REFUSALS: readonly number[] = [400, 403, 404, 405];
 
 interface Result {
   readonly status: number;
@@ -42,18 +39,13 @@ export class Batches implements Lists {
   readonly #nodes: Nodes;
   /** By operation and queue. Emptied at the end of the tick. */
   readonly #waiting = new Map<string, Waiting[]>();
-  #pausedUntilMs = 0;
 
   constructor(nodes: Nodes) {
     this.#nodes = nodes;
   }
 
-  get #isPaused(): boolean {
-    return performance.now() < this.#pausedUntilMs;
-  }
-
   ask(operation: ListOperation, queue: string, call: ListedCall): Promise<ClientAnswer> {
-    if (this.#isPaused || !canShareWork()) return this.#askAlone(call);
+    if (!canShareWork()) return this.#askAlone(call);
     const name = `${operation} ${queue}`;
     const waiting = this.#waiting.get(name) ?? [];
     if (waiting.length === 0) {
@@ -71,7 +63,7 @@ export class Batches implements Lists {
   }
 
   askSome(operation: ListOperation, queue: string, calls: readonly ListedCall[]): readonly Promise<ClientAnswer>[] {
-    if (this.#isPaused || calls.length === 1) return calls.map((call) => this.#askAlone(call));
+    if (calls.length === 1) return calls.map((call) => this.#askAlone(call));
     const tasks: string[] = [];
     let bytes = 0;
     for (const { request, parameters } of calls) {
@@ -90,14 +82,8 @@ export class Batches implements Lists {
     });
   }
 
-  async #askAlone({ request, first }: ListedCall): Promise<ClientAnswer> {
-    try {
-      return await this.#nodes.ask(first === undefined || this.#isPaused ? request : first());
-    } catch (error) {
-      if (!rejectsFirst(error)) throw error;
-      this.#pausedUntilMs = performance.now() + PAUSE_MS;
-      return this.#nodes.ask(request);
-    }
+  #askAlone({ request, first }: ListedCall): Promise<ClientAnswer> {
+    return this.#nodes.ask(first?.() ?? request);
   }
 
   /** Never rejects. */
@@ -117,7 +103,7 @@ export class Batches implements Lists {
       if (answer !== undefined) return this.#afterResults(answer, [], age, endMs);
       if (error instanceof OutcomeUnknown)
         return (request) => nodes.ask({ ...request, earlier: { cause: error.cause as Error, age } });
-      if (knowsNoLists(error)) this.#pausedUntilMs = performance.now() + PAUSE_MS;
+      if (isProxyRefusal(error)) return () => Promise.reject(withPath(error, list('').path));
       const timeoutMs = endMs - performance.now();
       if (timeoutMs <= 0 || isInterruption(error)) return () => Promise.reject(error);
       return (request) => nodes.ask({ ...request, timeoutMs });
@@ -137,8 +123,12 @@ export class Batches implements Lists {
   }
 }
 
-function knowsNoLists(error: unknown): boolean {
-  return (
-    error instanceof Refused && (needsUpgrade(error) || (!error.isFromNode && PROXY_REFUSALS.includes(error.status)))
-  );
+function isProxyRefusal(error: unknown): error is Refused {
+  return error instanceof Refused && !error.isFromNode && PROXY_REFUSALS.includes(error.status);
+}
+
+function withPath({ message, status, code }: Refused, path: string): Refused {
+  return Object.assign(new Refused(`${message}; a proxy must pass on POST ${path}`, status, code), {
+    isFromNode: false,
+  });
 }

@@ -1,8 +1,6 @@
-import { MAX_WIRE_TTL_S } from '../../basics/limits.js';
 import type { RequestBody } from '../arguments.js';
-import { codeOfRefusal } from '../earlier-nodes.js';
 import type { ClientAnswer } from '../entry.js';
-import { isOutdated, Refused } from '../errors.js';
+import { Refused } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import { type Parameters, queryOf } from '../query.js';
 import type { CallOptions } from '../types.js';
@@ -43,8 +41,7 @@ export function renewalIn(answer: ClientAnswer): number | Loss {
   return answer.status === 200 ? jsonIn<{ readonly lease: number }>(answer, 'lease').lease : lossIn(answer);
 }
 
-function lossIn(answer: ClientAnswer): Loss {
-  const code = codeOfRefusal(answer.status, answer.code, answer.bytes);
+function lossIn({ code }: ClientAnswer): Loss {
   if (code === 'task_cancelled') return 'cancelled';
   return code === 'time_limit_passed' ? 'time_limit' : 'lost';
 }
@@ -66,35 +63,18 @@ export async function sendEnding(context: QueueContext, queue: string, ending: E
   return send(context, queue, ending, as === 'RETRY' ? await errorBody(cipher, queue, id, error) : undefined);
 }
 
-/** Like `sendEnding`, but also ends the lease if the result can't be encoded, or the nodes are too old for a message. */
+/** Like `sendEnding`, but also ends the lease if the result can't be encoded. */
 export async function endLease(context: QueueContext, queue: string, ending: Ending): Promise<ClientAnswer> {
-  if (ending.as === 'RETRY') return retry(context, queue, ending);
-  if (ending.result === undefined) return send(context, queue, ending);
+  if (ending.as !== 'DONE' || ending.result === undefined) return sendEnding(context, queue, ending);
   let body: RequestBody;
   try {
     body = checkSize('result', await encode(context.cipher, queue, ending.id, 'result', ending.result));
   } catch (cause) {
     const error = `the work was done, but its result can't be saved: ${messageOf(cause)}`;
-    await retry(context, queue, { ...ending, as: 'RETRY', setAside: true, error });
+    await sendEnding(context, queue, { ...ending, as: 'RETRY', setAside: true, error });
     throw cause;
   }
   return send(context, queue, ending, body);
-}
-
-/** The connections of the clients that have warned about a dropped message. */
-const warned = new WeakSet<QueueContext['nodes']>();
-
-async function retry(context: QueueContext, queue: string, ending: Ending): Promise<ClientAnswer> {
-  const body = await errorBody(context.cipher, queue, ending.id, ending.error);
-  if (body === undefined) return send(context, queue, ending);
-  try {
-    return await send(context, queue, ending, body, true);
-  } catch (error) {
-    if (!isOutdated(error)) throw error;
-  }
-  if (!warned.has(context.nodes)) context.warn("the nodes can't keep the errors of tasks; upgrade all nodes");
-  warned.add(context.nodes);
-  return send(context, queue, ending);
 }
 
 async function send(
@@ -102,15 +82,18 @@ async function send(
   queue: string,
   ending: Ending,
   body?: RequestBody,
-  hasFallback?: true,
 ): Promise<ClientAnswer> {
-  const { as, id, leaseId, setAside, signal } = ending;
-  // A delay that outlasts the task sets it aside. Unlike `set_aside=true`, that works on 0.3.0 too.
-  const delay = setAside ? `${MAX_WIRE_TTL_S}s` : ending.delay;
+  const { as, id, leaseId, delay, setAside, signal } = ending;
   const next = as === 'DONE' ? ending.next : undefined;
-  const parameters = (url: string): Parameters => ({ id, lease_id: leaseId, delay, ...next?.parametersForDone(url) });
+  const parameters = (url: string): Parameters => ({
+    id,
+    lease_id: leaseId,
+    delay,
+    set_aside: setAside ? 'true' : undefined,
+    ...next?.parametersForDone(url),
+  });
   const head = queueRequest(as, queue, (url) => queryOf(parameters(url)), signal);
-  const request = Object.assign(head, { body, hasFallback, isGuarded: next === undefined });
+  const request = Object.assign(head, { body, isGuarded: next === undefined });
   try {
     const answer = await (as === 'DONE'
       ? batches.ask('DONE_MANY', queue, { request, parameters })
@@ -118,7 +101,7 @@ async function send(
     next?.readDone(answer);
     return answer;
   } catch (error) {
-    // 0.3.0 rejects the take, which only the first request carries.
+    // After a failover, the node may reject the take's exact lease. Only the first request carries the take.
     if (next !== undefined && error instanceof Refused && error.status === 400) return nodes.ask(request);
     throw error;
   }

@@ -33,8 +33,7 @@ interface CountJson {
   readonly counted: boolean;
   readonly value: number;
   readonly expires_in: number;
-  /** Missing in 0.3.0. */
-  readonly ttl?: number;
+  readonly ttl: number;
 }
 
 /** Unlike other writes, increments don't take turns: the node decides those that arrive together in one write. */
@@ -60,7 +59,7 @@ export async function increment(
     signal: options.signal,
   });
   const { counted, value, expires_in: expiresIn, ttl } = jsonIn<CountJson>(answer, 'counted');
-  if (asked === undefined || ttl === undefined || ttl === secondsIn(asked)) return { counted, value, expiresIn };
+  if (asked === undefined || ttl === secondsIn(asked)) return { counted, value, expiresIn };
   warnings.check('counter', key, asked, ttl);
   return { counted, value, expiresIn, adjustedTtl: ttl };
 }

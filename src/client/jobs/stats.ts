@@ -7,7 +7,7 @@ import type { QueueInfo, QueueStats, QueuesOptions } from '../types.js';
 export interface StatsJson extends Pick<QueueInfo, 'name' | 'waiting' | 'running' | 'delayed'> {
   readonly set_aside: number;
   readonly oldest_age: number | null;
-  /** Only in listings, and not from releases up to 0.6.0. */
+  /** Only in listings. */
   readonly data_bytes?: number;
 }
 

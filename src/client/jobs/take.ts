@@ -48,8 +48,8 @@ export interface Taken {
   readonly resultTtl: number | undefined;
   /** In seconds. */
   readonly timeLimit: number | undefined;
-  /** Whether further tasks were waiting. 0.3.0 doesn't say, and can't take a task in `done` either. */
-  readonly hasMore: boolean | undefined;
+  /** Whether further tasks were waiting. */
+  readonly hasMore: boolean;
 }
 
 export interface TakeTerms {
@@ -84,7 +84,7 @@ export class Take {
   #late = 0;
   /** Whether a request may have leased a task without telling us. */
   #isInDoubt = false;
-  #hasMore: boolean | undefined;
+  #hasMore = false;
   /** Whether a `done` has asked for this take's task, and what it got if that is known. */
   #isInDone = false;
   #isReleased = false;
@@ -107,7 +107,7 @@ export class Take {
 
   readDone(answer: ClientAnswer): void {
     if (answer.status !== 200) return;
-    const { task, more } = jsonIn<Partial<TakeJson> & { readonly done: true }>(answer, 'done');
+    const { task, more = false } = jsonIn<Partial<TakeJson> & { readonly done: true }>(answer, 'done');
     this.#brought = task;
     this.#hasMore = more;
   }
@@ -165,7 +165,7 @@ export class Take {
       this.#isInDoubt ||= error instanceof OutcomeUnknown;
       throw error;
     });
-    const { task, more } = jsonIn<TakeJson>(answer, 'task');
+    const { task, more = false } = jsonIn<TakeJson>(answer, 'task');
     this.#hasMore = more;
     return task;
   }

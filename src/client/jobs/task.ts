@@ -109,7 +109,7 @@ export class HeldTask implements Task {
     return this.#end({ as: 'RETRY', setAside: true, error, signal: options.signal });
   }
 
-  /** Like `postpone` without a delay, but it works on 0.3.0 too, and never rejects. */
+  /** Like `postpone` without a delay, but it never rejects. */
   release(): Promise<void> {
     this.#isEnded = true;
     this.#cancelLimit?.();

@@ -1,6 +1,6 @@
 import { ceilingMs } from '../../ports/backoff.js';
 import { delayText, wholeNumber } from '../arguments.js';
-import { BadUsage, ClaimLost, isBlock, isPassing, TooOld } from '../errors.js';
+import { BadUsage, ClaimLost, isBlock, isPassing, isUnsuitable } from '../errors.js';
 import { keepAlive, onAbort, pause } from '../time.js';
 import { type AskedTtl, secondsIn } from '../ttls.js';
 import type { Duration, Task, WorkOptions } from '../types.js';
@@ -37,7 +37,7 @@ export class Work {
   #busySlots = 0;
   #hasWaitingTake = false;
   /** What the latest take said. See `Taken`. */
-  #hasMore: boolean | undefined = false;
+  #hasMore = false;
   #failure: { readonly error: unknown } | undefined;
   #onEnd = (): void => {};
 
@@ -81,7 +81,7 @@ export class Work {
   }
 
   get #needsTake(): boolean {
-    return !this.#stop.signal.aborted && (!this.#hasWaitingTake || this.#hasMore !== false);
+    return !this.#stop.signal.aborted && (!this.#hasWaitingTake || this.#hasMore);
   }
 
   #startSlot(): void {
@@ -126,7 +126,7 @@ export class Work {
 
   async #hold(take: Take): Promise<HeldTask | undefined> {
     const taken = await take.run();
-    this.#hasMore = taken === undefined ? false : taken.hasMore;
+    this.#hasMore = taken?.hasMore ?? false;
     return taken && new HeldTask(this.#context, this.#queue, taken, secondsIn(this.#lease));
   }
 
@@ -135,7 +135,7 @@ export class Work {
     const { signal } = this.#stop;
     if (signal.aborted) return;
     this.#hasMore = false;
-    if (!isPassing(error) || error instanceof TooOld) throw error;
+    if (!isPassing(error) || isUnsuitable(error)) throw error;
     const kind = isBlock(error) ? 'block' : 'other';
     if (performance.now() - this.#reportedMs[kind] >= (kind === 'block' ? BLOCK_REPORT_MS : ROUND_MS)) {
       this.#reportedMs[kind] = performance.now();

@@ -19,7 +19,7 @@ const LATE_MS = 2000;
 /** If news is this late, the machine has slept or its clock has jumped, so the keys are listed again. */
 const ASLEEP_MS = 10_000;
 
-/** The keys are also listed at this interval, because releases up to 0.7.0 don't report a token's new scope. */
+/** While the keys don't fit, they are listed at least this often, because their values may have shrunk. */
 const RELIST_MS = 600_000;
 
 /** While the keys don't fit, a removal leads to a new listing. Listings rest for this multiple of their duration. */
@@ -291,14 +291,14 @@ export class Follower {
     if (isCutOff || isLate(connection.proof, ASLEEP_MS)) this.#fallBehind();
     connection.proof = isCutOff ? undefined : { atMs: Date.now(), age: stopwatch(), nextMs, covers, since };
     for (const { kind, prefixes } of events) {
-      if (kind === 'hello') this.#setScope(prefixes);
+      if (kind === 'hello' && prefixes) this.#setScope(prefixes);
       if (kind === 'gap') this.#fallBehind();
     }
     for (const [key, hint] of hintsIn(events)) this.#note(connection, key, hint);
     void this.#work(connection);
   }
 
-  #setScope(scope: readonly string[] = [this.#prefix]): void {
+  #setScope(scope: readonly string[]): void {
     if (JSON.stringify(scope) === JSON.stringify(this.#scope)) return;
     this.#scope = scope;
     this.#fallBehind();
@@ -413,7 +413,7 @@ export class Follower {
 
   get #isListingDue(): boolean {
     const { age, restMs, hasRemovals } = this.#listing;
-    return age() >= (this.#copy.state === 'overflowed' && hasRemovals ? restMs : RELIST_MS);
+    return this.#copy.state === 'overflowed' && age() >= (hasRemovals ? restMs : RELIST_MS);
   }
 
   async #list(connection: Connection, refresh: Refresh): Promise<ReadonlyMap<string, Hint>> {

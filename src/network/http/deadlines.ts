@@ -3,7 +3,6 @@ import {
   CLUSTER_TIME_HEADER,
   DEADLINE_HEADER,
   ENCLAVE_HEADER,
-  NEEDS_ID_SUFFIX,
   REPEATS_HEADER,
 } from '../../client/http-api.js';
 import type { Cluster } from '../../cluster/cluster.js';
@@ -22,7 +21,8 @@ export const DEADLINE_FIELD: string = DEADLINE_HEADER.toLowerCase();
 export const DEADLINE_FORM: string = `FROM-UNTIL, two times in milliseconds on the clock of ${CLUSTER_TIME_HEADER}`;
 export const LATE_TEXT = 'The call missed its deadline: send it again with a new one';
 
-const SPAN = new RegExp(`^(\\d{1,15})-(\\d{1,15})(?:${NEEDS_ID_SUFFIX})?$`);
+/** Clients of 0.9.0 append `-id` if the request has an id. */
+const SPAN = /^(\d{1,15})-(\d{1,15})(?:-id)?$/;
 
 export function parseDeadline(text: string | readonly string[] | undefined): Parsed<Deadline | undefined> {
   if (text === undefined) return accept(undefined);

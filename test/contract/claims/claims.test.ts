@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { RECEIPT_MS } from '../../../src/client/connection/retry-policy.js';
 import { type Claim, ClaimLost, connect, OutcomeUnknown, type Repram } from '../../../src/client/index.js';
 import { createFetch } from '../../../src/network/requests/fetch.js';
 import { RegisterNode } from '../../support/register-node.js';
@@ -84,30 +85,31 @@ describe('conditional writes', () => {
     expect(node.calls).toEqual([]);
   });
 
-  test.each(['create', 'delete'] as const)(
-    '%s is not retried if its response is lost, and throws OutcomeUnknown',
-    async (method) => {
-      useFastTime();
-      if (method === 'delete') node.set('k', 'x', 10);
-      loseFirst(method === 'delete' ? 'DELETE' : 'PUT');
-      const call = method === 'delete' ? repram.delete('k') : repram.create('k', 'x');
-      await expect(call).rejects.toBeInstanceOf(OutcomeUnknown);
-      expect(node.calls).toHaveLength(1);
-    },
-  );
-
-  test('without request ids, a repeated replace has a result only if it succeeds', async () => {
-    const { tag } = node.set('k', '1', 10);
-    let isFirst = true;
-    node.mishap = ({ method }) => {
-      if (method !== 'PUT' || !isFirst) return undefined;
-      isFirst = false;
-      return 504;
+  /** Loses the first response, and then reports unknown outcomes until the nodes have forgotten the result. */
+  function outlastReceipt(method: string, first: 'lost' | 504 = 'lost'): void {
+    let startMs: number | undefined;
+    node.mishap = (call) => {
+      if (call.method !== method) return undefined;
+      if (startMs !== undefined) return performance.now() - startMs < RECEIPT_MS ? 504 : undefined;
+      startMs = performance.now();
+      return first;
     };
+  }
+
+  test.each(['create', 'delete'] as const)('%s throws OutcomeUnknown once its receipt has expired', async (method) => {
+    useFastTime();
+    if (method === 'delete') node.set('k', 'x', 100);
+    outlastReceipt(method === 'delete' ? 'DELETE' : 'PUT');
+    await expect(method === 'delete' ? repram.delete('k') : repram.create('k', 'x')).rejects.toThrow(OutcomeUnknown);
+  });
+
+  test('after its receipt has expired, a repeated replace has a result only if it succeeds', async () => {
+    useFastTime();
+    const { tag } = node.set('k', '1', 100);
+    outlastReceipt('PUT', 504);
     expect(await repram.replace('k', '2', { etag: tag })).toMatchObject({ key: 'k' });
-    expect(node.calls).toEqual(['PUT k', 'PUT k']);
     const now = node.get('k')?.tag ?? '';
-    loseFirst('PUT');
+    outlastReceipt('PUT');
     await expect(repram.replace('k', '3', { etag: now })).rejects.toThrow(/^'k' may or may not have been written: /);
     expect(await repram.get('k')).toBe('3');
   });

@@ -86,13 +86,9 @@ test.each(INVENTED)('%s works only in the session that got the lock', async (id)
   expect(await ada('lock', id)).toMatchObject({ locked: true });
 });
 
-test('locks keep the form that nodes of 0.4 write and search for', async () => {
+test('locks keep the form that nodes of 0.9.0 search for', async () => {
   const { key, ada } = await agents();
   const markOf = (id: string) => `agent ${createHash('sha256').update(id).digest('hex').slice(0, 32)}`;
-  await node.client.claimUnrenewed(key, { value: markOf(RANDOM), ttl: 600 });
-  const resumed = await ada('lock', RANDOM);
-  expect(resumed.locked).toBe(true);
-  expect(await ada('unlock', resumed.lock_id)).toEqual({ unlocked: true });
   const { lock_id } = await ada('lock', RANDOM);
   const entry = await node.client.getEntry(key);
   for (const id of [RANDOM, lock_id]) expect(entry.text()).toContain(`"value":"${markOf(id)}"}`);

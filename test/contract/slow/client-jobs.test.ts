@@ -174,12 +174,12 @@ test('an increment counts once, however its first node fails', async () => {
     expect((await faulty('/increment', fault).increment(key)).value).toBe(at + 1);
 });
 
-test('work rejects if the nodes are too old or the token is wrong', async () => {
+test('work rejects if the nodes have no queues or the token is wrong', async () => {
   const work = (status: number) =>
-    client({ fetch: answering(status) })
+    client({ fetch: (url) => answering(String(url).endsWith('/v1/health') ? 200 : status)() })
       .queue('jobs')
       .work(() => undefined);
-  await expect(work(404)).rejects.toThrow('upgrade the node');
+  await expect(work(404)).rejects.toThrow('has no counters or queues');
   await expect(work(401)).rejects.toThrow('REPRAM_CLIENT_TOKEN');
 });
 

@@ -120,14 +120,14 @@ test('an agent pages through values', async () => {
   expect([first.more, second.more]).toEqual([true, undefined]);
 });
 
-/** Behaves like a release that ignores `values` and has no `/v1/read`. */
-const earlierRelease: typeof fetch = (url, init) =>
+/** Behaves like an upstream node, which ignores `values` and has no `/v1/read`. */
+const upstream: typeof fetch = (url, init) =>
   fetch(String(url).replace('&values=true', '').replace('/v1/read', '/v1/unknown'), init);
 
 test.each([
-  ['this', fetch],
-  ['an earlier', earlierRelease],
-])('the client gets many values from %s release', async (name, send) => {
+  ['our', fetch],
+  ['an upstream', upstream],
+])('the client gets many values from %s node', async (name, send) => {
   const repram = connect(node.url, { fetch: send });
   onTestFinished(() => repram.close());
   const expected = VALUES.map((value) => Buffer.from(value).toString('hex'));

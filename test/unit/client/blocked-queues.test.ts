@@ -1,14 +1,18 @@
 import { expect, test, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { answerWith, asked, useScriptedFetch } from './scripted-fetch.js';
+import { answerCallsWith, asked, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
 
+const takes = () => asked.filter(({ path }) => path.includes('/take')).length;
 const blocked = () =>
-  new Response('this key is blocked for 10 min', { status: 503, headers: { 'retry-after': '600' } });
+  new Response('this key is blocked for 10 min', {
+    status: 503,
+    headers: { 'retry-after': '600', 'x-repram-error': 'blocked' },
+  });
 
 test('a take waits only for a block that ends within its wait', async () => {
-  answerWith(() => (asked.length < 3 ? blocked() : new Response('asked again', { status: 400 })));
+  answerCallsWith(() => (takes() < 3 ? blocked() : new Response('asked again', { status: 400 })));
   const queue = connect('a').queue('q');
   await expect(queue.take({ wait: '5m' })).rejects.toMatchObject({ name: 'Busy', retryAfterMs: 600_000 });
   const take = expect(queue.take({ wait: '1h' })).rejects.toThrow('asked again');
@@ -17,18 +21,18 @@ test('a take waits only for a block that ends within its wait', async () => {
 });
 
 test('work asks every second during a block, and reports it every 30 s', async () => {
-  answerWith(blocked);
+  answerCallsWith(blocked);
   const [onError, stop] = [vi.fn(), new AbortController()];
   const work = connect('a').queue('q').work(vi.fn(), { onError, signal: stop.signal });
   await vi.advanceTimersByTimeAsync(40_500);
   stop.abort();
   await work;
-  expect([asked.length, onError.mock.calls.length]).toEqual([41, 2]);
+  expect([takes(), onError.mock.calls.length]).toEqual([41, 2]);
 });
 
 test('work reports a block at once after another error', async () => {
   const [onError, stop] = [vi.fn(), new AbortController()];
-  answerWith(() => (onError.mock.calls.length > 0 ? blocked() : new Response('full', { status: 507 })));
+  answerCallsWith(() => (onError.mock.calls.length > 0 ? blocked() : new Response('full', { status: 507 })));
   const work = connect('a').queue('q').work(vi.fn(), { onError, signal: stop.signal });
   await vi.advanceTimersByTimeAsync(25_000);
   stop.abort();

@@ -54,9 +54,9 @@ test('makes all kinds of write to one key in the order of the calls, and others 
   await vi.advanceTimersByTimeAsync(10);
   await writes;
   const [ofKey, [other]] = ['/k', '/other'].map((name) => dataCalls().filter(({ path }) => path.includes(name)));
-  expect(ofKey.map(({ method, path }) => `${method} ${path.slice('/v1/data/k'.length)}`)).toEqual([
-    ...['PUT ?ttl=300', 'DELETE ', 'PUT ', 'GET ?consistency=quorum', 'PUT ?ttl=keep', 'PUT '],
-  ]);
+  expect(
+    ofKey.map(({ method, path }) => `${method} ${path.slice('/v1/data/k'.length).replace(/[?&]request=.*/, '')}`),
+  ).toEqual([...['PUT ?ttl=300', 'DELETE ', 'PUT ', 'GET ?consistency=quorum', 'PUT ?ttl=keep', 'PUT ']]);
   expect(ofKey.slice(1).every(({ ms }, index) => ms >= ofKey[index].ms + 10)).toBe(true);
   expect(other.ms).toBeLessThan(ofKey[1].ms);
 });

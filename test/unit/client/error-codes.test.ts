@@ -15,13 +15,11 @@ function refuseWith(status: number, text: string, code?: string): void {
 }
 
 test.each([
-  [400, 'Invalid ttl "exact:5": expected a duration', undefined, 'unknown_option'],
   [400, 'Invalid ttl "exact:5": expected a duration', 'invalid_request', 'invalid_request'],
   [408, 'Request body arrived too slowly', undefined, 'request_too_slow'],
-  [503, 'Nothing was changed: this key is blocked for 9 s', undefined, 'blocked'],
+  [503, 'Nothing was changed: this key is blocked for 9 s', undefined, 'unavailable'],
   [503, 'other words', 'blocked', 'blocked'],
   [503, 'other words', 'from_a_later_release', 'unavailable'],
-  [507, 'The task was set aside: no room', undefined, 'result_not_stored'],
 ])('%i "%s" with the code %s is %s', async (status, text, sent, code) => {
   refuseWith(status, text, sent);
   expect(await errorOf(connect('a').put('k', 'v'))).toMatchObject({ status, code });
@@ -31,7 +29,7 @@ test.each([
   [408, 'request_too_slow', 'ab'],
   [408, 'deadline_passed', 'a{8}b{8}[ab]+'],
   [507, 'storage_full', 'ab'],
-  [507, 'result_not_stored', 'a'],
+  [413, 'result_too_large', 'a'],
 ])('after %i %s, a write has gone to the nodes %s', async (status, code, hosts) => {
   refuseWith(status, 'no', code);
   await errorOf(connect(['a', 'b']).put('k', 'v'));

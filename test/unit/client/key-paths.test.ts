@@ -46,7 +46,7 @@ test.each(['a//b', '/a', 'a/', 'a/./b', '../a', 'a/..', 'a%2Fb', 'a?b', 'a#b', '
 
 describe('if the node does not know the query form', () => {
   test.each([
-    ['an earlier release', INVALID],
+    ['a node that rejects the query', INVALID],
     ['an older TypeScript node', reply(404, 'Not Found')],
     ['a Go node', reply(404, '404 page not found', [])],
   ])('%s gets the key in the path after a probe', async (_name, rejection) => {

@@ -221,7 +221,7 @@ test('watch reports a deletion although its node stalled during the first listin
   answerAllWith((call) => {
     const { host, path, ms } = call;
     if (path.startsWith('/v1/watch')) return stream(call, [hello(1)], 'stays');
-    if (host === 'a:8080') return hang(call);
+    if (host === 'a:8080') return asked.length === 1 ? Response.json({}) : hang(call);
     if (!path.startsWith('/v1/keys')) return notFound();
     return Response.json({ keys: ms < 2000 ? [value('gone', '"1"')] : [] });
   });
@@ -365,7 +365,7 @@ test.each(['return', 'throw'] as const)('%s() ends a waiting watch and closes it
   const next = changes.next();
   await vi.advanceTimersByTimeAsync(100);
   const ended = how === 'return' ? changes.return() : expect(changes.throw('gone')).rejects.toBe('gone');
-  expect(asked[0]?.signal.aborted).toBe(true);
+  expect(asked[1]?.signal.aborted).toBe(true);
   expect(await next).toEqual({ done: true, value: undefined });
   await ended;
 });
@@ -375,10 +375,10 @@ test('a signal closes the connection of a watch that nobody reads', async () => 
   const abort = new AbortController();
   await connect('a').watch('', abort).next();
   abort.abort();
-  expect(asked[0]?.signal.aborted).toBe(true);
+  expect(asked[1]?.signal.aborted).toBe(true);
 });
 
-test('watch reports keys with unescaped Unicode line breaks, as earlier releases send them', async () => {
+test('watch reports keys with unescaped Unicode line breaks', async () => {
   const key = 'a\u2028b\u2029data: c\x85';
   answerWith((call) => quietNode(call, [written(2, key, '"1"')]));
   const [seen, abort] = [[] as string[], new AbortController()];
@@ -409,7 +409,7 @@ test('watch throws Busy if the node stays busy for the whole timeout', async () 
   const next = expect(connect('a', { timeout: 7 }).watch().next()).rejects.toThrow(/429.*within the 7 s timeout/);
   await vi.advanceTimersByTimeAsync(6000);
   await next;
-  expect(asked.map(({ ms }) => ms)).toEqual([0, 3000, 6000]);
+  expect(asked.filter(({ path }) => path !== '/v1/health').map(({ ms }) => ms)).toEqual([0, 3000, 6000]);
 });
 
 test("calls reject with the signal's reason on abort", async () => {

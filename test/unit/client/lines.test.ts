@@ -1,7 +1,15 @@
 import { expect, test, vi } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
 import { connect } from '../../../src/client/index.js';
-import { answerWith, asked, type FetchCall, hang, type Script, useScriptedFetch } from './scripted-fetch.js';
+import {
+  answerCallsWith,
+  answerWith,
+  asked,
+  type FetchCall,
+  hang,
+  type Script,
+  useScriptedFetch,
+} from './scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -61,7 +69,7 @@ const taken = (more: boolean) => ({
 });
 
 test('idle slots share one take, and fill by doubling', async () => {
-  answerWith(() => after(10, taken(true)));
+  answerCallsWith(() => after(10, taken(true)));
   const fn = vi.fn(() => new Promise(() => {}));
   void connect('http://a').queue('jobs').work(fn, { concurrency: 6 });
   await vi.advanceTimersByTimeAsync(100);
@@ -73,7 +81,7 @@ test('idle slots share one take, and fill by doubling', async () => {
 test.each([
   ['brings it', 200, taken(false), []],
   ["doesn't know", 200, {}, ['take']],
-  ['is too old', 400, {}, ['take']],
+  ['rejects its lease', 400, {}, ['take']],
   ['times out', 504, {}, ['take']],
   ['has ended the lease', 409, {}, ['release']],
 ])('the task that done asks for is never left behind if the node %s', async (_, status, json, expected) => {

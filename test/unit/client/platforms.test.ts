@@ -4,7 +4,7 @@ import { Turns } from '../../../src/client/calls/turns.js';
 import { Liveness } from '../../../src/client/connection/liveness.js';
 import { MajoritySearch } from '../../../src/client/connection/majority.js';
 import type { Nodes } from '../../../src/client/connection/nodes.js';
-import { connect, OutcomeUnknown, type Repram } from '../../../src/client/index.js';
+import { connect, type Repram } from '../../../src/client/index.js';
 import { answerWith, asked, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
@@ -90,11 +90,11 @@ describe('on Deno', () => {
     },
   );
 
-  test('a conditional write is not repeated if the connection broke', async () => {
+  test('a conditional write is repeated only after its deadline if the connection broke', async () => {
     failing(new TypeError('error sending request for url (http://a/): client error (SendRequest): connection closed'));
-    const failed = expect(connect(['a', 'b']).create('k', 'v')).rejects.toBeInstanceOf(OutcomeUnknown);
-    await vi.advanceTimersByTimeAsync(1000);
-    await failed;
+    const [created] = await Promise.all([connect(['a', 'b']).create('k', 'v'), vi.advanceTimersByTimeAsync(1000)]);
+    expect(created).toMatchObject({ fence: 7 });
+    expect(asked.find(({ host, method }) => host === 'b:8080' && method === 'PUT')?.ms).toBeGreaterThan(800);
   });
 });
 

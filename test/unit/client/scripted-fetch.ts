@@ -22,6 +22,11 @@ export function answerWith(next: Script): void {
   script = next;
 }
 
+/** Like `answerWith`, for a node that passes its health checks at once. */
+export function answerCallsWith(next: Script): void {
+  answerWith((call) => (call.path === '/v1/health' ? Response.json({}) : next(call)));
+}
+
 /** Throws the error that Node.js's `fetch` throws when nothing is listening. */
 export function unreached(): never {
   throw new TypeError('fetch failed', { cause: Object.assign(new Error('connect'), { code: 'ECONNREFUSED' }) });
@@ -51,7 +56,7 @@ export function useScriptedFetch(): void {
       const ms = performance.now() - beganMs;
       asked.push({ method, host, path: pathname + search, headers, body, signal, ms } as unknown as FetchCall);
       const response = await script(asked.at(-1) as FetchCall);
-      response.headers.set('x-repram-node', '1.0.0');
+      if (!response.headers.has('x-repram-node')) response.headers.set('x-repram-node', '1.0.0');
       return response;
     });
   });

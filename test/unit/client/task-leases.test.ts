@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { ClaimLost, connect } from '../../../src/client/index.js';
-import { answerWith, asked, unreached, useScriptedFetch } from './scripted-fetch.js';
+import { answerCallsWith, answerWith, asked, unreached, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -13,7 +13,7 @@ const queue = () => connect('http://a', { onWarning() {} }).queue('jobs', { leas
 const calls = (name: string) => asked.filter(({ path }) => path.includes(name));
 
 test('a lease has the length that the node granted, and starts after the wait', async () => {
-  answerWith(({ path }) => (path.includes('/take') ? after(10_000, taken(9500)) : unreached()));
+  answerCallsWith(({ path }) => (path.includes('/take') ? after(10_000, taken(9500)) : unreached()));
   const [task] = await Promise.all([queue().take({ wait: 15 }), vi.advanceTimersByTimeAsync(12_400)]);
   expect(task?.signal.aborted).toBe(false);
   await vi.advanceTimersByTimeAsync(200);
@@ -49,12 +49,12 @@ test('done reports an unknown outcome that is settled only after the lease', asy
 
 test('a long wait takes several polls', async () => {
   const waitOf = ({ path }: { readonly path: string }): number => Number(/wait=(\d+)ms/.exec(path)?.[1] ?? 0);
-  answerWith((call) => after(waitOf(call), { task: null }));
+  answerCallsWith((call) => after(waitOf(call), { task: null }));
   const [task] = await Promise.all([queue().take({ wait: 45 }), vi.advanceTimersByTimeAsync(45_000)]);
   expect([task, calls('/take').map(waitOf)]).toEqual([undefined, [0, 20_000, 20_000, 5000]]);
 });
 
-test('work outlasts an outage, even if the only node that answers is too old', async () => {
+test('work outlasts an outage, even if the only node that answers has no queues', async () => {
   const old = (path: string) =>
     path === '/v1/health' ? Response.json({}) : new Response('Not found', { status: 404 });
   answerWith(({ host, path }) => (host === 'old' ? old(path) : unreached()));
@@ -91,13 +91,13 @@ test.each([
   await Promise.all([expect(done).resolves.toBe(true), vi.advanceTimersByTimeAsync(11_000)]);
 });
 
-const CANCELLED = 'Nothing was changed: the task was cancelled';
+const refusal = (status: number, code: string) => new Response('no', { status, headers: { 'x-repram-error': code } });
 
 test.each([
   ['time limit', () => Response.json({ lease: 3, set_aside: false }), 1],
-  ['cancelled', () => new Response(CANCELLED, { status: 409 }), 0],
+  ['cancelled', () => refusal(409, 'task_cancelled'), 0],
 ])('work leaves a function that hangs at the time limit: %s', async (reason, answer, retries) => {
-  answerWith(({ path }) =>
+  answerCallsWith(({ path }) =>
     path.includes('/take') ? Response.json({ task: { ...taken(0).task, time_limit: 2 } }) : answer(),
   );
   const stop = new AbortController();
@@ -112,35 +112,11 @@ test.each([
 });
 
 test.each([
-  [409, CANCELLED, false],
-  [507, 'The task was set aside: no room', 'Full'],
-])('a repeated done that gets %i has not succeeded', async (status, text, expected) => {
+  [409, 'task_cancelled', false],
+  [413, 'result_too_large', 'TooLarge'],
+])('a repeated done that gets %i has not succeeded', async (status, code, expected) => {
   answerWith(() => Response.json(taken(0)));
   const task = await connect('http://a,http://b').queue('jobs').take();
-  answerWith(() =>
-    calls('/done').length < 2 ? new Response('unknown', { status: 504 }) : new Response(text, { status }),
-  );
+  answerWith(() => (calls('/done').length < 2 ? new Response('unknown', { status: 504 }) : refusal(status, code)));
   expect([await task?.done().catch((error: Error) => error.name), calls('/done').length]).toEqual([expected, 2]);
-});
-
-test.each([
-  [400, 'This call takes no body'],
-  [501, 'upgrade all nodes'],
-])('retry leaves out the message after %i from old nodes, and warns once', async (status, text) => {
-  const retried = () =>
-    calls('/retry').length % 2 ? new Response(text, { status }) : Response.json({ set_aside: false });
-  answerWith(({ path }) => (path.includes('/take') ? Response.json(taken(0)) : retried()));
-  const onWarning = vi.fn();
-  const jobs = connect('http://a', { onWarning }).queue('jobs');
-  for (const error of ['one', 'two']) expect(await (await jobs.take())?.retry({ error })).toBe(true);
-  expect(onWarning).toHaveBeenCalledOnce();
-});
-
-test('a long delay needs no ttl on 0.3.0 either', async () => {
-  const text = "Invalid delay: must be shorter than the task's TTL of 3600 seconds";
-  answerWith(({ path }) =>
-    path.includes('ttl=10800') ? Response.json({ added: true }) : new Response(text, { status: 400 }),
-  );
-  expect(await queue().add('x', { delay: '2h' })).toMatchObject({ added: true });
-  await expect(queue().add('x', { delay: '2h', ttl: '1h' })).rejects.toThrow(text);
 });

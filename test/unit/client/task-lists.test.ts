@@ -65,16 +65,13 @@ test('only the first attempt of a single add is marked', async () => {
   expect(singles().map(({ path }) => path.includes('first=true'))).toEqual([true, false]);
 });
 
-test.each([1, 2])('with an earlier release, %i adds at a time fall back to single calls', async (count) => {
-  answerWith((call) => {
-    if (isList(call)) return refusal(404);
-    return call.path.includes('first')
-      ? refusal(400, 'Unknown parameter "first"')
-      : Response.json(ADDED, { status: 201 });
-  });
-  const jobs = queue();
-  for (const _round of [1, 2]) await settled(Promise.all(Array.from({ length: count }, () => jobs.add('a'))), 10);
-  expect(asked.filter(({ path }) => path.includes('/add'))).toHaveLength(1 + 2 * count);
+test('if a proxy rejects a list, each add fails with an error that names the path', async () => {
+  const fetch = vi.fn(async () => new Response('no', { status: 404 }));
+  const jobs = connect('http://a', { fetch }).queue('jobs');
+  const outcomes = await settled(Promise.allSettled([jobs.add('a'), jobs.add('b')]));
+  const reason = { code: 'not_a_node', message: expect.stringContaining('must pass on POST /v1/queues/jobs/add-many') };
+  expect(outcomes).toMatchObject([{ reason }, { reason }]);
+  expect(fetch).toHaveBeenCalledOnce();
 });
 
 test.each([
@@ -84,13 +81,6 @@ test.each([
   answerWith(({ host }) => (host === 'a' ? fail() : results(201, 201)));
   expect(await settled(queue('http://a,http://b').addMany([{ value: 'a' }, { value: 'b' }]))).toEqual([ADDED, ADDED]);
   expect([singles(), asked.findLast(isList).path.includes('first=true')]).toEqual([[], isFirst]);
-});
-
-test("a queue outside the token's scope doesn't end the client's lists", async () => {
-  answerWith(() => new Response('no', { status: 403, headers: { 'X-REPRAM-Error': 'out_of_scope' } }));
-  const jobs = queue();
-  for (const _round of [1, 2]) await settled(jobs.addMany([{ value: 'a' }, { value: 'b' }]), 10);
-  expect(asked.filter(isList)).toHaveLength(2);
 });
 
 test('a signal ends only its own add, which is not repeated', async () => {

@@ -18,15 +18,14 @@ function stored(ttl: number, more: object = {}): Response {
   return new Response('OK', { status: 201, headers: { etag: '"1"', 'x-original-ttl': `${ttl}`, ...more } });
 }
 
-/** A 0.3.0 node with a TTL range of 300 to 600 s. `conditional` may override its response to a conditional write. */
-function useNode(conditional: (call: FetchCall) => Response | undefined = () => undefined): void {
+/** A node with a TTL range of 300 to 600 s. */
+function useNode(): void {
   answerWith((call) => {
     if (call.method !== 'PUT') return new Response('healthy');
-    const [exact] = /exact:\d+/.exec(call.path) ?? [];
-    if (exact) return new Response(`Invalid ttl "${exact}": expected a positive duration`, { status: 400 });
-    const ttl = Math.min(600, Number(/ttl=(\d+)/.exec(call.path)?.[1] ?? 600));
-    if (kindOf(call) === 'put') return stored(Math.max(300, ttl));
-    return conditional(call) ?? stored(ttl, { 'x-fencing-number': '7' });
+    const [, exact, ttl = 600] = /ttl=(exact:)?(\d+)/.exec(call.path) ?? [];
+    if (exact && Number(ttl) > 600) return new Response('Invalid ttl: cannot grant it', { status: 400 });
+    const cut = Math.min(600, Number(ttl));
+    return stored(exact || kindOf(call) !== 'put' ? cut : Math.max(300, cut), { 'x-fencing-number': '7' });
   });
 }
 
@@ -47,62 +46,12 @@ test('keep uses only plain writes with an exact TTL, even after an outage', asyn
   expect([...new Set(puts.map((call) => `${kindOf(call)} ${call.path}`))]).toEqual(['put /v1/data/k?ttl=exact:6']);
 });
 
-test.each(['put', 'create', 'keep'] as const)('%s fails if the node lacks or ignores exactTtl', async (method) => {
-  const call = () => connect('a', { exactTtl: true })[method]('k', 'v', { ttl: 6 });
+test.each(['put', 'create', 'keep'] as const)('%s fails if the node rejects or ignores exactTtl', async (method) => {
+  const call = () => connect('a', { exactTtl: true })[method]('k', 'v', { ttl: 900 });
   useNode();
-  await expect(call()).rejects.toThrow('has no exact TTLs; upgrade it');
+  await expect(call()).rejects.toThrow('cannot grant it');
   answerWith((sent) => (sent.method !== 'PUT' ? new Response('healthy') : stored(3600, { 'x-fencing-number': '7' })));
-  await expect(call()).rejects.toThrow('for 3600 s instead of exactly 6 s');
-});
-
-test('keep switches to conditional writes if the node raises its TTL', async () => {
-  useNode();
-  const { presence, onWarning } = await start(6);
-  expect(presence.ttl).toBe(6);
-  await vi.advanceTimersByTimeAsync(4000);
-  presence.stop();
-  await vi.advanceTimersByTimeAsync(10_000);
-  expect(writes()).toEqual(['put 0', 'replace 0', 'replace 2000', 'replace 4000']);
-  expect(onWarning).not.toHaveBeenCalled();
-});
-
-test('keep waits for a node that has just started to accept conditional writes', async () => {
-  useNode(({ ms }) => (ms < 3000 ? undecided() : undefined));
-  const starting = start(3);
-  await vi.advanceTimersByTimeAsync(3000);
-  expect((await starting).presence.ttl).toBe(3);
-});
-
-test('keep takes its key back after another client deleted and created it', async () => {
-  const isMet = [true, false, false, true];
-  useNode(() => (isMet.shift() ? undefined : new Response('No', { status: 412 })));
-  await start(6);
-  await vi.advanceTimersByTimeAsync(2000);
-  expect(writes().slice(2)).toEqual(['replace 2000', 'create 2000', 'replace 2000']);
-});
-
-test('keep falls back to plain writes while there is no majority, and says so', async () => {
-  useNode(({ ms }) => (ms > 0 && ms < 5000 ? undecided() : undefined));
-  const { presence, onWarning } = await start(6);
-  await vi.advanceTimersByTimeAsync(4000);
-  expect([presence.ttl, writes().at(-1), onWarning.mock.calls.length]).toEqual([300, 'put 4000', 1]);
-  await vi.advanceTimersByTimeAsync(2000);
-  expect([presence.ttl, writes().at(-1)]).toEqual([6, 'replace 6000']);
-});
-
-test('keep repeats a conditional write whose outcome is unknown, instead of raising the TTL', async () => {
-  useNode(({ ms }) => (ms === 2000 ? new Response('No answer from the leader', { status: 504 }) : undefined));
-  const { presence, onWarning } = await start(6);
-  await vi.advanceTimersByTimeAsync(3500);
-  expect(writes().slice(2)).toEqual(['replace 2000', 'replace 3100']);
-  expect([presence.ttl, onWarning.mock.calls]).toEqual([6, []]);
-});
-
-test('keep with a TTL of one second falls back before the value expires', async () => {
-  useNode(({ ms }) => (ms > 0 ? undecided() : undefined));
-  const { presence } = await start(1);
-  await vi.advanceTimersByTimeAsync(900);
-  expect(presence.ttl).toBe(300);
+  await expect(call()).rejects.toThrow('for 3600 s instead of exactly 900 s');
 });
 
 test('keep without a TTL accepts the minimum of the node, and needs no majority', async () => {
@@ -114,11 +63,11 @@ test('keep without a TTL accepts the minimum of the node, and needs no majority'
 });
 
 test('keep reports the longer TTL of an older node, and renews at that pace', async () => {
-  useNode(() => stored(300));
+  answerWith(() => stored(300));
   const { presence, onWarning } = await start(6);
   await vi.advanceTimersByTimeAsync(100_000);
   expect(presence.ttl).toBe(300);
-  expect(writes()).toEqual(['put 0', 'replace 0', 'replace 100000', 'put 100000']);
+  expect(writes()).toEqual(['put 0', 'put 100000']);
   expect(onWarning.mock.calls).toEqual([
     ['the node stored "k" for 300 s instead of 6 s because of its --min-ttl; the option exactTtl allows a shorter TTL'],
   ]);
@@ -167,29 +116,6 @@ test('keep warns of an outage only once the value has expired', async () => {
   await vi.advanceTimersByTimeAsync(3000);
   expect(onWarning).toHaveBeenCalledOnce();
   presence[Symbol.dispose]();
-});
-
-const noExactTtls = () => new Response('Invalid ttl "exact:6"', { status: 400 });
-
-test.each(['put', 'create', 'keep'] as const)('%s looks for a node with exact TTLs', async (method) => {
-  answerWith((call) => {
-    if (call.method !== 'PUT') return new Response('healthy');
-    return call.host.startsWith('a') ? noExactTtls() : stored(6, { 'x-fencing-number': '7' });
-  });
-  const repram = connect(['a', 'b'], { exactTtl: true });
-  expect((await repram[method]('k', 'v', { ttl: 6 }))?.ttl).toBe(6);
-  await repram.close();
-});
-
-test('keep uses a 0.3.0 node while the other nodes are down', async () => {
-  answerWith(({ host, path }) => {
-    if (host.startsWith('b')) throw new Error('down');
-    if (path === '/v1/health') return new Response('healthy');
-    return path.includes('exact:') ? noExactTtls() : stored(6);
-  });
-  const presence = await connect(['a', 'b']).keep('k', 'v', { ttl: 6 });
-  presence.stop();
-  expect(presence.ttl).toBe(6);
 });
 
 test('keep without a TTL accepts whatever the node grants', async () => {

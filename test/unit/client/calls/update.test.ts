@@ -31,21 +31,15 @@ test('update reads from a quorum again after each lost race', async () => {
   counterNode((count) => (count < 3 ? 412 : 200));
   expect(await outcomeOf(connect('a').update('k', increment))).toMatchObject({ value: 4, version: '"4"' });
   expect(writes().map(({ headers }) => headers['if-match'])).toEqual(['"1"', '"2"', '"3"']);
-  expect(new Set(asked.map(({ path }) => path))).toEqual(
+  expect(new Set(asked.map(({ path }) => path.replace(/&request=.*/, '')))).toEqual(
     new Set(['/v1/data/k?consistency=quorum', '/v1/health', '/v1/data/k?ttl=keep']),
   );
 });
 
 test('update does not start over if its write may have been applied', async () => {
-  counterNode((count) => (count === 1 ? 504 : 412));
-  expect(await outcomeOf(connect('a').update('k', increment))).toBeInstanceOf(OutcomeUnknown);
-  expect(writes().map(({ headers }) => headers['if-match'])).toEqual(['"1"', '"1"']);
-});
-
-test('update says so if the node is an earlier release', async () => {
-  counterNode(() => 400, 'Invalid ttl "keep": expected a positive duration');
-  const error = await outcomeOf(connect('a').update('k', increment));
-  expect(error).toMatchObject({ status: 400, message: expect.stringContaining('upgrade the node') });
+  counterNode(() => 504);
+  expect(await outcomeOf(connect('a').update('k', increment), 40_000)).toBeInstanceOf(OutcomeUnknown);
+  expect(new Set(writes().map(({ headers }) => headers['if-match']))).toEqual(new Set(['"1"']));
 });
 
 test('concurrent updates take turns, and do not time out while the queue moves', async () => {

@@ -14,7 +14,7 @@ function nodeAt(aheadMs: number) {
   const offsetMs = Date.now() + aheadMs - performance.now();
   return (call: FetchCall): Response => {
     const nowMs = Math.floor(performance.now() + offsetMs);
-    const headers = { 'x-repram-time': String(nowMs), 'x-repram-repeats': 'true', ...FACTS };
+    const headers = { 'x-repram-time': String(nowMs), ...FACTS };
     if (call.method !== 'PUT') return new Response('x', { headers });
     const [fromMs, untilMs] = spanOf(call);
     if (nowMs >= fromMs && nowMs <= untilMs) return new Response('OK', { status: 201, headers });

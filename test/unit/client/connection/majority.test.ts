@@ -13,7 +13,8 @@ import {
 useScriptedFetch();
 
 const VALUE = { etag: '"1"', 'x-original-ttl': '15', 'x-fencing-number': '1' };
-const requests = () => asked.map(({ method, host, path }) => `${host[0]} ${method} ${path}`);
+const requests = () =>
+  asked.map(({ method, host, path }) => `${host[0]} ${method} ${path.replace(/[?&]request=.*/, '')}`);
 
 /** Answers with the node's name, or lists it as the only key. */
 function well({ method, host, path }: FetchCall): Response {
@@ -43,16 +44,15 @@ describe('if its node is cut off, a client', () => {
     expect(requests()).toEqual(['c GET /v1/data/k']);
   });
 
-  test('moves a call that the node holds, but only if it knows request ids and another node is better', async () => {
-    const headers = { 'x-repram-cut-off': 'true', 'x-repram-repeats': 'true' };
+  test('moves a call that the node holds, but only if another node is better', async () => {
     const holds =
       (health: Script): Script =>
       (call) =>
         call.path === '/v1/health' ? health(call) : hang(call);
-    nodesAre({ a: holds(() => new Response('', { headers })), o: holds(cutOff), b: cutOff, c: well });
+    nodesAre({ a: holds(cutOff), b: cutOff, c: well });
     const results: unknown[] = [];
     const abort = new AbortController();
-    for (const urls of [['a', 'b', 'c'], ['a', 'b'], ['a'], ['o', 'c']])
+    for (const urls of [['a', 'b', 'c'], ['a', 'b'], ['a']])
       connect(urls)
         .get('k', { quorum: true, signal: abort.signal })
         .then(

@@ -31,7 +31,7 @@ async function start(states: States, old = '') {
 
 const OTHER = "http://b:8080 is in the enclave 'west', not 'öst'";
 
-test.each(['', 'bc', 'abc'])("a client skips another enclave, and warns once (old nodes: '%s')", async (old) => {
+test.each(['', 'bc', 'abc'])("a client skips another enclave, and warns once (upstream nodes: '%s')", async (old) => {
   const states: States = { a: 'öst', b: 'west', c: 'öst' };
   const { repram, onWarning } = await start(states, old);
   if (old.includes('a')) await vi.advanceTimersByTimeAsync(1000);

@@ -20,10 +20,10 @@ const spanOf = ({ headers }: FetchCall) => headers['X-REPRAM-Deadline'].split('-
 const trace = () => asked.map(({ host, method }) => `${host[0]} ${method}`);
 
 /** Answers any change with a count of 1, if it arrives before its deadline. */
-function node(call: FetchCall, repeats = true): Response {
+function node(call: FetchCall): Response {
   const nowMs = Math.floor(1e12 + performance.now());
   const headers = {
-    ...{ 'x-repram-time': `${nowMs}`, ...(repeats && { 'x-repram-repeats': 'true' }) },
+    'x-repram-time': `${nowMs}`,
     ...{ etag: '"2"', 'x-original-ttl': '3600', 'x-fencing-number': '1' },
   };
   if (call.method === 'GET') return new Response('{}', { headers });
@@ -98,40 +98,6 @@ test('a call goes on if the call whose health check it shares is aborted', async
   await vi.advanceTimersByTimeAsync(1);
   abort.abort();
   expect((await calls).map(({ status }) => status)).toEqual(['rejected', 'fulfilled']);
-});
-
-test('an earlier release gets no id, and its unknown outcome stays', async () => {
-  answerWith((call) => (call.method === 'GET' ? node(call, call.host !== 'a:8080') : reset()));
-  expect(await outcomeOf(connect(['a', 'b']).increment('k'))).toBeInstanceOf(OutcomeUnknown);
-  expect(changes().map(idOf)).toEqual([undefined]);
-});
-
-test('an earlier release never gets the repeat of an increment', async () => {
-  failChanges(reset, (call) => node(call, false));
-  expect(await outcomeOf(connect(['a', 'b']).increment('k'))).toBeInstanceOf(OutcomeUnknown);
-  expect(trace()).not.toContain('b POST');
-});
-
-const rejectId: Script = (call) =>
-  idOf(call) ? new Response('Unknown parameter "request": this call takes key', { status: 400 }) : node(call, false);
-
-test('a node that was rolled back gets the increment again without an id', async () => {
-  failChanges(rejectId);
-  expect(await outcomeOf(connect('a').increment('k'))).toMatchObject({ value: 1 });
-  expect(changes().map((call) => idOf(call)?.length)).toEqual([3, undefined]);
-});
-
-test('a repeat is never sent again without its id', async () => {
-  failChanges((call) => (changes().length === 1 ? reset() : rejectId(call)));
-  expect(await outcomeOf(connect('a').increment('k'))).toBeInstanceOf(OutcomeUnknown);
-  expect(changes().map((call) => idOf(call)?.length)).toEqual([3, 4]);
-});
-
-test('a failed condition settles nothing if an earlier release answers the repeat', async () => {
-  failChanges((call) =>
-    changes().length === 1 ? reset() : new Response('', { status: 412, headers: node(call, false).headers }),
-  );
-  expect(await outcomeOf(connect('a').create('k', 'x'))).toBeInstanceOf(OutcomeUnknown);
 });
 
 test.each([400, 401, 429, 503, 507])('a %i for the repeat says nothing about the first attempt', async (status) => {
@@ -218,28 +184,6 @@ function restartAs(restarted: Script): void {
 test('a call in doubt outlasts a restart of its only node', async () => {
   restartAs(node);
   expect(await outcomeOf(connect('a').increment('k'))).toMatchObject({ value: 1 });
-});
-
-test('a node that restarts as an earlier release gets no repeat', async () => {
-  restartAs((call) => node(call, false));
-  expect(await outcomeOf(connect('a').delete('k'))).toBeInstanceOf(OutcomeUnknown);
-  expect(changes().filter(({ ms }) => ms >= 3000)).toEqual([]);
-});
-
-test.each([
-  ['first attempt', ['earlier', 'earlier', 'current']],
-  ['repeat', ['current', 'earlier', 'earlier']],
-])('a delete applies once if its %s reaches 0.5.0 behind the same URL', async (_, releases) => {
-  let applied = 0;
-  answerWith((call) => {
-    if (call.method === 'GET') return node(call);
-    const isCurrent = releases[changes().length - 1] === 'current';
-    if (!isCurrent && !/^\d+-\d+$/.test(call.headers['X-REPRAM-Deadline']))
-      return new Response('Invalid deadline "1-2-id": expected FROM-UNTIL', { status: 400 });
-    return ++applied === 1 ? reset(call) : node(call, isCurrent);
-  });
-  expect(await outcomeOf(connect('http://a:8080').delete('k'))).toBeInstanceOf(OutcomeUnknown);
-  expect(applied).toBe(1);
 });
 
 describe('an add in doubt', () => {

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { connect, OutcomeUnknown, type Repram } from '../../../../src/client/index.js';
+import { connect, type Repram } from '../../../../src/client/index.js';
 import { answerWith, asked, hang, useScriptedFetch } from '../scripted-fetch.js';
 
 useScriptedFetch();
@@ -56,11 +56,4 @@ test('a write gets time for its quorum, and is aborted before it is resent', asy
   await vi.advanceTimersByTimeAsync(6000);
   await call;
   expect(writes().map(({ ms, signal }) => `${ms} ${signal.aborted}`)).toEqual(['0 true', '6000 false']);
-});
-
-test('a conditional write is never resent to a node without request ids', async () => {
-  const call = (await afterDrop(0)).create('k', 'x').catch((error: unknown) => error);
-  await vi.advanceTimersByTimeAsync(30_000);
-  expect(await call).toBeInstanceOf(OutcomeUnknown);
-  expect(writes()).toHaveLength(1);
 });

@@ -2,7 +2,7 @@ import { setTimeout as realDelay } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { TICK_MS } from '../../../../src/client/connection/liveness.js';
 import { connect } from '../../../../src/client/index.js';
-import { ANSWER, CALL, MODES, OPERATIONS, TIME_STATUS } from '../../../../src/client/session-format.js';
+import { CALL, MODES, OPERATIONS } from '../../../../src/client/session-format.js';
 import { answerWith, asked, hang, useScriptedFetch } from '../scripted-fetch.js';
 
 useScriptedFetch();
@@ -66,21 +66,6 @@ test('the deadline of a cache write says that the client can fail over', async (
   // `close()` waits for the write, which must end while its fake timers still run.
   await vi.advanceTimersByTimeAsync(60_000);
   expect(ended).toHaveBeenCalled();
-});
-
-test("a change with an id uses HTTP if the session's own node has no request ids", async () => {
-  const { client, sent, sockets, watch } = start();
-  answerWith(() => new Response('{}', { headers: { 'x-repram-repeats': 'true' } }));
-  await watch(1);
-  const deleted = client.delete('k');
-  await vi.waitFor(() => expect(sent).toHaveLength(2));
-  const answer = new DataView(new ArrayBuffer(ANSWER.headBytes));
-  answer.setUint32(ANSWER.id, Buffer.from(sent[1]).readUInt32LE(CALL.id), true);
-  answer.setUint16(ANSWER.status, TIME_STATUS, true);
-  answer.setFloat64(ANSWER.created, Date.now(), true);
-  (sockets[0] as { onmessage(event: object): void }).onmessage({ data: answer.buffer });
-  expect(await deleted).toBe(true);
-  expect([sent[1].length, asked.at(-1)?.method]).toEqual([CALL.headBytes + '0-0'.length, 'DELETE']);
 });
 
 test('a burst waits for the session that is opening', async () => {

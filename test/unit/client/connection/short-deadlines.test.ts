@@ -63,9 +63,8 @@ test('a conditional write that reaches a short timeout moves the client', async 
   await client.delete('k');
   await vi.advanceTimersByTimeAsync(1);
   freeze('a');
-  const outcome = client.create('k', 'x').catch(String);
+  void client.create('k', 'x').catch(String);
   expect(await nodeAfter(700, client)).toBe('b');
-  expect(await outcome).toContain('may or may not');
 });
 
 test('many callers share one check', async () => {
