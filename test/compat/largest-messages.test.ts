@@ -1,4 +1,4 @@
-// During an upgrade, a node of any release may receive our messages, and rejects those beyond its limits. If a new field
+// During an upgrade, a node of 0.9.0 may receive our messages, and rejects those beyond its limits. If a new field
 // doesn't fit, nest it in another field, or send it only to nodes whose protocol version has room for it.
 
 import { decode } from 'cbor-x';
@@ -117,8 +117,8 @@ describe('replica channel', () => {
     ...flags('keepsExpiry isFromStore'),
     ...numbers('waitMs lossMs'),
   };
-  const terms = { ...numbers('capacity maxTtl'), markers: true };
-  const range = { leaves: times(LEAVES, 1), cursor: key, ...terms, ...flags('inRows isBulk') };
+  const terms = numbers('capacity maxTtl');
+  const range = { leaves: times(LEAVES, 1), cursor: key, ...terms, isBulk: true };
   const roll = { list, gone: times(2 * MAX_LISTED_VOTERS, 'i'), waitMs: 1, cover: 'whole' };
   const calls = [
     {
@@ -144,7 +144,7 @@ describe('replica channel', () => {
     digest: { root: new Uint8Array(DIGEST_BYTES), since: 1 },
     leaves: { branches: times(BRANCHES, 1) },
     list: range,
-    fetch: { keys: page.map(() => key), ...flags('inRows isBulk') },
+    fetch: { keys: page.map(() => key), isBulk: true },
     pull: range,
     vote: { steps: [{ kind: 'offer', ...row }], era, number: 1 },
     // Only a delete has `unconfirmedSeconds`. It has no value, so it is smaller.
@@ -169,7 +169,7 @@ describe('replica channel', () => {
       cover: 'whole',
       lineage: undefined,
       ...numbers('expiredMs replicas'),
-      ...flags('isCatchingUp canRead mayLack'),
+      ...flags('isCatchingUp mayLack'),
     },
     keys: { keys: times(limits.MAX_LISTED_KEYS, key), cursor: key, mayLack: true, cover: 'whole' },
     job: {
@@ -186,9 +186,9 @@ describe('replica channel', () => {
       ...flags('mayLack isCatchingUp'),
     },
     leaves: { leaves: new Uint8Array(LEAVES * DIGEST_BYTES), ...terms },
-    list: { items: page.map(() => ({ key, bytes: 1, version, gone: true, keptMs: 1 })), cursor: key, inRows: false },
-    fetch: { entries, inRows: false, pauseMs: 1 },
-    pull: { entries, inRows: false, cursor: key, longer: true },
+    list: { items: page.map(() => ({ key, bytes: 1, version, gone: true, keptMs: 1 })), cursor: key },
+    fetch: { entries, pauseMs: 1 },
+    pull: { entries, cursor: key, longer: true },
     vote: { results: [{ kind: 'told', ...row }], list, cover: 'whole', ...numbers('waitMs pauseMs') },
     change: { outcome: complete({ kind: 'written', entry, ...flags('isNew isReplay') }) },
     voters: {
@@ -197,20 +197,19 @@ describe('replica channel', () => {
       ...flags('isReady isLeaving isChanging hasRival'),
     },
     succeed: { promised: version, accepted: version, next: list, list, hasForgotten: true, longestSeconds: 1 },
-    // A reply with `blocked` keys has no page. It has a stamp only if the request has one.
+    // A reply with `blocked` keys has no page.
     learn: {
-      purges: undefined,
       page: complete({ records: [row], floor: version, isLast: true, ...numbers('next lossMs') }),
       blocked: undefined,
       waitMs: 1,
       scope: 'all',
       cover: 'whole',
-      ...flags('lacksValues isIntact'),
+      isIntact: true,
     },
   };
   const sender = { ...texts('from instance enclave cluster'), ...numbers('sentMs clusterMs'), purges };
 
-  test.each(Object.keys(REQUESTS))('the largest %s and its reply fit every release', (op) => {
+  test.each(Object.keys(REQUESTS))('the largest %s and its reply fit 0.9.0', (op) => {
     expectCborWithin(RELEASED.replica, encodeReplicaRequest(complete({ op, ...sender, ...REQUESTS[op] })));
     expectCborWithin(RELEASED.replica, encodeReplicaAnswer(complete({ op, ...sender, ...REPLIES[op] })));
   });
@@ -262,7 +261,7 @@ describe('frames', () => {
     answer: { id: 1, status: 'ok', body: new Uint8Array(limits.MAX_REPLICA_BYTES) },
   };
 
-  test.each(Object.keys(FRAMES))('the largest %s fits every release', (type) => {
+  test.each(Object.keys(FRAMES))('the largest %s fits 0.9.0', (type) => {
     const frame = createFrameCodec('cbor', OPEN).encode(complete({ type, ...FRAMES[type] }));
     expectCborWithin(RELEASED[type] ?? RELEASED.frame, decode(frame).p);
   });
@@ -274,15 +273,12 @@ describe('JSON messages', () => {
   const updates = times(limits.MAX_UPDATES, { kind: 'task', operation, ageMs: 1 });
   const dialed = { host: nodeInfo.address, port: 1 };
 
-  test.each(['PUT', 'PING', 'PONG', 'SYNC', 'LEAVE', 'NEWS', 'PINGREQ'])(
-    'the largest %s fits every release',
-    (type) => {
-      const message = { ...put, type, nodeInfo, updates, dialed, known: nodeExtension };
-      expectJsonWithin(RELEASED.gossip, encodeMessage(message));
-    },
-  );
+  test.each(['PUT', 'PING', 'PONG', 'SYNC', 'LEAVE', 'NEWS', 'PINGREQ'])('the largest %s fits 0.9.0', (type) => {
+    const message = { ...put, type, nodeInfo, updates, dialed, known: nodeExtension };
+    expectJsonWithin(RELEASED.gossip, encodeMessage(message));
+  });
 
-  test('the largest join request fits every release', () => {
+  test('the largest join request fits 0.9.0', () => {
     const links = { isSeed: true, ...texts('expects'), seedDigests: times(limits.MAX_SEED_DIGESTS, limits.MAX_HASH) };
     const [check, token] = [times(limits.MAX_CHECKED_HOSTS, dialed.host), 't'.repeat(limits.MAX_JOIN_TOKEN_BYTES)];
     const request = {
@@ -301,7 +297,7 @@ describe('JSON messages', () => {
   test.each([
     ['long', nodeInfo],
     ['short', { ...nodeInfo, ...all('n', 'id address enclave') }],
-  ])('a list of the most nodes with %s names fits every release', (_, info) => {
+  ])('a list of the most nodes with %s names fits 0.9.0', (_, info) => {
     const peers = [...times(MAX_MEMBERS, info), { ...info, id: 'seed' }];
     expectJsonWithin(RELEASED.nodeList, encodeNodesAnswer(peers, updates, 1));
     const answer = encodeBootstrapAnswer({ peers, atMs: 1 });

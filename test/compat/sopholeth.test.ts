@@ -38,7 +38,7 @@ test('the data directory remembers an HTTPS origin', () => {
   expect(readClusterFile(clusterFileText(record))).toEqual(record);
 });
 
-test('a report from an earlier release does not turn HTTPS off', () => {
+test('a report without an HTTPS origin does not turn HTTPS off', () => {
   const bench = new ClusterBench();
   for (const parts of [{}, { isHttps: true }, {}]) bench.cluster.members.learn(infoOf('s0', parts), 'hearsay');
   expect(bench.member('s0').address.url).toBe('https://s0.test:8080');

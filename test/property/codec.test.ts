@@ -45,8 +45,6 @@ const FIELDS = [
   'part',
   'at',
   'lacking',
-  'spreads',
-  'remarks',
   'protocol',
   'k',
   'n',

@@ -132,7 +132,7 @@ describe('a CBOR-encoded ACK', () => {
     },
   );
 
-  it('has the two or four fields that earlier releases accept, unless it has a witness', () => {
+  it('has two fields, four with a warning, and six with a witness', () => {
     const fieldsOf = (notes) => encodeAckCbor({ from: 'a', ...notes }, 1)[0] - 0x80;
     expect([{}, { clusterMs: 5 }, { witness: { instance: 'a1' } }].map(fieldsOf)).toEqual([2, 4, 6]);
   });

@@ -8,7 +8,6 @@ export function measuredPeers(clock, ownId, list) {
   const members = new Map(others.map(({ id }) => [id, { id, state: 'alive', verified: true, extension: {} }]));
   const voterTable = {
     list,
-    allSupport: () => true,
     nodesOf: (some) => some.map(({ id }) => members.get(id) ?? 'self'),
   };
   const roundTrips = new RoundTrips(clock);

@@ -22,6 +22,7 @@ import type {
   NodeInfo,
   Tombstone,
 } from '../../src/wire/message.js';
+import { PREVIOUS_PROTOCOL, PROTOCOL } from '../../src/wire/protocol.js';
 import { witnesses } from './vote-messages.js';
 
 /** Generators of valid message parts, for property tests. */
@@ -48,9 +49,11 @@ const identities: fc.Arbitrary<ClusterIdentity> = fc.record({
   epoch: fc.oneof(fc.constant(0), fc.maxSafeNat()),
 });
 
+const protocols = fc.integer({ min: PREVIOUS_PROTOCOL, max: PROTOCOL + 2 });
+
 export const extensions: fc.Arbitrary<NodeExtension> = fc.record(
-  { incarnation: fc.maxSafeNat(), instance: instances, cluster: names, identity: identities },
-  { requiredKeys: ['incarnation', 'instance'] },
+  { incarnation: fc.maxSafeNat(), instance: instances, protocol: protocols, cluster: names, identity: identities },
+  { requiredKeys: ['incarnation', 'instance', 'protocol'] },
 );
 
 const groups = text(MAX_GROUP_BYTES).filter((s) => isName(s));
@@ -64,14 +67,12 @@ const heldSlots: fc.Arbitrary<HeldSlot> = fc
 const ownExtensions: fc.Arbitrary<NodeExtension> = fc
   .tuple(
     extensions,
-    fc.integer({ min: 1, max: 5 }),
     fc.boolean(),
     fc.option(heldSlots, { nil: undefined }),
     fc.option(fc.integer({ min: 1, max: MAX_WIRE_TTL_S })),
   )
-  .map(([extension, protocol, returning, heldSlot, maxTtlSeconds]) => ({
+  .map(([extension, returning, heldSlot, maxTtlSeconds]) => ({
     ...extension,
-    ...(protocol > 1 && { protocol }),
     ...(returning && { returning }),
     ...(heldSlot && { heldSlot }),
     ...(maxTtlSeconds !== null && { maxTtlSeconds }),

@@ -82,7 +82,6 @@ const questions: fc.Arbitrary<ReplicaQuestion> = fc.oneof(
   fc
     .tuple(fc.oneof(fc.constant(''), keys), fc.integer({ min: 1, max: MAX_LISTED_KEYS }), cursors)
     .map(([prefix, limit, cursor]) => ({ op: 'keys', prefix, limit, ...cursor }) as const),
-  leaves.map((asked) => ({ op: 'list', leaves: asked, markers: true }) as const),
   lists.map((given) => ({ op: 'give', entries: given }) as const),
   expiredLists.map((expired) => ({ op: 'give', entries: [], expired }) as const),
   digests(1).map((root) => ({ op: 'digest', root }) as const),
@@ -92,9 +91,8 @@ const questions: fc.Arbitrary<ReplicaQuestion> = fc.oneof(
     .tuple(leaves, cursors, rooms)
     .map(([asked, cursor, capacity]) => ({ op: 'pull', leaves: asked, ...cursor, ...capacity }) as const),
   fc.array(keys, { maxLength: 5 }).map((wanted) => ({ op: 'fetch', keys: wanted }) as const),
-  keys.map((key) => ({ op: 'fetch', keys: [key], inRows: true, isBulk: true }) as const),
-  leaves.map((asked) => ({ op: 'pull', leaves: asked, inRows: true, isBulk: true }) as const),
-  leaves.map((asked) => ({ op: 'list', leaves: asked, inRows: true }) as const),
+  keys.map((key) => ({ op: 'fetch', keys: [key], isBulk: true }) as const),
+  leaves.map((asked) => ({ op: 'pull', leaves: asked, isBulk: true }) as const),
 );
 
 const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
@@ -106,9 +104,7 @@ const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
   optionalVersions.map((version) => ({ op: 'read', ...(version && { version }) }) as const),
   fc.tuple(entries, versions).map(([entry, newer]) => ({ op: 'read', entry, newer }) as const),
   fc.nat().map((replicas) => ({ op: 'read', replicas, isCatchingUp: true }) as const),
-  fc
-    .tuple(witnesses, fc.boolean())
-    .map(([witness, canRead]) => ({ op: 'read', witness, ...(canRead && { canRead }) }) as const),
+  witnesses.map((witness) => ({ op: 'read', witness }) as const),
   fc
     .tuple(witnesses, covers, admissions)
     .map(([witness, cover, admission]) => ({ op: 'read', witness, cover, ...admission }) as const),
@@ -131,10 +127,6 @@ const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
   fc
     .tuple(fc.array(heldKeys, { maxLength: 5 }), cursors)
     .map(([items, cursor]) => ({ op: 'list', items, ...cursor }) as const),
-  fc.array(heldKeys, { maxLength: 5 }).map((items) => ({ op: 'list', items, inRows: true }) as const),
-  fc
-    .tuple(fc.constantFrom('fetch', 'pull'), lists)
-    .map(([op, found]) => ({ op, entries: found, inRows: true }) as const),
   lists.map((found) => ({ op: 'fetch', entries: found }) as const),
   fc.nat().map((pauseMs) => ({ op: 'fetch', entries: [], pauseMs }) as const),
   fc.tuple(lists, cursors).map(([found, cursor]) => ({ op: 'pull', entries: found, ...cursor }) as const),

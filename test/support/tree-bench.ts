@@ -3,6 +3,7 @@ import { ClusterClock } from '../../src/ports/cluster-clock.js';
 import { createFrameCodec } from '../../src/tree/messages/codecs.js';
 import type { ChildLink, CloseCode, Link } from '../../src/tree/ports.js';
 import { TreeManager } from '../../src/tree/tree-manager.js';
+import { PROTOCOL } from '../../src/wire/protocol.js';
 import { ClusterBench, SELF } from './cluster-bench.js';
 import { FakeDialer } from './fake-link.js';
 import { OPEN } from './frames.js';
@@ -91,7 +92,7 @@ export class TreeBench {
   child(id: string, enclave = 'default'): TextLink {
     const link = new TextLink();
     this.tree.accept(link);
-    const x = { incarnation: 1, instance: id, at: this.bench.clock.nowMs() };
+    const x = { incarnation: 1, instance: id, at: this.bench.clock.nowMs(), protocol: PROTOCOL };
     link.receive('hello', helloOf(id, { enclave, x }));
     return link;
   }
@@ -119,7 +120,7 @@ export class TreeBench {
     return {
       topology: [{ type: 'SYNC', from: id, timestamp: 1, node_info: info }],
       your_position: { depth: 1, parent_id: id },
-      x: { incarnation: 1, instance: id, at: this.bench.clock.nowMs() },
+      x: { incarnation: 1, instance: id, at: this.bench.clock.nowMs(), protocol: PROTOCOL },
     };
   }
 }

@@ -69,7 +69,6 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
     key: keys,
     ballot: versions,
     decided,
-    needsOthers: fc.constant(false),
     replacesValue: fc.boolean(),
   });
   // On the wire, a wait of 0 means that the key isn't blocked.
@@ -159,7 +158,6 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
           fc.nat(),
           fc.boolean(),
           someOf({
-            lacksValues: flag,
             isIntact: flag,
             scope: fc.constantFrom('all', 'share', 'votes'),
             ...wait,

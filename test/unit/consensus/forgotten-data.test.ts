@@ -12,13 +12,13 @@ import { VirtualClock } from '../../support/virtual-clock.js';
 const key = 'hits';
 
 /** Three voters. Each test chooses which of them get a step, and which store a value. */
-function voting(optionsOfA = {}) {
+function voting() {
   const time = new VirtualClock();
   const clock = new ClusterClock(time);
-  const [a, b, c] = Array.from({ length: 3 }, (_, at) => {
+  const [a, b, c] = Array.from({ length: 3 }, () => {
     const ports = { clock, metrics: new ReadableMetrics(), log: new RecordingLog() };
     const store = new MemoryStore(ports, { maxBytes: 0 });
-    return { store, registers: new Registers({ ...ports, store }, at === 0 ? optionsOfA : {}) };
+    return { store, registers: new Registers({ ...ports, store }, {}) };
   });
   const write = (text, { accepting = [], storing = [], earlyMs = 0 }) => {
     const [version, expiresAtMs] = [clock.version('writer'), clock.nowMs() + 3_600_000];
@@ -34,13 +34,10 @@ function voting(optionsOfA = {}) {
       told: (step.kind === 'accept' ? accepting : promising).map(({ registers }) => registers.take(step)),
     });
     const ports = { clock, rng: new SeededRng(1), registers: c.registers };
-    return new Decider(
-      ports,
-      { id: 'c', instance: 'c1' },
-      { roundTripMs: 0, ask, forgetsData: true },
-      5000,
-      () => undefined,
-    ).decide(key, proposal);
+    return new Decider(ports, { id: 'c', instance: 'c1' }, { roundTripMs: 0, ask }, 5000, () => undefined).decide(
+      key,
+      proposal,
+    );
   };
   const newestOn = (...voters) => stateOf(voters.map(({ registers }) => registers.look(key))).newest?.version;
   return { a, b, c, write, propose, newestOn, idle: () => time.advance(16_000) };
@@ -90,11 +87,4 @@ test('a recall of idle data leaves no register', async () => {
   expect(await propose(RECALL, { promising: [a, c], accepting: [a, c] })).toMatchObject({ present: { version } });
   await idle();
   expect([a, b, c].map(({ registers }) => registers.table.size)).toEqual([0, 0, 0]);
-});
-
-test('a voter keeps the register of live data while a member of an earlier release may propose', async () => {
-  const { a, b, write, idle } = voting({ mayForgetData: () => false });
-  write('decided', { accepting: [a, b], storing: [a, b] });
-  await idle();
-  expect([a.registers.table.size, b.registers.table.size]).toEqual([1, 0]);
 });

@@ -9,7 +9,7 @@ function fnv1a(text: string): bigint {
   return hash;
 }
 
-test('a mark is the 64-bit FNV-1a hash that earlier releases compute', () => {
+test('a mark is the 64-bit FNV-1a hash that 0.9.0 computes', () => {
   const ids = Array.from({ length: 1000 }, (_, at) => `${at} é𝄞`.repeat(at % 20));
   expect(ids.map((id) => Buffer.from(markOf(id), 'base64url').readBigUInt64BE())).toEqual(ids.map(fnv1a));
 });

@@ -7,7 +7,6 @@ import { ListAdopter } from '../../../src/consensus/list/list-adopter.js';
 import { readQuorumSize } from '../../../src/gossip/peers/quorum.js';
 import type { ReplicaOutcome } from '../../../src/ports/transport.js';
 import type { ReadOutcome } from '../../../src/replication/quorum-reader.js';
-import { PROTOCOL } from '../../../src/wire/protocol.js';
 import type { ReplicaReply, ReplicaRequest } from '../../../src/wire/requests.js';
 import { ClusterBench, infoOf } from '../../support/cluster-bench.js';
 import { entry } from '../../support/entries.js';
@@ -25,11 +24,11 @@ let bench: ClusterBench;
 let answers: Map<string, ScriptedRead>;
 /** The entries sent as read repairs, with their recipients. */
 let given: [string, Entry][];
-/** The members' protocol, and whether they and this node are on a voter list. */
-let cluster: { readonly protocol: number; readonly hasList: boolean };
+/** Whether the members and this node are on a voter list. */
+let hasList: boolean;
 
 beforeEach(() => {
-  cluster = { protocol: PROTOCOL, hasList: false };
+  hasList = false;
   answers = new Map();
   given = [];
   open();
@@ -48,8 +47,7 @@ function open(options: ConstructorParameters<typeof ClusterBench>[0] = {}): void
 
 async function outcomeOf(from: string, request: ReplicaRequest): Promise<ReplicaOutcome> {
   const envelope = { from, instance: `${from}1`, sentMs: bench.clock.nowMs(), clusterMs: bench.clock.nowMs() };
-  if (request.op === 'voters')
-    return { kind: 'ok', answer: { op: 'voters', isReady: cluster.protocol > 1, gone: [], ...envelope } };
+  if (request.op === 'voters') return { kind: 'ok', answer: { op: 'voters', isReady: true, gone: [], ...envelope } };
   if (request.op === 'give') {
     for (const each of request.entries) given.push([from, each]);
     return { kind: 'ok', answer: { op: 'give', taken: request.entries.length, ...envelope } };
@@ -57,13 +55,13 @@ async function outcomeOf(from: string, request: ReplicaRequest): Promise<Replica
   const answer = await (answers.get(from) ?? {});
   if (answer === 'silent') return new Promise(() => undefined);
   if (answer === 'refused') return { kind: 'refused' };
-  const vote = cluster.hasList && { canRead: true, witness: { instance: `${from}1`, list: { era: ERA, number: 1 } } };
+  const vote = hasList && { cover: 'share', witness: { instance: `${from}1`, list: { era: ERA, number: 1 } } };
   return { kind: 'ok', answer: { op: 'read', ...vote, ...answer, ...envelope } };
 }
 
 async function joined(...ids: readonly string[]): Promise<void> {
-  await bench.verify(...ids.map((id) => infoOf(id, { incarnation: 1, protocol: cluster.protocol })));
-  if (!cluster.hasList) return;
+  await bench.verify(...ids.map((id) => infoOf(id, { incarnation: 1 })));
+  if (!hasList) return;
   bench.cluster.voterTable.set(listOf(['self', ...ids].join(' ')));
   vi.spyOn(ListAdopter.prototype, 'mayRead', 'get').mockReturnValue(true);
   vi.spyOn(bench.cluster.conditional, 'recall').mockResolvedValue(undefined);
@@ -97,12 +95,11 @@ const asked = (): readonly string[] =>
   bench.transport.questions.filter(({ request }) => request.op === 'read').map(({ to }) => to.host);
 
 describe.each([
-  ['voters', { protocol: PROTOCOL, hasList: true }],
-  ['members that have no voter list yet', { protocol: PROTOCOL, hasList: false }],
-  ['members of protocol 1', { protocol: 1, hasList: false }],
-])('QuorumReader among %s', (_, setting) => {
+  ['voters', true],
+  ['members that have no voter list yet', false],
+])('QuorumReader among %s', (_, isListed) => {
   beforeEach(() => {
-    cluster = setting;
+    hasList = isListed;
   });
 
   it('returns the newest version and repairs every stale replica', async () => {
@@ -208,15 +205,10 @@ describe.each([
       expect(given.map(([to]) => to).sort()).toEqual(['a', 'b']);
     });
 
-    it.each([
-      ['reports the deletion', () => ({ kind: 'absent', version: deletion(1000).version }) as const],
-      [
-        'runs an earlier release and returns the deletion as a value',
-        () => ({ kind: 'found', entry: deletion(1000) }) as const,
-      ],
-    ])('reads as absent on a node with a stale copy whose parent %s', async (_what, answer) => {
+    it('reads as absent on a node with a stale copy whose parent reports the deletion', async () => {
+      const answer = { kind: 'absent', version: deletion(1000).version } as const;
       bench.store.put(made(3000, 'old'));
-      const uplink = { hasCapacity: true, write: vi.fn(), change: vi.fn(), read: () => Promise.resolve(answer()) };
+      const uplink = { hasCapacity: true, write: vi.fn(), change: vi.fn(), read: () => Promise.resolve(answer) };
       void bench.cluster.resign(uplink);
       expect(await textRead()).toBe('absent');
       bench.store.put(made(500, 'newer'));
@@ -269,11 +261,7 @@ describe.each([
   });
 });
 
-describe.each([PROTOCOL, 1])('QuorumReader without a voter list, among members of protocol %i', (protocol) => {
-  beforeEach(() => {
-    cluster = { protocol, hasList: false };
-  });
-
+describe('QuorumReader without a voter list', () => {
   it('fails as soon as a quorum is impossible', async () => {
     await joined('a', 'b');
     answers.set('a', 'refused').set('b', 'refused');
@@ -404,10 +392,10 @@ describe.each([PROTOCOL, 1])('QuorumReader without a voter list, among members o
   });
 });
 
-describe('a read among members of protocol 1, which ignores the voter list', () => {
+describe('a read beside an older node, which ignores the voter list', () => {
   it('counts the replicas that it did not need to ask, and says what to do about dead ones', async () => {
-    cluster = { protocol: 1, hasList: false };
-    await joined('a', 'b', 'c', 'd');
+    await joined('a', 'b', 'c');
+    await bench.verify(infoOf('d'));
     bench.cluster.voterTable.set(listOf('a b c'));
     for (const id of ['c', 'd']) await evict(bench.cluster.members, id);
     const why = /^4 replicas must answer, but only 3 can; dead nodes count .*repram-node status/;
@@ -419,7 +407,7 @@ describe('a read among members of protocol 1, which ignores the voter list', () 
 
 describe('a read under a voter list', () => {
   const vote = (id: string, number = 2) =>
-    ({ canRead: true, witness: { instance: `${id}1`, list: { era: ERA, number } } }) as const;
+    ({ cover: 'share', witness: { instance: `${id}1`, list: { era: ERA, number } } }) as const;
 
   /** The list has five voters. This node and `x` aren't on it. */
   beforeEach(async () => {
@@ -441,7 +429,7 @@ describe('a read under a voter list', () => {
     ['is still learning', { witness: vote('c').witness }],
     ['has an earlier list', vote('c', 1)],
     ['has a later list', vote('c', 3)],
-    ['names no list', { canRead: true }],
+    ['names no list', { cover: 'share' }],
   ])('does not count a voter that %s', async (_, answer) => {
     answers.set('c', answer);
     const outcome = bench.cluster.calls.read('k');
@@ -483,9 +471,8 @@ describe('readQuorumSize', () => {
   });
 });
 
-describe.each([PROTOCOL, 1])('a replica of protocol %i that is catching up', (protocol) => {
+describe('a replica that is catching up', () => {
   beforeEach(async () => {
-    cluster = { protocol, hasList: false };
     await joined('a', 'b');
     answers.set('a', { isCatchingUp: true });
   });

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { Quorums, type ReplicationOptions } from '../../../src/replication/quorums.js';
+import { infoOf } from '../../support/cluster-bench.js';
 import { evict, meet } from '../../support/formation.js';
 import { currentInfoOf, listOf, VoterBench } from '../../support/voter-bench.js';
 
@@ -51,9 +52,9 @@ test('a read does not rely on voters before there is a list', async () => {
   expect([quorums.writesNeedVoters, quorums.readsAskVoters]).toEqual([true, false]);
 });
 
-test('the old rule applies until the last earlier release is upgraded', async () => {
+test('only copies count until the last older node is replaced', async () => {
   const { members, needVoters } = await enclaveOf(4);
-  await meet(members, currentInfoOf('old', { protocol: 3 }));
+  await meet(members, infoOf('old'));
   expect(needVoters()).toEqual(BY_COPIES);
   await meet(members, currentInfoOf('old', { incarnation: 2 }));
   expect(needVoters()).toEqual(BY_VOTERS);

@@ -27,11 +27,11 @@ test.each<[Role, string, object[], number, number]>([
   ['root', 'ignores lower limits', [root(60)], 600, 600],
   ['root', 'copies up to the highest limit', [root(60), root(3600)], 600, 3600],
   ['root', 'ignores volunteers', [volunteer(DAY)], 600, 600],
-  ['root', 'assumes a day for an earlier release', [root()], 600, DAY],
+  ['root', 'assumes a day for a root that announces no limit', [root()], 600, DAY],
   ['volunteer', 'that knows no root uses its own limit', [volunteer(60)], 600, 600],
   ['volunteer', 'grants no more than the highest root', [root(60), root(120)], 120, 600],
   ['volunteer', 'grants no more than its own limit', [root(3600)], 600, 3600],
-  ['volunteer', 'is not limited by an earlier release', [root(60), root()], 600, DAY],
+  ['volunteer', 'is not limited by a root that announces no limit', [root(60), root()], 600, DAY],
   ['volunteer', 'assumes a day for an older node', [{ isRoot: true }], 600, DAY],
   ['volunteer', 'copies for over a day if a root allows it', [root(), root(7 * DAY)], 600, 7 * DAY],
 ])('%s node %s', (role, _, others, maxSeconds, copySeconds) => {

@@ -9,6 +9,7 @@ import {
   encodeNodesAnswer,
   MAX_ANSWER_BYTES,
 } from '../../../src/wire/message-codec.js';
+import { PROTOCOL } from '../../../src/wire/protocol.js';
 import { messages, nodeInfos } from '../../support/messages.js';
 import { forAll } from '../../support/property.js';
 
@@ -50,7 +51,7 @@ describe('answers', () => {
 
   it('fit a PONG with the maximum number of updates', () => {
     const info: NodeInfo = { id: 'n', address: 'h', port: 1, httpPort: 2, enclave: 'e' };
-    const extension = { incarnation: Number.MAX_SAFE_INTEGER, instance: 'a'.repeat(16) };
+    const extension = { incarnation: Number.MAX_SAFE_INTEGER, instance: 'a'.repeat(16), protocol: PROTOCOL };
     const updates = Array.from(
       { length: MAX_UPDATES },
       () => ({ kind: 'alive', info: { ...info, extension } }) as const,

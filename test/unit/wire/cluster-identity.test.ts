@@ -7,6 +7,7 @@ import {
   encodeBootstrapAnswer,
   encodeBootstrapRequest,
 } from '../../../src/wire/node-info.js';
+import { PROTOCOL } from '../../../src/wire/protocol.js';
 import { decodeReplicaRequest, encodeReplicaRequest } from '../../../src/wire/replica-codec.js';
 import { readUpdate, updateJson } from '../../../src/wire/update-codec.js';
 import { otherCluster } from '../../support/formation.js';
@@ -16,7 +17,7 @@ const bytes = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value))
 const jsonOf = (body: Uint8Array) => JSON.parse(Buffer.from(body).toString());
 
 const TOO_LONG = 'x'.repeat(MAX_INSTANCE_BYTES + 1);
-const PROCESS = { incarnation: 1, instance: 'i' };
+const PROCESS = { incarnation: 1, instance: 'i', protocol: PROTOCOL };
 const JOINER = { nodeId: 'j', address: 'h', gossipPort: 1, httpPort: 2, enclave: 'e', extension: PROCESS };
 
 /** Decodes a bootstrap request that has these fields in its `x`. */

@@ -11,6 +11,7 @@ import {
   nodeExtensionJson,
   readNodeExtension,
 } from '../../../src/wire/node-info.js';
+import { PROTOCOL } from '../../../src/wire/protocol.js';
 import { viewDigests } from '../../support/messages.js';
 import { forAll } from '../../support/property.js';
 
@@ -125,12 +126,13 @@ describe('a digest on the wire', () => {
   });
 });
 
-it('sends a slot and the support for migrations under the names that version 0.1 reads', () => {
+it('sends a slot and the support for migrations under the names that 0.9.0 reads', () => {
   const heldSlot = { group: 'g', size: 3, slot: 2, since: 5, start: 'abc' };
-  const extension = { incarnation: 1, instance: 'i', heldSlot, canMigrate: true } as const;
+  const extension = { incarnation: 1, instance: 'i', protocol: PROTOCOL, heldSlot, canMigrate: true } as const;
   const json = {
     incarnation: 1,
     instance: 'i',
+    protocol: PROTOCOL,
     seat: { group: 'g', size: 3, place: 2, since: 5, start: 'abc' },
     moves: true,
   };

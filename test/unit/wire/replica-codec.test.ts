@@ -138,8 +138,7 @@ describe('replica codec', () => {
     ['vote', { wait: 1000 }, true],
     ['vote', { wait: -1 }, false],
     ['vote', { wait: 'soon' }, false],
-    // Earlier releases send this while they are catching up.
-    ['vote', { behind: true }, true],
+    ['vote', { unknown: true }, true],
   ] as const)('whether a %s answer with %j is valid: %s', (op, fields, isValid) => {
     const answer = decodeCbor(encodeReplicaAnswer({ op, ...AUTHOR }), BOUNDS) as object;
     expect(decodeReplicaAnswer(encodeCbor({ ...answer, ...fields }), op, timeOf(NOW_MS)) !== undefined).toBe(isValid);

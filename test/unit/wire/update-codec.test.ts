@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { MAX_TIMESTAMP_MS, MAX_UPDATE_BYTES, MAX_UPDATES } from '../../../src/basics/limits.js';
 import type { MembershipUpdate, NodeInfo } from '../../../src/wire/message.js';
+import { PROTOCOL } from '../../../src/wire/protocol.js';
 import { readUpdate, readUpdates, updateBytes, updateJson } from '../../../src/wire/update-codec.js';
 
 const MAX = Number.MAX_SAFE_INTEGER;
@@ -10,7 +11,7 @@ const node = {
   port: 9090,
   http_port: 8080,
   enclave: 'e',
-  x: { incarnation: 5, instance: 'ab' },
+  x: { incarnation: 5, instance: 'ab', protocol: PROTOCOL },
 };
 const suspect = { k: 'suspect', id: 'n', inc: 5, by: 'b', silent: 1200 };
 const heard = { k: 'heard', id: 'n', inc: 5, silent: 7 };
@@ -40,7 +41,7 @@ const info: NodeInfo = {
   port: 9090,
   httpPort: 8080,
   enclave: 'e',
-  extension: { incarnation: 5, instance: 'ab' },
+  extension: { incarnation: 5, instance: 'ab', protocol: PROTOCOL },
 };
 
 describe('an update on the wire', () => {
@@ -167,7 +168,7 @@ describe('an update on the wire', () => {
   it('stays within the size limit even with maximal JSON escaping', () => {
     const quotes = '"'.repeat(256);
     const host = ['a'.repeat(63), 'b'.repeat(63), 'c'.repeat(63), 'd'.repeat(61)].join('.');
-    const extension = { incarnation: MAX, instance: '"'.repeat(64) };
+    const extension = { incarnation: MAX, instance: '"'.repeat(64), protocol: MAX };
     const largest: readonly MembershipUpdate[] = [
       {
         kind: 'alive',

@@ -4,14 +4,14 @@ import { haveAllValues, holdLimitOf, readCover } from '../../../src/wire/voter-l
 import { listOf } from '../../support/voter-bench.js';
 
 test.each([
-  // covers, quorum, seats, result. An earlier release names no cover
+  // covers, quorum, seats, result. `none` stands for a missing cover
   ['', 1, 1, false],
   ['lacking', 1, 1, true],
   ['whole', 2, 3, false],
   ['share share', 2, 3, true],
-  ['earlier earlier', 2, 3, true],
+  ['none none', 2, 3, true],
   ['share lacking', 2, 3, false],
-  ['earlier lacking', 2, 3, false],
+  ['none lacking', 2, 3, false],
   ['lacking lacking', 2, 3, false],
   ['whole lacking', 2, 3, true],
   ['lacking lacking lacking', 2, 3, true],

@@ -10,6 +10,7 @@ import { STARTING_NODE } from '../../../../src/gossip/state/state-events.js';
 import { MemberLookups } from '../../../../src/replication/member-lookups.js';
 import { MAX_OUTDATED, MissedWrites } from '../../../../src/replication/receiving/missed-writes.js';
 import { MemoryStore } from '../../../../src/store/memory-store.js';
+import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { entry } from '../../../support/entries.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from '../../../support/ports.js';
 import { VIRTUAL_START_MS, VirtualClock } from '../../../support/virtual-clock.js';
@@ -56,7 +57,12 @@ class Bench {
   constructor(setup: Setup) {
     const { peers = [], stored = [], isFull = true, hasCaughtUp = true, isSettled = true, uptimeMs = 60_000 } = setup;
     const { clock, metrics, store } = this;
-    const all = peers.map((peer, at) => ({ id: String.fromCharCode(97 + at), state: 'alive', protocol: 15, ...peer }));
+    const all = peers.map((peer, at) => ({
+      id: String.fromCharCode(97 + at),
+      state: 'alive',
+      protocol: PROTOCOL,
+      ...peer,
+    }));
     const members = { votingPeers: () => all, hasDeadReplica: setup.hasDeadReplica };
     const ask = async ({ id, reply }: Peer & { id: string }, question: { op: string }, timeoutMs: number) => {
       this.asked += id;
@@ -145,7 +151,7 @@ describe('find', () => {
     ['nor does one that is catching up', { peers: [{ reply: { isCatchingUp: true } }, last(sure(V1))] }, 'v1', 'ab'],
     ['nor does a silent one', { peers: [SILENT, last(sure())] }, 'absent', 'ab'],
     ['a value from any member does', { peers: [full(V1), last(sure(V2))] }, 'v1', 'a'],
-    ['earlier releases come before suspects', { peers: [last(full()), { ...full(), protocol: 10 }, full()] }, 'absent', 'cba'],
+    ['suspects come last', { peers: [last(full()), full()] }, 'absent', 'ba'],
     ['older nodes are not asked', { peers: [{ ...sure(V1), protocol: 0 }] }, 'absent', ''],
     ['a sure member outweighs a dead one', { peers: [sure()], hasDeadReplica: true }, 'absent', 'a'],
 
@@ -303,7 +309,7 @@ describe('keys', () => {
     ['one sure member ends the search', { peers: [sure(page('a')), last(sure(page('b')))] }, 'a', 'a'],
     ['all members together are enough', { peers: [full(page('a')), last(full(page('b')))] }, 'ab', 'ab'],
     ['a silent member may have more', { peers: [full(page('a')), last(SILENT)] }, 'unsure', 'ab'],
-    ['an earlier release cannot be asked', { peers: [{ ...sure(page('a')), protocol: 10 }] }, 'unsure', ''],
+    ['older nodes are not asked', { peers: [{ ...sure(page('a')), protocol: 0 }] }, '', ''],
     ['a deleted key is left out', { stored: [deletion(2)], peers: [listing({ entry: value(1) })] }, 'a', 'aa'],
     ['unless it was written again', { stored: [deletion(2)], peers: [listing({ entry: value(3) })] }, 'ak', 'aa'],
     ["the parent's page is merged", { stored: values('bz'), parent: parent({ keys: ['a'], nextCursor: 'c' }) }, 'ab>c', ''],

@@ -11,6 +11,8 @@ const TOLD = { kind: 'told' };
 const says =
   (result, extras = {}) =>
   (steps) => ({ results: steps.map(() => result), ...extras });
+/** A voter on which all keys are blocked. */
+const waits = (waitMs) => says({ kind: 'waiting', waitMs }, { waitMs });
 const unreachable = () => undefined;
 const stalled = () => new Promise(() => undefined);
 
@@ -213,28 +215,24 @@ test('a reply that is over a second old does not count', async () => {
 });
 
 test('a poll reports the longest wait if too many voters are waiting for old claims to expire', async () => {
-  const { poll } = polling({ b: () => ({ waitMs: 9000 }), c: () => ({ waitMs: 4000 }) });
+  const { poll } = polling({ b: waits(9000), c: waits(4000) });
   expect((await poll()).outcome).toEqual({ kind: 'waiting', waitMs: 9000 });
 });
 
 test('a poll says if the waiting voters are too few to keep the others from deciding', async () => {
-  const { poll } = polling({ b: () => ({ waitMs: 9000 }), c: () => undefined });
+  const { poll } = polling({ b: waits(9000), c: () => undefined });
   expect((await poll()).outcome).toEqual({ kind: 'waiting', waitMs: 9000, isMinority: true });
 });
 
-test.each([
-  ['counts as knowing nothing beside an earlier release', false, { kind: 'majority', told: { length: 2 } }],
-  ["doesn't count once data may pass a block", true, { kind: 'waiting' }],
-])('in a read, a waiting voter that tells nothing %s', async (_, allSupport, expected) => {
-  const { time, voterTable, polls } = polling({ b: () => ({ waitMs: 9000 }), c: () => undefined });
-  voterTable.allSupport = () => allSupport;
+test("in a read, a waiting voter that tells nothing doesn't count", async () => {
+  const { time, polls } = polling({ b: waits(9000), c: () => undefined });
   const outcome = polls.ask({ kind: 'look', key: 'k', ballot: ballot(0) }, true);
   await time.run(10);
-  expect(await outcome).toMatchObject(expected);
+  expect(await outcome).toMatchObject({ kind: 'waiting' });
 });
 
 test('a poll succeeds without a voter that is waiting for old claims to expire', async () => {
-  const { poll } = polling({ b: () => ({ waitMs: 9000 }) });
+  const { poll } = polling({ b: waits(9000) });
   expect((await poll()).outcome).toEqual({ kind: 'majority', told: [TOLD, TOLD], holders: [] });
 });
 

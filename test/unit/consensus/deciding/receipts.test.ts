@@ -61,7 +61,7 @@ test('a repeat without a receipt runs only if none can be missing', () => {
   expect(found('').countOf(repeat, 1)).toBeUndefined();
   expect(found('', NOW, NOW + REMEMBERED_MS).countOf(repeat, 1)).toBe('unsure');
   expect(found('', NOW, NOW, NOW - 500).countOf(repeat, 1)).toBe('unsure');
-  // An earlier release has made the last decision. Later decisions remember that.
+  // The last decision is known only from the store, which has no receipts. Later decisions remember that.
   expect(found(undefined).countOf(repeat, 1)).toBe('unsure');
   expect(found(found(undefined).textAt(NOW + 1)).countOf(repeat, 1)).toBe('unsure');
   expect(found(undefined, NOW - 2000, NOW).countOf(repeat, 1)).toBeUndefined();
@@ -120,10 +120,4 @@ test('an increment with another amount or limit is a different request, also wit
   );
   expect(limits.map((limit, at) => receipts.countOf(idOf('a', at), 1, limit))).toEqual([1, 2, 3, 4]);
   expect([receipts.countOf(idOf('a'), 5), receipts.countOf(idOf('a'), 1, 0)]).toEqual(['reused', 'reused']);
-});
-
-test('a receipt of 0.6.0 has no hash, and still answers a repeat after the next decision', () => {
-  const old = `\n${idOf('a').client} ${NOW.toString(36)} [0,[0,"n",5,0,60,1]]`;
-  const text = after(old, NOW, (receipts) => receipts.addCount(idOf('a', 1), 1, 1));
-  for (const each of [old, text]) expect(found(each).changeOf(idOf('a'), 7)).toMatchObject({ ttlSeconds: 60 });
 });

@@ -18,10 +18,10 @@ const healthy = (names) => Object.fromEntries([...names].map((id) => [id, {}]));
  *
  * @param peers the other members by id, each with the fields in which it differs from a healthy member
  */
-function choosing(peers, { isLeaving = false, protocol = PROTOCOL } = {}) {
+function choosing(peers, { isLeaving = false } = {}) {
   const self = { ...placeOf('a'), ...processOf('a'), protocol: PROTOCOL, conflicts: new Map() };
   const all = Object.entries(peers).map(([id, fields]) => {
-    return { ...placeOf(id), state: 'alive', verified: true, protocol, extension: processOf(id), ...fields };
+    return { ...placeOf(id), state: 'alive', verified: true, protocol: PROTOCOL, extension: processOf(id), ...fields };
   });
   const members = {
     roots: new Roots(new RecordingLog(), self),
@@ -132,8 +132,8 @@ describe('a leaving node', () => {
   });
 });
 
-describe('with earlier releases', () => {
-  const EARLIER = { protocol: 3 };
+describe('beside an older node', () => {
+  const OLDER = { z: { protocol: 0, extension: undefined } };
 
   test.each([
     ['a healthy list stays', 'abc', healthy('bcd'), undefined],
@@ -147,24 +147,18 @@ describe('with earlier releases', () => {
     ['an unverified member is not added', 'a', { b: { verified: false }, c: {}, d: {} }, 'acd'],
     ['a learner is not added', 'a', { b: LEARNER, c: {}, d: {} }, 'acd'],
   ])('%s', async (_, current, peers, names) => {
-    expect((await choosing(peers, EARLIER).wanted(current)).names).toBe(names);
+    expect((await choosing({ ...peers, ...OLDER }).wanted(current)).names).toBe(names);
   });
 
   test('a leaving node gives up its seat', async () => {
-    expect((await choosing(healthy('bcd'), { ...EARLIER, isLeaving: true }).wanted('abc')).names).toBe('bcd');
+    expect((await choosing({ ...healthy('bcd'), ...OLDER }, { isLeaving: true }).wanted('abc')).names).toBe('bcd');
   });
 
   test.each([
     ['is not ready', NOT_READY],
     ['has restarted', OTHER_PROCESS],
   ])('waits rather than choose two voters if a candidate %s', async (_, c) => {
-    expect(await choosing({ b: {}, c }, EARLIER).wanted('a')).toEqual({ names: undefined, isLater: true });
-  });
-
-  test('does not wait for a release without voting', async () => {
-    const { choice, members, wanted } = choosing({ b: {}, c: { reply: { kind: 'rejected', status: 400 } } }, EARLIER);
-    expect(await wanted('a')).toEqual({ names: undefined, isLater: false });
-    expect(['b', 'c'].map((id) => choice.rejectsVoting(members.get(id)))).toEqual([false, true]);
+    expect(await choosing({ b: {}, c, ...OLDER }).wanted('a')).toEqual({ names: undefined, isLater: true });
   });
 });
 

@@ -16,13 +16,11 @@ let requests = [];
 
 interface Setting {
   readonly isFixed?: boolean;
-  /** The peers don't know address checks, and dial only the address of a join request. */
-  readonly isEarlier?: boolean;
   readonly seen?: string;
 }
 
 /** Starts a member with the peers a, b and c, which have all reached it at `self.test`. */
-async function open({ isFixed = false, isEarlier = false, seen }: Setting = {}): Promise<void> {
+async function open({ isFixed = false, seen }: Setting = {}): Promise<void> {
   interfaces = ['self.test'];
   reach = { a: ['self.test'], b: ['self.test'], c: ['self.test'] };
   requests = [];
@@ -41,9 +39,9 @@ async function open({ isFixed = false, isEarlier = false, seen }: Setting = {}):
     requests.push(request);
     const id = peer.host.replace('.test', '');
     if (reach[id] === undefined) return { kind: 'failed', reason: 'timeout' };
-    const dialled = isEarlier ? [request.address] : [...request.check, seen];
+    const dialled = [...request.check, seen];
     const reachedAt = dialled.filter((host) => reach[id].includes(host));
-    const answer = { peers: [infoOf(id)], reachable: reachedAt.length > 0, ...(!isEarlier && { reachedAt }) };
+    const answer = { peers: [infoOf(id)], reachable: reachedAt.length > 0, reachedAt };
     return { kind: 'joined', answer };
   };
   await bench.verify(...Object.keys(reach).map((id) => infoOf(id, { incarnation: 5 })));
@@ -122,15 +120,6 @@ describe('a member that chooses its address', () => {
     allReach('mapped.test', 'published.test');
     await run(NOTICED_S);
     expect(SELF.address.host).toBe('published.test');
-  });
-
-  test('offers its addresses one by one to earlier releases', async () => {
-    await open({ isEarlier: true });
-    interfaces = ['bridge.test', 'new.test'];
-    allReach('new.test');
-    await run(4 * LOOK_PERIODS);
-    expect([...new Set(requests.map(({ address }) => address))]).toEqual(['self.test', 'bridge.test', 'new.test']);
-    expect([SELF.address.host, problem()]).toEqual(['new.test', undefined]);
   });
 
   test('says that its address is gone, and guesses a new one if no peer answers', async () => {

@@ -56,7 +56,7 @@ describe('Identity.excludes', () => {
 
   it.each<[string, NodeInfo, Member | undefined]>([
     ['an unknown node with the same cluster id and a different epoch', nodeIn('m'), undefined],
-    ['a node of an earlier release', infoOf('n', { incarnation: 1 }), undefined],
+    ['a node that announces no identity', infoOf('n', { incarnation: 1 }), undefined],
     ['a node of another implementation', infoOf('n'), undefined],
     ['a member whose identity has changed', nodeIn('other'), memberOf(nodeIn('m'))],
     ['a dead member whose identity has changed', nodeIn('other'), memberOf(nodeIn('m'), { state: 'dead' })],

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { type MemberState, supports } from '../../../../src/gossip/peers/member.js';
+import { isOurs, type MemberState } from '../../../../src/gossip/peers/member.js';
 import { DEAD_MEMORY_MS, MAX_MEMBERS, MemberTable } from '../../../../src/gossip/peers/member-table.js';
 import { REFUSALS_TO_EVICT } from '../../../../src/gossip/peers/transitions.js';
 import type { NodeInfo } from '../../../../src/wire/message.js';
@@ -286,10 +286,10 @@ const TRAPS: readonly Trap[] = [
 ];
 
 describe('MemberTable', () => {
-  it("keeps a manager's slot claim if an earlier release forwards a refutation without that claim", () => {
+  it("keeps a manager's slot claim if a root forwards a refutation without that claim", () => {
     const heldSlot = { group: 'managers', size: 3, slot: 1, since: 1 };
     table.learn(infoOf('a', { extension: { incarnation: 5, instance: 'a5', heldSlot } }), 'direct');
-    table.learn(infoOf('a', { protocol: 1, extension: { incarnation: 6, instance: 'a5' } }), 'hearsay');
+    table.learn(infoOf('a', { extension: { incarnation: 6, instance: 'a5' } }), 'hearsay');
     expect(table.get('a')?.extension).toEqual({ incarnation: 6, instance: 'a5', protocol: PROTOCOL, heldSlot });
     table.learn(ours(7), 'hearsay');
     expect(table.get('a')?.extension?.heldSlot).toBeUndefined();
@@ -333,7 +333,7 @@ describe('MemberTable', () => {
     prove();
     for (const step of when) step();
     const member = table.get('a');
-    expect(member && supports(member, 'membership')).toBe(expected);
+    expect(member && isOurs(member)).toBe(expected);
     expect(member?.extension?.incarnation).toBeGreaterThanOrEqual(5);
   });
 

@@ -2,7 +2,6 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { FORGOTTEN_AFTER_MS } from '../../../../src/gossip/peers/stalls.js';
 import type { ReplicaOutcome, SendOutcome } from '../../../../src/ports/transport.js';
 import { GIVE_UP_MS } from '../../../../src/replication/repair/catch-up.js';
-import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { answerOf, ClusterBench, infoOf } from '../../../support/cluster-bench.js';
 import { Replica } from '../../../support/replica.js';
 import { putsIn } from '../../../support/write-peers.js';
@@ -46,8 +45,8 @@ async function run(seconds: number, bytes?: number): Promise<void> {
   }
 }
 
-describe.each([PROTOCOL, 1])('a member of protocol %i that answers probes', (protocol) => {
-  beforeEach(() => bench.verify(infoOf('a', { incarnation: 1, protocol })));
+describe('a member that answers probes', () => {
+  beforeEach(() => bench.verify(infoOf('a', { incarnation: 1 })));
 
   it('is reported once if repair keeps timing out, until a session completes', async () => {
     fate = { kind: 'timeout' };

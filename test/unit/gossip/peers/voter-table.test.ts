@@ -86,12 +86,9 @@ describe('a majority', () => {
 });
 
 describe('a mixed enclave', () => {
-  test.each([
-    ['an older node', infoOf('old')],
-    ['an earlier release', currentInfoOf('old', { protocol: 3 })],
-  ])('counts its replicas until %s has left, even if that node is dead', async (_, old) => {
+  test('counts its replicas until an older node has left, even if that node is dead', async () => {
     const { members, table, places } = await following('self', 'a');
-    await meet(members, old);
+    await meet(members, infoOf('old'));
     await evict(members, 'old');
     expect([table.isMixed, places()]).toEqual([true, ['self', 'a', 'old']]);
     members.leave('old');

@@ -3,6 +3,7 @@ import { formatMessageId } from '../../../../src/basics/version.js';
 import { MAX_DIAL_BACKS } from '../../../../src/gossip/topology/dial-backs.js';
 import type { SendOutcome } from '../../../../src/ports/transport.js';
 import type { BootstrapRequest } from '../../../../src/wire/message.js';
+import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { ClusterBench, infoOf, putOf, SELF } from '../../../support/cluster-bench.js';
 import { now } from '../../../support/now.js';
 
@@ -44,12 +45,14 @@ describe('JoinAdmission', () => {
       return admission.kind === 'welcome' ? admission.answer.atMs : 'nothing';
     };
     expect(toldAt({})).toBeUndefined();
-    expect(toldAt({ extension: { incarnation: 1, instance: 'i' } })).toBe(ms + 1);
+    expect(toldAt({ extension: { incarnation: 1, instance: 'i', protocol: PROTOCOL } })).toBe(ms + 1);
   });
 
   it('announces an older joiner to all members, but not a joiner that introduces itself', async () => {
     await bench.verify(infoOf('a'), infoOf('b'));
-    bench.cluster.joinAdmission.receive(request('joiner', { extension: { incarnation: 1, instance: 'i' } }));
+    bench.cluster.joinAdmission.receive(
+      request('joiner', { extension: { incarnation: 1, instance: 'i', protocol: PROTOCOL } }),
+    );
     await bench.clock.run(0);
     expect(tellings()).toEqual([]);
     bench.cluster.joinAdmission.receive(request('joiner'));
@@ -60,17 +63,17 @@ describe('JoinAdmission', () => {
 
   it("returns id-taken to a joiner with this node's id", () => {
     expect(bench.cluster.joinAdmission.receive(request('self'))).toEqual({ kind: 'id-taken' });
-    const extension = { incarnation: SELF.incarnation, instance: 'other' };
+    const extension = { incarnation: SELF.incarnation, instance: 'other', protocol: PROTOCOL };
     expect(bench.cluster.joinAdmission.receive(request('self', { extension }))).toEqual({ kind: 'id-taken' });
   });
 
   it('recognises a join request from this node itself', () => {
-    const extension = { incarnation: SELF.incarnation, instance: SELF.instance };
+    const extension = { incarnation: SELF.incarnation, instance: SELF.instance, protocol: PROTOCOL };
     expect(bench.cluster.joinAdmission.receive(request('self', { extension }))).toEqual({ kind: 'self' });
   });
 
   it("rejects a joiner that claims this node's address", () => {
-    const extension = { incarnation: 1, instance: 'i' };
+    const extension = { incarnation: 1, instance: 'i', protocol: PROTOCOL };
     const claim = request('joiner', { address: 'self.test', extension });
     expect(bench.cluster.joinAdmission.receive(claim)).toEqual({ kind: 'refused' });
     expect(bench.cluster.members.get('joiner')).toBeUndefined();
@@ -119,12 +122,15 @@ describe('JoinAdmission', () => {
     });
 
     it('skips the dial-back only if the same process has already answered at that address', async () => {
-      const extension = { incarnation: 5, instance: 'i' };
+      const extension = { incarnation: 5, instance: 'i', protocol: PROTOCOL };
       await bench.verify(infoOf('joiner', { extension }));
       bench.transport.onSend = () => ({ kind: 'timeout' });
       const welcome = { kind: 'welcome', answer: { reachable: true } };
       expect(now(reach('joiner', { extension }))).toMatchObject(welcome);
-      const others = [{ extension: { incarnation: 6, instance: 'j' } }, { extension, httpPort: 8081 }];
+      const others = [
+        { extension: { incarnation: 6, instance: 'j', protocol: PROTOCOL } },
+        { extension, httpPort: 8081 },
+      ];
       for (const other of others) expect(await reach('joiner', other)).toMatchObject({ answer: { reachable: false } });
     });
 
@@ -148,7 +154,10 @@ describe('JoinAdmission', () => {
     });
 
     it("still rejects a joiner that claims this node's address", async () => {
-      const extension = { incarnation: 1, instance: 'i' };
+      const instance = 'a'.repeat(16);
+      const reply = { type: 'PONG', from: 'joiner', to: SELF.id, timestampS: 0, messageId: `${instance}-1-1` } as const;
+      bench.transport.onSend = () => ({ kind: 'ok', reply });
+      const extension = { incarnation: 1, instance, protocol: PROTOCOL };
       expect(await reach('joiner', { address: 'self.test', extension })).toEqual({ kind: 'refused' });
     });
 

@@ -124,9 +124,6 @@ describe('Joiner', () => {
     ['the server does not speak TLS', 'tls'],
     ['the certificate has expired', 'tls'],
     ['"Not a root"', 'refused'],
-    // Seeds that run an earlier release send these texts.
-    ['"Of another cluster: this node is of blue"', 'cluster'],
-    ['"This port speaks HTTPS, and this was plain HTTP"', 'tls'],
   ])('maps the rejection %s to the cause %s', async (reason, cause) => {
     seedsAnswer({ 'a.test': { kind: 'turned-away', reason } });
     await bench.cluster.joiner.join([seed('a')]);

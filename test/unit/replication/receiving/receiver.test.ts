@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { DELETED, formatMessageId, versionOf } from '../../../../src/basics/version.js';
-import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { ClusterBench, infoOf, putOf, SELF } from '../../../support/cluster-bench.js';
 import { settle, VIRTUAL_START_MS } from '../../../support/virtual-clock.js';
 import { currentInfoOf, ERA, listOf } from '../../../support/voter-bench.js';
@@ -9,13 +8,10 @@ let bench: ClusterBench;
 
 afterEach(() => bench.cluster.stop());
 
-describe.each([PROTOCOL, 1])('Receiver with a peer of protocol %i', (peerProtocol) => {
+describe('Receiver', () => {
   beforeEach(async () => {
     bench = new ClusterBench();
-    await bench.verify(
-      infoOf('a', { incarnation: 1, protocol: peerProtocol }),
-      infoOf('foreign', { enclave: 'other' }),
-    );
+    await bench.verify(infoOf('a', { incarnation: 1 }), infoOf('foreign', { enclave: 'other' }));
   });
 
   const text = (key = 'k') => {
@@ -31,15 +27,12 @@ describe.each([PROTOCOL, 1])('Receiver with a peer of protocol %i', (peerProtoco
     return putOf(from, messageId, { timestampS: Math.floor(ms / 1000), data: bytes(value) });
   }
 
-  it.each([
-    [3, undefined],
-    [4, { instance: SELF.instance, list: { era: ERA, number: 1 } }],
-  ])('acknowledges a batch from a peer with protocol version %i with the witness %j', async (protocol, witness) => {
-    await bench.verify(currentInfoOf('b', { protocol }));
+  it('acknowledges a batch with its witness', async () => {
+    await bench.verify(currentInfoOf('b'));
     bench.cluster.voterTable.set(listOf('self b'));
     const base = { from: 'b', timestampS: 1, messageId: 'm', sentMs: bench.clock.nowMs() };
     const { reply } = bench.cluster.receive({ type: 'PUTS', ...base, puts: [stamped(0, 'v', 'b')], wantsReply: true });
-    expect([reply.type, reply.witness]).toEqual(['ACK', witness]);
+    expect([reply.type, reply.witness]).toEqual(['ACK', { instance: SELF.instance, list: { era: ERA, number: 1 } }]);
   });
 
   it('applies a deletion, and ignores older writes that arrive after it', () => {
@@ -271,13 +264,10 @@ describe.each([PROTOCOL, 1])('Receiver with a peer of protocol %i', (peerProtoco
   });
 });
 
-describe.each([
-  ['an older node', infoOf('a')],
-  ['a peer of protocol 1', infoOf('a', { incarnation: 1, protocol: 1 })],
-])('Receiver of single writes from %s', (_, origin) => {
+describe('Receiver of single writes from an older node', () => {
   beforeEach(async () => {
     bench = new ClusterBench();
-    await bench.verify(origin, infoOf('foreign', { enclave: 'other' }));
+    await bench.verify(infoOf('a'), infoOf('foreign', { enclave: 'other' }));
   });
 
   it('acks a write in a separate request', async () => {

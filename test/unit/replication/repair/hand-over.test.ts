@@ -143,16 +143,6 @@ describe('a stopping node', () => {
     expect(tookMs).toBeLessThan(500);
   });
 
-  it('falls back to ordinary writes if a member rejects its requests, as earlier releases do after a removal', async () => {
-    await members(['a']);
-    deaf.set('a', { kind: 'rejected', status: 403 });
-    await bench.clock.run(1000);
-    expect(await stop()).toMatchObject({ unshared: 0, copies: { holders: 1 } });
-    const writes = bench.transport.of('PUT', 'a.test').map(({ message }) => message);
-    expect(writes).toHaveLength(VALUES);
-    expect(writes[0]).toMatchObject({ ageMs: expect.any(Number), sentMs: expect.any(Number) });
-  });
-
   it('reports the values that may be missing elsewhere when it times out', async () => {
     await members(['a', 'b']);
     deaf.set('a', SILENT).set('b', SILENT);

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { Quorums, type ReplicationOptions } from '../../../../src/replication/quorums.js';
 import { PendingWrite } from '../../../../src/replication/writes/pending-write.js';
 import type { Witness } from '../../../../src/wire/voter-list.js';
+import { infoOf } from '../../../support/cluster-bench.js';
 import { evict, meet } from '../../../support/formation.js';
 import { currentInfoOf, ERA, listOf, VoterBench } from '../../../support/voter-bench.js';
 
@@ -13,15 +14,17 @@ interface Setting extends Partial<ReplicationOptions> {
   readonly asked?: string | undefined;
   readonly isForwarded?: boolean;
   readonly isHeld?: boolean;
-  readonly protocol?: number;
+  /** Adds an older node to the members. */
+  readonly isMixed?: boolean;
 }
 
 /** Starts a write on a node that follows list number 2. `outcomes` collects the calls of its callback. */
-async function writing({ others, voters, asked = others, isForwarded, isHeld, protocol, ...options }: Setting) {
+async function writing({ others, voters, asked = others, isForwarded, isHeld, isMixed, ...options }: Setting) {
   const bench = new VoterBench();
   const { peers } = bench;
   const { members } = peers;
-  await meet(members, ...others.split(' ').map((id) => currentInfoOf(id, protocol ? { protocol } : {})));
+  await meet(members, ...others.split(' ').map((id) => currentInfoOf(id)));
+  if (isMixed) await meet(members, infoOf('old'));
   if (voters === undefined) peers.voterTable.foundNone();
   else peers.voterTable.set(listOf(voters, { number: 2 }));
   const quorums = new Quorums(peers, { replication: 3, ...options });
@@ -65,7 +68,7 @@ describe('a write that needs only its copies', () => {
     ['ignores the loss of a node that was not asked', 1, 'a', 'lose x, ack a', true],
     ['keeps waiting despite lost members if the write is being forwarded', 1, undefined, 'lose a, lose b, ack x', true],
   ])('%s', async (_, acks, asked, script, reached) => {
-    const setting = { others: 'a b c x', protocol: 3, replication: 2 * acks + 1 };
+    const setting = { others: 'a b c x', isMixed: true, replication: 2 * acks + 1 };
     const { play } = await writing({ ...setting, asked, isForwarded: asked === undefined });
     expect(await play(script)).toEqual([reached]);
   });

@@ -3,7 +3,6 @@ import { formatMessageId } from '../../../../src/basics/version.js';
 import { FULL_BUDGETS } from '../../../../src/ports/budgets.js';
 import { MAX_PROXIED_WRITES } from '../../../../src/replication/writes/proxy-writer.js';
 import type { AckMessage, PutMessage } from '../../../../src/wire/message.js';
-import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { answerOf, ClusterBench, infoOf, putOf, SELF } from '../../../support/cluster-bench.js';
 import { longestKey } from '../../../support/retained.js';
 import { currentInfoOf, listOf } from '../../../support/voter-bench.js';
@@ -17,11 +16,14 @@ let acks: string[];
 let outcomes: string[];
 let ackFrom: ReturnType<typeof holdAcks>;
 
-async function open(protocol: number, limits: ConstructorParameters<typeof ClusterBench>[0] = {}): Promise<void> {
+async function open(
+  describePeer: typeof infoOf,
+  limits: ConstructorParameters<typeof ClusterBench>[0] = {},
+): Promise<void> {
   acks = [];
   outcomes = [];
   bench = new ClusterBench({ maxBytes: 10_000, writeTimeoutMs: WRITE_TIMEOUT_MS, ...limits });
-  await bench.verify(infoOf('a', { incarnation: 1, protocol }), infoOf('b', { incarnation: 1, protocol }));
+  await bench.verify(describePeer('a'), describePeer('b'));
   bench.cluster.voterTable.set(listOf('self a b'));
   ackFrom = holdAcks(bench);
 }
@@ -56,11 +58,14 @@ const sentWrites = () =>
     putsIn(message).map((put) => ({ to, message: { ...message, ...put } })),
   );
 
-describe.each([PROTOCOL, 1])('ProxyWriter with peers of protocol %i', (protocol) => {
+describe.each([
+  ['repram-node peers', currentInfoOf, 100],
+  ['older nodes', infoOf, 0],
+])('ProxyWriter with %s', (_, describePeer, sendingMs) => {
   /** A member whose ACK isn't needed gets its batch a little later. */
-  const sending = () => bench.clock.run(protocol === 1 ? 0 : 100);
+  const sending = () => bench.clock.run(sendingMs);
 
-  beforeEach(() => open(protocol));
+  beforeEach(() => open(describePeer));
 
   it('stores a write and forwards it as its own, keeping the message id', async () => {
     expect(write(putOf('child', 'm1'))).toBe('held');
@@ -207,7 +212,7 @@ describe.each([PROTOCOL, 1])('ProxyWriter with peers of protocol %i', (protocol)
   });
 
   it('limits the bytes of keys and message ids', async () => {
-    await open(protocol, { budgets: { ...FULL_BUDGETS, peerQueue: FULL_BUDGETS.peerQueue / 20 } });
+    await open(describePeer, { budgets: { ...FULL_BUDGETS, peerQueue: FULL_BUDGETS.peerQueue / 20 } });
     for (let i = 0; i < 600; i++) write(putOf('child', longestKey(i).repeat(2), { key: longestKey(i) }), 'other');
     expect(bench.metrics.value('repram_relayed_writes_displaced_total')).toBeGreaterThan(50);
   });
@@ -226,7 +231,7 @@ describe.each([PROTOCOL, 1])('ProxyWriter with peers of protocol %i', (protocol)
 });
 
 describe('ProxyWriter with ACKs that arrive in separate requests', () => {
-  beforeEach(() => open(1));
+  beforeEach(() => open(infoOf));
 
   it('ignores ACKs from unknown, unverified and departed nodes, and from other enclaves', async () => {
     await bench.verify(infoOf('far', { enclave: 'other', incarnation: 1 }));

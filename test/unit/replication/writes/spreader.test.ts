@@ -9,7 +9,7 @@ const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'r', 's', 't', 'u', 'v', 'w'];
 
 let bench: ClusterBench;
 
-const ours = (id) => ({ ...infoOf(id), extension: { incarnation: 1, instance: id, protocol: 2 } });
+const ours = (id) => infoOf(id, { extension: { incarnation: 1, instance: id } });
 const ackOf = (to, message) =>
   message.type === 'PUTS'
     ? {
@@ -43,13 +43,15 @@ const passOn = (part, keys = ['k'], from = 'r') =>
     ...{ part, puts: keys.map((key) => putOf(from, `of-${key}`, { key })) },
   });
 
-beforeEach(() => {
-  bench = new ClusterBench();
+/** Starts an enclave in which a write needs one ACK from any member. */
+function openWith(ids) {
+  bench = new ClusterBench({ replication: 2, isReplicationSet: true });
   bench.transport.onSend = ackOf;
-});
+  return bench.verify(...ids.map(ours));
+}
 
 describe('in an enclave with one group', () => {
-  beforeEach(() => bench.verify(...['a', 'b', 'x', 'y'].map(ours)));
+  beforeEach(() => openWith(['a', 'b', 'x', 'y']));
 
   it('sends a write to each member once', async () => {
     expect(await write()).toBe('quorum');
@@ -146,6 +148,7 @@ describe('under a voter list', () => {
         : witnessed(to, message);
 
   async function following(voters, others = NAMES) {
+    bench = new ClusterBench();
     await bench.verify(...others.map((id) => currentInfoOf(id)));
     bench.cluster.voterTable.set(listOf(voters));
     bench.transport.onSend = witnessed;
@@ -222,7 +225,7 @@ describe('under a voter list', () => {
 });
 
 describe('in an enclave with several groups', () => {
-  beforeEach(() => bench.verify(...NAMES.map(ours)));
+  beforeEach(() => openWith(NAMES));
 
   it("sends a write only to its group's relay, to be spread to all nodes", async () => {
     expect(await write()).toBe('quorum');

@@ -5,7 +5,6 @@ import { FULL_BUDGETS } from '../../../../src/ports/budgets.js';
 import type { SendOutcome } from '../../../../src/ports/transport.js';
 import { MAX_PENDING_WRITES, type WriteOutcome } from '../../../../src/replication/writes/writer.js';
 import type { PutMessage } from '../../../../src/wire/message.js';
-import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { answerOf, ClusterBench, infoOf } from '../../../support/cluster-bench.js';
 import { FakeSeeds, meet } from '../../../support/formation.js';
 import { longestKey, MIB } from '../../../support/retained.js';
@@ -267,9 +266,9 @@ describe('Writer', () => {
     expect(put.outcome).toBe('quorum');
   });
 
-  describe.each([PROTOCOL, 1])('the ACK of a member of protocol %i', (protocol) => {
+  describe('the ACK of a member', () => {
     const next = (address: string, instance = 'next') =>
-      infoOf('a', { address, protocol, extension: { incarnation: 6, instance } });
+      infoOf('a', { address, extension: { incarnation: 6, instance } });
     const evictA = () => {
       for (let failed = 0; failed < 3; failed++) bench.cluster.members.probeFailed('a', true);
     };
@@ -300,7 +299,7 @@ describe('Writer', () => {
     ): Promise<WriteOutcome | undefined> {
       bench.cluster.stop();
       bench = new ClusterBench({ replication: 5 });
-      await bench.verify(...['a', 'b', 'c', 'd'].map((id) => infoOf(id, { incarnation: 5, protocol })));
+      await bench.verify(...['a', 'b', 'c', 'd'].map((id) => infoOf(id, { incarnation: 5 })));
       bench.cluster.voterTable.foundNone();
       bench.transport.onSend = () => ({ kind: 'busy', retryAfterMs: undefined });
       const ackFrom = holdAcks(bench);

@@ -62,7 +62,7 @@ describe('hello', () => {
 
   it('is answered with the cluster time', () => {
     bench.own.follow({ ms: bench.clock.nowMs() + 400_000, logical: 0 });
-    const extension = { incarnation: 1, instance: 'p', sentMs: 1 };
+    const extension = { incarnation: 1, instance: 'p', sentMs: 1, protocol: PROTOCOL };
     const [welcome] = bench.greet('child', { extension }).of('welcome');
     expect(welcome?.extension?.sentMs).toBe(bench.clock.nowMs() + 400_000);
   });

@@ -2,6 +2,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { DecodedFrame } from '../../../../src/tree/frame.js';
 import { MIN_CHILDREN } from '../../../../src/tree/substrate/alternatives.js';
 import { MAX_WAITING_SOCKETS } from '../../../../src/tree/substrate/substrate.js';
+import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { infoOf, putOf } from '../../../support/cluster-bench.js';
 import { MALFORMED } from '../../../support/fake-link-substrate.js';
 import { helloOf, SubstrateBench } from '../../../support/substrate-bench.js';
@@ -166,7 +167,13 @@ describe('admission', () => {
 
   it('rejects a child from another cluster, but accepts one without a cluster name', () => {
     bench = new SubstrateBench({ cluster: 'blue' });
-    const extension = (cluster: string) => ({ incarnation: 1, instance: 'p', sentMs: bench.clock.nowMs(), cluster });
+    const extension = (cluster: string) => ({
+      incarnation: 1,
+      instance: 'p',
+      sentMs: bench.clock.nowMs(),
+      protocol: PROTOCOL,
+      cluster,
+    });
     const link = bench.greet('green', { extension: extension('green') });
     expect([link.code, link.of('goodbye')[0]?.reason]).toEqual([1008, 'of another cluster']);
     bench.greet('blue', { extension: extension('blue') });
@@ -197,7 +204,13 @@ describe('admission', () => {
       },
     ]);
     expect([link.code, bench.ids]).toEqual([1000, first]);
-    const extension = { incarnation: 1, instance: 'p', sentMs: bench.clock.nowMs(), isRedirected: true as const };
+    const extension = {
+      incarnation: 1,
+      instance: 'p',
+      sentMs: bench.clock.nowMs(),
+      protocol: PROTOCOL,
+      isRedirected: true as const,
+    };
     bench.greet('child', { extension });
     bench.greet('old', { foreign: true });
     expect(bench.ids).toEqual([...first, 'child', 'old']);
