@@ -53,8 +53,8 @@ describe('frames recorded from older nodes', () => {
     const welcome = decoded(first('welcome')) as WelcomeFrame;
     const expected = withoutRubbish(first('welcome'));
     expect(json.encode(welcome)).toBe(expected.replaceAll('1795215345', '0'));
-    const extension = { incarnation: 1, instance: 'ab', sentMs: 1_795_215_345_678 };
-    const x = ',"x":{"incarnation":1,"instance":"ab","at":1795215345678}}}';
+    const extension = { incarnation: 1, instance: 'ab', sentMs: 1_795_215_345_678, protocol: 18 };
+    const x = ',"x":{"incarnation":1,"instance":"ab","at":1795215345678,"protocol":18}}}';
     expect(json.encode({ ...welcome, extension })).toBe(expected.replace(/\}\}$/, x));
   });
 

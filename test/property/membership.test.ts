@@ -3,6 +3,7 @@ import { describe, expect } from 'vitest';
 import { isGone, isLive, type Member, memberInfo } from '../../src/gossip/peers/member.js';
 import { MAX_MEMBERS, MemberTable } from '../../src/gossip/peers/member-table.js';
 import { REFUSALS_TO_EVICT } from '../../src/gossip/peers/transitions.js';
+import { PROTOCOL } from '../../src/wire/protocol.js';
 import { infoOf, SELF } from '../support/cluster-bench.js';
 import { ReadableMetrics, RecordingLog } from '../support/ports.js';
 import { forAll } from '../support/property.js';
@@ -68,7 +69,7 @@ function apply(table: MemberTable, clock: VirtualClock, event: MembershipInput):
       return clock.advance(event.ms);
     case 'learn': {
       const { id, incarnation, instance, host, evidence } = event;
-      const extension = incarnation === undefined ? {} : { extension: { incarnation, instance } };
+      const extension = incarnation === undefined ? {} : { extension: { incarnation, instance, protocol: PROTOCOL } };
       return void table.learn(infoOf(id, { address: host, ...extension }), evidence);
     }
     case 'probeFailed':

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Message, NodeInfo, PingMessage } from '../../../../src/wire/message.js';
+import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { ClusterBench, infoOf, putOf } from '../../../support/cluster-bench.js';
 
 const blue = (): ClusterBench => new ClusterBench({ cluster: 'blue' });
@@ -7,7 +8,12 @@ const blue = (): ClusterBench => new ClusterBench({ cluster: 'blue' });
 /** A repram-node process with the given cluster name. */
 const of = (id: string, cluster?: string, incarnation = 5): NodeInfo =>
   infoOf(id, {
-    extension: { incarnation, instance: `${id}${incarnation}`, ...(cluster !== undefined && { cluster }) },
+    extension: {
+      incarnation,
+      instance: `${id}${incarnation}`,
+      protocol: PROTOCOL,
+      ...(cluster !== undefined && { cluster }),
+    },
   });
 
 const pingOf = (nodeInfo: NodeInfo): PingMessage => ({

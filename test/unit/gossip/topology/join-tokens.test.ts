@@ -4,6 +4,7 @@ import { type JoinTokens, MAX_USED_TOKENS } from '../../../../src/gossip/topolog
 import { ClusterKeys } from '../../../../src/network/envelope/authentication.js';
 import type { BootstrapRequest } from '../../../../src/wire/message.js';
 import { decodeMessage } from '../../../../src/wire/message-codec.js';
+import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { joinTokensOf, tokenOf } from '../../../support/join-tokens.js';
 import { ReadableMetrics } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
@@ -20,7 +21,7 @@ beforeEach(() => {
 
 function asking(token: string | undefined, parts: Partial<BootstrapRequest> = {}): BootstrapRequest {
   const address = { address: 'new.test', gossipPort: 0, httpPort: 8080 };
-  const extension = { incarnation: 1, instance: 'new1' };
+  const extension = { incarnation: 1, instance: 'new1', protocol: PROTOCOL };
   return { nodeId: 'new', ...address, enclave: 'default', extension, ...(token !== undefined && { token }), ...parts };
 }
 
@@ -140,7 +141,9 @@ describe('a single-use token', () => {
     const text = tokenOf(tokens, { once: true });
     expect([redeem(tokens, asking(text)), redeem(tokens, asking(text))]).toEqual([undefined, undefined]);
     expect(redeem(tokens, asking(text, { nodeId: 'other' }))).toBe('used');
-    expect(redeem(tokens, asking(text, { extension: { incarnation: 2, instance: 'new2' } }))).toBe('used');
+    expect(redeem(tokens, asking(text, { extension: { incarnation: 2, instance: 'new2', protocol: PROTOCOL } }))).toBe(
+      'used',
+    );
     await clock.run(0);
     expect(told).toEqual(['new']);
   });

@@ -4,6 +4,7 @@ import { DIAL_AGAIN_MS, LEAST_DOUBT_MS, type Reachability } from '../../../../sr
 import { selfInfo } from '../../../../src/gossip/peers/self.js';
 import { ALIAS_REST_MS, NEXT_SEED_MS } from '../../../../src/gossip/topology/joiner.js';
 import type { BootstrapOutcome, Transport } from '../../../../src/ports/transport.js';
+import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { ClusterBench, infoOf, SELF } from '../../../support/cluster-bench.js';
 import { FakeSeeds } from '../../../support/formation.js';
 
@@ -159,7 +160,10 @@ describe('Joiner', () => {
 
   it("raises its incarnation and retries once if a seed blames it for a predecessor's goodbye", async () => {
     const { incarnation } = SELF;
-    const self = { ...selfInfo(SELF), extension: { incarnation: incarnation + 500, instance: SELF.instance } };
+    const self = {
+      ...selfInfo(SELF),
+      extension: { incarnation: incarnation + 500, instance: SELF.instance, protocol: PROTOCOL },
+    };
     seedsAnswer({ 'a.test': { kind: 'joined', answer: { peers: [infoOf('a'), self] } } });
     await bench.cluster.joiner.join([seed('a')]);
     expect([SELF.incarnation, bench.transport.asked]).toEqual([incarnation + 501, [seed('a'), seed('a')]]);

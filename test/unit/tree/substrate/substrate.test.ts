@@ -27,7 +27,7 @@ it.each([
   ['listed', 'still a member'],
   ['other', 'id taken'],
 ])('the %s process with the id of a live member gets "%s"', (instance, reason) => {
-  const extension = { incarnation: 1, instance: 'listed' };
+  const extension = { incarnation: 1, instance: 'listed', protocol: PROTOCOL };
   bench.cluster.members = [{ id: 'a', address: 'a.test', port: 9090, httpPort: 8080, enclave: 'default', extension }];
   expect([bench.greet('a', { instance }).of('goodbye')[0]?.reason, bench.ids]).toEqual([reason, []]);
 });
