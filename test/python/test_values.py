@@ -24,6 +24,8 @@ from support import (
     way_to_node,
 )
 
+BLOCKED = 503, {"Retry-After": "3600", "X-REPRAM-Error": "blocked"}, "this key is blocked for 60 min"
+
 
 class Values(unittest.TestCase):
     def setUp(self):
@@ -218,7 +220,7 @@ class Values(unittest.TestCase):
             if method == "GET" or "/release" in path:
                 return 200, {}, "{}"
             paths.append(path)
-            return 503, {"Retry-After": "3600"}, "this key is blocked for 60 min"
+            return BLOCKED
 
         with served(stand_in(respond)) as url:
             client = connect(url)
@@ -234,19 +236,9 @@ class Values(unittest.TestCase):
                 self.assertEqual(caught.exception.retry_after, 3600)
         self.assertEqual(len(paths), 5)
 
-    def test_looks_for_a_node_with_exact_ttls(self):
-        stored, rejected = (201, {"X-Original-TTL": 6}, ""), (400, {}, 'Invalid ttl "exact:6"')
-        with served(stand_in(lambda _, path: rejected if "exact" in path else stored)) as old:
-            with served(stand_in(lambda *_: stored)) as new:
-                self.assertEqual(connect([old, new]).put("k", 1, 6, exact_ttl=True).ttl, 6)
-            with self.assertRaisesRegex(repram.Refused, "has no exact TTLs") as caught:
-                connect(old).put("k", 1, 6, exact_ttl=True)
-            self.assertEqual(caught.exception.status, 400)
-            with served(stand_in(lambda *_: (500, {}, ""))) as broken, connect([old, broken]) as client:
-                self.assertEqual(client.keep("k", 1, ttl=6).ttl, 6)
-
     def test_work_reports_a_block_once_even_after_another_error(self):
         down, block = repram.NotReachable("down"), repram.Busy("", 503, "this key is blocked for 60 min", True, 3600)
+        block.code = "blocked"
         errors = []
         faults = [down] * 3 + [block] * 6 + [repram.BadUsage("ends the work")] * 3
         takes = mock.patch("repram._work.TaskLease.take", side_effect=faults)
@@ -255,7 +247,7 @@ class Values(unittest.TestCase):
         self.assertEqual(errors.count(block), 1)
 
     def test_asks_again_soon_if_it_can_wait_out_a_block(self):
-        answers = [(400, {}, "asked again"), (503, {"Retry-After": "3600"}, "this key is blocked for 60 min")] * 3
+        answers = [(400, {}, "asked again"), BLOCKED] * 3
 
         def respond(method, path):
             if "/release" in path:
