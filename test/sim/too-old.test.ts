@@ -1,5 +1,7 @@
 // Nodes of 0.8.0 and earlier are kept out. Here they run today's code, but announce protocol 17.
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test, vi } from 'vitest';
+import { viewOf } from '../../src/api/status/cluster-view.js';
+import { reportOf } from '../../src/api/status/own-report.js';
 import { readinessOf } from '../../src/api/status/readiness.js';
 import { startLegacy } from './world/legacy-host.js';
 import { SimDisk } from './world/node.js';
@@ -42,18 +44,32 @@ test('a node whose seed is too old waits, and joins once that seed is upgraded',
   expect([site.clusters, isReady(node), refusedBy(node)]).toEqual([['new seed'], true, []]);
 });
 
-test('a node without seeds does not advise going on without its members if they are too old', async () => {
+test('a restarted majority does not go on without a member that is too old, nor advise that', async () => {
   const disks = ALL.map(() => new SimDisk());
   const nodes = await site.startAll('n', ALL, (machine) => ({
     seeds: machine > 1 ? [1] : [],
     disk: disks[machine - 1],
   }));
   for (const node of nodes) site.world.kill(node);
-  for (const machine of [2, 3]) site.start(`n${machine}`, machine, { disk: disks[machine - 1], config: OLD });
+  site.start('n3', 3, { disk: disks[2], config: OLD });
+  const second = site.start('n2', 2, { disk: disks[1] });
   const first = site.start('n1', 1, { disk: disks[0] });
   await site.run(60);
-  expect([isReady(first), first.core.formation.doubtCommand]).toEqual([false, undefined]);
+  expect([isReady(first), isReady(second), first.core.formation.doubtCommand]).toEqual([false, false, undefined]);
   expect(first.core.formation.doubt).toContain('upgrade it to 0.9.0 first');
+});
+
+test('a node does not join through a seed of 0.9.0 whose enclave still has a node that is too old', async () => {
+  const seed = site.start('seed', 1, { config: { protocol: 18 } });
+  await site.run(6);
+  // A real node of 0.9.0 admits the old node.
+  const admitted = vi.spyOn(seed.core.cluster.members, 'refusesAsTooOld').mockReturnValue(false);
+  const old = site.start('old', 2, { seeds: [1], config: OLD });
+  await site.run(6);
+  const node = site.start('new', 3, { seeds: [1] });
+  await site.run(30);
+  admitted.mockRestore();
+  expect([seed.peers, old.peers, isReady(node), refusedBy(node)]).toEqual([['old'], ['seed'], false, ['old']]);
 });
 
 test('a member that is rolled back too far counts for no quorum', async () => {
@@ -63,6 +79,8 @@ test('a member that is rolled back too far counts for no quorum', async () => {
   site.start('n3', 3, { seeds: ALL, config: OLD });
   await site.run(60);
   expect([await site.put(n1, 'key'), await lock(n1), site.holders('key')]).toEqual([202, 'undecided', 'n1']);
+  const view = viewOf(n1.core, reportOf(n1.core), { answerOf: () => undefined });
+  expect([view.assessment.advice, view.tips]).toEqual([expect.stringMatching(/^n3 runs .* 0.9.0 first$/), []]);
 });
 
 test('a node that an upstream node has described does not pass for an upstream node', async () => {

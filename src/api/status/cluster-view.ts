@@ -12,6 +12,7 @@ import {
 } from '../../operations/assessment.js';
 import { lostMembers, ownFacts } from '../../operations/operations.js';
 import type { Candidate } from '../../tree/frame.js';
+import { tooOldText } from '../../wire/protocol.js';
 import type { Core } from '../parts/core.js';
 import type { DiskFacts } from './no-data-dir.js';
 import { type ReportingNode, reportOf } from './own-report.js';
@@ -99,7 +100,11 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Reports)
     };
   });
   const facts = withVoters([{ ...own, answer: { ...answer, voters: cluster.listChanger.report } }, ...others], cluster);
-  const { tips = [], ...assessment } = assess(withHealing(facts, core.groups), cluster.replication);
+  const assessed = assess(withHealing(facts, core.groups), cluster.replication);
+  // A node that is too old looks dead, but it runs. Going on without it could lose values, or grant a lock twice.
+  const refused = cluster.members.tooOld.recent.find(({ id }) => facts.some((node) => node.id === id));
+  const { tips = [], ...assessment } =
+    refused && assessed.advice ? { ...assessed, advice: tooOldText(refused.id), tips: [] } : assessed;
   return { members, candidates: [], facts, assessment, tips, known: facts, believed: withoutBystanders(facts) };
 }
 

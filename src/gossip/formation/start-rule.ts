@@ -153,13 +153,13 @@ interface Awaited {
  * latest voter list is restarting, since the enclave can't also be running elsewhere.
  */
 function judgeReturn(facts: StartFacts, remembered: ClusterRecord, what: Started): StartVerdict {
+  // A member that is too old is running, and may have the only copy of the values.
+  const tooOld = remembered.members.find(({ address }) => facts.book.refusalOf(address)?.cause === 'too-old');
+  if (tooOld !== undefined) return refused(facts, tooOld.address);
   const awaited = awaitedVoters(facts, remembered) ?? awaitedMembers(facts, remembered);
   const missing = awaited.filter(({ isBack }) => !isBack);
   if (missing.length === 0) return { kind: 'start', what };
   if (holdsForMajority(awaited, ({ isBack }) => isBack)) return facts.hasListened ? { kind: 'start', what } : WAIT;
-  // A member that is too old is running, so the operator must not be advised to go on without it.
-  const tooOld = remembered.members.find(({ address }) => facts.book.refusalOf(address)?.cause === 'too-old');
-  if (tooOld !== undefined) return refused(facts, tooOld.address);
   const named = missing.slice(0, MAX_NAMED).map(({ id, address }) => `${id} at ${address}`);
   const more = missing.length > MAX_NAMED ? ` and ${missing.length - MAX_NAMED} more` : '';
   const reason =

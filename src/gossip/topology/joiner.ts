@@ -308,14 +308,19 @@ export class Joiner {
     return conflict === 'raised' ? ask() : outcome;
   }
 
-  /** A seed that is too old would admit this node. It counts as a seed that has turned this node away. */
+  /**
+   * A seed that is too old would admit this node. It counts as a seed that has turned this node away. So does a seed with
+   * such a node in this enclave, because that node would keep voting this one off the list.
+   */
   #unlessTooOld(outcome: BootstrapOutcome): JoinOutcome {
     const { self, members } = this.#peers;
     const listed = outcome.kind === 'joined' ? outcome.answer.peers : 'members' in outcome ? outcome.members : [];
+    const others = listed.filter(({ id }) => id !== self.id);
     // A member lists itself last.
-    const answerer = listed.findLast(({ id }) => id !== self.id);
-    const isTooOld = answerer !== undefined && members.refusesAsTooOld(answerer, 'hearsay');
-    return isTooOld ? { kind: 'too-old', nodeId: answerer.id } : outcome;
+    const matters = (info: NodeInfo): boolean =>
+      info === others.at(-1) || (info.enclave === self.enclave && members.roots.trusts(addressOf(info)));
+    const tooOld = others.findLast((info) => matters(info) && members.refusesAsTooOld(info, 'hearsay'));
+    return tooOld === undefined ? outcome : { kind: 'too-old', nodeId: tooOld.id };
   }
 
   /**
