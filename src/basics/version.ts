@@ -52,6 +52,26 @@ export function isLasting(version: Pick<Version, 'origin'>): boolean {
   return isDeletion(version) && version.origin.endsWith(LASTING);
 }
 
+/**
+ * The prefix of `origin` in the version of a lock. Every release and every older node passes a version on unchanged, and
+ * it lies outside the value's encryption.
+ */
+export const LOCKED = '\u26bf';
+
+export function isLock({ origin }: Pick<Version, 'origin'>): boolean {
+  return origin.startsWith(LOCKED);
+}
+
+/** Returns the `origin` of a lock that this node writes. A very long id is left out, because the origin must fit. */
+export function lockOrigin(nodeId: string): string {
+  return isName(LOCKED + nodeId) ? LOCKED + nodeId : LOCKED;
+}
+
+/** Returns the id of the node that wrote a value. */
+export function writerOf(version: Pick<Version, 'origin'>): string {
+  return isLock(version) ? version.origin.slice(LOCKED.length) : version.origin;
+}
+
 /** Returns the next higher reading, or the same reading if it is already the highest that a message can carry. */
 export function readingAfter({ ms, logical }: ClockReading): ClockReading {
   if (logical < MAX_LOGICAL) return { ms, logical: logical + 1 };

@@ -15,6 +15,8 @@ interface ErrorRule {
 const TABLE = {
   /** A key, parameter, header or body is invalid. */
   invalid_request: { status: 400, happened: 'no', repeat: 'no' },
+  /** The TTL, lock or lease is longer than the limit. */
+  ttl_too_long: { status: 400, happened: 'no', repeat: 'no' },
   /** The node needs a token. */
   token_required: { status: 401, happened: 'no', repeat: 'no' },
   /** The token is invalid or read-only, or the request's origin isn't allowed. */
@@ -43,6 +45,8 @@ const TABLE = {
   not_set_aside: { status: 409, happened: 'no', repeat: 'no' },
   /** The counter would pass the call's limit. */
   limit_reached: { status: 409, happened: 'no', repeat: 'no' },
+  /** The key is a lock, which this change would break. */
+  key_is_lock: { status: 409, happened: 'no', repeat: 'no' },
   /** The condition doesn't hold, or other claims are waiting. */
   condition_failed: { status: 412, happened: 'no', repeat: 'no' },
   /** The value, task or message is too large. */
@@ -82,6 +86,12 @@ const TABLE = {
   client_closed: { happened: 'maybe', repeat: 'no' },
   /** No node answered. Only a plain write or an admin call may have happened. */
   not_reachable: { happened: 'maybe', repeat: 'yes' },
+  /** No majority has confirmed the write. It may still take effect. */
+  unconfirmed: { happened: 'maybe', repeat: 'yes' },
+  /** Some tasks of a list weren't queued. The error has the result of each. */
+  tasks_not_added: { happened: 'partly', repeat: 'no' },
+  /** The client's URLs lead to different clusters, and none has most of them. */
+  different_clusters: { happened: 'no', repeat: 'yes' },
   /** The call ran out of time behind other calls, or a command's wait timed out. */
   timed_out: { happened: 'no', repeat: 'yes' },
   /** The queue has neither the task nor its outcome. */

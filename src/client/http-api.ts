@@ -16,6 +16,18 @@ export function isFromNode({ headers }: { readonly headers: Pick<Headers, 'has'>
  */
 export const CUT_OFF_HEADER = 'X-REPRAM-Cut-Off';
 
+/**
+ * With `current=true`, a read, wait or listing sees every change that was confirmed before it began. If the node can't
+ * promise that, it uses its own copy. This overrides `consistency`.
+ */
+export const CURRENT_PARAMETER = 'current';
+
+/**
+ * Comes with a 202 from a node that can't promise confirmed writes, and says why. In a session, that reason is the
+ * answer's body.
+ */
+export const WEAK_HEADER = 'X-REPRAM-Weak';
+
 /** A node sends this header if it took the key from the query string. Upstream nodes can't. */
 export const KEY_HEADER = 'X-REPRAM-Key';
 

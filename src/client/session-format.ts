@@ -17,7 +17,7 @@ export const CALL = {
   keyBytes: 6,
   /**
    * Seconds (u32). For PUT and CHANGE, this is the TTL, and 0 selects the node's default. For WAIT and WATCH, it is the
-   * maximum wait. For DELETE, it is `UNCONFIRMED_PARAMETER` or 0.
+   * maximum wait. For DELETE, it is `UNCONFIRMED_PARAMETER` or 0. For GET and HEAD, it is `CURRENT_READ` or 0.
    */
   ttl: 8,
   /** Length of the body in bytes (u32). */
@@ -97,9 +97,23 @@ export const TIME_STATUS = 204;
  * stands for `failover=true` on the session's plain writes from then on.
  *
  * `IN_LINE` makes a change with `IF_ABSENT` fail while other claims wait for the key. `NO_HOLD` is `hold=false`, and
- * `CACHE` is `cache=true`. `MARKS` asks only for `CUT_OFF_BIT`. The modes can't be combined.
+ * `CACHE` is `cache=true`. `MARKS` asks only for `CUT_OFF_BIT`. `LOCK` is `lock=true`, and `LOCK_IN_LINE` is that and
+ * `IN_LINE`. On a `WAIT`, `QUORUM` is `current=true`. The modes can't be combined.
  */
-export const MODES = { PLAIN: 0, QUORUM: 1, FAILOVER: 2, IN_LINE: 3, NO_HOLD: 4, CACHE: 5, MARKS: 6 } as const;
+export const MODES = {
+  PLAIN: 0,
+  QUORUM: 1,
+  FAILOVER: 2,
+  IN_LINE: 3,
+  NO_HOLD: 4,
+  CACHE: 5,
+  MARKS: 6,
+  LOCK: 7,
+  LOCK_IN_LINE: 8,
+} as const;
+
+/** In the `ttl` of a GET or HEAD with the mode `QUORUM`, stands for `current=true`. */
+export const CURRENT_READ = 1;
 
 /** Added to an answer's status. See `MODES`. */
 export const CUT_OFF_BIT = 0x8000;

@@ -257,7 +257,7 @@ export class Cluster {
     this.purges = applier.purges;
     this.purges.onCaughtUp = (ms) => voting.registers.table.dropMissedVotes(ms);
     this.voteBudget = voting.registers.table.budget;
-    this.replica = new ReplicaHandler(ports, peers, applier, local, voting.adopter, this.volunteers, purge);
+    this.replica = new ReplicaHandler(ports, peers, applier, local, voting, this.volunteers, purge);
     this.enclave = self.enclave;
     this.replication = options.replication;
     this.voterTable = peers.voterTable;
@@ -279,7 +279,7 @@ export class Cluster {
     this.writer = writer;
     this.#writer = writer;
     const shared = { state: this.state, conditional: voting.writer };
-    this.#asMember = new MemberBackend({ ...shared, writer, reader, lookups });
+    this.#asMember = new MemberBackend({ ...shared, writer, reader, lookups, voterTable: peers.voterTable });
     const { missedWrites, purges } = applier;
     const absence = new Absence(ports.clock, peers, missedWrites);
     this.calls = new Calls(ports, options, { ...shared, formation, missedWrites, purges, absence }, this.#asMember);

@@ -8,7 +8,7 @@ import {
   type Seed,
 } from '../basics/address.js';
 import { MAX_ID_BYTES } from '../basics/limits.js';
-import { DELETED } from '../basics/version.js';
+import { DELETED, LOCKED } from '../basics/version.js';
 import { isZone } from '../basics/zone.js';
 import { accept, refuse } from '../runtime/text.js';
 import { type Completion, itemsOf, parseAddresses, type ValueType } from './value-types.js';
@@ -97,6 +97,7 @@ export const identifier: ValueType<string> = {
   parse: (text) => {
     if (CONTROL.test(text)) return refuse('it contains a control character');
     if (text.startsWith(DELETED)) return refuse(`the prefix ${DELETED} is reserved for deletion markers`);
+    if (text.startsWith(LOCKED)) return refuse(`the prefix ${LOCKED} is reserved for locks`);
     const bytes = Buffer.byteLength(text);
     if (bytes > MAX_ID_BYTES) return refuse(`it is ${bytes} bytes long`);
     return bytes === 0 ? refuse() : accept(text);

@@ -5,7 +5,8 @@ import { compareVersions, isDeletion, type Version } from '../basics/version.js'
 import { FOUNDING_ADVICE } from '../gossip/peers/voter-table.js';
 import { budgetsOf } from '../ports/budgets.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
-import { BUSY_VOTERS, LACKING_VOTERS, type Recall } from '../replication/quorum-reader.js';
+import { BUSY_VOTERS, type Recall } from '../replication/quorum-reader.js';
+import { LACKING_VOTERS } from '../replication/voter-survey.js';
 import {
   type ChangeOutcome,
   type Condition,
@@ -155,7 +156,7 @@ export class ConditionalWriter {
 
   /** Finishes this voter's open votes on the selected keys, so that their values reach the store. Never rejects. */
   async finishVotes(isSelected: (key: string) => boolean): Promise<void> {
-    const keys = this.#registers.unsharedKeys().filter(isSelected);
+    const keys = this.#registers.unsharedKeys(isSelected);
     await Promise.all(keys.map((key) => this.#inTurn(key, RECALL)));
   }
 
@@ -196,8 +197,12 @@ export class ConditionalWriter {
     const ttlSeconds = value?.ttlSeconds === KEEP_TTL ? held && this.#secondsLeft(held) : value?.ttlSeconds;
     const isMet = (present: Present): boolean => this.#holds(condition, present) && !(keepsExpiry && !present);
     const seemsMet = isMet(held);
-    const next =
-      value && condition.isData ? { bytes: value.bytes, ttlSeconds: value.ttlSeconds, holdSeconds: 0 } : value;
+    const next: NewValue | undefined = value && {
+      bytes: value.bytes,
+      ttlSeconds: value.ttlSeconds,
+      holdSeconds: condition.isData ? 0 : value.holdSeconds,
+      isLock: condition.isLock,
+    };
     const hash = requestId ? hashOfChange(condition, value) : 0;
     const proposal: Proposal = {
       plan: (present, _wasUsed, _heldMs, receipts) =>

@@ -1,7 +1,9 @@
 import type { Entry } from '../basics/entry.js';
+import { isReservedKey } from '../basics/reserved-keys.js';
 import type { Formation } from '../gossip/formation/formation.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
+import type { OpenVotes } from '../replication/quorum-lister.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import { PendingValues } from '../replication/writes/pending-values.js';
 import type { Writer } from '../replication/writes/writer.js';
@@ -45,6 +47,9 @@ export class Voting {
   /** Stores decisions and sends them to the replicas. Set once the write path exists, which needs the voters too. */
   replicas: Pick<Writer, 'keep' | 'spread' | 'announce'> | undefined;
   readonly polls: Polls;
+  /** Leaves out tasks, which clients can't list. */
+  readonly openVotes: OpenVotes = (isSelected) =>
+    this.registers.table.unsharedKeys((key) => isSelected(key) && !isReservedKey(key));
   readonly #recalls: PendingValues;
 
   constructor(

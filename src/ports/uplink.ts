@@ -25,6 +25,31 @@ export type UplinkRead =
   | { readonly kind: 'overloaded' }
   | { readonly kind: 'unreached'; readonly answered: number; readonly needed: number };
 
+/** A key that had a value while its page was made. */
+export interface ListedKey {
+  readonly key: string;
+  /** No change that was confirmed before the listing has a higher version. Missing if nobody has named it. */
+  readonly version?: Version | undefined;
+}
+
+/** One page of keys that reflects every change that was confirmed before it was asked for. */
+export interface CurrentPage {
+  readonly kind: 'listed';
+  readonly items: readonly ListedKey[];
+  /** Set if there may be more keys. The page may be empty all the same. */
+  readonly nextCursor?: string | undefined;
+}
+
+/**
+ * Why a node can't promise current reads and confirmed writes.
+ *
+ * - `upstream`: the enclave has upstream nodes, or the parent is one.
+ * - `enclave`: the parent is in another enclave.
+ * - `replication`: `--replication` is 1 or 2.
+ * - `write-timeout`: `--write-timeout` is 0.
+ */
+export type Weakness = 'upstream' | 'enclave' | 'replication' | 'write-timeout';
+
 /** The parent's reply, or why there is none. Only after `unknown` may the call have run. */
 export type UplinkJob = ReplicaReply<'job'> | 'detached' | 'unsupported' | 'overloaded' | 'unknown';
 
@@ -38,6 +63,8 @@ export interface Uplink {
   readonly passesWritesOn: boolean;
   /** The fraction of the parent's storage that is in use, if the parent has more storage than this node. */
   readonly parentShare: number | undefined;
+  /** What the last parent said. It still applies while this node is offline. */
+  readonly weakness: Weakness | undefined;
   /**
    * Forwards a write to the cluster. Calls `done` once, possibly synchronously.
    *
@@ -50,6 +77,8 @@ export interface Uplink {
   read(key: string): Promise<UplinkRead>;
   /** Returns a page of the enclave's keys, or `undefined` if the parent can't tell. Never rejects. */
   keys(query: Omit<QuestionOf<'keys'>, 'op'>): Promise<KeyPage | undefined>;
+  /** Like `keys`, but the parent asks a majority. */
+  list(query: Omit<QuestionOf<'keys'>, 'op'>): Promise<CurrentPage | undefined>;
   /** Submits a conditional write to the cluster. Never rejects. */
   change(change: ConditionalChange): Promise<ChangeOutcome>;
   /** Submits a call on a counter or a queue. Never rejects. */

@@ -13,17 +13,26 @@ interface Copy {
 }
 
 /**
+ * - `too-few`: no voter has anything newer, but too few of them have this node's version so far.
+ * - `differs`: the voters must be asked for their values.
+ */
+export type Confirmation = Copy | 'too-few' | 'differs';
+
+/**
  * Returns this node's copy of a key, if a majority's replies to a `look` show that it is current. A store has only
- * plain writes and decided values, so it is enough that no voter has stored or accepted anything newer.
+ * plain writes and decided values, so it is enough that no voter has stored or accepted anything newer,
+ * and that a majority has this version.
  *
  * @param askedMs when the voters were asked. A value that expired later may have been replaced first
+ * @param needed the size of a majority
  */
 export function confirmedCopy(
   { store, clock }: Pick<ClusterPorts, 'store' | 'clock'>,
   key: string,
   replies: readonly Told[],
   askedMs: number,
-): Copy | undefined {
+  needed: number,
+): Confirmation {
   const entry = store.entry(key);
   const version = entry?.version ?? store.lastVersion(key);
   const confirms = (told: Told): boolean => {
@@ -36,7 +45,12 @@ export function confirmedCopy(
     // Only a vote can end a value that still has its register.
     return entry !== undefined || isDeletion(version) || (newest === told.held && !isLive(newest, askedMs));
   };
-  return replies.every(confirms) ? { version, entry } : undefined;
+  if (!replies.every(confirms)) return 'differs';
+  const isOwn = (copy: Decided | undefined): boolean =>
+    !!copy && !!version && compareVersions(copy.version, version) === 0;
+  const isDecided = replies.some((told) => told.isDecided && isOwn(told.decided));
+  const isHeld = version === undefined || isDecided || replies.filter((told) => isOwn(newestIn(told))).length >= needed;
+  return isHeld ? { version, entry } : 'too-few';
 }
 
 function newestIn({ decided, held }: Told): Decided | undefined {

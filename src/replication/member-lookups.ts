@@ -25,7 +25,7 @@ const LOOKUP_MS = 3000;
 /** Maximum number of keys that one page scans, including those without a value. */
 const LOOKS = 8192;
 
-export type PageQuery = Omit<QuestionOf<'keys'>, 'op'>;
+export type PageQuery = Omit<QuestionOf<'keys'>, 'op' | 'isCurrent'>;
 
 /** The newest version of a key that a lookup has met. If it has no entry, it has expired or is this node's own. */
 export interface NewestCopy {

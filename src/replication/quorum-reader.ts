@@ -2,59 +2,47 @@ import type { Entry } from '../basics/entry.js';
 import { majorityOf } from '../basics/majority.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 import type { Formation } from '../gossip/formation/formation.js';
-import { countsForQuorum, isLive, isOlder, isOurs, type Member } from '../gossip/peers/member.js';
+import { countsForQuorum, isOlder, isOurs, type Member } from '../gossip/peers/member.js';
 import type { MemberTable } from '../gossip/peers/member-table.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import { forwards, readQuorumSize } from '../gossip/peers/quorum.js';
-import { FOUNDING_ADVICE, isUp } from '../gossip/peers/voter-table.js';
+import { FOUNDING_ADVICE } from '../gossip/peers/voter-table.js';
 import { ceilingMs } from '../ports/backoff.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
-import { counters, shuffled } from '../ports/ports.js';
+import { shuffled } from '../ports/ports.js';
 import { within } from '../ports/timers.js';
-import type { ReplicaAnswer } from '../wire/requests.js';
-import { type Cover, compareLists, haveAllValues, isIn, type VoterList } from '../wire/voter-list.js';
 import { LOWEST, type Told } from '../wire/votes.js';
-import { confirmedCopy } from './confirmed-copy.js';
+import { type Confirmation, confirmedCopy } from './confirmed-copy.js';
+import type { PageQuery } from './member-lookups.js';
+import { type ListOutcome, type OpenVotes, QuorumLister } from './quorum-lister.js';
 import type { Quorums } from './quorums.js';
+import { outcomeOf, type ReadOutcome, type Unreached, versionIn } from './read-outcome.js';
 import { ReadTally } from './read-tally.js';
 import type { Applier } from './receiving/receiver.js';
 import type { ReplicaClient } from './replica-client.js';
-
-/** Delay before asking the voters again. They may be changing the list, or catching up. */
-const AGAIN = { baseMs: 5, capMs: 200 } as const;
+import { AGAIN, LACKING_VOTERS, LEARNING, type OwnVote, VoterSurvey } from './voter-survey.js';
+import { type Finding, WriteBack } from './write-back.js';
 
 const NO_VOTERS = 'no majority of the voters is answering, or this node does not know the voters yet';
 const DEAD_NODES = 'dead nodes count until they return or are removed; "repram-node status" says how';
-const LEARNING = 'too few voters are answering or have caught up';
-export const LACKING_VOTERS =
-  'the voters that answer are full and may lack this key; "repram-node status" names the missing nodes';
 export const BUSY_VOTERS =
   "the voters' memory budget for vote records is used up; slow down, or raise their memory limit";
 const CATCHING_UP = 'one replica is still catching up and another is not answering';
 
-/**
- * - `found`: the newest version known to the quorum.
- * - `absent`: the quorum knows no version, or the newest one (`version`) has expired or was deleted.
- * - `unreached`: too few replicas exist or answered in time. `why` is set if the counts alone don't explain the
- *   failure.
- * - `overloaded`: too many reads are pending.
- */
-export type ReadOutcome =
-  | { readonly kind: 'found'; readonly entry: Entry }
-  | { readonly kind: 'absent'; readonly version?: Version | undefined }
-  | { readonly kind: 'overloaded' }
-  | { readonly kind: 'unreached'; readonly answered: number; readonly needed: number; readonly why?: string };
-
-const NO_LIST: ReadOutcome = { kind: 'unreached', answered: 0, needed: 1, why: NO_VOTERS };
-
-type ConclusiveRead = Extract<ReadOutcome, { readonly kind: 'found' | 'absent' }>;
+const NO_LIST: Unreached = { kind: 'unreached', answered: 0, needed: 1, why: NO_VOTERS };
 
 /** What a read needs to know about the voters and their decisions. `Voting` implements it. */
 export interface ReadVoting {
   readonly writer: { recall(key: string): Promise<Recall> };
-  readonly polls: { look(key: string): Promise<readonly Told[] | 'silent' | 'lacking' | undefined> };
+  readonly polls: {
+    look(
+      key: string,
+      prefersMore: (told: readonly Told[]) => boolean,
+    ): Promise<readonly Told[] | 'silent' | 'lacking' | undefined>;
+  };
+  readonly openVotes: OpenVotes;
   readonly changer: { search(): Promise<'found' | 'none' | 'unknown'> };
-  readonly adopter: { readonly mayRead: boolean; readonly cover: Cover | undefined; readonly mayUseList: boolean };
+  readonly adopter: OwnVote;
 }
 
 type Arrival = Pick<Formation, 'mayBeAlone' | 'isSettled' | 'settled'>;
@@ -78,7 +66,7 @@ interface ReadRound {
 
 /**
  * Reads the newest version of a key from a quorum of replicas, so that the read sees every write that returned 201. It
- * also repairs stale replicas: this node immediately, and the others after the client has its answer.
+ * returns a version only once a majority has it, so that no later read returns an older one.
  *
  * The quorum is a majority of the voters, unless `Quorums` says that writes may do without them. The read must then
  * overlap every group of `--replication` copies. A replica that is still catching up may have lost a write when it
@@ -94,7 +82,9 @@ export class QuorumReader {
   readonly #applier: Applier;
   readonly #voting: ReadVoting;
   readonly #formation: Arrival;
-  readonly #counters;
+  readonly #voters: VoterSurvey;
+  readonly #writeBack: WriteBack;
+  readonly #lister: QuorumLister;
 
   /** @param formation delays reads on a starting node, so that the node doesn't mistake itself for the only replica */
   constructor(
@@ -115,13 +105,23 @@ export class QuorumReader {
     this.#applier = applier;
     this.#voting = voting;
     this.#formation = formation;
-    this.#counters = counters(ports.metrics, {
-      repram_read_repairs_total: 'Entries sent to replicas that a quorum read found to be stale.',
-    });
+    this.#voters = new VoterSurvey(ports.clock, peers, client, voting.adopter, timeoutMs);
+    this.#writeBack = new WriteBack(ports, client, this.#voters, timeoutMs);
+    this.#lister = new QuorumLister(ports.store, this.#voters, voting.openVotes, (key) => this.read(key));
   }
 
   /** Never rejects. */
   async read(key: string): Promise<ReadOutcome> {
+    return (await this.#findVoters()) ?? (await this.#confirmOwn(key)) ?? this.#fetch(key);
+  }
+
+  /** Returns `undefined` if reads don't go through the voters. Never rejects. */
+  async list(query: PageQuery): Promise<ListOutcome | undefined> {
+    return (await this.#findVoters()) ?? (this.#quorums.readsAskVoters ? this.#lister.page(query) : undefined);
+  }
+
+  /** Returns a failure unless this node knows the voters, or knows that there are none. */
+  async #findVoters(): Promise<Unreached | undefined> {
     const { isSettled, mayBeAlone, settled } = this.#formation;
     // A node without seeds waits briefly to be contacted, because it may be a restarted member of a cluster.
     if (!isSettled && mayBeAlone) await within(this.#ports.clock, settled, this.#timeoutMs);
@@ -129,8 +129,7 @@ export class QuorumReader {
     const search = voterTable.list === undefined ? await this.#voting.changer.search() : 'found';
     const { whyUnfounded } = voterTable;
     if (whyUnfounded) return { kind: 'unreached', answered: 0, needed: 1, why: `${whyUnfounded}; ${FOUNDING_ADVICE}` };
-    if (search === 'unknown') return NO_LIST;
-    return (await this.#confirmOwn(key)) ?? this.#fetch(key);
+    return search === 'unknown' ? NO_LIST : undefined;
   }
 
   /**
@@ -142,15 +141,15 @@ export class QuorumReader {
     const deadlineMs = clock.monotonicMs() + this.#timeoutMs;
     for (let attempts = 0; this.#quorums.readsAskVoters && voterTable.hasVoters; attempts++) {
       const askedMs = clock.nowMs();
-      const replies = await this.#voting.polls.look(key);
+      const needed = majorityOf(voterTable.list?.voters.length ?? 1);
+      const judge = (told: readonly Told[]): Confirmation => confirmedCopy(this.#ports, key, told, askedMs, needed);
+      const replies = await this.#voting.polls.look(key, (told) => judge(told) === 'too-few');
       if (replies !== 'silent' && replies !== 'lacking') {
-        const copy = replies && confirmedCopy(this.#ports, key, replies, askedMs);
-        return copy?.entry ? outcomeOf(copy.entry) : copy && { kind: 'absent', version: copy.version };
+        return replies && outcomeIfConfirmed(judge(replies));
       }
       // The voters may only be overloaded, and a request for each read would make that worse.
       await clock.sleep(ceilingMs(attempts, AGAIN));
       if (clock.monotonicMs() < deadlineMs) continue;
-      const needed = majorityOf(voterTable.list?.voters.length ?? 1);
       return {
         kind: 'unreached',
         answered: Number(this.#voting.adopter.mayRead),
@@ -163,79 +162,41 @@ export class QuorumReader {
 
   /** Queries the voters as well as the replicas, because a decision may not have reached the replicas yet. */
   async #fetch(key: string): Promise<ReadOutcome> {
-    const [asksVoters, { lapses }] = [this.#quorums.readsAskVoters, this.#applier.purges];
-    const reading = asksVoters ? this.#askVoters(key) : this.#askReplicas(key);
-    // Without enough voters, the recall would only time out.
-    const isHopeless = asksVoters && !this.#peers.voterTable.hasVoters;
-    const [outcome, recalled] = await Promise.all([reading, isHopeless ? undefined : this.#voting.writer.recall(key)]);
+    const { lapses } = this.#applier.purges;
+    const outcome = await (this.#quorums.readsAskVoters ? this.#askVoters(key) : this.#askBoth(key));
     // If this node has just learned that it is behind, the read has counted its old copy.
-    return this.#applier.purges.lapses === lapses ? combined(outcome, recalled) : this.#fetch(key);
+    return this.#applier.purges.lapses === lapses ? outcome : this.#fetch(key);
   }
 
-  /** Queries the voters until a majority has answered under this node's list. */
+  async #askBoth(key: string): Promise<ReadOutcome> {
+    return combined(...(await Promise.all([this.#askReplicas(key), this.#voting.writer.recall(key)])));
+  }
+
   async #askVoters(key: string): Promise<ReadOutcome> {
-    const { clock } = this.#ports;
-    const { voterTable } = this.#peers;
-    const deadlineMs = clock.monotonicMs() + this.#timeoutMs;
-    for (let attempts = 0; ; attempts++) {
-      const list = voterTable.list as VoterList;
-      const needed = majorityOf(list.voters.length);
-      if (!voterTable.hasVoters) return this.#tooFewVoters(list);
-      const reading = new ReadTally(this.#ownVersion(key), 0, false);
-      const covers = this.#voting.adopter.mayUseList ? await this.#pollVoters(key, list, reading, deadlineMs) : [];
-      if (haveAllValues(covers, needed, list.voters.length)) return this.#conclude(key, reading);
-      await clock.sleep(ceilingMs(attempts, AGAIN));
-      const why = covers.length < needed ? LEARNING : LACKING_VOTERS;
-      if (clock.monotonicMs() >= deadlineMs) return { kind: 'unreached', answered: covers.length, needed, why };
-    }
-  }
-
-  /** Resolves with the covers of the answers that count, as soon as they are enough or can't become a majority. */
-  #pollVoters(key: string, list: VoterList, reading: ReadTally, deadlineMs: number): Promise<readonly Cover[]> {
-    const { voterTable } = this.#peers;
-    const needed = majorityOf(list.voters.length);
-    const members = voterTable
-      .nodesOf(list.voters)
-      .filter((node) => typeof node === 'object')
-      .filter(isLive);
-    const timeoutMs = Math.min(deadlineMs - this.#ports.clock.monotonicMs(), this.#timeoutMs / 2);
-    const held = reading.known;
-    const { mayRead, cover = 'share' } = this.#voting.adopter;
-    const covers = mayRead ? [cover] : [];
-    const isEnough = (): boolean => haveAllValues(covers, needed, list.voters.length);
-    let open = members.length;
-    return new Promise((resolve) => {
-      const ask = async (member: Member): Promise<void> => {
-        const outcome = await this.#client.ask<'read'>(member, { op: 'read', key, ...(held && { held }) }, timeoutMs);
-        open--;
-        if (outcome.kind === 'ok') {
-          reading.add(member, outcome.answer);
-          if (this.#counts(member, outcome.answer, list)) covers.push(outcome.answer.cover ?? 'share');
-          // This voter may count in a moment, so don't wait long for silent ones.
-          else this.#ports.clock.setTimer(AGAIN.capMs, () => resolve([...covers]));
-        }
-        if (isEnough() || open === 0 || covers.length + open < needed) resolve([...covers]);
-      };
-      void Promise.all(members.map(ask)).then(() => this.#repair({ key, reading }));
-      if (isEnough() || open === 0) resolve([...covers]);
+    let held: Version | undefined;
+    const survey = await this.#voters.ask<'read'>(() => {
+      held = this.#ownVersion(key);
+      return { op: 'read', key, ...(held && { held }) };
     });
+    if (survey.kind === 'unreached') return survey;
+    const reading = new ReadTally(held, 0, false);
+    for (const { member, answer } of survey.answers) reading.add(member, answer);
+    // The recall comes second, because it needs no vote if this node has the newest value by then.
+    const outcome = combined(this.#conclude(key, reading), await this.#voting.writer.recall(key));
+    const finding = this.#findingOf(key, outcome, reading);
+    return (finding && (await this.#writeBack.spread(finding, survey))) ?? outcome;
   }
 
-  #counts(member: Member, answer: ReplicaAnswer<'read'>, list: VoterList): boolean {
-    const theirs = answer.witness?.list;
-    const isSame = theirs !== undefined && compareLists(theirs, list) === 0;
-    if (!isSame) this.#peers.voterTable.doubts.add(member);
-    return isSame && answer.cover !== undefined && isIn(list.voters, answer);
-  }
-
-  #tooFewVoters({ voters }: VoterList): ReadOutcome {
-    const up = this.#peers.voterTable.nodesOf(voters).filter(isUp).length;
-    const needed = majorityOf(voters.length);
-    const lack =
-      voters.length === 1
-        ? 'the only voter is down'
-        : `${needed} of the ${voters.length} voters must answer, but only ${up} can`;
-    return { kind: 'unreached', answered: 0, needed, why: `${lack}; "repram-node status" names the missing nodes` };
+  /** Returns `undefined` if the read has failed, or nobody knows the key. */
+  #findingOf(key: string, outcome: ReadOutcome, reading: ReadTally): Finding | undefined {
+    const version = outcome.kind === 'found' || outcome.kind === 'absent' ? versionIn(outcome) : undefined;
+    if (version === undefined) return undefined;
+    const isSame = (other: Version | undefined): boolean => compareVersions(other ?? LOWEST, version) === 0;
+    const copies = [this.#ports.store.entry(key), reading.entry];
+    const deletion = isDeletion(version) ? copies.find((copy) => isSame(copy?.version)) : undefined;
+    const isBorrowed = isSame(reading.entry?.version) && !isSame(this.#ownVersion(key));
+    const purges = isBorrowed ? reading.holder : this.#applier.purges.stamp;
+    return { key, version, entry: outcome.kind === 'found' ? outcome.entry : deletion, purges };
   }
 
   /**
@@ -364,14 +325,9 @@ export class QuorumReader {
   }
 
   #repair({ key, reading }: Pick<ReadRound, 'key' | 'reading'>): void {
-    const entry = this.#newestOf(key, reading);
-    if (entry === undefined) return;
-    const isStored = compareVersions(this.#ownVersion(key) ?? LOWEST, entry.version) === 0;
-    const purges = isStored ? this.#applier.purges.stamp : reading.holder;
-    for (const member of reading.lacking(entry.version)) {
-      this.#counters.repram_read_repairs_total.inc();
-      void this.#client.ask(member, { op: 'give', entries: [entry], purges }, this.#timeoutMs);
-    }
+    const finding = this.#findingOf(key, this.#conclude(key, reading), reading);
+    if (finding?.entry === undefined) return;
+    for (const member of reading.lacking(finding.version)) void this.#writeBack.give(member, finding);
   }
 }
 
@@ -389,13 +345,9 @@ function combined(outcome: ReadOutcome, recalled: Recall): ReadOutcome {
   return entry === undefined ? { kind: 'absent', version: recalled.version } : { kind: 'found', entry };
 }
 
-/** Readers see a deleted key as absent. */
-export function outcomeOf(entry: Entry): ConclusiveRead {
-  return isDeletion(entry.version) ? { kind: 'absent', version: entry.version } : { kind: 'found', entry };
-}
-
-export function versionIn(outcome: ConclusiveRead): Version | undefined {
-  return outcome.kind === 'found' ? outcome.entry.version : outcome.version;
+function outcomeIfConfirmed(copy: Confirmation): ReadOutcome | undefined {
+  if (typeof copy !== 'object') return undefined;
+  return copy.entry ? outcomeOf(copy.entry) : { kind: 'absent', version: copy.version };
 }
 
 function stillAlive(entry: Entry | undefined, nowMs: number): Entry | undefined {

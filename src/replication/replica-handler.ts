@@ -26,6 +26,7 @@ import { ownKeys } from './member-lookups.js';
 import { entryCost, MAX_PAGE_BYTES } from './pages.js';
 import type { PurgeAnswers } from './purge/purge-answers.js';
 import { isBehind } from './purge/rule.js';
+import { type OpenVotes, voterPage } from './quorum-lister.js';
 import type { Applier } from './receiving/receiver.js';
 import { type LocalReplica, livesUnder, walkLeaves } from './repair/local-replica.js';
 import { UnsentChanges } from './repair/unsent-changes.js';
@@ -77,6 +78,7 @@ export class ReplicaHandler {
   readonly #applier: Applier;
   readonly #local: LocalReplica;
   readonly #votes: VoteAnswers;
+  readonly #openVotes: OpenVotes;
   readonly #volunteers: VolunteerRequests;
   readonly #purge: PurgeAnswers;
   readonly #repair: RepairAnswers;
@@ -89,7 +91,7 @@ export class ReplicaHandler {
     peers: Peers,
     applier: Applier,
     local: LocalReplica,
-    votes: VoteAnswers,
+    { adopter: votes, openVotes }: { readonly adopter: VoteAnswers; readonly openVotes: OpenVotes },
     volunteers: VolunteerRequests,
     purge: PurgeAnswers,
   ) {
@@ -101,6 +103,7 @@ export class ReplicaHandler {
     this.#applier = applier;
     this.#local = local;
     this.#votes = votes;
+    this.#openVotes = openVotes;
     this.#repair = new RepairAnswers(ports.clock, local);
     this.#unsent = new UnsentChanges(ports, applier);
     this.#asked = countersBy(ports.metrics, {
@@ -245,9 +248,16 @@ export class ReplicaHandler {
   }
 
   #keys(question: QuestionOf<'keys'>): ReplicaReply<'keys'> {
-    const { keys, nextCursor: cursor } = ownKeys(this.#store, question);
     const { cover } = this.#votes;
-    return { op: 'keys', keys, ...(cursor !== undefined && { cursor }), ...(cover && { cover }), ...this.#admission };
+    const own = {
+      op: 'keys',
+      witness: this.#peers.voterTable.witness,
+      ...(cover && { cover }),
+      ...this.#admission,
+    } as const;
+    if (question.isCurrent) return { ...own, ...voterPage(this.#store, this.#openVotes, question) };
+    const { keys, nextCursor: cursor } = ownKeys(this.#store, question);
+    return { ...own, keys, ...(cursor !== undefined && { cursor }) };
   }
 
   #copyOf({ key, held }: ReplicaRequest<'read'>): ReplicaReply<'read'> {

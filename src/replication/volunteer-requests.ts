@@ -1,5 +1,13 @@
 import type { Entry } from '../basics/entry.js';
-import { compareVersions, DELETED, isDeletion, isLasting, type Version, writeIdOf } from '../basics/version.js';
+import {
+  compareVersions,
+  DELETED,
+  isDeletion,
+  isLasting,
+  type Version,
+  writeIdOf,
+  writerOf,
+} from '../basics/version.js';
 import { isLive } from '../gossip/peers/member.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import { whyBehind } from '../gossip/state/node-state.js';
@@ -70,7 +78,8 @@ export class VolunteerRequests {
     const version = writeIdOf(put)?.version;
     if (!this.#limitsRoom || this.#knows(put.key, version)) return true;
     // A member may be forwarding the write of an attached node.
-    const isWhole = !version || this.#isWhole(version, version.origin === from || !this.#isMember(version.origin));
+    const isWhole =
+      !version || this.#isWhole(version, writerOf(version) === from || !this.#isMember(writerOf(version)));
     return isWhole && this.hasRoomFor(address, put.key, put.data);
   }
 
@@ -79,7 +88,7 @@ export class VolunteerRequests {
     const version = writeIdOf(put)?.version;
     if (version === undefined || !this.#runsEnclave) return true;
     return (
-      !this.isBehind && (isDeletion(version) || (version.origin === from && !(isAttached && this.#isMember(from))))
+      !this.isBehind && (isDeletion(version) || (writerOf(version) === from && !(isAttached && this.#isMember(from))))
     );
   }
 
@@ -170,7 +179,9 @@ export class VolunteerRequests {
   }
 
   #mayCopy(version: Version, { from, instance }: ReplicaRequest, { mayVote }: Requester): boolean {
-    return mayVote || this.#isWhole(version, version.origin === from || version.origin.startsWith(DELETED + instance));
+    return (
+      mayVote || this.#isWhole(version, writerOf(version) === from || version.origin.startsWith(DELETED + instance))
+    );
   }
 
   #vote(

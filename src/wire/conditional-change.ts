@@ -10,6 +10,8 @@ export interface Condition {
   readonly ifNoneMatch?: string | undefined;
   /** The client says that the key is mere data, which nobody holds. See `NewValue.holdSeconds`. */
   readonly isData?: boolean | undefined;
+  /** The new value is a lock, so its version gets the mark `LOCKED`. */
+  readonly isLock?: boolean | undefined;
   /** The client's node also rejects the write while other claims wait for the key. Never sent to other nodes. */
   readonly isInLine?: boolean | undefined;
   /**
@@ -31,9 +33,18 @@ export interface NewValue {
   readonly ttlSeconds: number | typeof KEEP_TTL;
   /**
    * How long somebody may hold the key through this value. If the voters lose the value, they block the key that long.
-   * The default is the whole TTL, as for a claim. It is 0 for mere data, such as a counter.
+   * The default is the whole TTL, up to `MAX_HOLD_S`. It is 0 for mere data, such as a counter.
    */
   readonly holdSeconds?: number | undefined;
+  readonly isLock?: boolean | undefined;
+}
+
+/** The longest hold. If the voters lose their memory, one long hold can block all locks for as long. */
+export const MAX_HOLD_S = 86_400;
+
+/** Returns the hold to record for a value. `undefined` stands for its whole TTL. */
+export function holdOf(ttlSeconds: number, holdSeconds: number | undefined): number | undefined {
+  return (holdSeconds ?? ttlSeconds) > MAX_HOLD_S ? MAX_HOLD_S : holdSeconds;
 }
 
 /** A conditional write, or a conditional delete if `value` is absent. */

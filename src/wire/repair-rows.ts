@@ -18,8 +18,9 @@ import type { HeldKey, KeyVersion } from './requests.js';
 //     rows = [origins, [row, …]]
 //     entry row = [key, ms, logical, origin's position, ttl, expires, until or 0, value]
 //     listed row = [key, ms, logical, origin's position, size of the value, gone: 0 or 1, kept or 0]
+//     key row = [key, ms, logical, origin's position]
 
-const FIELDS = { rows: 2, entry: 8, listed: 7 } as const;
+const FIELDS = { rows: 2, entry: 8, listed: 7, key: 4 } as const;
 
 export function encodeEntryRows(entries: readonly Entry[]): Uint8Array {
   const valueBytes = entries.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
@@ -60,6 +61,19 @@ export function decodeListedRows(rows: unknown): readonly HeldKey[] | undefined 
     const keptMs = input.count(MAX_EXPIRY_MS);
     return keptMs === 0 ? item : Object.assign(item, { keptMs });
   });
+}
+
+export function encodeKeyRows(keys: readonly string[], versions: readonly Version[]): Uint8Array {
+  const rows = keys.map((key, at) => ({ key, version: versions[at] as Version }));
+  return encodeRows(rows, FIELDS.key, 0, () => undefined);
+}
+
+/** Returns `undefined` if the rows are malformed. */
+export function decodeKeyRows(
+  rows: unknown,
+): { readonly keys: readonly string[]; readonly versions: readonly Version[] } | undefined {
+  const items = decodeRows(rows, FIELDS.key, (_, key, version) => ({ key, version }));
+  return items && { keys: items.map(({ key }) => key), versions: items.map(({ version }) => version) };
 }
 
 function encodeRows<Row extends KeyVersion>(

@@ -16,7 +16,14 @@ import { type CborFields, type CborValue, cborFields, decodeCbor, encodeCbor, te
 import { FieldReader, isJsonObject, isKey, type JsonObject } from './fields.js';
 import { BRANCHES, DIGEST_BYTES, LEAVES } from './key-space.js';
 import { readStamp, stampRow } from './purge-fields.js';
-import { decodeEntryRows, decodeListedRows, encodeEntryRows, encodeListedRows } from './repair-rows.js';
+import {
+  decodeEntryRows,
+  decodeKeyRows,
+  decodeListedRows,
+  encodeEntryRows,
+  encodeKeyRows,
+  encodeListedRows,
+} from './repair-rows.js';
 import {
   certainVersion,
   entryFields,
@@ -99,20 +106,29 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
     },
   },
   keys: {
-    question: ({ prefix, cursor, limit }) => ({ prefix, cursor, limit }),
+    question: ({ prefix, cursor, limit, isCurrent }) => ({ prefix, cursor, limit, current: isCurrent }),
     readQuestion: (fields) => ({
       op: 'keys',
       prefix: fields.certain('prefix', (value) => (isCursor(value) ? value : undefined)) ?? '',
       limit: fields.count('limit', MAX_LISTED_KEYS),
       ...readCursor(fields),
+      ...(fields.flag('current') && { isCurrent: true }),
     }),
-    reply: ({ keys, cursor, mayLack, cover }) => ({ keys, cursor, lacks: mayLack, cover }),
+    reply: ({ keys, versions, open, cursor, mayLack, cover, witness }) => ({
+      ...(versions ? { data: encodeKeyRows(keys, versions) } : { keys }),
+      open,
+      cursor,
+      lacks: mayLack,
+      cover,
+      witness: witness && witnessRow(witness),
+    }),
     readReply: (fields) => ({
       op: 'keys',
-      keys: readKeys(fields),
+      ...(fields.parsed('data', decodeKeyRows) ?? { keys: readKeys(fields) }),
+      ...(fields.has('open') && { open: readKeys(fields, 'open') }),
       ...readCursor(fields),
       ...readMayLack(fields),
-      ...present({ cover: fields.parsed('cover', readCover) }),
+      ...present({ cover: fields.parsed('cover', readCover), witness: fields.parsed('witness', readWitness) }),
     }),
   },
   job: {
@@ -403,9 +419,9 @@ function readCopies(fields: FieldReader): Copies {
   return { entries: fields.parsed('data', decodeEntryRows) ?? readEntries(fields) };
 }
 
-function readKeys(fields: FieldReader): readonly string[] {
+function readKeys(fields: FieldReader, name = 'keys'): readonly string[] {
   const readKey = (key: unknown): string | undefined => (isKey(key) ? key : undefined);
-  return fields.certain('keys', listOf(MAX_REPLICA_ITEMS, readKey)) ?? [];
+  return fields.certain(name, listOf(MAX_REPLICA_ITEMS, readKey)) ?? [];
 }
 
 function readCount(fields: FieldReader, name: string): number | undefined {

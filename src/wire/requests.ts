@@ -80,7 +80,8 @@ export const PURGE_STEPS = ['apply', 'check', 'forget'] as const;
  *
  * - `read`: returns the receiver's copy of a key. `held` is the version that the sender already has. An attached node
  *   can request the `lineage` instead; see `Lineage`.
- * - `keys`: lists the keys that clients can read, for a node that may lack some.
+ * - `keys`: lists the keys that clients can read, for a node that may lack some. With `isCurrent`, a voter also
+ *   sends the versions and its open votes, and a parent asks a majority.
  * - `give`: stores the entries. `expired` lists newer versions of the receiver's keys that recently expired on the
  *   sender.
  * - `purge`: takes a step of the purge at `ms`, under the named list. The receiver stores the deletions in `entries`
@@ -108,7 +109,13 @@ export const PURGE_STEPS = ['apply', 'check', 'forget'] as const;
  */
 export type ReplicaQuestion =
   | { readonly op: 'read'; readonly key: string; readonly held?: Version; readonly lineage?: true }
-  | { readonly op: 'keys'; readonly prefix: string; readonly cursor?: string; readonly limit: number }
+  | {
+      readonly op: 'keys';
+      readonly prefix: string;
+      readonly cursor?: string;
+      readonly limit: number;
+      readonly isCurrent?: true;
+    }
   | { readonly op: 'give'; readonly entries: readonly Entry[]; readonly expired?: readonly ExpiredKey[] }
   | {
       readonly op: 'purge';
@@ -201,7 +208,16 @@ interface Replies {
   } & Admission;
   readonly purge: { readonly isDone?: true };
   /** `cursor` is set if there are more keys. */
-  readonly keys: { readonly keys: readonly string[]; readonly cursor?: string; readonly cover?: Cover } & Admission;
+  readonly keys: {
+    readonly keys: readonly string[];
+    /** One for each key. Only for `isCurrent`, which 0.9.0 ignores. */
+    readonly versions?: readonly Version[];
+    /** The keys in this page's range whose last vote hasn't reached the responder's store. */
+    readonly open?: readonly string[];
+    readonly cursor?: string;
+    readonly cover?: Cover;
+    readonly witness?: Witness;
+  } & Admission;
   readonly give: Pause & {
     /** Number of entries that the responder accepted or already had. The rest didn't fit in its store. */
     readonly taken: number;

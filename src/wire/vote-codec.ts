@@ -100,6 +100,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       match: condition.ifMatch,
       other: condition.ifNoneMatch,
       unheld: condition.isData,
+      lock: condition.isLock,
       unconfirmed: condition.unconfirmedSeconds,
       data: value?.bytes,
       ttl: value?.ttlSeconds,
@@ -111,6 +112,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
         ifMatch: fields.parsed('match', readText),
         ifNoneMatch: fields.parsed('other', readText),
         ...(fields.flag('unheld') && { isData: true }),
+        ...(fields.flag('lock') && { isLock: true }),
         ...present({ unconfirmedSeconds: fields.parsed('unconfirmed', upTo(MAX_WIRE_TTL_S)) }),
       },
       ...present({

@@ -4,7 +4,7 @@ import { TooOldNodes } from '../../src/gossip/peers/too-old-nodes.js';
 import type { Budgets } from '../../src/ports/budgets.js';
 import { ClusterClock, mostOnItsWayMs } from '../../src/ports/cluster-clock.js';
 import type { WriteEnd } from '../../src/ports/uplink.js';
-import type { ReadOutcome } from '../../src/replication/quorum-reader.js';
+import type { ReadOutcome } from '../../src/replication/read-outcome.js';
 import type { ProxyOutcome } from '../../src/replication/writes/proxy-writer.js';
 import type { HelloFrame } from '../../src/tree/frame.js';
 import type { LinkCodec } from '../../src/tree/ports.js';

@@ -19,6 +19,7 @@ class ErrorRule(NamedTuple):
 # The first code of each status is its default.
 ERROR_CODES: Mapping[str, ErrorRule] = {
     "invalid_request": ErrorRule(400, happened="no", repeat="no"),
+    "ttl_too_long": ErrorRule(400, happened="no", repeat="no"),
     "token_required": ErrorRule(401, happened="no", repeat="no"),
     "forbidden": ErrorRule(403, happened="no", repeat="no"),
     "out_of_scope": ErrorRule(403, happened="no", repeat="no"),
@@ -33,6 +34,7 @@ ERROR_CODES: Mapping[str, ErrorRule] = {
     "time_limit_passed": ErrorRule(409, happened="no", repeat="no"),
     "not_set_aside": ErrorRule(409, happened="no", repeat="no"),
     "limit_reached": ErrorRule(409, happened="no", repeat="no"),
+    "key_is_lock": ErrorRule(409, happened="no", repeat="no"),
     "condition_failed": ErrorRule(412, happened="no", repeat="no"),
     "too_large": ErrorRule(413, happened="no", repeat="no"),
     "result_too_large": ErrorRule(413, happened="partly", repeat="no"),
@@ -52,6 +54,9 @@ ERROR_CODES: Mapping[str, ErrorRule] = {
     "bad_usage": ErrorRule(None, happened="no", repeat="no"),
     "client_closed": ErrorRule(None, happened="maybe", repeat="no"),
     "not_reachable": ErrorRule(None, happened="maybe", repeat="yes"),
+    "unconfirmed": ErrorRule(None, happened="maybe", repeat="yes"),
+    "tasks_not_added": ErrorRule(None, happened="partly", repeat="no"),
+    "different_clusters": ErrorRule(None, happened="no", repeat="yes"),
     "timed_out": ErrorRule(None, happened="no", repeat="yes"),
     "task_not_found": ErrorRule(None, happened="no", repeat="no"),
     "not_a_node": ErrorRule(None, happened="no", repeat="elsewhere"),

@@ -2,7 +2,7 @@ import { MAX_KEY_BYTES } from '../../basics/limits.js';
 import type { Lookup } from '../../cluster/calls/lookups.js';
 import { type NodeState, whyNotServing } from '../../gossip/state/node-state.js';
 import { REMOVED, REMOVED_FOR_S } from '../../network/http/replies.js';
-import type { ReadOutcome } from '../../replication/quorum-reader.js';
+import type { ReadOutcome } from '../../replication/read-outcome.js';
 import { accept, type Parsed, refuse } from '../../runtime/text.js';
 import { type Condition, KEEP_TTL } from '../../wire/conditional-change.js';
 import { TTL_RULES, type TtlRule } from './ttls.js';

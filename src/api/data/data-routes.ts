@@ -62,7 +62,7 @@ import {
   type RequestTarget,
 } from '../../network/http/request-target.js';
 import type { Log, Metrics } from '../../ports/ports.js';
-import type { ReadOutcome } from '../../replication/quorum-reader.js';
+import type { ReadOutcome } from '../../replication/read-outcome.js';
 import type { TtlRange } from '../../replication/ttl-limits.js';
 import { awakeMs } from '../../runtime/real-time.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';

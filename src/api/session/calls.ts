@@ -15,7 +15,7 @@ import { clusterIdOf, parseDeadline } from '../../network/http/deadlines.js';
 import type { RequestAdmission } from '../../network/http/request-admission.js';
 import { countMalformed } from '../../network/http/request-target.js';
 import { counters, type Log, type Metrics } from '../../ports/ports.js';
-import type { ReadOutcome } from '../../replication/quorum-reader.js';
+import type { ReadOutcome } from '../../replication/read-outcome.js';
 import { accept, type Parsed, refuse as refused } from '../../runtime/text.js';
 import { hasNews, valueIn } from '../../store/entry-facts.js';
 import { type Condition, IF_ABSENT as NOTHING_THERE } from '../../wire/conditional-change.js';

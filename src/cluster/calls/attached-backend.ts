@@ -2,10 +2,11 @@ import { compareVersions, type Version } from '../../basics/version.js';
 import type { OwnState } from '../../gossip/state/own-state.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import type { KeyPage } from '../../ports/store.js';
-import type { Lineage, OnUplinkWrite, Uplink } from '../../ports/uplink.js';
+import type { Lineage, OnUplinkWrite, Uplink, Weakness } from '../../ports/uplink.js';
 import type { NewestCopy, PageQuery } from '../../replication/member-lookups.js';
 import { sizeOf } from '../../replication/outgoing-write.js';
-import { outcomeOf, type ReadOutcome, versionIn } from '../../replication/quorum-reader.js';
+import type { ListOutcome } from '../../replication/quorum-lister.js';
+import { type ReadOutcome, versionIn } from '../../replication/read-outcome.js';
 import type { Applier } from '../../replication/receiving/receiver.js';
 import {
   MAX_PENDING_WRITES,
@@ -77,17 +78,18 @@ export class AttachedBackend implements Backend {
     return stored === undefined ? sizeOf(put) : Math.max(0, put.data.byteLength - stored.bytes.byteLength);
   }
 
-  /** The local copy wins if it is newer, because that write may not have reached the members yet. */
+  /** Ignores a newer local copy, because no majority may have that write yet. */
   async read(key: string): Promise<ReadOutcome> {
     const outcome = await this.parent.read(key);
     if (outcome.kind === 'unreached') return { ...outcome, why: NO_PARENT };
     if (outcome.kind === 'overloaded') return outcome;
     if (this.#state.now.isCache) this.#refreshCache(key, outcome);
     else if (outcome.kind === 'found') this.#applier.merge(outcome.entry);
-    const [held, version] = [this.#ports.store.entry(key), versionIn(outcome)];
-    const isNewer = held && (version === undefined || compareVersions(held.version, version) > 0);
-    if (isNewer && !this.#applier.purges.doubts(held)) return outcomeOf(held);
     return outcome;
+  }
+
+  async list(query: PageQuery): Promise<ListOutcome> {
+    return (await this.parent.list(query)) ?? { kind: 'unreached', answered: 0, needed: 1, why: NO_PARENT };
   }
 
   async find(key: string): Promise<NewestCopy | 'overloaded' | undefined> {
@@ -128,6 +130,10 @@ export class AttachedBackend implements Backend {
   }
 
   readonly lineage: Lineage = (key) => this.parent.lineage(key);
+
+  get weakness(): Weakness | undefined {
+    return this.parent.weakness;
+  }
 
   hasCapacity(held: number): boolean {
     return held < MAX_PENDING_WRITES && this.parent.hasCapacity;

@@ -1,11 +1,16 @@
+import type { Entry } from '../../basics/entry.js';
 import { textBytes } from '../../basics/text.js';
-import { isDeletion } from '../../basics/version.js';
+import { compareVersions, isDeletion } from '../../basics/version.js';
 import type { ConditionalWriter } from '../../consensus/conditional-writer.js';
 import type { Formation } from '../../gossip/formation/formation.js';
 import { SEND_TIMEOUT_MS } from '../../gossip/peers/sender.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { countersBy } from '../../ports/ports.js';
-import type { ReadOutcome } from '../../replication/quorum-reader.js';
+import type { ListedKey, Weakness } from '../../ports/uplink.js';
+import type { PageQuery } from '../../replication/member-lookups.js';
+import type { ListOutcome } from '../../replication/quorum-lister.js';
+import type { ReplicationOptions } from '../../replication/quorums.js';
+import type { ReadOutcome } from '../../replication/read-outcome.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import type { TtlRange } from '../../replication/ttl-limits.js';
 import { PendingValues } from '../../replication/writes/pending-values.js';
@@ -18,16 +23,17 @@ import {
   type NewValue,
 } from '../../wire/conditional-change.js';
 import type { RequestId } from '../../wire/request-id.js';
+import { MIN_TOLERANT_VOTERS } from '../../wire/voter-list.js';
 import type { Backend } from './backend.js';
-import { Lookups, type LookupsParts } from './lookups.js';
+import { Lookups, type LookupsParts, type Unsure } from './lookups.js';
 import { type OnWritten, PlainWrites } from './plain-writes.js';
 
-/** Maximum number of concurrent quorum reads. */
-export const MAX_PENDING_READS = 1000;
+/** Maximum number of concurrent quorum reads. A page of a listing counts as one. */
+export const MAX_PENDING_READS = 10_000;
 /** Maximum number of concurrent conditional writes. */
 export const MAX_PENDING_CHANGES = 10_000;
 
-interface CallsOptions extends WriterOptions {
+interface CallsOptions extends WriterOptions, ReplicationOptions {
   readonly ttl: TtlRange;
 }
 
@@ -79,6 +85,16 @@ export class Calls {
     metrics.gauge('repram_quorum_reads_pending', 'Quorum reads in progress.', () => this.#reads);
   }
 
+  /**
+   * Set if this node can't promise current reads and confirmed writes. The clients' default reads then use its own
+   * copy, and their default writes accept a 202.
+   */
+  get weakness(): Weakness | undefined {
+    const { replication, writeTimeoutMs } = this.#options;
+    if (replication < MIN_TOLERANT_VOTERS) return 'replication';
+    return writeTimeoutMs === 0 ? 'write-timeout' : this.backend.weakness;
+  }
+
   /** Starts a plain write. See `PlainWrites.begin`. */
   begin(
     key: string,
@@ -108,6 +124,23 @@ export class Calls {
     this.#reads--;
     this.#readOutcomes[outcome.kind].inc();
     return outcome;
+  }
+
+  /** Lists one page of keys through a quorum. Never rejects. */
+  async list(query: PageQuery): Promise<ListOutcome | Unsure> {
+    if (this.#reads >= MAX_PENDING_READS) return { kind: 'overloaded' };
+    this.#reads++;
+    await this.#parts.formation.arrival(this.#options.writeTimeoutMs || SEND_TIMEOUT_MS);
+    const outcome = (await this.backend.list(query)) ?? (await this.lookups.keys(query));
+    this.#reads--;
+    if (!('keys' in outcome)) return outcome;
+    return { kind: 'listed', items: outcome.keys.map((key) => ({ key })), nextCursor: outcome.nextCursor };
+  }
+
+  /** Returns this node's copy of a listed key, if it is at least as new as the listing. Otherwise, call `read`. */
+  copyOf({ key, version }: ListedKey): Entry | undefined {
+    const entry = version && this.#store.get(key);
+    return entry && version && compareVersions(entry.version, version) >= 0 ? entry : undefined;
   }
 
   /**

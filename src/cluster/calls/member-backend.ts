@@ -2,15 +2,18 @@ import type { Version } from '../../basics/version.js';
 import type { ConditionalWriter } from '../../consensus/conditional-writer.js';
 import type { OwnState } from '../../gossip/state/own-state.js';
 import type { KeyPage } from '../../ports/store.js';
-import type { Lineage } from '../../ports/uplink.js';
+import type { Lineage, Weakness } from '../../ports/uplink.js';
 import type { MemberLookups, NewestCopy, PageQuery } from '../../replication/member-lookups.js';
-import type { QuorumReader, ReadOutcome } from '../../replication/quorum-reader.js';
+import type { ListOutcome } from '../../replication/quorum-lister.js';
+import type { QuorumReader } from '../../replication/quorum-reader.js';
+import type { ReadOutcome } from '../../replication/read-outcome.js';
 import { MAX_PENDING_WRITES, type OnAttempt, type PlainValue, type Writer } from '../../replication/writes/writer.js';
 import type { ChangeOutcome, ConditionalChange } from '../../wire/conditional-change.js';
 import type { Backend } from './backend.js';
 
 interface MemberParts {
   readonly state: OwnState;
+  readonly voterTable: { readonly isMixed: boolean };
   readonly writer: Writer;
   readonly reader: QuorumReader;
   readonly lookups: MemberLookups;
@@ -33,6 +36,10 @@ export class MemberBackend implements Backend {
     return this.#parts.reader.read(key);
   }
 
+  list(query: PageQuery): Promise<ListOutcome | undefined> {
+    return this.#parts.reader.list(query);
+  }
+
   find(key: string, newer?: Version): Promise<NewestCopy | undefined> {
     return this.#parts.lookups.find(key, newer);
   }
@@ -49,6 +56,10 @@ export class MemberBackend implements Backend {
 
   hasCapacity(held: number): boolean {
     return this.#parts.writer.pending + held < MAX_PENDING_WRITES;
+  }
+
+  get weakness(): Weakness | undefined {
+    return this.#parts.voterTable.isMixed ? 'upstream' : undefined;
   }
 
   get whyUnsure(): string {

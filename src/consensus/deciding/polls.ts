@@ -48,6 +48,8 @@ interface PollRules {
   readonly isData?: boolean;
   /** If this returns true for the replies of a majority, the poll asks the other voters too. */
   readonly wantsMore?: ((told: readonly Told[]) => boolean) | undefined;
+  /** Like `wantsMore`, but the poll doesn't wait for silent voters. */
+  readonly prefersMore?: ((told: readonly Told[]) => boolean) | undefined;
 }
 
 /** Counts the votes for one step. For each voter that fails, it asks another. */
@@ -114,8 +116,19 @@ class Poll implements Asking {
 
   /** Whether a majority would probably vote if the busy voters had memory. */
   get #isBusy(): boolean {
-    const open = [...this.#pending, ...this.#links.slice(this.#asked)].filter((link) => !link.isSilent);
-    return this.#busy > 0 && this.#votes + this.#busy + open.length >= this.#rules.needed;
+    return this.#busy > 0 && this.#votes + this.#busy + this.#prompt >= this.#rules.needed;
+  }
+
+  /** Number of voters that haven't answered, and probably would soon. */
+  get #prompt(): number {
+    return [...this.#pending, ...this.#links.slice(this.#asked)].filter((link) => !link.isSilent).length;
+  }
+
+  /** Whether a majority has answered, but the caller has a use for further answers. */
+  get #wantsMore(): boolean {
+    const { needed, wantsMore, prefersMore } = this.#rules;
+    if (this.#votes < needed) return false;
+    return wantsMore?.(this.#told) === true || (prefersMore?.(this.#told) === true && this.#prompt > 0);
   }
 
   get #votes(): number {
@@ -130,9 +143,9 @@ class Poll implements Asking {
 
   /** Ends the poll if its outcome is certain. Otherwise asks as many more voters as it needs. */
   advance(): void {
-    const { needed, wantsMore } = this.#rules;
+    const { needed } = this.#rules;
     const open = this.#links.length - this.#asked + this.#pending.length;
-    const isShort = this.#mayMissValue || (this.#votes >= needed && wantsMore?.(this.#told) === true);
+    const isShort = this.#mayMissValue || this.#wantsMore;
     this.#isLate ||= isShort;
     if (this.#votes >= needed && !(isShort && open > 0)) this.#end(this.#outcome);
     // Even a lost poll finds out whether most voters are waiting, so that the caller can say how long that will last.
@@ -272,17 +285,20 @@ export class Polls {
    *
    * @param isData whether the answers of blocked voters count. They know every value, but may lack a claim
    */
-  ask(step: VoteStep, isData = false): Promise<PollOutcome> {
+  ask(step: VoteStep, isData = false, prefersMore?: PollRules['prefersMore']): Promise<PollOutcome> {
     const { list, mayUseList } = this.#adopter;
     if (list === undefined || !mayUseList) return Promise.resolve({ kind: 'none' });
     const wantsMore = step.withValue ? this.#lacksBytes : undefined;
-    const rules = { needed: majorityOf(list.voters.length), isData, wantsMore };
+    const rules = { needed: majorityOf(list.voters.length), isData, wantsMore, prefersMore };
     return new Promise((resolve) => this.#poll(step, this.#askingOrder(list), rules, resolve));
   }
 
   /** Returns what a majority knows about the key, or `undefined` if voters are blocked or there is no usable list. */
-  async look(key: string): Promise<readonly Told[] | 'silent' | 'lacking' | undefined> {
-    const outcome = await this.ask(lookAt(key));
+  async look(
+    key: string,
+    prefersMore?: PollRules['prefersMore'],
+  ): Promise<readonly Told[] | 'silent' | 'lacking' | undefined> {
+    const outcome = await this.ask(lookAt(key), false, prefersMore);
     if (outcome.kind === 'majority') return outcome.told;
     return outcome.kind === 'silent' || outcome.kind === 'lacking' ? outcome.kind : undefined;
   }

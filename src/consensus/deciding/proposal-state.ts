@@ -9,6 +9,7 @@ import {
   isLasting,
   isShareable,
   LASTING,
+  lockOrigin,
   readingAfter,
   type Version,
 } from '../../basics/version.js';
@@ -17,7 +18,7 @@ import { assertionsOf } from '../../ports/assertions.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Ports } from '../../ports/ports.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
-import { KEEP_TTL, type NewValue } from '../../wire/conditional-change.js';
+import { holdOf, KEEP_TTL, type NewValue } from '../../wire/conditional-change.js';
 import { holdLimitOf, type VoterList } from '../../wire/voter-list.js';
 import {
   type Ballot,
@@ -297,8 +298,9 @@ export class ProposalState {
    */
   #prepareStep(ballot: Ballot): VoteStep {
     const step = { kind: 'prepare', key: this.#key, ballot, withValue: this.#needsValue } as const;
-    const { ttlSeconds, holdSeconds } = this.#proposal;
+    const { ttlSeconds } = this.#proposal;
     if (ttlSeconds === undefined || this.isOpen) return step;
+    const holdSeconds = holdOf(ttlSeconds, this.#proposal.holdSeconds);
     const expiresAtMs = this.#ports.clock.nowMs() + ttlSeconds * 1000;
     const decided = { version: ballot, former: [], ttlSeconds, holdSeconds, expiresAtMs, untilMs: expiresAtMs };
     return { kind: 'prepare', key: this.#key, ballot, withValue: this.#needsValue, decided };
@@ -450,7 +452,7 @@ export class ProposalState {
   }
 
   #value({ ms, logical }: Ballot, newest: Decided | undefined, value: NewValue): Decided {
-    const { bytes, ttlSeconds: ttl, holdSeconds } = value;
+    const { bytes, ttlSeconds: ttl, isLock } = value;
     const nowMs = this.#ports.clock.nowMs();
     const kept = ttl === KEEP_TTL ? newest : undefined;
     // A kept TTL counts from now, because watchers and older nodes take a value's age from it.
@@ -458,7 +460,8 @@ export class ProposalState {
     const ttlSeconds = ttl === KEEP_TTL ? Math.max(1, leftSeconds) : ttl;
     // Add 1 ms because the current millisecond may be almost over, and the value must not expire early.
     const expiresAtMs = kept?.expiresAtMs ?? nowMs + 1 + ttlSeconds * 1000;
-    const version = { ms, logical, origin: this.#self.id };
+    const version = { ms, logical, origin: isLock ? lockOrigin(this.#self.id) : this.#self.id };
+    const holdSeconds = holdOf(ttlSeconds, value.holdSeconds);
     const untilMs = Math.max(expiresAtMs, newest?.untilMs ?? 0);
     return { version, former: formerOf(newest, this.#history), ttlSeconds, holdSeconds, expiresAtMs, untilMs, bytes };
   }

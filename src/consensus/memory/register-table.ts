@@ -121,8 +121,8 @@ export class RegisterTable {
   }
 
   /** Returns the keys whose accepted value hasn't reached the store. */
-  unsharedKeys(): readonly string[] {
-    return this.#unshared.filter((each) => this.#isOpen(each)).map(({ key }) => key);
+  unsharedKeys(isSelected: (key: string) => boolean): readonly string[] {
+    return this.#unshared.filter((each) => isSelected(each.key) && this.#isOpen(each)).map(({ key }) => key);
   }
 
   isReplaced({ key, decided }: RegisterRecord): boolean {

@@ -2,7 +2,15 @@ import { endOf } from '../../basics/entry.js';
 import { compareReadings, isDeletion } from '../../basics/version.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Store } from '../../ports/store.js';
-import { LOWEST, type RegisterRecord, TRANSIT_MS, VOTE_TIMEOUT_MS, voteTimeoutMs } from '../../wire/votes.js';
+import { MAX_HOLD_S } from '../../wire/conditional-change.js';
+import {
+  holdLeftMs,
+  LOWEST,
+  type RegisterRecord,
+  TRANSIT_MS,
+  VOTE_TIMEOUT_MS,
+  voteTimeoutMs,
+} from '../../wire/votes.js';
 
 /**
  * A voter keeps a register at least this long after its last step, so that proposers can still find out what became of
@@ -47,17 +55,20 @@ export class Retention {
   isOver(register: Retained): boolean {
     if (!this.isIdle(register)) return false;
     const endedMs = this.#clock.nowMs() - REMEMBERED_MS;
-    return (register.untilMs <= endedMs || this.#isSettled(register)) && !this.#mayAbort(register);
+    return (register.untilMs <= endedMs || this.#isSettled(register, endedMs)) && !this.#mayAbort(register);
   }
 
   /**
    * Whether the store's entry makes the register redundant. That requires a deletion, or data that nobody holds. The
    * entry must be at least as new as the accepted ballot, so that it outranks the same proposals as the register.
    */
-  #isSettled({ key, accepted, decided, untilMs }: Retained): boolean {
+  #isSettled({ key, accepted, decided, untilMs }: Retained, endedMs: number): boolean {
     const version = this.#store.lastVersion(key);
     if (accepted === undefined || version === undefined) return false;
-    if (!(isDeletion(version) || decided?.holdSeconds === 0)) return false;
+    // A value that outlasts the longest hold is mere data afterwards.
+    const isData =
+      decided?.holdSeconds === 0 || (decided?.holdSeconds === MAX_HOLD_S && holdLeftMs(decided, endedMs) <= 0);
+    if (!(isDeletion(version) || isData)) return false;
     const entry = compareReadings(version, accepted) >= 0 ? this.#store.entryOrMarker(key) : undefined;
     return entry !== undefined && endOf(entry) + (isDeletion(version) ? TRANSIT_MS : LATE_VOTE_MS) >= untilMs;
   }

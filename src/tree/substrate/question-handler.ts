@@ -2,7 +2,8 @@ import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { counters, countersBy } from '../../ports/ports.js';
 import { Turns } from '../../ports/timers.js';
-import type { ReadOutcome } from '../../replication/quorum-reader.js';
+import type { ListedKey } from '../../ports/uplink.js';
+import type { ReadOutcome } from '../../replication/read-outcome.js';
 import type { ConditionalChange } from '../../wire/conditional-change.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../wire/replica-codec.js';
 import type { QuestionOf, ReplicaReply, ReplicaRequest } from '../../wire/requests.js';
@@ -174,12 +175,14 @@ export class QuestionHandler {
     return { status: 'ok', body: this.#encoded<'read'>({ ...reply, purges: this.#cluster.purges.stamp }) };
   }
 
-  async #keys(child: ChildSocket, id: number, { prefix, cursor, limit }: ReplicaRequest<'keys'>): Promise<void> {
+  async #keys(child: ChildSocket, id: number, { prefix, cursor, limit, isCurrent }: QuestionOf<'keys'>): Promise<void> {
+    const [{ calls }, query] = [this.#cluster, { prefix, limit, ...(cursor !== undefined && { cursor }) }];
     child.questionsUnderWay++;
-    const page = await this.#cluster.calls.lookups.keys({ prefix, limit, ...(cursor !== undefined && { cursor }) });
+    const page = await (isCurrent ? calls.list(query) : calls.lookups.keys(query));
     child.questionsUnderWay--;
-    if (page.kind === 'unsure') return this.#reply(child, id, { status: 'unreached', body: EMPTY });
-    const reply = { op: 'keys', keys: page.keys, ...(page.nextCursor && { cursor: page.nextCursor }) } as const;
+    if (page.kind !== 'listed') return this.#reply(child, id, { status: 'unreached', body: EMPTY });
+    const listed = 'items' in page ? columnsOf(page.items) : { keys: page.keys };
+    const reply = { op: 'keys', ...listed, ...(page.nextCursor && { cursor: page.nextCursor }) } as const;
     this.#reply(child, id, { status: 'ok', body: this.#encoded<'keys'>(reply) });
   }
 
@@ -219,4 +222,10 @@ export class QuestionHandler {
     // Scanning all children costs more than the response itself. Skip the scan if this child is keeping up.
     if (child.bytesQueued > 0) this.#children.dropSlowest();
   }
+}
+
+/** Sends the versions only if all are known. */
+function columnsOf(items: readonly ListedKey[]): Pick<ReplicaReply<'keys'>, 'keys' | 'versions'> {
+  const versions = items.flatMap(({ version }) => version ?? []);
+  return { keys: items.map(({ key }) => key), ...(versions.length === items.length && { versions }) };
 }

@@ -7,7 +7,7 @@ import { addressOf } from '../../gossip/peers/transitions.js';
 import type { Clock, Histogram, Ports } from '../../ports/ports.js';
 import type { KeyPage } from '../../ports/store.js';
 import { Ticker } from '../../ports/timers.js';
-import type { OnUplinkWrite, Uplink, UplinkJob, UplinkRead } from '../../ports/uplink.js';
+import type { CurrentPage, OnUplinkWrite, Uplink, UplinkJob, UplinkRead, Weakness } from '../../ports/uplink.js';
 import type { RepairStatus } from '../../replication/repair/anti-entropy.js';
 import type { ChangeOutcome, ConditionalChange } from '../../wire/conditional-change.js';
 import type { ClusterIdentity, PutMessage } from '../../wire/message.js';
@@ -76,6 +76,7 @@ const CHECK_PERIOD_MS = 20;
  * store in sync with the parent. If the data doesn't fit, `Cache` takes over.
  */
 export class Transient implements Uplink, AttachmentListener {
+  weakness: Weakness | undefined;
   /** The members in the last welcome that run repram-node, and so can check addresses. Bounded by that frame. */
   checkers: readonly HostPort[] = [];
   readonly #ports: TreePorts;
@@ -281,9 +282,19 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   async keys(query: Omit<QuestionOf<'keys'>, 'op'>): Promise<KeyPage | undefined> {
-    const answer = await this.#askToRead({ op: 'keys', ...query });
-    const page = answer?.status === 'ok' ? decodeReplicaAnswer(answer.body, 'keys', this.#ports.clock) : undefined;
+    const page = await this.#askForKeys(query);
     return page && { keys: page.keys, ...(page.cursor !== undefined && { nextCursor: page.cursor }) };
+  }
+
+  async list(query: Omit<QuestionOf<'keys'>, 'op'>): Promise<CurrentPage | undefined> {
+    const page = await this.#askForKeys({ ...query, isCurrent: true });
+    const items = page?.keys.map((key, at) => ({ key, version: page.versions?.[at] }));
+    return items && { kind: 'listed', items, nextCursor: page?.cursor };
+  }
+
+  async #askForKeys(query: Omit<QuestionOf<'keys'>, 'op'>): Promise<ReplicaAnswer<'keys'> | undefined> {
+    const answer = await this.#askToRead({ op: 'keys', ...query });
+    return answer?.status === 'ok' ? decodeReplicaAnswer(answer.body, 'keys', this.#ports.clock) : undefined;
   }
 
   async lineage(key: string): Promise<readonly Version[] | undefined> {
@@ -392,6 +403,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.checkers = welcome.topology.filter(({ extension }) => extension !== undefined).map(addressOf);
     // A parent in another enclave doesn't store this node's values.
     this.#parentMaxTtlSeconds = (this.#isAskable(info) && welcome.extension?.maxTtlSeconds) || Number.POSITIVE_INFINITY;
+    this.weakness = this.#isAskable(info) ? undefined : info.isOurs ? 'enclave' : 'upstream';
     this.#reattachments.add(cause, durationMs);
     this.#ports.log.info('attached to a parent', {
       parent: info.id,

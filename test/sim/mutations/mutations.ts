@@ -18,6 +18,7 @@ import { Quorums } from '../../../src/replication/quorums.js';
 import { Dedup } from '../../../src/replication/receiving/dedup.js';
 import { Applier, Receiver } from '../../../src/replication/receiving/receiver.js';
 import { HandOver } from '../../../src/replication/repair/hand-over.js';
+import { WriteBack } from '../../../src/replication/write-back.js';
 import { ProxyWriter } from '../../../src/replication/writes/proxy-writer.js';
 import { MemoryStore } from '../../../src/store/memory-store.js';
 import { ChildSocket } from '../../../src/tree/substrate/child-socket.js';
@@ -174,6 +175,12 @@ const WRITES: readonly Mutation[] = [
     caughtBy: CHECKS.quorumRead,
     scenario: 'quorum-reads',
     plant: method(Calls, 'read', () => Promise.resolve({ kind: 'absent' })),
+  },
+  {
+    name: 'a-quorum-read-returns-a-value-that-no-majority-has',
+    caughtBy: INVARIANTS.registers,
+    scenario: 'overlapping-reads',
+    plant: method(WriteBack, 'spread', () => Promise.resolve(undefined)),
   },
   {
     name: 'writes-go-to-all-enclaves',

@@ -30,7 +30,7 @@ import { SLOW_NODES } from './slow/slow.js';
 import { GOODBYES, loneSurvivor, removedAlive, SUCCESSORS, TALK } from './traps/departures.js';
 import { leaseAcrossRestart } from './traps/leases.js';
 import { deadMigrationSource } from './traps/migrations.js';
-import { missedWrites, quorumReads, REPLICAS } from './traps/replicas.js';
+import { missedWrites, overlappingReads, quorumReads, REPLICAS } from './traps/replicas.js';
 import { ACCUSATIONS, STRIKES } from './traps/suspicions.js';
 import { busyPeer, FULL_QUEUES, forwarding, fullOfWrites, idle, oneJoin } from './traps/traffic.js';
 import { VOTES } from './traps/votes.js';
@@ -58,6 +58,7 @@ const TRAPS: readonly Scenario[] = [
   removedAlive,
   missedWrites,
   quorumReads,
+  overlappingReads,
   loneSurvivor,
   busyPeer,
   ...FULL_QUEUES,

@@ -84,6 +84,7 @@ export class Contenders {
     this.#puts.set(write, (status) => {
       operation.completedMs = this.#world.elapsedMs;
       operation.outcome = PLAIN_OUTCOMES[status];
+      operation.isSingle = write.formerVersions.length === 0;
       onAnswer?.({ outcome: operation.outcome });
     });
   }

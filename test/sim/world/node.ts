@@ -36,7 +36,7 @@ import type { NodeAnswer } from '../../../src/operations/node-answer.js';
 import type { Assertions } from '../../../src/ports/assertions.js';
 import type { Budgets } from '../../../src/ports/budgets.js';
 import type { Clock, Rng } from '../../../src/ports/ports.js';
-import type { ReadOutcome } from '../../../src/replication/quorum-reader.js';
+import type { ReadOutcome } from '../../../src/replication/read-outcome.js';
 import type { WriteOutcome } from '../../../src/replication/writes/writer.js';
 import type { ChangeOutcome, ConditionalChange } from '../../../src/wire/conditional-change.js';
 import type { Tombstone } from '../../../src/wire/message.js';

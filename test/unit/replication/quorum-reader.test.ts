@@ -6,7 +6,7 @@ import { Polls } from '../../../src/consensus/deciding/polls.js';
 import { ListAdopter } from '../../../src/consensus/list/list-adopter.js';
 import { readQuorumSize } from '../../../src/gossip/peers/quorum.js';
 import type { ReplicaOutcome } from '../../../src/ports/transport.js';
-import type { ReadOutcome } from '../../../src/replication/quorum-reader.js';
+import type { ReadOutcome } from '../../../src/replication/read-outcome.js';
 import type { ReplicaReply, ReplicaRequest } from '../../../src/wire/requests.js';
 import { ClusterBench, infoOf } from '../../support/cluster-bench.js';
 import { entry } from '../../support/entries.js';

@@ -1,4 +1,4 @@
-import type { ReadOutcome } from '../../../../src/replication/quorum-reader.js';
+import type { ReadOutcome } from '../../../../src/replication/read-outcome.js';
 import { textOf } from '../../world/host.js';
 import { startLegacy } from '../../world/legacy-host.js';
 import type { SimNode } from '../../world/node.js';
@@ -200,6 +200,42 @@ export const quorumReads: Scenario = {
       if (later !== undefined) world.violated(CHECKS.quorumRead, `${behind.id} serves ${later}, which was superseded`);
       world.network.heal();
       await world.run(WRITTEN_MS);
+    }
+    await oracle.atRest();
+  },
+};
+
+/** A read finds a write that only its own node has so far. That node is then cut off, and another node reads the key. */
+export const overlappingReads: Scenario = {
+  name: 'overlapping-reads',
+  summary: 'a quorum read overlaps a plain write that is slow to spread; a later quorum read must not go back',
+  play: async (world, oracle) => {
+    const { nodes } = await running(new SimCluster(world), 3);
+    const [writer, other] = nodes;
+    if (writer === undefined || other === undefined) return;
+    const areVoters = (): boolean => nodes.every(({ metrics }) => metrics.value('repram_voters') === nodes.length);
+    await reached(world, 'all nodes are voters', areVoters, VOTERS_MS);
+    const [{ contenders, network }, rest] = [world, nodes.slice(1).map(({ machine }) => machine)];
+    const read = async (node: SimNode, key: string): Promise<void> => {
+      let isAnswered = false;
+      contenders.readOnQuorum(node, key, () => {
+        isAnswered = true;
+      });
+      await reached(world, 'a quorum read is answered', () => isAnswered, 2 * WRITTEN_MS);
+    };
+    for (let round = 0; round < ROUNDS; round++) {
+      const key = `default/overlap-${round}`;
+      contenders.put(writer, key, 600);
+      await world.run(500);
+      network.partition([[writer.machine], rest], 'refused');
+      contenders.put(writer, key, 600);
+      await world.run(20);
+      network.heal();
+      await read(writer, key);
+      network.partition([[writer.machine], rest], 'refused');
+      await read(other, key);
+      network.heal();
+      await world.run(4 * WRITTEN_MS);
     }
     await oracle.atRest();
   },

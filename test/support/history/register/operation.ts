@@ -48,6 +48,8 @@ export interface RegisterChange extends RegisterCall {
    * 202.
    */
   readonly isPlain?: true;
+  /** Set if the plain write is known to have had only one version. A repeat by its client or its node gets another. */
+  readonly isSingle?: boolean;
 }
 
 export type RegisterOperation = RegisterRead | RegisterChange;

@@ -7,9 +7,9 @@ import { isMet, type RegisterChange, type RegisterOperation, SOME_VALUE } from '
 const CLOCKS_APART_MS = 3;
 
 /**
- * Prepares the history of one key for the search. A plain write is ordered like any other change, but some replicas
- * serve it before it is acknowledged. Reads and failed conditions that may have seen an unacknowledged plain write
- * prove nothing about the order, so they are left out.
+ * Prepares the history of one key for the search. A plain write is ordered like any other change, but it can take
+ * effect twice before it is acknowledged: if it is repeated, or if a conditional write misses it. Reads that may have
+ * seen such a write early are left out. So are failed conditions that may have seen any unacknowledged plain write.
  */
 export function withPlainRules(
   operations: readonly RegisterOperation[],
@@ -17,10 +17,21 @@ export function withPlainRules(
 ): readonly RegisterOperation[] {
   const relaxed = operations.map((each) => (isPlain(each) ? answeredLater(each) : each));
   const writes = relaxed.filter(isPlain);
-  return relaxed.filter(
-    (each) =>
-      !writes.some((write) => (!keepsEveryRead && mayHaveSeenEarly(each, write)) || namesFormerTag(each, write)),
-  );
+  const doubtful = new Set(writes.filter((write) => !write.isSingle || relaxed.some((each) => races(each, write))));
+  const isExcused = (look: RegisterOperation, write: RegisterChange): boolean =>
+    !keepsEveryRead && (look.kind === 'change' || doubtful.has(write)) && mayHaveSeenEarly(look, write);
+  return relaxed.filter((each) => !writes.some((write) => isExcused(each, write) || namesFormerTag(each, write)));
+}
+
+/** Whether a conditional change may have been decided while the write was on its way to a majority. */
+function races(change: RegisterOperation, write: RegisterChange): boolean {
+  if (change.kind !== 'change' || change.isPlain || (change.outcome !== 'done' && change.outcome !== 'unknown'))
+    return false;
+  return change.invokedMs <= settledMs(write) && write.invokedMs <= settledMs(change);
+}
+
+function settledMs({ outcome, completedMs = Infinity }: RegisterChange): number {
+  return outcome === 'done' ? completedMs : Infinity;
 }
 
 function isPlain(operation: RegisterOperation): operation is RegisterChange {
@@ -34,8 +45,7 @@ function answeredLater(write: RegisterChange): RegisterChange {
 function mayHaveSeenEarly(look: RegisterOperation, write: RegisterChange): boolean {
   if (look.kind === 'change' && look.outcome !== 'unmet') return false;
   const { invokedMs, completedMs = Infinity, found } = look;
-  const acknowledgedMs = write.outcome === 'done' ? (write.completedMs ?? Infinity) : Infinity;
-  if (completedMs < write.invokedMs || invokedMs > acknowledgedMs) return false;
+  if (completedMs < write.invokedMs || invokedMs > settledMs(write)) return false;
   if (found === undefined) return completedMs >= write.invokedMs + write.lifetimeMs;
   return found === write.value || found === SOME_VALUE;
 }

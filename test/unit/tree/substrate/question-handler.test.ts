@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { ClusterClock } from '../../../../src/ports/cluster-clock.js';
-import type { ReadOutcome } from '../../../../src/replication/quorum-reader.js';
+import type { ReadOutcome } from '../../../../src/replication/read-outcome.js';
 import type { AskKind } from '../../../../src/tree/frame.js';
 import { MAX_QUESTIONS_UNDER_WAY } from '../../../../src/tree/substrate/question-handler.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../../../src/wire/replica-codec.js';

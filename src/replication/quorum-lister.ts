@@ -1,0 +1,104 @@
+import { compareKeys } from '../basics/text.js';
+import { compareVersions, type Version } from '../basics/version.js';
+import type { Store } from '../ports/store.js';
+import type { CurrentPage, ListedKey } from '../ports/uplink.js';
+import type { ReplicaReply } from '../wire/requests.js';
+import { ownKeys, type PageQuery } from './member-lookups.js';
+import type { ReadOutcome, Unreached } from './read-outcome.js';
+import type { VoterSurvey } from './voter-survey.js';
+
+/** How many keys of a page get a quorum read at once. Each may fetch a value of 10 MiB. */
+const READS_AT_A_TIME = 16;
+
+export type ListOutcome = CurrentPage | Unreached | { readonly kind: 'overloaded' };
+
+type VoterPage = Pick<ReplicaReply<'keys'>, 'keys' | 'versions' | 'open' | 'cursor'>;
+
+/** Returns the keys whose last vote may be decided, but hasn't reached this node's store. */
+export type OpenVotes = (isSelected: (key: string) => boolean) => readonly string[];
+
+/** Returns one voter's part of a current page. */
+export function voterPage(store: Store, openVotes: OpenVotes, query: PageQuery): VoterPage {
+  const { prefix, cursor: start, limit } = query;
+  const { keys, nextCursor } = ownKeys(store, query);
+  const isWithin = (key: string): boolean =>
+    key.startsWith(prefix) &&
+    (start === undefined || compareKeys(key, start) > 0) &&
+    (nextCursor === undefined || compareKeys(key, nextCursor) <= 0);
+  const open = openVotes(isWithin).toSorted(compareKeys);
+  const cursor = open.length > limit ? open[limit - 1] : nextCursor;
+  const versions = keys.map((key) => store.lastVersion(key) as Version);
+  return { keys, versions, open: open.slice(0, limit), ...(cursor !== undefined && { cursor }) };
+}
+
+/**
+ * Lists keys through a majority of the voters. Every confirmed change is in one of their stores, or among their open
+ * votes. So if they all list a key, or none does, that is right. Any other key gets a quorum read.
+ */
+export class QuorumLister {
+  readonly #store: Store;
+  readonly #voters: VoterSurvey;
+  readonly #openVotes: OpenVotes;
+  readonly #read: (key: string) => Promise<ReadOutcome>;
+
+  constructor(store: Store, voters: VoterSurvey, openVotes: OpenVotes, read: (key: string) => Promise<ReadOutcome>) {
+    this.#store = store;
+    this.#voters = voters;
+    this.#openVotes = openVotes;
+    this.#read = read;
+  }
+
+  /** Call this only if the node has a voter list. Never rejects. */
+  async page(query: PageQuery): Promise<ListOutcome> {
+    const survey = await this.#voters.ask<'keys'>(() => ({ op: 'keys', ...query, isCurrent: true }));
+    if (survey.kind === 'unreached') return survey;
+    const pages: VoterPage[] = survey.answers.filter(({ counts }) => counts).map(({ answer }) => answer);
+    if (survey.isVoter) pages.push(voterPage(this.#store, this.#openVotes, query));
+    const { items, doubtful, nextCursor } = compared(pages, query.limit);
+    const settled = new Map<string, ListedKey>();
+    for (let at = 0; at < doubtful.length; at += READS_AT_A_TIME) {
+      for (const outcome of await Promise.all(doubtful.slice(at, at + READS_AT_A_TIME).map(this.#read))) {
+        if (outcome.kind === 'unreached' || outcome.kind === 'overloaded') return outcome;
+        if (outcome.kind === 'found')
+          settled.set(outcome.entry.key, { key: outcome.entry.key, version: outcome.entry.version });
+      }
+    }
+    if (doubtful.length === 0) return { kind: 'listed', items, nextCursor };
+    const unsure = new Set(doubtful);
+    const kept = items.flatMap((item) => (unsure.has(item.key) ? (settled.get(item.key) ?? []) : item));
+    return { kind: 'listed', items: kept, nextCursor };
+  }
+}
+
+interface Comparison {
+  /** Every key that any voter has named, in order. */
+  readonly items: readonly ListedKey[];
+  /** The keys among them that some voter lacks, or has an open vote for. */
+  readonly doubtful: readonly string[];
+  readonly nextCursor: string | undefined;
+}
+
+/** Merges pages that start at the same cursor. The result ends where the shortest page ends. */
+function compared(pages: readonly VoterPage[], limit: number): Comparison {
+  const [end] = pages.flatMap(({ cursor }) => cursor ?? []).sort(compareKeys);
+  const tally = new Map<string, { key: string; version: Version | undefined; votes: number }>();
+  for (const { keys, versions } of pages) {
+    for (const [at, key] of keys.entries()) {
+      const [known, version] = [tally.get(key), versions?.[at]];
+      if (known === undefined) tally.set(key, { key, version, votes: 1 });
+      else Object.assign(known, { version: newerOf(known.version, version), votes: known.votes + 1 });
+    }
+  }
+  for (const key of pages.flatMap(({ open = [] }) => open)) tally.set(key, { key, version: undefined, votes: 0 });
+  const all = [...tally.values()]
+    .filter(({ key }) => end === undefined || compareKeys(key, end) <= 0)
+    .sort((a, b) => compareKeys(a.key, b.key));
+  const items = all.slice(0, limit);
+  const doubtful = items.filter(({ votes }) => votes < pages.length).map(({ key }) => key);
+  return { items, doubtful, nextCursor: all.length > limit ? items.at(-1)?.key : end };
+}
+
+/** If one voter's version is unknown, so is the newest. */
+function newerOf(a: Version | undefined, b: Version | undefined): Version | undefined {
+  return a && b && (compareVersions(a, b) >= 0 ? a : b);
+}
