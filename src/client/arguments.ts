@@ -30,6 +30,11 @@ export function delayText(name: string, delay: unknown): string | undefined {
   return delay === undefined ? undefined : `${Math.min(waitingMs(name, delay), 1000 * MAX_WIRE_TTL_S)}ms`;
 }
 
+export function flag(name: string, value: boolean | undefined): boolean | undefined {
+  if (value === undefined || typeof value === 'boolean') return value;
+  throw new BadUsage(`option '${name}' must be true or false`);
+}
+
 /** Checks an optional number. */
 export function wholeNumber(
   name: string,

@@ -3,6 +3,7 @@ import {
   checkOptions,
   checkPrefix,
   dataPath,
+  flag,
   queueName,
   type RequestBody,
   tagOf,
@@ -12,6 +13,7 @@ import { type ClaimCalls, claim, claimUnrenewed, OTHERS_WAIT, type UnrenewedClai
 import { type ChangeMarks, change, decided, marksOf } from './calls/conditional.js';
 import { type Kept, keep } from './calls/keep.js';
 import { askInfo, headInfo, type KeyListPage, keyPage, listing, listKeys } from './calls/keys.js';
+import { type PlainPut, Puts } from './calls/puts.js';
 import { Turns } from './calls/turns.js';
 import { type UpdateCalls, Updates } from './calls/update.js';
 import { Values } from './calls/values.js';
@@ -20,7 +22,6 @@ import { watch } from './calls/watch.js';
 import { WriteOrder } from './calls/write-order.js';
 import type { Cipher } from './cipher.js';
 import { ASYNC_DISPOSE, Closers, clientClosed } from './closing.js';
-import { type NodeRequest, withQuery } from './connection/node-request.js';
 import type { Nodes } from './connection/nodes.js';
 import { assumedTtl } from './connection/unconfirmed-writes.js';
 import { type ClientAnswer, ReadEntry } from './entry.js';
@@ -35,18 +36,8 @@ import { MAX_POLLS } from './jobs/take.js';
 import { PrefixMirror } from './mirror/mirror.js';
 import { IF_ABSENT } from './session-format.js';
 import { Slots } from './slots.js';
-import {
-  type AskedTtl,
-  askedTtl,
-  askedTtlOrKeep,
-  checkExact,
-  optionalLifetime,
-  secondsIn,
-  TtlWarnings,
-  wantsExact,
-} from './ttls.js';
+import { type AskedTtl, askedTtl, askedTtlOrKeep, optionalLifetime, TtlWarnings, wantsExact } from './ttls.js';
 import type {
-  CallOptions,
   Change,
   ChangeWithValue,
   Claim,
@@ -57,6 +48,7 @@ import type {
   DeleteOptions,
   Entry,
   IncrementOptions,
+  KeepOptions,
   KeyInfo,
   KeysOptions,
   Listing,
@@ -64,10 +56,10 @@ import type {
   MirrorOptions,
   PlainPutOptions,
   Presence,
-  PutOptions,
   QueueInfo,
   QueueOptions,
   QueuesOptions,
+  QuorumOptions,
   ReadOptions,
   ReplaceOptions,
   Repram,
@@ -91,6 +83,7 @@ const PRESENCE_TTL_S = 300;
 export class Client implements Repram {
   readonly #nodes: Nodes;
   readonly #values: Values;
+  readonly #puts: Puts;
   readonly #turns: Turns;
   readonly #order: WriteOrder;
   readonly #updates: Updates;
@@ -98,7 +91,7 @@ export class Client implements Repram {
   readonly #cipher: Cipher | undefined;
   readonly #warn: (message: string) => void;
   readonly #ttlWarnings: TtlWarnings;
-  readonly #exactTtl: boolean;
+  readonly #defaults: TtlOptions & QuorumOptions;
   /** Calls that may wait forever, and the calls on counters and queues. */
   readonly #waits = new Closers();
   /** Claims, tasks and kept values. */
@@ -111,14 +104,20 @@ export class Client implements Repram {
   readonly #listeners = new Set<(change?: Change) => void>();
   #closed: Promise<void> | undefined;
 
-  constructor(nodes: Nodes, warn: (message: string) => void, cipher?: Cipher, exactTtl = false) {
-    this.#exactTtl = exactTtl;
+  constructor(
+    nodes: Nodes,
+    warn: (message: string) => void,
+    cipher?: Cipher,
+    defaults: TtlOptions & QuorumOptions = {},
+  ) {
+    this.#defaults = defaults;
     this.#batches = new Batches(nodes);
     this.#ttlWarnings = new TtlWarnings(warn);
     this.#cipher = cipher;
     this.#warn = warn;
     this.#nodes = nodes;
     this.#values = new Values(nodes, cipher);
+    this.#puts = new Puts(nodes);
     this.#turns = new Turns(nodes);
     this.#order = new WriteOrder(nodes.timeoutMs);
     this.#updates = new Updates(this.#updateCalls, this.#order);
@@ -135,7 +134,7 @@ export class Client implements Repram {
   }
 
   keyPage(prefix: string, after: string | undefined, limit: number): Promise<KeyListPage> {
-    return keyPage(this.#nodes, { prefix, after, signal: undefined }, limit);
+    return keyPage(this.#nodes, { prefix, after, ...this.#readingOf({}) }, limit);
   }
 
   queuesJson(prefix: string): AsyncIterable<StatsJson> {
@@ -164,7 +163,16 @@ export class Client implements Repram {
   }
 
   #wantsExact(options: TtlOptions): boolean {
-    return wantsExact(options, this.#exactTtl);
+    return wantsExact(options, this.#defaults.exactTtl ?? true);
+  }
+
+  #quorumOf({ quorum }: QuorumOptions): boolean | undefined {
+    return flag('quorum', quorum) ?? this.#defaults.quorum;
+  }
+
+  /** For waits and for reads of many keys. They have no stricter form than the default. */
+  #readingOf(options: ReadOptions): { readonly isCurrent: boolean; readonly signal: AbortSignal | undefined } {
+    return { isCurrent: this.#quorumOf(options) !== false, signal: options.signal };
   }
 
   async #bodyOf(key: string, value: unknown): Promise<RequestBody> {
@@ -194,56 +202,31 @@ export class Client implements Repram {
   }
 
   async put(key: string, value: unknown, options: PlainPutOptions = {}): Promise<Written> {
-    this.#checkCall('put', options, ['ttl', 'exactTtl', 'cache', 'signal']);
-    const asked = askedTtl('ttl', options.ttl, this.#wantsExact(options));
-    const { cache = false, signal } = options;
-    if (typeof cache !== 'boolean') throw new BadUsage("option 'cache' must be true or false");
-    const written = await this.#inOrder(key, value, signal, (body) => this.#write(key, body, asked, { signal }, cache));
-    this.#ttlWarnings.check('value', key, asked, written.ttl);
+    this.#checkCall('put', options, ['ttl', 'exactTtl', 'quorum', 'cache', 'force', 'signal']);
+    const marks = { isCache: flag('cache', options.cache), isForced: flag('force', options.force) };
+    const put = { ...this.#putOf(key, options), ...marks, signal: options.signal };
+    const written = await this.#inOrder(key, value, put.signal, (body) => this.#puts.write(put, body));
+    this.#ttlWarnings.check('value', key, put.ttl, written.ttl);
     return written;
   }
 
-  async keep(key: string, value: unknown, options: PutOptions = {}): Promise<Presence> {
-    this.#checkCall('keep', options, ['ttl', 'exactTtl', 'signal']);
-    const asked = optionalLifetime('ttl', options.ttl);
-    const ttl = asked ?? PRESENCE_TTL_S;
+  async keep(key: string, value: unknown, options: KeepOptions = {}): Promise<Presence> {
+    this.#checkCall('keep', options, ['ttl', 'exactTtl', 'quorum', 'signal']);
+    const asked = this.#putOf(key, options);
+    const put = asked.ttl === undefined ? { ...asked, ttl: PRESENCE_TTL_S, exactTtl: false } : asked;
     const kept: Kept = {
-      ttl: asked,
-      mustBeExact: this.#wantsExact(options),
       body: () => this.#bodyOf(key, typeof value === 'function' ? value() : value),
-      put: async (body, limits) => (await this.#write(key, body, ttl, limits)).ttl,
-      putExactly: async (body, limits) => (await this.#write(key, body, askedTtl('ttl', ttl, true), limits)).ttl,
-      abandoned: (given) => this.#nodes.unconfirmed.add(key, given || assumedTtl(ttl)),
-      granted: (given) => this.#ttlWarnings.check('value', key, asked, given),
+      put: async (body, limits) => (await this.#puts.write({ ...put, ...limits }, body)).ttl,
+      abandoned: (given) => this.#nodes.unconfirmed.add(key, given || assumedTtl(put.ttl)),
+      granted: (given) => this.#ttlWarnings.check('value', key, asked.ttl, given),
       failed: (error) => this.#warn(`cannot renew ${JSON.stringify(key)}, still trying: ${String(error)}`),
     };
     return this.#order.run('write', key, options.signal, () => keep(kept, this.#renewals, options.signal));
   }
 
-  async #write(
-    key: string,
-    body: RequestBody,
-    sent: AskedTtl,
-    { signal, timeoutMs }: Pick<NodeRequest, 'signal' | 'timeoutMs'>,
-    isCache = false,
-  ): Promise<Written> {
-    const path = dataPath(key);
-    const asked = secondsIn(sent);
-    const query = sent === undefined ? '' : `?ttl=${sent}`;
-    const { status, facts: told } = await this.#nodes.ask({
-      method: 'PUT',
-      path: isCache ? withQuery(path + query, 'cache=true') : path + query,
-      value: { key, ttl: sent, isCache },
-      body,
-      signal,
-      timeoutMs,
-    });
-    // Older nodes report the TTL only on reads.
-    const { ttl = asked ?? 0, version } =
-      told.ttl === undefined ? (await this.#nodes.ask({ method: 'HEAD', path, signal, timeoutMs })).facts : told;
-    checkExact(key, sent, ttl);
-    const written = { key, ttl, quorum: status === 201, version };
-    return asked === undefined || asked === ttl ? written : { ...written, adjusted: ttl > asked ? 'raised' : 'cut' };
+  #putOf(key: string, options: KeepOptions): PlainPut {
+    const exactTtl = wantsExact(options, this.#defaults.exactTtl);
+    return { key, ttl: optionalLifetime('ttl', options.ttl), exactTtl, quorum: this.#quorumOf(options) };
   }
 
   async create(key: string, value: unknown, options: CreateOptions = {}): Promise<Decided | undefined> {
@@ -256,16 +239,18 @@ export class Client implements Repram {
   }
 
   async replace(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined> {
-    this.#checkCall('replace', options, ['ttl', 'exactTtl', 'etag', 'hold', 'signal']);
+    this.#checkCall('replace', options, ['ttl', 'exactTtl', 'etag', 'hold', 'force', 'signal']);
+    return this.#replace(key, value, options, marksOf(options ?? {}));
+  }
+
+  #replace(key: string, value: unknown, options: ReplaceOptions, marks: ChangeMarks): Promise<Decided | undefined> {
     const [condition, { signal }] = [tagOf(options?.etag), options];
     const asked = askedTtlOrKeep(options.ttl, this.#wantsExact(options));
-    return this.#inOrder(key, value, signal, (body) =>
-      this.#change(key, body, asked, condition, signal, marksOf(options)),
-    );
+    return this.#inOrder(key, value, signal, (body) => this.#change(key, body, asked, condition, signal, marks));
   }
 
   async update<T>(key: string, fn: Updater<T>, options: UpdateOptions = {}): Promise<Updated<T> | undefined> {
-    this.#checkCall('update', options, ['ttl', 'exactTtl', 'initialTtl', 'hold', 'signal']);
+    this.#checkCall('update', options, ['ttl', 'exactTtl', 'initialTtl', 'hold', 'force', 'signal']);
     return this.#updates.run(key, fn, { ...options, exactTtl: this.#wantsExact(options) });
   }
 
@@ -312,7 +297,7 @@ export class Client implements Repram {
   }
 
   async delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
-    this.#checkCall('delete', options, ['etag', 'hold', 'signal']);
+    this.#checkCall('delete', options, ['etag', 'hold', 'force', 'signal']);
     // `{ etag: undefined }` is an error, so that a missing version can't turn into an unconditional delete.
     const condition = 'etag' in options ? tagOf(options.etag) : '';
     const { signal } = options;
@@ -354,6 +339,12 @@ export class Client implements Repram {
     return this.#claim(claimUnrenewed, key, options, waitedMs);
   }
 
+  /** Like `replace`, but the new value is a lock too. This renews a claim from `claimUnrenewed`. */
+  async replaceLock(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined> {
+    this.#checkCall('replace', options, ['ttl', 'exactTtl', 'etag', 'signal']);
+    return this.#replace(key, value, options, { isLock: true });
+  }
+
   /** Requests `/v1/status`. Not public: the MCP server reads its token's scope from it. */
   askStatus(signal: AbortSignal): ReturnType<Nodes['ask']> {
     return this.#nodes.ask({ method: 'GET', path: '/v1/status', signal });
@@ -387,13 +378,20 @@ export class Client implements Repram {
   readonly #claimCalls: ClaimCalls = {
     closers: this.#renewals,
     create: async (key, value, { ttl, ...marks }) => {
-      const answer = await this.#propose(key, await this.#bodyOf(key, value), ttl, IF_ABSENT, undefined, marks);
+      const answer = await this.#propose(key, await this.#bodyOf(key, value), ttl, IF_ABSENT, undefined, {
+        ...marks,
+        isLock: true,
+      });
       // Any other 412 describes the value that is in the way.
       const doOthersWait = marks.isInLine && answer.status === 412 && !answer.facts.version;
       return doOthersWait ? OTHERS_WAIT : this.#granted(key, ttl, answer);
     },
     replace: async (key, value, { ttl, etag, signal, settleMs }) =>
-      this.#change(key, await this.#bodyOf(key, value), ttl, tagOf(etag), signal, { isRenewal: true, settleMs }),
+      this.#change(key, await this.#bodyOf(key, value), ttl, tagOf(etag), signal, {
+        isRenewal: true,
+        isLock: true,
+        settleMs,
+      }),
     delete: (key, { etag, signal }) => this.#delete(key, tagOf(etag), signal),
     readHolder: async (key, signal) => {
       const answer = await this.#askValue('GET', key, { quorum: true, signal });
@@ -444,17 +442,17 @@ export class Client implements Repram {
     return this.#readEntry('getEntry', key, options);
   }
 
-  async getMany(keys: readonly string[], options: CallOptions = {}): Promise<Map<string, Entry>> {
+  async getMany(keys: readonly string[], options: ReadOptions = {}): Promise<Map<string, Entry>> {
     const entries = new Map<string, Entry>();
     for await (const entry of this.readEach(keys, options)) if (entry !== undefined) entries.set(entry.key, entry);
     return entries;
   }
 
   /** Like `getMany`, but yields one result for each key. The MCP tools use it to hold few large values at once. */
-  readEach(keys: readonly string[], options: CallOptions): AsyncIterable<Entry | undefined> {
-    this.#checkCall('getMany', options, ['signal']);
+  readEach(keys: readonly string[], options: ReadOptions): AsyncIterable<Entry | undefined> {
+    this.#checkCall('getMany', options, ['quorum', 'signal']);
     if (!Array.isArray(keys)) throw new BadUsage("getMany takes an array of keys, as in getMany(['a', 'b'])");
-    return this.#values.read(keys, { signal: options.signal });
+    return this.#values.read(keys, this.#readingOf(options));
   }
 
   async getInfo(key: string, options?: ReadOptions): Promise<KeyInfo | undefined> {
@@ -475,18 +473,19 @@ export class Client implements Repram {
   }
 
   #askValue(method: 'GET' | 'HEAD', key: string, options: ReadOptions, timeoutMs?: number): Promise<ClientAnswer> {
-    const { quorum: isQuorum = false, signal } = options;
+    const quorum = this.#quorumOf(options);
+    const [isQuorum, isCurrent] = [quorum === true, quorum === undefined];
     const path = dataPath(key) + (isQuorum ? '?consistency=quorum' : '');
-    return this.#nodes.ask({ method, path, value: { key, isQuorum }, signal, timeoutMs });
+    return this.#nodes.ask({ method, path, value: { key, isQuorum }, isCurrent, signal: options.signal, timeoutMs });
   }
 
   wait(key: string, options?: WaitOptions & { readonly for?: undefined }): Promise<Entry>;
   wait(key: string, options: WaitOptions): Promise<Entry | undefined>;
   async wait(key: string, options: WaitOptions = {}): Promise<Entry | undefined> {
-    this.#checkCall('wait', options, ['for', 'after', 'signal']);
+    this.#checkCall('wait', options, ['for', 'after', 'quorum', 'signal']);
     const { after } = options;
     dataPath(key);
-    const wait = { key, after: typeof after === 'object' ? after.version : after };
+    const wait = { key, after: typeof after === 'object' ? after.version : after, ...this.#readingOf(options) };
     const forMs = waitingMs('for', options.for);
     const answer = await this.#waits.run(options.signal, (signal) => waitFor(this.#nodes, { ...wait, signal }, forMs));
     this.#tellMirrors();
@@ -495,8 +494,8 @@ export class Client implements Repram {
 
   keys(prefix = '', options: KeysOptions = {}): Listing<string> {
     checkPrefix('keys', prefix);
-    this.#checkCall('keys', options, ['after', 'signal']);
-    const query = { prefix, after: options.after, signal: options.signal };
+    this.#checkCall('keys', options, ['after', 'quorum', 'signal']);
+    const query = { prefix, after: options.after, ...this.#readingOf(options) };
     const nodes = this.#nodes;
     return listing(async function* () {
       for await (const item of listKeys(nodes, query, false)) yield typeof item === 'string' ? item : item.key;
@@ -507,8 +506,8 @@ export class Client implements Repram {
   list(prefix?: string, options?: ListOptions): Listing<KeyInfo>;
   list(prefix = '', options: ListOptions = {}): Listing<KeyInfo> {
     checkPrefix('list', prefix);
-    this.#checkCall('list', options, ['after', 'values', 'signal']);
-    const query = { prefix, after: options.after, signal: options.signal };
+    this.#checkCall('list', options, ['after', 'values', 'quorum', 'signal']);
+    const query = { prefix, after: options.after, ...this.#readingOf(options) };
     if (options.values) return listing(() => this.#values.list(query));
     const nodes = this.#nodes;
     return listing(async function* () {

@@ -1,4 +1,4 @@
-import { bearerToken, checkOptions, milliseconds } from './arguments.js';
+import { bearerToken, checkOptions, flag, milliseconds } from './arguments.js';
 import { Cipher } from './cipher.js';
 import { Client } from './client.js';
 import type { Exchange } from './connection/exchange.js';
@@ -13,6 +13,7 @@ import type { ConnectOptions, WebSocketClass } from './types.js';
 
 const DEFAULT_URL = 'http://localhost:8080';
 const DEFAULT_TIMEOUT = '30s';
+const OPTIONS = ['timeout', 'token', 'secret', 'fetch', 'WebSocket', 'onWarning', 'exactTtl', 'quorum'];
 
 /** @param exchange replaces `fetch` for everything but streams. The commands use it */
 export function createClient(
@@ -20,7 +21,7 @@ export function createClient(
   options: ConnectOptions = {},
   exchange?: Exchange,
 ): Client {
-  checkOptions('connect', options, ['timeout', 'token', 'secret', 'fetch', 'WebSocket', 'onWarning', 'exactTtl']);
+  checkOptions('connect', options, OPTIONS);
   const { timeout = DEFAULT_TIMEOUT, token = ofEnvironment('REPRAM_CLIENT_TOKEN'), onWarning = warn } = options;
   if (typeof onWarning !== 'function') throw new BadUsage("option 'onWarning' must be a function");
   const urls = typeof nodes === 'string' ? nodes.split(',') : nodes;
@@ -34,7 +35,7 @@ export function createClient(
     new Nodes(urls, { timeoutMs, token: shown, send, Socket: webSocketOf(options), exchange, warn: onWarning }),
     onWarning,
     cipher,
-    wantsExact(options, false),
+    { exactTtl: wantsExact(options, undefined), quorum: flag('quorum', options.quorum) },
   );
 }
 

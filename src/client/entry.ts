@@ -17,6 +17,8 @@ export interface ClientAnswer {
   readonly code?: string | undefined;
   /** Whether the node said that it can't reach a majority of its cluster. */
   readonly isCutOff: boolean;
+  /** For a 202: whether the node said that its cluster can't promise confirmed writes. */
+  readonly isWeak?: boolean | undefined;
   /** Metadata of the value. */
   readonly facts: Facts;
   readonly bytes: Uint8Array<ArrayBuffer>;

@@ -11,6 +11,7 @@ import {
 } from './http-api.js';
 import { unsendableKeyText } from './key-paths.js';
 import { TimeUp } from './time.js';
+import type { Added, FailedAdd } from './types.js';
 
 /** Base class of all errors that this client throws. */
 export class ClientError extends Error {
@@ -67,11 +68,30 @@ export class NotReachable extends ClientError {
 
 /**
  * A conditional write, a delete, an increment or a call on a queue may or may not have been applied, because no
- * majority answered in time. Read the key with `quorum` to find out.
+ * majority answered in time. Read the key to find out.
  */
 export class OutcomeUnknown extends ClientError {
-  override readonly name = 'OutcomeUnknown';
+  override readonly name: string = 'OutcomeUnknown';
   override readonly code: ErrorCode = 'outcome_unknown';
+}
+
+/** A node has stored a plain write, but no majority has confirmed it. It may still take effect, or be lost. */
+export class Unconfirmed extends OutcomeUnknown {
+  override readonly name = 'Unconfirmed';
+  override readonly code: ErrorCode = 'unconfirmed';
+}
+
+/** Some tasks of `addMany` weren't queued, or may not have been. The others are in the queue. */
+export class TasksNotAdded extends ClientError {
+  override readonly name = 'TasksNotAdded';
+  override readonly code: ErrorCode = 'tasks_not_added';
+  /** One for each task, in order. */
+  readonly results: readonly (Added | FailedAdd)[];
+
+  constructor(message: string, results: readonly (Added | FailedAdd)[], options?: { readonly cause?: unknown }) {
+    super(message, options);
+    this.results = results;
+  }
 }
 
 /** The abort reason of `Claim.signal` and `Task.signal`. The claim was lost, and another client may hold it. */
@@ -122,7 +142,7 @@ export class Busy extends Refused {
 // `instanceof` accept both.
 for (const [name, Class] of Object.entries({
   ...{ ClientError, BadUsage, NotReachable, OutcomeUnknown, ClaimLost, Refused, TooLarge, Full, Busy },
-  ...{ NotReadable, SecretNeeded, WrongSecret, NotEncrypted, Damaged },
+  ...{ NotReadable, SecretNeeded, WrongSecret, NotEncrypted, Damaged, Unconfirmed, TasksNotAdded },
 })) {
   const mark = Symbol.for(`repram.${name}`);
   Object.defineProperty(Class.prototype, mark, { value: true });

@@ -15,7 +15,9 @@ export {
   OutcomeUnknown,
   Refused,
   SecretNeeded,
+  TasksNotAdded,
   TooLarge,
+  Unconfirmed,
   WrongSecret,
 } from './errors.js';
 export { createSecret } from './secrets.js';
@@ -39,6 +41,7 @@ export type {
   Entry,
   FailedAdd,
   IncrementOptions,
+  KeepOptions,
   KeyInfo,
   KeysOptions,
   Listing,
@@ -55,6 +58,7 @@ export type {
   QueueOptions,
   QueueStats,
   QueuesOptions,
+  QuorumOptions,
   ReadOptions,
   ReplaceOptions,
   Repram,

@@ -27,7 +27,7 @@ export function optionalLifetime(name: string, duration: unknown): number | unde
 }
 
 /** Returns the option `exactTtl`, or else the setting of the client or queue. */
-export function wantsExact({ exactTtl }: TtlOptions, byDefault: boolean): boolean {
+export function wantsExact<T extends boolean | undefined>({ exactTtl }: TtlOptions, byDefault: T): boolean | T {
   if (exactTtl === undefined || typeof exactTtl === 'boolean') return exactTtl ?? byDefault;
   throw new BadUsage("option 'exactTtl' must be true or false; pass the duration as usual");
 }
@@ -68,14 +68,11 @@ const SUBJECTS = {
   lease: 'leased the task',
 } as const;
 
-/** A program that computes its TTLs could otherwise get a warning for every call. */
-const MAX_WARNINGS = 10;
-
-/** Warns about changed TTLs, because few programs look at the result of a call. */
+/** Warns if a node has adjusted a TTL, because few programs look at the result of a call. */
 export class TtlWarnings {
   readonly #warn: (message: string) => void;
-  /** Up to `MAX_WARNINGS` requested TTLs for each kind of call and each of the two limits. */
-  readonly #reported = new Map<string, Set<number>>();
+  /** Each kind of call warns once about each of the two limits. */
+  readonly #reported = new Set<string>();
 
   constructor(warn: (message: string) => void) {
     this.#warn = warn;
@@ -84,10 +81,9 @@ export class TtlWarnings {
   check(kind: keyof typeof SUBJECTS, name: string, ttl: AskedTtl, given: number): void {
     const asked = secondsIn(ttl);
     if (asked === undefined || asked === given) return;
-    const limit = given > asked ? '--min-ttl; the option exactTtl allows a shorter TTL' : '--max-ttl';
-    const reported = this.#reported.get(kind + limit) ?? new Set();
-    if (reported.has(asked) || reported.size >= MAX_WARNINGS) return;
-    this.#reported.set(kind + limit, reported.add(asked));
+    const limit = given > asked ? '--min-ttl' : '--max-ttl';
+    if (this.#reported.has(kind + limit)) return;
+    this.#reported.add(kind + limit);
     const subject = `${SUBJECTS[kind]} ${JSON.stringify(name)}`;
     this.#warn(`the node ${subject} for ${given} s instead of ${asked} s because of its ${limit}`);
   }

@@ -8,13 +8,22 @@ export type Bytes = ReturnType<Uint8Array['slice']>;
 
 export interface TtlOptions {
   /**
-   * The node grants the TTL or lease that you pass, down to one second, or the call throws `Refused`. By default, the
-   * node applies its `--min-ttl` and `--max-ttl`. A call's setting overrides its queue's and its client's.
+   * By default, the node grants the TTL or lease that you pass, or the call throws `Refused`. Pass false to let the node
+   * apply its `--min-ttl` and `--max-ttl` instead. A call's setting overrides its queue's and its client's.
    */
   readonly exactTtl?: boolean | undefined;
 }
 
-export interface ConnectOptions extends TtlOptions {
+export interface QuorumOptions {
+  /**
+   * By default, a read sees every confirmed change, and a write throws `Unconfirmed` unless a majority confirms it. Pass
+   * false to use one node's own copy, which also works offline. A cluster with upstream members, `--replication` 1 or 2,
+   * or `--write-timeout 0` does that by default. There, true makes writes and reads of one key insist on a quorum.
+   */
+  readonly quorum?: boolean | undefined;
+}
+
+export interface ConnectOptions extends TtlOptions, QuorumOptions {
   /**
    * Timeout for a call, including retries on other nodes. Defaults to 30 s. Time spent waiting for a value doesn't
    * count.
@@ -65,12 +74,11 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface ReadOptions extends CallOptions {
-  /**
-   * Reads from enough nodes to see every write that reached a quorum. By default, a read returns one node's copy. Older
-   * nodes ignore this option.
-   */
-  readonly quorum?: boolean | undefined;
+export interface ReadOptions extends CallOptions, QuorumOptions {}
+
+export interface ForceOptions {
+  /** Changes the key even if it is a claim's lock. Its holder finds out only at its next renewal. */
+  readonly force?: boolean | undefined;
 }
 
 export interface PutOptions extends CallOptions, TtlOptions {
@@ -78,7 +86,9 @@ export interface PutOptions extends CallOptions, TtlOptions {
   readonly ttl?: Duration | undefined;
 }
 
-export interface PlainPutOptions extends PutOptions {
+export interface KeepOptions extends PutOptions, QuorumOptions {}
+
+export interface PlainPutOptions extends KeepOptions, ForceOptions {
   /** Fails with `Full` above 80% of the node's storage cap, so that a cache leaves room for other data. */
   readonly cache?: boolean | undefined;
 }
@@ -88,23 +98,23 @@ export type Tag = string | { readonly version: string };
 
 export interface HoldOptions {
   /**
-   * Pass false if the key is data, such as a session, rather than a lock. If most voters crash, the key then goes on
-   * from the newest surviving copy instead of being blocked until its value expires. The call doesn't wait for old
-   * claims either, so don't use this on a lock's key.
+   * What happens if most voters crash. If true, the key is blocked until its value expires, for at most a day. If false,
+   * it goes on from the newest surviving copy, which suits data such as a session. Defaults to false for `update`, and
+   * to true for the other calls.
    */
   readonly hold?: boolean | undefined;
 }
 
 export interface CreateOptions extends PutOptions, HoldOptions {}
 
-export interface ReplaceOptions extends CreateOptions {
+export interface ReplaceOptions extends CreateOptions, ForceOptions {
   /** The version to replace. `'*'` matches any existing value. */
   readonly etag: Tag;
   /** How long until the value expires. `'keep'` keeps the expiry of the value that is replaced. */
   readonly ttl?: Duration | undefined;
 }
 
-export interface UpdateOptions extends CallOptions, TtlOptions, HoldOptions {
+export interface UpdateOptions extends CallOptions, TtlOptions, HoldOptions, ForceOptions {
   /** A new TTL, which starts with this write. By default the value keeps its expiry. */
   readonly ttl?: Duration | undefined;
   /** The TTL if the call creates the key. Defaults to `ttl`, or else to one hour. */
@@ -117,13 +127,13 @@ export interface UpdateOptions extends CallOptions, TtlOptions, HoldOptions {
  */
 export type Updater<T> = (entry: Entry | undefined) => T | undefined | PromiseLike<T | undefined>;
 
-export interface DeleteOptions extends CallOptions, HoldOptions {
+export interface DeleteOptions extends CallOptions, HoldOptions, ForceOptions {
   /** Deletes the value only if it has this version. */
   readonly etag?: Tag;
 }
 
 export interface ClaimOptions extends CallOptions, TtlOptions {
-  /** How long the claim stays held if its holder dies. Defaults to 15 s. */
+  /** How long the claim stays held if its holder dies. Defaults to 15 s, and may be up to a day. */
   readonly ttl?: Duration | undefined;
   /** How long to wait if another client holds the claim. 0 means don't wait. By default there is no limit. */
   readonly wait?: Duration | undefined;
@@ -131,14 +141,14 @@ export interface ClaimOptions extends CallOptions, TtlOptions {
   readonly value?: unknown;
 }
 
-export interface WaitOptions extends CallOptions {
+export interface WaitOptions extends ReadOptions {
   /** How long to wait before returning `undefined`. 0 reads once. By default there is no limit. */
   readonly for?: Duration | undefined;
   /** Waits for a version other than this one. Pass the result of `put`, `getEntry` or `wait`, or its `version`. */
   readonly after?: string | { readonly version: string } | undefined;
 }
 
-export interface KeysOptions extends CallOptions {
+export interface KeysOptions extends ReadOptions {
   /** Starts after this key, for example to resume an earlier listing. */
   readonly after?: string | undefined;
 }
@@ -164,7 +174,7 @@ export interface Written {
   readonly ttl: number;
   /** Set if the node made the TTL longer or shorter than requested. */
   readonly adjusted?: 'raised' | 'cut';
-  /** True if a majority of the nodes stored the value. If false, at least one node has it and replication continues. */
+  /** False only if the call accepted a write that no majority has confirmed. See the option `quorum`. */
   readonly quorum: boolean;
   /** Changes with every write. */
   readonly version: string;
@@ -289,7 +299,7 @@ export interface Count {
 
 /** Defaults for the calls on a `Queue`. */
 export interface QueueOptions extends TtlOptions {
-  /** How long a task can be taken. Defaults to its delay plus one hour. */
+  /** How long a task can be taken. Defaults to its delay plus one day, within the node's limit. */
   readonly ttl?: Duration | undefined;
   /** How long a task's outcome and result are kept for `wait` and `get`. By default, no result is kept. */
   readonly resultTtl?: Duration | undefined;
@@ -437,6 +447,8 @@ export interface QueueStats {
   readonly running: number;
   readonly delayed: number;
   readonly setAside: number;
+  /** How many tasks have lately expired without having run. `undefined` on nodes of 0.9.0. */
+  readonly expired: number | undefined;
   /** Seconds since the oldest waiting task was added. `undefined` if none is waiting. */
   readonly oldestAge: number | undefined;
 }
@@ -450,8 +462,8 @@ export interface Queue {
   readonly name: string;
   /** Adds a task of up to 60 KiB. Strings and bytes are stored unchanged, and everything else as JSON. */
   add(value: unknown, options?: AddOptions): Promise<Added>;
-  /** Adds any number of tasks. It isn't atomic: it returns each task's result, which may have an `error`. */
-  addMany(tasks: Iterable<NewTask>, options?: AddManyOptions): Promise<(Added | FailedAdd)[]>;
+  /** Adds any number of tasks. It isn't atomic: if some fail, it throws `TasksNotAdded` with each task's result. */
+  addMany(tasks: Iterable<NewTask>, options?: AddManyOptions): Promise<Added[]>;
   /** Returns a task's state at once, or `undefined` if there is no such task and no outcome is kept. */
   get(id: string, options?: CallOptions): Promise<TaskStatus | undefined>;
   /**
@@ -484,8 +496,9 @@ export interface MirrorOptions {
 }
 
 /**
- * A local copy of the keys under a prefix, which keeps answering while the client is offline. Reads go to the cluster if
- * the copy can't answer them, or if they ask for a quorum. `keys`, `list` and `watch` default to the mirror's prefix.
+ * A local copy of the keys under a prefix, which keeps answering while the client is offline. A read that the copy
+ * can't answer goes to one node. With `quorum: true` it goes to a majority.
+ * `keys`, `list` and `watch` default to the mirror's prefix.
  */
 export interface Mirror
   extends Pick<
@@ -521,6 +534,7 @@ export interface Mirror
 export interface Repram {
   /**
    * Writes a value, replacing any existing one. Strings and bytes are stored unchanged, and everything else as JSON.
+   * Throws `Unconfirmed` if no majority confirms the write.
    */
   put(key: string, value: unknown, options?: PlainPutOptions): Promise<Written>;
 
@@ -571,7 +585,7 @@ export interface Repram {
   /** Returns the value with its TTL and version. */
   getEntry(key: string, options?: ReadOptions): Promise<Entry | undefined>;
   /** Reads many keys with few requests. The map follows the order of `keys`, and lacks the keys that don't exist. */
-  getMany(keys: readonly string[], options?: CallOptions): Promise<Map<string, Entry>>;
+  getMany(keys: readonly string[], options?: ReadOptions): Promise<Map<string, Entry>>;
   /** Returns the size, TTL and version without downloading the value. */
   getInfo(key: string, options?: ReadOptions): Promise<KeyInfo | undefined>;
   exists(key: string, options?: ReadOptions): Promise<boolean>;
@@ -582,10 +596,9 @@ export interface Repram {
 
   /**
    * Writes a value and keeps renewing it until you call `stop()` or the program exits. Renewals don't keep the process
-   * alive. If `value` is a function, it is called for each write. The TTL defaults to 5 minutes, and may be as short as
-   * one second.
+   * alive. If `value` is a function, it is called for each write. The TTL defaults to 5 minutes.
    */
-  keep(key: string, value: unknown, options?: PutOptions): Promise<Presence>;
+  keep(key: string, value: unknown, options?: KeepOptions): Promise<Presence>;
 
   /** Lists the keys that start with `prefix`, in sorted order. */
   keys(prefix?: string, options?: KeysOptions): Listing<string>;

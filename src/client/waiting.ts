@@ -19,6 +19,8 @@ export interface WaitLimit {
   readonly signal: AbortSignal | undefined;
   /** The caller reports each error, and starts a new wait. */
   readonly throwsAll?: boolean | undefined;
+  /** A node that is unavailable counts as having accepted the wait. */
+  readonly startsWithoutMajority?: boolean | undefined;
 }
 
 /** Asks once, and lets the node wait until `untilMs` if that is set. Returns `undefined` if nothing has come. */
@@ -75,6 +77,7 @@ export class Wait {
 
   /** Throws an error that ends the wait. Waits that failed together shouldn't all return together. */
   #roundAfter(error: unknown): number {
+    if (this.#limit.startsWithoutMajority && hasCode(error, 'unavailable')) this.accepted();
     if (!this.survives(error)) throw error;
     return ROUND_MS * (0.5 + Math.random() / 2);
   }

@@ -13,7 +13,7 @@ import { knownOf, type Turn, type Turns } from './turns.js';
  * The default TTL is a trade-off. It lets two renewals fail, each with enough time to try another node. It is also how
  * long waiters are blocked if the holder dies.
  */
-const CLAIM_TTL = '15s';
+const CLAIM_TTL_S = 15;
 
 /** Maximum time an aborted `claim()` call waits to release a claim it has just acquired, in milliseconds. */
 const LEAVING_MS = 1000;
@@ -87,17 +87,11 @@ function acquire(
   nodes: Nodes,
   turns: Turns,
   key: string,
-  {
-    ttl = CLAIM_TTL,
-    exactTtl = false,
-    wait,
-    value,
-    signal,
-    waitedMs = 0,
-  }: ClaimOptions & { readonly waitedMs?: number },
+  { ttl, exactTtl = true, wait, value, signal, waitedMs = 0 }: ClaimOptions & { readonly waitedMs?: number },
 ): Promise<Acquired | undefined> {
   dataPath(key);
-  const claimant = { repram, nodes, key, ttl: lifetime(ttl), exactTtl, text: textOf(value) };
+  const terms = ttl === undefined ? { ttl: CLAIM_TTL_S, exactTtl: false } : { ttl: lifetime(ttl), exactTtl };
+  const claimant = { repram, nodes, key, ...terms, text: textOf(value) };
   const endMs = performance.now() + waitingMs('wait', wait);
   signal?.throwIfAborted();
   return unlessAborted(

@@ -1,12 +1,12 @@
-import type { RequestBody } from '../arguments.js';
+import { flag, type RequestBody } from '../arguments.js';
 import { type NodeRequest, withQuery } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
-import { BadUsage, Refused } from '../errors.js';
+import { Refused } from '../errors.js';
 import { UNCONFIRMED_PARAMETER } from '../http-api.js';
 import { IF_ABSENT } from '../session-format.js';
 import { type AskedTtl, checkExact, secondsIn } from '../ttls.js';
-import type { Decided, HoldOptions } from '../types.js';
+import type { Decided, ForceOptions, HoldOptions } from '../types.js';
 
 /** Matches a single ETag, but not a list or `*`. */
 const ONE_TAG = /^"[^"]*"$/;
@@ -21,15 +21,16 @@ export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal' | 'isRen
   /** Makes a create fail while other claims wait for the key. Needs a `ttl`. */
   readonly isInLine?: boolean | undefined;
   readonly isData?: boolean | undefined;
+  readonly isLock?: boolean | undefined;
+  readonly isForced?: boolean | undefined;
   /** For a delete: see `UNCONFIRMED_PARAMETER`. */
   readonly unconfirmedSeconds?: number | undefined;
 }
 
-export type ChangeMarks = Pick<ChangeCall, 'isRenewal' | 'isData' | 'isInLine' | 'settleMs'>;
+export type ChangeMarks = Pick<ChangeCall, 'isRenewal' | 'isData' | 'isLock' | 'isForced' | 'isInLine' | 'settleMs'>;
 
-export function marksOf({ hold = true }: HoldOptions): ChangeMarks {
-  if (typeof hold !== 'boolean') throw new BadUsage("option 'hold' must be true or false");
-  return { isData: !hold };
+export function marksOf({ hold = true, force }: HoldOptions & ForceOptions): ChangeMarks {
+  return { isData: !flag('hold', hold), isForced: flag('force', force) };
 }
 
 /** Performs a conditional write or a delete at most once. */
@@ -41,12 +42,13 @@ export async function change(nodes: Nodes, call: ChangeCall): Promise<ClientAnsw
 }
 
 function requestOf(call: ChangeCall): NodeRequest {
-  const { method, key, path, condition, ttl, body, signal, isRenewal, settleMs, isInLine, isData } = call;
+  const { method, key, path, condition, ttl, body, signal, isRenewal, settleMs, isInLine, isData, isLock, isForced } =
+    call;
   return {
     method,
     path: withQuery(path, queryOf(call)),
     headers: headersOf(condition),
-    value: { key, ttl, condition, isInLine, isData, unconfirmedSeconds: call.unconfirmedSeconds },
+    value: { key, ttl, condition, isInLine, isData, isLock, isForced, unconfirmedSeconds: call.unconfirmedSeconds },
     body,
     signal,
     isRenewal,
@@ -57,11 +59,10 @@ function requestOf(call: ChangeCall): NodeRequest {
   };
 }
 
-function queryOf({ ttl, isInLine, isData, unconfirmedSeconds }: ChangeCall): string {
+function queryOf({ ttl, isInLine, isData, isLock, isForced, unconfirmedSeconds }: ChangeCall): string {
   const unconfirmed = unconfirmedSeconds !== undefined && `${UNCONFIRMED_PARAMETER}=${unconfirmedSeconds}`;
-  return [ttl !== undefined && `ttl=${ttl}`, isInLine && 'in_line=true', isData && 'hold=false', unconfirmed]
-    .filter(Boolean)
-    .join('&');
+  const marks = [isInLine && 'in_line=true', isData && 'hold=false', isLock && 'lock=true', isForced && 'force=true'];
+  return [ttl !== undefined && `ttl=${ttl}`, ...marks, unconfirmed].filter(Boolean).join('&');
 }
 
 function headersOf(condition: string): Readonly<Record<string, string>> {

@@ -1,7 +1,7 @@
 import type { RequestBody } from '../arguments.js';
 import { type Closers, DISPOSE } from '../closing.js';
 import type { NodeRequest } from '../connection/node-request.js';
-import { isPassing, Refused } from '../errors.js';
+import { isPassing } from '../errors.js';
 import { laterOn, onAbort, stopwatch } from '../time.js';
 import type { Presence } from '../types.js';
 
@@ -12,19 +12,12 @@ import type { Presence } from '../types.js';
 export const RENEWALS = 3;
 export const ATTEMPTS = 4;
 
-/** How long after a rejection to ask for the exact TTL again, because the node or its `--max-ttl` may have changed. */
-const EXACT_AGAIN_MS = 60_000;
-
 type Limits = Pick<NodeRequest, 'signal' | 'timeoutMs'>;
 
-/** A value to keep, and the ways to write it. Each returns the TTL that the node granted, in seconds. */
+/** A value to keep, and the way to write it. */
 export interface Kept {
-  /** The TTL that the caller asked for, in seconds. `undefined` accepts any TTL that the node grants. */
-  readonly ttl: number | undefined;
-  /** Whether a write fails if the node rejects the exact TTL. */
-  readonly mustBeExact: boolean;
   body(): Promise<RequestBody>;
-  putExactly(body: RequestBody, limits: Limits): Promise<number>;
+  /** Returns the TTL that the node granted, in seconds. */
   put(body: RequestBody, limits: Limits): Promise<number>;
   /** Reports that `stop` has interrupted a write. `ttl` is the previous write's TTL, or 0. */
   abandoned(ttl: number): void;
@@ -34,17 +27,12 @@ export interface Kept {
   failed(error: unknown): void;
 }
 
-/**
- * Renews a value in the background, with plain writes and an exact TTL. They need no majority.
- *
- * If the TTL is above the node's maximum, or if it is an upstream node, we let the node change the TTL.
- */
+/** Renews a value in the background, with plain writes. */
 class Keeper {
   /** The TTL of the last write, in seconds. */
   ttl = 0;
   readonly #kept: Kept;
   readonly #stopped = new AbortController();
-  #exactFromMs = Number.NEGATIVE_INFINITY;
   #periodMs = 0;
   #sinceWritten = stopwatch();
   #hasReported = false;
@@ -67,23 +55,10 @@ class Keeper {
     const body = await this.#kept.body();
     this.#isWriting = true;
     try {
-      await this.#writeBody(body, { signal: this.#stopped.signal, timeoutMs });
+      this.#written(await this.#kept.put(body, { signal: this.#stopped.signal, timeoutMs }));
     } finally {
       this.#isWriting = false;
     }
-  }
-
-  async #writeBody(body: RequestBody, limits: Limits): Promise<void> {
-    const kept = this.#kept;
-    if (kept.ttl !== undefined && performance.now() >= this.#exactFromMs) {
-      try {
-        return this.#written(await kept.putExactly(body, limits));
-      } catch (error) {
-        if (kept.mustBeExact || !(error instanceof Refused && error.status === 400)) throw error;
-        this.#exactFromMs = performance.now() + EXACT_AGAIN_MS;
-      }
-    }
-    this.#written(await kept.put(body, limits));
   }
 
   #written(ttl: number): void {

@@ -12,6 +12,7 @@ export interface ListQuery {
   readonly after?: string | undefined;
   readonly signal: AbortSignal | undefined;
   readonly withValues?: boolean;
+  readonly isCurrent?: boolean;
   /** Restricts the query to these nodes. */
   readonly urls?: readonly string[];
   /** See `NodeRequest.isOptional`. */
@@ -42,14 +43,15 @@ export interface KeyListPage {
 /** A cursor is just a key, so any node can continue a listing. */
 export async function keyPage(
   nodes: Nodes,
-  { prefix, after, signal, urls, withValues, isOptional }: ListQuery,
+  { prefix, after, signal, urls, withValues, isCurrent, isOptional }: ListQuery,
   limit: number,
   withDetails = false,
 ): Promise<KeyListPage> {
   const query = new URLSearchParams({ prefix, limit: String(limit), ...(withDetails && { details: 'true' }) });
   if (withValues) query.set('values', 'true');
   if (after) query.set('cursor', after);
-  const page = pageOf((await nodes.ask({ method: 'GET', path: `/v1/keys?${query}`, signal, isOptional }, urls)).bytes);
+  const request = { method: 'GET', path: `/v1/keys?${query}`, signal, isCurrent, isOptional } as const;
+  const page = pageOf((await nodes.ask(request, urls)).bytes);
   if (after && page.next_cursor === after) throw new Refused('the node returned the same page of keys twice', 200);
   return page;
 }

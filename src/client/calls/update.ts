@@ -111,7 +111,7 @@ export class Updates {
 function checked<T>(
   key: string,
   fn: Updater<T>,
-  { ttl = KEEP_TTL, initialTtl, exactTtl = false, hold, signal }: UpdateOptions,
+  { ttl = KEEP_TTL, initialTtl, exactTtl = true, hold = false, force, signal }: UpdateOptions,
 ): UpdateCall<T> {
   dataPath(key);
   if (typeof fn !== 'function')
@@ -124,7 +124,7 @@ function checked<T>(
     key,
     fn,
     ttl: asked,
-    marks: marksOf({ hold }),
+    marks: marksOf({ hold, force }),
     initialTtl: initialTtl === undefined ? fallback : askedTtl('initialTtl', initialTtl, exactTtl),
     signal,
   };

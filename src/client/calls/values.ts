@@ -21,7 +21,7 @@ const UNSUPPORTED: readonly number[] = [403, 404, 405];
 /** A key with whatever the node sent about it. `undefined` stands for a key that has no value. */
 type Item = string | ValueMetadata | undefined;
 
-type Limits = Pick<ListQuery, 'signal' | 'urls'>;
+type Limits = Pick<ListQuery, 'signal' | 'urls' | 'isCurrent'>;
 
 /**
  * Turns the items of listings, watches and `/v1/read` into entries. If the node left a value out, or is an upstream
@@ -37,11 +37,12 @@ export class Values {
   }
 
   /** Returns `undefined` if the key has no value by now. */
-  async entryOf(item: Item, { signal, urls }: Limits): Promise<Entry | undefined> {
+  async entryOf(item: Item, { signal, urls, isCurrent }: Limits): Promise<Entry | undefined> {
     if (item === undefined) return undefined;
     const key = typeof item === 'string' ? item : item.key;
     const answer =
-      included(item) ?? (await this.#nodes.ask({ method: 'GET', path: dataPath(key), value: { key }, signal }, urls));
+      included(item) ??
+      (await this.#nodes.ask({ method: 'GET', path: dataPath(key), value: { key }, isCurrent, signal }, urls));
     if (answer.status === 404) return undefined;
     return new ReadEntry(key, answer, await this.#cipher?.tryDecrypt(key, answer.bytes));
   }
@@ -79,6 +80,7 @@ export class Values {
       method: 'POST',
       path: '/v1/read',
       body: JSON.stringify({ keys }),
+      isCurrent: limits.isCurrent,
       signal: limits.signal,
     } as const;
     if (sizeOf(request.body, MAX_REQUEST_BYTES) > MAX_REQUEST_BYTES)

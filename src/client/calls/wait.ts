@@ -12,6 +12,7 @@ interface ValueWait {
   readonly key: string;
   /** The version the caller already has. */
   readonly after: string | undefined;
+  readonly isCurrent?: boolean;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -19,17 +20,19 @@ interface ValueWait {
 export function waitFor(nodes: Nodes, wait: ValueWait, forMs: number): Promise<ClientAnswer | undefined> {
   const endMs = performance.now() + forMs;
   let last: number | undefined;
-  return new Wait(nodes, { endMs, signal: wait.signal }).run<ClientAnswer>(async (untilMs) => {
-    // The value is often there already, and a plain read needs no session.
-    const isFirst = last === undefined;
-    // Drop the ETag once the value is deleted, or the node would return 404 immediately instead of waiting.
-    const asked = last === 404 ? { ...wait, after: undefined } : wait;
-    // Silence doesn't prove that the key is missing, so a read follows a poll that we ended.
-    const answer = (!isFirst && (await pollValue(nodes, asked, untilMs))) || (await nodes.ask(readOf(asked)));
-    last = answer.status;
-    if (answer.status === 200 && answer.facts.version !== wait.after) return answer;
-    return isFirst && performance.now() < endMs ? AGAIN : undefined;
-  });
+  return new Wait(nodes, { endMs, signal: wait.signal, startsWithoutMajority: true }).run<ClientAnswer>(
+    async (untilMs) => {
+      // The value is often there already, and a plain read needs no session.
+      const isFirst = last === undefined;
+      // Drop the ETag once the value is deleted, or the node would return 404 immediately instead of waiting.
+      const asked = last === 404 ? { ...wait, after: undefined } : wait;
+      // Silence doesn't prove that the key is missing, so a read follows a poll that we ended.
+      const answer = (!isFirst && (await pollValue(nodes, asked, untilMs))) || (await nodes.ask(readOf(asked)));
+      last = answer.status;
+      if (answer.status === 200 && answer.facts.version !== wait.after) return answer;
+      return isFirst && performance.now() < endMs ? AGAIN : undefined;
+    },
+  );
 }
 
 /** Nodes wait only for whole seconds. If less time is left, this ends the long poll early and returns `undefined`. */
@@ -49,9 +52,9 @@ export async function pollValue(
   }
 }
 
-function readOf({ key, after, signal }: ValueWait): NodeRequest {
+function readOf({ key, after, isCurrent, signal }: ValueWait): NodeRequest {
   // Older nodes have no ETags, and their CORS policy doesn't allow this header.
   const known = after?.endsWith('"') ? after : undefined;
   const headers = known === undefined ? {} : { 'if-none-match': known };
-  return { method: 'GET', path: dataPath(key), headers, value: { key, known }, signal };
+  return { method: 'GET', path: dataPath(key), headers, value: { key, known }, isCurrent, signal };
 }

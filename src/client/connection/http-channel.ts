@@ -12,6 +12,7 @@ import {
   NODE_HEADER,
   READY_PATH,
   REQUEST_ID_PARAMETER,
+  WEAK_HEADER,
 } from '../http-api.js';
 import { KeyPaths } from '../key-paths.js';
 import { MAX_BODY_BYTES } from '../session-format.js';
@@ -103,8 +104,9 @@ export class HttpChannel {
 
   /** A first request gets longer than one on an idle connection, because the line may simply be slow. */
   #droppedMsOf(call: NodeRequest): number {
-    if (this.#liveness.responses === 0) return needsQuorum(call) ? QUORUM_MS : DROPPED_MS;
-    return needsQuorum(call) && this.#liveness.wasHeardWithin(STALE_MS) ? QUORUM_MS : LEAVE_MS;
+    const mayBeQueued = needsQuorum(call) || call.isCurrent;
+    if (this.#liveness.responses === 0) return mayBeQueued ? QUORUM_MS : DROPPED_MS;
+    return mayBeQueued && this.#liveness.wasHeardWithin(STALE_MS) ? QUORUM_MS : LEAVE_MS;
   }
 
   /** A large upload or a first download may only be slow, and would start over. */
@@ -257,5 +259,6 @@ function answerIn(url: string, call: NodeRequest, response: HttpReply): ClientAn
   const isUnknownPath = status === 404 && call.method !== 'DELETE' && size > 0;
   if (!isFromNode(response) || !isExpected(call, status) || isUnknownPath) return refusal(url, response, body);
   const code = status < 400 ? undefined : (response.headers.get(ERROR_HEADER) ?? undefined);
-  return { status, code, isCutOff: response.headers.has(CUT_OFF_HEADER), facts, bytes: body };
+  const [isCutOff, isWeak] = [response.headers.has(CUT_OFF_HEADER), response.headers.has(WEAK_HEADER)];
+  return { status, code, isCutOff, isWeak, facts, bytes: body };
 }

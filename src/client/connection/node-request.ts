@@ -1,4 +1,5 @@
 import type { RequestBody } from '../arguments.js';
+import { CURRENT_PARAMETER } from '../http-api.js';
 import { OPERATIONS } from '../session-format.js';
 import type { Stopwatch } from '../time.js';
 import type { AskedTtl } from '../ttls.js';
@@ -22,13 +23,15 @@ export interface NodeRequest {
   /** The caller can do without the answer, so the call doesn't wait for a busy node that is cut off. */
   readonly isOptional?: boolean | undefined;
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';
-  /** Includes the query string, except a wait and the part in `job`. */
+  /** Includes the query string, except a wait, `isCurrent` and the part in `job`. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: RequestBody | undefined;
   /** The same call in the form that a session needs. Set only for calls that read or write a value. */
   readonly value?: ValueCall;
   readonly job?: JobCall;
+  /** Makes a read see every confirmed change. See `CURRENT_PARAMETER`. */
+  readonly isCurrent?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
   /** Overrides the client's timeout. */
   readonly timeoutMs?: number | undefined;
@@ -73,6 +76,10 @@ interface ValueCall {
   /** Set by `hold: false`. */
   readonly isData?: boolean | undefined;
   readonly isCache?: boolean | undefined;
+  /** Marks the value as a lock. */
+  readonly isLock?: boolean | undefined;
+  /** Changes the key even if it is a lock. */
+  readonly isForced?: boolean | undefined;
   /** For a delete: see `UNCONFIRMED_PARAMETER`. */
   readonly unconfirmedSeconds?: number | undefined;
 }
@@ -119,8 +126,11 @@ export function waitMsOf({ untilMs, job }: NodeRequest): number {
 }
 
 export function pathOf(call: NodeRequest, url: string, canFailOver: boolean): string {
-  const [{ path, job }, waitMs] = [call, waitMsOf(call)];
-  if (job !== undefined) return withQuery(path, job.query(url, waitMs));
+  const [{ job, value, isCurrent }, waitMs] = [call, waitMsOf(call)];
+  if (job !== undefined) return withQuery(call.path, job.query(url, waitMs));
+  // 0.9.0 ignores `current`, but it can read one key from a quorum.
+  const forOlder = value !== undefined && waitMs === 0 ? 'consistency=quorum&' : '';
+  const path = isCurrent ? withQuery(call.path, `${forOlder}${CURRENT_PARAMETER}=true`) : call.path;
   if (waitMs > 0) return withFailover(withQuery(path, `wait=${waitMs / 1000}s`), canFailOver);
   return withFailover(path, canFailOver && kindOf(call) === 'put');
 }

@@ -1,7 +1,7 @@
 import { KEEP_TTL } from '../../wire/conditional-change.js';
 import type { RequestBody } from '../arguments.js';
 import { type ClientAnswer, whole } from '../entry.js';
-import { MAX_BODY_BYTES, OPERATIONS } from '../session-format.js';
+import { CURRENT_READ, MAX_BODY_BYTES, OPERATIONS } from '../session-format.js';
 import { type AskedTtl, isExact, secondsIn } from '../ttls.js';
 import { type NodeRequest, waitMsOf } from './node-request.js';
 import type { SessionAnswer, SessionCall } from './session-frames.js';
@@ -21,25 +21,32 @@ export function sessionCallOf(call: NodeRequest, url: string, canFailOver: boole
 }
 
 function valueCallOf(
-  { method, value, body = '' }: NodeRequest,
+  { method, value, isCurrent = false, body = '' }: NodeRequest,
   waitMs: number,
   canFailOver: boolean,
 ): SessionCall | undefined {
-  if (value === undefined || method === 'POST') return undefined;
-  const ttl = secondsIn(value.ttl) ?? 0;
-  const { key, isQuorum = false, known = '', condition, isInLine, isData, isCache } = value;
+  if (value === undefined || value.isForced || method === 'POST') return undefined;
+  const ttl = isCurrent ? CURRENT_READ : (secondsIn(value.ttl) ?? 0);
+  const { key, known = '', condition, isInLine, isLock, isData, isCache } = value;
+  const isQuorum = isCurrent || value.isQuorum === true;
   if (method === 'DELETE') {
     const { unconfirmedSeconds = 0 } = value;
     return { operation: OPERATIONS.DELETE, key, ttl: unconfirmedSeconds, canFailOver, isData, body: condition ?? '' };
   }
   if (value.ttl === KEEP_TTL)
-    return changeOf({ operation: OPERATIONS.CHANGE_KEEPING_EXPIRY, key, canFailOver, isData }, condition ?? '', body);
+    return changeOf(
+      { operation: OPERATIONS.CHANGE_KEEPING_EXPIRY, key, canFailOver, isLock, isData },
+      condition ?? '',
+      body,
+    );
   const operation = operationOf(method, value.ttl, condition);
-  if (condition !== undefined) return changeOf({ operation, key, ttl, canFailOver, isInLine, isData }, condition, body);
+  if (condition !== undefined)
+    return changeOf({ operation, key, ttl, canFailOver, isInLine, isLock, isData }, condition, body);
   if (waitMs > 0)
     return {
       operation: OPERATIONS.WAIT,
       key,
+      isQuorum,
       canFailOver,
       wantsMarks: true,
       isHeld: true,
@@ -86,6 +93,7 @@ export function answerOf(
     status,
     code,
     isCutOff,
+    isWeak: status === 202 && body.length > 0,
     facts: { size, ttl, expiresIn: remaining, createdMs, version: tag, fence },
     bytes: body,
   };

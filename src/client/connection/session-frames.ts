@@ -9,6 +9,7 @@ export interface SessionCall {
   readonly isData?: boolean | undefined;
   readonly isCache?: boolean | undefined;
   readonly isInLine?: boolean | undefined;
+  readonly isLock?: boolean | undefined;
   /** Whether the client has other nodes to go to. */
   readonly canFailOver?: boolean;
   readonly wantsMarks?: boolean;
@@ -73,9 +74,9 @@ export class CallBatch {
   }
 }
 
-function modeOf({ isQuorum, isInLine, isData, isCache, canFailOver, wantsMarks }: SessionCall): number {
+function modeOf({ isQuorum, isLock, isInLine, isData, isCache, canFailOver, wantsMarks }: SessionCall): number {
   if (isQuorum) return MODES.QUORUM;
-  if (isInLine) return MODES.IN_LINE;
+  if (isLock) return isInLine ? MODES.LOCK_IN_LINE : MODES.LOCK;
   if (isData) return MODES.NO_HOLD;
   if (isCache) return MODES.CACHE;
   if (canFailOver) return MODES.FAILOVER;

@@ -1,7 +1,16 @@
 import { checkOptions, delayText, taskId, wholeNumber } from '../arguments.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { ClientAnswer } from '../entry.js';
-import { BadUsage, Busy, ClientError, isDenial, isPassing, OutcomeUnknown, withCode } from '../errors.js';
+import {
+  BadUsage,
+  Busy,
+  ClientError,
+  isDenial,
+  isPassing,
+  OutcomeUnknown,
+  TasksNotAdded,
+  withCode,
+} from '../errors.js';
 import { MAX_TASKS_PER_REQUEST } from '../http-api.js';
 import { jsonIn } from '../json-answers.js';
 import { type Parameters, queryOf, randomId } from '../query.js';
@@ -59,7 +68,7 @@ export class Adds {
   }
 
   /** Sends one request at a time, so that the tasks keep their order. */
-  async many(tasks: Iterable<NewTask>, options: AddManyOptions): Promise<(Added | FailedAdd)[]> {
+  async many(tasks: Iterable<NewTask>, options: AddManyOptions): Promise<Added[]> {
     const list = listOf(tasks);
     const results = new Array<Added | FailedAdd>(list.length);
     /** The next tasks, and their positions in the list. */
@@ -85,7 +94,7 @@ export class Adds {
       outage ??= outageIn(sent);
     }
     options.signal?.throwIfAborted();
-    return results;
+    return allAdded(this.#queue, results);
   }
 
   /** Returns the results of the first tasks, and at least of one if there is any. */
@@ -177,6 +186,15 @@ function merged(options: AddManyOptions, task: NewTask): AddOptions {
   const all: Record<string, unknown> = { ...options };
   for (const [name, value] of Object.entries(task)) if (value !== undefined) all[name] = value;
   return all;
+}
+
+function allAdded(queue: string, results: (Added | FailedAdd)[]): Added[] {
+  const failures = results.filter(({ error }) => error !== undefined);
+  const cause = failures[0]?.error;
+  if (cause === undefined) return results as Added[];
+  const verb = failures.some(({ added }) => added === undefined) ? 'may not have been' : 'were not';
+  const message = `${failures.length} of ${results.length} tasks ${verb} added to '${queue}': ${cause.message}`;
+  throw new TasksNotAdded(message, results, { cause });
 }
 
 function failed(id: unknown, error: unknown): FailedAdd {

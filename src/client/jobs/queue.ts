@@ -12,7 +12,6 @@ import type {
   AddOptions,
   CallOptions,
   EndedTask,
-  FailedAdd,
   Listing,
   NewTask,
   Queue,
@@ -51,7 +50,7 @@ export class TaskQueue implements Queue {
   readonly #lease: number | undefined;
 
   constructor(context: QueueContext, name: string, options: QueueOptions) {
-    const { ttl, resultTtl, timeLimit, exactTtl = false, maxAttempts, lease } = options;
+    const { ttl, resultTtl, timeLimit, exactTtl = true, maxAttempts, lease } = options;
     this.name = queueName(name);
     this.#context = context;
     this.#adds = new Adds(context, name, {
@@ -75,7 +74,7 @@ export class TaskQueue implements Queue {
     return this.#context.calls.finish(this.#adds.one(value, options));
   }
 
-  async addMany(tasks: Iterable<NewTask>, options: AddManyOptions = {}): Promise<(Added | FailedAdd)[]> {
+  async addMany(tasks: Iterable<NewTask>, options: AddManyOptions = {}): Promise<Added[]> {
     this.#checkCall('addMany', options, [...TASK_OPTIONS, 'signal']);
     return this.#context.calls.finish(this.#adds.many(tasks, options));
   }

@@ -6,13 +6,16 @@ import type { QueueInfo, QueueStats, QueuesOptions } from '../types.js';
 
 export interface StatsJson extends Pick<QueueInfo, 'name' | 'waiting' | 'running' | 'delayed'> {
   readonly set_aside: number;
+  /** 0.9.0 doesn't send it. */
+  readonly expired?: number;
   readonly oldest_age: number | null;
   /** Only in listings. */
   readonly data_bytes?: number;
 }
 
-export function statsOf({ waiting, running, delayed, set_aside: setAside, oldest_age: age }: StatsJson): QueueStats {
-  return { waiting, running, delayed, setAside, oldestAge: age ?? undefined };
+export function statsOf(stats: StatsJson): QueueStats {
+  const { waiting, running, delayed, set_aside: setAside, expired, oldest_age: age } = stats;
+  return { waiting, running, delayed, setAside, expired, oldestAge: age ?? undefined };
 }
 
 export async function* listQueues(nodes: Nodes, options: QueuesOptions): AsyncGenerator<QueueInfo, void, undefined> {

@@ -31,7 +31,7 @@ const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
 
 interface Context {
   readonly client: Pick<Repram, 'getEntry' | 'getInfo' | 'keys' | 'list' | 'watch'> & {
-    readEach(keys: readonly string[], options: CallOptions): AsyncIterable<Entry | undefined>;
+    readEach(keys: readonly string[], options: ReadOptions): AsyncIterable<Entry | undefined>;
   };
   readonly nodes: Nodes;
   readonly cipher: Cipher | undefined;
@@ -121,47 +121,48 @@ export class PrefixMirror implements Mirror {
     return (await this.#readInfo('exists', key, options)) !== undefined;
   }
 
-  async getMany(keys: readonly string[], options: CallOptions = {}): Promise<Map<string, Entry>> {
+  async getMany(keys: readonly string[], options: ReadOptions = {}): Promise<Map<string, Entry>> {
     const entries = new Map<string, Entry>();
     for await (const entry of this.readEach(keys, options)) if (entry !== undefined) entries.set(entry.key, entry);
     return entries;
   }
 
   /** See `Client.readEach`. */
-  async *readEach(keys: readonly string[], options: CallOptions): AsyncGenerator<Entry | undefined, void, undefined> {
-    this.#checkCall('getMany', options, ['signal']);
+  async *readEach(keys: readonly string[], options: ReadOptions): AsyncGenerator<Entry | undefined, void, undefined> {
+    this.#checkCall('getMany', options, ['quorum', 'signal']);
     // The client rejects anything but an array.
-    if (!Array.isArray(keys)) return yield* this.#client.readEach(keys, options);
+    if (!Array.isArray(keys) || options.quorum) return yield* this.#client.readEach(keys, options);
     for (const key of keys) dataPath(key);
     await this.#settle(keys, options.signal);
     const found = keys.map((key) => this.#find(key));
     const others = keys.filter((_, at) => lacksValue(found[at] as Found));
-    const fetched = this.#client.readEach(others, options)[Symbol.asyncIterator]();
+    const fetched = this.#client.readEach(others, local(options))[Symbol.asyncIterator]();
     for (const held of found)
       yield lacksValue(held) ? (await fetched.next()).value : await this.#entryOf(held, 'tryDecrypt');
   }
 
   keys(prefix: string = this.prefix, options: KeysOptions = {}): Listing<string> {
     checkPrefix('keys', prefix);
-    this.#checkCall('keys', options, ['after', 'signal']);
+    this.#checkCall('keys', options, ['after', 'quorum', 'signal']);
     return listing(() => this.#keys(prefix, options));
   }
 
   async *#keys(prefix: string, options: KeysOptions): AsyncGenerator<string, void, undefined> {
-    yield* (await this.#infosUnder(prefix, options))?.map(({ key }) => key) ?? this.#client.keys(prefix, options);
+    yield* (await this.#infosUnder(prefix, options))?.map(({ key }) => key) ??
+      this.#client.keys(prefix, local(options));
   }
 
   list(prefix: string, options: ListOptions & { readonly values: true }): Listing<Entry>;
   list(prefix?: string, options?: ListOptions): Listing<KeyInfo>;
   list(prefix: string = this.prefix, options: ListOptions = {}): Listing<KeyInfo> {
     checkPrefix('list', prefix);
-    this.#checkCall('list', options, ['after', 'values', 'signal']);
+    this.#checkCall('list', options, ['after', 'values', 'quorum', 'signal']);
     return listing(() => this.#list(prefix, options));
   }
 
   async *#list(prefix: string, options: ListOptions): AsyncGenerator<KeyInfo, void, undefined> {
     const infos = await this.#infosUnder(prefix, options);
-    if (infos === undefined || !options.values) return yield* infos ?? this.#client.list(prefix, options);
+    if (infos === undefined || !options.values) return yield* infos ?? this.#client.list(prefix, local(options));
     const keys = infos.map(({ key }) => key);
     for await (const entry of this.readEach(keys, { signal: options.signal })) if (entry !== undefined) yield entry;
   }
@@ -181,10 +182,10 @@ export class PrefixMirror implements Mirror {
       find: (key) => this.#alive(key),
       entryOf: async (held, signal) => {
         if (held.value !== undefined) return this.#entryOf(held, 'tryDecrypt');
-        for await (const entry of this.#client.readEach([held.info.key], { signal })) return entry;
+        for await (const entry of this.#client.readEach([held.info.key], local({ signal }))) return entry;
         return undefined;
       },
-      keysInCluster: (signal) => this.#client.keys(prefix, { signal }),
+      keysInCluster: (signal) => this.#client.keys(prefix, local({ signal })),
       watchCluster: (more) => this.#client.watch(prefix, more),
     };
     return endableWatch(this.#watches, options.signal, (ended) =>
@@ -193,7 +194,8 @@ export class PrefixMirror implements Mirror {
   }
 
   /** Returns `undefined` if the copy can't answer. */
-  async #infosUnder(prefix: string, { after = '', signal }: KeysOptions): Promise<KeyInfo[] | undefined> {
+  async #infosUnder(prefix: string, { after = '', quorum, signal }: KeysOptions): Promise<KeyInfo[] | undefined> {
+    if (quorum) return undefined;
     const known = [...this.#follower.unconfirmed, ...Array.from(this.#copy.all(), ({ info }) => info.key)];
     await this.#settle(
       known.filter((key) => key.startsWith(prefix)),
@@ -209,12 +211,12 @@ export class PrefixMirror implements Mirror {
 
   async #readEntry(name: string, key: string, options: ReadOptions = {}): Promise<Entry | undefined> {
     const found = await this.#read(name, key, options);
-    return lacksValue(found) ? this.#client.getEntry(key, options) : this.#entryOf(found, 'decrypt');
+    return lacksValue(found) ? this.#client.getEntry(key, local(options)) : this.#entryOf(found, 'decrypt');
   }
 
   async #readInfo(name: string, key: string, options: ReadOptions = {}): Promise<KeyInfo | undefined> {
     const found = await this.#read(name, key, options);
-    if (found === 'unknown') return this.#client.getInfo(key, options);
+    if (found === 'unknown') return this.#client.getInfo(key, local(options));
     return found === 'absent' ? undefined : infoNow(found);
   }
 
@@ -259,6 +261,11 @@ export class PrefixMirror implements Mirror {
     this.#closed.signal.throwIfAborted();
     checkOptions(method, options, allowed);
   }
+}
+
+/** If the copy can't answer, the node's own copy does, so that a mirror works without a majority. */
+function local<Options extends ReadOptions>(options: Options): Options {
+  return { ...options, quorum: options.quorum ?? false };
 }
 
 function lacksValue(found: Found): boolean {
