@@ -137,7 +137,7 @@ describe('replica channel', () => {
 
   const REQUESTS = {
     read: { key, held: version, lineage: true },
-    keys: { prefix: key, cursor: key, limit: 1 },
+    keys: { prefix: key, cursor: key, limit: 1, isCurrent: true },
     job: { call: encodeCalls(calls.map((call) => ({ serial: 1, call }))), ticket: { to: 'i', serial: 1, oldest: 1 } },
     purge: { step: 'apply', ms: 1, list, entries: page },
     give: { entries, expired },
@@ -150,7 +150,11 @@ describe('replica channel', () => {
     // Only a delete has `unconfirmedSeconds`. It has no value, so it is smaller.
     change: {
       key,
-      condition: complete({ ...texts('ifMatch ifNoneMatch'), isData: true, unconfirmedSeconds: undefined }),
+      condition: complete({
+        ...texts('ifMatch ifNoneMatch'),
+        ...flags('isData isLock'),
+        unconfirmedSeconds: undefined,
+      }),
       value: { bytes, ttlSeconds: 1 },
       untilMs: 1,
       requestId: { id: 'r' },
@@ -159,6 +163,7 @@ describe('replica channel', () => {
     succeed: { after: list, ballot: version, next: list, longestSeconds: 1 },
     learn: { list, position: 1, isMerge: true, fromHash: 1 },
   };
+  const listed = times(limits.MAX_LISTED_KEYS, key);
   const REPLIES = {
     // A reply with a `lineage` has no other field.
     read: {
@@ -171,7 +176,15 @@ describe('replica channel', () => {
       ...numbers('expiredMs replicas'),
       ...flags('isCatchingUp mayLack'),
     },
-    keys: { keys: times(limits.MAX_LISTED_KEYS, key), cursor: key, mayLack: true, cover: 'whole' },
+    keys: {
+      keys: listed,
+      versions: listed.map(() => version),
+      open: listed,
+      cursor: key,
+      mayLack: true,
+      cover: 'whole',
+      witness,
+    },
     job: {
       ...encodeOutcomes([{ kind: 'aside', tasks: times(MAX_CALLS, task), cursor: 'c', entry: small }]),
       entry: small,

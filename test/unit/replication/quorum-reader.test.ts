@@ -49,7 +49,11 @@ async function outcomeOf(from: string, request: ReplicaRequest): Promise<Replica
   const envelope = { from, instance: `${from}1`, sentMs: bench.clock.nowMs(), clusterMs: bench.clock.nowMs() };
   if (request.op === 'voters') return { kind: 'ok', answer: { op: 'voters', isReady: true, gone: [], ...envelope } };
   if (request.op === 'give') {
-    for (const each of request.entries) given.push([from, each]);
+    for (const each of request.entries) {
+      given.push([from, each]);
+      const { witness, cover } = { ...(await answers.get(from)) };
+      answers.set(from, { ...(witness && { witness }), ...(cover && { cover }), version: each.version });
+    }
     return { kind: 'ok', answer: { op: 'give', taken: request.entries.length, ...envelope } };
   }
   const answer = await (answers.get(from) ?? {});
@@ -93,6 +97,16 @@ const timingOut = (ms: number): Promise<ReplicaOutcome> => bench.clock.sleep(ms)
 const held = (): string => Buffer.from(bench.store.get('k')?.bytes ?? []).toString();
 const asked = (): readonly string[] =>
   bench.transport.questions.filter(({ request }) => request.op === 'read').map(({ to }) => to.host);
+
+/** Delays a member's answer until the returned function is called. */
+function late(id: string): (answer: Omit<Read, 'op'>) => void {
+  let answer: (answer: Omit<Read, 'op'>) => void = () => undefined;
+  const answering = new Promise<Omit<Read, 'op'>>((resolve) => {
+    answer = resolve;
+  });
+  answers.set(id, answering);
+  return answer;
+}
 
 describe.each([
   ['voters', true],
@@ -156,8 +170,17 @@ describe.each([
     const { onAsk } = bench.transport;
     bench.transport.onAsk = async (to, request, timeoutMs) => {
       if (request.op !== 'give') return onAsk(to, request, timeoutMs);
-      const expired = [{ key: 'k', version: made(1000, '').version, expiresAtMs: bench.clock.nowMs() }];
-      const answer = { op: 'give', taken: 1, expired, from: 'a', instance: 'a1', sentMs: 0, clusterMs: 0 } as const;
+      const newer = { key: 'k', version: made(1000, '').version, expiresAtMs: bench.clock.nowMs() };
+      answers.set('a', expired(newer.version, 0));
+      const answer = {
+        op: 'give',
+        taken: 1,
+        expired: [newer],
+        from: 'a',
+        instance: 'a1',
+        sentMs: 0,
+        clusterMs: 0,
+      } as const;
       return { kind: 'ok', answer };
     };
     expect(await textRead()).toBe('older');
@@ -211,8 +234,9 @@ describe.each([
       const uplink = { hasCapacity: true, write: vi.fn(), change: vi.fn(), read: () => Promise.resolve(answer) };
       void bench.cluster.resign(uplink);
       expect(await textRead()).toBe('absent');
-      bench.store.put(made(500, 'newer'));
-      expect(await textRead()).toBe('newer');
+      // No majority has this write yet, so another node would still read the deletion afterwards.
+      bench.store.put(made(500, 'unsent'));
+      expect(await textRead()).toBe('absent');
     });
 
     it('is readable after it is written again', async () => {
@@ -229,16 +253,6 @@ describe.each([
     expect(await textRead()).toBe('ahead');
   });
 
-  /** Delays a member's answer until the returned function is called. */
-  function late(id: string): (answer: Omit<Read, 'op'>) => void {
-    let answer: (answer: Omit<Read, 'op'>) => void = () => undefined;
-    const answering = new Promise<Omit<Read, 'op'>>((resolve) => {
-      answer = resolve;
-    });
-    answers.set(id, answering);
-    return answer;
-  }
-
   it('returns as soon as a quorum has answered, and repairs late replicas afterwards', async () => {
     await joined('a', 'b');
     const answerLate = late('b');
@@ -249,7 +263,9 @@ describe.each([
     await bench.clock.run(0);
     expect(given.map(([to]) => to)).toEqual(['b']);
   });
+});
 
+describe('QuorumReader without a voter list', () => {
   it('updates its own copy from a late answer that is newer', async () => {
     await joined('a', 'b');
     const answerLate = late('b');
@@ -259,9 +275,7 @@ describe.each([
     await bench.clock.run(0);
     expect([held(), given.map(([to]) => to)]).toEqual(['newest', ['a']]);
   });
-});
 
-describe('QuorumReader without a voter list', () => {
   it('fails as soon as a quorum is impossible', async () => {
     await joined('a', 'b');
     answers.set('a', 'refused').set('b', 'refused');
@@ -422,7 +436,8 @@ describe('a read under a voter list', () => {
   it('asks only the voters, and needs a majority of them', async () => {
     answers.set('c', { ...vote('c'), entry: made(1000, 'newest') });
     expect(await textRead()).toBe('newest');
-    expect(asked()).toEqual([...'abcde'].map((id) => `${id}.test`));
+    // The two that lacked the value are asked again, after they have been given it.
+    expect(asked()).toEqual([...'abcdeab'].map((id) => `${id}.test`));
   });
 
   it.each<[string, ScriptedRead]>([

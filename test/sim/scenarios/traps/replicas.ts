@@ -205,17 +205,22 @@ export const quorumReads: Scenario = {
   },
 };
 
-/** A read finds a write that only its own node has so far. That node is then cut off, and another node reads the key. */
+/** A write reaches one more node before its own node is cut off. That node reads it and is cut off too. A third one reads. */
 export const overlappingReads: Scenario = {
   name: 'overlapping-reads',
   summary: 'a quorum read overlaps a plain write that is slow to spread; a later quorum read must not go back',
   play: async (world, oracle) => {
-    const { nodes } = await running(new SimCluster(world), 3);
-    const [writer, other] = nodes;
-    if (writer === undefined || other === undefined) return;
+    const { nodes } = await running(new SimCluster(world), 5);
+    const [writer, first, second] = nodes;
+    if (writer === undefined || first === undefined || second === undefined) return;
     const areVoters = (): boolean => nodes.every(({ metrics }) => metrics.value('repram_voters') === nodes.length);
     await reached(world, 'all nodes are voters', areVoters, VOTERS_MS);
-    const [{ contenders, network }, rest] = [world, nodes.slice(1).map(({ machine }) => machine)];
+    const { contenders, network } = world;
+    const machines = nodes.map(({ machine }) => machine);
+    const cutOff = (count: number): void => {
+      network.heal();
+      network.partition([machines.slice(0, count), machines.slice(count)], 'refused');
+    };
     const read = async (node: SimNode, key: string): Promise<void> => {
       let isAnswered = false;
       contenders.readOnQuorum(node, key, () => {
@@ -227,13 +232,13 @@ export const overlappingReads: Scenario = {
       const key = `default/overlap-${round}`;
       contenders.put(writer, key, 600);
       await world.run(500);
-      network.partition([[writer.machine], rest], 'refused');
+      cutOff(2);
       contenders.put(writer, key, 600);
       await world.run(20);
-      network.heal();
-      await read(writer, key);
-      network.partition([[writer.machine], rest], 'refused');
-      await read(other, key);
+      cutOff(1);
+      await read(first, key);
+      cutOff(2);
+      await read(second, key);
       network.heal();
       await world.run(4 * WRITTEN_MS);
     }
