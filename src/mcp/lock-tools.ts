@@ -3,7 +3,7 @@ import { ClientError, NotReadable, withCode } from '../client/errors.js';
 import { isEncrypted } from '../client/http-api.js';
 import type { Decided, Entry } from '../client/index.js';
 import { claimIn } from './claim-text.js';
-import { lockerOf } from './lock-ids.js';
+import { claimValueOf, isHeldBy, isOfSession, lockerOf, waiterOf } from './lock-ids.js';
 import {
   DEFAULT_LEASE_S,
   EXACT_TTL,
@@ -29,22 +29,19 @@ const OWN_LOCK =
 
 interface Lock {
   readonly key: string;
-  /** Checks the value of a claim. */
-  readonly isOwn: (value: unknown) => boolean;
+  /** An issued id, without the time of arrival. */
+  readonly id: string;
 }
 
-interface Held extends Pick<Decided, 'fence' | 'ttl'> {
-  /** The value of a claim that an earlier call wrote. */
-  readonly value?: unknown;
-}
+type Held = Pick<Decided, 'fence' | 'ttl'>;
 
 interface Terms {
   readonly ttl: number;
   readonly exactTtl: boolean | undefined;
 }
 
-function lockOf(key: string, lockId: string, { session }: ToolContext): Lock {
-  return { key, isOwn: lockerOf(lockId, session).mayChange };
+function lockOf(key: string, lockId: string): Lock {
+  return { key, id: lockerOf(lockId).id };
 }
 
 interface Refusal extends TimeLeft {
@@ -59,7 +56,7 @@ async function refusalOf(key: string, usual: string, context: ToolContext): Prom
   try {
     const entry = await notes.getEntry(key, { quorum: true, signal });
     const [claim, left] = [entry && claimIn(entry), { remaining_ttl_seconds: entry?.expiresIn ?? 0 }];
-    if (claim && lockerOf(undefined, session).isOfSession(claim.value))
+    if (claim && isOfSession(claim.value, session))
       return { held_by_this_session: true, reason: `${OWN_LOCK}. Otherwise ${usual}`, ...left };
     if (entry === undefined || claim) return { reason: usual, ...left };
     if (isEncrypted(entry.bytes())) return { reason: unreadable, ...left };
@@ -71,10 +68,10 @@ async function refusalOf(key: string, usual: string, context: ToolContext): Prom
   }
 }
 
-async function ownEntry({ key, isOwn }: Lock, { notes, signal }: ToolContext): Promise<Entry | undefined> {
+async function ownEntry({ key, id }: Lock, { notes, signal }: ToolContext): Promise<Entry | undefined> {
   try {
     const entry = await notes.getEntry(key, { quorum: true, signal });
-    return entry && isOwn(claimIn(entry)?.value) ? entry : undefined;
+    return entry && isHeldBy(claimIn(entry)?.value, id) ? entry : undefined;
   } catch (error) {
     if (error instanceof NotReadable) return undefined;
     throw error;
@@ -100,10 +97,7 @@ async function changeOwn<T>(
 
 function renew(lock: Lock, terms: Terms, context: ToolContext): Promise<Held | undefined> {
   const { notes, signal } = context;
-  return changeOwn(lock, context, async (etag) => {
-    const written = await notes.replace(lock.key, etag.bytes(), { ...terms, etag, signal });
-    return written && { fence: written.fence, ttl: written.ttl, value: claimIn(etag)?.value };
-  });
+  return changeOwn(lock, context, (etag) => notes.replace(lock.key, etag.bytes(), { ...terms, etag, signal }));
 }
 
 function expiryOf(asked: number, ttl: number): Readonly<Record<string, unknown>> {
@@ -118,37 +112,31 @@ const takeLock = tool(
   'Wait in line for a lock. Renew or unlock it before it expires.',
   {
     key: z.string().describe("Not a note's key: for plan, lock plan.lock."),
-    lock_id: z.string().optional().describe('Empty at first. Never invent one.'),
+    lock_id: z.string().optional().describe('Empty at first, then the last one returned.'),
     timeout_seconds: seconds(`At most ${MAX_TAKE_WAIT_S}. 0 tries once.`),
     ...TERMS,
   },
   async ({ key, lock_id, timeout_seconds, ttl_seconds, exact_ttl }, context) => {
     const { notes, signal: cancelled, abandoned, session } = context;
-    const locker = lockerOf(lock_id, session);
+    const earlier = lock_id === undefined ? undefined : lockerOf(lock_id);
     const terms = { ttl: Math.ceil(ttl_seconds) || DEFAULT_LEASE_S, exactTtl: exact_ttl };
     const wait = Math.min(timeout_seconds, MAX_TAKE_WAIT_S);
     const signal = wait > 0 && abandoned ? AbortSignal.any([cancelled, abandoned]) : cancelled;
+    const { id, sinceMs } = waiterOf(earlier);
+    const granted = (held: Held | undefined, id: string) =>
+      held && { locked: true, lock_id: id, fence: held.fence, ...expiryOf(terms.ttl, held.ttl) };
     // An earlier call with this id may get the lock before this call waits, or while it does.
-    const resume = async (): Promise<Held | undefined> =>
-      lock_id === undefined ? undefined : renew({ key, isOwn: locker.hasTaken }, terms, { notes, signal });
-    const held: Held | undefined =
+    const resume = async () =>
+      earlier && granted(await renew({ key, id: earlier.id }, terms, { notes, signal }), earlier.id);
+    const options = { ...terms, wait, value: claimValueOf(id, session), signal };
+    const answer =
       (await resume()) ??
-      (await notes.claimUnrenewed(
-        key,
-        { ...terms, wait, value: locker.value, signal },
-        Math.max(0, Date.now() - locker.sinceMs),
-      )) ??
+      granted(await notes.claimUnrenewed(key, options, Math.max(0, Date.now() - sinceMs)), id) ??
       (await resume());
-    if (held !== undefined)
-      return {
-        locked: true,
-        lock_id: locker.idFor(held.value ?? locker.value),
-        fence: held.fence,
-        ...expiryOf(terms.ttl, held.ttl),
-      };
+    if (answer !== undefined) return answer;
     // A note doesn't end the wait early, because programs also use `create` with any value as a lock.
     const taken = `the lock is still taken after ${wait} s. To keep your place, call again with this lock_id and timeout_seconds`;
-    return { locked: false, lock_id: locker.waitingId, ...(await refusalOf(key, taken, { notes, signal, session })) };
+    return { locked: false, lock_id: `${id}.${sinceMs}`, ...(await refusalOf(key, taken, { notes, signal, session })) };
   },
 );
 
@@ -161,7 +149,7 @@ export const LOCK_TOOLS: Readonly<Record<string, Tool>> = {
     { ...HELD, ...TERMS },
     async ({ key, lock_id, ttl_seconds, exact_ttl: exactTtl }, context) => {
       const ttl = Math.ceil(ttl_seconds) || DEFAULT_LEASE_S;
-      const held = await renew(lockOf(key, lock_id, context), { ttl, exactTtl }, context);
+      const held = await renew(lockOf(key, lock_id), { ttl, exactTtl }, context);
       if (held) return { renewed: true, ...expiryOf(ttl, held.ttl) };
       const refusal = await refusalOf(key, NOT_HELD, context);
       return { renewed: false, ...refusal, reason: `${refusal.reason}. Stop the work that your lock protected` };
@@ -169,9 +157,7 @@ export const LOCK_TOOLS: Readonly<Record<string, Tool>> = {
   ),
   repram_unlock: tool('advances', 'Release your lock.', HELD, async ({ key, lock_id }, context) => {
     const { notes, signal } = context;
-    const unlocked = await changeOwn(lockOf(key, lock_id, context), context, (etag) =>
-      notes.delete(key, { etag, signal }),
-    );
+    const unlocked = await changeOwn(lockOf(key, lock_id), context, (etag) => notes.delete(key, { etag, signal }));
     return unlocked ? { unlocked } : { unlocked: false, ...(await refusalOf(key, NOT_HELD, context)) };
   }),
 };

@@ -13,8 +13,15 @@ beforeAll(async () => {
 });
 afterAll(() => node.stop());
 
-const INVENTED = ['deploy-production', '550e8400-e29b-41d4-a716-446655440000'];
-const RANDOM = '0b9d5c1e-73a8-4f26-9e41-c58d27f6a3b0';
+const INVENTED = [
+  'deploy-production',
+  '550e8400-e29b-41d4-a716-446655440000',
+  '7c9e6679-7425-40de-944b-e07fc1f90ae7',
+  '0b9d5c1e73a84f269e41c58d27f6a3b01234',
+  '0b9d5c1e73a84f269e41c58d27f6a3b01234.1772442900000',
+];
+/** A node of 0.9.0 issued this id. */
+const ISSUED = '282d423346e8be7c319368711efa4a326f8a';
 const LEFT = { remaining_ttl_seconds: expect.toSatisfy((seconds) => seconds > 500) };
 
 /** Connects two agents whose calls all name the same new key. */
@@ -36,31 +43,44 @@ async function agents(hasSession = true) {
 }
 
 describe.each([true, false])('with a session: %s', (hasSession) => {
-  test.each(hasSession ? [...INVENTED, RANDOM] : INVENTED)('agents that both choose %s take turns', async (id) => {
+  test.each(INVENTED)('every tool refuses the invented id %s', async (id) => {
+    const { key, ada } = await agents(hasSession);
+    for (const tool of ['lock', 'renew_lock', 'unlock'])
+      expect(await ada(tool, id)).toEqual({ code: 'bad_usage', error: expect.stringContaining('Leave it empty') });
+    expect(await node.client.exists(key)).toBe(false);
+  });
+
+  test.each(['', ISSUED, `${ISSUED}.1000000000000`])('agents that both start with "%s" take turns', async (id) => {
     const { ada, bob } = await agents(hasSession);
     const [held, waiting] = [await ada('lock', id), await bob('lock', id)];
     expect([held.locked, waiting.locked]).toEqual([true, false]);
-    expect(await bob('lock', waiting.lock_id)).toMatchObject({ locked: false });
-    expect(await bob('renew_lock', waiting.lock_id)).toMatchObject({ renewed: false });
-    expect(await bob('unlock', waiting.lock_id)).toMatchObject({ unlocked: false });
-    expect(await ada('unlock', id)).toEqual({ unlocked: true });
-    expect(await bob('lock', waiting.lock_id)).toMatchObject({ locked: true });
+    expect(await bob('lock', waiting.lock_id)).toMatchObject({ locked: false, lock_id: waiting.lock_id });
+    for (const other of [waiting.lock_id, ISSUED]) {
+      expect(await bob('renew_lock', other)).toMatchObject({ renewed: false });
+      expect(await bob('unlock', other)).toMatchObject({ unlocked: false });
+    }
+    expect(await ada('unlock', held.lock_id)).toEqual({ unlocked: true });
+    // The second call stands for a repeat after a lost result.
+    for (const _ of [1, 2]) expect(await bob('lock', waiting.lock_id)).toMatchObject({ locked: true });
     expect(await ada('renew_lock', held.lock_id)).toMatchObject({ renewed: false });
   });
 
-  test.each(['', ...INVENTED, RANDOM])('the id returned for "%s" works after a reconnect', async (id) => {
+  test('an id works after a reconnect', async () => {
     const { ada, bob: reconnected } = await agents(hasSession);
-    const { lock_id } = await ada('lock', id);
+    const { lock_id } = await ada('lock');
     expect(await reconnected('lock', lock_id)).toMatchObject({ locked: true, lock_id });
     expect(await reconnected('unlock', lock_id)).toEqual({ unlocked: true });
   });
 
-  test('a program repeats its first call, and keeps using its own UUID after a reconnect', async () => {
-    const { ada, bob: reconnected } = await agents(hasSession);
-    const { lock_id } = await ada('lock', RANDOM);
-    expect(await ada('lock', RANDOM)).toMatchObject({ locked: true, lock_id });
-    expect(await reconnected('renew_lock', RANDOM)).toMatchObject({ renewed: true });
-    expect(await reconnected('unlock', RANDOM)).toEqual({ unlocked: true });
+  test('a lock is written and read in the form of 0.9.0', async () => {
+    const { key, ada } = await agents(hasSession);
+    const markOf = (id: string) => `agent ${createHash('sha256').update(id).digest('hex').slice(0, 32)}`;
+    const value = hasSession ? [{ value: markOf(ISSUED) }, { value: markOf('session 1') }] : markOf(ISSUED);
+    await node.client.create(key, { holder: 'a'.repeat(32), value });
+    expect(await ada('renew_lock', ISSUED)).toMatchObject({ renewed: true });
+    expect(await ada('unlock', ISSUED)).toEqual({ unlocked: true });
+    const { lock_id } = await ada('lock');
+    expect(await node.client.get(key)).toContain(`"value":"${markOf(lock_id)}"}`);
   });
 });
 
@@ -76,22 +96,6 @@ test('a holder that asks again learns that, but not its id, and every refusal ha
   expect(await bob('renew_lock', other.lock_id)).toMatchObject({ renewed: false, ...LEFT });
   await ada('unlock', lock_id);
   expect(await ada('unlock', lock_id)).toMatchObject({ unlocked: false, remaining_ttl_seconds: 0 });
-});
-
-test.each(INVENTED)('%s works only in the session that got the lock', async (id) => {
-  const { ada, bob } = await agents();
-  await ada('lock', id);
-  expect(await bob('renew_lock', id)).toMatchObject({ renewed: false });
-  expect(await bob('unlock', id)).toMatchObject({ unlocked: false });
-  expect(await ada('lock', id)).toMatchObject({ locked: true });
-});
-
-test('locks keep the form that nodes of 0.9.0 search for', async () => {
-  const { key, ada } = await agents();
-  const markOf = (id: string) => `agent ${createHash('sha256').update(id).digest('hex').slice(0, 32)}`;
-  const { lock_id } = await ada('lock', RANDOM);
-  const entry = await node.client.getEntry(key);
-  for (const id of [RANDOM, lock_id]) expect(entry.text()).toContain(`"value":"${markOf(id)}"}`);
 });
 
 test.each(['step 1', '', '{"holder":"ada"}'])('every tool says that the note %j replaced the lock', async (note) => {
@@ -115,10 +119,11 @@ test.each([false, true])("a program's claim counts as a lock (encrypted: %s)", a
 });
 
 test('each local process is a session of its own', async () => {
-  const params = { name: 'repram_lock', arguments: { key: randomUUID(), lock_id: RANDOM } };
+  const params = { name: 'repram_lock', arguments: { key: randomUUID() } };
   const stdin = JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params });
   for (const locked of [true, false]) {
     const { stdout } = await run({ client: node.client, env: { REPRAM_URL: node.url }, stdin }, 'mcp');
-    expect(JSON.parse(JSON.parse(stdout).result.content[0].text)).toMatchObject({ locked });
+    const answer = JSON.parse(JSON.parse(stdout).result.content[0].text);
+    expect([answer.locked, answer.held_by_this_session]).toEqual([locked, undefined]);
   }
 });

@@ -96,7 +96,8 @@ describe("an agent's lock", () => {
     TOOLS[`repram_${name}`].run({ ...args }, { notes: node.client, signal: new AbortController().signal, ...context });
 
   test('survives repeated calls, which never touch the next holder', async () => {
-    const held = { key: randomUUID(), lock_id: randomUUID() };
+    const key = randomUUID();
+    const held = { key, lock_id: (await call('lock', { key })).lock_id };
     const twice = (name: string) => Promise.all([call(name, held), call(name, held)]);
     expect(await call('lock', held)).toMatchObject({ locked: true, ttl_seconds: 600, fence: expect.any(Number) });
     expect(await twice('lock')).toMatchObject([{ locked: true }, { locked: true }]);

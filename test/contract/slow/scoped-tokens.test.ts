@@ -9,6 +9,7 @@ import { PlainRoutes } from '../../../src/api/data/data-routes.js';
 import type { SessionCall } from '../../../src/client/connection/session-frames.js';
 import { OPERATIONS } from '../../../src/client/session-format.js';
 import { parseClientTokens } from '../../../src/config/tokens.js';
+import { waiterOf } from '../../../src/mcp/lock-ids.js';
 import { TOOLS } from '../../../src/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { ask, metric } from '../support/ask.js';
@@ -195,9 +196,13 @@ describe('every call', () => {
       /\{.*/.exec(await mcp('team', 'tools/list', {}))?.[0] ?? '',
     ).result.tools;
     const fields = Object.keys(listed.find((each) => each.name === name)?.inputSchema.properties ?? {});
-    const rest = Object.entries({ data: '1', id: ID, lease_id: ID, lock_id: ID, timeout_seconds: 0 }).filter(
-      ([field]) => fields.includes(field),
-    );
+    const rest = Object.entries({
+      data: '1',
+      id: ID,
+      lease_id: ID,
+      lock_id: waiterOf(undefined).id,
+      timeout_seconds: 0,
+    }).filter(([field]) => fields.includes(field));
     const subjects = fields.filter((field) => ['key', 'keys', 'queue', 'prefix'].includes(field));
     expect(subjects).not.toEqual([]);
     for (const field of subjects) {

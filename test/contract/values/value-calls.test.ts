@@ -12,6 +12,7 @@ import { Calls } from '../../../src/cluster/calls/calls.js';
 import { defaultConfig } from '../../../src/config/resolve.js';
 import { Jobs } from '../../../src/jobs/jobs.js';
 import { TaskIndex } from '../../../src/jobs/queues/task-index.js';
+import { waiterOf } from '../../../src/mcp/lock-ids.js';
 import { TOOLS } from '../../../src/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { MemoryStore } from '../../../src/store/memory-store.js';
@@ -193,7 +194,7 @@ test.each(Object.entries(TOOLS))('the MCP tool %s is counted through its calls',
     queue: 'q',
     id: 'a',
     lease_id: 'x'.repeat(16),
-    lock_id: 'x'.repeat(16),
+    lock_id: waiterOf(undefined).id,
     timeout_seconds: 0,
   };
   const args = Object.fromEntries(Object.entries(all).filter(([argument]) => argument in schema.shape));
