@@ -39,7 +39,7 @@ import { type Arguments, CURSOR_FORM, DEFAULT_ATTEMPTS, type ParameterName, type
 import { INCREMENT_PATH, QUEUE_PREFIX, QUEUES_PATH, TURN_PATH } from './paths.js';
 import { idOfCancel, idsOfAdd, queueIdOf } from './queue-ids.js';
 import type { Repeat } from './repeats.js';
-import { readTtl, TTL_RULES, type TtlRule } from './ttls.js';
+import { type Invalid, readTtl, TTL_RULES, type TtlRule } from './ttls.js';
 
 /** What a call can use. */
 export interface JobContext {
@@ -139,6 +139,10 @@ const TOO_LARGE = `Task too large: the limit is ${MAX_TASK_BYTES} bytes. Store t
 const REUSED = refusal('request_id_reused', REUSED_TEXT);
 const BAD_CURSOR = refusal('invalid_request', `Invalid cursor: expected ${CURSOR_FORM}`);
 const LONG_ERROR = Buffer.from(`the error message was longer than ${MAX_TASK_BYTES} bytes`);
+
+function invalid({ code, detail = 'Invalid request' }: Invalid): JobAnswer {
+  return refusal(code ?? 'invalid_request', detail);
+}
 
 function unknownText(parameter: string, given: RequestId | undefined): string {
   return `Outcome unknown: repeat the call with ${given === undefined ? parameter : 'the same request id'}`;
@@ -266,9 +270,9 @@ const SINGLE_CALLS = {
       const { id, requestId, isOnce } = idsOfAdd(args, data, given);
       if (delayMs >= ttlSeconds * 1000) return longDelay(ttlSeconds, ttlRange);
       const result = readTtl(TTL_RULES.result, ttlRange, args.result_ttl ?? '', '');
-      if (!result.ok) return refusal('invalid_request', result.detail ?? 'Invalid result_ttl');
+      if (!result.ok) return invalid(result);
       const limit = readTtl(TTL_RULES.attempt, ttlRange, args.time_limit ?? '', '');
-      if (!limit.ok) return refusal('invalid_request', limit.detail ?? 'Invalid time_limit');
+      if (!limit.ok) return invalid(limit);
       const [resultSeconds, limitSeconds] = [result.value || undefined, limit.value || undefined];
       const outcome = await run({
         kind: 'add',

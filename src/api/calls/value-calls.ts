@@ -75,6 +75,19 @@ export interface ChangeCall extends Call {
   ): Promise<ChangeOutcome | ChangeAnswer> | undefined;
 }
 
+export interface ChangeRequest {
+  readonly call: ChangeCall;
+  readonly key: string;
+  readonly value: Uint8Array;
+  readonly ttl: Ttl;
+  readonly condition: Condition | undefined;
+  /** The change may break a lock. */
+  readonly isForced?: boolean;
+  readonly attempt: Attempt;
+  /** The client's address, as the rate limiter sees it. */
+  readonly address: string;
+}
+
 export type ValueCall = ReadCall | WatchCall | ChangeCall;
 
 /**
@@ -120,7 +133,7 @@ export const VALUE_CALLS = {
       OPERATIONS.EXACT_CHANGE,
     ],
     permission: 'write',
-    statuses: [200, 201, 202, 400, 408, 412, 413, 422, 501, 504, 507],
+    statuses: [200, 201, 202, 400, 408, 409, 412, 413, 422, 501, 504, 507],
     repeat: { plain: 'runs again', conditional: 'first result' },
     takesValue: true,
     takesTtl: true,
@@ -146,7 +159,7 @@ export const VALUE_CALLS = {
     method: 'DELETE',
     codes: [OPERATIONS.DELETE],
     permission: 'write',
-    statuses: [200, 400, 404, 408, 412, 422, 501, 504, 507],
+    statuses: [200, 400, 404, 408, 409, 412, 422, 501, 504, 507],
     repeat: { plain: 'first result', conditional: 'first result' },
     takesValue: false,
     takesTtl: false,

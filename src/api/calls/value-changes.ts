@@ -1,28 +1,20 @@
 import type { Entry } from '../../basics/entry.js';
 import { JUST_RESUMED } from '../../jobs/jobs.js';
-import type { Attempt } from '../../network/http/attempts.js';
 import { answerToChange, type ChangeAnswer } from '../../network/http/conditions.js';
 import type { InFlight } from '../../network/http/connections.js';
 import { isMissed } from '../../network/http/deadlines.js';
 import type { WriteOutcome } from '../../replication/writes/writer.js';
-import type { ChangeOutcome, Condition } from '../../wire/conditional-change.js';
-import type { CallCore, ChangeCall, Ttl } from './value-calls.js';
+import type { ChangeOutcome } from '../../wire/conditional-change.js';
+import { hasLock, mayBreakLock, refusalOfLock } from './lock-guard.js';
+import type { CallCore, ChangeRequest } from './value-calls.js';
 
 /** The value of a change that takes none. */
 export const NO_VALUE: Uint8Array = new Uint8Array(0);
 
 const THAWING: ChangeOutcome = { kind: 'undecided', why: JUST_RESUMED };
 
-export interface ChangeRequest {
-  readonly call: ChangeCall;
-  readonly key: string;
-  readonly value: Uint8Array;
-  readonly ttl: Ttl;
-  readonly condition: Condition | undefined;
-  readonly attempt: Attempt;
-  /** The client's address, as the rate limiter sees it. */
-  readonly address: string;
-}
+type Ending = WriteOutcome | ChangeOutcome | ChangeAnswer;
+type OnEnd = (outcome: Ending, stored?: Entry) => void;
 
 /** Runs the changes that arrive over HTTP and sessions, and counts them so that a shutdown can wait for them. */
 export class ValueChanges {
@@ -42,23 +34,45 @@ export class ValueChanges {
    *   written is a separate argument.
    */
   start<Caller>(
-    { call, key, value, ttl, condition, attempt, address }: ChangeRequest,
+    request: ChangeRequest,
     caller: Caller,
     onAnswer: (answer: ChangeAnswer, written: Entry | undefined, caller: Caller) => void,
   ): void {
+    const { attempt } = request;
     let isOver = false;
-    const end = (outcome: WriteOutcome | ChangeOutcome | ChangeAnswer, stored?: Entry): void => {
+    const end: OnEnd = (outcome, stored) => {
       // A write that threw may still reach its quorum later.
       if (isOver) return;
       isOver = true;
       this.#writes.end();
-      const answer = typeof outcome === 'object' && 'status' in outcome ? outcome : answerToChange(outcome);
+      const answer = this.#answerTo(outcome);
       onAnswer(answer, answer.status < 300 ? (stored ?? answer.decided) : undefined, caller);
     };
     this.#writes.begin();
     if (isMissed(attempt.deadline, this.#core.clock)) return end('late');
     // Its sender may have repeated it elsewhere, so long ago that the id is forgotten.
     if (attempt.requestId && !attempt.deadline && this.#core.thaw?.isActive) return end(THAWING);
+    if (mayBreakLock(request) && hasLock(this.#core.store, request.key)) this.#runUnlessLocked(request, end);
+    else this.#run(request, end);
+  }
+
+  #answerTo(outcome: Ending): ChangeAnswer {
+    if (typeof outcome === 'object' && 'status' in outcome) return outcome;
+    const weakness = outcome === 'pending' ? this.#core.cluster.calls.weakness : undefined;
+    return weakness === undefined ? answerToChange(outcome) : { ...answerToChange(outcome), weakness };
+  }
+
+  #runUnlessLocked(request: ChangeRequest, end: OnEnd): void {
+    // A session reuses its attempt for the next call.
+    const { deadline, requestId, mayFailOver = false } = request.attempt;
+    const kept = { ...request, attempt: { deadline, requestId, mayFailOver } };
+    refusalOfLock(this.#core, kept).then(
+      (refusal) => (refusal === undefined ? this.#run(kept, end) : end(refusal)),
+      (error: unknown) => end(failure(error)),
+    );
+  }
+
+  #run({ call, key, value, ttl, condition, attempt, address }: ChangeRequest, end: OnEnd): void {
     try {
       void call
         .run(this.#core, key, value, ttl, condition, end, attempt, address)

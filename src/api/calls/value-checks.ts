@@ -22,7 +22,8 @@ export function keptExpiry(subject: string, condition: Condition | undefined): P
 }
 
 export function ttlRuleOf(condition: Condition | undefined): TtlRule {
-  return condition === undefined ? TTL_RULES.plain : TTL_RULES.conditional;
+  if (condition === undefined) return TTL_RULES.plain;
+  return condition.isLock ? TTL_RULES.lock : TTL_RULES.conditional;
 }
 
 /** Why the node can't answer a call now. It is sent with status 503. */
@@ -43,7 +44,16 @@ export function departureOf(state: NodeState): Unavailable | undefined {
   return refusal === 'removed' ? { text: REMOVED, retryAfter: REMOVED_FOR_S } : undefined;
 }
 
-export function failedRead(outcome: Exclude<ReadOutcome | Lookup, { readonly kind: 'found' | 'absent' }>): Unavailable {
+/** Too many requests are waiting. */
+export interface RefusedWait {
+  readonly kind: 'refused';
+  readonly why: string;
+}
+
+export type AnyRead = ReadOutcome | Lookup | RefusedWait;
+
+export function failedRead(outcome: Exclude<AnyRead, { readonly kind: 'found' | 'absent' }>): Unavailable {
+  if (outcome.kind === 'refused') return busy(outcome.why);
   if (outcome.kind === 'unsure')
     return busy(`Cannot tell ${outcome.isOutdated ? 'the current value' : 'which keys exist'}: ${outcome.why}`);
   if (outcome.kind === 'overloaded') return busy('Too many reads are waiting for a quorum');

@@ -2,8 +2,10 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Entry } from '../../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
+import { ownedText } from '../../basics/text.js';
 import {
   CREATED_AT_HEADER,
+  CURRENT_PARAMETER,
   DATA_PREFIX,
   DEFAULT_TTL_SECONDS,
   FENCE_HEADER,
@@ -16,8 +18,8 @@ import {
   SIZE_HEADER,
   TTL_HEADER,
   UNCONFIRMED_PARAMETER,
+  WEAK_HEADER,
 } from '../../client/http-api.js';
-import type { Lookup } from '../../cluster/calls/lookups.js';
 import type { Scope } from '../../config/scope.js';
 import { LIFETIME_FORM, parseWholeSeconds } from '../../config/value-types.js';
 import { whyNotServing } from '../../gossip/state/node-state.js';
@@ -73,10 +75,11 @@ import { readRequestId } from '../../wire/request-id.js';
 import { type CallCounts, countAs, countAsWait, UNTIMED } from '../calls/call-counts.js';
 import type { ClientAccess } from '../calls/client-access.js';
 import { requestIdIn, requestIdOf } from '../calls/repeats.js';
-import { readTtl } from '../calls/ttls.js';
+import { type Checked, type Invalid, readTtl } from '../calls/ttls.js';
 import { CACHE_PUT, CALL_BY_METHOD, type ChangeCall, type ReadCall, type Ttl } from '../calls/value-calls.js';
 import { NO_VALUE, ValueChanges } from '../calls/value-changes.js';
 import {
+  type AnyRead,
   busy,
   departureOf,
   failedRead,
@@ -86,6 +89,7 @@ import {
   type Unavailable,
 } from '../calls/value-checks.js';
 import type { Core } from '../parts/core.js';
+import { waitCurrent } from './current-wait.js';
 import { Waits } from './waits.js';
 
 const ALLOW: string = [...CALL_BY_METHOD.keys(), 'OPTIONS'].join(', ');
@@ -95,6 +99,7 @@ export const CONSISTENCIES = ['one', 'quorum'] as const;
 const EMPTY = new Uint8Array(0);
 
 const TEXT: RawHeaders = ['Content-Type', 'text/plain'];
+const UTF8_TEXT: RawHeaders = ['Content-Type', 'text/plain; charset=utf-8'];
 const CLOSE: RawHeaders = ['Connection', 'close'];
 const VALUE_TYPE = 'application/octet-stream';
 
@@ -151,9 +156,17 @@ export class DataRoutes {
     return { status: 200, headers, body: entry.bytes };
   }
 
+  answerToRead(outcome: ReadOutcome): HttpReply {
+    if (outcome.kind === 'found') return this.answerTo(outcome.entry);
+    if (outcome.kind === 'absent') return ABSENT;
+    const { text, retryAfter } = failedRead(outcome);
+    const headers = [...UTF8_TEXT, 'Retry-After', String(retryAfter), ...codeHeader('unavailable')];
+    return { status: 503, headers, body: Buffer.from(text) };
+  }
+
   /** Builds the response to a change. */
   replyTo(
-    { status, code, text, decided, present, retryAfter = 1 }: ChangeAnswer,
+    { status, code, text, decided, present, weakness, retryAfter = 1 }: ChangeAnswer,
     written: Entry | undefined,
     deadline: Deadline | undefined,
   ): HttpReply {
@@ -162,6 +175,7 @@ export class DataRoutes {
     if (written !== undefined) headers.push(...this.#headersOf(written, entityTag(written)));
     if (decided !== undefined) headers.push(FENCE_HEADER, String(decided.version.ms));
     if (present !== undefined) headers.push(...this.#headersOf(present, present.tag));
+    if (weakness !== undefined) headers.push(WEAK_HEADER, weakness);
     if (code !== undefined) headers.push(...codeHeader(code));
     if (status === 503) headers.push('Retry-After', String(retryAfter));
     return { status, headers, body: text };
@@ -193,13 +207,13 @@ export class DataRoutes {
     const asked = conditionOf(req.headers);
     if (!asked.ok) return this.#refuse(req, res, asked.detail ?? 'Invalid condition');
     const change = parseChange(call, this.#core.ttl, target.query, String(req.headers[TTL_FIELD] ?? ''), asked.value);
-    if (!change.ok) return this.#refuse(req, res, change.detail ?? 'Invalid query');
+    if (!change.ok) return this.#refuse(req, res, change.detail ?? 'Invalid query', change.code);
     return this.writes.during(() => this.#change(req, res, key, change.value, target.query));
   }
 
-  #refuse(req: IncomingMessage, res: ServerResponse, fault: string): void {
+  #refuse(req: IncomingMessage, res: ServerResponse, fault: string, code?: Invalid['code']): void {
     this.#malformed.inc();
-    replyText(req, res, 400, fault);
+    replyRefusal(req, res, code ?? 'invalid_request', fault);
   }
 
   async #readWithQuery(req: IncomingMessage, res: ServerResponse, key: string, target: RequestTarget): Promise<void> {
@@ -209,18 +223,20 @@ export class DataRoutes {
       const allowed = CONSISTENCIES.join(' or ');
       return this.#refuse(req, res, `Invalid consistency ${quoted(consistency)}: must be ${allowed}`);
     }
+    const current = flagIn(target.query, CURRENT_PARAMETER);
+    if (!current.ok) return this.#refuse(req, res, current.detail ?? 'Invalid current');
+    const isQuorum = current.value ? this.#core.cluster.calls.weakness === undefined : consistency === 'quorum';
     const wait = parameterIn(search, 'wait');
-    if (wait !== undefined) {
-      const seconds = parseDuration(wait) === 0 ? 0 : (parseWholeSeconds(wait) ?? Number.POSITIVE_INFINITY);
-      if (seconds > MAX_WAIT_SECONDS)
-        return this.#refuse(req, res, `Invalid wait ${quoted(wait)}: expected ${WAIT_FORM}`);
-      if (consistency === 'quorum') {
-        return this.#refuse(req, res, 'Invalid wait: cannot be combined with consistency=quorum');
-      }
-      return this.#readLater(req, res, key, seconds, target);
-    }
-    if (consistency === 'quorum') return this.#answerWith(req, res, await this.#core.cluster.calls.read(key));
-    return this.#read(req, res, key);
+    if (wait === undefined)
+      return isQuorum
+        ? this.#answerWith(req, res, await this.#core.cluster.calls.read(key))
+        : this.#read(req, res, key);
+    const seconds = parseDuration(wait) === 0 ? 0 : (parseWholeSeconds(wait) ?? Number.POSITIVE_INFINITY);
+    if (seconds > MAX_WAIT_SECONDS)
+      return this.#refuse(req, res, `Invalid wait ${quoted(wait)}: expected ${WAIT_FORM}`);
+    if (!isQuorum) return this.#readLater(req, res, key, seconds, target);
+    if (current.value) return this.#waitCurrent(req, res, key, seconds, target);
+    return this.#refuse(req, res, 'Invalid wait: cannot be combined with consistency=quorum; use current=true');
   }
 
   #read(req: IncomingMessage, res: ServerResponse, key: string): void | Promise<void> {
@@ -230,7 +246,7 @@ export class DataRoutes {
     return cluster.calls.lookups.find(key).then((outcome) => this.#answerWith(req, res, outcome));
   }
 
-  #answerWith(req: IncomingMessage, res: ServerResponse, outcome: ReadOutcome | Lookup): void {
+  #answerWith(req: IncomingMessage, res: ServerResponse, outcome: AnyRead): void {
     markCutOff(res, this.#core.tree.sendsClientsAway);
     switch (outcome.kind) {
       case 'found':
@@ -253,7 +269,7 @@ export class DataRoutes {
     seconds: number,
     target: RequestTarget,
   ): Promise<void> {
-    const { cluster, state, tree } = this.#core;
+    const { cluster, tree } = this.#core;
     const failover = flagIn(target.query, 'failover');
     if (!failover.ok) return this.#refuse(req, res, failover.detail ?? 'Invalid failover');
     let lacked: Entry | undefined;
@@ -263,20 +279,40 @@ export class DataRoutes {
       if (refusal !== undefined) return replyUnavailable(req, res, busy(refusal));
       const waiter = { key, address, isNews: isNews.bind(undefined, req), wantsCutOff: failover.value };
       countAsWait(res);
-      lacked = await this.waits.hold(waiter, seconds * 1000, (end) => {
-        // A half-close almost always means that the client is gone. Otherwise we'd only notice when a write fails.
-        onceHalfClosed(res, end);
-        onceClosed(res, end);
-      });
+      lacked = await this.waits.hold(waiter, seconds * 1000, (end) => onceGone(res, end));
       markCutOff(res, tree.sendsClientsAway);
     }
     if (lacked !== undefined) return this.#answer(req, res, valueIn(lacked), false);
-    if (!isNews(req, valueIn(this.waits.currentEntry(key)))) {
-      if (state.now.successor !== undefined) return redirect(req, res, state.now.successor, target);
-      const departure = departureOf(state.now);
-      if (departure !== undefined) return replyUnavailable(req, res, departure, state.now.isDraining ? CLOSE : []);
-    }
+    if (!isNews(req, valueIn(this.waits.currentEntry(key))) && this.#sendsAway(req, res, target)) return;
     return this.#answerWith(req, res, await cluster.calls.lookups.findCurrent(key));
+  }
+
+  async #waitCurrent(
+    req: IncomingMessage,
+    res: ServerResponse,
+    key: string,
+    seconds: number,
+    target: RequestTarget,
+  ): Promise<void> {
+    if (seconds > 0) countAsWait(res);
+    const outcome = await waitCurrent(this.#core, this.waits, {
+      key,
+      address: clientAddress(req, this.#trustProxy),
+      known: req.headers['if-none-match'],
+      ms: seconds * 1000,
+      onGone: (end) => onceGone(res, end),
+    });
+    const isFound = outcome.kind === 'found' && isNews(req, outcome.entry);
+    if (isFound || !this.#sendsAway(req, res, target)) this.#answerWith(req, res, outcome);
+  }
+
+  /** If this node is leaving, tells the client to wait elsewhere, and returns true. */
+  #sendsAway(req: IncomingMessage, res: ServerResponse, target: RequestTarget): boolean {
+    const { now } = this.#core.state;
+    const departure = departureOf(now);
+    if (now.successor !== undefined) redirect(req, res, now.successor, target);
+    else if (departure !== undefined) replyUnavailable(req, res, departure, now.isDraining ? CLOSE : []);
+    return now.successor !== undefined || departure !== undefined;
   }
 
   /**
@@ -312,7 +348,7 @@ export class DataRoutes {
     req: IncomingMessage,
     res: ServerResponse,
     key: string,
-    { call, ttl, condition }: ParsedChange,
+    { call, ttl, condition, isForced }: ParsedChange,
     query: string,
   ): Promise<void> {
     const deadline = req.headers[DEADLINE_FIELD] ?? encodedValuesIn(query, 'deadline')[0];
@@ -329,11 +365,15 @@ export class DataRoutes {
       value = body.bytes;
     }
     const { status, body, headers } = await new Promise<HttpReply>((resolve, reject) => {
-      this.changes.start({ call, key, value, ttl, condition, attempt, address }, undefined, (answer, written) => {
-        if (answer.status === 500) return reject(answer.error);
-        if (answer.outcome !== undefined) countAs(res, answer.outcome);
-        resolve(this.replyTo(answer, written, attempt.deadline));
-      });
+      this.changes.start(
+        { call, key, value, ttl, condition, isForced, attempt, address },
+        undefined,
+        (answer, written) => {
+          if (answer.status === 500) return reject(answer.error);
+          if (answer.outcome !== undefined) countAs(res, answer.outcome);
+          resolve(this.replyTo(answer, written, attempt.deadline));
+        },
+      );
     });
     // A write may have waited for its quorum until the node found that it is cut off.
     if (call.takesValue) markCutOff(res, this.#core.tree.sendsClientsAway);
@@ -356,6 +396,12 @@ function isNews(req: IncomingMessage, entry: Entry | undefined): boolean {
   return hasNews(req.headers['if-none-match'], entry);
 }
 
+/** A half-close almost always means that the client is gone. Otherwise we'd only notice when a write fails. */
+function onceGone(res: ServerResponse, end: () => void): void {
+  onceHalfClosed(res, end);
+  onceClosed(res, end);
+}
+
 function replyUnavailable(req: IncomingMessage, res: ServerResponse, why: Unavailable, more: RawHeaders = []): void {
   replyText(req, res, 503, why.text, ['Retry-After', String(why.retryAfter), ...more]);
 }
@@ -371,6 +417,7 @@ interface ParsedChange {
   readonly call: ChangeCall;
   readonly ttl: Ttl;
   readonly condition: Condition | undefined;
+  readonly isForced: boolean;
 }
 
 /** Parses the options of a change, for both the router and the fast lane. */
@@ -380,14 +427,36 @@ function parseChange(
   query: string,
   ttlField: string,
   asked: Condition | undefined,
-): Parsed<ParsedChange> {
+): Checked<ParsedChange> {
   const marked = withOptions(call, asked, query);
-  const condition = marked.ok && call.method === 'DELETE' ? withUnconfirmed(marked.value, query) : marked;
+  if (!marked.ok) return marked;
+  const condition = call.takesValue ? withLock(marked.value, query) : withUnconfirmed(marked.value, query);
   if (!condition.ok) return condition;
   const ttl = ttlIn(call, range, query, ttlField, condition.value);
   if (!ttl.ok) return ttl;
   const variant = variantOf(call, query);
-  return variant.ok ? accept({ call: variant.value, ttl: ttl.value, condition: condition.value }) : variant;
+  if (!variant.ok) return variant;
+  const force = rareFlagIn(query, 'force');
+  return force.ok
+    ? accept({ call: variant.value, ttl: ttl.value, condition: condition.value, isForced: force.value })
+    : force;
+}
+
+const UNSET: Parsed<boolean> = accept(false);
+
+/** Like `flagIn`, but doesn't parse a query that lacks the name. */
+function rareFlagIn(query: string, name: string): Parsed<boolean> {
+  return query.includes(name) ? flagIn(query, name) : UNSET;
+}
+
+function withLock(condition: Condition | undefined, query: string): Parsed<Condition | undefined> {
+  const lock = rareFlagIn(query, 'lock');
+  if (!lock.ok) return lock;
+  if (!lock.value) return accept(condition);
+  if (condition === undefined) return refuse('Invalid lock: requires If-None-Match: * or If-Match');
+  return condition.isData
+    ? refuse('lock and hold=false cannot be used together')
+    : accept({ ...condition, isLock: true });
 }
 
 /** Adds what the query says about the condition. A plain write has none, and never holds its key. */
@@ -414,8 +483,8 @@ function withUnconfirmed(condition: Condition | undefined, query: string): Parse
 }
 
 function variantOf(call: ChangeCall, query: string): Parsed<ChangeCall> {
-  if (!call.takesValue || !query.includes('cache')) return accept(call);
-  const cache = flagIn(query, 'cache');
+  if (!call.takesValue) return accept(call);
+  const cache = rareFlagIn(query, 'cache');
   return cache.ok ? accept(cache.value ? CACHE_PUT : call) : cache;
 }
 
@@ -434,7 +503,7 @@ function ttlIn(
   query: string,
   field: string,
   condition: Condition | undefined,
-): Parsed<Ttl> {
+): Checked<Ttl> {
   if (!call.takesTtl) return accept(DEFAULT_TTL_SECONDS);
   const inQuery = ttlTextIn(query);
   if ((inQuery || field) === KEEP_TTL)
@@ -449,6 +518,12 @@ function ttlIn(
  * copying.
  */
 const MAX_COPIED_BYTES = 16 * 1024;
+
+/** The queries of our clients' default reads. */
+const CURRENT_QUERIES: readonly string[] = [
+  `consistency=quorum&${CURRENT_PARAMETER}=true`,
+  `${CURRENT_PARAMETER}=true`,
+];
 
 interface PlainRouteParts {
   readonly log: Log;
@@ -480,14 +555,18 @@ export class PlainRoutes implements PlainHandler {
     const target = parseTarget(url);
     if (target === undefined) return false;
     const path = target.path.slice(DATA_PREFIX.length);
-    // A read doesn't store its key, so the key can be a substring of the request. Other requests get a copy from
+    // A local read doesn't store its key, so the key can be a substring of the request. Other requests get a copy from
     // `percentDecode`.
     const key = call.kind === 'read' && !path.includes('%') ? path : percentDecode(path);
     if (!isClientKey(key) || !access.allows(socket, request.token, call, key)) return false;
     if (call.kind === 'change')
       return call.takesValue && this.#write(call, key, target.query, request, body, socket, onAnswer);
-    const isRead = call.sendsValue && target.query === '' && body.length === 0 && fields.condition === undefined;
-    return isRead && this.#read(call, key, socket, onAnswer);
+    if (!call.sendsValue || body.length > 0 || fields.condition !== undefined) return false;
+    if (target.query === '') return this.#read(call, key, socket, onAnswer);
+    if (!CURRENT_QUERIES.includes(target.query)) return false;
+    return core.cluster.calls.weakness === undefined
+      ? this.#readCurrent(call, ownedText(key), request, socket, onAnswer)
+      : this.#read(call, key, socket, onAnswer);
   }
 
   failed(request: PlainRequest, error: unknown): HttpReply {
@@ -495,7 +574,7 @@ export class PlainRoutes implements PlainHandler {
     this.#parts.counts.count(CALL_BY_METHOD.get(request.method), 500, UNTIMED);
     return {
       status: 500,
-      headers: ['Content-Type', 'text/plain; charset=utf-8', ...codeHeader('internal_error')],
+      headers: [...UTF8_TEXT, ...codeHeader('internal_error')],
       body: Buffer.from('Internal error'),
     };
   }
@@ -513,6 +592,29 @@ export class PlainRoutes implements PlainHandler {
     if (answer.body.byteLength > MAX_COPIED_BYTES || !admission.admitsPlain(socket)) return false;
     counts.count(call, answer.status, startedMs);
     onAnswer(this.#marked(answer));
+    return true;
+  }
+
+  /** The own copy shows whether the value is small. If it has grown meanwhile, it is copied all the same. */
+  #readCurrent(call: ReadCall, key: string, request: PlainRequest, socket: Socket, onAnswer: OnAnswer): boolean {
+    const { core, access, admission, data, counts } = this.#parts;
+    const startedMs = awakeMs();
+    const own = core.store.get(key);
+    const isSmall = core.cluster.calls.lookups.trusts(key, own) && (own?.bytes.byteLength ?? 0) <= MAX_COPIED_BYTES;
+    if (!isSmall || !admission.admitsPlain(socket)) return false;
+    access.follow(socket, request.token, socket);
+    void core.cluster.calls
+      .read(key)
+      .then((outcome) => {
+        const answer = data.answerToRead(outcome);
+        counts.count(call, answer.status, startedMs);
+        return this.#marked(answer);
+      })
+      .catch((error: unknown) => this.failed(request, error))
+      .then((answer) => {
+        access.unfollow(socket);
+        onAnswer(answer);
+      });
     return true;
   }
 
@@ -537,11 +639,11 @@ export class PlainRoutes implements PlainHandler {
     const isValid = idText === undefined || requestId !== undefined;
     if (!change.ok || !isValid || query.includes('deadline=') || !admission.admitsPlain(socket)) return false;
     const attempt = { deadline: fields.deadline, requestId, mayFailOver: mayFailOverIn(query) };
-    const { call: variant, ttl, condition } = change.value;
+    const { call: variant, ttl, condition, isForced } = change.value;
     const address = networkOf(socket);
     const startedMs = awakeMs();
     access.follow(socket, token, socket);
-    const asked = { call: variant, key, value: body, ttl, condition, attempt, address };
+    const asked = { call: variant, key, value: body, ttl, condition, isForced, attempt, address };
     data.changes.start(asked, undefined, (answer, written) => {
       access.unfollow(socket);
       if (answer.status === 500) return onAnswer(this.failed(request, answer.error));

@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { RESERVED_PREFIX } from '../../basics/reserved-keys.js';
+import type { RefusalCode } from '../../client/error-codes.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import type { Scope } from '../../config/scope.js';
 import { whyNotServing } from '../../gossip/state/node-state.js';
@@ -17,16 +18,17 @@ import { clientAddress } from '../../network/http/request-admission.js';
 import { countMalformed, type RequestTarget } from '../../network/http/request-target.js';
 import type { Metrics } from '../../ports/ports.js';
 import { awakeMs } from '../../runtime/real-time.js';
-import { accept, type Parsed } from '../../runtime/text.js';
+import { accept } from '../../runtime/text.js';
 import { type RequestId, readRequestId } from '../../wire/request-id.js';
 import { type CallCounts, countAsWait } from '../calls/call-counts.js';
 import { failure, type JobAnswer, refusal } from '../calls/job-answers.js';
 import { JOB_BY_PATH, type JobRoute, jobAt, type SingleRoute } from '../calls/job-calls.js';
 import { type Arguments, parseArguments } from '../calls/job-parameters.js';
+import { hasLock, LOCK_TEXT } from '../calls/lock-guard.js';
 import { runMany } from '../calls/many-tasks.js';
 import { idInList } from '../calls/queue-ids.js';
 import { requestIdOf } from '../calls/repeats.js';
-import { readTtl } from '../calls/ttls.js';
+import { type Checked, readTtl } from '../calls/ttls.js';
 import type { Core } from '../parts/core.js';
 import { type DataRoutes, replyToBadBody } from './data-routes.js';
 
@@ -144,21 +146,23 @@ export class JobRoutes {
     const outside = scope.refusalOf(call, nameIn(call, args.value));
     if (outside !== undefined) return refusal('out_of_scope', outside);
     const ttl = this.#ttlOf(call, args.value, ttlHeader);
-    if (!ttl.ok) return this.#invalid(ttl.detail);
+    if (!ttl.ok) return this.#invalid(ttl.detail, ttl.code);
     if (call.isChange && isMissed(request.deadline, this.#core.clock)) return failure(LATE);
     const [given, requestId] = [args.value, request.requestId ?? readRequestId(args.value.request)];
     this.#data.writes.begin();
     try {
-      if (call.each === undefined) return await this.#run(call, { args: given, data, requestId }, ttl.value, request);
-      return await this.#runMany(call.each, { args: given, data, requestId }, request);
+      if (call.each !== undefined) return await this.#runMany(call.each, { args: given, data, requestId }, request);
+      const answer = await this.#run(call, { args: given, data, requestId }, ttl.value, request);
+      const isLock = answer.code === 'not_a_number' && hasLock(this.#core.store, given.key ?? '');
+      return isLock ? refusal('key_is_lock', LOCK_TEXT) : answer;
     } finally {
       this.#data.writes.end();
     }
   }
 
-  #invalid(detail = 'Invalid request'): JobAnswer {
+  #invalid(detail = 'Invalid request', code: RefusalCode = 'invalid_request'): JobAnswer {
     this.#malformed.inc();
-    return refusal('invalid_request', detail);
+    return refusal(code, detail);
   }
 
   /** Each task also counts as a call of its own, so that the metrics don't depend on how clients group their calls. */
@@ -166,7 +170,7 @@ export class JobRoutes {
     const startedMs = awakeMs();
     const run = (task: CallInput): JobAnswer | Promise<JobAnswer> => {
       const ttl = this.#ttlOf(each, task.args, request.ttlHeader ?? '');
-      return ttl.ok ? this.#run(each, task, ttl.value, request) : this.#invalid(ttl.detail);
+      return ttl.ok ? this.#run(each, task, ttl.value, request) : this.#invalid(ttl.detail, ttl.code);
     };
     return runMany(each, args, data, async (task, at) => {
       const answer = task.ok
@@ -200,7 +204,7 @@ export class JobRoutes {
   readonly #hasTasks = (queue: string): boolean => (this.#core.jobs.index.queue(queue)?.waiting ?? 0) > 0;
 
   /** The default TTL starts after any delay. */
-  #ttlOf({ ttl }: JobRoute, args: Partial<Arguments>, header: string): Parsed<number> {
+  #ttlOf({ ttl }: JobRoute, args: Partial<Arguments>, header: string): Checked<number> {
     if (ttl === undefined) return accept(0);
     const rule = args.delay ? { ...ttl, defaultSeconds: ttl.defaultSeconds + Math.ceil(args.delay / 1000) } : ttl;
     return readTtl(rule, this.#core.ttl, args[ttl.name] ?? '', header);

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Entry } from '../../basics/entry.js';
-import type { Lookups } from '../../cluster/calls/lookups.js';
+import { CURRENT_PARAMETER } from '../../client/http-api.js';
 import type { Scope } from '../../config/scope.js';
 import type { AnswerWriter, BodyParts } from '../../network/http/answers.js';
 import {
@@ -14,15 +14,18 @@ import {
 import { countMalformed, flagIn, parameterIn, type RequestTarget } from '../../network/http/request-target.js';
 import type { Metrics } from '../../ports/ports.js';
 import type { KeyQuery, Store } from '../../ports/store.js';
+import type { ListedKey } from '../../ports/uplink.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 import { factsOf } from '../../store/entry-facts.js';
 import type { EntryFacts } from '../../store/key-json.js';
 import { inlineEntry, valuesIn } from '../calls/inline-values.js';
 import type { Core } from '../parts/core.js';
-import { entriesOf, pagesOf, replyUnsure } from './borrowed-keys.js';
+import { entriesOf, type KeySource, pagesOf, replyUnsure, sourceOf } from './key-sources.js';
 
 const ALLOW = 'GET, HEAD, OPTIONS';
 const HEADERS: RawHeaders = [...BASE_HEADERS, 'Content-Type', 'application/json'];
+
+type KeyCore = Pick<Core, 'clock' | 'store' | 'cluster'>;
 
 /**
  * Handles `GET /v1/keys`, which lists the keys. It uses node:http directly because long lists need
@@ -30,20 +33,12 @@ const HEADERS: RawHeaders = [...BASE_HEADERS, 'Content-Type', 'application/json'
  */
 export class KeyRoutes {
   readonly names = 'key-prefix';
-  readonly #clock: Core['clock'];
-  readonly #store: Pick<Store, 'keys' | 'get'>;
-  readonly #lookups: Lookups;
+  readonly #core: KeyCore;
   readonly #answers: AnswerWriter;
   readonly #malformed;
 
-  constructor(
-    metrics: Metrics,
-    { clock, store, cluster }: Pick<Core, 'clock' | 'store' | 'cluster'>,
-    answers: AnswerWriter,
-  ) {
-    this.#clock = clock;
-    this.#store = store;
-    this.#lookups = cluster.calls.lookups;
+  constructor(metrics: Metrics, core: KeyCore, answers: AnswerWriter) {
+    this.#core = core;
     this.#answers = answers;
     this.#malformed = countMalformed(metrics);
   }
@@ -53,9 +48,10 @@ export class KeyRoutes {
     const details = flagIn(query, 'details');
     const wanted = keyQuery(query);
     const values = valuesIn(query);
-    if (!details.ok || !wanted.ok || !values.ok) {
+    const current = flagIn(query, CURRENT_PARAMETER);
+    if (!details.ok || !wanted.ok || !values.ok || !current.ok) {
       this.#malformed.inc();
-      const fault = [details, wanted, values].find((parsed) => !parsed.ok);
+      const fault = [details, wanted, values, current].find((parsed) => !parsed.ok);
       return replyText(req, res, 400, fault?.detail ?? 'Bad request');
     }
     const { prefix = '' } = wanted.value;
@@ -65,18 +61,20 @@ export class KeyRoutes {
     const prefixes = scope.within(this.names, prefix);
     const itemOf =
       details.value || maxBytes !== undefined ? (entry: Entry) => this.#detailsOf(entry, maxBytes) : undefined;
-    if (!this.#lookups.trustsAll) {
-      const parts = borrowedList(this.#lookups, prefixes, wanted.value, itemOf, maxBytes);
+    const source = sourceOf(this.#core, current.value);
+    if (source !== undefined) {
+      const parts = fetchedList(source, prefixes, wanted.value, itemOf, maxBytes);
       return parts.next().then(
         (first) => this.#send(req, res, first, parts),
         (error: unknown) => replyUnsure(req, res, error),
       );
     }
+    const { store } = this.#core;
     const storedItemOf = (key: string): object | undefined => {
-      const entry = this.#store.get(key);
+      const entry = store.get(key);
       return entry && itemOf?.(entry);
     };
-    const list = keyList(keysUnder(this.#store, prefixes), wanted.value, itemOf && storedItemOf, maxBytes);
+    const list = keyList(keysUnder(store, prefixes), wanted.value, itemOf && storedItemOf, maxBytes);
     this.#send(req, res, list.next(), list);
   }
 
@@ -88,9 +86,8 @@ export class KeyRoutes {
   }
 
   #detailsOf(entry: Entry, maxValueBytes: number | undefined): EntryFacts {
-    return maxValueBytes === undefined
-      ? factsOf(entry, this.#clock.nowMs())
-      : inlineEntry(entry, maxValueBytes, this.#clock);
+    const { clock } = this.#core;
+    return maxValueBytes === undefined ? factsOf(entry, clock.nowMs()) : inlineEntry(entry, maxValueBytes, clock);
   }
 }
 
@@ -182,9 +179,9 @@ export function* keyList(
   }
 }
 
-/** Like `keyList`, for a node that may lack values. It gets the keys from other nodes, so each part may fail. */
-async function* borrowedList(
-  lookups: Lookups,
+/** Like `keyList`, but gets the keys from other nodes, so each part may fail. */
+async function* fetchedList(
+  source: KeySource,
   prefixes: readonly string[],
   query: Pick<KeyQuery, 'cursor' | 'limit'>,
   itemOf: ((entry: Entry) => object) | undefined,
@@ -192,28 +189,37 @@ async function* borrowedList(
 ): AsyncGenerator<Buffer, Buffer, undefined> {
   let [text, separator, last] = [openingOf(maxValueBytes), '', ''];
   let remaining = query.limit ?? Number.POSITIVE_INFINITY;
-  for await (const keys of pagesOf(lookups, prefixes, query)) {
+  for await (const keys of pagesOf(source, prefixes, query)) {
     const listed = keys.slice(0, remaining);
-    for await (const item of itemOf ? itemsOf(lookups, listed, itemOf) : listed) {
-      text += separator + JSON.stringify(item);
-      separator = ',';
-      if (text.length < PART_LENGTH) continue;
-      yield Buffer.from(text);
-      text = '';
+    for await (const items of itemsOf(source, listed, itemOf)) {
+      for (const item of items) {
+        text += separator + JSON.stringify(item);
+        separator = ',';
+        if (text.length < PART_LENGTH) continue;
+        yield Buffer.from(text);
+        text = '';
+      }
     }
-    last = listed.at(-1) ?? last;
+    last = listed.at(-1)?.key ?? last;
     remaining -= listed.length;
     if (listed.length < keys.length) return Buffer.from(`${text}],"next_cursor":${JSON.stringify(last)}}`);
   }
   return Buffer.from(`${text}]}`);
 }
 
+/** Yields the items of a page in batches. Without `itemOf`, they are the keys. */
 async function* itemsOf(
-  lookups: Lookups,
-  keys: readonly string[],
-  itemOf: (entry: Entry) => object,
-): AsyncGenerator<object> {
-  for await (const entry of entriesOf(lookups, keys)) if (entry !== undefined) yield itemOf(entry);
+  source: KeySource,
+  keys: readonly ListedKey[],
+  itemOf: ((entry: Entry) => object) | undefined,
+): AsyncGenerator<Iterable<object | string>> {
+  if (itemOf === undefined) yield keys.map(({ key }) => key);
+  else for await (const entries of entriesOf(source, keys)) yield present(entries, itemOf);
+}
+
+/** Maps lazily, because the values of a batch can fill many parts. */
+function* present(entries: readonly (Entry | undefined)[], itemOf: (entry: Entry) => object): Generator<object> {
+  for (const entry of entries) if (entry !== undefined) yield itemOf(entry);
 }
 
 function openingOf(maxValueBytes: number | undefined): string {

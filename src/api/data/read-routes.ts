@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Entry } from '../../basics/entry.js';
+import { CURRENT_PARAMETER } from '../../client/http-api.js';
 import type { Scope } from '../../config/scope.js';
 import type { AnswerWriter } from '../../network/http/answers.js';
 import type { BodyReader } from '../../network/http/bodies.js';
@@ -11,7 +12,7 @@ import {
   replyRemoved,
   replyText,
 } from '../../network/http/replies.js';
-import { countMalformed, parameterIn, type RequestTarget } from '../../network/http/request-target.js';
+import { countMalformed, flagIn, parameterIn, type RequestTarget } from '../../network/http/request-target.js';
 import type { Metrics } from '../../ports/ports.js';
 import { accept, type Parsed, refuse } from '../../runtime/text.js';
 import { factsOf } from '../../store/entry-facts.js';
@@ -19,8 +20,8 @@ import { isClientKey } from '../../wire/fields.js';
 import { inlineEntry, maxValueSizeIn } from '../calls/inline-values.js';
 import { INVALID_KEY } from '../calls/value-checks.js';
 import type { Core } from '../parts/core.js';
-import { entriesOf, replyUnsure } from './borrowed-keys.js';
 import { replyToBadBody } from './data-routes.js';
+import { entriesOf, type KeySource, replyUnsure, sourceOf } from './key-sources.js';
 
 export const MAX_READ_KEYS = 1000;
 
@@ -51,8 +52,11 @@ export class ReadRoutes {
   async handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): Promise<void> {
     if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
     const search = new URLSearchParams(query);
-    if ((parameterIn(search, 'consistency') ?? 'one') !== 'one' || search.has('wait'))
-      return this.#refuse(req, res, 'Invalid parameter: only a read of one key can wait or ask a quorum');
+    const current = flagIn(query, CURRENT_PARAMETER);
+    if (!current.ok) return this.#refuse(req, res, current.detail);
+    if (search.has('wait')) return this.#refuse(req, res, 'Invalid parameter: only a read of one key can wait');
+    if (!current.value && (parameterIn(search, 'consistency') ?? 'one') !== 'one')
+      return this.#refuse(req, res, 'Invalid parameter: to read many keys through a quorum, use current=true');
     const maxBytes = maxValueSizeIn(search);
     if (!maxBytes.ok) return this.#refuse(req, res, maxBytes.detail);
     const body = await this.#bodies.read(req, MAX_BODY_BYTES, 'clients');
@@ -66,14 +70,20 @@ export class ReadRoutes {
       if (outside !== undefined) return replyRefusal(req, res, 'out_of_scope', outside);
     }
     try {
-      await this.#answer(req, res, keys.value, maxBytes.value);
+      await this.#answer(req, res, keys.value, maxBytes.value, sourceOf(this.#core, current.value));
     } catch (error) {
       replyUnsure(req, res, error);
     }
   }
 
-  async #answer(req: IncomingMessage, res: ServerResponse, keys: readonly string[], maxBytes: number): Promise<void> {
-    const { clock, store, cluster } = this.#core;
+  async #answer(
+    req: IncomingMessage,
+    res: ServerResponse,
+    keys: readonly string[],
+    maxBytes: number,
+    source: KeySource | undefined,
+  ): Promise<void> {
+    const { clock, store } = this.#core;
     const [items, missing]: [object[], string[]] = [[], []];
     let room = MAX_VALUES_BYTES;
     const add = (entry: Entry | undefined): void => {
@@ -83,8 +93,11 @@ export class ReadRoutes {
       room -= size;
       items.push(inlineEntry(entry, maxBytes, clock));
     };
-    if (cluster.calls.lookups.trustsAll) for (const key of keys) add(store.get(key));
-    else for await (const entry of entriesOf(cluster.calls.lookups, keys)) add(entry);
+    if (source === undefined) for (const key of keys) add(store.get(key));
+    else {
+      const wanted = keys.map((key) => ({ key }));
+      for await (const entries of entriesOf(source, wanted)) entries.forEach(add);
+    }
     const body = Buffer.from(JSON.stringify({ max_value_size: maxBytes, keys: items, missing }));
     const content = ['Content-Type', 'application/json', 'Content-Length', String(body.length)];
     res.writeHead(200, [...BASE_HEADERS, ...content, ...corsHeaders(req.headers.origin)]);

@@ -8,6 +8,7 @@ import {
   REMAINING_TTL_HEADER,
   REQUEST_ID_HEADER,
   SIZE_HEADER,
+  WEAK_HEADER,
 } from '../../client/http-api.js';
 import { REQUEST_ID_FORM } from '../../network/http/attempts.js';
 import { DEADLINE_FORM } from '../../network/http/deadlines.js';
@@ -116,6 +117,7 @@ export const HEADERS = {
   [REMAINING_TTL_HEADER]: { description: 'Seconds until the value expires.', schema: seconds },
   [FENCE_HEADER]: { description: 'Increases with each conditional write to the key.', schema: seconds },
   [SIZE_HEADER]: { description: 'The size of the value in bytes, even if a proxy compresses.', schema: seconds },
+  [WEAK_HEADER]: { description: 'Set if this node cannot promise confirmed writes, and says why.', schema: TEXT },
   [ERROR_HEADER]: { description: ABOUT_CODES, schema: TEXT },
   'Retry-After': { description: 'Seconds to wait before retrying.', schema: seconds },
   Location: { description: 'The URL to request next.', schema: { ...TEXT, format: 'uri-reference' } },

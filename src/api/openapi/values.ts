@@ -1,6 +1,7 @@
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../basics/limits.js';
 import {
   CREATED_AT_HEADER,
+  CURRENT_PARAMETER,
   CUT_OFF_HEADER,
   DATA_PREFIX,
   DEFAULT_TTL_SECONDS,
@@ -10,6 +11,7 @@ import {
   SIZE_HEADER,
   TTL_HEADER,
   UNCONFIRMED_PARAMETER,
+  WEAK_HEADER,
 } from '../../client/http-api.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import { formatDuration, LIFETIME_FORM } from '../../config/value-types.js';
@@ -70,6 +72,7 @@ const CONDITIONS = [
     type: 'boolean',
     default: true,
   }),
+  optional('query', 'force', 'Change the key even if it is a lock.', FLAG),
   DEADLINE,
   optional('query', 'deadline', 'Alternative to the deadline header.'),
   ...REQUEST_IDS,
@@ -89,8 +92,17 @@ const KNOWN = optional(
   'The `ETag` of the value you already have. Returns 304 if it is unchanged.',
 );
 
+const CURRENT = optional(
+  'query',
+  CURRENT_PARAMETER,
+  'See every change that was confirmed before the call, or get 503. Overrides `consistency`. ' +
+    'A node with upstream peers, `--replication` below 3 or `--write-timeout 0` reads its own copy instead.',
+  FLAG,
+);
+
 const READ = [
   KEY,
+  CURRENT,
   optional(
     'query',
     'consistency',
@@ -104,7 +116,7 @@ const READ = [
   optional(
     'query',
     'wait',
-    `How long to wait for a value that you do not have yet: ${WAIT_FORM}. Not with \`quorum\`.`,
+    `How long to wait for a value that you do not have yet: ${WAIT_FORM}. Not with \`consistency=quorum\`, unless \`current\` is set.`,
   ),
   optional(
     'query',
@@ -125,7 +137,8 @@ const READ_ANSWERS = {
 
 /** Responses shared by conditional writes and deletes. */
 const CHANGE_ANSWERS = {
-  400: text('Invalid key, TTL or condition, or `ttl=keep` without `If-Match`.'),
+  400: text('Invalid key, TTL or condition, or `ttl=keep` without `If-Match`. `ttl_too_long` names the limit.'),
+  409: text('The key is a lock, and nothing was changed. Its holder sends `If-Match`, and `lock=true` with a write.'),
   412: text('The condition failed and nothing was changed. The headers describe the current value.', ...VALUE_HEADERS),
   422: REUSED_ID,
   501: text('`If-Unmodified-Since` is not supported. Use `If-Match`.'),
@@ -156,6 +169,12 @@ function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): KeyOp
         FLAG,
       ),
       optional('query', 'in_line', 'With `If-None-Match: *`, also return 412 if others wait for their turn.', FLAG),
+      optional(
+        'query',
+        'lock',
+        'With a condition: mark the value as a lock, for at most a day. Other changes then get 409.',
+        FLAG,
+      ),
       ...CONDITIONS,
     ],
     requestBody: {
@@ -166,7 +185,11 @@ function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): KeyOp
     responses: {
       200: written('The conditional write replaced an existing value.'),
       201: written('A majority of the voters stored the value.'),
-      202: text('This node stored the value, but a majority did not confirm it in time.', ...VALUE_HEADERS),
+      202: text(
+        'This node stored the value, but a majority did not confirm it in time.',
+        ...VALUE_HEADERS,
+        WEAK_HEADER,
+      ),
       ...CHANGE_ANSWERS,
       408: text('The call missed its deadline, or its body arrived too slowly.'),
       413: text('The value is too large.'),
@@ -190,8 +213,9 @@ const WITH_VALUES = [
 const READ_VALUES: ApiOperation = {
   operationId: 'readValues',
   summary: 'Read many keys',
-  description: 'Reads this node’s copy. A node that may lack a key asks other nodes, and returns 503 if none can tell.',
-  parameters: [MAX_VALUE_SIZE],
+  description:
+    'Reads this node’s copy by default. A node that may lack a key asks other nodes, and returns 503 if none can tell.',
+  parameters: [CURRENT, MAX_VALUE_SIZE],
   requestBody: {
     required: true,
     content: {
@@ -282,8 +306,8 @@ export function valuePaths(config: NodeConfig): Paths {
         summary: 'List keys',
         description:
           'Keys are sorted bytewise, so `10` comes before `2`. If the response has a `next_cursor`, more keys follow. ' +
-          'A node that may lack keys closes the connection if it loses its peers after the first 64 KiB.',
-        parameters: [...PAGING, ...WITH_VALUES],
+          'If the node needs its peers for the list and loses them after the first 64 KiB, it closes the connection.',
+        parameters: [...PAGING, CURRENT, ...WITH_VALUES],
         responses: {
           200: json('The keys.', ['KeyPage', 'KeyDetailsPage', 'KeyValuePage'], {
             keys: ['notes/1', 'notes/2'],

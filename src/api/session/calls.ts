@@ -2,20 +2,19 @@ import type { Entry } from '../../basics/entry.js';
 import { faultOf } from '../../basics/error.js';
 import {
   BY_HTTP,
+  CURRENT_READ,
   IF_ABSENT,
   MAX_BODY_BYTES,
   MAX_HELD_S,
   OPERATIONS,
   TIME_STATUS,
 } from '../../client/session-format.js';
-import type { Lookup } from '../../cluster/calls/lookups.js';
 import { whyNotServing } from '../../gossip/state/node-state.js';
 import { type ChangeAnswer, ifMatching } from '../../network/http/conditions.js';
 import { clusterIdOf, parseDeadline } from '../../network/http/deadlines.js';
 import type { RequestAdmission } from '../../network/http/request-admission.js';
 import { countMalformed } from '../../network/http/request-target.js';
 import { counters, type Log, type Metrics } from '../../ports/ports.js';
-import type { ReadOutcome } from '../../replication/read-outcome.js';
 import { accept, type Parsed, refuse as refused } from '../../runtime/text.js';
 import { hasNews, valueIn } from '../../store/entry-facts.js';
 import { type Condition, IF_ABSENT as NOTHING_THERE } from '../../wire/conditional-change.js';
@@ -23,10 +22,18 @@ import { readRequestId } from '../../wire/request-id.js';
 import { type CallCounts, UNTIMED } from '../calls/call-counts.js';
 import type { ClientAccess } from '../calls/client-access.js';
 import { JOB_BY_CODE, type JobRoute } from '../calls/job-calls.js';
-import { grantTtl } from '../calls/ttls.js';
-import { CACHE_PUT, CALL_BY_CODE, type ChangeCall, type ReadCall, type ValueCall } from '../calls/value-calls.js';
+import { type Checked, grantTtl, type Invalid } from '../calls/ttls.js';
+import {
+  CACHE_PUT,
+  CALL_BY_CODE,
+  type ChangeCall,
+  type ReadCall,
+  type Ttl,
+  type ValueCall,
+} from '../calls/value-calls.js';
 import { NO_VALUE, type ValueChanges } from '../calls/value-changes.js';
 import {
+  type AnyRead,
   busy,
   departureOf,
   failedRead,
@@ -35,6 +42,7 @@ import {
   ttlRuleOf,
   type Unavailable,
 } from '../calls/value-checks.js';
+import { waitCurrent } from '../data/current-wait.js';
 import type { JobRequest, JobRoutes } from '../data/job-routes.js';
 import type { Waits } from '../data/waits.js';
 import type { WatchRoutes } from '../data/watch-routes.js';
@@ -112,7 +120,8 @@ export class SessionCalls {
     if (declared.kind === 'change') return this.#change(session, call, declared, key);
     if (call.operation === OPERATIONS.WAIT) return this.#wait(session, detached(call), declared, key);
     const { cluster } = this.#parts.core;
-    if (call.isQuorum) return this.#readElsewhere(session, detached(call), declared, cluster.calls.read(key));
+    const isQuorum = call.isQuorum && (call.ttlSeconds !== CURRENT_READ || cluster.calls.weakness === undefined);
+    if (isQuorum) return this.#readElsewhere(session, detached(call), declared, cluster.calls.read(key));
     this.#read(session, call, declared, key);
   }
 
@@ -123,9 +132,9 @@ export class SessionCalls {
     else this.#readElsewhere(session, detached(call), declared, cluster.calls.lookups.find(key));
   }
 
-  #invalid(call: DecodedCall, fault: string): CallAnswer {
+  #invalid(call: DecodedCall, fault: string, code?: Invalid['code']): CallAnswer {
     this.#malformed.inc();
-    return refuse(call, 400, fault);
+    return { ...refuse(call, 400, fault), code };
   }
 
   #failed(call: Pick<DecodedCall, 'id' | 'operation' | 'key'>, error: unknown): CallAnswer {
@@ -216,11 +225,11 @@ export class SessionCalls {
       value = change.value.value;
     }
     const isExact = operation === OPERATIONS.EXACT_PUT || operation === OPERATIONS.EXACT_CHANGE;
-    const ttl =
+    const ttl: Checked<Ttl> =
       operation === OPERATIONS.CHANGE_KEEPING_EXPIRY
         ? keptExpiry('condition', condition)
         : grantTtl(ttlRuleOf(condition), this.#parts.core.ttl, call.ttlSeconds, isExact);
-    if (!ttl.ok) return session.answer(operation, this.#invalid(call, ttl.detail ?? 'Invalid ttl'));
+    if (!ttl.ok) return session.answer(operation, this.#invalid(call, ttl.detail ?? 'Invalid ttl', ttl.code));
     const startedMs = session.begin();
     const pending = { session, id, operation, key, startedMs };
     const variant = call.isCache && declared.takesValue ? CACHE_PUT : declared;
@@ -278,6 +287,15 @@ export class SessionCalls {
     const { core, waits } = this.#parts;
     const { address, wantsCutOff } = session;
     const { cluster } = core;
+    if (call.isQuorum && cluster.calls.weakness === undefined) {
+      return this.#hold(session, call, declared, key, async (ms, onGone) =>
+        answerToRead(
+          call,
+          declared,
+          await waitCurrent(core, waits, { key, address, known: knownBy(call), ms, onGone }),
+        ),
+      );
+    }
     const isNews = (entry: Entry | undefined): boolean => hasNews(knownBy(call), entry);
     if (isNews(waits.currentEntry(key))) return this.#read(session, call, declared, key);
     const refusal = waits.refusalOf(address);
@@ -340,7 +358,7 @@ export class SessionCalls {
       });
   }
 
-  #readElsewhere(session: Session, call: DecodedCall, declared: ReadCall, read: Promise<ReadOutcome | Lookup>): void {
+  #readElsewhere(session: Session, call: DecodedCall, declared: ReadCall, read: Promise<AnyRead>): void {
     const startedMs = session.begin();
     void read
       .then((outcome) => answerToRead(call, declared, outcome))
@@ -370,7 +388,7 @@ interface SessionChange {
 const LINE_FEED = 10;
 
 /** Parses a condition, a line feed and a value. If the call takes no value, the body is an optional condition. */
-function changeIn({ body, isInLine, isData }: DecodedCall, { takesValue }: ChangeCall): Parsed<SessionChange> {
+function changeIn({ body, isInLine, isLock, isData }: DecodedCall, { takesValue }: ChangeCall): Parsed<SessionChange> {
   const end = takesValue ? body.indexOf(LINE_FEED) : body.length;
   if (end < 0) return refused('Invalid condition: must be followed by a line feed');
   // Copy the value, because a slice would keep the whole message in memory.
@@ -378,9 +396,8 @@ function changeIn({ body, isInLine, isData }: DecodedCall, { takesValue }: Chang
   const text = body.toString('latin1', 0, end);
   if (text === '' && !takesValue) return accept({ condition: isData ? { isData } : {}, value });
   const condition = text === IF_ABSENT ? accept({ ...NOTHING_THERE, ...(isInLine && { isInLine }) }) : ifMatching(text);
-  return condition.ok
-    ? accept({ condition: isData ? { ...condition.value, isData } : condition.value, value })
-    : condition;
+  if (!condition.ok) return condition;
+  return accept({ condition: { ...condition.value, ...(isData && { isData }), ...(isLock && { isLock }) }, value });
 }
 
 function withUnconfirmed(condition: Condition, { operation, ttlSeconds }: DecodedCall): Condition {
@@ -391,11 +408,12 @@ function withUnconfirmed(condition: Condition, { operation, ttlSeconds }: Decode
 
 function changeAnswer(
   id: number,
-  { status, code, text, decided, present, outcome, retryAfter = 1 }: ChangeAnswer,
+  { status, code, text, decided, present, outcome, weakness, retryAfter = 1 }: ChangeAnswer,
   entry: Entry | undefined,
 ): CallAnswer {
   if (status >= 300)
     return { ...refuse({ id }, status, text, status === 503 ? retryAfter : 0), code, present, outcome };
+  if (weakness !== undefined) return { id, status, entry, body: Buffer.from(weakness) };
   return decided === undefined
     ? { id, status, entry }
     : { id, status, entry, body: Buffer.from(String(decided.version.ms)) };
@@ -406,7 +424,7 @@ function knownBy({ body }: DecodedCall): string | undefined {
   return body.length > 0 ? body.toString('latin1') : undefined;
 }
 
-function answerToRead(call: DecodedCall, declared: ReadCall, outcome: ReadOutcome | Lookup): CallAnswer {
+function answerToRead(call: DecodedCall, declared: ReadCall, outcome: AnyRead): CallAnswer {
   if (outcome.kind === 'found') return readAnswer(call, declared, outcome.entry);
   return outcome.kind === 'absent' ? readAnswer(call, declared, undefined) : unavailable(call, failedRead(outcome));
 }

@@ -15,6 +15,7 @@ export interface DecodedCall {
   readonly operation: number;
   readonly isQuorum: boolean;
   readonly isInLine: boolean;
+  readonly isLock: boolean;
   readonly isData: boolean;
   readonly isCache: boolean;
   readonly canFailOver: boolean;
@@ -48,15 +49,17 @@ export class CallReader {
     const end = bodyAt + message.readUInt32LE(at + CALL.bodyBytes);
     if (end > message.length) return undefined;
     this.#at = end;
+    const mode = message[at + CALL.mode];
     return {
       id: message.readUInt32LE(at + CALL.id),
       operation: message[at + CALL.operation] as number,
-      isQuorum: message[at + CALL.mode] === MODES.QUORUM,
-      isInLine: message[at + CALL.mode] === MODES.IN_LINE,
-      isData: message[at + CALL.mode] === MODES.NO_HOLD,
-      isCache: message[at + CALL.mode] === MODES.CACHE,
-      canFailOver: message[at + CALL.mode] === MODES.FAILOVER,
-      wantsMarks: message[at + CALL.mode] === MODES.MARKS,
+      isQuorum: mode === MODES.QUORUM,
+      isInLine: mode === MODES.IN_LINE || mode === MODES.LOCK_IN_LINE,
+      isLock: mode === MODES.LOCK || mode === MODES.LOCK_IN_LINE,
+      isData: mode === MODES.NO_HOLD,
+      isCache: mode === MODES.CACHE,
+      canFailOver: mode === MODES.FAILOVER,
+      wantsMarks: mode === MODES.MARKS,
       key: keyIn(message, keyAt, bodyAt),
       ttlSeconds: message.readUInt32LE(at + CALL.ttl),
       body: message.subarray(bodyAt, end),

@@ -1,5 +1,5 @@
 import type { Entry } from '../../basics/entry.js';
-import type { Version } from '../../basics/version.js';
+import { isLock, type Version } from '../../basics/version.js';
 import type { Update } from '../../consensus/conditional-writer.js';
 import type { Receipts } from '../../consensus/deciding/receipts.js';
 import { isAvailable } from '../../gossip/peers/member.js';
@@ -20,6 +20,7 @@ const MAX_RACED = 1024;
 
 function numberIn(present: Entry | undefined): number | undefined {
   if (present === undefined) return 0;
+  if (isLock(present.version)) return undefined;
   const text = present.bytes.byteLength <= MAX_NUMBER_BYTES ? (textOf(present.bytes) ?? '').trim() : '';
   return /^-?\d+$/.test(text) && Number.isSafeInteger(Number(text)) ? Number(text) : undefined;
 }

@@ -1,6 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Entry } from '../../basics/entry.js';
 import { type RefusalCode, statusOfCode } from '../../client/error-codes.js';
+import type { Weakness } from '../../ports/uplink.js';
 import type { WriteOutcome } from '../../replication/writes/writer.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 import type { ChangeOutcome, Condition, PresentValue } from '../../wire/conditional-change.js';
@@ -15,6 +16,8 @@ export interface ChangeAnswer {
   readonly decided?: Entry | undefined;
   /** The current value, if the condition failed. */
   readonly present?: PresentValue | undefined;
+  /** For a 202, why this node can't promise confirmed writes. */
+  readonly weakness?: Weakness | undefined;
   /** For a 503, in seconds. The default is 1. */
   readonly retryAfter?: number;
   /** The outcome in the metrics, if `status` doesn't determine it. */

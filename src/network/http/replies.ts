@@ -17,6 +17,7 @@ import {
   REPEATS_HEADER,
   SIZE_HEADER,
   TTL_HEADER,
+  WEAK_HEADER,
 } from '../../client/http-api.js';
 import { KEEP_ALIVE_HINT_S } from '../../config/keep-alive.js';
 import type { Log } from '../../ports/ports.js';
@@ -86,6 +87,7 @@ const EXPOSED = [
   ORIGINAL_TTL_HEADER,
   REMAINING_TTL_HEADER,
   CUT_OFF_HEADER,
+  WEAK_HEADER,
   KEY_HEADER,
   NODE_HEADER,
   SIZE_HEADER,
