@@ -1,9 +1,9 @@
 import { type SessionData, Store } from 'express-session';
-import { type Decided, type Duration, type Entry, Refused, type Repram } from '../client/index.js';
+import { type Decided, type Duration, type Entry, Refused, type Repram, type TtlOptions } from '../client/index.js';
 import { stopwatch } from '../client/time.js';
 import { type Patience, patienceOf } from './patience.js';
 import { type Expiry, needsRefresh, refreshInterval } from './session-refresh.js';
-import { checkArguments, DEFAULT_TTL, deleteAll, deleteKey } from './shared.js';
+import { checkArguments, DEFAULT_TTL, deleteAll, deleteKey, withinTtlLimit } from './shared.js';
 
 export interface RepramStoreOptions {
   /** Defaults to `session/`. */
@@ -14,7 +14,7 @@ export interface RepramStoreOptions {
 
 type Callback<T = void> = (error: unknown, result?: T) => void;
 
-type Write = (ttl: { ttl: Duration; exactTtl?: boolean }) => Promise<Decided | undefined>;
+type Write = (ttl: { ttl: Duration } & TtlOptions) => Promise<Decided | undefined>;
 
 interface SentResponse {
   readonly headersSent: boolean;
@@ -208,13 +208,15 @@ export class RepramStore extends Store {
     if (hasEnded(ttlMs)) return this.#delete(id);
     const [key, json, ttl] = [this.#prefix + id, savedJson(session), this.#ttlFor(ttlMs)];
     if (before) this.#snapshots.set(session, { ...before, content: undefined });
-    const options = { ttl, hold: false };
-    const created = before
-      ? undefined
-      : await this.#patience.change((signal) => this.#client.create(key, json, { ...options, signal }));
-    const written =
-      created ??
-      (await this.#patience.change((signal) => this.#client.replace(key, json, { ...options, etag: '*', signal })));
+    const written = await withinTtlLimit(async (exact) => {
+      const options = { ttl, ...exact, hold: false };
+      const created = before
+        ? undefined
+        : await this.#patience.change((signal) => this.#client.create(key, json, { ...options, signal }));
+      return (
+        created ?? this.#patience.change((signal) => this.#client.replace(key, json, { ...options, etag: '*', signal }))
+      );
+    });
     this.#snapshots.set(session, { ...now, stored: written && storedOf(written, json) });
   }
 
@@ -254,7 +256,7 @@ export class RepramStore extends Store {
         this.#refusedTtl = ttl;
       }
     }
-    return write({ ttl: this.#ttlFor(lifetimeMs) });
+    return withinTtlLimit((exact) => write({ ttl: this.#ttlFor(lifetimeMs), ...exact }));
   }
 }
 

@@ -1,15 +1,15 @@
-import {
-  Busy,
-  type Duration,
-  Full,
-  NotReachable,
-  Refused,
-  type Repram,
-  TooLarge,
-  type Written,
-} from '../client/index.js';
+import { Busy, type Duration, Full, NotReachable, Refused, type Repram, TooLarge } from '../client/index.js';
 import { type Patience, patienceOf } from './patience.js';
-import { checkArguments, DEFAULT_TTL, deleteAll, deleteKey, deleteKeys, HASH_PREFIX, keyFor } from './shared.js';
+import {
+  checkArguments,
+  DEFAULT_TTL,
+  deleteAll,
+  deleteKey,
+  deleteKeys,
+  HASH_PREFIX,
+  keyFor,
+  withinTtlLimit,
+} from './shared.js';
 
 export interface RepramStoreOptions {
   /** Defaults to `keyv/`. */
@@ -73,22 +73,14 @@ export class RepramStore {
     const [name, json] = [keyFor(this.#scope, key), JSON.stringify([key, value])];
     const ttl = ttlMs && Number.isFinite(ttlMs) ? Math.max(1, ttlMs / 1000) : this.#ttl;
     try {
-      await this.#patience.put((signal) => this.#put(name, json, ttl, signal));
+      await this.#patience.put((signal) =>
+        withinTtlLimit((exact) => this.#client.put(name, json, { ttl, ...exact, cache: true, signal })),
+      );
     } catch (error) {
       if (error instanceof Full || error instanceof TooLarge) await this.#deleteOutdated(name);
       throw error;
     }
     return true;
-  }
-
-  async #put(name: string, json: string, ttl: Duration, signal: AbortSignal): Promise<Written> {
-    try {
-      return await this.#client.put(name, json, { ttl, exactTtl: true, cache: true, signal });
-    } catch (error) {
-      if (!(error instanceof Refused) || error.status !== 400) throw error;
-      // Keyv 5 hides errors by default. So accept the node's limit, which makes the client warn.
-      return this.#client.put(name, json, { ttl, cache: true, signal });
-    }
   }
 
   /** Reads first, because most refused keys are new, and a delete costs a vote. */

@@ -29,7 +29,7 @@ export class Patience {
     return this.#run(call, silenceMs, NotReachable);
   }
 
-  /** Runs a plain write, which can succeed without a majority. */
+  /** Runs a plain write. Some clusters and clients let it succeed without a majority. */
   put(call: Call<Written>): Promise<Written> {
     return this.#run(call, SILENCE_MS, OutcomeUnknown, ({ quorum }) => quorum);
   }

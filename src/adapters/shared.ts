@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { MAX_KEY_BYTES } from '../basics/limits.js';
-import { BadUsage, type Repram } from '../client/index.js';
+import { BadUsage, Refused, type Repram, type TtlOptions } from '../client/index.js';
 import { patienceOf } from './patience.js';
 
-/** For values without a lifetime of their own. It is the default `--max-ttl`. */
+/** For values without a lifetime of their own. */
 export const DEFAULT_TTL = '1d';
 
 const DELETES_AT_ONCE = 64;
@@ -26,6 +26,16 @@ export function keyFor(prefix: string, name: string): string {
   const hashed = prefix + HASH_PREFIX;
   if (Buffer.byteLength(key) <= MAX_KEY_BYTES && !key.startsWith(hashed)) return key;
   return hashed + createHash('sha256').update(key).digest('hex');
+}
+
+/** If the node refuses the TTL, this takes its limit instead, and the client warns. Failing every login is worse. */
+export async function withinTtlLimit<T>(write: (options: TtlOptions) => Promise<T>): Promise<T> {
+  try {
+    return await write({});
+  } catch (error) {
+    if (!(error instanceof Refused) || error.status !== 400) throw error;
+    return write({ exactTtl: false });
+  }
 }
 
 export function deleteKey(client: Repram, key: string): Promise<boolean> {

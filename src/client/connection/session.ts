@@ -68,6 +68,7 @@ export class Session {
   #unusedMs = 0;
   #isPinging = false;
   #hasAnswered = false;
+  #hasAskedForMarks = false;
   /** The deadline that applies to the next change. */
   #deadline = '0-0';
   /** Whether the node has been quiet for so long that the connection may be gone. */
@@ -200,12 +201,21 @@ export class Session {
     }
     if (call.isHeld) this.#held.add(id);
     try {
+      if (call.isQuorum) this.#askForMarks(call);
       if (requestId !== undefined) this.#send(NO_ID, { operation: OPERATIONS.REQUEST_ID, key: '', body: requestId });
       this.#send(id, call);
     } catch (error) {
       this.#asked.fail(id, error);
     }
     return answer;
+  }
+
+  /** A quorum read needs its mode for that, so a repeat of the deadline asks the node to say when it is cut off. */
+  #askForMarks({ canFailOver = false }: SessionCall): void {
+    if (this.#hasAskedForMarks) return;
+    this.#hasAskedForMarks = true;
+    const body = this.#deadline;
+    this.#send(PING_ID, { operation: OPERATIONS.DEADLINE, key: '', body, canFailOver, wantsMarks: true });
   }
 
   /** Under fake timers an idle session may never close, so it must not keep the process alive. */
