@@ -104,9 +104,8 @@ export class HttpChannel {
 
   /** A first request gets longer than one on an idle connection, because the line may simply be slow. */
   #droppedMsOf(call: NodeRequest): number {
-    const mayBeQueued = needsQuorum(call) || call.isCurrent;
-    if (this.#liveness.responses === 0) return mayBeQueued ? QUORUM_MS : DROPPED_MS;
-    return mayBeQueued && this.#liveness.wasHeardWithin(STALE_MS) ? QUORUM_MS : LEAVE_MS;
+    if (this.#liveness.responses === 0) return needsQuorum(call) ? QUORUM_MS : DROPPED_MS;
+    return needsQuorum(call) && this.#liveness.wasHeardWithin(STALE_MS) ? QUORUM_MS : LEAVE_MS;
   }
 
   /** A large upload or a first download may only be slow, and would start over. */
