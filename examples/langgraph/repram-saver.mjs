@@ -63,7 +63,7 @@ export class RepramSaver extends BaseCheckpointSaver {
         const index = Object.hasOwn(WRITES_IDX_MAP, channel) ? WRITES_IDX_MAP[channel] : position;
         const key = this.#key('writes', thread, namespace, id, task, index);
         // A repeated task keeps its first result. Errors and interrupts have a negative index, and are replaced.
-        if (index >= 0 && (await this.#client.exists(key, { quorum: true }))) return;
+        if (index >= 0 && (await this.#client.exists(key))) return;
         await this.#save(key, { path, task, index, channel, value: await this.#encode(value) });
       }),
     );
@@ -73,7 +73,7 @@ export class RepramSaver extends BaseCheckpointSaver {
     const { thread, namespace = '', id } = placeOf(config);
     if (thread === undefined) return undefined;
     const [key] = id ? [this.#key('checkpoints', thread, namespace, id)] : await this.#find({ thread, namespace });
-    const record = key && (await this.#client.getJson(key, { quorum: true }));
+    const record = key && (await this.#client.getJson(key));
     return record && this.#tupleOf(record);
   }
 
@@ -159,8 +159,7 @@ export class RepramSaver extends BaseCheckpointSaver {
   }
 
   async #save(key, record) {
-    const { quorum } = await this.#client.put(key, record, { ttl: this.#ttl, exactTtl: true });
-    if (!quorum) throw new Error(`too few nodes have stored ${key}`);
+    await this.#client.put(key, record, { ttl: this.#ttl });
   }
 
   async #encode(value) {

@@ -56,7 +56,9 @@ test('makes all kinds of write to one key in the order of the calls, and others 
   const [ofKey, [other]] = ['/k', '/other'].map((name) => dataCalls().filter(({ path }) => path.includes(name)));
   expect(
     ofKey.map(({ method, path }) => `${method} ${path.slice('/v1/data/k'.length).replace(/[?&]request=.*/, '')}`),
-  ).toEqual([...['PUT ?ttl=300', 'DELETE ', 'PUT ', 'GET ?consistency=quorum', 'PUT ?ttl=keep', 'PUT ']]);
+  ).toEqual([
+    ...['PUT ?ttl=exact:300', 'DELETE ', 'PUT ', 'GET ?consistency=quorum', 'PUT ?ttl=keep&hold=false', 'PUT '],
+  ]);
   expect(ofKey.slice(1).every(({ ms }, index) => ms >= ofKey[index].ms + 10)).toBe(true);
   expect(other.ms).toBeLessThan(ofKey[1].ms);
 });

@@ -24,7 +24,7 @@ test('tries the node that answered last first, and fails over to the next', asyn
   expect(await repram.get('k')).toBe('x');
   expect(await repram.get('k')).toBe('x');
   expect(hosts()).toEqual(['a:8080', 'b:1', 'b:1']);
-  expect(asked.at(-1)?.path).toBe('/proxy/v1/data/k');
+  expect(asked.at(-1)?.path).toBe('/proxy/v1/data/k?consistency=quorum&current=true');
   answerWith(unreached);
   await expect(repram.get('k')).rejects.toThrow(/b:1.*: connection refused.*; .*a:8080.*: connection refused/);
   await expect(repram.get('k')).rejects.toBeInstanceOf(NotReachable);
@@ -142,7 +142,7 @@ test.each([
 
 test('put reports the TTL, quorum and version of the write', async () => {
   answerWith(() => new Response('OK', { status: 202, headers: FACTS }));
-  const repram = connect('a', { onWarning: () => {} });
+  const repram = connect('a', { onWarning: () => {}, quorum: false, exactTtl: false });
   const written = { key: 'a b/../ü%#?', ttl: 300, quorum: false, version: '"1"' };
   expect(await repram.put(written.key, 'v', { ttl: 60 })).toEqual({ ...written, adjusted: 'raised' });
   expect(await repram.put(written.key, 'v', { ttl: '2h' })).toEqual({ ...written, adjusted: 'cut' });
@@ -175,7 +175,7 @@ test('rejects bad arguments with a helpful message and sends nothing', async () 
   const mistakes: readonly [unknown, RegExp][] = [
     [
       repram.put('k', 'v', { tll: 60 } as object),
-      /^unknown option 'tll' for put; valid options are ttl, exactTtl, cache, signal$/,
+      /^unknown option 'tll' for put; valid options are ttl, exactTtl, quorum, cache, force, signal$/,
     ],
     [repram.put('k', 'v', 60 as unknown as object), /^options for put must be an object, got 60/],
     [
@@ -244,13 +244,13 @@ test('recognizes bytes from another realm, as in test runners', async () => {
 
 test('keys() can be iterated page by page or awaited as an array', async () => {
   const pages = [{ keys: ['a', 'b'], next_cursor: 'b' }, { keys: ['c'] }];
-  answerWith(({ path }) => Response.json(pages[path.endsWith('cursor=b') ? 1 : 0]));
+  answerWith(({ path }) => Response.json(pages[path.includes('cursor=b') ? 1 : 0]));
   const repram = connect('a');
   expect(await repram.keys()).toEqual(['a', 'b', 'c']);
   for await (const key of repram.keys('a')) if (key === 'b') break;
   expect(asked.map(({ path }) => path)).toEqual([
-    '/v1/keys?prefix=&limit=1000',
-    '/v1/keys?prefix=&limit=1000&cursor=b',
-    '/v1/keys?prefix=a&limit=1000',
+    '/v1/keys?prefix=&limit=1000&current=true',
+    '/v1/keys?prefix=&limit=1000&cursor=b&current=true',
+    '/v1/keys?prefix=a&limit=1000&current=true',
   ]);
 });

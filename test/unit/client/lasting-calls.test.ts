@@ -21,18 +21,20 @@ const isCheck = ({ path }: FetchCall) => path === '/v1/health';
 const answerWith = (script: Script) => answerAllWith((call) => (isCheck(call) ? new Response('{}') : script(call)));
 const paths = () => asked.filter((call) => !isCheck(call)).map(({ host, path }) => `${host[0]} ${path}`);
 
+const READ = '/v1/data/k?consistency=quorum&current=true';
+
 const later = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
 
 test('wait fails over to another node when the connection drops', async () => {
   const waiting = connect(['a', 'b']).wait('k');
   answerWith(({ host, path, ms }) => {
-    if (path === '/v1/data/k') return notFound();
+    if (path === READ) return notFound();
     if (host === 'a:8080') return reset();
     return ms < 20_000 ? later(20_000).then(notFound) : found('"2"', 'late');
   });
   await vi.advanceTimersByTimeAsync(20_000);
   expect((await waiting).text()).toBe('late');
-  const [first, wait] = ['/v1/data/k', '/v1/data/k?wait=20s&failover=true'];
+  const [first, wait] = [READ, '/v1/data/k?current=true&wait=20s&failover=true'];
   expect(paths()).toEqual([`a ${first}`, `a ${wait}`, `a ${wait}`, `b ${wait}`, `b ${wait}`]);
 });
 
@@ -57,7 +59,7 @@ test('wait stops sending If-None-Match after a delete, because the node would an
 test('wait throws if no node is reachable at the start or at the deadline', async () => {
   const repram = connect('a');
   await expect(repram.wait('k')).rejects.toThrow(/connection refused/);
-  answerWith(({ path, ms }) => (path === '/v1/data/k' && ms === 0 ? notFound() : unreached()));
+  answerWith(({ path, ms }) => (path === READ && ms === 0 ? notFound() : unreached()));
   const waiting = expect(repram.wait('k', { for: 1 })).rejects.toThrow(/connection refused/);
   await vi.advanceTimersByTimeAsync(1000);
   await waiting;
@@ -65,13 +67,19 @@ test('wait throws if no node is reachable at the start or at the deadline', asyn
 
 test('wait ends with a plain read if the node keeps rejecting waiting requests', async () => {
   answerWith(({ path }) =>
-    path === '/v1/data/k'
-      ? notFound()
-      : new Response('Too many wait', { status: 503, headers: { 'retry-after': '1' } }),
+    path === READ ? notFound() : new Response('Too many wait', { status: 503, headers: { 'retry-after': '1' } }),
   );
   const waiting = expect(connect('a', { timeout: 5 }).wait('k', { for: 8 })).resolves.toBeUndefined();
   await vi.advanceTimersByTimeAsync(12_000);
   await waiting;
+});
+
+test('wait outlasts an outage that began before it', async () => {
+  const noMajority = () => new Response('No majority', { status: 503, headers: { 'retry-after': '1' } });
+  answerWith(({ ms }) => (ms < 100_000 ? noMajority() : found('"1"', 'back')));
+  const waiting = connect('a').wait('k');
+  await vi.advanceTimersByTimeAsync(102_000);
+  expect((await waiting).text()).toBe('back');
 });
 
 test.each([0, '0s', 0.0004, 5e-7])('wait for %s reads once', async (left) => {
@@ -81,7 +89,7 @@ test.each([0, '0s', 0.0004, 5e-7])('wait for %s reads once', async (left) => {
   expect(await repram.wait('k', { for: left, after: '"1"' })).toBeUndefined();
   answerWith(notFound);
   expect(await repram.wait('k', { for: left })).toBeUndefined();
-  expect(paths()).toEqual(Array(3).fill('a /v1/data/k'));
+  expect(paths()).toEqual(Array(3).fill(`a ${READ}`));
 });
 
 test.each([-1, Number.NaN, '', 'soon'])('wait rejects the duration %j', async (left) => {

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { BadUsage, connect, Full, NotReachable, OutcomeUnknown } from '../../../src/client/index.js';
+import { BadUsage, connect, Full, NotReachable, OutcomeUnknown, TasksNotAdded } from '../../../src/client/index.js';
 import { answerWith, asked, unreached, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
@@ -45,6 +45,12 @@ test.each([504, 200])('after a %i without results, tasks are repeated singly und
   expect([others, JSON.parse(list.body).tasks.map(({ request_id }) => request_id)]).toEqual([[], ids]);
 });
 
+async function resultsOf(adding: Promise<unknown>): Promise<TasksNotAdded['results']> {
+  const error = await settled(adding.catch((thrown: unknown) => thrown));
+  expect(error).toBeInstanceOf(TasksNotAdded);
+  return (error as TasksNotAdded).results;
+}
+
 test('a task in doubt is not repeated once its finished task may be forgotten', async () => {
   answerWith((call) => {
     if (!isList(call)) return Response.json(ADDED, { status: 201 });
@@ -52,7 +58,7 @@ test('a task in doubt is not repeated once its finished task may be forgotten', 
     onTestFinished(() => vi.restoreAllMocks());
     return results(201, 504);
   });
-  const [, late] = await settled(queue().addMany([{ value: 'a' }, { value: 'b' }]));
+  const [, late] = await resultsOf(queue().addMany([{ value: 'a' }, { value: 'b' }]));
   expect([late, singles()]).toEqual([
     { id: expect.any(String), added: undefined, error: expect.any(OutcomeUnknown) },
     [],
@@ -96,7 +102,7 @@ test('a signal ends only its own add, which is not repeated', async () => {
 
 test('addMany sends no further lists to a cluster that is down', async () => {
   answerWith(unreached);
-  const failures = await settled(
+  const failures = await resultsOf(
     queue().addMany(Array.from({ length: 1000 }, (_, at) => ({ value: 'x', id: `${at}` }))),
   );
   expect([failures.length, asked.filter(isList).length]).toEqual([1000, 1]);

@@ -13,7 +13,7 @@ const isLongPoll = ({ path }: FetchCall) => /wait=(?![01]ms)/.test(path);
 const empty: Script = (call) => {
   if (isLongPoll(call)) return hang(call);
   if (call.method === 'PUT') return new Response('', { status: 412 });
-  if (call.path.includes('quorum')) return new Response('other', { headers: HEADERS });
+  if (call.path.endsWith('quorum')) return new Response('other', { headers: HEADERS });
   if (call.path.startsWith('/v1/data')) return new Response(null, { status: 404 });
   return Response.json({ turn: false, task: call.path.includes('/task') ? { state: 'running' } : null });
 };

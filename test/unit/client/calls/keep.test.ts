@@ -47,14 +47,14 @@ test('keep uses only plain writes with an exact TTL, even after an outage', asyn
 });
 
 test.each(['put', 'create', 'keep'] as const)('%s fails if the node rejects or ignores exactTtl', async (method) => {
-  const call = () => connect('a', { exactTtl: true })[method]('k', 'v', { ttl: 900 });
+  const call = () => connect('a')[method]('k', 'v', { ttl: 900 });
   useNode();
   await expect(call()).rejects.toThrow('cannot grant it');
   answerWith((sent) => (sent.method !== 'PUT' ? new Response('healthy') : stored(3600, { 'x-fencing-number': '7' })));
   await expect(call()).rejects.toThrow('for 3600 s instead of exactly 900 s');
 });
 
-test('keep without a TTL accepts the minimum of the node, and needs no majority', async () => {
+test('keep without a TTL accepts the minimum of the node', async () => {
   answerWith(() => stored(900));
   const presence = await connect('a').keep('k', 'v');
   await vi.advanceTimersByTimeAsync(301_000);
@@ -63,31 +63,34 @@ test('keep without a TTL accepts the minimum of the node, and needs no majority'
 });
 
 test('keep reports the longer TTL of an older node, and renews at that pace', async () => {
-  answerWith(() => stored(300));
+  answerWith(({ method }) =>
+    method === 'PUT' ? new Response('OK', { status: 201 }) : new Response(null, { headers: stored(300).headers }),
+  );
   const { presence, onWarning } = await start(6);
   await vi.advanceTimersByTimeAsync(100_000);
   expect(presence.ttl).toBe(300);
   expect(writes()).toEqual(['put 0', 'put 100000']);
-  expect(onWarning.mock.calls).toEqual([
-    ['the node stored "k" for 300 s instead of 6 s because of its --min-ttl; the option exactTtl allows a shorter TTL'],
-  ]);
+  expect(onWarning.mock.calls).toEqual([['the node stored "k" for 300 s instead of 6 s because of its --min-ttl']]);
 });
 
-test.each(['put', 'create', 'claim', 'keep'] as const)('%s warns once about each cut TTL', async (method) => {
-  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
-  useNode();
-  const repram = connect('a');
-  const call = (ttl?: number) => (method === 'claim' ? repram.claim('k', { ttl }) : repram[method]('k', 'v', { ttl }));
-  await Promise.all([call(), call(400)]);
-  expect(warn).not.toHaveBeenCalled();
-  expect([(await call(900))?.ttl, (await call(800))?.ttl]).toEqual([600, 600]);
-  await call(900);
-  expect(warn.mock.calls).toEqual([
-    ['repram: the node stored "k" for 600 s instead of 900 s because of its --max-ttl'],
-    ['repram: the node stored "k" for 600 s instead of 800 s because of its --max-ttl'],
-  ]);
-});
+test.each(['put', 'create', 'claim', 'keep'] as const)(
+  '%s with exactTtl: false warns once about a cut TTL',
+  async (method) => {
+    const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
+    onTestFinished(() => warn.mockRestore());
+    useNode();
+    const repram = connect('a', { exactTtl: false });
+    const call = (ttl?: number) =>
+      method === 'claim' ? repram.claim('k', { ttl }) : repram[method]('k', 'v', { ttl });
+    await Promise.all([call(), call(400)]);
+    expect(warn).not.toHaveBeenCalled();
+    expect([(await call(900))?.ttl, (await call(800))?.ttl]).toEqual([600, 600]);
+    await call(900);
+    expect(warn.mock.calls).toEqual([
+      ['repram: the node stored "k" for 600 s instead of 900 s because of its --max-ttl'],
+    ]);
+  },
+);
 
 test('keep warns once if its function throws, and keeps trying until the client closes', async () => {
   answerWith(() => stored(3));
@@ -116,6 +119,24 @@ test('keep warns of an outage only once the value has expired', async () => {
   await vi.advanceTimersByTimeAsync(3000);
   expect(onWarning).toHaveBeenCalledOnce();
   presence[Symbol.dispose]();
+});
+
+test('keep repeats a renewal that no majority has confirmed, and reports it', async () => {
+  answerWith(({ ms }) =>
+    ms > 0 && ms < 8000 ? new Response('', { status: 202, headers: stored(6).headers }) : stored(6),
+  );
+  const { onWarning } = await start(6);
+  await vi.advanceTimersByTimeAsync(9000);
+  expect(asked.map(({ ms }) => ms)).toEqual([0, ...Array.from({ length: 13 }, (_, at) => 2000 + 500 * at)]);
+  expect(onWarning.mock.calls).toEqual([[expect.stringContaining('still trying: Unconfirmed')]]);
+});
+
+test('keep does not renew early if its TTL is too long for a timer', async () => {
+  const ttl = 400 * 86_400;
+  answerWith(() => stored(ttl));
+  await start(ttl);
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(asked).toHaveLength(1);
 });
 
 test('keep without a TTL accepts whatever the node grants', async () => {

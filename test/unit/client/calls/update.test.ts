@@ -32,7 +32,7 @@ test('update reads from a quorum again after each lost race', async () => {
   expect(await outcomeOf(connect('a').update('k', increment))).toMatchObject({ value: 4, version: '"4"' });
   expect(writes().map(({ headers }) => headers['if-match'])).toEqual(['"1"', '"2"', '"3"']);
   expect(new Set(asked.map(({ path }) => path.replace(/&request=.*/, '')))).toEqual(
-    new Set(['/v1/data/k?consistency=quorum', '/v1/health', '/v1/data/k?ttl=keep']),
+    new Set(['/v1/data/k?consistency=quorum', '/v1/health', '/v1/data/k?ttl=keep&hold=false']),
   );
 });
 

@@ -41,7 +41,7 @@ describe('if its node is cut off, a client', () => {
     expect(await repram.get('k')).toBe('c');
     asked.length = 0;
     await repram.get('k');
-    expect(requests()).toEqual(['c GET /v1/data/k']);
+    expect(requests()).toEqual(['c GET /v1/data/k?consistency=quorum&current=true']);
   });
 
   test('moves a call that the node holds, but only if another node is better', async () => {
@@ -165,7 +165,7 @@ describe('a claim', () => {
     moveWallClock(20_000);
     expect(claim.signal.aborted).toBe(false);
     await vi.advanceTimersByTimeAsync(250);
-    expect(requests()).toEqual(['a PUT /v1/data/k?ttl=15']);
+    expect(requests()).toEqual(['a PUT /v1/data/k?ttl=15&lock=true']);
     await vi.advanceTimersByTimeAsync(60_000);
     expect(claim.signal.aborted).toBe(false);
   });
@@ -214,7 +214,7 @@ describe('a claim', () => {
     asked.length = 0;
     moveWallClock(11_000);
     await vi.advanceTimersByTimeAsync(250);
-    expect([requests(), claim.signal.aborted]).toEqual([['a PUT /v1/data/k?ttl=15'], false]);
+    expect([requests(), claim.signal.aborted]).toEqual([['a PUT /v1/data/k?ttl=15&lock=true'], false]);
   });
 
   test('still expires on time if the wall clock is set back', async () => {

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { MAX_UNCONFIRMED_KEYS, UnconfirmedWrites } from '../../../../src/client/connection/unconfirmed-writes.js';
-import { connect, type Repram } from '../../../../src/client/index.js';
+import { connect, type Repram, Unconfirmed } from '../../../../src/client/index.js';
 import { answerWith, asked, hang, reset, type Script, unreached, useScriptedFetch } from '../scripted-fetch.js';
 
 useScriptedFetch();
@@ -48,11 +48,11 @@ test.each<[string, Script]>([
 test('after a 202, each delete of the key names the remaining TTL, whatever has been written since', async () => {
   answerPuts(() => stored(202));
   const repram = connect(A);
-  await repram.put('k', 'v');
+  await expect(repram.put('k', 'v')).rejects.toThrow(Unconfirmed);
   expect([await secondsSent(repram), await secondsSent(repram, 'other')]).toEqual([600, undefined]);
   for (const status of [201, 202]) {
     answerPuts(() => stored(status, 5));
-    await repram.put('k', 'v');
+    await repram.put('k', 'v', { quorum: false });
   }
   vi.advanceTimersByTime(599_500);
   expect(await secondsSent(repram)).toBe(1);
@@ -63,7 +63,7 @@ test('after a 202, each delete of the key names the remaining TTL, whatever has 
 test('a delete of any version drops its condition, and a delete of one version keeps it', async () => {
   answerPuts(() => stored(202));
   const repram = connect(A);
-  await repram.put('k', 'v');
+  await expect(repram.put('k', 'v')).rejects.toThrow(Unconfirmed);
   for (const etag of ['*', '"a-b"']) await repram.delete('k', { etag });
   const deletes = asked.filter(({ method }) => method === 'DELETE');
   expect(deletes.map(({ headers }) => headers['if-match'])).toEqual([undefined, '"a-b"']);
@@ -71,8 +71,8 @@ test('a delete of any version drops its condition, and a delete of one version k
 
 test.each([
   [{}, 3600],
-  [{ ttl: 10 }, 300],
-  [{ ttl: 10, exactTtl: true }, 10],
+  [{ ttl: 10, exactTtl: false }, 300],
+  [{ ttl: 10 }, 10],
 ])('a write with %o and no answer counts for %i s', async (options, seconds) => {
   answerPuts(reset);
   const repram = connect(A);
@@ -86,7 +86,7 @@ test('an unanswered attempt counts even if a repeat is confirmed, with the TTL t
   const warn = vi.spyOn(console, 'warn').mockReturnValue();
   onTestFinished(() => warn.mockRestore());
   const repram = connect([A, 'http://b:8080']);
-  expect(await settled(repram.put('k', 'v', { ttl: 10 }))).toMatchObject({ quorum: true });
+  expect(await settled(repram.put('k', 'v', { ttl: 10, exactTtl: false }))).toMatchObject({ quorum: true });
   expect(await secondsSent(repram)).toBeGreaterThan(890);
 });
 
