@@ -56,7 +56,7 @@ import { LocalReplica, type LocalReplicaOptions } from '../replication/repair/lo
 import { Repair } from '../replication/repair/repair.js';
 import { ReplicaClient } from '../replication/replica-client.js';
 import { ReplicaHandler } from '../replication/replica-handler.js';
-import { TtlLimits, type TtlRange } from '../replication/ttl-limits.js';
+import { TtlLimits, type TtlOptions } from '../replication/ttl-limits.js';
 import { VolunteerRequests } from '../replication/volunteer-requests.js';
 import { ProxyWriter } from '../replication/writes/proxy-writer.js';
 import { Spreader } from '../replication/writes/spreader.js';
@@ -78,7 +78,7 @@ import { MemberBackend } from './calls/member-backend.js';
 
 export interface ClusterOptions extends MembershipOptions, WriterOptions, ReplicationOptions, LocalReplicaOptions {
   readonly syncIntervalMs: number;
-  readonly ttl: TtlRange;
+  readonly ttl: TtlOptions;
   readonly tagOf: VotingOptions['tagOf'];
   readonly hashOf: VotingOptions['hashOf'];
   /** The file that records when this node's votes expire, so that the expiry survives a restart. */
@@ -282,7 +282,12 @@ export class Cluster {
     this.#asMember = new MemberBackend({ ...shared, writer, reader, lookups, voterTable: peers.voterTable });
     const { missedWrites, purges } = applier;
     const absence = new Absence(ports.clock, peers, missedWrites);
-    this.calls = new Calls(ports, options, { ...shared, formation, missedWrites, purges, absence }, this.#asMember);
+    this.calls = new Calls(
+      ports,
+      { ...options, ttl: this.ttl },
+      { ...shared, formation, missedWrites, purges, absence },
+      this.#asMember,
+    );
     this.proxyWriter = new ProxyWriter(ports, parts, applier, this.receiver, timeoutMs);
 
     this.addressWatch = new AddressWatch(ports, peers, {

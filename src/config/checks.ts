@@ -2,7 +2,7 @@ import { hasUrl, isHttps } from '../basics/address.js';
 import { BLOCKED_PORTS } from './blocked-ports.js';
 import type { NodeConfig, Origins, ShownField } from './node-config.js';
 import { OPTIONS } from './options.js';
-import { flagOf, formatValue, type SettingName, variableOf } from './value-types.js';
+import { flagOf, formatValue, type Option, type SettingName, variableOf } from './value-types.js';
 
 type NumericField = 'minTtlSeconds' | 'maxTtlSeconds' | 'pingTimeoutMs' | 'pingIntervalMs';
 
@@ -14,7 +14,7 @@ const ORDERED: readonly (readonly [NumericField, NumericField])[] = [
 
 function described(field: NumericField, config: NodeConfig, origins: Origins): string {
   const option = OPTIONS[field];
-  return `${option.name} ${formatValue(option, config[field])} (${origins[field].name})`;
+  return `${option.name} ${formatValue(option as Option<number | undefined>, config[field])} (${origins[field].name})`;
 }
 
 /**
@@ -27,7 +27,8 @@ export function crossFieldProblems(
   faulty: ReadonlySet<SettingName>,
 ): readonly string[] {
   const ordered = ORDERED.filter(
-    ([low, high]) => !faulty.has(low) && !faulty.has(high) && config[low] > config[high],
+    ([low, high]) =>
+      !faulty.has(low) && !faulty.has(high) && (config[low] ?? 0) > (config[high] ?? Number.POSITIVE_INFINITY),
   ).map(([low, high]) => `${described(low, config, origins)} must not exceed ${described(high, config, origins)}`);
   return [
     ...ordered,

@@ -77,7 +77,8 @@ export interface NodeConfig {
   /** True if the operator set `replication`. Even the default value then limits the quorum. */
   readonly isReplicationSet?: true;
   readonly minTtlSeconds: number;
-  readonly maxTtlSeconds: number;
+  /** If unset, the limit depends on the cluster: see `TtlLimits`. */
+  readonly maxTtlSeconds: number | undefined;
   /** How long a write waits for its quorum. */
   readonly writeTimeoutMs: number;
   /**

@@ -1,4 +1,5 @@
 import { hasUrl } from '../basics/address.js';
+import { USUAL_MAX_TTL_S } from '../basics/limits.js';
 import { PROFILES } from '../gossip/membership/timing.js';
 import { sizeText } from '../operations/migration/progress.js';
 import { type MemoryLimit, memoryLimit } from '../runtime/memory-limit.js';
@@ -137,12 +138,12 @@ function applySetting<Name extends SettingName>(name: Name, raw: RawValue, draft
  * the same value instead of its default.
  */
 function applyTtlRange(sources: Sources, { settings, origins }: Draft): void {
-  const { minTtlSeconds: min, maxTtlSeconds: max } = settings;
+  const { minTtlSeconds: min, maxTtlSeconds: max = USUAL_MAX_TTL_S } = settings;
   if (min <= max || (sources.values.has('minTtlSeconds') && sources.values.has('maxTtlSeconds'))) return;
-  const [givenEnd, otherEnd] = sources.values.has('minTtlSeconds')
-    ? (['minTtlSeconds', 'maxTtlSeconds'] as const)
-    : (['maxTtlSeconds', 'minTtlSeconds'] as const);
-  settings[otherEnd] = settings[givenEnd];
+  const [givenEnd, otherEnd, seconds] = sources.values.has('minTtlSeconds')
+    ? (['minTtlSeconds', 'maxTtlSeconds', min] as const)
+    : (['maxTtlSeconds', 'minTtlSeconds', max] as const);
+  settings[otherEnd] = seconds;
   origins[otherEnd] = { kind: 'derived', name: OPTIONS[givenEnd].name };
 }
 

@@ -13,6 +13,7 @@ export type ClusterForJobs = Pick<
   | 'replica'
   | 'replicaClient'
   | 'state'
+  | 'ttl'
   | 'voterTable'
   | 'writer'
 >;

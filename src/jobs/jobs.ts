@@ -52,7 +52,6 @@ const GATED = { add: 128, take: 128, get: 128, cancel: 128, increment: 512 } as 
 
 interface JobsOptions {
   readonly writeTimeoutMs: number;
-  readonly maxTtlSeconds: number;
   /** The failure detector's timeout, which says how distant an attached node may be. */
   readonly pingTimeoutMs: number;
   readonly hasChildren: () => boolean;
@@ -93,13 +92,13 @@ export class Jobs {
   #running = 0;
 
   constructor(ports: JobsPorts, self: Self, cluster: ClusterForJobs, options: JobsOptions) {
-    const { writeTimeoutMs, maxTtlSeconds, pingTimeoutMs, hasChildren } = options;
+    const { writeTimeoutMs, pingTimeoutMs, hasChildren } = options;
     const timeoutMs = writeTimeoutMs || SEND_TIMEOUT_MS;
     this.#clock = ports.clock;
     this.#store = ports.store;
     this.#thaw = ports.thaw;
     this.index = new TaskIndex(ports, () => cluster.state.now.isCache);
-    const keys = new TaskKeys(ports, cluster.conditional, maxTtlSeconds);
+    const keys = new TaskKeys(ports, cluster.conditional, cluster.ttl);
     this.#drafts = new Drafts(ports, self, cluster);
     const queues = new Queues(ports.clock, keys, this.index, new QueueRoom(ports.store), this.#drafts);
     this.queues = queues;

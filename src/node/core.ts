@@ -1,5 +1,6 @@
 import type { Core, DataPlane } from '../api/parts/core.js';
 import { answerOf } from '../api/status/own-report.js';
+import { USUAL_MAX_TTL_S } from '../basics/limits.js';
 import { buildCluster } from '../cluster/build.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { HEAL_AFTER_MS, HEAL_TIMEOUT_MS, OPTIONS } from '../config/options.js';
@@ -84,7 +85,8 @@ function buildDataPlane(
   const ports = { ...platform, clock };
   const seeds = new Seeds(config.peers, sources, platform.resolveName && { clock, resolve: platform.resolveName });
   const hasFairShare = (): boolean => (config.fairShare === 'auto' ? roots.includesSelf : config.fairShare === 'true');
-  const store = new MemoryStore(ports, { maxBytes: config.maxStorageBytes, hasFairShare }, config.maxTtlSeconds);
+  const caps = { maxBytes: config.maxStorageBytes, hasFairShare };
+  const store = new MemoryStore(ports, caps, config.maxTtlSeconds ?? USUAL_MAX_TTL_S);
   const keys = new ClusterKeys(ports, config.clusterSecrets, config.alsoAcceptUnsigned);
   const tokens = new JoinTokens(ports, self, keys);
   const wasPaused = (): boolean => cluster.lag.wasPaused;
@@ -148,7 +150,6 @@ function buildDataPlane(
     {
       ...config,
       isRepairBandwidthSet,
-      ttl: cluster.ttl,
       answerTimeoutMs: 2 * timing.timeoutMs,
     },
     cluster,
@@ -162,18 +163,11 @@ function buildDataPlane(
     ageBound,
     clock,
     store,
-    // What clients are granted. An attached node can't promise more than its parent keeps.
-    ttl: {
-      minSeconds: ttl.minSeconds,
-      get maxSeconds(): number {
-        return Math.min(cluster.ttl.maxSeconds, tree.transient.parentMaxTtlSeconds);
-      },
-    },
+    ttl: cluster.ttl,
     transport,
     cluster,
     jobs: new Jobs({ ...ports, store }, self, cluster, {
       writeTimeoutMs: config.writeTimeoutMs,
-      maxTtlSeconds: ttl.maxSeconds,
       pingTimeoutMs: timing.timeoutMs,
       hasChildren: () => tree.substrate.children.length > 0,
     }),

@@ -48,7 +48,8 @@ export interface CurrentPage {
  * - `replication`: `--replication` is 1 or 2.
  * - `write-timeout`: `--write-timeout` is 0.
  */
-export type Weakness = 'upstream' | 'enclave' | 'replication' | 'write-timeout';
+export const WEAKNESSES = ['upstream', 'enclave', 'replication', 'write-timeout'] as const;
+export type Weakness = (typeof WEAKNESSES)[number];
 
 /** The parent's reply, or why there is none. Only after `unknown` may the call have run. */
 export type UplinkJob = ReplicaReply<'job'> | 'detached' | 'unsupported' | 'overloaded' | 'unknown';

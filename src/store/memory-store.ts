@@ -106,7 +106,7 @@ export class MemoryStore implements Store {
   #observers: readonly StoreObserver[] = [];
   #reservedObservers: readonly StoreObserver[] = [];
 
-  /** @param maxTtlSeconds this node's maximum TTL, which determines how long expired versions are remembered */
+  /** @param maxTtlSeconds how long expired versions are remembered, until a value with a longer TTL arrives */
   constructor(ports: Pick<Ports, 'clock' | 'log' | 'metrics' | 'assertions'>, caps: StorageCaps, maxTtlSeconds = 0) {
     const { clock, metrics } = ports;
     this.#clock = clock;

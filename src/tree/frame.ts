@@ -1,4 +1,4 @@
-import type { WriteEnd } from '../ports/uplink.js';
+import type { Weakness, WriteEnd } from '../ports/uplink.js';
 import type { LossWarning } from '../wire/loss-warnings.js';
 import type {
   AckMessage,
@@ -40,8 +40,15 @@ export const MAX_REASON_CHARACTERS = 128;
 /** Maximum number of members read from a welcome. */
 export const MAX_WELCOME_MEMBERS = 10_000;
 
+/** What a parent can promise. It says so in the welcome and in every view. 0.9.0 only sends its limit, in the welcome. */
+export interface ParentTerms {
+  /** The longest TTL that the parent grants. */
+  readonly maxTtlSeconds?: number;
+  readonly weakness?: Weakness;
+}
+
 /** The extension (`x`) of the hello and welcome frames. Only repram-node sends it. */
-export interface FrameExtension {
+export interface FrameExtension extends ParentTerms {
   readonly incarnation: number;
   /** A random name, generated each time the process starts. */
   readonly instance: string;
@@ -64,8 +71,6 @@ export interface FrameExtension {
   readonly isTimeBinding?: true;
   /** In a welcome. The child needs it before it sends its old writes. */
   readonly purges?: PurgeStamp | undefined;
-  /** In a welcome, the parent's `--max-ttl`. */
-  readonly maxTtlSeconds?: number;
   /** The sender's protocol version. */
   readonly protocol: number;
   /** In a hello, the child's `--replication`. Its writes need at least a majority of that many copies. */
@@ -191,7 +196,7 @@ export interface TopologySyncFrame {
 }
 
 /** The parent's view of the cluster. */
-export interface ViewFrame {
+export interface ViewFrame extends ParentTerms {
   readonly type: 'view';
   /** The number of substrates in the child's enclave. */
   readonly replicas: number;

@@ -253,6 +253,7 @@ describe('frames', () => {
     ...texts('instance cluster'),
     ...numbers('incarnation sentMs clockMs cutOffMs maxTtlSeconds protocol replication room'),
     ...flags('isRedirected majority isTimeBinding asksForTokens rebalances'),
+    weakness: 'write-timeout',
     purges,
   });
   const members = times(MAX_MEMBERS, { ...briefInfo(nodeInfo), room: 1 });
@@ -260,7 +261,7 @@ describe('frames', () => {
     hello: { ...texts('nodeId enclave address'), httpPort: 1, inbound: true, extension },
     welcome: { ...texts('parentId'), topology: members, depth: 1, extension },
     goodbye: { reason: key, alternatives: members },
-    view: { replicas: 1, members, cutOffFrom: members },
+    view: { replicas: 1, members, cutOffFrom: members, maxTtlSeconds: 1, weakness: 'write-timeout' },
     topology_sync: { message: { type: 'SYNC', ...envelope, nodeInfo: briefInfo(nodeInfo) } },
     pong: { message: { type: 'PONG', ...envelope, nodeInfo } },
     put: { message: put },

@@ -97,6 +97,7 @@ export class FakeCluster {
         return answer === undefined ? { kind: 'foreign' } : { kind: 'ok', answer };
       },
     } satisfies Calls<'replica', 'receiveOfAttached'>,
+    ttl: { maxSeconds: 600 } satisfies Calls<'ttl', 'maxSeconds'>,
     calls: { read: (key) => this.readOf(key) } satisfies Calls<'calls', 'read'>,
   } as unknown as Cluster;
 

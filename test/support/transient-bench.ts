@@ -281,6 +281,7 @@ export class TransientBench {
       state,
       purges,
       members: { tooOld: this.tooOld },
+      ttl: { parentSeconds: undefined },
       repair: { stalls: new Stalls(ports), missedWrites } as ClusterForChild['repair'],
       formation: formation as Formation,
       receive: (message) => {

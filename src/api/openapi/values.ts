@@ -148,7 +148,7 @@ const CHANGE_ANSWERS = {
 const written = (description: string): ApiResponse => text(description, ...VALUE_HEADERS, FENCE_HEADER);
 
 function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): KeyOperations['put'] {
-  const clamped = `The node clamps it to between ${inWords(min)} and ${inWords(max)}. For conditional writes the minimum is one second.`;
+  const clamped = `The node clamps it to between ${inWords(min)} and ${max ? inWords(max) : 'its limit, which is 400 days in a private cluster'}. For conditional writes the minimum is one second.`;
   const keep = 'With `If-Match`, `keep` keeps the expiry of the value that is replaced.';
   const ttl = `Time to live: ${LIFETIME_FORM}. Defaults to ${inWords(DEFAULT_TTL_SECONDS)}. ${clamped} ${ABOUT_EXACT} ${keep}`;
   return {

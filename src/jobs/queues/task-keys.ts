@@ -3,6 +3,7 @@ import { RESERVED_PREFIX } from '../../basics/reserved-keys.js';
 import type { ConditionalWriter, Update, UpdateOutcome } from '../../consensus/conditional-writer.js';
 import type { Clock } from '../../ports/ports.js';
 import type { Store } from '../../ports/store.js';
+import type { TtlRange } from '../../replication/ttl-limits.js';
 import type { NewValue } from '../../wire/conditional-change.js';
 import { markOf } from './receipts.js';
 import { decodeTask, type EncodedTask, encodeTask, keyOfTask, type Task, type TaskName } from './task.js';
@@ -20,19 +21,19 @@ export class TaskKeys {
   readonly writer: Pick<ConditionalWriter, 'update'>;
   readonly #clock: Clock;
   readonly #store: Store;
-  readonly #maxSeconds: number;
+  readonly #ttl: TtlRange;
 
-  constructor(ports: { readonly clock: Clock; readonly store: Store }, writer: TaskKeys['writer'], maxSeconds: number) {
+  constructor(ports: { readonly clock: Clock; readonly store: Store }, writer: TaskKeys['writer'], ttl: TtlRange) {
     this.writer = writer;
     this.#clock = ports.clock;
     this.#store = ports.store;
-    this.#maxSeconds = maxSeconds;
+    this.#ttl = ttl;
   }
 
   /** @param heldMs how long a lost lease may still run. A task without a lease is delayed at least that long */
   encode(task: Task, nowMs: number, heldMs = 0): EncodedTask {
     const isEarly = heldMs > 0 && task.leaseId === '' && task.dueMs < nowMs + heldMs;
-    return encodeTask(isEarly ? { ...task, dueMs: nowMs + heldMs } : task, nowMs, this.#maxSeconds);
+    return encodeTask(isEarly ? { ...task, dueMs: nowMs + heldMs } : task, nowMs, this.#ttl.maxSeconds);
   }
 
   /** Returns this node's copy, which may be outdated. */

@@ -14,7 +14,7 @@ import type { AckNotes, PutMessage, PutsMessage } from '../../wire/message.js';
 import type { PurgeStamp } from '../../wire/purge-stamp.js';
 import type { ExpiredKey, KeyVersion } from '../../wire/requests.js';
 import { Purges } from '../purge/purges.js';
-import type { TtlLimits, TtlRange } from '../ttl-limits.js';
+import type { TtlLimits } from '../ttl-limits.js';
 import { Dedup } from './dedup.js';
 import { MissedWrites } from './missed-writes.js';
 import { UnversionedWrites } from './unversioned-writes.js';
@@ -22,8 +22,9 @@ import { UnversionedWrites } from './unversioned-writes.js';
 /** The ACK of a write that looks older than this carries the cluster time. */
 const LATE_MS = 500;
 
-function clampTtl(ttlSeconds: number, range: TtlRange): number {
-  return Math.min(range.maxSeconds, Math.max(range.minSeconds, ttlSeconds));
+/** An older node sends the TTL that its client asked for, and by default keeps the value for at most a day. */
+function clampTtl(ttlSeconds: number, { minSeconds, maxSeconds, ownSeconds }: TtlLimits): number {
+  return Math.min(maxSeconds, ownSeconds, Math.max(minSeconds, ttlSeconds));
 }
 
 /**

@@ -5,6 +5,7 @@ import {
   MAX_TIMESTAMP_MS,
   MAX_WIRE_TTL_S,
 } from '../../basics/limits.js';
+import { WEAKNESSES } from '../../ports/uplink.js';
 import { FieldReader, isJsonObject, isMessageId, type JsonObject } from '../../wire/fields.js';
 import type { DecodedMessage, Message, NodeInfo } from '../../wire/message.js';
 import { messageFields, messageOf } from '../../wire/message-codec.js';
@@ -28,6 +29,7 @@ import {
   MAX_WELCOME_MEMBERS,
   OUTCOMES,
   type OutcomeFrame,
+  type ParentTerms,
   type PutsFrame,
   type UnknownFrame,
   type ViewFrame,
@@ -245,6 +247,7 @@ function extensionFields(extension: FrameExtension | undefined): PayloadFields |
       binding: extension.isTimeBinding,
       purges: extension.purges && stampRow(extension.purges),
       max_ttl: extension.maxTtlSeconds,
+      weak: extension.weakness,
       protocol: extension.protocol,
       replication: extension.replication,
       tokens: extension.asksForTokens,
@@ -272,9 +275,18 @@ function readExtension(fields: FieldReader): { readonly extension?: FrameExtensi
     ...(x.flag('rebalances') && { rebalances: true as const }),
     ...readRoom(x),
     ...(x.has('tokens') && { asksForTokens: x.flag('tokens') }),
-    ...(x.has('max_ttl') && { maxTtlSeconds: x.count('max_ttl', MAX_WIRE_TTL_S) }),
+    ...readTerms(x),
   }));
   return extension === undefined ? {} : { extension };
+}
+
+/** Ignores a weakness that a later release has added, so that default calls throw rather than promise less. */
+function readTerms(x: FieldReader): ParentTerms {
+  const weakness = x.parsed('weak', (value) => WEAKNESSES.find((known) => known === value) ?? false);
+  return {
+    ...(x.has('max_ttl') && { maxTtlSeconds: x.count('max_ttl', MAX_WIRE_TTL_S) }),
+    ...(weakness && { weakness }),
+  };
 }
 
 /** Control characters, bidirectional controls, line separators that JSON does not escape, and lone surrogates. */
@@ -312,7 +324,8 @@ function reasonOf(text: string): string {
 function viewFields(view: ViewFrame): PayloadFields {
   const members = view.members.slice(0, MAX_VIEW_MEMBERS).map((member) => candidateFields(member, 'plain'));
   const lost = view.cutOffFrom?.slice(0, MAX_ALTERNATIVES).map((member) => candidateFields(member, 'plain'));
-  return { basis: view.replicas, members, x: lost && { cut_off_from: lost } };
+  const x = { cut_off_from: lost, max_ttl: view.maxTtlSeconds, weak: view.weakness };
+  return { basis: view.replicas, members, x: Object.values(x).some(Boolean) ? x : undefined };
 }
 
 function readView(payload: JsonObject): ViewFrame | undefined {
@@ -320,7 +333,7 @@ function readView(payload: JsonObject): ViewFrame | undefined {
     type: 'view',
     replicas: fields.count('basis', Number.MAX_SAFE_INTEGER),
     members: readEntries(fields.list('members'), MAX_VIEW_MEMBERS, (entry) => readCandidate(entry, 'plain')),
-    ...fields.optional('x', readCutOff),
+    ...fields.optional('x', (x) => ({ ...readCutOff(x), ...readTerms(x) })),
   }));
 }
 

@@ -16,6 +16,7 @@ export type ClusterForParent = Pick<
   | 'rooms'
   | 'silent'
   | 'state'
+  | 'ttl'
   | 'volunteers'
   | 'voterTable'
 >;

@@ -9,6 +9,7 @@ import {
   type Candidate,
   candidateOf,
   MAX_VIEW_MEMBERS,
+  type ParentTerms,
   type TopologySyncFrame,
   type ViewFrame,
 } from '../frame.js';
@@ -33,7 +34,7 @@ const DEPARTURES: ReadonlySet<MemberEventKind> = new Set(['evicted', 'left', 're
 
 /**
  * Keeps children informed of the cluster's members. A repram-node child gets the whole list in a `view` frame, which
- * also says whether this node is cut off. An older node gets one frame per new member.
+ * also says what this node can promise, and whether it is cut off. An older node gets one frame per new member.
  */
 export class ClusterView {
   readonly #clock: Clock;
@@ -67,6 +68,12 @@ export class ClusterView {
     this.#turns = new Turns({ clock });
   }
 
+  get terms(): ParentTerms {
+    const { ttl, calls } = this.#cluster;
+    const { weakness } = calls;
+    return { maxTtlSeconds: ttl.maxSeconds, ...(weakness && { weakness }) };
+  }
+
   start(): void {
     this.#ticker.start();
   }
@@ -90,10 +97,15 @@ export class ClusterView {
     this.#sendSoon();
   }
 
-  /** Sends new views if this node has lost or regained a majority since the last ones. */
+  /** Sends new views if this node has lost or regained a majority since the last ones, or if its terms have changed. */
   checkMajority(): void {
-    const isOutdated = (child: ChildSocket): boolean =>
-      child.isOurs && this.#isCutOff(child.enclave) !== (this.#told.get(child)?.cutOffFrom !== undefined);
+    const { maxTtlSeconds, weakness } = this.terms;
+    const isOutdated = (child: ChildSocket): boolean => {
+      const told = this.#told.get(child);
+      if (told === undefined) return false;
+      const hasNewTerms = told.maxTtlSeconds !== maxTtlSeconds || told.weakness !== weakness;
+      return hasNewTerms || this.#isCutOff(child.enclave) !== (told.cutOffFrom !== undefined);
+    };
     if (this.#timer === undefined && this.#children.attached().some(isOutdated)) this.#sendSoon();
   }
 
@@ -147,6 +159,7 @@ export class ClusterView {
       type: 'view',
       replicas: replicasFor(this.#cluster, this.#self, enclave),
       members: [self, ...members],
+      ...this.terms,
       ...(this.#isCutOff(enclave) && { cutOffFrom: chooseUnreached(this.#rng, this.#cluster, enclave) }),
     };
   }

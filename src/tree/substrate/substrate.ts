@@ -24,8 +24,6 @@ export const MAX_WAITING_SOCKETS = 256;
 export interface SubstrateOptions {
   /** Maximum number of children. With 0, this node accepts no children. */
   readonly maxChildren: number;
-  /** Children learn the maximum from the welcome. */
-  readonly ttl?: { readonly maxSeconds: number };
 }
 
 /** A child has attached or detached. `cause` is the socket event that triggered the change. */
@@ -47,7 +45,6 @@ export class Substrate implements ChildListener {
   readonly #log: Log;
   readonly #self: Self;
   readonly #cluster: ClusterForParent;
-  readonly #ttl: SubstrateOptions['ttl'];
   /** All sockets that are still connected. Bounded by the number of children plus `MAX_WAITING_SOCKETS`. */
   readonly #sockets = new Set<ChildSocket>();
   readonly #children: Children;
@@ -71,7 +68,6 @@ export class Substrate implements ChildListener {
     this.#log = ports.log;
     this.#self = self;
     this.#cluster = cluster;
-    this.#ttl = options.ttl;
     this.#children = children;
     this.#contests = new IdContests(clock, children);
     this.#admission = new ChildAdmission(ports, self, cluster, children, this.#contests);
@@ -247,7 +243,7 @@ export class Substrate implements ChildListener {
         purges: this.#cluster.purges.stamp,
         ...(this.#self.access && { asksForTokens: this.#self.access === 'tokens' }),
         ...(this.#cluster.members.roots.isOpen && { isTimeBinding: true }),
-        ...(this.#ttl && { maxTtlSeconds: this.#ttl.maxSeconds }),
+        ...this.#view.terms,
         ...(this.#admission.isInMajority(enclave) && { majority: true }),
         ...(rebalances && whyNotReady(this.#cluster.state.now).length === 0 && { room: this.room }),
       },

@@ -11,9 +11,10 @@ import type { CurrentPage, OnUplinkWrite, Uplink, UplinkJob, UplinkRead, Weaknes
 import type { RepairStatus } from '../../replication/repair/anti-entropy.js';
 import type { ChangeOutcome, ConditionalChange } from '../../wire/conditional-change.js';
 import type { ClusterIdentity, PutMessage } from '../../wire/message.js';
+import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../wire/replica-codec.js';
 import type { QuestionOf, ReplicaAnswer } from '../../wire/requests.js';
-import type { Candidate, Frame, OutcomeFrame, WelcomeFrame } from '../frame.js';
+import type { Candidate, Frame, OutcomeFrame, ViewFrame, WelcomeFrame } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
 import { AckCounter } from './ack-counter.js';
 import { Attachment, type AttachmentListener, type DetachCause, type TransientState } from './attachment.js';
@@ -93,7 +94,8 @@ export class Transient implements Uplink, AttachmentListener {
   readonly #sweeper: Ticker;
   /** Stays small: components subscribe only while the node is being set up. */
   readonly #listeners: ((change: TransientChange) => void)[] = [];
-  #parentMaxTtlSeconds = Number.POSITIVE_INFINITY;
+  /** The ids of this enclave's upstream members in the last welcome. Bounded by that frame. */
+  #upstream: ReadonlySet<string> = new Set();
   /** See `ViewFrame.replicas`. `undefined` until the current parent has sent a view. */
   #replicas: number | undefined;
   #isUsed = false;
@@ -141,11 +143,6 @@ export class Transient implements Uplink, AttachmentListener {
   /** See `ParentSearch.isRefused`. */
   get isRefused(): boolean {
     return this.#attachment.isRefused;
-  }
-
-  /** The last parent's `--max-ttl`, or `Infinity`. It still applies while detached, because writes wait for a parent. */
-  get parentMaxTtlSeconds(): number {
-    return this.#parentMaxTtlSeconds;
   }
 
   get hasCapacity(): boolean {
@@ -239,7 +236,7 @@ export class Transient implements Uplink, AttachmentListener {
   /** Like `stop`, for a node that becomes a member. `start` may follow. */
   pause(): void {
     this.#isUsed = false;
-    this.#parentMaxTtlSeconds = Number.POSITIVE_INFINITY;
+    this.#cluster.ttl.parentSeconds = undefined;
     this.#sweeper.stop();
     this.#sender.flush();
     this.#outbox.clear();
@@ -401,9 +398,7 @@ export class Transient implements Uplink, AttachmentListener {
     else this.#ports.clock.metRoots();
     this.#acks.attached(info, welcome);
     this.checkers = welcome.topology.filter(({ extension }) => extension !== undefined).map(addressOf);
-    // A parent in another enclave doesn't store this node's values.
-    this.#parentMaxTtlSeconds = (this.#isAskable(info) && welcome.extension?.maxTtlSeconds) || Number.POSITIVE_INFINITY;
-    this.weakness = this.#isAskable(info) ? undefined : info.isOurs ? 'enclave' : 'upstream';
+    this.#takeTerms(info, welcome);
     this.#reattachments.add(cause, durationMs);
     this.#ports.log.info('attached to a parent', {
       parent: info.id,
@@ -419,6 +414,25 @@ export class Transient implements Uplink, AttachmentListener {
     this.#repair.setParent(this.#isAskable(info) ? parent : undefined);
     this.#report();
     this.#emit({ kind: 'attached', parent: info, cause, durationMs });
+  }
+
+  #takeTerms(parent: ParentInfo, { topology, extension }: WelcomeFrame): void {
+    // A parent in another enclave doesn't store this node's values.
+    const terms = this.#isAskable(parent) ? extension : undefined;
+    this.#cluster.ttl.parentSeconds = terms?.maxTtlSeconds || undefined;
+    const upstream = topology.filter((node) => node.extension === undefined && node.enclave === this.#self.enclave);
+    this.#upstream = new Set(upstream.map(({ id }) => id));
+    if (terms === undefined) this.weakness = parent.isOurs ? 'enclave' : 'upstream';
+    else if (terms.protocol > PREVIOUS_PROTOCOL) this.weakness = terms.weakness;
+    else this.weakness = upstream.length > 0 ? 'upstream' : undefined;
+  }
+
+  /** A view of 0.9.0 has no terms, and doesn't say which members are upstream nodes. */
+  #followTerms({ maxTtlSeconds, weakness, members }: ViewFrame): void {
+    if (maxTtlSeconds) {
+      this.#cluster.ttl.parentSeconds = maxTtlSeconds;
+      this.weakness = weakness;
+    } else this.weakness = members.some(({ id }) => this.#upstream.has(id)) ? 'upstream' : undefined;
   }
 
   detached(parent: Parent, cause: DetachCause): void {
@@ -454,6 +468,7 @@ export class Transient implements Uplink, AttachmentListener {
       case 'view':
         if (isFormer) break;
         if (parent.info.isOurs) this.#replicas = frame.replicas;
+        if (this.#isAskable(parent.info)) this.#followTerms(frame);
         this.#remember();
         break;
       case 'topology_sync':

@@ -120,7 +120,7 @@ function nameOf({ host, key }: { readonly host: SimHost; readonly key: string })
 
 function granted(
   ttlSeconds: number,
-  range: { readonly minTtlSeconds: number; readonly maxTtlSeconds: number },
+  range: { readonly minTtlSeconds: number; readonly maxTtlSeconds: number | undefined },
 ): number {
-  return Math.min(range.maxTtlSeconds, Math.max(range.minTtlSeconds, ttlSeconds));
+  return Math.min(range.maxTtlSeconds ?? Number.POSITIVE_INFINITY, Math.max(range.minTtlSeconds, ttlSeconds));
 }

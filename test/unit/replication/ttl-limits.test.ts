@@ -39,6 +39,45 @@ test.each<[Role, string, object[], number, number]>([
   expect([limits.maxSeconds, limits.copySeconds]).toEqual([maxSeconds, copySeconds]);
 });
 
+const ours = { protocol: 19, state: 'alive' };
+
+function defaultLimits(others: readonly object[], roots = {}, role = 'member', maxSeconds?: number) {
+  const members = { roots, revision: 0, all: () => others };
+  return new TtlLimits({ members, state: { now: { role } } } as unknown as Peers, { minSeconds: 1, maxSeconds });
+}
+
+test.each<[string, number, object[], object?]>([
+  ['alone', 400, []],
+  ['among current nodes', 400, [ours]],
+  ['with a root list', 1, [ours], { isOpen: true }],
+  ['while it expects a root list', 1, [ours], { isAwaited: true }],
+  ['beside an upstream node', 1, [ours, { protocol: 0, state: 'alive' }]],
+  ['beside 0.9.0', 1, [ours, { protocol: 18, state: 'alive' }]],
+  ['beside a dead node of 0.9.0', 1, [{ protocol: 18, state: 'dead' }]],
+  ['after 0.9.0 has left', 400, [{ protocol: 18, state: 'left' }]],
+  ['after an upstream node was removed', 400, [{ protocol: 0, state: 'removed' }]],
+])('without --max-ttl, the limit %s is %i days', (_, days, others, roots) => {
+  const limits = defaultLimits(others, roots);
+  expect([limits.maxSeconds, limits.ownSeconds]).toEqual([days * DAY, DAY]);
+});
+
+test('--max-ttl applies beside older nodes too', () => {
+  expect(defaultLimits([{ protocol: 18, state: 'alive' }], {}, 'member', 7 * DAY).maxSeconds).toBe(7 * DAY);
+});
+
+test.each([
+  // --max-ttl, the parent's limit, the result
+  [undefined, undefined, DAY],
+  [undefined, 400 * DAY, 400 * DAY],
+  [undefined, 60, 60],
+  [600, 400 * DAY, 600],
+  [600, 60, 60],
+])('an attached node with --max-ttl %s and a parent that grants %s grants %s', (own, parent, seconds) => {
+  const limits = defaultLimits([], {}, 'attached', own);
+  limits.parentSeconds = parent;
+  expect(limits.maxSeconds).toBe(seconds);
+});
+
 test('the limits follow the member table', () => {
   const others = [root(60)];
   const { limits, members } = limitsOf('volunteer', others);

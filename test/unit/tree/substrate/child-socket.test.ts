@@ -40,6 +40,7 @@ describe('hello', () => {
       incarnation: SELF.incarnation,
       instance: SELF.instance,
       majority: true,
+      maxTtlSeconds: 600,
       sentMs: bench.clock.nowMs(),
       clockMs: bench.clock.nowMs(),
     });
@@ -47,6 +48,7 @@ describe('hello', () => {
       {
         type: 'view',
         replicas: 2,
+        maxTtlSeconds: 600,
         members: [
           { id: 'self', address: 'self.test', httpPort: 8080, enclave: 'default', room: 99 },
           { id: 'a', address: 'a.test', httpPort: 8080, enclave: 'default', room: 7 },
