@@ -67,6 +67,8 @@ const project = (name: string, options: Record<string, unknown>) => ({
 export default defineConfig({
   test: {
     ...(process.env['REQUIRE_ALL_CHECKS'] && { reporters: ['default', noSkips] }),
+    // Keeps nodes out of the user's state directory.
+    env: { XDG_STATE_HOME: '/dev/null' },
     globalSetup: ['test/support/extra-packages.ts'],
     sequence: { setupFiles: 'list' },
     projects: [

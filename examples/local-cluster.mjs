@@ -34,7 +34,9 @@ export async function startCluster() {
   const ports = await freePorts(3);
   const addresses = ports.map((port) => `127.0.0.1:${port}`);
   const flags = ['--network', 'private', '--host', '127.0.0.1', '--log-level', 'error', '--peers', addresses.join()];
-  const nodes = ports.map((port) => start('../dist/node/cli/main.js', [...flags, '--http-port', port]));
+  const nodes = ports.map((port) =>
+    start('../dist/node/cli/main.js', [...flags, '--no-data-dir', '--http-port', port]),
+  );
   for (const node of nodes) node.on('exit', (code) => code && process.exit(code));
   for (const address of addresses) while ((await liveVoters(address)) !== 3) await sleep(100);
   return { nodes, addresses };

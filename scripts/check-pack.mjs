@@ -95,7 +95,7 @@ async function checkAdapters(home) {
 function startNode(port, cwd) {
   const args = ['repram-node', '--host', '127.0.0.1', '--address', '127.0.0.1', '--http-port', String(port)];
   args.push('--network', 'private', '--peers', ports.map((peer) => `127.0.0.1:${peer}`).join(','));
-  const env = { ...process.env, REPRAM_LOG_LEVEL: 'warn' };
+  const env = { ...process.env, REPRAM_LOG_LEVEL: 'warn', XDG_STATE_HOME: cwd };
   return spawn('npx', args, { cwd, env, stdio: ['ignore', 'ignore', 'inherit'], detached: true });
 }
 

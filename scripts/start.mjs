@@ -75,6 +75,8 @@ function startNode(id, port, more = {}) {
   env.REPRAM_MIN_TTL ??= '1';
   if (process.stderr.isTTY) env.REPRAM_LOG_FORMAT ??= 'pretty';
   env.REPRAM_DATA_DIR = join(folder, id);
+  // A node would set aside the user's default directory for its port.
+  env.XDG_STATE_HOME = folder;
   Object.assign(env, more);
   const node = spawn(process.execPath, [CLI], { env, stdio: ['ignore', 'inherit', 'pipe'], detached: !IS_WINDOWS });
   createInterface({ input: node.stderr }).on('line', (line) => {

@@ -68,6 +68,7 @@ export class Managers {
     ]);
     this.#env = {
       PATH: `${programs}:${process.env['PATH']}`,
+      XDG_STATE_HOME: '/dev/null',
       REPRAM_NETWORK: 'private',
       REPRAM_GROUP: GROUP,
       REPRAM_GROUP_SIZE: String(size),

@@ -88,7 +88,7 @@ export function startGroup(
   stdio: StdioOptions = ['ignore', 'pipe', 'pipe'],
 ): ChildProcess {
   endGroupsAtExit();
-  const child = spawn(command, args, { env: withoutUserState(env), detached: true, stdio });
+  const child = spawn(command, args, { env: withoutUserState(env, args), detached: true, stdio });
   if (child.pid !== undefined) groups.add(child.pid);
   return child;
 }
@@ -97,10 +97,13 @@ export function startGroup(
  * Keeps a node out of the user's state directory, where it would find the state of earlier runs. Unless `env` has a
  * home or state directory of its own, the node gets no default data directory.
  */
-function withoutUserState(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+function withoutUserState(env: NodeJS.ProcessEnv, args: readonly string[]): NodeJS.ProcessEnv {
   const name = env['XDG_STATE_HOME'] === undefined ? 'HOME' : 'XDG_STATE_HOME';
   const isOwn = env[name] !== undefined && env[name] !== process.env[name];
-  return isOwn ? env : { ...env, XDG_STATE_HOME: '/dev/null' };
+  if (isOwn) return env;
+  // The variable avoids a warning, but would override a configuration file's directory.
+  const mayNameDir = (env['REPRAM_DATA_DIR'] ?? env['REPRAM_CONFIG']) !== undefined || args.includes('--config');
+  return { ...(!mayNameDir && { REPRAM_NO_DATA_DIR: 'true' }), ...env, XDG_STATE_HOME: '/dev/null' };
 }
 
 /** Signals a whole process group. Returns false if the group is gone. */

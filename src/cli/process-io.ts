@@ -136,7 +136,8 @@ export function processIo(): CliIo {
         { onWarning: () => undefined, ...options },
         exchange,
       ),
-    startNode: async (config) => (await import('../node/node.js')).startNodeWith(config, { ownsProcess: true }),
+    startNode: async (config) =>
+      (await import('../node/node.js')).startNodeWith(config, { ownsProcess: true, usesHome: true }),
     checkStart: async (config) => (await import('../node/inputs.js')).checkStart(config),
     onSignal: (signal, handler) => {
       // Node.js undoes the effect of nohup, so we ignore SIGHUP ourselves if there is no terminal. Windows is the

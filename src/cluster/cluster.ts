@@ -2,7 +2,6 @@ import { type HostPort, sameHostPort } from '../basics/address.js';
 import type { ConditionalWriter } from '../consensus/conditional-writer.js';
 import { LatencyAnnouncer } from '../consensus/latency-announcer.js';
 import type { ListChanger } from '../consensus/list/list-changer.js';
-import type { ClaimsFile } from '../consensus/memory/claims-memory.js';
 import type { RegisterBudget } from '../consensus/memory/register-budget.js';
 import { idleMsFor } from '../consensus/memory/retention.js';
 import { Voting, type VotingOptions } from '../consensus/voting.js';
@@ -137,8 +136,6 @@ export class Cluster {
   readonly conditional: Pick<ConditionalWriter, 'update' | 'finishVotes'>;
   /** Maintains the voter list. */
   readonly listChanger: ListChanger;
-  /** For a data directory that opens after the start. Saves the votes so far in an empty file, and all later ones. */
-  readonly keepClaimsIn: (file: ClaimsFile) => Promise<boolean>;
   readonly ttl: TtlLimits;
   /** Forwards the writes of attached nodes to the cluster. */
   readonly proxyWriter: ProxyWriter;
@@ -236,7 +233,6 @@ export class Cluster {
     });
     this.conditional = voting.writer;
     this.listChanger = voting.changer;
-    this.keepClaimsIn = (file) => voting.adopter.memory.keepIn(file, [...voting.registers.table.current()]);
     this.polls = voting.polls;
     this.filter = peers.filter;
     this.volunteers = new VolunteerRequests(ports, peers, this.repair, voting.changer, this.ttl);
@@ -383,9 +379,7 @@ export class Cluster {
   }
 
   /** Changes this node's description, and announces the change with a higher incarnation. */
-  become(
-    change: Pick<Self, 'heldSlot' | 'learner' | 'canMigrate' | 'rootListS' | 'maxTtlSeconds' | 'majorityMs' | 'stalls'>,
-  ): void {
+  become(change: Pick<Self, 'heldSlot' | 'learner' | 'rootListS' | 'maxTtlSeconds' | 'majorityMs' | 'stalls'>): void {
     const { self } = this.#peers;
     Object.assign(self, change);
     this.members.reportRole();

@@ -144,12 +144,9 @@ export interface NodeConfig {
   readonly inbound: InboundMode;
   /** Maximum number of nodes that may attach to this node, for example from behind NAT. 0 allows none. */
   readonly maxChildren: number;
-  /**
-   * Directory for state that survives restarts. Without it, no state is saved and the node can't take part in
-   * migrations.
-   */
+  /** Directory for state that survives restarts. A member on a fixed port has one by default. */
   readonly dataDir?: string | undefined;
-  /** Turns off the command's default data directory. An embedded node has no default. */
+  /** Turns off the default data directory. A lock may then be granted twice after a restart. */
   readonly noDataDir?: boolean | undefined;
   /** A migration older than this is aborted instead of resumed after a restart. Defaults to 1 hour. */
   readonly migrationAbortAfterMs?: number | undefined;

@@ -529,7 +529,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
       name: 'data-dir',
       summary: 'Directory for the node ID, membership and votes; never holds values',
       type: path('directory'),
-      unset: "in the user's state directory, for a root or with a peer on another machine",
+      unset: "in the user's state directory, for a member on a fixed port",
     },
     noDataDir: {
       name: 'no-data-dir',

@@ -141,7 +141,7 @@ export interface StartOptions {
  */
 export async function startNode(options: NodeOptions = {}, { log, env }: StartOptions = {}): Promise<RunningNode> {
   const { config, warnings } = resolveOptions(options, env);
-  return startNodeWith(config, { log, env, warnings });
+  return startNodeWith(config, { log, env, warnings, usesHome: true });
 }
 
 const TEST_DEFAULTS = {
@@ -152,7 +152,10 @@ const TEST_DEFAULTS = {
   logLevel: 'error',
 } as const;
 
-/** Starts a private node on a free loopback port, and resolves when it is ready. It logs only errors. */
+/**
+ * Starts a private node on a free loopback port, and resolves when it is ready. It logs only errors, and has no default
+ * data directory.
+ */
 export async function startTestNode(options: NodeOptions = {}, { log, env }: StartOptions = {}): Promise<RunningNode> {
   const { config, warnings } = resolveOptions(options, env, TEST_DEFAULTS);
   // The quiet log would hide a misspelled option.
@@ -188,8 +191,10 @@ export interface Replaced {
   readonly detectsThaw?: boolean;
   /** Lets a node start its cluster at once, if no other node can be looking for it. */
   readonly isFixture?: boolean;
-  /** Set by the command. Its node may tune the garbage collector, and use the default data directory. */
+  /** Set by the command. Its node may tune the garbage collector. */
   readonly ownsProcess?: boolean;
+  /** Lets the node use the user's default data directories. Test nodes don't. */
+  readonly usesHome?: boolean;
   /** Defaults to the memory limit of this process. */
   readonly memory?: MemoryLimit;
   /** How often the client tokens file is read. */
@@ -207,8 +212,8 @@ export async function startNodeWith(
   const chosen = await chooseAddress(config, { seeds, isCertified: (host) => inputs.tls?.covers(host) ?? true });
   const server = new HttpServer(config, inputs.tls);
   const identity = { given: config.nodeId, create: () => createNodeId(systemRng) };
-  const keeper = replaced.ownsProcess ? new DefaultKeeper(config, stateFolder(process.env), systemNetwork) : undefined;
-  const byDefault = await keeper?.openAtStart(seeds, identity.create);
+  const keeper = replaced.usesHome ? new DefaultKeeper(config, stateFolder(process.env)) : undefined;
+  const byDefault = await keeper?.open(seeds, systemNetwork, identity.create);
   const dataDir = config.dataDir === undefined ? byDefault?.dataDir : await openDataDir(config.dataDir, identity);
   let node: NodeParts | undefined;
   const listening = server.listen(config.httpPort, config.host, (port, ip) => {
@@ -300,7 +305,7 @@ function assemble(
       ...ports,
       ...platform,
       outlook: () => combined([listRenewal?.outlook, tls?.outlook(clock.nowMs())]),
-      migrations: dataDir?.migrations ?? keeper?.lateMigrations,
+      migrations: dataDir?.migrations,
       claimsFile: dataDir?.claims,
       clusterFile: dataDir?.cluster,
       ...(reached && { reached }),
@@ -336,7 +341,8 @@ function assemble(
     reloads.stop();
     proxyCheck.stop();
     tls?.stop();
-    return drainAndStop(parts, leftMs, onStep).finally(() => Promise.all([dataDir?.close(), keeper?.close()]));
+    keeper?.close();
+    return drainAndStop(parts, leftMs, onStep).finally(() => dataDir?.close());
   });
   core.operations.stopBy((onStep) => void stop.begin(onStep));
   const clientWith = (secret: ConnectOptions['secret'], token = clientTokens.own): Repram =>

@@ -1,15 +1,29 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
-import { CLI, freePort, type NodeProcess } from '../../scripts/lib/node-process.js';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { CLI, freePort, freePorts, NodeProcess } from '../../scripts/lib/node-process.js';
 import { thisMachine } from '../../src/host/data-dir/machine.js';
+import { startNode, startTestNode } from '../../src/node/index.js';
 import { loneRoot } from '../support/lone-root.js';
 
-async function rootAtHome() {
+function newHome(): string {
   const home = mkdtempSync(join(tmpdir(), 'repram-home-'));
+  onTestFinished(() => rmSync(home, { recursive: true }));
+  return home;
+}
+
+async function startAt(home: string, port: number, peers: readonly number[] = []): Promise<NodeProcess> {
+  const seeds = peers.map((peer) => `127.0.0.1:${peer}`).join();
+  const node = new NodeProcess(`n${port}`, port, { XDG_STATE_HOME: home, ...(seeds && { REPRAM_PEERS: seeds }) });
+  onTestFinished(() => node.kill());
+  return node.start();
+}
+
+async function rootAtHome() {
+  const home = newHome();
   const root = loneRoot(await freePort(), { HOME: home, XDG_STATE_HOME: home });
-  onTestFinished(() => root.process.kill().then(() => rmSync(home, { recursive: true })));
+  onTestFinished(() => root.process.kill());
   return { home, root, node: root.process };
 }
 
@@ -41,6 +55,42 @@ test('without --data-dir, a root keeps its id in a crash, and does not grant a h
   expect(await root.restart()).toBe(id);
   await expect.poll(() => lock(node, 'free')).toBe(201);
   expect(await lock(node, 'held')).toBe(503);
+});
+
+test.each(['stop', 'kill'] as const)('a lone node does not grant a held lock again after a %s', async (end) => {
+  const node = await startAt(newHome(), await freePort());
+  await expect.poll(() => lock(node, 'held')).toBe(201);
+  await node[end]();
+  await node.start();
+  await expect.poll(() => lock(node, 'free')).toBe(201);
+  expect(await lock(node, 'held')).toBe(503);
+});
+
+test('a lone node neither waits for the local cluster that had its port, nor erases its votes', async () => {
+  const [home, ports] = [newHome(), await freePorts(3)];
+  const cluster = await Promise.all(ports.map((port) => startAt(home, port, ports)));
+  const first = cluster[0] as NodeProcess;
+  await expect.poll(() => first.json('/v1/status')).toMatchObject({ voters: { live: 3 } });
+  await expect.poll(() => lock(first, 'held')).toBe(201);
+  for (const node of [...cluster].reverse()) await node.stop();
+
+  const lone = await startAt(home, first.port);
+  await expect.poll(() => lock(lone, 'trial')).toBe(201);
+  await lone.stop();
+
+  await Promise.all(cluster.map((node) => node.start()));
+  await expect.poll(() => lock(first, 'free')).toBe(201);
+  expect(await lock(first, 'held')).toBe(503);
+});
+
+test('an embedded node on a fixed port has a default directory, but a test node has none', async () => {
+  const [home, httpPort] = [newHome(), await freePort()];
+  vi.stubEnv('XDG_STATE_HOME', home);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  await (await startTestNode({ httpPort })).stop();
+  expect(readdirSync(home)).toEqual([]);
+  await (await startNode({ network: 'private', host: '127.0.0.1', httpPort, logLevel: 'error' })).stop();
+  expect(readdirSync(join(home, 'repram-node'))).toEqual([expect.stringContaining(`${httpPort}-`)]);
 });
 
 test('a root keeps the id, cluster and lock in a default directory of 0.7.0', async () => {

@@ -7,7 +7,7 @@ interface LoneRoot {
   restart(options?: SpawnOptions): Promise<string>;
 }
 
-/** A root without `--node-id`. On loopback, only roots get a default data directory. */
+/** A root without `--node-id`. */
 export function loneRoot(port: number, env: NodeJS.ProcessEnv): LoneRoot {
   const node = new NodeProcess('root', port, {
     REPRAM_NODE_ID: undefined,

@@ -178,7 +178,7 @@ class Horizon {
 export class ClaimsMemory {
   readonly disk: DiskHealth;
   readonly #clock: MemoryClock;
-  #file: ClaimsFile | undefined;
+  readonly #file: ClaimsFile | undefined;
   #former: ClaimsRecord | undefined;
   readonly #hashOf: KeyHash;
   /** What the previous process voted for. */
@@ -256,18 +256,6 @@ export class ClaimsMemory {
     this.#scopes = this.formerScopes;
     this.#gone = gone;
     return { list, promised, instances, gone };
-  }
-
-  /**
-   * Starts to save into an empty file. Resolves with whether the first write succeeded.
-   *
-   * @param rows all of this process's votes so far
-   */
-  keepIn(file: ClaimsFile, rows: readonly Row[]): Promise<boolean> {
-    this.#file = file;
-    if (!this.disk.isStopped) this.#idleChecks.start();
-    this.covers(rows);
-    return this.#save();
   }
 
   /** Whether the voter is this process, or an earlier process whose promises this one has taken over. */

@@ -286,13 +286,6 @@ export class Formation {
     return this.#memory.saved;
   }
 
-  /** Starts saving the cluster record, if this node gets its data directory after its start. */
-  keepIn(file: ClusterFile): Promise<void> {
-    this.#memory.keepIn(file);
-    this.#save();
-    return this.saved;
-  }
-
   get otherClusters(): readonly ClusterSighting[] {
     return this.#sightings.recent;
   }

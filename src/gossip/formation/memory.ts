@@ -38,7 +38,7 @@ export class ClusterMemory {
   readonly #log: Log;
   readonly #self: Self;
   readonly #settings: RememberedSettings;
-  #file: ClusterFile | undefined;
+  readonly #file: ClusterFile | undefined;
   #written: string | undefined;
   #next: ClusterRecord | undefined;
   #isWriting = false;
@@ -66,11 +66,6 @@ export class ClusterMemory {
     const known = [...former.seeds.split(','), ...former.members.map(({ address }) => formatHostPort(address))];
     const others = seeds.split(',').filter((seed) => seed !== formatHostPort(this.#self.address));
     return former.seeds === seeds || others.some((seed) => known.includes(seed));
-  }
-
-  /** For a node that gets its data directory after its start. */
-  keepIn(file: ClusterFile): void {
-    this.#file = file;
   }
 
   /** Writes the record if it has changed, or if the last write failed. */

@@ -24,7 +24,7 @@ export interface Self {
   /** Neither this node nor its copy of a value counts towards a quorum. */
   learner?: true | undefined;
   /** This node has a data directory, and so supports migration. */
-  canMigrate?: true;
+  readonly canMigrate?: true;
   /** The operator chose this node's id. */
   readonly isNamed?: true;
   /** Who may use this node's client API. `private` is the port that `mcp` picks. Only its parent and children are told. */

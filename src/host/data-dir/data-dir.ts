@@ -148,10 +148,6 @@ export async function readSaved(directory: string): Promise<Saved | undefined> {
   }
 }
 
-export function hasSaved(directory: string): boolean {
-  return STATE_FILES.some((name) => existsSync(join(directory, name)));
-}
-
 /** Deletes the saved state. */
 export async function emptyDataDir(directory: string): Promise<void> {
   for (const name of STATE_FILES) {

@@ -2,11 +2,11 @@ import { formatHostPort } from '../../basics/address.js';
 import { RepramError } from '../../basics/error.js';
 import type { Log } from '../../ports/ports.js';
 import { reasonOf } from '../../runtime/text.js';
-import { type DataDir, emptyDataDir, hasSaved, openDataDir, readSaved } from './data-dir.js';
-import { lockWhenFree } from './data-lock.js';
+import { type DataDir, emptyDataDir, openDataDir, readSaved } from './data-dir.js';
+import { lockDirectory, lockWhenFree } from './data-lock.js';
 import { defaultPath, defaultPaths } from './default-path.js';
-import { hasUuid, type Machine } from './machine.js';
-import { type Owner, readOwner, writeOwner } from './owner-file.js';
+import { hasUuid } from './machine.js';
+import { canRunBeside, type Owner, readOwner, writeOwner } from './owner-file.js';
 
 /** `emptied` says why the saved state was deleted, and `fault` why the node has no directory. */
 export type DefaultDir =
@@ -17,34 +17,37 @@ export type DefaultDir =
  * Opens the default data directory. Nobody asked for it, so no fault may keep the node from starting: this never rejects.
  *
  * @param folder see `stateFolder`
- * @param options `isLate` if the node is already running, and so can't use any saved state
+ * @param taken see `defaultPath`
  */
 export async function openDefaultDir(
   folder: string | undefined,
   port: number,
   owner: Owner,
   createId: () => string,
-  { isLate = false }: { readonly isLate?: boolean } = {},
+  taken: readonly string[] = [],
 ): Promise<DefaultDir> {
   if (folder === undefined) return { fault: 'this user has no home directory' };
-  const path = await defaultPath(folder, port, owner.machine);
+  const path = await defaultPath(folder, port, owner, taken);
   const lacksUuid = owner.machine.uuid !== undefined && !hasUuid(owner.machine);
   if (lacksUuid && (await isBesideOthers(path, folder, port)))
     return { fault: `ioreg did not report this Mac's UUID, which is needed to find its directory in ${folder}` };
   let emptied: string | undefined;
   const prepare = async (): Promise<void> => {
-    emptied = isLate && hasSaved(path) ? 'this node has started without it' : await whyUnfit(path, owner);
+    emptied = await whyUnfit(path, owner);
     if (emptied !== undefined) await emptyDataDir(path);
     await writeOwner(path, lacksUuid ? await withSavedUuid(path, owner) : owner);
   };
+  const isOfNeighbour = async (): Promise<boolean> => canRunBeside(await readOwner(path), owner);
   try {
     const dataDir = await openDataDir(
       path,
       { given: owner.nodeId, create: createId },
-      { takeLock: lockWhenFree, prepare },
+      { takeLock: (await isOfNeighbour()) ? lockDirectory : lockWhenFree, prepare },
     );
     return { dataDir, path, emptied };
   } catch (error) {
+    if (error instanceof RepramError && error.code === 'CANNOT_BIND' && (await isOfNeighbour()))
+      return openDefaultDir(folder, port, owner, createId, [...taken, path]);
     return { fault: error instanceof RepramError ? error.message : `cannot write to ${path}: ${reasonOf(error)}` };
   }
 }
@@ -57,14 +60,6 @@ async function isBesideOthers(path: string, folder: string, port: number): Promi
 
 async function withSavedUuid(path: string, owner: Owner): Promise<Owner> {
   return { ...owner, machine: { ...owner.machine, uuid: (await readOwner(path))?.machine.uuid ?? [] } };
-}
-
-/**
- * Whether a node without seeds on other machines has left a directory. If the directory's node had such seeds, a start
- * without them is probably a trial, which must not wait for that cluster or join it.
- */
-export async function wasOpenedLate(folder: string | undefined, port: number, machine: Machine): Promise<boolean> {
-  return folder !== undefined && (await readOwner(await defaultPath(folder, port, machine)))?.seeds.length === 0;
 }
 
 /** Says why the saved state would keep this node from starting, or make it wait for members that never return. */

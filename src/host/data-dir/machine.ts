@@ -67,9 +67,10 @@ function isSubset(part: readonly string[], whole: readonly string[]): boolean {
   return part.every((hash) => whole.includes(hash));
 }
 
-/** A short name for use in paths. */
-export function tagOf({ id, name, cards, ips, uuid = [] }: Machine): string {
-  return hashOf(JSON.stringify(uuid.length > 0 ? uuid : [id, name, cards.length > 0 ? cards : ips])).slice(0, 8);
+/** A short name for use in paths. Each `serial` gives another name. */
+export function tagOf({ id, name, cards, ips, uuid = [] }: Machine, serial = 0): string {
+  const marks = JSON.stringify(uuid.length > 0 ? uuid : [id, name, cards.length > 0 ? cards : ips]);
+  return hashOf(marks + (serial || '')).slice(0, 8);
 }
 
 function hashes(read: () => readonly string[]): readonly string[] {

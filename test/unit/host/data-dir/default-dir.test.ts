@@ -2,14 +2,15 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { openDefaultDir, wasOpenedLate } from '../../../../src/host/data-dir/default-dir.js';
+import { openDefaultDir } from '../../../../src/host/data-dir/default-dir.js';
 import { stateFolder } from '../../../../src/host/data-dir/default-path.js';
 import type { Machine } from '../../../../src/host/data-dir/machine.js';
 import { pathsOfNode, setAside } from '../../../../src/host/data-dir/outdated-dirs.js';
 import { type Owner, readOwner } from '../../../../src/host/data-dir/owner-file.js';
 
 const machine = { id: ['i'], name: ['n'], cards: ['c', 'd'], ips: ['p'] };
-const OWNER: Owner = { machine, seeds: ['a:1', 'b:1'], nodeId: undefined };
+const OWNER: Owner = { machine, host: undefined, isLone: false, seeds: ['a:1', 'b:1'], nodeId: undefined };
+const LONE = { isLone: true, seeds: [] };
 const members = [{ id: 'm', address: { host: 'member', port: 1 }, enclave: 'default' }];
 const RECORD = { identity: { id: 'c1', epoch: 0 }, network: 'private', seeds: '', enclave: 'default', members };
 
@@ -124,13 +125,28 @@ test('a second node on the port gets no directory, and does not empty or move it
   expect(await run()).toMatchObject(KEPT);
 });
 
-test('a running node never takes over saved state, and its next start finds the directory', async () => {
+test("a lone node and a cluster's member keep separate directories on one port", async () => {
   await run();
-  expect(await wasOpenedLate(folder, 80, machine)).toBe(false);
-  const { dataDir } = await openDefaultDir(folder, 80, { ...OWNER, seeds: [] }, () => 'running', { isLate: true });
-  await dataDir?.close();
-  expect(dataDir).toMatchObject({ nodeId: 'running', claims: { former: undefined }, cluster: { former: undefined } });
-  expect(await wasOpenedLate(folder, 80, machine)).toBe(true);
+  expect(await run(LONE)).toMatchObject(EMPTY);
+  expect(await run()).toMatchObject(KEPT);
+  expect(await run(LONE)).toMatchObject({ id: 'id-2', found: 2 });
+});
+
+test('a lone node keeps its directory when it gets seeds', async () => {
+  await run(LONE);
+  expect(await run()).toMatchObject(KEPT);
+});
+
+test('a node keeps its directory when --host changes', async () => {
+  for (const host of ['127.0.0.1', '10.0.0.1', undefined]) expect(await run({ host })).toMatchObject({ id: 'id-1' });
+});
+
+test('nodes that share a port on different addresses each keep a directory', async () => {
+  const hosts = ['127.0.0.1', '127.0.0.2', '127.0.0.3'];
+  const opened = [];
+  for (const host of hosts) opened.push(await open({ host }));
+  for (const { dataDir } of opened) await dataDir?.close();
+  for (const at of [2, 0, 1]) expect(await run({ host: hosts[at] })).toMatchObject({ id: `id-${at + 1}` });
 });
 
 test('finds the directories of a node on any port, but only in its cluster', async () => {
