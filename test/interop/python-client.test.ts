@@ -1,3 +1,6 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { freePort, NodeProcess } from '../../scripts/lib/node-process.js';
 import { isPythonUsable, NO_PYTHON, pythonSucceeds } from '../../scripts/lib/python.mjs';
@@ -35,6 +38,8 @@ test.concurrent.for(
   classes(
     'test_deadlines.Deadlines',
     'test_waiting.Waits',
+    'test_defaults.Healthy',
+    'test_defaults.Requests',
     'test_async.Async',
     'test_repeats.RequestIds',
     'test_lines.Lines',
@@ -90,10 +95,13 @@ test.concurrent.for(classes('test_access.Token'))('%s passes on a node that need
   await runPythonTests(name, [node], { TOKEN }).finally(() => node.stop());
 });
 
-test.concurrent.for(classes('test_outcomes.FullNode'))('%s passes on a small node', async (name) => {
-  const node = await startTestNode({ maxStorageBytes: 2 ** 20 });
-  await runPythonTests(name, [node]).finally(() => node.stop());
-});
+test.concurrent.for(classes('test_outcomes.FullNode', 'test_defaults.SmallNode'))(
+  '%s passes on a small node',
+  async (name) => {
+    const node = await startTestNode({ maxStorageBytes: 2 ** 20 });
+    await runPythonTests(name, [node]).finally(() => node.stop());
+  },
+);
 
 test.concurrent.for(classes('test_access.Https'))('%s passes on a node with a custom CA', async (name, context) => {
   const certificates = await Certificates.create('ca');
@@ -138,6 +146,25 @@ describe('failover', () => {
       await runPythonTests(`${failing}.test_${how}`, (await own.start(3)).nodes);
     } finally {
       await own.stop();
+    }
+  });
+
+  test.for([
+    [...classes('test_defaults.NoMajority'), '1s'],
+    [...classes('test_defaults.Weak'), '0'],
+  ] as [string, string][])('%s passes with a write timeout of %s', async ([name, timeout], { onTestFinished }) => {
+    const own = new ProcessCluster({ REPRAM_WRITE_TIMEOUT: timeout });
+    onTestFinished(() => own.stop());
+    await runPythonTests(name, (await own.start(3)).nodes);
+  });
+
+  test.for(classes('test_defaults.Restart'))('%s passes on a lone node', async (name, { onTestFinished }) => {
+    const state = await mkdtemp(join(tmpdir(), 'repram-python-'));
+    onTestFinished(() => rm(state, { recursive: true }));
+    const node = new NodeProcess('lone', await freePort(), { XDG_STATE_HOME: state });
+    for (const phase of ['before', 'after']) {
+      await node.start();
+      await runPythonTests(`${name}.test_${phase}`, [node]).finally(() => node.stop());
     }
   });
 

@@ -85,7 +85,7 @@ def dead_node():
 def failing_over(test, make):
     """
     Returns a client with the URLs of a dead node and all real nodes, so its first call fails over. It then stays on
-    the first real node, because a plain read on another node could miss the test's last write.
+    the first real node, because a local read on another node could miss the test's last write.
     """
     stack = ExitStack()
     test.addCleanup(stack.close)
@@ -244,7 +244,7 @@ def refusing(status, words="No"):
     return stand_in(lambda *_: (status, {}, words))
 
 
-EMPTY = repram.QueueStats(0, 0, 0, 0, None)
+EMPTY = repram.QueueStats(0, 0, 0, 0, None, 0)
 
 
 def relay(client, node, passes=lambda: True):

@@ -46,7 +46,7 @@ class Claims(unittest.TestCase):
     def test_reports_a_lost_claim(self):
         with self.assertRaisesRegex(repram.ClaimLost, "lost the claim on 'lost'"):
             with self.repram.claim("lost", ttl=1) as held:
-                self.repram.put("lost", "by somebody")
+                self.repram.put("lost", "by somebody", force=True)
                 self.assertTrue(held.lost.wait(10))
                 self.assertFalse(held.held)
         self.assertEqual(self.repram.get("lost", quorum=True), "by somebody")

@@ -154,7 +154,7 @@ class Encryption(unittest.TestCase):
     def test_loses_a_claim_to_a_value_that_it_cannot_decrypt(self):
         with self.assertRaisesRegex(repram.ClaimLost, "overwritten"):
             with self.client(SECRET).claim("taken over", ttl=60) as held:
-                self.client(OTHER_SECRET).put("taken over", "x")
+                self.client(OTHER_SECRET).put("taken over", "x", force=True)
                 self.assertFalse(held._lease._is_renewed(repram._clock.now()))
         self.assertEqual(self.client(OTHER_SECRET).get("taken over", quorum=True), "x")
 
@@ -168,7 +168,7 @@ class Encryption(unittest.TestCase):
                     self.assertFalse(held._lease._is_renewed(repram._clock.now()))
                     self.assertTrue(held._lease._is_renewed(repram._clock.now()))
                     # As if a cancelled renewal had written a new version.
-                    client.replace(held.key, held._lease.text, etag="*")
+                    client.replace(held.key, held._lease.text, etag="*", force=True)
                 self.assertEqual(losses, [])
                 self.assertIsNone(client.get("found encrypted", quorum=True))
 

@@ -21,6 +21,14 @@ def drained(queue):
     return values
 
 
+def failed_results(queue, tasks, **options):
+    try:
+        queue.add_many(tasks, **options)
+    except repram.TasksNotAdded as error:
+        return error.results
+    raise AssertionError("add_many returned")
+
+
 class Lists(unittest.TestCase):
     def setUp(self):
         self.repram = connect(URLS)
@@ -29,7 +37,7 @@ class Lists(unittest.TestCase):
 
     def test_each_task_has_its_own_options_and_result(self):
         own = [NewTask("x", id="é/1", ttl=900), NewTask("later", delay=60), NewTask("never", delay=999)]
-        results = self.jobs.add_many([ODD, b"\xff", None, *own, "x" * 70_000, object()], ttl=600, result_ttl=300)
+        results = failed_results(self.jobs, [ODD, b"\xff", None, *own, "x" * 70_000, object()], ttl=600, result_ttl=300)
         codes = [result.error and result.error.code for result in results]
         self.assertEqual(codes, [None] * 5 + ["invalid_request", "too_large", "bad_usage"])
         self.assertEqual([result.added for result in results], [True] * 5 + [False] * 3)
@@ -127,7 +135,7 @@ class Attempts(unittest.TestCase):
     def test_a_task_in_doubt_waits_for_the_deadline_and_stays_in_doubt(self):
         for answer, added in ((listing(201, 504, 507), [True, None, False]), ((504, {}, "Unknown"), [None] * 3)):
             with self.subTest(answer), scripted(answer, (400, {}, "No")) as (queue, requests):
-                results = queue.add_many([1, 2, 3])
+                results = failed_results(queue, [1, 2, 3])
                 self.assertEqual([result.added for result in results], added)
                 self.assertIsInstance(results[1].error, repram.OutcomeUnknown)
                 until_ms = requests[0]["span"][1]
@@ -142,7 +150,7 @@ class Attempts(unittest.TestCase):
         ahead = mock.patch("time.time", lambda read=time.time: read() + 56)
         self.addCleanup(ahead.stop)
         with scripted(slowly, OK) as (queue, requests):
-            results = queue.add_many([1, NewTask(2, id="mine")])
+            results = failed_results(queue, [1, NewTask(2, id="mine")])
         self.assertEqual(([result.added for result in results], forms(requests)), ([None, True], ["list!", "add"]))
 
     def test_names_the_path_if_a_proxy_rejects_a_list(self):
@@ -152,13 +160,13 @@ class Attempts(unittest.TestCase):
                 self.send_error(404)
 
         with served(Strict) as url, connect(url) as client:
-            results = client.queue("q").add_many([1, 2])
+            results = failed_results(client.queue("q"), [1, 2])
         self.assertEqual([(result.added, result.error.code) for result in results], [(False, "not_a_node")] * 2)
         self.assertIn("must pass on POST /v1/queues/q/add-many", str(results[0].error))
 
     def test_an_outage_takes_no_timeout_for_each_task(self):
         with scripted((504, {}, "Unknown"), timeout=0.3) as (queue, requests):
-            results = queue.add_many(range(250))
+            results = failed_results(queue, range(250))
         self.assertEqual([result.added for result in results], [None] * 100 + [False] * 150)
         self.assertEqual((results[-1].id, results[-1].error.code), (None, "unavailable"))
         self.assertLess(len({each.get("request_id") for each in requests}), 10)

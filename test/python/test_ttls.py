@@ -27,24 +27,24 @@ class Ttls(unittest.IsolatedAsyncioTestCase):
         ]
 
     def test_every_call_fails_or_warns_above_the_maximum(self):
-        with connect(URLS[0], exact_ttl=True) as client:
+        with connect(URLS[0]) as client:
             self.assertEqual([client.put("exact", 1, ttl).ttl for ttl in (1e-9, "200ms", 2.1)], [1, 1, 3])
-            claim = [lambda ttl, **more: client.claim("ttls/claim", ttl, **more)]
-            for days, call in enumerate(self.calls(client, "ttls") + claim, 2):
-                self.assertRaisesRegex(repram.Refused, "raise its --max-ttl", call, f"{days}d")
+            for days, call in enumerate(self.calls(client, "ttls"), 401):
+                self.assertRaisesRegex(repram.Refused, "at most", call, f"{days}d")
+                client._calls.ttl_warnings._reported.clear()
                 with self.assertLogs("repram") as logs:
                     call(f"{days}d", exact_ttl=False)
                 self.assertIn("--max-ttl", logs.output[0])
 
-    async def test_every_asyncio_call_takes_exact_ttl(self):
+    async def test_every_asyncio_call_fails_above_the_maximum(self):
         async with repram.connect_async(URLS[0]) as client:
             others = [
                 lambda ttl, **more: client.claim("async-ttls", ttl, **more).__aenter__(),
                 lambda ttl, **more: client.queue("async-ttls").work(print, lease=ttl, **more),
             ]
             for call in self.calls(client, "async-ttls") + others:
-                with self.assertRaisesRegex(repram.Refused, "raise its --max-ttl"):
-                    await call("7d", exact_ttl=True)
+                with self.assertRaisesRegex(repram.Refused, "at most"):
+                    await call("401d")
 
 
 class Presences(unittest.IsolatedAsyncioTestCase):

@@ -6,7 +6,7 @@ import unittest
 from contextlib import contextmanager
 from unittest import mock
 
-from repram import ClientError, _unconfirmed, connect, connect_async
+from repram import ClientError, Unconfirmed, _unconfirmed, connect, connect_async
 from support import patience, served, stand_in
 
 CONFIRMED = (201, {"X-Original-TTL": "600"}, "")
@@ -57,7 +57,7 @@ class Deletes(unittest.TestCase):
 
     def test_names_the_ttl_even_after_later_writes_and_deletes(self):
         with node(iter([PENDING, CONFIRMED]).__next__) as (url, deletes), connect(url) as client:
-            client.put("k", "v", ttl=600)
+            self.assertRaises(Unconfirmed, client.put, "k", "v", ttl=600)
             self.assertFalse(client.delete("k"))
             client.put("k", "v", ttl=600)
             client.delete("k", etag='"a-b"')
@@ -122,7 +122,9 @@ class Failover(unittest.TestCase):
                 with connect(urls) as client:
                     client.put("k", "v")
                     client.put("k", "v", ttl=600, cache=True)
-        self.assertEqual(paths, ["", "ttl=600&cache=true", "failover=true", "ttl=600&cache=true&failover=true"])
+        self.assertEqual(
+            paths, ["", "ttl=exact:600&cache=true", "failover=true", "ttl=exact:600&cache=true&failover=true"]
+        )
 
 
 class Table(unittest.TestCase):

@@ -135,7 +135,7 @@ class Holds(unittest.IsolatedAsyncioTestCase):
         def calls(client):
             yield client.create("no-hold", 1, hold=False)
             yield client.replace("no-hold", 2, etag="*", ttl=60, hold=False)
-            yield client.update("no-hold", lambda _: 3, hold=False)
+            yield client.update("no-hold", lambda _: 3)
             yield client.delete("no-hold", hold=False)
 
         with mock.patch.object(Nodes, "ask", autospec=True, side_effect=Nodes.ask) as ask:
@@ -146,6 +146,11 @@ class Holds(unittest.IsolatedAsyncioTestCase):
                 self.assertTrue(all([await call for call in calls(client)]))
         changes = [call.args[1] for call in ask.call_args_list if call.args[1].changes]
         self.assertEqual(["hold=false" in call.path for call in changes], [True] * 9)
+
+    def test_an_update_holds_if_asked_to(self):
+        with mock.patch.object(Nodes, "ask", autospec=True, side_effect=Nodes.ask) as ask, connect(URLS[0]) as client:
+            client.update("held update", increment, hold=True)
+        self.assertNotIn("hold=false", ask.call_args.args[1].path)
 
 
 class CacheValues(unittest.IsolatedAsyncioTestCase):
@@ -158,4 +163,4 @@ class CacheValues(unittest.IsolatedAsyncioTestCase):
             async with repram.connect_async(URLS[0]) as client:
                 self.assertEqual((await client.put("cached", 4, 600, cache=True)).ttl, 600)
         queries = [call.args[1].path.partition("?")[2] for call in ask.call_args_list]
-        self.assertEqual(queries, ["", "cache=true", "ttl=600&cache=true"])
+        self.assertEqual(queries, ["", "cache=true", "ttl=exact:600&cache=true"])

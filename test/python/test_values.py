@@ -46,9 +46,9 @@ class Values(unittest.TestCase):
 
     def test_reports_the_effective_ttl(self):
         with self.assertLogs("repram") as logs:
-            self.repram.put("short", "x", ttl="2s")
-            self.repram.put("short", "x", ttl="1s")
-            written = self.repram.put("short", "x", ttl="1s")
+            self.repram.put("short", "x", ttl="2s", exact_ttl=False)
+            self.repram.put("short", "x", ttl="1s", exact_ttl=False)
+            written = self.repram.put("short", "x", ttl="1s", exact_ttl=False)
         self.assertEqual(len(logs.output), 1)
         self.assertIn("raised the TTL of 'short' from 1 s to 2 s", logs.output[0])
         self.assertEqual((written.ttl, written.adjusted), (2, "raised"))
@@ -339,7 +339,8 @@ class Values(unittest.TestCase):
                 self.assertEqual(connect("http://node.invalid:81/at").get("a"), "by proxy")
             with mock.patch.dict(os.environ, {"http_proxy": url, "no_proxy": ""}):
                 self.assertIsNone(connect(URLS).get("nothing"))
-        self.assertEqual(seen, [("http://node.invalid:81/at/v1/data/a", "node.invalid:81", "Basic bWU6c2VjcmV0")])
+        url = "http://node.invalid:81/at/v1/data/a?consistency=quorum&current=true"
+        self.assertEqual(seen, [(url, "node.invalid:81", "Basic bWU6c2VjcmV0")])
 
 
 class Enums(unittest.TestCase):

@@ -36,6 +36,7 @@ from ._errors import (
     Refused,
     SecretNeeded,
     TooLarge,
+    Unconfirmed,
     WrongSecret,
 )
 from ._keep import Presence
@@ -55,6 +56,7 @@ from ._results import (
     Updated,
     Written,
 )
+from ._task_lists import TasksNotAdded
 from ._tasks import AsyncTask, SetAsideTask, Task
 
 __all__ = [
@@ -62,7 +64,7 @@ __all__ = [
     "ClientError", "Count", "Damaged", "Decided", "Duration", "Entry", "FailedAdd", "Full", "KeyInfo", "NewTask",
     "NoSuchTask", "NotEncrypted", "NotReachable", "NotReadable", "OutcomeUnknown", "Presence", "Queue", "QueueInfo",
     "QueueStats", "Refused", "Repram", "SecretNeeded", "SetAsideTask", "Tag", "Task", "TaskResult", "TaskStatus",
-    "TooLarge", "Updated", "Written", "WrongSecret", "connect", "connect_async",
+    "TasksNotAdded", "TooLarge", "Unconfirmed", "Updated", "Written", "WrongSecret", "connect", "connect_async",
 ]  # fmt: skip
 
 # Tracebacks and pickles name an error by its public path.

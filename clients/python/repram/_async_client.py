@@ -73,8 +73,10 @@ class AsyncRepram:
         *,
         exact_ttl: Optional[bool] = None,
         cache: bool = False,
+        quorum: Optional[bool] = None,
+        force: bool = False,
     ) -> Written:
-        put = partial(self._calls.exactly(exact_ttl).put, cache=cache)
+        put = partial(self._calls.using(exact_ttl=exact_ttl, quorum=quorum, force=force).put, cache=cache)
         return await self._write("write", put, key, body_of(value), lifetime(ttl))
 
     async def create(
@@ -88,7 +90,12 @@ class AsyncRepram:
     ) -> Optional[Decided]:
         condition = {"If-None-Match": "*"}
         return await self._write(
-            "write", self._calls.exactly(exact_ttl).holding(hold).write, key, body_of(value), lifetime(ttl), condition
+            "write",
+            self._calls.using(exact_ttl=exact_ttl, hold=hold).write,
+            key,
+            body_of(value),
+            lifetime(ttl),
+            condition,
         )
 
     async def replace(
@@ -100,11 +107,12 @@ class AsyncRepram:
         ttl: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
         hold: bool = True,
+        force: bool = False,
     ) -> Optional[Decided]:
         condition = {"If-Match": tag_of(etag)}
         return await self._write(
             "write",
-            self._calls.exactly(exact_ttl).holding(hold).write,
+            self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force).write,
             key,
             body_of(value),
             lifetime_or_keep(ttl),
@@ -119,12 +127,15 @@ class AsyncRepram:
         ttl: Optional[Duration] = None,
         initial_ttl: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
-        hold: bool = True,
+        hold: bool = False,
+        force: bool = False,
     ) -> Optional[Updated]:
         """`fn` runs in the event loop, and may be a coroutine function."""
         update = Update(key, fn, ttl, initial_ttl, self._calls.nodes.timeout)
         return await self._calls.in_order(
-            "update", key, partial(update.run, self._calls.exactly(exact_ttl).holding(hold), self._limited)
+            "update",
+            key,
+            partial(update.run, self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force), self._limited),
         )
 
     async def increment(
@@ -137,7 +148,7 @@ class AsyncRepram:
         exact_ttl: Optional[bool] = None,
     ) -> Count:
         """Doesn't wait for this client's other writes to the key, so that the nodes can decide many calls at once."""
-        return await self._limited(increment, self._calls.exactly(exact_ttl), key, by, limit, initial_ttl)
+        return await self._limited(increment, self._calls.using(exact_ttl=exact_ttl), key, by, limit, initial_ttl)
 
     def queue(
         self,
@@ -152,81 +163,104 @@ class AsyncRepram:
     ) -> AsyncQueue:
         """Sends nothing, so it needs no `await`."""
         return AsyncQueue(
-            QueueCalls(self._calls.exactly(exact_ttl), name, ttl, max_attempts, lease, result_ttl, time_limit)
+            QueueCalls(self._calls.using(exact_ttl=exact_ttl), name, ttl, max_attempts, lease, result_ttl, time_limit)
         )
 
     async def queues(self, prefix: str = "") -> List[QueueInfo]:
         return await self._calls.limited(list_queues, self._calls, prefix)
 
-    async def delete(self, key: str, *, etag: Tag = "*", hold: bool = True) -> bool:
-        return await self._write("delete", self._calls.holding(hold).delete, key, tag_of(etag))
+    async def delete(self, key: str, *, etag: Tag = "*", hold: bool = True, force: bool = False) -> bool:
+        return await self._write("delete", self._calls.using(hold=hold, force=force).delete, key, tag_of(etag))
 
-    async def get(self, key: str, *, quorum: bool = False) -> Optional[str]:
-        entry = await self._limited(self._calls.read, key, quorum)
+    async def get(self, key: str, *, quorum: Optional[bool] = None) -> Optional[str]:
+        entry = await self._limited(self._calls.using(quorum=quorum).read, key)
         return None if entry is None else entry.text()
 
-    async def get_json(self, key: str, *, quorum: bool = False) -> Any:
-        entry = await self._limited(self._calls.read, key, quorum)
+    async def get_json(self, key: str, *, quorum: Optional[bool] = None) -> Any:
+        entry = await self._limited(self._calls.using(quorum=quorum).read, key)
         return None if entry is None else entry.json()
 
-    async def get_bytes(self, key: str, *, quorum: bool = False) -> Optional[bytes]:
-        entry = await self._limited(self._calls.read, key, quorum)
+    async def get_bytes(self, key: str, *, quorum: Optional[bool] = None) -> Optional[bytes]:
+        entry = await self._limited(self._calls.using(quorum=quorum).read, key)
         return None if entry is None else entry.value
 
-    async def get_entry(self, key: str, *, quorum: bool = False) -> Optional[Entry]:
-        return await self._limited(self._calls.read, key, quorum)
+    async def get_entry(self, key: str, *, quorum: Optional[bool] = None) -> Optional[Entry]:
+        return await self._limited(self._calls.using(quorum=quorum).read, key)
 
-    async def get_many(self, keys: Iterable[str]) -> Dict[str, Entry]:
-        return await self._limited(read_many, self._calls, keys)
+    async def get_many(self, keys: Iterable[str], *, quorum: Optional[bool] = None) -> Dict[str, Entry]:
+        return await self._limited(read_many, self._calls.using(quorum=quorum), keys)
 
-    async def get_info(self, key: str, *, quorum: bool = False) -> Optional[KeyInfo]:
-        return await self._limited(self._calls.info, key, quorum)
+    async def get_info(self, key: str, *, quorum: Optional[bool] = None) -> Optional[KeyInfo]:
+        return await self._limited(self._calls.using(quorum=quorum).info, key)
 
-    async def exists(self, key: str, *, quorum: bool = False) -> bool:
+    async def exists(self, key: str, *, quorum: Optional[bool] = None) -> bool:
         return await self.get_info(key, quorum=quorum) is not None
 
     @overload
-    async def wait(self, key: str, timeout: None = None, *, after: Optional[Tag] = None) -> Entry: ...
-    @overload
-    async def wait(self, key: str, timeout: Duration, *, after: Optional[Tag] = None) -> Optional[Entry]: ...
     async def wait(
-        self, key: str, timeout: Optional[Duration] = None, *, after: Optional[Tag] = None
+        self, key: str, timeout: None = None, *, after: Optional[Tag] = None, quorum: Optional[bool] = None
+    ) -> Entry: ...
+    @overload
+    async def wait(
+        self, key: str, timeout: Duration, *, after: Optional[Tag] = None, quorum: Optional[bool] = None
+    ) -> Optional[Entry]: ...
+    async def wait(
+        self,
+        key: str,
+        timeout: Optional[Duration] = None,
+        *,
+        after: Optional[Tag] = None,
+        quorum: Optional[bool] = None,
     ) -> Optional[Entry]:
-        return await wait(self._calls, key, timeout, after)
+        return await wait(self._calls.using(quorum=quorum), key, timeout, after)
 
     async def keep(
-        self, key: str, value: object, ttl: Optional[Duration] = None, *, exact_ttl: Optional[bool] = None
+        self,
+        key: str,
+        value: object,
+        ttl: Optional[Duration] = None,
+        *,
+        exact_ttl: Optional[bool] = None,
+        quorum: Optional[bool] = None,
     ) -> Presence:
         """If `value` is a function, it runs in the event loop, and may be a coroutine function."""
-        keeper = Keeper(self._calls.exactly(exact_ttl), key, value, ttl)
+        keeper = Keeper(self._calls.using(exact_ttl=exact_ttl, quorum=quorum), key, value, ttl)
         try:
             return await self._calls.in_order("write", key, lambda _: keeper.begin())
         except BaseException:
             keeper.abandon()
             raise
 
-    async def keys(self, prefix: str = "", *, after: Optional[str] = None) -> AsyncGenerator[str, None]:
+    async def keys(
+        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None
+    ) -> AsyncGenerator[str, None]:
         """Use it with `async for`."""
-        async for key in key_names(self._calls, prefix, after):
+        async for key in key_names(self._calls.using(quorum=quorum), prefix, after):
             yield key
 
     @overload
     def list(
-        self, prefix: str = "", *, after: Optional[str] = None, values: Literal[False] = False
+        self,
+        prefix: str = "",
+        *,
+        after: Optional[str] = None,
+        quorum: Optional[bool] = None,
+        values: Literal[False] = False,
     ) -> AsyncGenerator[KeyInfo, None]: ...
     @overload
     def list(
-        self, prefix: str = "", *, after: Optional[str] = None, values: Literal[True]
+        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None, values: Literal[True]
     ) -> AsyncGenerator[Entry, None]: ...
     @overload
     def list(
-        self, prefix: str = "", *, after: Optional[str] = None, values: bool
+        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None, values: bool
     ) -> AsyncGenerator[Union[KeyInfo, Entry], None]: ...
     async def list(
-        self, prefix: str = "", *, after: Optional[str] = None, values: bool = False
+        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None, values: bool = False
     ) -> AsyncGenerator[Union[KeyInfo, Entry], None]:
         """Use it with `async for`."""
-        async for item in key_entries(self._calls, prefix, after) if values else key_infos(self._calls, prefix, after):
+        calls = self._calls.using(quorum=quorum)
+        async for item in key_entries(calls, prefix, after) if values else key_infos(calls, prefix, after):
             yield item
 
     async def watch(
@@ -242,7 +276,7 @@ class AsyncRepram:
 
     @asynccontextmanager
     async def claim(
-        self, key: str, ttl: Duration = 15, *, value: object = None, exact_ttl: Optional[bool] = None
+        self, key: str, ttl: Optional[Duration] = None, *, value: object = None, exact_ttl: Optional[bool] = None
     ) -> AsyncIterator[AsyncClaim]:
         """Waits for the claim and holds it during an `async with` block. To limit the wait, use `try_claim`."""
         async with self.try_claim(key, ttl, wait=None, value=value, exact_ttl=exact_ttl) as held:
@@ -253,7 +287,7 @@ class AsyncRepram:
     async def try_claim(
         self,
         key: str,
-        ttl: Duration = 15,
+        ttl: Optional[Duration] = None,
         *,
         wait: Optional[Duration] = 0,
         value: object = None,
@@ -262,7 +296,7 @@ class AsyncRepram:
         """Like `claim`, but the block gets `None` if the claim is still taken after `wait`."""
         lease = lease_for(self._calls, key, value)
         try:
-            claim = await acquire(self._calls.exactly(exact_ttl), lease, ttl, wait)
+            claim = await acquire(self._calls.using(exact_ttl=exact_ttl), lease, ttl, wait)
             lease.pinned.clear()
         except BaseException:
             lease.abandon()
@@ -286,9 +320,10 @@ def connect_async(
     token: Optional[str] = None,
     ca_file: Optional[str] = None,
     secret: SecretOption = Default.FROM_ENVIRONMENT,
-    exact_ttl: bool = False,
+    exact_ttl: Optional[bool] = None,
+    quorum: Optional[bool] = None,
 ) -> AsyncRepram:
     """Like `connect`, for asyncio. It sends nothing, so it needs no `await`."""
     return AsyncRepram(
-        connect(nodes, timeout=timeout, token=token, ca_file=ca_file, secret=secret, exact_ttl=exact_ttl)
+        connect(nodes, timeout=timeout, token=token, ca_file=ca_file, secret=secret, exact_ttl=exact_ttl, quorum=quorum)
     )

@@ -26,13 +26,13 @@ from typing import (
 from ._arguments import KEEP, AskedTtl, path_of, utf8
 from ._cipher import Cipher
 from ._clock import now
-from ._errors import BadUsage, NotReadable, OutcomeUnknown, Refused, timed_out, with_code
+from ._errors import BadUsage, NotReadable, OutcomeUnknown, Refused, Unconfirmed, timed_out, with_code
 from ._io import Limits
 from ._lines import Claimants, Line, Turn
 from ._nodes import Nodes
 from ._pool import MAX_CALLS
 from ._renewal import Renewal
-from ._request import QUORUM, Answer, Call
+from ._request import CURRENT, QUORUM, Answer, Call, with_parameter
 from ._results import Decided, Entry, KeyInfo, UnreadableEntry, Written
 from ._ttls import TtlWarnings, adjustment
 from ._unconfirmed import assumed_ttl
@@ -55,34 +55,37 @@ class Calls:
         # Guards both tables. Each process has its own lock, because a fork could inherit one that is taken.
         self._locks: Dict[int, threading.RLock] = {}
         self.ttl_warnings = TtlWarnings()
-        self.exact_ttl = False
+        # For these two, `None` means "if the node can promise it", and `True` means "always".
+        self.exact_ttl: Optional[bool] = None
+        self.quorum: Optional[bool] = None
         self.hold = True
+        self.force = False
 
-    def exactly(self, exact_ttl: Optional[bool]) -> Calls:
-        """Like `under`, for the option `exact_ttl`. `None` keeps our setting."""
-        if exact_ttl is None or exact_ttl is self.exact_ttl:
-            return self
-        if not isinstance(exact_ttl, bool):
-            raise BadUsage("option 'exact_ttl' must be True or False; pass the duration as usual")
-        calls = copy.copy(self)
-        calls.exact_ttl = exact_ttl
-        return calls
-
-    def holding(self, hold: bool) -> Calls:
-        """Like `under`, for the option `hold`."""
-        if hold is self.hold:
-            return self
-        if not isinstance(hold, bool):
-            raise BadUsage("option 'hold' must be True or False")
-        calls = copy.copy(self)
-        calls.hold = hold
+    def using(self, **options: Optional[bool]) -> Calls:
+        """Like `under`, for the options `exact_ttl`, `quorum`, `hold` and `force`. `None` keeps our setting."""
+        calls = self
+        for name, value in options.items():
+            if value is None or value is getattr(self, name):
+                continue
+            if not isinstance(value, bool):
+                raise BadUsage(f"option '{name}' must be True or False; got {value!r:.100}")
+            calls = copy.copy(calls)
+            setattr(calls, name, value)
         return calls
 
     def ttl_text(self, ttl: AskedTtl) -> Optional[str]:
         """Returns a TTL as every call sends it."""
         if ttl is None:
             return None
-        return f"exact:{ttl}" if self.exact_ttl and ttl != KEEP else str(ttl)
+        return str(ttl) if self.exact_ttl is False or ttl == KEEP else f"exact:{ttl}"
+
+    def read_path(self, key: str) -> str:
+        # Nodes of 0.9.0 ignore `current`, so they need `consistency`.
+        return path_of(key) + {None: f"{QUORUM}&{CURRENT}", True: QUORUM, False: ""}[self.quorum]
+
+    def current(self, path: str) -> str:
+        """Asks a listing, a long poll or a read of many keys to see every confirmed change."""
+        return path if self.quorum is False else with_parameter(path, CURRENT)
 
     def under(self, limits: Limits) -> Calls:
         """Returns calls that share our connections and renewals."""
@@ -159,20 +162,34 @@ class Calls:
     ) -> Written:
         if not isinstance(cache, bool):
             raise BadUsage("option 'cache' must be True or False")
-        path = path_of(key) + ("" if asked is None else f"?ttl={self.ttl_text(asked)}")
-        if cache:
-            path += ("&" if "?" in path else "?") + "cache=true"
-        if self.nodes.can_fail_over:
-            # A cut-off node must know that this write may be repeated, and then deleted, elsewhere.
-            path += ("&" if "?" in path else "?") + "failover=true"
-        call = Call("PUT", path, self.open, body=self.encrypted(key, body))
-        call.stores, call.assumed_ttl = key, assumed_ttl(asked, self.exact_ttl)
-        answer = told = await self.nodes.ask(call)
-        if "x-original-ttl" not in answer.headers:
-            # Older nodes report the TTL only on reads.
+        # An upstream node takes its default instead of an exact TTL, and only an answer shows the kind of node.
+        was_upstream = self.nodes.is_upstream
+        answer = told = await self._put(key, body, asked, cache, was_upstream)
+        if answer.is_upstream_write != was_upstream and asked is not None and self.exact_ttl is None:
+            answer = told = await self._put(key, body, asked, cache, answer.is_upstream_write)
+        is_weak = answer.is_upstream_write or "x-repram-weak" in answer.headers
+        if answer.status == 202 and (not is_weak if self.quorum is None else self.quorum):
+            raise Unconfirmed(f"no majority has confirmed the write of {key!r}; it may still take effect")
+        if answer.is_upstream_write:
             told = await self.nodes.ask(Call("HEAD", path_of(key), self.open))
         given = told.whole("x-original-ttl", asked or 0)
         return Written(key, given, self._adjusted(key, asked, given, warns), answer.status == 201, told.version)
+
+    async def _put(self, key: str, body: bytes, asked: Optional[int], cache: bool, for_upstream: bool) -> Answer:
+        is_exact = not for_upstream if self.exact_ttl is None else self.exact_ttl
+        path = path_of(key) + ("" if asked is None else f"?ttl={self.ttl_text(asked) if is_exact else asked}")
+        if cache:
+            path = with_parameter(path, "cache=true")
+        if self.force:
+            path = with_parameter(path, "force=true")
+        if self.nodes.can_fail_over:
+            # A cut-off node must know that this write may be repeated, and then deleted, elsewhere.
+            path = with_parameter(path, "failover=true")
+        call = Call("PUT", path, self.open, body=self.encrypted(key, body))
+        call.stores, call.assumed_ttl = key, assumed_ttl(asked, is_exact)
+        answer = await self.nodes.ask(call)
+        self.nodes.is_upstream = answer.is_upstream_write
+        return answer
 
     def is_own_claim(self, stored: Entry, text: bytes) -> bool:
         """A value that can't be decrypted belongs to a holder with a different secret, or with none."""
@@ -194,20 +211,19 @@ class Calls:
         except NotReadable as error:
             return UnreadableEntry(stored, error)
 
-    async def read(self, key: str, quorum: bool) -> Optional[Entry]:
-        stored = await self.read_stored(key, quorum)
+    async def read(self, key: str) -> Optional[Entry]:
+        stored = await self.read_stored(key)
         return None if stored is None else self.decrypted(stored)
 
-    async def info(self, key: str, quorum: bool) -> Optional[KeyInfo]:
-        answer = await self.nodes.ask(Call("HEAD", path_of(key) + (QUORUM if quorum else ""), self.open))
+    async def info(self, key: str) -> Optional[KeyInfo]:
+        answer = await self.nodes.ask(Call("HEAD", self.read_path(key), self.open))
         if answer.status == 404:
             return None
         size, ttl, expires_in = map(answer.whole, ("content-length", "x-original-ttl", "x-remaining-ttl"))
         return KeyInfo(key, size, ttl, expires_in, answer.version)
 
-    async def read_stored(self, key: str, quorum: bool, limits: Optional[Limits] = None) -> Optional[Entry]:
-        path = path_of(key) + (QUORUM if quorum else "")
-        answer = await self.nodes.ask(Call("GET", path, limits or self.open))
+    async def read_stored(self, key: str, limits: Optional[Limits] = None) -> Optional[Entry]:
+        answer = await self.nodes.ask(Call("GET", self.read_path(key), limits or self.open))
         return None if answer.status == 404 else answer.entry(key)
 
     async def write(
@@ -222,11 +238,13 @@ class Calls:
     ) -> Optional[Decided]:
         """Returns `None` if the condition fails. For a claim, an earlier attempt of this write may be the reason."""
         path = path_of(key) + ("" if ttl is None else f"?ttl={self.ttl_text(ttl)}")
+        if role:
+            path = with_parameter(path, "lock=true")
         call = Call("PUT", path, limits or self.open, condition, self.encrypted(key, body), changes=key)
         call.is_claim, call.may_check = role == "claim", role != "renewal"
         if in_line:
             # If other claims are waiting, the node refuses without a vote. That wouldn't settle an earlier attempt.
-            call.path, call.repeat_path = path + ("?" if ttl is None else "&") + "in_line=true", path
+            call.path, call.repeat_path = with_parameter(path, "in_line=true"), path
         answer = await self._change(call, "written")
         if answer.status == 412:
             return None
@@ -254,7 +272,9 @@ class Calls:
     async def _change(self, call: Call, what: str) -> Answer:
         """Performs a conditional write or a delete at most once."""
         if not self.hold:
-            call.path += ("&" if "?" in call.path else "?") + "hold=false"
+            call.path = with_parameter(call.path, "hold=false")
+        if self.force:
+            call.path = with_parameter(call.path, "force=true")
         call.is_guarded = re.fullmatch('"[^"]*"', call.headers.get("If-Match", "")) is not None
         call.doubt_text = f"{call.changes!r} may or may not have been {what}"
         answer = await self.nodes.ask(call)

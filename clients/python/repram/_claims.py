@@ -27,6 +27,9 @@ from ._waiting import LEAST_WAIT, WAIT, Next, Wait
 
 _T = TypeVar("_T")
 
+# In seconds. The node may shorten it, because the caller didn't ask for it.
+_DEFAULT_TTL = 15
+
 # A cancelled call waits this many seconds for the response to its claim, and as long again to release the claim.
 # Otherwise the key would stay taken for a whole TTL.
 _GRACE = 2
@@ -140,17 +143,19 @@ def lease_for(calls: Calls, key: str, value: object) -> ClaimLease:
     """The random holder id lets us recognize our own write if the response is lost."""
     # Renewals accept any TTL, because a rejected renewal would lose the claim.
     return ClaimLease(
-        calls.exactly(False),
+        calls.using(exact_ttl=False),
         key,
         body_of({"holder": secrets.token_hex(16), **({} if value is None else {"value": value})}),
     )
 
 
-async def acquire(calls: Calls, lease: ClaimLease, ttl: Duration, wait: Optional[Duration]) -> Optional[Claim]:
+async def acquire(
+    calls: Calls, lease: ClaimLease, ttl: Optional[Duration], wait: Optional[Duration]
+) -> Optional[Claim]:
     """After any exception, the caller must abandon the lease."""
-    end, seconds = end_after("wait", wait), lifetime(ttl) or 0
+    end, seconds = end_after("wait", wait), lifetime(ttl) or _DEFAULT_TTL
     path_of(lease.key)
-    waiter = _Waiter(calls, lease, seconds, end)
+    waiter = _Waiter(calls.using(exact_ttl=False) if ttl is None else calls, lease, seconds, end)
     return await (waiter.try_first(in_line=False) if is_zero(wait) else waiter.take_in_order())
 
 
@@ -282,7 +287,7 @@ class _Waiter:
         """Waits for news of the key, or tries to acquire the claim if it appears to be free."""
         key, holder, waiting = self._lease.key, self._holder, self._waiting
         if now() < self._try_at:
-            call = value_poll(self._calls, key, holder.version if holder else None)
+            call = value_poll(self._calls.using(quorum=False), key, holder.version if holder else None)
             answer = await waiting.hold(call, seconds, min(self._try_at, waiting.end))
             if answer is None and now() < self._try_at:
                 answer = await waiting.ask(call, 0)
@@ -309,7 +314,7 @@ async def _take(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Uni
         # The call was cancelled, but its write may have been applied.
         limits = Limits(until=now() + _GRACE)
         with suppress(ClientError):
-            there = await calls.read_stored(lease.key, True, limits)
+            there = await calls.using(quorum=True).read_stored(lease.key, limits)
             if there is not None and calls.is_own_claim(there, lease.text):
                 await calls.delete(lease.key, there.version, limits)
         raise
@@ -348,7 +353,7 @@ async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool)
             return claim
         end = min(end, now() + max(ttl, _MIN_REWRITING))
         # The value may be ours. Without a request id, we may have seen the rejection of our own repeat, or a proxy's.
-        there = await calls.read_stored(lease.key, True)
+        there = await calls.using(quorum=True).read_stored(lease.key)
         if there is not None and calls.is_own_claim(there, lease.text):
             condition = {"If-Match": there.version}
         elif there is None and (written is not None or "If-Match" in condition) and now() < end:

@@ -35,8 +35,8 @@ class Repram:
     `keep` and cancels calls that are waiting in other threads.
     """
 
-    def __init__(self, nodes: Nodes, cipher: Optional[Cipher] = None, exact_ttl: bool = False):
-        self._calls = Calls(nodes, cipher).exactly(exact_ttl)
+    def __init__(self, nodes: Nodes, cipher: Optional[Cipher] = None, **options: Optional[bool]):
+        self._calls = Calls(nodes, cipher).using(**options)
 
     def __enter__(self) -> Repram:
         return self
@@ -55,13 +55,21 @@ class Repram:
         *,
         exact_ttl: Optional[bool] = None,
         cache: bool = False,
+        quorum: Optional[bool] = None,
+        force: bool = False,
     ) -> Written:
         """
         Writes a value, replacing any existing one. Strings and bytes are stored unchanged, and everything else as JSON.
+        Raises `Unconfirmed` if no majority confirms the write, unless you pass `quorum=False`.
 
+        Like `replace`, `update` and `delete`, it refuses to change a lock unless you pass `force=True`.
         With `cache=True`, raises `Full` above 80% of the storage cap, which leaves room for other data.
         """
-        return run_blocking(self._calls.exactly(exact_ttl).put(key, body_of(value), lifetime(ttl), cache=cache))
+        return run_blocking(
+            self._calls.using(exact_ttl=exact_ttl, quorum=quorum, force=force).put(
+                key, body_of(value), lifetime(ttl), cache=cache
+            )
+        )
 
     def create(
         self,
@@ -80,9 +88,9 @@ class Repram:
         Pass `hold=False` if the key is data rather than a lock, so that a loss of most voters doesn't block it.
         """
         return run_blocking(
-            self._calls.exactly(exact_ttl)
-            .holding(hold)
-            .write(key, body_of(value), lifetime(ttl), {"If-None-Match": "*"})
+            self._calls.using(exact_ttl=exact_ttl, hold=hold).write(
+                key, body_of(value), lifetime(ttl), {"If-None-Match": "*"}
+            )
         )
 
     def replace(
@@ -94,15 +102,16 @@ class Repram:
         ttl: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
         hold: bool = True,
+        force: bool = False,
     ) -> Optional[Decided]:
         """
         Writes a value only if the current version matches `etag`, and returns `None` if it doesn't. '*' matches any
         existing value. With `ttl="keep"`, the new value expires when the old one would have.
         """
         return run_blocking(
-            self._calls.exactly(exact_ttl)
-            .holding(hold)
-            .write(key, body_of(value), lifetime_or_keep(ttl), {"If-Match": tag_of(etag)})
+            self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force).write(
+                key, body_of(value), lifetime_or_keep(ttl), {"If-Match": tag_of(etag)}
+            )
         )
 
     def update(
@@ -113,7 +122,8 @@ class Repram:
         ttl: Optional[Duration] = None,
         initial_ttl: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
-        hold: bool = True,
+        hold: bool = False,
+        force: bool = False,
     ) -> Optional[Updated]:
         """
         Reads the key, passes its entry (or `None`) to `fn`, and writes the result unless another client wrote first. In
@@ -121,14 +131,17 @@ class Repram:
         written again. If it returns `None`, the call writes nothing and returns `None`.
 
         The value keeps its expiry unless you pass `ttl`. `initial_ttl` applies if the call creates the key. It defaults
-        to `ttl`, or else to one hour.
+        to `ttl`, or else to one hour. With `hold=True`, a loss of most voters blocks the key, so that no call goes on
+        from an older value.
 
         A call takes effect at most once. It raises `Busy` if it wrote nothing within the client's timeout, and
         `OutcomeUnknown` like `replace`.
         """
         update = Update(key, fn, ttl, initial_ttl, self._calls.nodes.timeout)
         run = partial(
-            update.run, self._calls.exactly(exact_ttl).holding(hold), lambda call, *arguments: call(*arguments)
+            update.run,
+            self._calls.using(exact_ttl=exact_ttl, hold=hold, force=force),
+            lambda call, *arguments: call(*arguments),
         )
         return run_blocking(self._calls.in_order("update", key, run))
 
@@ -145,7 +158,7 @@ class Repram:
         Adds to a whole number, unless that would pass `limit`. A missing key counts as 0 and gets `initial_ttl`, which
         defaults to one hour. A call counts at most once, and raises `OutcomeUnknown` if it may have counted.
         """
-        return run_blocking(increment(self._calls.exactly(exact_ttl), key, by, limit, initial_ttl))
+        return run_blocking(increment(self._calls.using(exact_ttl=exact_ttl), key, by, limit, initial_ttl))
 
     def queue(
         self,
@@ -159,97 +172,123 @@ class Repram:
         exact_ttl: Optional[bool] = None,
     ) -> Queue:
         """Returns a queue, without sending anything. The options are defaults for its calls."""
-        return Queue(QueueCalls(self._calls.exactly(exact_ttl), name, ttl, max_attempts, lease, result_ttl, time_limit))
+        return Queue(
+            QueueCalls(self._calls.using(exact_ttl=exact_ttl), name, ttl, max_attempts, lease, result_ttl, time_limit)
+        )
 
     def queues(self, prefix: str = "") -> List[QueueInfo]:
         """Returns the queues that have tasks."""
         return run_blocking(list_queues(self._calls, prefix))
 
-    def delete(self, key: str, *, etag: Tag = "*", hold: bool = True) -> bool:
+    def delete(self, key: str, *, etag: Tag = "*", hold: bool = True, force: bool = False) -> bool:
         """
         Deletes a value, optionally only if its version matches `etag`. Returns `True` if this call deleted it. If
         several clients delete the same value, only one gets `True`.
         """
-        return run_blocking(self._calls.holding(hold).delete(key, tag_of(etag)))
+        return run_blocking(self._calls.using(hold=hold, force=force).delete(key, tag_of(etag)))
 
-    def get(self, key: str, *, quorum: bool = False) -> Optional[str]:
+    def get(self, key: str, *, quorum: Optional[bool] = None) -> Optional[str]:
         """
-        Returns the value as a string, or `None` if the key doesn't exist. By default it returns one node's copy. With
-        `quorum`, it reads from enough nodes to see every write that reached a quorum.
+        Returns the value as a string, or `None` if the key doesn't exist. Like the other reads, it sees every change
+        that was confirmed before the call. With `quorum=False`, it returns one node's copy, which may be old.
         """
-        entry = run_blocking(self._calls.read(key, quorum))
+        entry = run_blocking(self._calls.using(quorum=quorum).read(key))
         return None if entry is None else entry.text()
 
-    def get_json(self, key: str, *, quorum: bool = False) -> Any:
-        entry = run_blocking(self._calls.read(key, quorum))
+    def get_json(self, key: str, *, quorum: Optional[bool] = None) -> Any:
+        entry = run_blocking(self._calls.using(quorum=quorum).read(key))
         return None if entry is None else entry.json()
 
-    def get_bytes(self, key: str, *, quorum: bool = False) -> Optional[bytes]:
-        entry = run_blocking(self._calls.read(key, quorum))
+    def get_bytes(self, key: str, *, quorum: Optional[bool] = None) -> Optional[bytes]:
+        entry = run_blocking(self._calls.using(quorum=quorum).read(key))
         return None if entry is None else entry.value
 
-    def get_entry(self, key: str, *, quorum: bool = False) -> Optional[Entry]:
+    def get_entry(self, key: str, *, quorum: Optional[bool] = None) -> Optional[Entry]:
         """Returns the value with its TTL and version."""
-        return run_blocking(self._calls.read(key, quorum))
+        return run_blocking(self._calls.using(quorum=quorum).read(key))
 
-    def get_many(self, keys: Iterable[str]) -> Dict[str, Entry]:
+    def get_many(self, keys: Iterable[str], *, quorum: Optional[bool] = None) -> Dict[str, Entry]:
         """Reads many keys in few requests. The result follows the order of `keys`, and leaves out missing keys."""
-        return run_blocking(read_many(self._calls, keys))
+        return run_blocking(read_many(self._calls.using(quorum=quorum), keys))
 
-    def get_info(self, key: str, *, quorum: bool = False) -> Optional[KeyInfo]:
+    def get_info(self, key: str, *, quorum: Optional[bool] = None) -> Optional[KeyInfo]:
         """Returns the size, TTL and version without transferring the value."""
-        return run_blocking(self._calls.info(key, quorum))
+        return run_blocking(self._calls.using(quorum=quorum).info(key))
 
-    def exists(self, key: str, *, quorum: bool = False) -> bool:
+    def exists(self, key: str, *, quorum: Optional[bool] = None) -> bool:
         return self.get_info(key, quorum=quorum) is not None
 
     @overload
-    def wait(self, key: str, timeout: None = None, *, after: Optional[Tag] = None) -> Entry: ...
+    def wait(
+        self, key: str, timeout: None = None, *, after: Optional[Tag] = None, quorum: Optional[bool] = None
+    ) -> Entry: ...
     @overload
-    def wait(self, key: str, timeout: Duration, *, after: Optional[Tag] = None) -> Optional[Entry]: ...
-    def wait(self, key: str, timeout: Optional[Duration] = None, *, after: Optional[Tag] = None) -> Optional[Entry]:
+    def wait(
+        self, key: str, timeout: Duration, *, after: Optional[Tag] = None, quorum: Optional[bool] = None
+    ) -> Optional[Entry]: ...
+    def wait(
+        self,
+        key: str,
+        timeout: Optional[Duration] = None,
+        *,
+        after: Optional[Tag] = None,
+        quorum: Optional[bool] = None,
+    ) -> Optional[Entry]:
         """
         Returns as soon as the key has a value. With `after`, waits for a different version. Returns `None` if `timeout`
         passes first. With a `timeout` of 0, it reads once, like `get_entry`.
         """
-        return run_blocking(wait(self._calls, key, timeout, after))
+        return run_blocking(wait(self._calls.using(quorum=quorum), key, timeout, after))
 
     def keep(
-        self, key: str, value: object, ttl: Optional[Duration] = None, *, exact_ttl: Optional[bool] = None
+        self,
+        key: str,
+        value: object,
+        ttl: Optional[Duration] = None,
+        *,
+        exact_ttl: Optional[bool] = None,
+        quorum: Optional[bool] = None,
     ) -> Presence:
         """
         Writes a value and renews it in a thread until you call `stop`. If `value` is a function, it is called for each
-        write. `ttl` defaults to five minutes, and may be below the node's minimum. Failed renewals are logged and
-        retried.
+        write. `ttl` defaults to five minutes. Failed and unconfirmed renewals are logged and retried.
         """
-        keeper = Keeper(self._calls.exactly(exact_ttl), key, value, ttl)
+        keeper = Keeper(self._calls.using(exact_ttl=exact_ttl, quorum=quorum), key, value, ttl)
         try:
             return run_blocking(keeper.begin())
         except BaseException:
             keeper.abandon()
             raise
 
-    def keys(self, prefix: str = "", *, after: Optional[str] = None) -> Iterator[str]:
+    def keys(self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None) -> Iterator[str]:
         """Lists the keys that start with `prefix`, in byte order. With `after`, starts after that key."""
-        return iterate_blocking(key_names(self._calls, prefix, after))
+        return iterate_blocking(key_names(self._calls.using(quorum=quorum), prefix, after))
 
     @overload
     def list(
-        self, prefix: str = "", *, after: Optional[str] = None, values: Literal[False] = False
+        self,
+        prefix: str = "",
+        *,
+        after: Optional[str] = None,
+        quorum: Optional[bool] = None,
+        values: Literal[False] = False,
     ) -> Iterator[KeyInfo]: ...
     @overload
-    def list(self, prefix: str = "", *, after: Optional[str] = None, values: Literal[True]) -> Iterator[Entry]: ...
+    def list(
+        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None, values: Literal[True]
+    ) -> Iterator[Entry]: ...
     @overload
     def list(
-        self, prefix: str = "", *, after: Optional[str] = None, values: bool
+        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None, values: bool
     ) -> Iterator[Union[KeyInfo, Entry]]: ...
     def list(
-        self, prefix: str = "", *, after: Optional[str] = None, values: bool = False
+        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None, values: bool = False
     ) -> Iterator[Union[KeyInfo, Entry]]:
         """Like `keys`, with the metadata of each key. With `values`, it yields entries."""
+        calls = self._calls.using(quorum=quorum)
         if values:
-            return iterate_blocking(key_entries(self._calls, prefix, after))
-        return iterate_blocking(key_infos(self._calls, prefix, after))
+            return iterate_blocking(key_entries(calls, prefix, after))
+        return iterate_blocking(key_infos(calls, prefix, after))
 
     def watch(
         self, prefix: str = "", *, existing: bool = False, values: bool = False, timeout: Optional[Duration] = None
@@ -264,16 +303,28 @@ class Repram:
 
     @overload
     def claim(
-        self, key: str, ttl: Duration = 15, *, wait: None = None, value: object = None, exact_ttl: Optional[bool] = None
+        self,
+        key: str,
+        ttl: Optional[Duration] = None,
+        *,
+        wait: None = None,
+        value: object = None,
+        exact_ttl: Optional[bool] = None,
     ) -> Claim: ...
     @overload
     def claim(
-        self, key: str, ttl: Duration = 15, *, wait: Duration, value: object = None, exact_ttl: Optional[bool] = None
+        self,
+        key: str,
+        ttl: Optional[Duration] = None,
+        *,
+        wait: Duration,
+        value: object = None,
+        exact_ttl: Optional[bool] = None,
     ) -> Optional[Claim]: ...
     def claim(
         self,
         key: str,
-        ttl: Duration = 15,
+        ttl: Optional[Duration] = None,
         *,
         wait: Optional[Duration] = None,
         value: object = None,
@@ -284,12 +335,17 @@ class Repram:
         client still holds the claim after `wait`. With `wait=0`, it doesn't wait. To combine `wait` and `with`, use
         `try_claim`.
 
-        `ttl` is how long the claim stays held if its holder dies. Readers of the key get a JSON object with `holder`
-        and `value`.
+        `ttl` (15 s, at most a day) is how long the claim stays held if its holder dies. Readers of the key get a JSON
+        object with `holder` and `value`.
         """
+        return self._claim(key, ttl, wait, value, exact_ttl)
+
+    def _claim(
+        self, key: str, ttl: Optional[Duration], wait: Optional[Duration], value: object, exact_ttl: Optional[bool]
+    ) -> Optional[Claim]:
         lease = lease_for(self._calls, key, value)
         try:
-            return run_blocking(acquire(self._calls.exactly(exact_ttl), lease, ttl, wait))
+            return run_blocking(acquire(self._calls.using(exact_ttl=exact_ttl), lease, ttl, wait))
         except BaseException:
             lease.abandon()
             raise
@@ -298,7 +354,7 @@ class Repram:
     def try_claim(
         self,
         key: str,
-        ttl: Duration = 15,
+        ttl: Optional[Duration] = None,
         *,
         wait: Optional[Duration] = 0,
         value: object = None,
@@ -311,7 +367,7 @@ class Repram:
                 if held:
                     write_report()
         """
-        claim = self.claim(key, ttl, wait=wait, value=value, exact_ttl=exact_ttl)
+        claim = self._claim(key, ttl, wait, value, exact_ttl)
         if claim is None:
             yield None
         else:
@@ -326,7 +382,8 @@ def connect(
     token: Optional[str] = None,
     ca_file: Optional[str] = None,
     secret: SecretOption = Default.FROM_ENVIRONMENT,
-    exact_ttl: bool = False,
+    exact_ttl: Optional[bool] = None,
+    quorum: Optional[bool] = None,
 ) -> Repram:
     """
     Creates a client for one or more nodes of a cluster. The client sends nothing until the first call.
@@ -338,8 +395,12 @@ def connect(
     - secret: encrypts values, so that nodes can't read them. With several (a list or a comma-separated string), the
       client writes with the first and reads with all. `False` turns encryption off, and `None` is an error. Defaults to
       `REPRAM_VALUE_SECRET`, or to the contents of the file in `REPRAM_VALUE_SECRET_FILE`.
-    - exact_ttl: the node grants the TTL or lease that a call passes, down to one second, or the call raises `Refused`.
-      By default, the node applies its `--min-ttl` and `--max-ttl`. Each call can override this option.
+    - exact_ttl: by default, a call gets the TTL or lease that it passes, or raises `Refused`. `False` lets the node
+      apply its `--min-ttl` and `--max-ttl`. `True` also raises if an upstream node changes the TTL.
+    - quorum: by default, reads are current and writes are confirmed, if the cluster can promise that. `False` reads
+      one node's copy and accepts unconfirmed writes. `True` makes `get` and `put` need a quorum on any cluster.
+
+    Each call can override `exact_ttl` and `quorum`.
     """
     urls = nodes or os.environ.get("REPRAM_URL", "").strip() or "http://localhost:8080"
     shown = (os.environ.get("REPRAM_CLIENT_TOKEN", "") if token is None else token).strip()
@@ -348,4 +409,4 @@ def connect(
     cas = ca_file or os.environ.get("REPRAM_CA_FILE", "").strip() or None
     cluster = Nodes(urls.split(",") if isinstance(urls, str) else urls, seconds_of("timeout", timeout), shown, cas)
     found = secrets_in(secret)
-    return Repram(cluster, Cipher(found) if found else None, exact_ttl)
+    return Repram(cluster, Cipher(found) if found else None, exact_ttl=exact_ttl, quorum=quorum)

@@ -62,10 +62,16 @@ class NotReachable(ClientError):
 class OutcomeUnknown(ClientError):
     """
     A change may or may not have been applied, and repeating it didn't tell. No majority responded in time. After a
-    conditional write or a delete, read the key with `quorum=True` to find out.
+    conditional write or a delete, read the key to find out.
     """
 
     code = "outcome_unknown"
+
+
+class Unconfirmed(OutcomeUnknown):
+    """A node has stored the value, but no majority has confirmed it. The write may still take effect."""
+
+    code = "unconfirmed"
 
 
 class ClaimLost(ClientError):

@@ -12,33 +12,23 @@ from typing import Optional
 from ._arguments import Duration, body_of, lifetime, path_of
 from ._calls import Calls
 from ._clock import now
-from ._errors import ClientError, Ended, NotReachable, Refused
+from ._errors import ClientError, Ended, NotReachable
 from ._io import TICK, Asyncio, Limits, run_blocking
 from ._renewal import ATTEMPTS, RENEWALS, Handle, Renewal
 
 # The default TTL in seconds. It matches the default minimum TTL of a node.
 _DEFAULT_TTL = 300
 
-# How many seconds after a rejection to ask for the exact TTL again, because the node or its `--max-ttl` may
-# have changed.
-_EXACT_AGAIN = 60
-
 
 class Keeper(Renewal):
-    """
-    Renews a value with plain writes and an exact TTL. They need no majority.
-
-    If the TTL is above the node's maximum, or if it is an upstream node, we let the node change the TTL.
-    """
+    """Renews a value with plain writes."""
 
     def __init__(self, calls: Calls, key: str, value: object, ttl: Optional[Duration]):
         super().__init__(calls.renewals)
         path_of(key)
         self.ttl = 0
         self.error: Optional[Exception] = None
-        self._calls = calls.exactly(False)
-        self._must_be_exact = calls.exact_ttl
-        self._exact_from = -inf
+        self._calls = calls.using(exact_ttl=False) if ttl is None else calls
         self._key = key
         self._value = value
         self._asked = lifetime(ttl)
@@ -112,21 +102,9 @@ class Keeper(Renewal):
             body.cancel()
 
     async def _write(self, body: bytes, limits: Limits, timeout: float) -> None:
-        if self._asked is not None and now() >= self._exact_from:
-            try:
-                calls = self._calls.exactly(True).under(limits.before(now() + timeout))
-                await calls.put(self._key, body, self._asked)
-                return self._written(self._asked)
-            except Refused as error:
-                if self._must_be_exact or error.status != 400:
-                    raise
-                self._exact_from = now() + _EXACT_AGAIN
         calls = self._calls.under(limits.before(now() + timeout))
-        self._written((await calls.put(self._key, body, self._asked or _DEFAULT_TTL, warns=False)).ttl)
-
-    def _written(self, ttl: int) -> None:
-        self.ttl, self._period = ttl, ttl / RENEWALS
-        self._calls.ttl_warnings.check("value", self._key, self._asked, ttl)
+        written = await calls.put(self._key, body, self._asked or _DEFAULT_TTL, warns=self._asked is not None)
+        self.ttl, self._period = written.ttl, written.ttl / RENEWALS
 
 
 class Presence(Handle):

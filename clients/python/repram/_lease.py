@@ -160,7 +160,7 @@ class ClaimLease(Lease):
         """Checks with a quorum read that we still hold the lease, and updates the version. True if the read fails."""
         try:
             with self._request(limits) as shorter:
-                there = run_blocking(self._calls.read_stored(self.key, True, shorter))
+                there = run_blocking(self._calls.using(quorum=True).read_stored(self.key, shorter))
         except ClientError:
             return True
         if there is None or not self._calls.is_own_claim(there, self.text):

@@ -10,7 +10,6 @@ from ._arguments import text_of, utf8
 from ._calls import Calls
 from ._errors import Refused
 from ._io import Limits, closing
-from ._nodes import Nodes
 from ._request import Call
 from ._results import Entry, KeyInfo
 from ._values import entry_in
@@ -24,7 +23,7 @@ def with_query(path: str, **parameters: object) -> str:
 
 
 async def list_keys(
-    nodes: Nodes,
+    calls: Calls,
     prefix: str,
     limits: Limits,
     details: dict[str, str],
@@ -35,8 +34,8 @@ async def list_keys(
     """Lists keys page by page."""
     cursor = {"cursor": after} if after else {}
     while True:
-        path = with_query("/v1/keys", prefix=prefix, limit=_KEYS_A_PAGE, **details, **cursor)
-        page = json.loads((await nodes.ask(Call("GET", path, limits, is_optional=is_optional), urls)).body)
+        path = calls.current(with_query("/v1/keys", prefix=prefix, limit=_KEYS_A_PAGE, **details, **cursor))
+        page = json.loads((await calls.nodes.ask(Call("GET", path, limits, is_optional=is_optional), urls)).body)
         for item in page["keys"] or []:
             yield item
         if not page.get("next_cursor"):
@@ -62,7 +61,7 @@ def _checked(calls: Calls, prefix: str, after: Optional[str], **details: str) ->
     utf8("prefix", prefix)
     if after is not None:
         utf8("option 'after'", after)
-    return list_keys(calls.nodes, prefix, calls.open, details, after=after or "")
+    return list_keys(calls, prefix, calls.open, details, after=after or "")
 
 
 async def _infos_of(calls: Calls, items: AsyncGenerator[Any, None]) -> AsyncGenerator[KeyInfo, None]:
@@ -71,7 +70,7 @@ async def _infos_of(calls: Calls, items: AsyncGenerator[Any, None]) -> AsyncGene
         async for item in items:
             if not isinstance(item, str):
                 yield KeyInfo(item["key"], item["size"], item["original_ttl"], item["remaining_ttl"], item["etag"])
-            elif info := await calls.info(item, False):
+            elif info := await calls.info(item):
                 yield info
 
 
@@ -80,5 +79,5 @@ async def _entries_of(calls: Calls, items: AsyncGenerator[Any, None]) -> AsyncGe
     async with closing(items):
         async for listed in items:
             item = {"key": listed} if isinstance(listed, str) else listed
-            if stored := entry_in(item) or await calls.read_stored(item["key"], False):
+            if stored := entry_in(item) or await calls.read_stored(item["key"]):
                 yield calls.decrypted_or_unreadable(stored)

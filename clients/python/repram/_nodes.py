@@ -122,6 +122,8 @@ class Nodes:
         self.is_closed = False
         # The URLs that take fragile keys only in the path, each with the probe that passed. At most two per node.
         self._path_only: Set[Tuple[str, str]] = set()
+        # Whether an upstream node answered the last plain write.
+        self.is_upstream = False
         # Ends the query string of a wait or a watch. It asks the node to tell us early if it is cut off.
         self.failover_query = "&failover=true" if self.can_fail_over else ""
         # The latest search for a node that isn't cut off, and when a search last found none.

@@ -42,8 +42,9 @@ def _may_pass(error: ClientError) -> bool:
     return is_passing(error) and error.code != "cluster_outdated"
 
 
-def _counts(stats: Any) -> Tuple[int, int, int, int, Optional[int]]:
-    return stats["waiting"], stats["running"], stats["delayed"], stats["set_aside"], stats["oldest_age"]
+def _counts(stats: Any) -> Tuple[int, int, int, int, Optional[int], Optional[int]]:
+    expired = stats.get("expired")
+    return stats["waiting"], stats["running"], stats["delayed"], stats["set_aside"], stats["oldest_age"], expired
 
 
 async def list_queues(calls: Calls, prefix: str) -> List[QueueInfo]:
@@ -90,7 +91,7 @@ class QueueCalls:
         if exact_ttl is None:
             return self
         queue = copy.copy(self)
-        queue.calls = self.calls.exactly(exact_ttl)
+        queue.calls = self.calls.using(exact_ttl=exact_ttl)
         return queue
 
     def key_of(self, id: str) -> str:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Any, Callable, Iterable, List, Optional, Union, overload
+from typing import Any, Callable, Iterable, List, Optional, overload
 
 from ._adds import Add, NewTask
 from ._arguments import Duration
 from ._io import run_blocking
 from ._outcomes import TaskStatus
 from ._queue_calls import QueueCalls
-from ._results import Added, FailedAdd, QueueStats
+from ._results import Added, QueueStats
 from ._task_lease import TaskLease
 from ._task_lists import add_many
 from ._tasks import AsyncTask, SetAsideTask, Task
@@ -41,7 +41,7 @@ class Queue:
     ) -> Added:
         """
         Adds a task of up to 60 KiB, encoded as for `put`. It can be taken after `delay`, until `ttl` (the delay
-        plus one hour) has passed, and `max_attempts` (5) times. Nothing is added if the queue still has a task with
+        plus one day) has passed, and `max_attempts` (5) times. Nothing is added if the queue still has a task with
         this `id`. The outcome is kept for `result_ttl`. An attempt fails after `time_limit`.
         """
         task = NewTask(value, id, ttl, delay, max_attempts, result_ttl, time_limit, exact_ttl)
@@ -57,10 +57,10 @@ class Queue:
         result_ttl: Optional[Duration] = None,
         time_limit: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
-    ) -> List[Union[Added, FailedAdd]]:
+    ) -> List[Added]:
         """
         Adds any number of tasks, in order. Each is a value as for `add`, or a `NewTask` with its own id and options.
-        It isn't atomic: it returns each task's result, which may have an `error`.
+        It isn't atomic: unless every task is queued, it raises `TasksNotAdded`, which has each task's result.
         """
         shared = NewTask(None, None, ttl, delay, max_attempts, result_ttl, time_limit, exact_ttl)
         return run_blocking(add_many(self._queue, tasks, shared))
@@ -169,7 +169,7 @@ class AsyncQueue:
         result_ttl: Optional[Duration] = None,
         time_limit: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
-    ) -> List[Union[Added, FailedAdd]]:
+    ) -> List[Added]:
         shared = NewTask(None, None, ttl, delay, max_attempts, result_ttl, time_limit, exact_ttl)
         return await self._limited(add_many, self._queue, tasks, shared)
 

@@ -23,6 +23,13 @@ _ALTERED_TAG = re.compile(r'(?:W/)?"([0-9a-z]+-[0-9a-z]+)(?:[-;][^"]*)?"')
 # The query string of a quorum read.
 QUORUM = "?consistency=quorum"
 
+# Asks a read to see every confirmed change. A node that can't promise that uses its own copy.
+CURRENT = "current=true"
+
+
+def with_parameter(path: str, parameter: str) -> str:
+    return f"{path}{'&' if '?' in path else '?'}{parameter}"
+
 
 @dataclass
 class Answer:
@@ -51,6 +58,11 @@ class Answer:
     def is_cut_off(self) -> bool:
         """Whether the node said that it can't reach a majority of its cluster. It may be missing writes."""
         return "x-repram-cut-off" in self.headers
+
+    @property
+    def is_upstream_write(self) -> bool:
+        """Whether an upstream node has answered this write. Those report the TTL only on reads."""
+        return "x-original-ttl" not in self.headers
 
     @property
     def words(self) -> str:
@@ -142,7 +154,7 @@ class Call:
         """Returns the path to send. The id isn't a header, because a proxy may drop those without a trace."""
         if not (request_id and self.has_deadline):
             return self.path
-        return f"{self.path}{'&' if '?' in self.path else '?'}request={request_id}"
+        return with_parameter(self.path, f"request={request_id}")
 
     @property
     def has_deadline(self) -> bool:

@@ -22,7 +22,7 @@ class Written:
     adjusted: Optional[str]
     """'raised' or 'cut' if the node made the TTL longer or shorter than requested."""
     quorum: bool
-    """True if a majority of the nodes stored the value. If false, at least one has it and replication continues."""
+    """Whether a majority has the value. False only with `quorum=False`, or if the cluster can't promise that."""
     version: str
     """Changes with every write."""
 
@@ -154,7 +154,7 @@ class Count:
     expires_in: int
     """Seconds until the counter expires, rounded up."""
     adjusted_ttl: Optional[int] = None
-    """Set if the node cut `initial_ttl`: the TTL that it gives a new counter, in seconds."""
+    """Set if `exact_ttl=False` let the node cut `initial_ttl`: the TTL of a new counter, in seconds."""
 
 
 @dataclass(frozen=True)
@@ -197,6 +197,8 @@ class QueueStats:
     set_aside: int
     oldest_age: Optional[int]
     """The age of the oldest waiting task in seconds, if there is one."""
+    expired: Optional[int]
+    """The tasks that have lately expired without having run. `None` on nodes of 0.9.0."""
 
 
 @dataclass(frozen=True)

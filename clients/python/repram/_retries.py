@@ -26,7 +26,7 @@ from ._failures import unreachable
 from ._identities import Identities
 from ._io import POLL, Limits
 from ._liveness import Liveness, Unresponsive
-from ._request import Answer, Attempt, Call
+from ._request import Answer, Attempt, Call, with_parameter
 from ._request_ids import RequestId, RequestIds
 from ._retry_policy import AfterFault, BeforeAttempt, Fault, FirstStep, can_be_in_doubt, first_step, next_step
 from ._unconfirmed import UnconfirmedWrites
@@ -186,7 +186,7 @@ class Retries:
         call, unconfirmed = self._call, self._nodes.unconfirmed
         if self._is_unconfirmed and not call.path.endswith("failover=true"):
             # The earlier attempt may have been stored by a process that has since died.
-            call.path += ("&" if "?" in call.path else "?") + "failover=true"
+            call.path = with_parameter(call.path, "failover=true")
         try:
             answer = await self._nodes.send(url, call, attempt)
         except BaseException as error:

@@ -6,27 +6,29 @@ import struct
 import time
 from typing import Iterator, Tuple
 
-from ._request import Answer, Call
+from ._request import CURRENT, Answer, Call
 
 _CALL = struct.Struct("<IBBHII")
 _ANSWER = struct.Struct("<IHHIIIId")
 _TOKEN, _WAIT, _TASK = 0, 4, 22
-_PLAIN, _FAILOVER = 0, 2
+_PLAIN, _QUORUM, _FAILOVER = 0, 1, 2
 _CUT_OFF = 0x8000
 
 
-def token_call(token: str) -> bytes:
+def token_call(token: str, can_fail_over: bool) -> bytes:
+    """Starts a session. `_FAILOVER` applies to all later calls, which leaves their modes free."""
     body = token.encode()
-    return _CALL.pack(0, _TOKEN, _PLAIN, 0, 0, len(body)) + body
+    return _CALL.pack(0, _TOKEN, _FAILOVER if can_fail_over else _PLAIN, 0, 0, len(body)) + body
 
 
-def poll_call(id: int, call: Call, can_fail_over: bool) -> bytes:
+def poll_call(id: int, call: Call) -> bytes:
     if call.feature:
         operation, seconds, text = _TASK, 0, call.path.partition("?")[2]
     else:
         operation, seconds, text = _WAIT, whole_seconds(call.waits), call.headers.get("If-None-Match", "")
     key, body = call.subject.encode(), text.encode()
-    return _CALL.pack(id, operation, _FAILOVER if can_fail_over else _PLAIN, len(key), seconds, len(body)) + key + body
+    mode = _QUORUM if call.path.endswith(f"&{CURRENT}") else _PLAIN
+    return _CALL.pack(id, operation, mode, len(key), seconds, len(body)) + key + body
 
 
 def whole_seconds(seconds: float) -> int:

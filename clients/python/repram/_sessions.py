@@ -54,7 +54,6 @@ class Sessions:
     """The sessions with one node."""
 
     def __init__(self, url: str, connections: Connections, liveness: Liveness, can_fail_over: bool):
-        self._can_fail_over = can_fail_over
         self._new = partial(_Session, url, connections, liveness, can_fail_over)
         # By process id, because a forked child has none of its parent's threads.
         self._open: Dict[int, Tuple[threading.Lock, List[_Session]]] = {}
@@ -64,7 +63,7 @@ class Sessions:
         if len(call.path) + sum(map(len, call.headers.values())) > _BATCH:
             raise NoSession
         id = next(self._ids) % 2**32
-        answer = await self._reserve(id).ask(id, poll_call(id, call, self._can_fail_over), attempt)
+        answer = await self._reserve(id).ask(id, poll_call(id, call), attempt)
         # HTTP handles large values, redirects and refusals.
         if answer.status not in ((200,) if call.feature else (200, 304, 404)):
             raise NoSession
@@ -109,7 +108,7 @@ class _Session:
         self._call = Call("GET", "/v1/session", Limits())
         self._pid = os.getpid()
         self._callers: Dict[int, Callable[[Optional[Answer]], None]] = {}
-        self._unsent: Deque[bytes] = deque([token_call(connections.token)] if connections.token else [])
+        self._unsent: Deque[bytes] = deque([token_call(connections.token or "", can_fail_over)])
         # If this is set, the calls fail over. Otherwise they use HTTP on this node.
         self._fault: Optional[NotReachable] = None
         self._is_dropped = False

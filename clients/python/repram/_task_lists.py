@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import json
 from dataclasses import replace
-from typing import Any, Dict, Iterable, List, Mapping, Optional, Union
+from typing import Any, Dict, Iterable, List, Mapping, Optional, Union, cast
 
 from ._adds import Add, NewTask
 from ._clock import now
@@ -39,7 +39,18 @@ _MAX_BYTES = MAX_TASK_BYTES - 16
 _PROXY_REFUSALS = (400, 403, 404, 405)
 
 
-async def add_many(queue: QueueCalls, tasks: Iterable[object], shared: NewTask) -> List[Result]:
+class TasksNotAdded(ClientError):
+    """Some tasks of `add_many` weren't queued, or may not have been. The others are queued."""
+
+    code = "tasks_not_added"
+
+    def __init__(self, message: str, results: Iterable[Result] = ()):
+        super().__init__(message)
+        self.results = list(results)
+        """The result of each task, in order. A failed task has an `error`."""
+
+
+async def add_many(queue: QueueCalls, tasks: Iterable[object], shared: NewTask) -> List[Added]:
     """Sends one request at a time, so that the tasks keep their order. `shared` has the list's options."""
     if isinstance(tasks, (str, bytes, bytearray, memoryview, Mapping)) or not isinstance(tasks, Iterable):
         raise BadUsage(f"add_many needs a list of values or of NewTask, such as ['cat.png']; got {tasks!r:.100}")
@@ -48,7 +59,12 @@ async def add_many(queue: QueueCalls, tasks: Iterable[object], shared: NewTask) 
     for place, item in enumerate(given):
         await batch.add(place, _merged(shared, item))
     await batch.flush()
-    return [batch.results[place] for place in range(len(given))]
+    results = [batch.results[place] for place in range(len(given))]
+    if errors := [result.error for result in results if result.error]:
+        verb = "may not have been" if any(result.added is None for result in results) else "were not"
+        message = f"{len(errors)} of {len(results)} tasks {verb} added to {queue.name!r}: {errors[0]}"
+        raise TasksNotAdded(message, results) from errors[0]
+    return cast(List[Added], results)
 
 
 def _merged(shared: NewTask, item: object) -> NewTask:

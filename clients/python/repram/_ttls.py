@@ -15,10 +15,7 @@ _SUBJECTS = {
     "result": "result TTL of task",
     "limit": "time limit of task",
 }
-_ADVICE = {"raised": "--min-ttl; exact_ttl=True allows a shorter TTL", "cut": "--max-ttl"}
-
-# A program that computes its TTLs could otherwise get a warning for every call.
-_MAX_WARNINGS = 10
+_LIMITS = {"raised": "--min-ttl", "cut": "--max-ttl"}
 
 
 def adjustment(asked: Optional[int], given: int) -> Optional[str]:
@@ -31,16 +28,15 @@ class TtlWarnings:
     """Logs changed TTLs, because few programs look at the result of a call."""
 
     def __init__(self) -> None:
-        # Up to `_MAX_WARNINGS` requested TTLs for each kind of call and each of the two limits.
-        self._reported: Dict[Tuple[Kind, str], Dict[Optional[int], object]] = {}
+        # Each kind of call warns once about each of the two limits.
+        self._reported: Dict[Tuple[Kind, str], object] = {}
 
     def check(self, kind: Kind, name: str, asked: Optional[int], given: int) -> None:
         how = adjustment(asked, given)
         if how is None:
             return
         # `setdefault` is atomic, so only one thread warns. A lock could stay taken after a fork.
-        reported, ours = self._reported.setdefault((kind, how), {}), object()
-        if len(reported) < _MAX_WARNINGS and reported.setdefault(asked, ours) is ours:
+        if self._reported.setdefault((kind, how), ours := object()) is ours:
             # Not `warnings.warn`, which can be set to raise, although the call has succeeded.
             message = "repram: the node %s the %s %r from %d s to %d s (see its %s)"
-            logging.getLogger("repram").warning(message, how, _SUBJECTS[kind], name, asked, given, _ADVICE[how])
+            logging.getLogger("repram").warning(message, how, _SUBJECTS[kind], name, asked, given, _LIMITS[how])

@@ -67,7 +67,7 @@ class Update:
     async def _read(self, calls: Calls) -> SharedRead:
         began = now()
         try:
-            stored = await calls.read_stored(self._key, True, calls.open.before(self._end))
+            stored = await calls.using(quorum=True).read_stored(self._key, calls.open.before(self._end))
         except Ended:
             calls.open.check()
             raise NotReachable("no node responded in time") from None

@@ -48,7 +48,7 @@ async def read_many(calls: Calls, keys: Iterable[str]) -> Dict[str, Entry]:
                 if place > 0 and item.get("value_omitted") == "response_full":
                     batch.append(item["key"])
                 else:
-                    found[item["key"]] = entry_in(item) or await calls.read_stored(item["key"], False)
+                    found[item["key"]] = entry_in(item) or await calls.read_stored(item["key"])
     return {key: calls.decrypted_or_unreadable(stored) for key, stored in found.items() if stored is not None}
 
 
@@ -66,8 +66,9 @@ def _batches(keys: List[str]) -> Iterator[List[str]]:
 async def _items(calls: Calls, keys: List[str]) -> List[Any]:
     """Returns an item for each key that may exist."""
     body = json.dumps({"keys": keys}).encode()
+    call = Call("POST", calls.current("/v1/read"), calls.open, {"Content-Type": "application/json"}, body)
     try:
-        answer = await calls.nodes.ask(Call("POST", "/v1/read", calls.open, {"Content-Type": "application/json"}, body))
+        answer = await calls.nodes.ask(call)
     except Refused as error:
         if error.status not in _UNSUPPORTED:
             raise

@@ -7,7 +7,7 @@ from typing import Optional, Union
 from ._arguments import Duration, end_after, is_zero, path_of, tag_of, text_of
 from ._calls import Calls
 from ._clock import now
-from ._errors import Ended, NotReachable
+from ._errors import ClientError, Ended, NotReachable
 from ._request import Answer, Call
 from ._results import Entry, Tag
 from ._session_format import whole_seconds
@@ -16,10 +16,12 @@ from ._waiting import OVERRUN, Next, Wait
 
 def value_poll(calls: Calls, key: str, known: Optional[str]) -> Call:
     """Nodes wait only for whole seconds, so the caller has to cut the poll short at its deadline."""
-    path, failover = path_of(key), calls.nodes.failover_query
+    path, read_path, failover = path_of(key), calls.read_path(key), calls.nodes.failover_query
     headers = {"If-None-Match": tag_of(known)} if known and known.endswith('"') else {}
-    call = Call("GET", path, calls.open, headers, subject=text_of(key))
-    call.path_for = lambda seconds: f"{path}?wait={whole_seconds(seconds)}s{failover}" if seconds else path
+    call = Call("GET", read_path, calls.open, headers, subject=text_of(key))
+    call.path_for = lambda seconds: (
+        calls.current(f"{path}?wait={whole_seconds(seconds)}s{failover}") if seconds else read_path
+    )
     return call
 
 
@@ -31,11 +33,17 @@ async def wait(calls: Calls, key: str, timeout: Optional[Duration], after: Optio
     async def read(call: Call) -> Answer:
         if not is_zero(timeout):
             call.limits = calls.open.before(max(waiting.end, now() + OVERRUN))
+        nodes, began = calls.nodes, now()
         try:
-            return await calls.nodes.ask(call)
+            return await nodes.ask(call)
         except Ended:
             calls.open.check()
             raise NotReachable("no node responded in time") from None
+        except ClientError as error:
+            # If a node is up but has no majority, the URLs are right and the outage may end.
+            is_up = nodes.has_answered and any(node.heard_at >= began for node in nodes.liveness.values())
+            waiting.is_accepted |= is_up and error.code in ("unavailable", "not_reachable")
+            raise
 
     async def poll(seconds: float) -> Union[Entry, Next, None]:
         nonlocal status

@@ -134,7 +134,7 @@ class _Watch:
 
     async def snapshot(self) -> AsyncGenerator[Change, None]:
         """Reports the existing values from one listing, without opening a stream."""
-        async for item in list_keys(self._nodes, self._prefix, self._limits, {"details": "true", **self._values}):
+        async for item in list_keys(self._calls, self._prefix, self._limits, {"details": "true", **self._values}):
             if isinstance(item, str):
                 raise Refused("the node is an upstream node, which does not support watch", 200)
             if change := await self._written(item, None):
@@ -175,7 +175,7 @@ class _Watch:
         # If the node stalls now, the failover that follows needs this listing, so any node may provide it.
         urls = list(dict.fromkeys((url, *self._nodes.urls)))
         try:
-            items = list_keys(self._nodes, self._prefix, self._limits, {"details": "true"}, urls, is_optional=True)
+            items = list_keys(self._calls, self._prefix, self._limits, {"details": "true"}, urls, is_optional=True)
             async for item in items:
                 # Older nodes list only names.
                 if isinstance(item, str):
@@ -228,7 +228,7 @@ class _Watch:
         """Lists the node's keys and reports how they differ from `_known`."""
         listed = set()
         details = {"details": "true", **self._values}
-        async for item in list_keys(self._nodes, self._prefix, self._limits, details, [url]):
+        async for item in list_keys(self._calls, self._prefix, self._limits, details, [url]):
             listed.add(item["key"])
             if change := await self._written(item, [url]):
                 yield change
@@ -267,7 +267,7 @@ class _Watch:
         """Reads an omitted value from the node that reported it, because another node may not have it yet."""
         stored = entry_in(event)
         if stored is None:
-            answer = await self._nodes.ask(Call("GET", path_of(event["key"]), self._limits), urls)
+            answer = await self._nodes.ask(Call("GET", self._calls.read_path(event["key"]), self._limits), urls)
             if answer.status == 404:
                 return None
             stored = answer.entry(event["key"])
@@ -280,8 +280,9 @@ def watch(
     utf8("prefix", prefix)
     if existing and is_zero(timeout):
         return _until_end(_Watch(calls, prefix, existing, values, calls.open).snapshot())
-    watch = _Watch(calls, prefix, existing, values, calls.open.before(end_after("timeout", timeout)))
-    return _until_end(watch.changes())
+    limits = calls.open.before(end_after("timeout", timeout))
+    # A stream follows one node's copy, so its listings and reads must come from that copy too.
+    return _until_end(_Watch(calls.using(quorum=False), prefix, existing, values, limits).changes())
 
 
 async def _until_end(changes: AsyncGenerator[Change, None]) -> AsyncGenerator[Change, None]:

@@ -28,7 +28,7 @@ async def perform(first, verb, key="", value=None, etag="*", ttl=None):
         await call(clients.pop(first).close)
         return {"outcome": "done"}
     if verb == "read":
-        entry = await call(client.get_entry, key, quorum=True)
+        entry = await call(client.get_entry, key)
         return {"outcome": "done", "value": entry.text(), "version": entry.version} if entry else {"outcome": "unmet"}
     if verb == "delete":
         return {"outcome": "done" if await call(client.delete, key, etag=etag) else "unmet"}
