@@ -62,6 +62,11 @@ export class Contact {
     return this.#core.tree.role === 'transient';
   }
 
+  /** Whether the node can't promise current reads and confirmed writes. */
+  get isWeak(): boolean {
+    return this.#core.cluster.calls.weakness !== undefined;
+  }
+
   /** Whether this node has ever had a parent. Until then, it holds only its own writes. */
   get hasAttached(): boolean {
     return this.#hasAttached;

@@ -11,15 +11,14 @@ import { MAX_VALUES, shownData } from './many-values.js';
 import { PART_BYTES } from './parts.js';
 import {
   DEFAULT_LEASE_S,
-  EXACT_TTL,
   expiresAt,
+  leaseOf,
   MAX_TAKE_WAIT_S,
   seconds,
   type Tool,
   type ToolAnswer,
   type ToolContext,
   tool,
-  ttlWarning,
 } from './tool.js';
 
 const queue = z.string();
@@ -89,14 +88,13 @@ const takeTask = tool(
     queue,
     lease_seconds: leaseSeconds,
     timeout_seconds: seconds(`How long to wait, at most ${MAX_TAKE_WAIT_S}. 0 checks once.`),
-    exact_ttl: EXACT_TTL,
   },
-  async ({ queue, lease_seconds, timeout_seconds, exact_ttl }, { notes, signal: cancelled, abandoned }) => {
-    const lease = Math.ceil(lease_seconds) || DEFAULT_LEASE_S;
+  async ({ queue, lease_seconds, timeout_seconds }, { notes, signal: cancelled, abandoned }) => {
+    const { ttl: lease, exactTtl } = leaseOf(lease_seconds);
     const wait = Math.min(timeout_seconds, MAX_TAKE_WAIT_S);
     // An abandoned take would hold the next task for a whole lease, and use one of its attempts.
     const signal = wait > 0 && abandoned ? AbortSignal.any([cancelled, abandoned]) : cancelled;
-    const taken = await notes.queue(queue).takeUnrenewed({ wait, lease, exactTtl: exact_ttl, signal });
+    const taken = await notes.queue(queue).takeUnrenewed({ wait, lease, exactTtl, signal });
     if (taken === undefined) return `null — no task in this queue after ${wait} s`;
     const { content, leaseId, fence, seconds, resultTtl, timeLimit } = taken;
     return {
@@ -109,7 +107,6 @@ const takeTask = tool(
       lease_expires_at: expiresAt(seconds - taken.lease.age() / 1000),
       wants_result: resultTtl !== undefined,
       time_limit_seconds: timeLimit,
-      ...((timeLimit === undefined || seconds < timeLimit) && ttlWarning('The lease', lease, seconds)),
     };
   },
 );
@@ -117,17 +114,17 @@ const takeTask = tool(
 const renewTask = tool(
   'advances',
   'Restart your lease on a task. If renewed is false, stop working on it.',
-  { ...HELD, lease_seconds: leaseSeconds, exact_ttl: EXACT_TTL },
-  async ({ queue, id, lease_id: leaseId, lease_seconds, exact_ttl: exactTtl }, { notes, signal }) => {
-    const [lease, startMs] = [Math.ceil(lease_seconds) || DEFAULT_LEASE_S, performance.now()];
+  { ...HELD, lease_seconds: leaseSeconds },
+  async ({ queue, id, lease_id: leaseId, lease_seconds }, { notes, signal }) => {
+    const [{ ttl: lease, exactTtl }, startMs] = [leaseOf(lease_seconds), performance.now()];
     const granted = await notes.queue(queue, { exactTtl }).renew({ id, leaseId, lease, signal });
     if (typeof granted === 'string') return { renewed: false, reason: REASONS[granted] };
-    const warning = `The lease ends after ${granted} s, because of the task's time limit or the node's maximum TTL.`;
+    const warning = `The lease ends after ${granted} s, because of the task's time limit.`;
     return {
       renewed: true,
       lease_seconds: granted,
       lease_expires_at: expiresAt(granted - (performance.now() - startMs) / 1000),
-      ...(granted < lease && { ttl_warning: warning }),
+      ...(granted < lease_seconds && { ttl_warning: warning }),
     };
   },
 );
@@ -234,24 +231,16 @@ export const JOB_TOOLS: Readonly<Record<string, Tool>> = {
       initial_ttl_seconds: seconds(
         `The TTL of a new counter. 0 means ${DEFAULT_TTL_SECONDS}. An existing counter keeps its expiry.`,
       ),
-      exact_ttl: EXACT_TTL,
     },
-    async ({ key, by, limit, not_below_zero, initial_ttl_seconds, exact_ttl }, { notes, signal }) => {
-      const initialTtl = Math.ceil(initial_ttl_seconds) || undefined;
-      const { counted, value, expiresIn, adjustedTtl } = await notes.increment(key, {
+    async ({ key, by, limit, not_below_zero, initial_ttl_seconds }, { notes, signal }) => {
+      const { counted, value, expiresIn } = await notes.increment(key, {
         // The string "0" is not a placeholder, but is converted to 0.
         by: by || 1,
         limit: not_below_zero && by < 0 ? 0 : limit || undefined,
-        initialTtl,
-        exactTtl: exact_ttl,
+        initialTtl: Math.ceil(initial_ttl_seconds) || undefined,
         signal,
       });
-      return {
-        counted,
-        value,
-        remaining_ttl_seconds: expiresIn,
-        ...ttlWarning('A new counter', initialTtl, adjustedTtl),
-      };
+      return { counted, value, remaining_ttl_seconds: expiresIn };
     },
   ),
   repram_add_task: tool(
@@ -264,7 +253,7 @@ export const JOB_TOOLS: Readonly<Record<string, Tool>> = {
         .string()
         .optional()
         .describe('If the queue still has a task with this id, nothing is added. Leave empty for a new id.'),
-      ttl_seconds: seconds(`How long the task can be taken. 0 means the delay plus ${DEFAULT_TTL_SECONDS}.`),
+      ttl_seconds: seconds('How long the task can be taken. 0 means the delay plus a day.'),
       delay_seconds: seconds('Nobody gets the task for this long.'),
       max_attempts: z.coerce
         .number()
@@ -275,9 +264,8 @@ export const JOB_TOOLS: Readonly<Record<string, Tool>> = {
         .describe('The task is set aside after this many failures. 0 means 5.'),
       result_ttl_seconds: seconds('Keep the outcome this long for repram_get_task. 0 keeps none.'),
       time_limit_seconds: seconds('For each attempt. 0 means none.'),
-      exact_ttl: EXACT_TTL,
     },
-    async ({ queue, data, id, delay_seconds: delay, exact_ttl: exactTtl, ...args }, { notes, signal }) => {
+    async ({ queue, data, id, delay_seconds: delay, ...args }, { notes, signal }) => {
       const asked = {
         ttl: Math.ceil(args.ttl_seconds) || undefined,
         resultTtl: Math.ceil(args.result_ttl_seconds) || undefined,
@@ -286,20 +274,9 @@ export const JOB_TOOLS: Readonly<Record<string, Tool>> = {
       };
       const { ttl, resultTtl, timeLimit, ...result } = await notes
         .queue(queue)
-        .add(data, { ...asked, id, delay, exactTtl, signal });
+        .add(data, { ...asked, id, delay, signal });
       if (!result.added) return result;
-      const warnings = [
-        ttlWarning('This task', asked.ttl, ttl),
-        ttlWarning('The result', asked.resultTtl, resultTtl),
-        ttlWarning('An attempt', asked.timeLimit, timeLimit),
-      ].flatMap(({ ttl_warning }) => ttl_warning ?? []);
-      return {
-        ...result,
-        ttl_seconds: ttl,
-        result_ttl_seconds: resultTtl,
-        time_limit_seconds: timeLimit,
-        ...(warnings.length > 0 && { ttl_warning: warnings.join(' ') }),
-      };
+      return { ...result, ttl_seconds: ttl, result_ttl_seconds: resultTtl, time_limit_seconds: timeLimit };
     },
   ),
   repram_take_task: { ...takeTask, endsAtShutdown: true },
@@ -308,7 +285,7 @@ export const JOB_TOOLS: Readonly<Record<string, Tool>> = {
   repram_get_task: getTask,
   repram_queue_stats: tool(
     'reads',
-    'Count the tasks of a queue that are waiting, running, delayed, or set aside because they failed too often.',
+    'Count the tasks of a queue that are waiting, running, delayed, set aside after failures, or lately expired without running.',
     {
       queue,
       list_set_aside: z

@@ -2,12 +2,13 @@ import { z } from 'zod';
 import { ClientError, NotReadable, withCode } from '../client/errors.js';
 import { isEncrypted } from '../client/http-api.js';
 import type { Decided, Entry } from '../client/index.js';
+import { MAX_HOLD_S } from '../wire/conditional-change.js';
 import { claimIn } from './claim-text.js';
 import { claimValueOf, isHeldBy, isOfSession, lockerOf, waiterOf } from './lock-ids.js';
 import {
   DEFAULT_LEASE_S,
-  EXACT_TTL,
   expiresAt,
+  leaseOf,
   MAX_TAKE_WAIT_S,
   seconds,
   type TimeLeft,
@@ -15,14 +16,13 @@ import {
   type ToolContext,
   timeLeft,
   tool,
-  ttlWarning,
 } from './tool.js';
 
 const MAX_ATTEMPTS = 5;
 
 const NOT_HELD = 'you do not hold this lock: it has expired or was unlocked, or repram_lock returned another lock_id';
 
-const OWN_KEY = 'A lock needs its own key, such as this key plus ".lock", because storing a note replaces the lock';
+const OWN_KEY = 'A lock needs its own key, such as this key plus ".lock"';
 
 const OWN_LOCK =
   'this session already holds the lock. If you took it, go on with the lock_id of the call that returned "locked": true';
@@ -35,10 +35,7 @@ interface Lock {
 
 type Held = Pick<Decided, 'fence' | 'ttl'>;
 
-interface Terms {
-  readonly ttl: number;
-  readonly exactTtl: boolean | undefined;
-}
+type Terms = ReturnType<typeof leaseOf>;
 
 function lockOf(key: string, lockId: string): Lock {
   return { key, id: lockerOf(lockId).id };
@@ -97,15 +94,15 @@ async function changeOwn<T>(
 
 function renew(lock: Lock, terms: Terms, context: ToolContext): Promise<Held | undefined> {
   const { notes, signal } = context;
-  return changeOwn(lock, context, (etag) => notes.replace(lock.key, etag.bytes(), { ...terms, etag, signal }));
+  return changeOwn(lock, context, (etag) => notes.replaceLock(lock.key, etag.bytes(), { ...terms, etag, signal }));
 }
 
-function expiryOf(asked: number, ttl: number): Readonly<Record<string, unknown>> {
-  return { ttl_seconds: ttl, expires_at: expiresAt(ttl), ...ttlWarning('The lock', asked, ttl) };
+function expiryOf({ ttl }: Held): Readonly<Record<string, unknown>> {
+  return { ttl_seconds: ttl, expires_at: expiresAt(ttl) };
 }
 
 const HELD = { key: z.string(), lock_id: z.string() };
-const TERMS = { ttl_seconds: seconds(`0 means ${DEFAULT_LEASE_S}.`), exact_ttl: EXACT_TTL };
+const TERMS = { ttl_seconds: seconds(`At most ${MAX_HOLD_S}. 0 means ${DEFAULT_LEASE_S}.`) };
 
 const takeLock = tool(
   'advances',
@@ -116,15 +113,15 @@ const takeLock = tool(
     timeout_seconds: seconds(`At most ${MAX_TAKE_WAIT_S}. 0 tries once.`),
     ...TERMS,
   },
-  async ({ key, lock_id, timeout_seconds, ttl_seconds, exact_ttl }, context) => {
+  async ({ key, lock_id, timeout_seconds, ttl_seconds }, context) => {
     const { notes, signal: cancelled, abandoned, session } = context;
     const earlier = lock_id === undefined ? undefined : lockerOf(lock_id);
-    const terms = { ttl: Math.ceil(ttl_seconds) || DEFAULT_LEASE_S, exactTtl: exact_ttl };
+    const terms = leaseOf(ttl_seconds);
     const wait = Math.min(timeout_seconds, MAX_TAKE_WAIT_S);
     const signal = wait > 0 && abandoned ? AbortSignal.any([cancelled, abandoned]) : cancelled;
     const { id, sinceMs } = waiterOf(earlier);
     const granted = (held: Held | undefined, id: string) =>
-      held && { locked: true, lock_id: id, fence: held.fence, ...expiryOf(terms.ttl, held.ttl) };
+      held && { locked: true, lock_id: id, fence: held.fence, ...expiryOf(held) };
     // An earlier call with this id may get the lock before this call waits, or while it does.
     const resume = async () =>
       earlier && granted(await renew({ key, id: earlier.id }, terms, { notes, signal }), earlier.id);
@@ -147,10 +144,9 @@ export const LOCK_TOOLS: Readonly<Record<string, Tool>> = {
     'advances',
     "Restart your lock's TTL.",
     { ...HELD, ...TERMS },
-    async ({ key, lock_id, ttl_seconds, exact_ttl: exactTtl }, context) => {
-      const ttl = Math.ceil(ttl_seconds) || DEFAULT_LEASE_S;
-      const held = await renew(lockOf(key, lock_id), { ttl, exactTtl }, context);
-      if (held) return { renewed: true, ...expiryOf(ttl, held.ttl) };
+    async ({ key, lock_id, ttl_seconds }, context) => {
+      const held = await renew(lockOf(key, lock_id), leaseOf(ttl_seconds), context);
+      if (held) return { renewed: true, ...expiryOf(held) };
       const refusal = await refusalOf(key, NOT_HELD, context);
       return { renewed: false, ...refusal, reason: `${refusal.reason}. Stop the work that your lock protected` };
     },

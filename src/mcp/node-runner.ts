@@ -1,9 +1,10 @@
+import { Unconfirmed } from '../client/errors.js';
 import { pause, unlessAborted } from '../client/time.js';
 import type { Contact, NodeOutage } from './contact.js';
 import { explained, interrupted, marked, needsCluster, withWarning } from './outages.js';
-import { PartialCopy } from './partial-copy.js';
+import { OwnCopy } from './own-copy.js';
 import type { ToolAnswer } from './tool.js';
-import { isPlainRead, isPlainStore, runTool, type ToolCall, waitMsOf } from './tool-call.js';
+import { isPlainRead, isPlainStore, runTool, type ToolCall, waitMsOf, withWaitUntil } from './tool-call.js';
 
 /** How often a call looks at the node's contact: before it starts, and while it runs. */
 const LOOK_MS = { before: 20, during: 250 } as const;
@@ -11,60 +12,98 @@ const LOOK_MS = { before: 20, during: 250 } as const;
 /** An offline node gets this long to answer by itself. If it can't, it says 503, and the client would retry for 30 s. */
 const LOCAL_MS = 1000;
 
-/** A search among many silent candidates can take minutes. */
-const SEARCH_MS = 30_000;
+/** A search among many silent candidates can take minutes. Calls that can use the node's own copy wait less. */
+const SEARCH_MS = { ownCopy: 3000, cluster: 30_000 } as const;
 
-/** After its parent has lost the majority, a node gets this long to find a better parent before changes fail. */
+/** After its parent has lost the majority, a node gets this long to find a better parent before calls fail. */
 const MINORITY_MS = 5000;
 
 const INCOMPLETE = 'This node has only a part of the notes, so the cluster may have more keys.';
 
+const UNCONFIRMED = 'no majority has confirmed this note. It may still take effect';
+
+/** Ends a read that must start again, because the node has gone offline or is back. */
+const CONTACT_CHANGED = Symbol('contact changed');
+
 /**
- * Runs a call on a node in this process. An offline node reads its own copy and keeps plain writes in its outbox, and
- * the result says so. Every other call fails.
+ * Runs a call on a node in this process. If an attached node is offline, the call fails.
+ *
+ * @param worksOffline lets an offline node read its own copy and keep plain writes in its outbox. The result says so
  */
-export async function runOnNode(contact: Contact, call: ToolCall): Promise<ToolAnswer> {
-  if (!contact.needsParent) return runMarked(contact, call, call.context.signal);
+export async function runOnNode(contact: Contact, call: ToolCall, worksOffline = false): Promise<ToolAnswer> {
+  if (!contact.needsParent) return runMarked(contact, call, false);
   contact.checkParent();
-  const isLocal = isPlainRead(call) || isPlainStore(call);
-  if (!isLocal) await untilAttached(contact, call);
-  const offline = new AbortController();
-  const waitEndMs = performance.now() + waitMsOf(call);
+  const mayBeLocal = (worksOffline || contact.isWeak) && (isPlainRead(call) || isPlainStore(call));
+  await untilAttached(contact, call, mayBeLocal);
+  const endMs = performance.now() + waitMsOf(call);
+  for (let attempt = call; ; attempt = withWaitUntil(call, endMs)) {
+    try {
+      return await runWatched(contact, attempt, mayBeLocal);
+    } catch (error) {
+      if (error !== CONTACT_CHANGED) throw error;
+    }
+  }
+}
+
+function isOffline(outage: NodeOutage | undefined): outage is NodeOutage {
+  return (
+    outage?.kind === 'offline' || (outage?.kind === 'searching' && Date.now() - outage.sinceMs >= SEARCH_MS.ownCopy)
+  );
+}
+
+function runWatched(contact: Contact, call: ToolCall, mayBeLocal: boolean): Promise<ToolAnswer> {
+  // A store can't start again, so it accepts a 202 in case the node goes offline meanwhile.
+  const isLocal = mayBeLocal && (isPlainStore(call) || isOffline(contact.outage));
+  const [ended, waitEndMs] = [new AbortController(), performance.now() + waitMsOf(call)];
   // Counting ticks keeps a pause of this process from using up the time.
   let overdueMs = 0;
   const looking = setInterval(() => {
     const { outage } = contact;
+    if (mayBeLocal && isPlainRead(call) && isLocal !== isOffline(outage)) return ended.abort(CONTACT_CHANGED);
     overdueMs = outage?.kind === 'offline' && performance.now() > waitEndMs ? overdueMs + LOOK_MS.during : 0;
-    if (outage?.kind === 'offline' && (!isLocal || overdueMs >= LOCAL_MS)) offline.abort(interrupted(call, outage));
+    if (outage?.kind === 'offline' && (!(isLocal || isPlainRead(call)) || overdueMs >= LOCAL_MS))
+      ended.abort(interrupted(call, outage));
   }, LOOK_MS.during);
-  const running = runMarked(contact, call, AbortSignal.any([call.context.signal, offline.signal]));
-  return unlessAborted(running, offline.signal).finally(() => clearInterval(looking));
+  const signal = AbortSignal.any([call.context.signal, ended.signal]);
+  const running = runMarked(contact, { ...call, context: { ...call.context, signal } }, isLocal);
+  return unlessAborted(running, ended.signal).finally(() => clearInterval(looking));
 }
 
-async function runMarked(contact: Contact, call: ToolCall, signal: AbortSignal): Promise<ToolAnswer> {
-  // An outage may end between the read and its result. A wait sees what arrives meanwhile.
-  const before = waitMsOf(call) === 0 ? contact.outage : undefined;
-  const copy = contact.needsParent ? new PartialCopy(contact, call.context) : undefined;
+async function runMarked(contact: Contact, call: ToolCall, isLocal: boolean): Promise<ToolAnswer> {
+  // An outage may end between the read and its result.
+  const before = contact.outage;
+  const copy = isLocal ? new OwnCopy(contact, call.context) : undefined;
   try {
-    const answer = marked(call, await runTool(call, { signal, copy }), contact.outage ?? before, contact.needsParent);
-    return copy?.isIncomplete ? withWarning(answer, INCOMPLETE, { incomplete: true }) : answer;
+    const answer = await runTool(call, { copy, acceptsUnconfirmed: isLocal });
+    if (!isLocal && !contact.isWeak) return answer;
+    const outage = contact.outage ?? before;
+    const hasParent = outage?.kind !== 'offline' && outage?.kind !== 'searching';
+    if (Object(answer).quorum === false && hasParent && !contact.isWeak) throw new Unconfirmed(UNCONFIRMED);
+    const result = marked(call, answer, outage, contact.needsParent);
+    return copy?.isIncomplete ? withWarning(result, INCOMPLETE, { incomplete: true }) : result;
   } catch (error) {
     throw explained(error, contact.outage);
   }
 }
 
 /** Holds a call back during a reattach. If that fails, the agent knows that the call had no effect. */
-async function untilAttached(contact: Contact, call: ToolCall): Promise<void> {
-  const endMs = performance.now() + SEARCH_MS;
-  for (let { outage } = contact; outage !== undefined && blocks(outage, call); { outage } = contact) {
+async function untilAttached(contact: Contact, call: ToolCall, mayBeLocal: boolean): Promise<void> {
+  const endMs = performance.now() + SEARCH_MS.cluster;
+  for (
+    let { outage } = contact;
+    outage !== undefined && blocks(contact, outage, call, mayBeLocal);
+    { outage } = contact
+  ) {
     if (!mayEndSoon(outage) || performance.now() >= endMs) throw needsCluster(outage);
     await pause(LOOK_MS.before, call.context.signal);
   }
 }
 
-/** If the agent has asked to wait, its call also waits for a majority. */
-function blocks({ kind }: NodeOutage, call: ToolCall): boolean {
-  return kind === 'no-majority' ? !call.tool.isReadOnly && waitMsOf(call) === 0 : kind !== 'catching-up';
+/** If the agent has asked to wait, its call also waits for a majority. A wait for a note outlasts every outage. */
+function blocks({ isWeak }: Contact, { kind }: NodeOutage, call: ToolCall, mayBeLocal: boolean): boolean {
+  const waits = waitMsOf(call) > 0;
+  if (kind === 'no-majority') return !waits && !(isWeak && (mayBeLocal || call.tool.isReadOnly));
+  return kind !== 'catching-up' && !mayBeLocal && !(waits && isPlainRead(call));
 }
 
 function mayEndSoon({ kind, sinceMs }: NodeOutage): boolean {

@@ -49,7 +49,8 @@ export function interrupted({ tool }: ToolCall, outage: Outage, code?: ErrorCode
 
 /** Names the outage in an error that it may have caused. */
 export function explained(error: unknown, outage: Outage | undefined): unknown {
-  if (outage === undefined || !hasCode(error, 'unavailable', 'outcome_unknown', 'timed_out')) return error;
+  if (outage === undefined || !hasCode(error, 'unavailable', 'outcome_unknown', 'unconfirmed', 'timed_out'))
+    return error;
   const { message, code } = error as ClientError;
   return withCode(new ClientError(`${message}; ${describe(outage)}`), code);
 }

@@ -31,3 +31,10 @@ export function isPlainStore({ name, args }: ToolCall): boolean {
 export function waitMsOf({ args }: ToolCall): number {
   return Number(args['timeout_seconds'] ?? 0) * 1000;
 }
+
+/** Shortens the wait of a call that starts again. */
+export function withWaitUntil(call: ToolCall, endMs: number): ToolCall {
+  if (waitMsOf(call) === 0) return call;
+  const timeout_seconds = Math.max(0, Math.ceil((endMs - performance.now()) / 1000));
+  return { ...call, args: { ...call.args, timeout_seconds } };
+}

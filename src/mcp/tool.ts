@@ -19,6 +19,8 @@ export interface ToolContext {
   readonly notes: Client;
   /** If set, it answers the plain reads instead of `notes`. */
   readonly copy?: Reader | undefined;
+  /** Lets a plain store return although no majority has confirmed it. */
+  readonly acceptsUnconfirmed?: boolean;
   /** The prefixes that the caller's token is limited to, if the server knows them. */
   readonly scope?: Prefixes | undefined;
   /** What a generated key starts with, so that the caller's token may use it. */
@@ -60,6 +62,9 @@ export interface Tool {
   run(args: Readonly<Record<string, unknown>>, context: ToolContext): Promise<ToolAnswer>;
 }
 
+/** Agents may still send these arguments to tools that now behave that way by default. */
+const NOW_DEFAULT: readonly string[] = ['exact_ttl', 'not_a_lock'];
+
 /**
  * Defines a tool. A placeholder for an optional argument counts as omitted. The schema of each optional argument must
  * allow the empty value of its type, because frameworks validate calls against it. It can't also list `null`: some
@@ -88,7 +93,7 @@ export function tool<Shape extends z.ZodRawShape>(
   const checked = (sent: Readonly<Record<string, unknown>>) => {
     const given = Object.entries(sent).filter(([name, value]) => !isOmitted(name, value));
     const args = Object.fromEntries(given.map(([name, value]) => [name, converted(name, value, typeOf(name))]));
-    const unknown = Object.keys(args).find((name) => !names.includes(name));
+    const unknown = Object.keys(args).find((name) => !names.includes(name) && !NOW_DEFAULT.includes(name));
     if (unknown === undefined) return schema.parse(args);
     const hint = didYouMean(unknown, names) || `; valid arguments: ${names.join(', ')}`;
     throw new BadUsage(`unknown argument ${unknown}${hint}`);
@@ -115,6 +120,11 @@ function shorten(schema: z.core.JSONSchema.BaseSchema): void {
 /** An agent may think for minutes before it renews a lease or a lock. */
 export const DEFAULT_LEASE_S = 600;
 
+/** The terms of a lock or a lease. A node may cut only the default, because the agent didn't ask for it. */
+export function leaseOf(seconds: number): { readonly ttl: number; readonly exactTtl: boolean } {
+  return { ttl: Math.ceil(seconds) || DEFAULT_LEASE_S, exactTtl: seconds > 0 };
+}
+
 /** Some clients give up after 60 s without telling us. A call that still waited then would hold a task or a lock. */
 export const MAX_TAKE_WAIT_S = 50;
 
@@ -137,21 +147,4 @@ export async function timeLeft(key: string, { notes, signal }: ToolContext): Pro
   } catch {
     return {};
   }
-}
-
-/** The argument `exact_ttl` of every tool that takes a TTL or a lease. */
-export const EXACT_TTL: z.ZodOptional<z.ZodBoolean> = z
-  .boolean()
-  .optional()
-  .describe('Get exactly these seconds, or an error.');
-
-/** Part of a result that says if the node changed a TTL. */
-export function ttlWarning(
-  subject: string,
-  asked: number | undefined,
-  given: number | undefined,
-): { readonly ttl_warning?: string } {
-  if (asked === undefined || given === undefined || given === asked) return {};
-  const limit = given > asked ? 'minimum' : 'maximum';
-  return { ttl_warning: `${subject} expires after ${given} s, not ${asked} s: that is the node's ${limit} TTL.` };
 }

@@ -1,23 +1,32 @@
 import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
-import { BadUsage, ClientError, isBlock, Refused, SecretNeeded, withCode } from '../client/errors.js';
+import {
+  BadUsage,
+  ClientError,
+  hasCode,
+  isBlock,
+  NotReadable,
+  Refused,
+  SecretNeeded,
+  withCode,
+} from '../client/errors.js';
 import { DEFAULT_TTL_SECONDS, isEncrypted, MAX_WAIT_SECONDS, SECRET_VARIABLE } from '../client/http-api.js';
 import type { Decided, Entry } from '../client/index.js';
 import { versionOf } from './arguments.js';
+import { claimIn } from './claim-text.js';
 import { JOB_TOOLS } from './job-tools.js';
 import { LOCK_TOOLS } from './lock-tools.js';
 import { MAX_SHOWN_BYTES, MAX_VALUES, readMany } from './many-values.js';
 import { PART_BYTES, partOf } from './parts.js';
 import {
-  EXACT_TTL,
   expiresAt,
   type Reader,
+  seconds,
   type Tool,
   type ToolAnswer,
   type ToolContext,
   timeLeft,
   tool,
-  ttlWarning,
 } from './tool.js';
 import { waitForPrefix } from './waits.js';
 
@@ -32,15 +41,25 @@ const LARGE_VALUES: string = `Values over ${MAX_SHOWN_BYTES} bytes are left out:
 
 const key: z.ZodString = z.string();
 const offset = z.coerce.number().int().min(0).default(0).describe('next_offset from the previous part.');
-const notALock = z.boolean().default(false).describe('Set true unless the key is a lock, or a restart blocks it.');
 
-/** Tells an agent how to get past the wait for old locks. */
-async function advised<T>(change: Promise<T>, { hold }: { readonly hold: boolean }): Promise<T> {
-  return change.catch((error: unknown) => {
-    if (!hold || !isBlock(error)) throw error;
-    const advice = 'If nobody uses this key as a lock, call again with not_a_lock: true';
-    throw withCode(new ClientError(`${advice}. Otherwise wait: ${error.message}`), error.code);
+/** Replaces the node's advice, which is for programs. */
+function advise(error: unknown): never {
+  if (hasCode(error, 'key_is_lock')) throw keyIsLock();
+  throw error;
+}
+
+function keyIsLock(): ClientError {
+  const advice = 'Keep notes under another key. Only its holder can release it, with repram_unlock';
+  return withCode(new ClientError(`this key is a lock, so nothing was changed. ${advice}`), 'key_is_lock');
+}
+
+/** A node lets any caller delete a lock by its version, because that is how a holder releases it. */
+async function checkIsNote(key: string, { notes, signal }: ToolContext): Promise<void> {
+  const entry = await notes.getEntry(key, { signal }).catch((error: unknown) => {
+    // The agent can't have the version from reading this value.
+    if (!(error instanceof NotReadable || hasCode(error, 'forbidden'))) throw error;
   });
+  if (entry && claimIn(entry)) throw keyIsLock();
 }
 
 async function newKey(keyPrefix: ToolContext['keyPrefix']): Promise<string> {
@@ -62,12 +81,12 @@ function readingOf(entry: Entry, from = 0): ToolAnswer {
   };
 }
 
-async function firstUnder(notes: Reader, prefix: string, seconds: number, signal: AbortSignal): Promise<ToolAnswer> {
+async function firstUnder(notes: Reader, prefix: string, wait: number, signal: AbortSignal): Promise<ToolAnswer> {
   const keys = new Set<string>();
-  const entry = await waitForPrefix(notes, prefix, Math.round(seconds * 1000), signal, keys);
+  const entry = await waitForPrefix(notes, prefix, Math.round(wait * 1000), signal, keys);
   const skipped = keys.size === 0 ? undefined : `cannot decrypt the values of ${JSON.stringify([...keys])}`;
   if (entry !== undefined) return { key: entry.key, ...(readingOf(entry) as object), ...(skipped && { skipped }) };
-  return `null — no ${skipped ? 'readable ' : ''}value under this prefix after ${seconds} s${skipped ? `; ${skipped}` : ''}`;
+  return `null — no ${skipped ? 'readable ' : ''}value under this prefix after ${wait} s${skipped ? `; ${skipped}` : ''}`;
 }
 
 async function pageOfValues(
@@ -84,13 +103,14 @@ async function pageOfValues(
   return { entries, ...(read.length < keys.length && { more: true, next_cursor: read.at(-1)?.key }) };
 }
 
-/** Describes when a stored note expires, and says so if the node changed the TTL. */
-function expiryOf(ttl: number, asked: number): Readonly<Record<string, unknown>> {
-  return { expires_at: expiresAt(ttl), ttl_seconds: ttl, ...ttlWarning('This note', asked, ttl) };
+/** Describes when a stored note expires. Only an upstream node changes the TTL that was asked for. */
+function expiryOf(ttl: number, asked: number | undefined): Readonly<Record<string, unknown>> {
+  const ttl_warning = `This note expires after ${ttl} s, not ${asked} s: that is the node's limit.`;
+  return { expires_at: expiresAt(ttl), ttl_seconds: ttl, ...(ttl !== (asked ?? ttl) && { ttl_warning }) };
 }
 
 /** Builds the result of a conditional write. */
-function storedOf({ key, ttl, expiresIn, version }: Decided, askedTtl: number | 'keep'): ToolAnswer {
+function storedOf({ key, ttl, expiresIn, version }: Decided, askedTtl: number | 'keep' | undefined): ToolAnswer {
   const expiry =
     askedTtl === 'keep'
       ? { expires_at: expiresAt(expiresIn), remaining_ttl_seconds: expiresIn }
@@ -102,9 +122,13 @@ async function storeIfAbsent(
   notes: ToolContext['notes'],
   key: string,
   data: string,
-  options: { readonly ttl: number; readonly hold: boolean; readonly signal: AbortSignal },
+  options: { readonly ttl: number | undefined; readonly hold: boolean; readonly signal: AbortSignal },
 ): Promise<ToolAnswer> {
-  const created = await advised(notes.create(key, data, options), options);
+  const created = await notes.create(key, data, options).catch((error: unknown) => {
+    if (!options.hold || !isBlock(error)) throw error;
+    const advice = 'If nobody uses this key as a lock, call again with not_a_lock: true';
+    throw withCode(new ClientError(`${advice}. Otherwise wait: ${error.message}`), error.code);
+  });
   if (created !== undefined) return storedOf(created, options.ttl);
   const left = await timeLeft(key, { notes, signal: options.signal });
   return { stored: false, reason: 'the key already has a value', ...left };
@@ -112,12 +136,24 @@ async function storeIfAbsent(
 
 const CHANGED = 'the value has changed or no longer exists: read it again';
 
-/** Added to the result if a write missed its quorum, because the value could be lost with the node. */
+/** For a write that missed its quorum, on a node that is offline or can't promise confirmed writes. */
 const NO_QUORUM = {
   quorum: false,
   warning:
     'This note has not reached a quorum yet and may be lost if a node fails. If it is important, store it again in a few seconds.',
 } as const;
+
+async function storePlainly(
+  key: string,
+  data: string,
+  asked: number | undefined,
+  context: ToolContext,
+): Promise<ToolAnswer> {
+  const { notes, signal, acceptsUnconfirmed } = context;
+  const options = { ttl: asked, signal, ...(acceptsUnconfirmed && { quorum: false }) };
+  const { ttl, quorum } = await notes.put(key, data, options).catch(advise);
+  return { key, ...expiryOf(ttl, asked), ...(!quorum && NO_QUORUM) };
+}
 
 /** Tools by name. The first four have the same names, arguments and results as in the MCP server of older nodes. */
 export const TOOLS: Readonly<Record<string, Tool>> = {
@@ -127,36 +163,32 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
       'Overwrites the key by default. To divide up work, use repram_add_task.',
     {
       data: z.string().describe('The text to store, at most 10 MiB.'),
-      ttl_seconds: z.coerce.number().min(0).default(DEFAULT_TTL_SECONDS).describe('Usually 300 to 86400.'),
+      ttl_seconds: seconds(`0 means ${DEFAULT_TTL_SECONDS}.`),
       key: z.string().optional().describe('Such as team/plan. Empty means a new UUID.'),
       only_if_absent: z.boolean().default(false).describe('Store only if the key has no value. One agent wins.'),
       only_if_version: z.string().optional().describe('Store only if the value has this version. Empty means always.'),
       keep_expiry: z.boolean().default(false).describe('With only_if_version: ignore ttl_seconds.'),
-      not_a_lock: notALock,
-      exact_ttl: EXACT_TTL,
+      not_a_lock: z
+        .boolean()
+        .default(false)
+        .describe('With only_if_absent: do not wait for locks from before a restart.'),
     },
-    async (
-      { data, ttl_seconds, key: given, only_if_absent, only_if_version, keep_expiry, not_a_lock, exact_ttl },
-      { notes, signal, keyPrefix },
-    ) => {
+    async ({ data, ttl_seconds, key: given, only_if_absent, only_if_version, keep_expiry, not_a_lock }, context) => {
+      const { notes, signal, keyPrefix } = context;
       const etag = versionOf('only_if_version', only_if_version);
       if (keep_expiry && etag === undefined) throw new BadUsage('keep_expiry requires only_if_version');
       if (given === undefined && etag !== undefined) throw new BadUsage('only_if_version requires key');
       const key = given ?? (await newKey(keyPrefix));
-      // The string "0" is not a placeholder, but is converted to 0.
-      const asked = Math.ceil(ttl_seconds) || DEFAULT_TTL_SECONDS;
-      const options = { ttl: asked, exactTtl: exact_ttl, signal };
+      const asked = Math.ceil(ttl_seconds) || undefined;
       if (only_if_absent && etag !== undefined)
         throw new BadUsage('only_if_absent and only_if_version cannot be used together');
-      const conditional = { ...options, hold: !not_a_lock };
-      if (only_if_absent) return storeIfAbsent(notes, key, data, conditional);
+      if (only_if_absent) return storeIfAbsent(notes, key, data, { ttl: asked, hold: !not_a_lock, signal });
       if (etag !== undefined) {
         const ttl = keep_expiry ? 'keep' : asked;
-        const replaced = await advised(notes.replace(key, data, { ...conditional, ttl, etag }), conditional);
+        const replaced = await notes.replace(key, data, { ttl, etag, hold: false, signal }).catch(advise);
         return replaced ? storedOf(replaced, ttl) : { stored: false, reason: CHANGED };
       }
-      const { ttl, quorum } = await notes.put(key, data, options);
-      return { key, ...expiryOf(ttl, asked), ...(!quorum && NO_QUORUM) };
+      return storePlainly(key, data, asked, context);
     },
   ),
   repram_retrieve: tool(
@@ -244,12 +276,14 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     {
       key,
       only_if_version: z.string().optional().describe('Empty means any version.'),
-      not_a_lock: notALock,
     },
-    async ({ key, only_if_version, not_a_lock }, { notes, signal }) => {
+    async ({ key, only_if_version }, context) => {
+      const { notes, signal } = context;
       const etag = versionOf('only_if_version', only_if_version);
-      const options = { signal, hold: !not_a_lock, ...(etag !== undefined && { etag }) };
-      const deleted = await advised(notes.delete(key, options), options);
+      if (etag !== undefined) await checkIsNote(key, context);
+      const deleted = await notes
+        .delete(key, { signal, hold: false, ...(etag !== undefined && { etag }) })
+        .catch(advise);
       return deleted ? { deleted } : { deleted, reason: etag === undefined ? 'the key has no value' : CHANGED };
     },
   ),

@@ -74,24 +74,49 @@ async function securedMember() {
   return { member, ops, revoke: () => grant('') };
 }
 
-test('an agent survives the loss of a parent, and is told when the majority or the cluster is gone', async () => {
+test('an agent survives the loss of a parent, fails without a majority, and works offline only through its own node', async () => {
   const cluster = await newCluster().start(3);
   const [first, second, last] = cluster.nodes;
   const [attached, client] = [startAgent({ REPRAM_PEERS: first.endpoint }), startAgent({ REPRAM_URL: last.url })];
   const plan = { key: 'plan' };
-  await attached.call('store', { ...plan, data: 'old' });
-  await expect.poll(() => attached.call('retrieve', plan), SOON).not.toHaveProperty('warning');
+  await client.call('store', { ...plan, data: 'old' });
+  const current = await attached.call('retrieve', plan);
+  expect([current.data, current.warning]).toEqual(['old', undefined]);
+  const shared = cluster.add('shared', (await freePorts(1))[0], {
+    REPRAM_PEERS: last.endpoint,
+    REPRAM_INBOUND: 'false',
+  });
+  await shared.start();
+  expect(await callOverHttp(shared.url, 'retrieve', plan)).toMatchObject({ data: 'old' });
 
   await first.kill();
   expect(await attached.call('increment', { key: 'count' })).toMatchObject({ value: 1 });
 
   await second.kill();
-  const cutOff = { data: 'old', ...OUTDATED, warning: expect.stringContaining('cut off from the majority') };
-  await expect.poll(() => callOverHttp(last.url, 'retrieve', plan), SOON).toMatchObject(cutOff);
-  for (const agent of [attached, client])
-    await expect.poll(() => agent.call('retrieve', plan), SOON).toMatchObject(cutOff);
+  const reads = [
+    ['retrieve', plan],
+    ['exists', plan],
+    ['retrieve_many', { keys: ['plan'] }],
+    ['list_keys', {}],
+    ['wait', { ...plan, timeout_seconds: 0 }],
+    ['wait', { prefix: 'pl', timeout_seconds: 0 }],
+  ] as const;
+  const draft = { key: 'draft', data: 'x' };
+  const overHttp = (name: string, args: object) => callOverHttp(last.url, name, args);
+  const withoutMajority = [overHttp, client.call, attached.call].map(async (call) => {
+    const [stored, ...answers] = await Promise.all([
+      call('store', draft),
+      ...reads.map(([name, args]) => call(name, args)),
+    ]);
+    expect(answers).toMatchObject(reads.map(() => ({ code: 'unavailable' })));
+    // An attached node may already know that its parent has no majority.
+    if (call !== attached.call || stored.code !== 'unavailable')
+      expect(stored).toEqual({ code: 'unconfirmed', error: expect.stringContaining('may still take effect') });
+  });
+  await Promise.all(withoutMajority);
   const refused = { code: 'unavailable', error: expect.stringMatching(/^this call needs the cluster.*majority/) };
-  for (const name of ['delete', 'lock', 'increment']) expect(await attached.call(name, plan)).toEqual(refused);
+  for (const name of ['retrieve', 'delete', 'lock', 'increment'])
+    expect(await attached.call(name, plan)).toEqual(refused);
 
   await last.kill();
   await expect
@@ -99,10 +124,46 @@ test('an agent survives the loss of a parent, and is told when the majority or t
     .toMatch(/^null .*outdated.*offline.*since/);
   for (const name of ['delete', 'lock', 'increment'])
     expect(await attached.call(name, plan)).toEqual({ code: 'unavailable', error: expect.stringContaining('offline') });
+  for (const [name, args] of reads) expect(await attached.call(name, args)).toMatchObject(OUTDATED);
+  for (const [name, args] of [...reads, ['store', draft]] as const)
+    expect(await callOverHttp(shared.url, name, args)).toMatchObject({ code: 'unavailable' });
   expect(await attached.call('delete')).toMatchObject({ code: 'bad_usage' });
   const unconfirmed = { quorum: false, warning: expect.stringContaining('offline') };
   expect(await attached.call('store', { ...plan, data: 'new' })).toMatchObject(unconfirmed);
   expect(await attached.exit()).toEqual({ code: 75, stderr: expect.stringContaining('some notes may be lost') });
+});
+
+test('after a restart, an edited note is not blocked, but a lock is', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'repram-mcp-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const member = newCluster({ REPRAM_DATA_DIR: folder }).add('member', (await freePorts(1))[0]);
+  const call = (name: string, args: object) => callOverHttp(member.url, name, args);
+  await member.start();
+  const [note, lock] = [{ key: 'plan', data: 'x' }, { key: 'plan.lock' }];
+  await call('store', note);
+  const { version: only_if_version } = await call('retrieve', { key: note.key });
+  expect(await call('store', { ...note, only_if_version })).toMatchObject({ stored: true });
+  expect(await call('lock', lock)).toMatchObject({ locked: true });
+  await member.stop();
+  await member.start();
+  expect(await call('store', { ...note, only_if_absent: true })).toMatchObject({ stored: true });
+  // The node has forgotten the lock's value, but the holder may still be working.
+  await call('store', { ...note, ...lock });
+  await call('delete', lock);
+  expect(await call('lock', lock)).toMatchObject({ code: 'blocked' });
+});
+
+test('a wait goes on when its node goes offline, and reads are current again once the node is back', async () => {
+  const [member] = (await newCluster().start(1)).nodes;
+  const ada = startAgent({ REPRAM_PEERS: member.endpoint });
+  expect(await ada.call('exists', { key: 'note' })).toEqual({ exists: false });
+  const waits = [{ key: 'note' }, { prefix: 'no' }].map((args) => ada.call('wait', { ...args, timeout_seconds: 60 }));
+  member.signal('SIGSTOP');
+  expect(await ada.call('list_keys')).toMatchObject({ keys: [], ...OUTDATED });
+  expect(await ada.call('store', { key: 'note', data: 'x' })).toMatchObject({ quorum: false });
+  for (const wait of waits) expect(await wait).toMatchObject({ data: 'x', ...OUTDATED });
+  member.signal('SIGCONT');
+  await expect.poll(() => ada.call('list_keys'), SOON).toEqual({ keys: ['note'] });
 });
 
 test('an agent that starts offline becomes a client, delivers its notes, and names those that were rejected', async () => {

@@ -69,13 +69,8 @@ test("agents read, list and wait for each other's values, through an embedded or
   for (const [writer, reader] of [[embedded, remote] as const, [remote, embedded] as const]) {
     const key = writer === embedded ? 'notes/ü 1' : 'notes/2';
     const awaited = reader.call('wait', { key });
-    const stored = await writer.call('store', { key, data: 'a "note"', ttl_seconds: 5 });
-    expect(stored).toEqual({
-      key,
-      ttl_seconds: 300,
-      expires_at: expect.any(String),
-      ttl_warning: expect.stringContaining('not 5 s'),
-    });
+    const stored = await writer.call('store', { key, data: 'a "note"', ttl_seconds: 60 });
+    expect(stored).toEqual({ key, ttl_seconds: 60, expires_at: expect.any(String) });
     const times = { remaining_ttl_seconds: expect.any(Number), expires_at: expect.any(String) };
     const value = { data: 'a "note"', ...times, created_at: expect.any(String), version: expect.any(String) };
     expect(await awaited).toEqual(value);
@@ -103,11 +98,20 @@ test('two agents connected to different nodes by URL hand over ten notes', async
   expect(received).toEqual(Array.from({ length: 10 }, (_, i) => `note ${i}`));
 });
 
+test('a lock id works on every node, and with or without a session', async () => {
+  const key = 'deploy.lock';
+  const { lock_id } = (await byUrlToo.call('lock', { key })) as { lock_id: string };
+  for (const agent of agents()) {
+    expect(await agent.call('renew_lock', { key, lock_id })).toMatchObject({ renewed: true });
+    expect(await agent.call('store', { key, data: 'note' })).toMatchObject({ code: 'key_is_lock' });
+  }
+  expect(await embedded.call('unlock', { key, lock_id })).toEqual({ unlocked: true });
+});
+
 test('an inbox returns its notes one by one, and reports when it is empty', async () => {
   for (const name of ['b', 'a']) await byUrl.call('store', { key: `inbox/ada/${name}`, data: name });
   for (const name of ['a', 'b']) {
     const key = `inbox/ada/${name}`;
-    await expect.poll(() => byUrlToo.call('exists', { key })).toMatchObject({ exists: true });
     expect(await byUrlToo.call('wait', { prefix: 'inbox/ada/' })).toMatchObject({ key, data: name });
     expect(await byUrlToo.call('delete', { key })).toEqual({ deleted: true });
   }

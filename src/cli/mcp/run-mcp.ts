@@ -114,7 +114,7 @@ async function runWithNode(io: CliIo, flags: StartFlags, result: ConfigResult, s
     });
     served = serve(io, serving, {
       notes,
-      run: async (call) => fallback?.run(call) ?? runOnNode((await starting).contact, call),
+      run: async (call) => fallback?.run(call) ?? runOnNode((await starting).contact, call, true),
       complete: starting.then(({ port, contact }) => untilReady(io, ownUrl(config, port), contact)),
     });
     return served.finally(() => nodeEnded.abort());

@@ -6,7 +6,7 @@ import type { Entry } from '../../client/types.js';
 import { runOnNode } from '../../mcp/node-runner.js';
 import { withWarning } from '../../mcp/outages.js';
 import type { ToolAnswer } from '../../mcp/tool.js';
-import { isPlainStore, type Runner, type ToolCall, waitMsOf } from '../../mcp/tool-call.js';
+import { isPlainStore, type Runner, type ToolCall, waitMsOf, withWaitUntil } from '../../mcp/tool-call.js';
 import { counted, quoted, reasonOf } from '../../runtime/text.js';
 import type { StoppableNode } from '../io.js';
 
@@ -66,20 +66,17 @@ export class TokenFallback {
     while (this.#isStarting || (this.#delivering && isPlainStore(call))) await pause(LOOK_MS, signal);
     if (this.isClient) return this.#runAsClient(call);
     const { contact } = this.#parts.node;
-    if (contact.hasAttached) return runOnNode(contact, call);
+    if (contact.hasAttached) return runOnNode(contact, call, true);
     const endMs = performance.now() + waitMsOf(call);
     const ended = AbortSignal.any([signal, this.#switched.signal]);
-    const running = runOnNode(contact, { ...call, context: { ...call.context, signal: ended } });
+    const running = runOnNode(contact, { ...call, context: { ...call.context, signal: ended } }, true);
     if (isPlainStore(call)) this.#stores.add(running);
     try {
       return await unlessAborted(running, ended);
     } catch (error) {
       if (!this.isClient) throw error;
       // The call has had no effect, because the node never had a parent.
-      const left = waitMsOf(call) > 0 && {
-        timeout_seconds: Math.max(0, Math.ceil((endMs - performance.now()) / 1000)),
-      };
-      return await this.#runAsClient({ ...call, args: { ...call.args, ...left } });
+      return await this.#runAsClient(withWaitUntil(call, endMs));
     } finally {
       this.#stores.delete(running);
     }
@@ -162,7 +159,7 @@ export class TokenFallback {
     const [{ node }, { cluster }] = [this.#parts, await this.#connect()];
     if (!node.contact.hasUnconfirmedWrites) return;
     for (const key of node.contact.storedKeys()) {
-      const note = await node.client.getEntry(key, { signal });
+      const note = await node.client.getEntry(key, { quorum: false, signal });
       if (node.contact.hasAttached) return;
       if (note === undefined || this.#delivered.get(key)?.version === note.version) continue;
       // If we have sent this key before, the cluster's value may only look later because of that delivery.
@@ -192,7 +189,7 @@ async function deliver(
     if (!overwrites && (await isReplaced(cluster, note, signal))) return undefined;
     // The TTL may be above the cluster's maximum, or the node may be an upstream node.
     await put(true).catch((error: unknown) =>
-      hasCode(error, 'invalid_request', 'option_ignored') ? put(false) : Promise.reject(error),
+      hasCode(error, 'ttl_too_long', 'invalid_request', 'option_ignored') ? put(false) : Promise.reject(error),
     );
     return undefined;
   } catch (error) {

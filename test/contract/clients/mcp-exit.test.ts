@@ -81,7 +81,7 @@ test('by default, locks and tasks outlive the process, and a later one releases 
 
 test('a lock that another client has by now stays, and a waiting call ends', async () => {
   const { name, ada } = await holder({}, '--release-on-exit');
-  await node.client.delete(name);
+  await node.client.delete(name, { force: true });
   await using _claim = await node.client.claim(name);
   const waiting = ada.call('lock', { key: name, timeout_seconds: 50 });
   await ada.call('exists', { key: name });

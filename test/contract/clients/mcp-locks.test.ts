@@ -34,8 +34,8 @@ async function agents(hasSession = true) {
     await client.connect(transport);
     onTestFinished(() => client.close());
     expect(transport.sessionId !== undefined).toBe(hasSession);
-    return async (tool: string, lock_id?: string) => {
-      const { content } = await client.callTool({ name: `repram_${tool}`, arguments: { key, lock_id } });
+    return async (tool: string, lock_id?: string, args = {}) => {
+      const { content } = await client.callTool({ name: `repram_${tool}`, arguments: { key, lock_id, ...args } });
       return JSON.parse(content[0].text);
     };
   }
@@ -98,16 +98,42 @@ test('a holder that asks again learns that, but not its id, and every refusal ha
   expect(await ada('unlock', lock_id)).toMatchObject({ unlocked: false, remaining_ttl_seconds: 0 });
 });
 
-test.each(['step 1', '', '{"holder":"ada"}'])('every tool says that the note %j replaced the lock', async (note) => {
+test.each(['lock', 'renew_lock'])('after %s, no note is stored or deleted under the key', async (last) => {
   const { key, ada, bob } = await agents();
   const { lock_id } = await ada('lock');
-  await node.client.put(key, note);
-  const reason = expect.stringContaining('holds a note');
-  expect(await ada('renew_lock', lock_id)).toEqual({ renewed: false, reason, ...LEFT });
-  expect(await ada('unlock', lock_id)).toEqual({ unlocked: false, reason, ...LEFT });
-  expect(await bob('lock')).toMatchObject({ locked: false, reason });
-  expect((await node.client.getEntry(key)).text()).toBe(note);
+  if (last === 'renew_lock') await ada(last, lock_id);
+  const { version: only_if_version } = await bob('retrieve');
+  const refused = { code: 'key_is_lock', error: expect.stringMatching(/another key.*repram_unlock/) };
+  for (const condition of [{}, { only_if_version }]) {
+    expect(await bob('store', undefined, { data: 'note', ...condition })).toEqual(refused);
+    expect(await bob('delete', undefined, condition)).toEqual(refused);
+  }
+  await expect(node.client.put(key, 'note')).rejects.toMatchObject({ code: 'key_is_lock' });
+  expect(await ada('unlock', lock_id)).toEqual({ unlocked: true });
+  expect(await bob('store', undefined, { data: 'note' })).toMatchObject({ key });
 });
+
+test('a lock above a day is refused', async () => {
+  const { ada } = await agents();
+  const [tooLong, refused] = [{ ttl_seconds: 86_401 }, { code: 'ttl_too_long' }];
+  expect(await ada('lock', undefined, tooLong)).toMatchObject(refused);
+  const { lock_id } = await ada('lock', undefined, { ttl_seconds: 86_400 });
+  expect(await ada('renew_lock', lock_id, tooLong)).toMatchObject(refused);
+});
+
+test.each(['step 1', '', '{"holder":"ada"}'])(
+  'every tool says that the forced note %j replaced the lock',
+  async (note) => {
+    const { key, ada, bob } = await agents();
+    const { lock_id } = await ada('lock');
+    await node.client.put(key, note, { force: true });
+    const reason = expect.stringContaining('holds a note');
+    expect(await ada('renew_lock', lock_id)).toEqual({ renewed: false, reason, ...LEFT });
+    expect(await ada('unlock', lock_id)).toEqual({ unlocked: false, reason, ...LEFT });
+    expect(await bob('lock')).toMatchObject({ locked: false, reason });
+    expect((await node.client.getEntry(key)).text()).toBe(note);
+  },
+);
 
 test.each([false, true])("a program's claim counts as a lock (encrypted: %s)", async (isEncrypted) => {
   const { key, ada } = await agents();

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { TOOLS } from '../../../src/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { startTestNode } from '../support/test-node.js';
@@ -95,6 +95,41 @@ test('only an agent with the secret reads a result', async () => {
   await call('finish_task', { ...held, result: 'secret' }, notes);
   expect(await call('get_task', name, notes)).toMatchObject({ result: 'secret' });
   expect(await call('get_task', name)).toMatchObject({ result_omitted: 'cannot_decrypt' });
+});
+
+test('a task waits for a day by default, and counts as expired if nobody takes it in time', async () => {
+  const queue = randomUUID();
+  expect(await call('add_task', { queue, data: 'x' })).toMatchObject({ ttl_seconds: 86_400 });
+  await call('add_task', { queue, data: 'x', ttl_seconds: 1 });
+  await expect
+    .poll(() => call('queue_stats', { queue }), { timeout: 10_000 })
+    .toMatchObject({ waiting: 1, expired: 1 });
+  expect(await call('list_queues', { prefix: queue })).toMatchObject({ queues: [{ expired: 1 }] });
+});
+
+test('every tool grants a short TTL, refuses one above the limit, and cuts only its own default', async () => {
+  const small = await startTestNode({ minTtlSeconds: 300, maxTtlSeconds: 400 });
+  onTestFinished(() => small.stop());
+  const context = { notes: small.client, signal: new AbortController().signal };
+  for (const [asked, granted] of [
+    [60, 60],
+    [0, 400],
+  ]) {
+    let held = {};
+    for (const [name, { schema, run }] of Object.entries(TOOLS)) {
+      const ttl = Object.keys(schema.shape).find((argument) => /(ttl|lease)_seconds$/.test(argument));
+      if (ttl === undefined) continue;
+      const known = Object.entries({ key: name + asked, queue: `q${asked}`, data: 'x', ...held });
+      const args = Object.fromEntries(known.filter(([argument]) => argument in schema.shape));
+      const refused = { code: 'ttl_too_long', message: expect.stringContaining('400') };
+      await expect(run({ ...args, [ttl]: 401 }, context), name).rejects.toMatchObject(refused);
+      const answer = await run({ ...args, [ttl]: asked }, context);
+      expect(answer[ttl] ?? answer.remaining_ttl_seconds, name).toBeOneOf([granted, granted - 1]);
+      expect(answer, name).not.toHaveProperty('ttl_warning');
+      if (name === 'repram_take_task') held = { id: answer.id, lease_id: answer.lease_id };
+      if (name === 'repram_lock') held = { key: name + asked, lock_id: answer.lock_id };
+    }
+  }
 });
 
 test('an agent lists queues by page, and clears one', async () => {

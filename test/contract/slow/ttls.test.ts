@@ -3,7 +3,6 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { JOB_CALLS, type JobRoute } from '../../../src/api/calls/job-calls.js';
 import { VALUE_CALLS } from '../../../src/api/calls/value-calls.js';
 import { BadUsage, connect, type Repram, type TtlOptions } from '../../../src/client/index.js';
-import { TOOLS } from '../../../src/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { ask, metric } from '../support/ask.js';
 import { callsBySession, connectBySession, keepSessionsOpen } from '../support/session-calls.js';
@@ -150,22 +149,6 @@ test('many warnings of one kind are limited, and hide no other kind', async () =
   for (let ttl = 1; ttl < 15; ttl++) await repram.put('short', 1, { ttl });
   for (const name of ['put', 'increment', 'add', 'take']) await CLIENT_CALLS[name]?.(repram, randomUUID(), '7d');
   expect(onWarning).toHaveBeenCalledTimes(10 + 4);
-});
-
-test('every MCP tool that takes a TTL reports a change, and takes exact_ttl', async () => {
-  const context = { notes: node.client, signal: new AbortController().signal };
-  let held = {};
-  for (const [name, { schema, run }] of Object.entries(TOOLS)) {
-    const ttl = Object.keys(schema.shape).find((argument) => /(ttl|lease)_seconds$/.test(argument));
-    if (ttl === undefined) continue;
-    const known = Object.entries({ key: name, queue: 'tools', data: 'x', ...held, [ttl]: 2 * MAX });
-    const args = Object.fromEntries(known.filter(([argument]) => argument in schema.shape));
-    await expect(run({ ...args, exact_ttl: true }, context), name).rejects.toThrow('--max-ttl');
-    const answer = await run(args, context);
-    expect(answer, name).toHaveProperty('ttl_warning');
-    if (name === 'repram_take_task') held = { id: answer.id, lease_id: answer.lease_id };
-    if (name === 'repram_lock') held = { key: name, lock_id: answer.lock_id };
-  }
 });
 
 test("an attached node grants no more than its parent's maximum", async () => {

@@ -115,7 +115,7 @@ describe('the tools', () => {
     const create = vi.fn().mockResolvedValueOnce(written).mockResolvedValue(undefined);
     const replace = vi.fn().mockResolvedValueOnce(written).mockResolvedValue(undefined);
     const remove = vi.fn().mockResolvedValueOnce(true).mockResolvedValue(false);
-    const ask = await agentOf({ create, replace, delete: remove });
+    const ask = await agentOf({ create, replace, delete: remove, getEntry: async () => undefined });
     const stored = { stored: true, key: 'k', ttl_seconds: 60, version: '"2"', expires_at: expect.any(String) };
     const note = { key: 'k', data: 'mine', ttl_seconds: 60 };
     expect(await ask('repram_store', { ...note, only_if_absent: true })).toEqual(stored);
@@ -129,19 +129,26 @@ describe('the tools', () => {
     expect(await ask('repram_delete', { key: 'k' })).toEqual({ deleted: false, reason: 'the key has no value' });
   });
 
+  const blocked = async (...given) => {
+    if (given.at(-1).hold !== false) throw new Busy('this key is blocked for 1 h', 503, 3_600_000, 'blocked');
+    return { key: 'k', ttl: 60 };
+  };
+
+  test('get a new note past a block with not_a_lock, and the error says so', async () => {
+    const [ask, note] = [await agentOf({ create: blocked }), { key: 'k', data: 'x', only_if_absent: true }];
+    const error = expect.stringMatching(/not_a_lock: true.*blocked for 1 h/);
+    expect(await ask('repram_store', note)).toMatchObject({ code: 'blocked', error });
+    expect(await ask('repram_store', { ...note, not_a_lock: true })).toMatchObject({ stored: true });
+  });
+
   test.each([
-    ['repram_store', { data: 'x', only_if_absent: true }],
     ['repram_store', { data: 'x', only_if_version: '"1"' }],
+    ['repram_store', { data: 'x', only_if_version: '"1"', not_a_lock: true, exact_ttl: true }],
     ['repram_delete', {}],
-  ])('%s with %j gets past a block with not_a_lock, and the error says so', async (tool, args) => {
-    const change = async (...given) => {
-      if (given.at(-1).hold) throw new Busy('this key is blocked for 1 h', 503, 3_600_000, 'blocked');
-      return { key: 'k', ttl: 60 };
-    };
-    const ask = await agentOf({ create: change, replace: change, delete: change });
-    const blocked = { code: 'blocked', error: expect.stringMatching(/not_a_lock: true.*blocked for 1 h/) };
-    expect(await ask(tool, { key: 'k', ...args })).toMatchObject(blocked);
-    expect(await ask(tool, { key: 'k', ...args, not_a_lock: true })).not.toHaveProperty('isError');
+    ['repram_delete', { not_a_lock: true }],
+  ])('%s with %j holds no key', async (tool, args) => {
+    const ask = await agentOf({ replace: blocked, delete: blocked });
+    expect(await ask(tool, { key: 'k', ...args })).not.toHaveProperty('isError');
   });
 
   test('say how long a key stays taken', async () => {
@@ -168,7 +175,7 @@ describe('the tools', () => {
     expect(Buffer.concat(parts).equals(whole)).toBe(true);
   });
 
-  test('warn and suggest a retry if a write has no quorum', async () => {
+  test('warn and suggest a retry if a weak node returns a write without a quorum', async () => {
     const put = vi.fn().mockResolvedValue({ ttl: 60, quorum: false });
     const ask = await agentOf({ put });
     expect(await ask('repram_store', { data: 'x', key: 'k' })).toMatchObject({
@@ -178,16 +185,12 @@ describe('the tools', () => {
   });
 
   test.each([
-    ['repram_store', { data: 'x', ttl: 60 }, 'unknown argument ttl; did you mean ttl_seconds or exact_ttl?'],
+    ['repram_store', { data: 'x', ttl: 60 }, 'unknown argument ttl; did you mean ttl_seconds?'],
     ['repram_store', { key: 'k', data: 'x', keep_expiry: true }, 'keep_expiry requires only_if_version'],
     ['repram_store', { data: 'x', only_if_version: '"1"' }, 'only_if_version requires key'],
     ['repram_wait', {}, 'specify either key or prefix, but not both'],
     ['repram_wait', { key: 'a', prefix: 'b' }, 'specify either key or prefix, but not both'],
-    [
-      'repram_delete',
-      { key: 'a', force: true },
-      'unknown argument force; valid arguments: key, only_if_version, not_a_lock',
-    ],
+    ['repram_delete', { key: 'a', force: true }, 'unknown argument force; valid arguments: key, only_if_version'],
   ])('explain what is wrong with %s %j', async (name, args, error) => {
     const ask = await agentOf({});
     expect(await ask(name, args)).toEqual({ isError: true, error, code: 'bad_usage' });

@@ -6,11 +6,13 @@ import { TOOLS } from '../../../src/mcp/tools.js';
 
 const PLACEHOLDERS = [null, '', 0, false, [], {}];
 
-/** A client that holds the given keys, records its calls, and grants TTLs from 300 s to a day. */
+/** A client that holds the given keys, records its calls, and adjusts TTLs like an upstream node. */
 function clientWith(...keys: readonly string[]) {
   const entryOf = async (key: string) =>
-    keys.includes(key) ? { key, bytes: () => Buffer.from('text'), expiresIn: 600, version: '"1"' } : undefined;
-  const write = async (key: string, _data: string, { ttl }) => ({
+    keys.includes(key)
+      ? { key, text: () => 'text', bytes: () => Buffer.from('text'), expiresIn: 600, version: '"1"' }
+      : undefined;
+  const write = async (key: string, _data: string, { ttl = 3600 }) => ({
     key,
     ttl: Math.min(Math.max(ttl, 300), 86_400),
     quorum: true,
@@ -135,6 +137,20 @@ describe('a wait', () => {
     expect(await call('repram_wait', { prefix: 'a/' }, notes)).toMatchObject({ key: 'a/1' });
   });
 
+  test('on a prefix outlasts an outage, unless it must only check once', async () => {
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    const notes = clientWith('a/1');
+    const fail = () => {
+      throw new Busy('no majority', 503, 1000);
+    };
+    notes.keys.mockImplementationOnce(fail).mockImplementationOnce(fail).mockImplementationOnce(fail);
+    await expect(call('repram_wait', { prefix: 'a/', timeout_seconds: 0 }, notes)).rejects.toThrow('no majority');
+    const result = call('repram_wait', { prefix: 'a/' }, notes);
+    await vi.advanceTimersByTimeAsync(2000);
+    expect(await result).toMatchObject({ key: 'a/1' });
+  });
+
   test('on a prefix ends after its timeout', async () => {
     vi.useFakeTimers();
     onTestFinished(() => void vi.useRealTimers());
@@ -149,7 +165,7 @@ test.each([
   [{ ttl_seconds: 100_000, only_if_absent: true }, 'expires after 86400 s, not 100000 s'],
   [{ ttl_seconds: 600 }, undefined],
   [{ ttl_seconds: '0' }, undefined],
-])('a store says if the node changed the TTL: %j', async (args, warning) => {
+])('a store says if an upstream node changed the TTL: %j', async (args, warning) => {
   const { ttl_warning } = (await call('repram_store', { data: 'x', ...args })) as Record<string, unknown>;
   expect(ttl_warning).toEqual(warning && expect.stringContaining(warning));
 });
