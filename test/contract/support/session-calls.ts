@@ -29,6 +29,15 @@ export async function openSession(port: number) {
   return { ws, answers, closed };
 }
 
+/** Makes one call over a new session, without the client library. */
+export async function callBySession(port: number, call: SessionCall): Promise<SessionAnswer> {
+  const { ws, answers } = await openSession(port);
+  ws.send(encodeCalls([[1, call]]));
+  await once(ws, 'message');
+  ws.close();
+  return answers.get(1) as SessionAnswer;
+}
+
 /** Makes enough concurrent calls for the client to open a session. */
 export function callOften(repram: Repram): Promise<readonly boolean[]> {
   return Promise.all(Array.from({ length: 10 }, () => repram.exists('anything')));
