@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { PlainRoutes } from '../../../src/api/data/data-routes.js';
 import type { SessionCall } from '../../../src/client/connection/session-frames.js';
 import { CURRENT_READ, OPERATIONS } from '../../../src/client/session-format.js';
 import { Calls } from '../../../src/cluster/calls/calls.js';
@@ -190,6 +191,17 @@ describe('without a majority', () => {
       expect([answer.status, textOf(answer)]).toEqual([202, reason ?? '']);
     }
   });
+});
+
+test('the fast lane serves and counts the default read of a small value', async () => {
+  await put(writer, 'small', 'x');
+  const counted = () => metric(writer.port, 'repram_calls_total{call="get",outcome="ok"}');
+  const before = await counted();
+  const lane = vi.spyOn(PlainRoutes.prototype, 'answer');
+  onTestFinished(() => lane.mockRestore());
+  expect(textOf(await get(writer, 'small', CURRENT))).toBe('x');
+  expect(lane).toHaveReturnedWith(true);
+  expect(await counted()).toBe(before + 1);
 });
 
 test('a listing with values needs no read for a key that the node has', async () => {
