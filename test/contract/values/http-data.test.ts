@@ -201,7 +201,7 @@ describe('100 Continue', () => {
 });
 
 describe('TTL', () => {
-  const [MIN, MAX, DEFAULT] = ['300', '86400', '3600'];
+  const [MIN, MAX, DEFAULT] = ['300', '34560000', '3600'];
 
   test.each([
     ['the default if none is given', '', [], DEFAULT],
@@ -220,8 +220,8 @@ describe('TTL', () => {
     ['a value with leading zeros', '?ttl=000600', [], '600'],
     ['the minimum for a value below it', '?ttl=1', [], MIN],
     ['exactly the minimum', '?ttl=300', [], '300'],
-    ['exactly the maximum', '?ttl=86400', [], '86400'],
-    ['the maximum for a value above it', '?ttl=86401', [], MAX],
+    ['exactly the maximum', '?ttl=34560000', [], '34560000'],
+    ['the maximum for a value above it', '?ttl=34560001', [], MAX],
     ['the maximum for a value above 2^53', '?ttl=99999999999999999999', [], MAX],
     ['the maximum for 400 digits', `?ttl=${'9'.repeat(400)}`, [], MAX],
   ] as const)('uses %s', async (_, query, headers, expected) => {
