@@ -85,7 +85,7 @@ export class RegisterNode {
       key,
       held,
       Buffer.concat(chunks),
-      Math.min(this.maxTtl, Number(searchParams.get('ttl') ?? 3600)),
+      Math.min(this.maxTtl, Number(searchParams.get('ttl')?.replace('exact:', '') ?? 3600)),
     );
     if (mishap === 'lost') return void req.socket.destroy();
     const there = this.get(key);

@@ -77,6 +77,7 @@ export class CallBatch {
 function modeOf({ isQuorum, isLock, isInLine, isData, isCache, canFailOver, wantsMarks }: SessionCall): number {
   if (isQuorum) return MODES.QUORUM;
   if (isLock) return isInLine ? MODES.LOCK_IN_LINE : MODES.LOCK;
+  if (isInLine) return MODES.IN_LINE;
   if (isData) return MODES.NO_HOLD;
   if (isCache) return MODES.CACHE;
   if (canFailOver) return MODES.FAILOVER;

@@ -55,7 +55,7 @@ test.each([
     for (const call of [
       () => repram.create('a', 'x'),
       () => repram.delete('a'),
-      () => repram.update('a', () => 1),
+      () => repram.update('a', () => 1, { hold: true }),
       () => repram.claim('a', { wait: '10m' }),
     ]) {
       await expect(call()).rejects.toSatisfy((error) => error instanceof Busy && error.retryAfterMs > 3_500_000);
@@ -68,7 +68,7 @@ test('counters and changes without a hold pass a block, which stays for claims',
   expect([(await first.increment('counter')).value, (await second.increment('counter')).value]).toEqual([1, 2]);
   for (const repram of [first, second]) {
     expect(await repram.create('data', 1, { hold: false })).toMatchObject({ key: 'data' });
-    await repram.update('data', () => 2, { hold: false });
+    await repram.update('data', () => 2);
     expect(await repram.delete('data', { hold: false })).toBe(true);
     await expect(repram.create('data', 'x')).rejects.toMatchObject({ code: 'blocked' });
   }

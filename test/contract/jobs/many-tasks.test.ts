@@ -96,7 +96,8 @@ test.each([
   const queue = clientOf(ports[at], options).queue(randomUUID());
   // One large value is text and the other is binary. Between them are more tasks than one request may hold.
   const values = Array.from({ length: 120 }, (_, index) => Buffer.alloc(index % 111 === 5 ? 59_000 : 9, 10 * index));
-  const results = await queue.addMany([...values, Buffer.alloc(70_000)].map((value) => ({ value })));
+  const tasks = [...values, Buffer.alloc(70_000)].map((value) => ({ value }));
+  const { results } = await queue.addMany(tasks).catch((error) => error);
   expect(results.pop()).toEqual({ id: undefined, added: false, error: expect.any(TooLarge) });
   expect(results.every(({ added }) => added)).toBe(true);
   const [stop, worked] = [new AbortController(), []];

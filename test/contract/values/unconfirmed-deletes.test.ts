@@ -65,7 +65,7 @@ test.each(['', '0', '-1', 'soon', '1&unconfirmed=2'])('unconfirmed=%s is rejecte
 test("a node's own client remembers its write", async () => {
   loseQuorum();
   await expectDeletion('own', 600, async () => {
-    expect((await nodes.member.client.put('own', 'v', { ttl: 600 })).quorum).toBe(false);
+    await expect(nodes.member.client.put('own', 'v', { ttl: 600 })).rejects.toMatchObject({ code: 'unconfirmed' });
     expect(await nodes.member.client.delete('own')).toBe(true);
   });
 });
