@@ -71,7 +71,7 @@ test('a claim keeps its program alive only while its signal has a listener', asy
     await repram.get('k', { signal: forgotten.signal });
     const { signal } = await repram.claim('leader', { ttl: 3 });
     const lost = new Promise((resolve) => signal.addEventListener('abort', resolve));
-    await repram.delete('leader');
+    await repram.delete('leader', { force: true });
     await lost;
     console.log(signal.reason.name);`);
   expect(output).toBe('ClaimLost\n');

@@ -2,6 +2,7 @@ import Keyv from 'keyv';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { RepramStore } from '../../../src/adapters/keyv.js';
 import { connect } from '../../../src/client/node.js';
+import { Calls } from '../../../src/cluster/calls/calls.js';
 import { defaultConfig } from '../../../src/config/resolve.js';
 import { startTestNode } from '../support/test-node.js';
 
@@ -21,6 +22,22 @@ test('a short TTL is exact, and a long one is cut with a warning', async () => {
   const infos = await Promise.all(['short', 'long', 'none'].map((key) => client.getInfo(`keyv/keyv/${key}`)));
   expect(infos.map((info) => info?.ttl)).toEqual([100, 86_400, 86_400]);
   expect(onWarning).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('--max-ttl'));
+});
+
+test('set fails if no majority confirms it', async () => {
+  const { begin } = Calls.prototype;
+  const spy = vi.spyOn(Calls.prototype, 'begin').mockImplementation(function (this: Calls, key, bytes, ttl, onDone) {
+    begin.call(this, key, bytes, ttl, (_, entry) => onDone('pending', entry));
+  });
+  onTestFinished(() => spy.mockRestore());
+  await expect(store().set('unconfirmed', 1)).rejects.toMatchObject({ code: 'unconfirmed' });
+});
+
+test('clear() lists the keys through a quorum', async () => {
+  const list = vi.spyOn(Calls.prototype, 'list');
+  onTestFinished(() => list.mockRestore());
+  await new Keyv(store(), { namespace: 'current' }).clear();
+  expect(list).toHaveBeenCalled();
 });
 
 test('a long URL works as a key', async () => {

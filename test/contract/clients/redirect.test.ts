@@ -71,7 +71,10 @@ test('the portable client follows the redirect and resends its value', async () 
   // The write may overlap the cutover.
   const written = await repram.put('a/../b', bytes, { quorum: false });
   expect(await notes.getBytes('a/../b')).toEqual(bytes);
-  const [changed] = await Promise.all([repram.wait('a/../b', { after: written }), notes.put('a/../b', 'new', { quorum: false })]);
+  const [changed] = await Promise.all([
+    repram.wait('a/../b', { after: written }),
+    notes.put('a/../b', 'new', { quorum: false }),
+  ]);
   expect(changed.text()).toBe('new');
   const info = { key: 'a/../b', size: 3, ttl: 3600, version: changed.version };
   expect(await notes.list('a/')).toMatchObject([info]);

@@ -2,7 +2,6 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { promisify } from 'node:util';
 import express from 'express';
-import { rateLimit } from 'express-rate-limit';
 import session, { type SessionData } from 'express-session';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import LimitStore from '../../../src/adapters/express-rate-limit.js';
@@ -148,14 +147,18 @@ test('nodes share a window, which no refund or look starts', async () => {
   expect(await store.get('ada')).toBeUndefined();
 });
 
-test('a lifetime above the maximum is reported with the flag', async () => {
+test('a session above the TTL limit takes the limit and warns once, but a rate limit throws', async () => {
   const onWarning = vi.fn();
   const repram = client(0, { onWarning });
   const store = new LimitStore(repram);
-  rateLimit({ store, windowMs: 1e9 });
-  await store.increment('long'.repeat(300));
-  await (await serve(repram))('/?user=ada&age=1000000000');
-  expect(onWarning.mock.calls).toEqual(Array(2).fill([expect.stringContaining('--max-ttl')]));
+  store.init({ windowMs: 1e11 });
+  await expect(store.increment('long'.repeat(300))).rejects.toMatchObject({ code: 'ttl_too_long' });
+  const app = await serve(repram);
+  for (const age of [1e11, 2e11]) {
+    const { cookie } = await app(`/?user=ada&age=${age}`);
+    expect((await app('/', cookie)).user).toBe('ada');
+  }
+  expect(onWarning).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('--max-ttl'));
 });
 
 test('a cookie with `expires = false` keeps its login', async () => {

@@ -9,7 +9,8 @@ import { callsBySession, connectBySession, keepSessionsOpen } from '../support/s
 import { startTestNode } from '../support/test-node.js';
 import { get, TreeNodes } from '../support/tree-nodes.js';
 
-const [MIN, MAX] = [300, 86_400];
+/** The maximum is below a day, so that a lock or a lease can exceed it too. */
+const [MIN, MAX] = [300, 43_200];
 
 let node: RunningNode;
 beforeAll(async () => {
@@ -75,11 +76,11 @@ describe.each(HTTP_CALLS)('$name $headers', ({ method, headers, parameter, least
     for (const [ttl, expected] of [
       ['10', Math.max(least, 10)],
       ['400.2', 401],
-      ['0.5d', MAX / 2],
-      ['7d', MAX],
+      ['0.25d', MAX / 2],
+      ['20h', MAX],
       ['exact:10s', 10],
-      ['exact:1d', MAX],
-      ['exact:7d', expect.stringContaining('--max-ttl')],
+      ['exact:12h', MAX],
+      ['exact:20h', expect.stringContaining('--max-ttl')],
       ...['0', 'exact:', 'exact:0', 'exact:keep'].map((bad) => [bad, expect.stringContaining('positive duration')]),
     ])
       expect([await granted(ttl, '999'), await granted('', ttl)], ttl).toEqual([expected, expected]);
@@ -89,9 +90,9 @@ describe.each(HTTP_CALLS)('$name $headers', ({ method, headers, parameter, least
 test.each(['result_ttl', 'time_limit'])('add grants its %s like any TTL', async (parameter) => {
   for (const [ttl, expected] of [
     ['9.2', 10],
-    ['7d', MAX],
+    ['20h', MAX],
     ['exact:10s', 10],
-    ['exact:7d', expect.stringContaining('--max-ttl')],
+    ['exact:20h', expect.stringContaining('--max-ttl')],
     ['0', expect.stringContaining(`Invalid ${parameter}`)],
   ]) {
     const { status, body } = await ask(node.port, 'POST', `/v1/queues/options/add?${parameter}=${ttl}`);
@@ -127,28 +128,25 @@ test.each(Object.entries(CLIENT_CALLS))('%s gets an exact TTL, fails, or warns',
   const onWarning = vi.fn();
   const byHttp = connect(node.url, { WebSocket: false, onWarning });
   keepSessionsOpen();
-  const bySession = await connectBySession(node.port, { exactTtl: true, onWarning });
+  const bySession = await connectBySession(node.port, { onWarning });
   onTestFinished(async () => void (await Promise.all([byHttp.close(), bySession.close()])));
   const before = await callsBySession(node.port);
-  for (const [repram, options] of [
-    [bySession, {}],
-    [byHttp, { exactTtl: true }],
-  ] as const) {
-    expect(await call(repram, randomUUID(), 19.2, options)).toBe(20);
-    await expect(call(repram, randomUUID(), '7d', options)).rejects.toThrow('raise its --max-ttl');
+  for (const repram of [bySession, byHttp]) {
+    expect(await call(repram, randomUUID(), 19.2)).toBe(20);
+    await expect(call(repram, randomUUID(), '20h')).rejects.toThrow('raise its --max-ttl');
   }
   expect(await callsBySession(node.port)).toBeGreaterThan(before);
   await expect(call(byHttp, randomUUID(), 5, { exactTtl: '5s' as never })).rejects.toThrow(BadUsage);
-  expect(await call(bySession, randomUUID(), '7d', { exactTtl: false })).toBe(MAX);
+  expect(await call(bySession, randomUUID(), '20h', { exactTtl: false })).toBe(MAX);
   expect(onWarning.mock.calls).toEqual([[expect.stringContaining('--max-ttl')]]);
 });
 
-test('many warnings of one kind are limited, and hide no other kind', async () => {
+test('each kind of warning comes once, and hides no other kind', async () => {
   const onWarning = vi.fn();
-  await using repram = connect(node.url, { onWarning });
+  await using repram = connect(node.url, { onWarning, exactTtl: false });
   for (let ttl = 1; ttl < 15; ttl++) await repram.put('short', 1, { ttl });
-  for (const name of ['put', 'increment', 'add', 'take']) await CLIENT_CALLS[name]?.(repram, randomUUID(), '7d');
-  expect(onWarning).toHaveBeenCalledTimes(10 + 4);
+  for (const name of ['put', 'increment', 'add', 'take']) await CLIENT_CALLS[name]?.(repram, randomUUID(), '20h');
+  expect(onWarning).toHaveBeenCalledTimes(1 + 4);
 });
 
 test("an attached node grants no more than its parent's maximum", async () => {
@@ -157,11 +155,11 @@ test("an attached node grants no more than its parent's maximum", async () => {
   onTestFinished(() => attached.stop());
   await vi.waitUntil(async () => (await fetch(`${attached.url}/readyz`)).ok, 10_000);
   const { client } = attached;
-  const exact = { ttl: '30d', exactTtl: true };
+  const exact = { ttl: '30d' };
   for (const call of [
     () => client.put('long', 1, exact),
     () => client.create('long', 1, exact),
-    () => client.increment('long', { initialTtl: '30d', exactTtl: true }),
+    () => client.increment('long', { initialTtl: '30d' }),
     () => client.queue('long').add(1, exact),
   ])
     await expect(call()).rejects.toThrow(`at most ${MAX} s`);
