@@ -6,7 +6,7 @@ import { Calls } from '../../../src/cluster/calls/calls.js';
 import { defaultConfig } from '../../../src/config/resolve.js';
 import { startTestNode } from '../support/test-node.js';
 
-const node = await startTestNode({ rateLimit: defaultConfig().rateLimit });
+const node = await startTestNode({ rateLimit: defaultConfig().rateLimit, maxTtlSeconds: 86_400 });
 const onWarning = vi.fn();
 const client = connect(node.url, { onWarning });
 const store = (): RepramStore => new RepramStore(client);

@@ -14,9 +14,10 @@ import { startTestNode } from '../support/test-node.js';
 const nodes: RunningNode[] = [];
 
 beforeAll(async () => {
-  const first = await startTestNode();
+  const first = await startTestNode({ maxTtlSeconds: 86_400 });
   const peers = [{ host: '127.0.0.1', port: first.port }];
-  nodes.push(first, await startTestNode({ peers }), await startTestNode({ peers }));
+  const start = () => startTestNode({ peers, maxTtlSeconds: 86_400 });
+  nodes.push(first, await start(), await start());
   for (const { url } of nodes) await vi.waitUntil(async () => (await fetch(`${url}/readyz`)).ok, 60_000);
 });
 afterAll(() => Promise.all(nodes.map((node) => node.stop())));
