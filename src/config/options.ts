@@ -248,7 +248,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
     replication: {
       name: 'replication',
       summary:
-        'A write waits for at least a majority of this many nodes. Every node still gets every value. Leave it unset: 1 and 2 can weaken quorums',
+        'A write waits for at least a majority of this many nodes. Every node still gets every value. Leave it unset: with 1 or 2, default reads may be outdated and default writes may be lost',
       type: wholeNumber({ min: 1, max: 1000 }),
       fallback: 3,
     },
@@ -267,7 +267,8 @@ export const OPTIONS: OptionsOf<SettingName> = {
     },
     writeTimeoutMs: {
       name: 'write-timeout',
-      summary: "How long a write waits for a quorum before returning 202; 0 doesn't wait",
+      summary:
+        "How long a write waits for a quorum before returning 202; 0 doesn't wait, so default reads may be outdated and default writes may be lost",
       type: durationOrOff({ min: 10, max: 10 * MINUTE }),
       fallback: 5 * SECOND,
     },

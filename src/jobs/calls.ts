@@ -135,7 +135,15 @@ const COUNT = { value: isInteger, refusal: optional(between(1, 4)), isReused: op
 /** `unsure` answers a repeat whose receipt may be lost. */
 export const REFUSALS = { limit: 1, range: 2, notANumber: 3, unsure: 4 } as const;
 
-const STATS = { waiting: isNatural, running: isNatural, delayed: isNatural, aside: isNatural, oldestMs: isNatural };
+const STATS = {
+  waiting: isNatural,
+  running: isNatural,
+  delayed: isNatural,
+  aside: isNatural,
+  oldestMs: isNatural,
+  /** See `ExpiredTasks`. 0.9.0 doesn't count them. */
+  expired: optional(isNatural),
+};
 const ATTEMPTS = { attempts: isNatural, failure: optional(oneOf(...FAILURES)), message: optional(isData) };
 const LISTED = { id: isTaskId, ...ATTEMPTS, ageMs: isNatural, leftMs: isNatural, data: isData };
 

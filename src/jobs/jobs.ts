@@ -31,6 +31,7 @@ import { Forwarding } from './forwarding/forwarding.js';
 import { Gate } from './forwarding/gate.js';
 import { Tickets } from './forwarding/tickets.js';
 import { Drafts } from './queues/drafts.js';
+import { ExpiredTasks } from './queues/expired-tasks.js';
 import { Queues } from './queues/queues.js';
 import { QueueRoom } from './queues/room.js';
 import { type IndexedStore, TaskIndex } from './queues/task-index.js';
@@ -75,7 +76,8 @@ export class Jobs {
   readonly takes: Takes;
   readonly outcomes: Outcomes;
   readonly turns: ClaimTurns;
-  readonly queues: Pick<Queues, 'listed'>;
+  readonly queues: Pick<Queues, 'listed' | 'stats'>;
+  readonly expired: ExpiredTasks;
   readonly #clock: ClusterClock;
   readonly #store: JobsPorts['store'];
   readonly #thaw: JobsPorts['thaw'];
@@ -100,7 +102,14 @@ export class Jobs {
     this.index = new TaskIndex(ports, () => cluster.state.now.isCache);
     const keys = new TaskKeys(ports, cluster.conditional, cluster.ttl);
     this.#drafts = new Drafts(ports, self, cluster);
-    const queues = new Queues(ports.clock, keys, this.index, new QueueRoom(ports.store), this.#drafts);
+    this.expired = new ExpiredTasks(ports, {
+      writer: cluster.conditional,
+      ttl: cluster.ttl,
+      isCoordinator: () => this.#coordinator.candidates[0]?.instance === self.instance,
+      advance: (queue) => this.index.queue(queue),
+    });
+    this.index.onExpiry = (queue, endMs) => this.expired.add(queue, endMs);
+    const queues = new Queues(ports.clock, keys, this.index, new QueueRoom(ports.store), this.#drafts, this.expired);
     this.queues = queues;
     this.#coordinator = new Coordinator(ports, self, cluster, this.index, queues);
     this.#forwarding = new Forwarding(ports, self, cluster, this.#coordinator, timeoutMs);
@@ -121,7 +130,8 @@ export class Jobs {
     this.turns = new ClaimTurns(ports, this.#places, this.#lines, cluster.latency, cluster.calls.lookups);
     this.takes = new Takes(ports.clock, this.index, this.#lines, (call) => this.run(call));
     this.outcomes = new Outcomes(ports.clock, this.index, (call) => this.run(call));
-    for (const observer of [this.index, this.outcomes, this.#places]) ports.store.observeReserved(observer);
+    for (const observer of [this.index, this.outcomes, this.#places, this.expired])
+      ports.store.observeReserved(observer);
     cluster.repair.missedWrites.gaps.subscribe(() => this.outcomes.wakeAll());
     cluster.replica.onJob = (request, isAttached) => this.#receive(request, isAttached);
   }
@@ -142,6 +152,7 @@ export class Jobs {
   stop(): void {
     this.#tickets.stop();
     this.#lines.stop();
+    this.expired.stop();
   }
 
   #send(call: JobCall): Promise<JobOutcome> {

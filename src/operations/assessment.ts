@@ -73,6 +73,7 @@ export interface Problems extends Outlook {
   readonly contents?: string;
   readonly unwritable?: boolean;
   readonly lagging?: boolean;
+  readonly weak?: boolean;
   readonly blocked?: Blocked | undefined;
   readonly rejected?: readonly RejectedFile[];
   readonly slots?: { readonly used: number; readonly free: number };
@@ -219,7 +220,7 @@ export function assess(known: readonly NodeFacts[], replication: number, attachm
   const self = nodes.find(({ isSelf }) => isSelf);
   const own = self && (ownProblem(self) ?? assessFounding(self, nodes));
   if (own !== undefined) return own;
-  const link = attachment && assessAttachment(attachment);
+  const link = attachment && assessAttachment(attachment, self);
   const problems = problemsOf(nodes);
   if (link !== undefined && (link.state !== 'healthy' || problems.length === 0)) return link;
   const enclaves = enclavesOf(nodes, replication);
@@ -228,12 +229,17 @@ export function assess(known: readonly NodeFacts[], replication: number, attachm
   const rest = { ...adviceOn(nodes, home, replication), ...(blocked && { blocked }) };
   const failing = home === undefined ? '' : failingCalls(nodes, home, replication);
   if (home !== undefined && home.live < home.quorum) {
-    const result = `writes return 202${failing && `, and ${failing} fail`}`;
+    const result = `writes return 202${failing && `, and ${failing} fail`}${onDefaultCalls(self)}`;
     return { state: 'no quorum', detail: [...problems, result].join('; '), ...rest };
   }
   if (problems.length === 0 && failing === '') return { state: 'healthy', detail: allUp(known) };
   const others = enclaves.filter((enclave) => enclave !== home);
   return { state: 'degraded', detail: [...problems, whatWorks(nodes, failing, others)].join('; '), ...rest };
+}
+
+/** Raw HTTP goes on without a majority, but the clients only do so on a weak node. */
+function onDefaultCalls(self: NodeFacts | undefined): string {
+  return self?.answer?.weak ? '' : "; the clients' default reads and writes fail";
 }
 
 function adviceOn(
@@ -424,7 +430,7 @@ function ownProblem({ id, state, answer }: NodeFacts): Assessment | undefined {
 /** The node with the lowest id picks the first voters. If it waits for seeds of its own, the others wait for it. */
 function assessFounding(self: NodeFacts, nodes: readonly NodeFacts[]): AdvisedAssessment | undefined {
   if (self.whyUnfounded !== undefined) {
-    const detail = `${self.whyUnfounded}; writes return 202, and quorum reads and conditional writes fail`;
+    const detail = `${self.whyUnfounded}; writes return 202, and quorum reads and conditional writes fail${onDefaultCalls(self)}`;
     const tip = { code: 'missing_seeds', message: FOUNDING_ADVICE, command: BEGIN };
     return { state: 'no quorum', detail, ...advising([tip]), problem: 'majority lost' };
   }
@@ -435,19 +441,22 @@ function assessFounding(self: NodeFacts, nodes: readonly NodeFacts[]): AdvisedAs
   return { state: 'degraded', detail, ...advising([tip]) };
 }
 
-function assessAttachment({ parent, isCutOff, objection, members = [] }: ParentFacts): AdvisedAssessment {
+function assessAttachment(
+  { parent, isCutOff, objection, members = [] }: ParentFacts,
+  self: NodeFacts | undefined,
+): AdvisedAssessment {
   if (parent === undefined) {
     const message = objection ?? 'check the network; if its seeds are gone for good, restart it with other seeds';
     return {
       state: 'no quorum',
-      detail: 'this node has no parent, and queues writes until it finds one',
+      detail: `this node has no parent, and queues writes until it finds one${onDefaultCalls(self)}`,
       ...advising([{ code: 'no_parent', message }]),
       problem: 'no parent',
     };
   }
   if (!isCutOff)
     return assessVoting(parent, members) ?? { state: 'healthy', detail: `writes to this node go through ${parent}` };
-  const detail = `this node's parent, ${parent}, is cut off from the majority, so values may be out of date`;
+  const detail = `this node's parent, ${parent}, is cut off from the majority, so values may be out of date${onDefaultCalls(self)}`;
   return { state: 'degraded', detail, problem: 'no parent' };
 }
 

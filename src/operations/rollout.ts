@@ -76,11 +76,15 @@ export function nextNode(
   if (here.length === 1 && only !== undefined) {
     return { ok: false, detail: `${only.id} is the only node; stopping it would lose all values` };
   }
-  const single = here.find((node) => enclaveOf(node).length === 1);
-  const but =
-    single === undefined ? '' : `, but do not stop ${single.id}: it is the only node in enclave ${single.enclave}`;
   const kind = here.every(({ isRoot }) => isRoot) ? 'roots' : 'nodes';
-  return { ok: true, detail: `all ${here.length} ${kind} are ready${but}` };
+  return { ok: true, detail: `all ${here.length} ${kind} are ready${cautionOn([...enclaves.values()])}` };
+}
+
+function cautionOn(enclaves: readonly (readonly NodeReport[])[]): string {
+  const [single] = enclaves.find(({ length }) => length === 1) ?? [];
+  if (single) return `, but do not stop ${single.id}: it is the only node in enclave ${single.enclave}`;
+  const hasPair = enclaves.some(({ length }) => length === 2);
+  return hasPair ? ', but stop them gracefully: if one of two crashes, default calls fail' : '';
 }
 
 function firstOf(

@@ -1,11 +1,4 @@
-import {
-  isEncrypted,
-  isFromNode,
-  ORIGINAL_TTL_HEADER,
-  originalTag,
-  parseLifetime,
-  REMAINING_TTL_HEADER,
-} from '../client/http-api.js';
+import { EXACT_PREFIX, isEncrypted, isFromNode, originalTag, REMAINING_TTL_HEADER } from '../client/http-api.js';
 import { callNode } from './call.js';
 import { byId, html, set, setText } from './dom.js';
 import { bytes, count, duration } from './format.js';
@@ -82,7 +75,7 @@ class KeyList {
    */
   async show(prefix?: string): Promise<string | Response> {
     const from = prefix === undefined ? this.#next : { prefix, cursor: '' };
-    const query = new URLSearchParams({ ...from, details: 'true', limit: String(PAGE) });
+    const query = new URLSearchParams({ ...from, current: 'true', details: 'true', limit: String(PAGE) });
     const response = await callNode(`v1/keys?${query}`, { redirect: 'manual' });
     if (prefix !== undefined) this.#list.replaceChildren();
     this.#more.hidden = true;
@@ -92,7 +85,7 @@ class KeyList {
     this.#next = cursor === undefined ? undefined : { prefix: from?.prefix ?? '', cursor };
     this.#more.hidden = cursor === undefined;
     const shown = this.#list.childElementCount;
-    if (shown === 0) return from?.prefix === '' ? 'This node has no keys.' : 'No keys start with this prefix.';
+    if (shown === 0) return from?.prefix === '' ? 'There are no keys.' : 'No keys start with this prefix.';
     return `${cursor === undefined ? '' : 'Showing the first '}${count(shown)} ${shown === 1 ? 'key' : 'keys'}.`;
   }
 
@@ -151,13 +144,15 @@ export class KeyForm {
 
   async #write(): Promise<void> {
     const body = new TextEncoder().encode(this.#value.value);
-    const path = `${this.#path}&ttl=${encodeURIComponent(this.#ttl.value)}`;
+    const ttl = this.#ttl.value && EXACT_PREFIX + this.#ttl.value;
+    const path = `${this.#path}&ttl=${encodeURIComponent(ttl)}`;
     const response = await callNode(path, { method: 'PUT', body, redirect: 'manual' });
     if (!isFromNode(response) || !response.ok) return this.#refused(response);
     this.#show(body, response);
-    const where = response.status === 201 ? 'stored on a quorum (201)' : 'no quorum yet (202)';
     this.#say(
-      `Written: ${where}.${changedLifetime(this.#ttl.value, Number(response.headers.get(ORIGINAL_TTL_HEADER)))}`,
+      response.status === 201
+        ? 'Written: stored on a quorum (201).'
+        : 'Not confirmed: no quorum yet (202). The write may take effect, or be lost.',
     );
   }
 
@@ -178,7 +173,7 @@ export class KeyForm {
 
   /** Reads and displays the value. Returns its ETag, or `undefined` if the key doesn't exist. */
   async #read(wait = '', headers: HeadersInit = {}, signal: AbortSignal | null = null): Promise<string | undefined> {
-    const response = await callNode(this.#path + wait, { redirect: 'manual', headers, signal });
+    const response = await callNode(`${this.#path}&current=true${wait}`, { redirect: 'manual', headers, signal });
     if (response.status === 304) return response.headers.get('ETag') ?? undefined;
     if (!isFromNode(response) || (response.status !== 404 && !response.ok)) {
       await this.#refused(response);
@@ -256,12 +251,4 @@ export class KeyForm {
     }
     setText(this.#life, leftMs === undefined ? '' : `Expires in ${duration(leftMs)}.`);
   }
-}
-
-/** Returns a sentence for the status line if the node changed the requested TTL, and an empty string otherwise. */
-function changedLifetime(asked: string, givenS: number): string {
-  const askedS = parseLifetime(asked) ?? 0;
-  if (!(askedS > 0 && givenS > 0) || askedS === givenS) return '';
-  const [verb, most] = givenS > askedS ? ['raised', 'shortest'] : ['cut', 'longest'];
-  return ` The TTL was ${verb} to ${duration(1000 * givenS)}, the ${most} this node allows.`;
 }

@@ -59,17 +59,26 @@ export class QueueTable {
   #newRow(name: string): HTMLElement {
     const head = html('th', '', html('button', '', name));
     head.setAttribute('scope', 'row');
-    const row = html('tr', '', head, ...['', '', '', 'set-aside', ''].map((className) => html('td', className)));
+    const row = html(
+      'tr',
+      '',
+      head,
+      ...['', '', '', 'set-aside', 'expired', ''].map((className) => html('td', className)),
+    );
     row.addEventListener('click', () => this.#toggle(name));
     return row;
   }
 }
 
 function drawRow(row: HTMLElement, queue: Overview['queues'][number], isOpen: boolean): void {
-  const { waiting, running, delayed, set_aside: setAside, oldest_age: age } = queue;
-  const texts = [...[waiting, running, delayed, setAside].map(count), age === null ? '' : duration(1000 * age)];
+  const { waiting, running, delayed, set_aside: setAside, expired = 0, oldest_age: age } = queue;
+  const texts = [
+    ...[waiting, running, delayed, setAside, expired].map(count),
+    age === null ? '' : duration(1000 * age),
+  ];
   set(row.querySelector('button') as Element, { 'aria-expanded': String(isOpen) });
   row.classList.toggle('failing', setAside > 0);
+  row.classList.toggle('expiring', expired > 0);
   for (const [index, text] of texts.entries()) {
     const cell = row.children[index + 1];
     if (cell !== undefined) setText(cell, text);

@@ -180,7 +180,8 @@ test("a worker's late calls change neither a finished task nor the next task wit
 });
 
 test('a running task outlives its TTL, a waiting one is counted as expired, and nothing is left', async () => {
-  const { site, nodes, run, take } = await cluster(3);
+  // The tally of expired tasks ends with the maximum TTL.
+  const { site, nodes, run, take } = await cluster(3, () => ({ minTtlSeconds: 1, maxTtlSeconds: OUTCOME_S }));
   for (const id of ['running', 'waiting']) await run(adding(id, { ttlSeconds: 3 }));
   const task = await take();
   await site.run(6);

@@ -143,7 +143,7 @@ describe("the page's findings", () => {
   test('report a lost quorum first', () => {
     const suspect = node('b', { state: 'suspect', failed_probes: 2 });
     expect(said(overview([node('a'), suspect, dead]), { pending: 4, refused: 0 })).toEqual([
-      'No quorum: c is down; b is not answering; writes return 202, and quorum reads fail.',
+      "No quorum: c is down; b is not answering; writes return 202, and quorum reads fail; the clients' default reads and writes fail.",
       'c has not responded for 12 s.',
       '1 of 3 replicas is up, and a write needs 2.',
       'b may be down: it missed 2 probes.',

@@ -130,6 +130,8 @@ export function returnAnswer(outcome: JobOutcome): JobAnswer {
   return success({ set_aside: outcome.isSetAside, state: outcome.state && stateJson(outcome.state) });
 }
 
-export function statsJson(name: string, { waiting, running, delayed, aside, oldestMs }: QueueStats): QueueStatsJson {
-  return { name, waiting, running, delayed, set_aside: aside, oldest_age: waiting > 0 ? secondsOf(oldestMs) : null };
+export function statsJson(name: string, stats: QueueStats): QueueStatsJson {
+  const { waiting, running, delayed, aside, expired, oldestMs } = stats;
+  const age = waiting > 0 ? secondsOf(oldestMs) : null;
+  return { name, waiting, running, delayed, set_aside: aside, expired, oldest_age: age };
 }

@@ -6,6 +6,9 @@ import { MAX_HOLD_S } from '../../wire/conditional-change.js';
 
 // Reads and grants the TTL of every client call: writes, counters, tasks and leases.
 
+/** A task waits for a day by default, so it outlasts a night without workers. */
+const DEFAULT_TASK_TTL_S = 86_400;
+
 /** How one kind of call takes its TTL. */
 export interface TtlRule {
   /** The query parameter. Without it, the call reads the `X-TTL` header. */
@@ -31,7 +34,7 @@ export const TTL_RULES = {
   conditional: { name: 'ttl', defaultSeconds: DEFAULT_TTL_SECONDS, hasMinimum: false },
   lock: { name: 'ttl', defaultSeconds: DEFAULT_TTL_SECONDS, hasMinimum: false, holds: 'lock' },
   counter: { name: 'initial_ttl', defaultSeconds: DEFAULT_TTL_SECONDS, hasMinimum: false },
-  task: { name: 'ttl', defaultSeconds: DEFAULT_TTL_SECONDS, hasMinimum: false },
+  task: { name: 'ttl', defaultSeconds: DEFAULT_TASK_TTL_S, hasMinimum: false },
   lease: { name: 'lease', defaultSeconds: 30, hasMinimum: false, holds: 'lease' },
   result: { name: 'result_ttl', defaultSeconds: 0, hasMinimum: false },
   attempt: { name: 'time_limit', defaultSeconds: 0, hasMinimum: false },

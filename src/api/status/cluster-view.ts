@@ -34,6 +34,8 @@ export interface ClusterView {
   readonly known: readonly ReportingNode[];
   /** The part of `known` whose reports are trusted. Volunteers may report anything. */
   readonly believed: readonly ReportingNode[];
+  /** What the asking client may see. Absent for the log. */
+  readonly scope?: Scope;
 }
 
 /** Polls the live members. On a transient, those are its possible parents. */
@@ -110,10 +112,11 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Reports)
 
 /** The view for a client, which names nothing outside its token's scope. */
 export function viewFor(scope: Scope, core: Core, survey: Survey): ClusterView {
-  return viewOf(core, reportFor(scope, reportOf(core)), {
+  const view = viewOf(core, reportFor(scope, reportOf(core)), {
     answerOf: (id) => reportFor(scope, survey.answerOf(id)),
     isOverdue: (id) => survey.isSilent(id) || survey.answerOf(id) === undefined,
   });
+  return { ...view, scope };
 }
 
 /** A node announces `canMigrate` if it has a data directory. */

@@ -11,7 +11,7 @@ const COSTS = [
 ] as const;
 
 const REST =
-  'Both sides of a partition may then confirm writes, and quorum reads need more nodes. Unset the option to avoid this';
+  'Both sides of a partition may then confirm writes, and reads on any node may miss them. Unset the option to avoid this';
 
 /** Says what `--replication` 1 and 2 give up. A lone node gives up nothing. */
 export function lowReplication(facts: readonly ReportingNode[]): NodesWarning | undefined {

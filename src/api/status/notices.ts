@@ -8,12 +8,14 @@ import { tooOldText } from '../../wire/protocol.js';
 import type { Core } from '../parts/core.js';
 import { attachedSeedsOf } from './attached-seeds.js';
 import { type ClusterView, disksOf } from './cluster-view.js';
+import { expiredNotice } from './expired-notice.js';
 import { fieldOf, valuesOf } from './field.js';
 import { latestLoss, ownLoss } from './loss.js';
 import { lowReplication } from './low-replication.js';
 import { noDataDirOf } from './no-data-dir.js';
 import { noRootList } from './no-root-list.js';
 import { tokenGaps } from './token-gaps.js';
+import { weaknessOf } from './weakness.js';
 
 const MAX_NAMED = 3;
 
@@ -87,6 +89,19 @@ export const WARNINGS = {
     schema: ({ object, list, text }) =>
       object({ detail: text, voters: list(text).describe('The ids of those voters.') }),
     value: ({ core, view }) => view && noDataDirOf(view.facts, disksOf(core, view)),
+  }),
+  weak: field({
+    description:
+      "Present if the clients' default reads use this node's own copy, and their default writes accept a 202.",
+    schema: ({ object, text }) =>
+      object({ detail: text, reason: text.describe('`upstream`, `enclave`, `replication` or `write-timeout`.') }),
+    value: ({ core }) => weaknessOf(core),
+  }),
+  expired_tasks: field({
+    description: 'Present for a day after tasks expired before a worker finished them. Sent only with `verbose`.',
+    schema: ({ object, list, text }) =>
+      object({ detail: text, queues: list(text).describe("Up to 100 of their queues, within the token's scope.") }),
+    value: ({ core, view }) => view && expiredNotice(core.jobs.expired, view.scope),
   }),
   low_replication: field({
     role: 'member',

@@ -109,7 +109,9 @@ export const overview = z.object({
   queues: z
     .array(queueStats)
     .describe('Up to 100 queues, by name. If there are more, those that have had tasks the longest.'),
-  queues_total: whole.describe('The number of queues that have tasks on this node.'),
+  queues_total: whole.describe(
+    'The number of queues that have tasks on this node, or whose tasks have expired lately.',
+  ),
   queue: overviewQueue.optional().describe("This node's copy of the queue that the request named."),
   /** All known nodes, starting with the responding node. */
   nodes: z.array(overviewNode),

@@ -98,6 +98,11 @@ export const REPORT_FIELDS = {
     schema: ({ whole }) => whole,
     value: ({ core }) => core.cluster.replication,
   }),
+  weak: field({
+    description: "True if the node can't promise current reads and confirmed writes.",
+    schema: ({ flag }) => flag,
+    value: ({ core }) => core.cluster.calls.weakness !== undefined || undefined,
+  }),
   rootless: field({
     description: 'True while the node expects a root list and has none.',
     schema: ({ flag }) => flag,

@@ -23,7 +23,7 @@ export function queueDetails({ index, queues }: Jobs, backlogs: Backlogs, name: 
   // Every renewal changes the order of the leases.
   const running = [...(queue?.leases.values() ?? [])].sort((a, b) => compareReadings(a.order, b.order));
   return {
-    stats: statsJson(name, index.stats(name)),
+    stats: statsJson(name, queues.stats(name)),
     backlog: [...backlogs.of(name), queue?.waiting ?? 0],
     backlog_step: BACKLOG_STEP_S,
     running: list('running', running),

@@ -11,10 +11,12 @@ import {
   MAX_TASK_BYTES,
   type OutcomeOf,
   type QueueCall,
+  type QueueStats,
   UNMET,
 } from '../calls.js';
 import { Attempts } from './attempts.js';
 import type { Drafts } from './drafts.js';
+import type { ExpiredTasks } from './expired-tasks.js';
 import { addsIn, decodeReceipt, markOf, receiptOf, remembers } from './receipts.js';
 import type { QueueRoom } from './room.js';
 import {
@@ -48,13 +50,22 @@ export class Queues {
   readonly #attempts: Attempts;
   readonly #room: QueueRoom;
   readonly #drafts: Drafts;
+  readonly #expired: ExpiredTasks;
 
-  constructor(clock: ClusterClock, keys: TaskKeys, index: TaskIndex, room: QueueRoom, drafts: Drafts) {
+  constructor(
+    clock: ClusterClock,
+    keys: TaskKeys,
+    index: TaskIndex,
+    room: QueueRoom,
+    drafts: Drafts,
+    expired: ExpiredTasks,
+  ) {
     this.#clock = clock;
     this.#keys = keys;
     this.#index = index;
     this.#room = room;
     this.#drafts = drafts;
+    this.#expired = expired;
     this.#attempts = new Attempts(clock, keys, index);
   }
 
@@ -83,7 +94,7 @@ export class Queues {
       case 'clear':
         return this.#clear(call);
       case 'stats':
-        return { kind: 'stats', ...this.#index.stats(call.queue) };
+        return { kind: 'stats', ...this.stats(call.queue) };
       case 'aside':
         return this.#aside(call);
       case 'queues':
@@ -206,12 +217,22 @@ export class Queues {
     return { id: name.id, attempts, failure, message, ageMs, leftMs, data };
   }
 
+  /** Counts this node's copy of a queue. */
+  stats(queue: string): QueueStats {
+    return { ...this.#index.stats(queue), expired: this.#expired.countOf(queue) };
+  }
+
+  /** Also lists the empty queues whose tasks have expired lately. */
   #queues({ prefix, cursor = '' }: CallOf<'queues'>): JobOutcome {
+    const first = cursor > prefix ? cursor : prefix;
+    const names = new Set<string>();
+    for (const name of this.#index.namesFrom(first)) if (!name.startsWith(prefix) || names.add(name).size > PAGE) break;
+    for (const name of this.#expired.namesFrom(first, PAGE + 1)) names.add(name);
     const queues: OutcomeOf<'queues'>['queues'][number][] = [];
-    for (const name of this.#index.namesFrom(cursor > prefix ? cursor : prefix)) {
+    for (const name of [...names].sort()) {
       if (!name.startsWith(prefix)) break;
       if (queues.length === PAGE) return { kind: 'queues', queues, cursor: name };
-      queues.push({ name, ...this.#index.stats(name), dataBytes: this.#index.queue(name)?.dataBytes });
+      queues.push({ name, ...this.stats(name), dataBytes: this.#index.queue(name)?.dataBytes ?? 0 });
     }
     return { kind: 'queues', queues };
   }

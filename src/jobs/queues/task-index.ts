@@ -8,6 +8,7 @@ import { isReceipt } from './receipts.js';
 import {
   decodeTask,
   isTaskName,
+  reportedStateOf,
   splitKey,
   stateOf,
   type Task,
@@ -90,7 +91,12 @@ export class QueueIndex {
   /** The running and delayed tasks. */
   readonly #timed = new BTree<IndexedTask, undefined>(undefined, (a, b) => a.dueMs - b.dueMs || byOrder(a, b));
   readonly #counts = { waiting: 0, running: 0, reserved: 0, delayed: 0, aside: 0, expired: 0 };
+  readonly #onExpiry: ((task: IndexedTask) => void) | undefined;
   #dataBytes = 0;
+
+  constructor(onExpiry?: (task: IndexedTask) => void) {
+    this.#onExpiry = onExpiry;
+  }
 
   get dataBytes(): number {
     return this.#dataBytes;
@@ -159,6 +165,7 @@ export class QueueIndex {
     this.#unlink(task);
     task.state = state;
     this.#link(task, leaseId);
+    if (state === 'expired') this.#onExpiry?.(task);
   }
 
   /** Adds or replaces a task. */
@@ -218,6 +225,8 @@ export class QueueIndex {
 export class TaskIndex implements StoreObserver {
   /** Called when a task of the queue has changed. The store's write may still be in progress. */
   onChange: ((queue: string) => void) | undefined;
+  /** Called once for each task that expires without being done, cancelled or set aside. `endMs` is local time. */
+  onExpiry: ((queue: string, endMs: number) => void) | undefined;
   /** Whether another voter had a task that this node couldn't store, when they last compared. */
   lacksTasks = false;
   readonly #clock: Clock;
@@ -302,17 +311,20 @@ export class TaskIndex implements StoreObserver {
   }
 
   set(name: string, id: string, task: Task | IndexedTask): void {
-    const queue = this.#queues.get(name) ?? new QueueIndex();
+    const queue = this.#queues.get(name) ?? new QueueIndex((ended) => this.#reportExpiry(name, ended));
     const former = queue.tasks.get(id);
     if (former === undefined) this.#countBytes(bytesOf(queue, name, id));
-    // A new task has taken over the key, so the store won't report the expiry.
-    else if (task.attempts === 0 && task.addedMs >= former.expiresAtMs) this.#expired.inc();
+    // If a new task has taken over the key, the store won't report the expiry.
+    const isSuccessor = former !== undefined && task.attempts === 0 && task.addedMs >= former.expiresAtMs;
+    if (isSuccessor) this.#expired.inc();
     if (queue.tasks.size === 0) {
       this.#queues.set(name, queue);
       this.#names.set(name, undefined);
     }
     const { order, attempts, maxAttempts, addedMs, expiresAtMs, dueMs, leaseId, failure, resultSeconds } = task;
     const state = stateOf(task, this.#clock.nowMs());
+    if (former && former.state !== 'expired' && (isSuccessor || state === 'expired'))
+      this.#reportExpiry(name, isSuccessor ? former : task);
     queue.set({
       id,
       dataBytes: 'data' in task ? task.data.byteLength : task.dataBytes,
@@ -339,12 +351,18 @@ export class TaskIndex implements StoreObserver {
     // A node that has missed a receipt gets its marker later, and the store reports that as an expiry too.
     const isDue = task.expiresAtMs <= this.#clock.nowMs() + 1000;
     if (why === 'expired' && isDue) this.#expired.inc();
+    if (why === 'expired' && isDue && task.state !== 'expired') this.#reportExpiry(name.queue, task);
     if (queue.tasks.size === 0) {
       this.#queues.delete(name.queue);
       this.#names.delete(name.queue);
     }
     this.onChange?.(name.queue);
     this.#countBytes(-bytesOf(queue, name.queue, name.id));
+  }
+
+  #reportExpiry(queue: string, task: TaskFacts): void {
+    const endMs = Math.max(task.expiresAtMs, task.leaseId === '' ? 0 : task.dueMs);
+    if (reportedStateOf(task, endMs) === 'expired') this.onExpiry?.(queue, endMs);
   }
 
   #countBytes(bytes: number): void {

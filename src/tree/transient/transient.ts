@@ -420,7 +420,9 @@ export class Transient implements Uplink, AttachmentListener {
     // A parent in another enclave doesn't store this node's values.
     const terms = this.#isAskable(parent) ? extension : undefined;
     this.#cluster.ttl.parentSeconds = terms?.maxTtlSeconds || undefined;
-    const upstream = topology.filter((node) => node.extension === undefined && node.enclave === this.#self.enclave);
+    const upstream = topology.filter(
+      ({ id, enclave, extension }) => id !== parent.id && enclave === this.#self.enclave && !extension,
+    );
     this.#upstream = new Set(upstream.map(({ id }) => id));
     if (terms === undefined) this.weakness = parent.isOurs ? 'enclave' : 'upstream';
     else if (terms.protocol > PREVIOUS_PROTOCOL) this.weakness = terms.weakness;

@@ -107,7 +107,7 @@ test.each([
 
 test('an error is cut between characters, and a delay extends the default TTL', async () => {
   const post = (path, body = undefined) => request('second', 'POST', `queues/errors/${path}`, body);
-  expect(await post('add?delay=2h')).toMatchObject({ ttl: 3 * 3600 });
+  expect(await post('add?delay=2h')).toMatchObject({ ttl: 26 * 3600 });
   await post('add?id=a');
   await post(`take?lease_id=${LEASE}`);
   await post(`retry?id=a&lease_id=${LEASE}&set_aside=true`, '€'.repeat(2000));

@@ -58,8 +58,8 @@ test('the overview counts all queues, and lists the first 100 by name', async ()
   const { queues, queues_total: total } = await overviewOf(node);
   expect([queues.length, total]).toEqual([100, 102]);
   expect(queues.slice(0, 2)).toEqual([
-    { name: 'later', waiting: 0, running: 0, delayed: 1, set_aside: 0, oldest_age: null },
-    { name: 'mail', waiting: 2, running: 1, delayed: 0, set_aside: 0, oldest_age: expect.any(Number) },
+    { name: 'later', waiting: 0, running: 0, delayed: 1, set_aside: 0, expired: 0, oldest_age: null },
+    { name: 'mail', waiting: 2, running: 1, delayed: 0, set_aside: 0, expired: 0, oldest_age: expect.any(Number) },
   ]);
 });
 

@@ -36,7 +36,11 @@ test('a node in an unknown enclave is not ready and blocks a rollout until an op
   const [first] = await pair();
   await expect
     .poll(() => operatorOf(first).next())
-    .toEqual({ ok: true, detail: 'all 2 nodes are ready', cluster_id: expect.stringMatching(/^[\da-f]{16}$/) });
+    .toEqual({
+      ok: true,
+      detail: 'all 2 nodes are ready, but stop them gracefully: if one of two crashes, default calls fail',
+      cluster_id: expect.stringMatching(/^[\da-f]{16}$/),
+    });
   const strange = await start({ nodeId: 'strange', peers: [seedAt(first)], enclave: 'defualt' });
   await expect.poll(async () => (await readiness(strange))[1]).toContain('no other node is in enclave defualt');
   await expect

@@ -27,6 +27,16 @@ function pair(first: Parameters<TreeNodes['start']>[0], second: typeof first): S
 export const WARNED_CLUSTERS: readonly (readonly [code: string, text: string, start: Start])[] = [
   ['token_gaps', "n2 asks for the admin token, but n1 doesn't", pair({}, { adminToken: 't'.repeat(32) })],
   ['low_replication', 'n2 has --replication 1', pair({}, { replication: 1 })],
+  ['weak', 'this node has --write-timeout 0', pair({ writeTimeoutMs: 0 }, {})],
+  [
+    'expired_tasks',
+    '1 task expired unfinished in the last day',
+    async (nodes) => {
+      const n1 = await nodes.substrate('n1');
+      await n1.client.queue('invoices').add('x', { ttl: 1 });
+      return n1;
+    },
+  ],
   [
     'no_data_dir',
     'n1 and n2 have no data directory',

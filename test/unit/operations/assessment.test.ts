@@ -17,15 +17,21 @@ test.each<[readonly Other[], string]>([
   [['alive', 'alive'], 'healthy: all 3 nodes are up'],
   [['alive', 'left', 'removed'], 'healthy: both nodes are up'],
   [['dead', 'alive'], 'degraded: n2 is down; writes still work'],
-  [['dead', 'suspect'], 'no quorum: n2 is down; n3 is not answering; writes return 202, and quorum reads fail'],
-  [['dead', { uncounted: 'learner' }], 'no quorum: n2 is down; writes return 202, and quorum reads fail'],
+  [
+    ['dead', 'suspect'],
+    "no quorum: n2 is down; n3 is not answering; writes return 202, and quorum reads fail; the clients' default reads and writes fail",
+  ],
+  [
+    ['dead', { uncounted: 'learner' }],
+    "no quorum: n2 is down; writes return 202, and quorum reads fail; the clients' default reads and writes fail",
+  ],
   [[{ state: 'dead', uncounted: 'unverified' }], 'degraded: n2 is down; writes still work'],
   [['alive', { answer: { waiting: 'copying' } }], 'degraded: n3 is not ready (copying); writes still work'],
   [['alive', 'alive', 'dead', 'dead'], 'degraded: n4 and n5 are down; plain writes still work, but quorum reads fail'],
   [['alive', { state: 'dead', enclave: 'lab' }], 'degraded: n3 is down; writes still work outside enclave lab'],
   [
     ['dead', 'dead', 'dead', 'dead', 'dead'],
-    'no quorum: n2, n3, n4 and 2 more are down; writes return 202, and quorum reads fail',
+    "no quorum: n2, n3, n4 and 2 more are down; writes return 202, and quorum reads fail; the clients' default reads and writes fail",
   ],
   [['alive', { answer: { full: true } }], 'degraded: n3 is out of storage; writes may return 507'],
   [
@@ -68,11 +74,11 @@ test.each<[readonly MemberState[], string]>([
   [['alive', 'alive', 'dead', 'dead'], 'degraded: n4 and n5 are down; writes still work'],
   [
     ['alive', 'dead', 'dead', 'dead'],
-    'no quorum: n3, n4 and n5 are down; writes return 202, and locks and quorum reads fail',
+    "no quorum: n3, n4 and n5 are down; writes return 202, and locks and quorum reads fail; the clients' default reads and writes fail",
   ],
   [
     ['left', 'left'],
-    'no quorum: n2 and n3 are stopped, but still on the voter list; writes return 202, and locks and quorum reads fail',
+    "no quorum: n2 and n3 are stopped, but still on the voter list; writes return 202, and locks and quorum reads fail; the clients' default reads and writes fail",
   ],
 ])('assesses a voter whose fellow voters are %j as "%s"', (others, text) => {
   const voters = cluster(...others).map((node): NodeFacts => ({ ...node, isVoter: true }));

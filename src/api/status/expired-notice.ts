@@ -1,0 +1,24 @@
+import { listed } from '../../basics/text.js';
+import type { Scope } from '../../config/scope.js';
+import type { ExpiredTasks } from '../../jobs/queues/expired-tasks.js';
+import { counted } from '../../runtime/text.js';
+import { MAX_QUEUES } from './queue-gauges.js';
+
+const ADVICE = 'Run more workers, or give the tasks a longer TTL';
+
+/**
+ * Reports the tasks that expired before a worker finished them.
+ *
+ * @param scope `undefined` for the log, which names no queues
+ */
+export function expiredNotice(
+  expired: Pick<ExpiredTasks, 'countOf' | 'namesFrom'>,
+  scope: Scope | undefined,
+): { detail: string; queues: string[] } | undefined {
+  const names = expired.namesFrom('').filter((name) => scope?.allows('queue', name) ?? true);
+  if (names.length === 0) return undefined;
+  const total = names.reduce((sum, name) => sum + expired.countOf(name), 0);
+  const where = scope ? `${names.length === 1 ? 'queue' : 'queues'} ${listed(names)}` : counted(names.length, 'queue');
+  const detail = `${counted(total, 'task')} expired unfinished in the last day, in ${where}. ${ADVICE}`;
+  return { detail, queues: scope ? names.slice(0, MAX_QUEUES) : [] };
+}

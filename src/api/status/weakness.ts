@@ -1,0 +1,19 @@
+import type { Weakness } from '../../ports/uplink.js';
+import type { DataPlane } from '../parts/core.js';
+
+const RESULT =
+  "So the clients' default reads use this node's own copy, which may be outdated, and their default writes accept a 202, which may be lost";
+
+/** Says why this node can't promise current reads and confirmed writes, if it can't. */
+export function weaknessOf({ cluster, state }: DataPlane): { reason: Weakness; detail: string } | undefined {
+  const reason = cluster.calls.weakness;
+  if (reason === undefined) return undefined;
+  const who = state.now.role === 'attached' ? 'this node or its parent' : 'this node';
+  const causes: Record<Weakness, string> = {
+    upstream: "this node's enclave has upstream nodes",
+    enclave: "this node's parent is in another enclave",
+    replication: `${who} has --replication 1 or 2`,
+    'write-timeout': `${who} has --write-timeout 0`,
+  };
+  return { reason, detail: `${causes[reason]}. ${RESULT}` };
+}

@@ -1,0 +1,187 @@
+// Counts the tasks that expired before a worker finished them, so that no task disappears quietly.
+//
+// Every node notices the expiries in its own index. The coordinator adds them to the queue's **tally**, a key that
+// survives restarts like any other. The tally says up to which second it is complete, so the next coordinator adds only
+// later expiries.
+
+import { dropOldest } from '../../basics/bounded.js';
+import { BTree } from '../../basics/btree.js';
+import type { Entry } from '../../basics/entry.js';
+import { RESERVED_PREFIX } from '../../basics/reserved-keys.js';
+import type { ConditionalWriter, Update } from '../../consensus/conditional-writer.js';
+import type { ClusterClock } from '../../ports/cluster-clock.js';
+import { overflowsOf } from '../../ports/overflows.js';
+import type { Counter, Metrics } from '../../ports/ports.js';
+import type { Store, StoreObserver } from '../../ports/store.js';
+import { Ticker } from '../../ports/timers.js';
+import type { TtlRange } from '../../replication/ttl-limits.js';
+import { isQueueName } from '../calls.js';
+import { headOf } from './task.js';
+
+const HOUR_S = 3600;
+/** An expiry counts for the rest of its hour, and for 24 more. */
+const KEPT_HOURS = 25;
+const SAVE_MS = 2000;
+/** A second goes into the tally only after this time, because a task may be in a vote when it expires. */
+const SETTLED_S = 3;
+/** The other nodes keep an unsaved expiry this long, in case they take over. */
+const TAKEOVER_S = 60;
+/** Limits on the expiries that aren't saved yet. Further seconds of a queue are added to its last one. */
+const MAX_QUEUES = 10_000;
+const MAX_SECONDS = 64;
+
+const SUFFIX = '!expired';
+/** A later release may append fields. */
+const HEAD = /^expired1 (\d{1,13}) ([\d,]+)(?: |$)/;
+
+interface Tally {
+  /** The last second of cluster time that it covers. */
+  readonly throughS: number;
+  /** The expiries in each hour, from the hour of `throughS` backwards. */
+  readonly counts: readonly number[];
+}
+
+/** The number of expiries in each second of cluster time. */
+type Unsaved = Map<number, number>;
+
+export interface ExpiredTasksParts {
+  readonly writer: Pick<ConditionalWriter, 'update'>;
+  readonly ttl: TtlRange;
+  /** Only the coordinator counts, because another node may have missed that a task was done. */
+  isCoordinator(): boolean;
+  /** Makes the index report the queue's expiries up to now. */
+  advance(queue: string): void;
+}
+
+export class ExpiredTasks implements StoreObserver {
+  readonly #clock: ClusterClock;
+  readonly #store: Pick<Store, 'get'>;
+  readonly #parts: ExpiredTasksParts;
+  readonly #overflows: Counter;
+  /** The queues that have a tally in the store. Bounded by the storage cap. */
+  readonly #saved = new BTree<string, undefined>();
+  readonly #unsaved = new Map<string, Unsaved>();
+  #ticker: Ticker | undefined;
+  #isSaving = false;
+
+  constructor(
+    ports: { readonly clock: ClusterClock; readonly metrics: Metrics; readonly store: Pick<Store, 'get'> },
+    parts: ExpiredTasksParts,
+  ) {
+    this.#clock = ports.clock;
+    this.#store = ports.store;
+    this.#parts = parts;
+    this.#overflows = overflowsOf(ports.metrics, 'expired_tasks');
+    this.#ticker = new Ticker(ports.clock, SAVE_MS, () => void this.#saveAll());
+  }
+
+  /** @param endMs the local time at which the task expired */
+  add(queue: string, endMs: number): void {
+    const unsaved: Unsaved = this.#unsaved.get(queue) ?? new Map();
+    const own = Math.floor((this.#clock.clusterMs() - Math.max(0, this.#clock.nowMs() - endMs)) / 1000);
+    const second = unsaved.has(own) || unsaved.size < MAX_SECONDS ? own : Math.max(...unsaved.keys());
+    unsaved.set(second, (unsaved.get(second) ?? 0) + 1);
+    dropOldest(this.#unsaved.set(queue, unsaved), MAX_QUEUES, this.#overflows);
+    this.#ticker?.start();
+  }
+
+  /** Returns how many of the queue's tasks have expired in the last day. */
+  countOf(queue: string): number {
+    const unsaved = this.#unsaved.has(queue) && this.#parts.isCoordinator() ? this.#unsaved.get(queue) : undefined;
+    if (unsaved === undefined && !this.#saved.has(queue)) return 0;
+    const { counts } = extended(this.#tallyOf(queue), unsaved, this.#nowS);
+    return counts.reduce((sum, count) => sum + count, 0);
+  }
+
+  /** Returns the first `most` queues with such tasks, in order. */
+  namesFrom(first: string, most = Number.POSITIVE_INFINITY): readonly string[] {
+    const names = new Set<string>();
+    for (const name of this.#saved.keys(first)) if (this.countOf(name) > 0 && names.add(name).size >= most) break;
+    for (const name of this.#unsaved.keys()) if (name >= first && this.countOf(name) > 0) names.add(name);
+    return [...names].sort().slice(0, most);
+  }
+
+  stored({ key }: Entry): void {
+    const queue = queueOf(key);
+    if (queue !== undefined) this.#saved.set(queue, undefined);
+  }
+
+  removed(key: string): void {
+    const queue = queueOf(key);
+    if (queue !== undefined) this.#saved.delete(queue);
+  }
+
+  stop(): void {
+    this.#ticker?.stop();
+    this.#ticker = undefined;
+  }
+
+  get #nowS(): number {
+    return Math.floor(this.#clock.clusterMs() / 1000);
+  }
+
+  #tallyOf(queue: string): Tally {
+    return decodeTally(this.#store.get(keyOfTally(queue)));
+  }
+
+  async #saveAll(): Promise<void> {
+    if (this.#isSaving) return;
+    this.#isSaving = true;
+    for (const [queue, unsaved] of [...this.#unsaved]) {
+      const isCoordinator = this.#ticker !== undefined && this.#parts.isCoordinator();
+      if (isCoordinator) await this.#save(queue, unsaved);
+      const keptS = isCoordinator ? KEPT_HOURS * HOUR_S : TAKEOVER_S;
+      const lastS = Math.max(this.#tallyOf(queue).throughS, this.#nowS - keptS);
+      for (const second of unsaved.keys()) if (second <= lastS) unsaved.delete(second);
+      if (unsaved.size === 0) this.#unsaved.delete(queue);
+    }
+    this.#isSaving = false;
+    if (this.#unsaved.size === 0) this.#ticker?.stop();
+  }
+
+  /** If the write fails, the next tick repeats it. */
+  async #save(queue: string, unsaved: Unsaved): Promise<void> {
+    const settledS = this.#nowS - SETTLED_S;
+    this.#parts.advance(queue);
+    const settled = [...unsaved.keys()].filter((second) => second <= settledS);
+    if (settled.length === 0) return;
+    const throughS = Math.max(...settled);
+    const ttlSeconds = Math.min(KEPT_HOURS * HOUR_S, this.#parts.ttl.maxSeconds);
+    const plan: Update['plan'] = (present) => {
+      const tally = decodeTally(present);
+      if (tally.throughS >= throughS) return 'keep';
+      const { counts } = extended(tally, unsaved, throughS);
+      return { bytes: Buffer.from(`expired1 ${throughS} ${counts.join()}\n`), ttlSeconds, holdSeconds: 0 };
+    };
+    const outcome = await this.#parts.writer.update(keyOfTally(queue), { plan, isUnfenced: true });
+    if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return;
+    for (const second of settled) unsaved.delete(second);
+  }
+}
+
+/** Moves a tally forward to `toS`, and adds the expiries that it doesn't cover yet. */
+function extended(tally: Tally, unsaved: Unsaved | undefined, toS: number): Tally {
+  const throughS = Math.max(tally.throughS, toS);
+  const hoursSince = (second: number): number => Math.floor(throughS / HOUR_S) - Math.floor(second / HOUR_S);
+  const counts = Array.from({ length: KEPT_HOURS }, (_, hour) => tally.counts[hour - hoursSince(tally.throughS)] ?? 0);
+  for (const [second, count] of unsaved ?? []) {
+    const hour = hoursSince(second);
+    if (second > tally.throughS && second <= throughS && hour < KEPT_HOURS) counts[hour] = (counts[hour] ?? 0) + count;
+  }
+  return { throughS, counts };
+}
+
+function decodeTally(entry: Entry | undefined): Tally {
+  const [, throughS = '0', counts = '0'] = HEAD.exec(entry ? headOf(entry.bytes) : '') ?? [];
+  return { throughS: Number(throughS), counts: counts.split(',', KEPT_HOURS).map(Number) };
+}
+
+/** No queue's name contains `!`, and the key of an error message has a longer mark after it. */
+function keyOfTally(queue: string): string {
+  return `${RESERVED_PREFIX}${queue}${SUFFIX}`;
+}
+
+function queueOf(key: string): string | undefined {
+  const queue = key.endsWith(SUFFIX) ? key.slice(RESERVED_PREFIX.length, -SUFFIX.length) : undefined;
+  return isQueueName(queue) ? queue : undefined;
+}

@@ -1,0 +1,89 @@
+// Tasks that expire unfinished are counted once, through every node, and for a day.
+import { expect, test } from 'vitest';
+import { adding, cluster, queue, times } from './world/job-cluster.js';
+
+const HOUR_S = 3600;
+
+async function setUp(size = 3) {
+  const all = await cluster(size);
+  const addShort = async (count, prefix = 't', node = undefined) => {
+    for (const id of times(count, (index) => prefix + index)) await all.run(adding(id, { ttlSeconds: 2 }), node);
+  };
+  const expired = async (node = undefined) => (await all.run({ kind: 'stats', queue }, node)).expired;
+  return { ...all, addShort, expired };
+}
+
+test('every node reports the count, also once the queue is empty', async () => {
+  const { site, nodes, run, addShort, expired } = await setUp();
+  const child = site.start('child', 20, { seeds: [3], config: { inbound: 'false' } });
+  await addShort(7);
+  await site.run(3);
+  expect(await expired()).toBe(7);
+  await site.run(90);
+  for (const node of [...nodes, child]) {
+    expect([await expired(node), node.core.jobs.expired.countOf(queue)]).toEqual([7, 7]);
+    expect((await run({ kind: 'queues', prefix: '' }, node)).queues).toMatchObject([
+      { name: queue, waiting: 0, expired: 7 },
+    ]);
+  }
+  expect((await run({ kind: 'queues', prefix: 'other' })).queues).toEqual([]);
+});
+
+test.each([0, 2, 4, 6, 8, 20])("the count survives the coordinator's crash %i s after the adds", async (seconds) => {
+  const { site, world, voters, addShort, expired } = await setUp();
+  await addShort(5);
+  await site.run(seconds);
+  await expired();
+  world.kill(voters[0]);
+  await site.run(30);
+  await addShort(2, 'later', voters[2]);
+  await site.run(30);
+  expect([await expired(voters[1]), await expired(voters[2])]).toEqual([7, 7]);
+});
+
+test('the count survives a rolling restart', async () => {
+  const { site, world, nodes, restart, addShort, expired } = await setUp();
+  await addShort(3);
+  await site.run(30);
+  let last = nodes[0];
+  for (const node of nodes) {
+    world.kill(node);
+    last = restart(node);
+    await site.run(30);
+  }
+  expect(await expired(last)).toBe(3);
+});
+
+test('tasks that were done, cancelled or set aside do not count, but a task that lost its worker does', async () => {
+  const { site, run, take, addShort, expired } = await setUp();
+  await addShort(4);
+  await run({ kind: 'done', ...(await take()) });
+  await run({ kind: 'retry', ...(await take()), data: undefined, delayMs: 10_000 });
+  await take();
+  await run({ kind: 'cancel', queue, id: 't3', requestId: 'c'.repeat(16) });
+  await site.run(60);
+  expect(await expired()).toBe(1);
+});
+
+test('a task counts once if it is read after its end, or if a new task takes its id', async () => {
+  const { site, run, addShort, expired } = await setUp();
+  await addShort(2);
+  await site.run(2.5);
+  await run({ kind: 'get', queue, id: 't0' });
+  await run(adding('t1'));
+  await site.run(60);
+  expect(await expired()).toBe(2);
+});
+
+test('an expiry counts for a day', async () => {
+  const { site, run, addShort, expired } = await setUp(1);
+  await addShort(1);
+  await site.run(12 * HOUR_S);
+  await addShort(2);
+  await site.run(11.9 * HOUR_S);
+  expect(await expired()).toBe(3);
+  await site.run(1.2 * HOUR_S);
+  expect(await expired()).toBe(2);
+  await site.run(12 * HOUR_S);
+  expect((await run({ kind: 'queues', prefix: '' })).queues).toEqual([]);
+});
