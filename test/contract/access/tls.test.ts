@@ -144,11 +144,12 @@ test('clients that trust the CA can open sessions without a client certificate',
   while (!(await hasCalls())) expect(await callOften(repram)).not.toContain(true);
 });
 
-test('put with --ca-file reports that the node raised the TTL', async () => {
+test('put with --ca-file gets the TTL that it asks for', async () => {
   const node = await start({ minTtlSeconds: 300 });
   const place = ['--url', `https://127.0.0.1:${node.port}`, '--ca-file', certificates.path('ca.pem')];
-  const { stdout, stderr } = await run({}, 'put', 'note', 'hello', '--ttl', '5', ...place);
-  expect([stdout, stderr]).toEqual(['stored\n', expect.stringContaining('raised the TTL from 5 s to 300 s')]);
+  const { stdout, stderr } = await run({}, 'put', 'note', 'hello', '--ttl', '200', ...place);
+  expect([stdout, stderr]).toEqual(['stored\n', '']);
+  expect((await node.client.getEntry('note'))?.ttl).toBe(200);
 });
 
 test('wait and omega show take --ca-file too', async () => {

@@ -37,7 +37,7 @@ function loseQuorum(): void {
 }
 
 test.each(['member', 'child'] as const)('a %s takes the seconds over HTTP, up to its maximum TTL', async (name) => {
-  for (const [text, seconds] of Object.entries({ '600': 600, '20m': 1200, '9999999d': 86_400 })) {
+  for (const [text, seconds] of Object.entries({ '600': 600, '20m': 1200, '9999999d': 34_560_000 })) {
     await expectDeletion(name + text, seconds, async () => {
       const path = `/v1/data/${name}${text}?hold=false&unconfirmed=${text}`;
       expect((await ask(nodes[name].port, 'DELETE', path)).status).toBe(404);
@@ -50,7 +50,7 @@ test.each(['member', 'child'] as const)('a %s takes the seconds in a session, up
   onTestFinished(() => ws.terminate());
   for (const [id, ttl] of [600, 2 ** 32 - 1].entries()) {
     const key = `${name}/${id}`;
-    await expectDeletion(key, Math.min(ttl, 86_400), async () => {
+    await expectDeletion(key, Math.min(ttl, 34_560_000), async () => {
       ws.send(encodeCalls([[id, { operation: OPERATIONS.DELETE, key, ttl }]]));
       await expect.poll(() => answers.get(id)?.status).toBe(404);
     });
