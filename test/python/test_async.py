@@ -222,7 +222,7 @@ class Async(unittest.IsolatedAsyncioTestCase):
         self.assertFalse(await held.wait_lost())
         with self.assertRaises(repram.ClaimLost):
             async with self.repram.try_claim("async claim", ttl=1) as held:
-                await self.repram.put("async claim", "by somebody")
+                await self.repram.put("async claim", "by somebody", force=True)
                 self.assertTrue(await held.wait_lost())
 
     def test_program_ends_while_calls_wait(self):

@@ -23,7 +23,6 @@ class Ttls(unittest.IsolatedAsyncioTestCase):
             lambda ttl, **more: client.keep(key, 1, ttl, **more),
             lambda ttl, **more: client.queue(key, ttl=ttl, **more).add(1),
             lambda ttl, **more: queue.add(1, ttl=ttl, **more),
-            lambda ttl, **more: queue.take(lease=ttl, wait=30, **more),
         ]
 
     def test_every_call_fails_or_warns_above_the_maximum(self):
@@ -36,11 +35,18 @@ class Ttls(unittest.IsolatedAsyncioTestCase):
                     call(f"{days}d", exact_ttl=False)
                 self.assertIn("--max-ttl", logs.output[0])
 
+    def test_a_lock_or_lease_above_a_day_is_always_refused(self):
+        for exact_ttl in (None, False):
+            with connect(URLS[0], exact_ttl=exact_ttl) as client:
+                self.assertRaisesRegex(repram.Refused, "at most a day", client.claim, "long", "2d")
+                self.assertRaisesRegex(repram.Refused, "at most a day", client.queue("long").take, lease="2d")
+
     async def test_every_asyncio_call_fails_above_the_maximum(self):
         async with repram.connect_async(URLS[0]) as client:
             others = [
                 lambda ttl, **more: client.claim("async-ttls", ttl, **more).__aenter__(),
                 lambda ttl, **more: client.queue("async-ttls").work(print, lease=ttl, **more),
+                lambda ttl, **more: client.queue("async-ttls").take(lease=ttl, **more),
             ]
             for call in self.calls(client, "async-ttls") + others:
                 with self.assertRaisesRegex(repram.Refused, "at most"):
