@@ -31,21 +31,23 @@ interface Page {
 export async function runLs(io: CliIo, flags: LsFlags): Promise<number> {
   const { prefix = '', all, json, long, limit = all ? ALL_LIMIT : DEFAULT_LIMIT } = flags;
   const client = await readingClient(io, flags, { secret: false });
-  const found: unknown[] = [];
   const pageOf = long ? longPage : plainPage;
   const header = headerLines(io.stdout, flags);
+  let count = 0;
   let { cursor } = flags;
   do {
     const { items, next } = await pageOf(client, prefix, cursor, limit);
     cursor = next;
-    if (json) for (const item of items) found.push(jsonOf(item));
-    else if (items.length > 0) {
+    if (items.length === 0) continue;
+    if (json) await io.stdout.write((count === 0 ? JSON_START : ',') + items.map(jsonText).join(','));
+    else {
       const lines = [...header.splice(0), ...items.map((item) => lineOf(io.stdout, item))];
       await io.stdout.write(`${lines.join('\n')}\n`);
     }
+    count += items.length;
     if (io.stdout.isClosed) return EXIT.ok;
   } while (all && cursor !== undefined);
-  if (json) await io.stdout.write(`${JSON.stringify({ keys: found, next_cursor: cursor }, null, 2)}\n`);
+  if (json) await io.stdout.write(jsonEnd(count, cursor));
   else if (cursor !== undefined) {
     const escaped = printable(cursor).replaceAll("'", "'\\''");
     await say(io, `more keys available: continue with --cursor '${escaped}', or use --all`);
@@ -65,6 +67,18 @@ async function longPage(client: Client, prefix: string, after: string | undefine
     items.push(info);
   }
   return { items, next: undefined };
+}
+
+/** The document is written page by page, so that a long listing needs little memory. */
+const JSON_START = '{\n  "keys": [';
+
+function jsonText(item: Item): string {
+  return `\n${JSON.stringify(jsonOf(item), null, 2)}`.replaceAll('\n', '\n    ');
+}
+
+function jsonEnd(count: number, cursor: string | undefined): string {
+  const next = cursor === undefined ? '' : `,\n  "next_cursor": ${JSON.stringify(cursor)}`;
+  return `${count === 0 ? JSON_START : '\n  '}]${next}\n}\n`;
 }
 
 function jsonOf(item: Item): string | object {

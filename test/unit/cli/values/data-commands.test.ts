@@ -6,7 +6,7 @@ import { MAX_VALUE_BYTES } from '../../../../src/basics/limits.js';
 import { NotReachable } from '../../../../src/client/errors.js';
 import type { Change, Entry, Repram } from '../../../../src/client/types.js';
 import type { HttpCall } from '../../../../src/network/requests/http-call.js';
-import { answer, jsonAnswer, run } from '../harness.js';
+import { answer, FakeWorld, jsonAnswer, run } from '../harness.js';
 
 const BINARY = Uint8Array.from([0, 255, 10, 13, 128]);
 
@@ -188,6 +188,23 @@ describe('ls', () => {
     expect(JSON.parse((await run(world, 'ls', '--limit', '2', '--all', '--json')).stdout)).toEqual({
       keys: ['a', 'b\tc', 'd'],
     });
+  });
+
+  test('--json prints each page before it asks for the next', async () => {
+    const world: FakeWorld = new FakeWorld({
+      answer: ({ path }) =>
+        jsonAnswer(
+          path.includes('cursor') ? { keys: [`${world.stdout.chunks.length}`] } : { keys: ['a'], next_cursor: 'a' },
+        ),
+    });
+    expect((await world.run('ls', '--all', '--json')).stdout).toBe(
+      `${JSON.stringify({ keys: ['a', '1'] }, null, 2)}\n`,
+    );
+  });
+
+  test('--json prints an empty list', async () => {
+    const { stdout } = await run({ answer: () => jsonAnswer({ keys: [] }) }, 'ls', '--json');
+    expect(stdout).toBe(`${JSON.stringify({ keys: [] }, null, 2)}\n`);
   });
 
   test('--json includes the cursor for a single page', async () => {
