@@ -18,6 +18,7 @@ export interface ClientFlags {
   readonly json?: true;
   /** In milliseconds. */
   readonly timeout: number;
+  readonly consistency?: 'one' | 'quorum';
 }
 
 /** The part of `CliIo` needed to create clients. */

@@ -20,7 +20,7 @@ import { type CliIo, say } from './io.js';
 /** Far larger than a value, or a full page of maximum-length keys. */
 const MAX_BYTES = 256 * 1024 * 1024;
 
-type ConnectFlags = Pick<ClientFlags, 'url' | 'timeout' | 'caFile'> & Pick<ConnectOptions, 'exactTtl'>;
+type ConnectFlags = Pick<ClientFlags, 'url' | 'timeout' | 'caFile' | 'consistency'> & Pick<ConnectOptions, 'exactTtl'>;
 
 export interface ClientSettings {
   /** Defaults to the secrets in the environment. */
@@ -41,11 +41,12 @@ export async function clusterClient(
   const urls = givenNodes(io, flags).map(({ origin, prefix }) => origin + prefix);
   const token = clientTokenOf(io);
   const WebSocket = isLasting && io.proxyEnv === undefined && (await socketsTrusting(io.ca));
-  const options = { timeout: flags.timeout / 1000, token, secret, WebSocket, exactTtl: flags.exactTtl };
+  const quorum = flags.consistency && flags.consistency === 'quorum';
+  const options = { timeout: flags.timeout / 1000, token, secret, WebSocket, quorum, exactTtl: flags.exactTtl };
   return io.connect(urls, options, exchangeOver(io.request, token));
 }
 
-/** Like `clusterClient`, for a command that relies on one node's copy. It warns if that node is cut off. */
+/** Like `clusterClient`, for a command that reads. It warns if it gets the own copy of a node that is cut off. */
 export async function readingClient(io: CliIo, flags: ConnectFlags, settings?: ClientSettings): Promise<Client> {
   const client = await clusterClient(io, flags, settings);
   client.onCutOff = (message) => void say(io, `warning: ${message}; see "repram-node status"`);

@@ -33,7 +33,7 @@ export const EXIT_MEANINGS: Readonly<Record<number, string>> = {
   2: 'Wrong usage',
   3: 'The operation or task failed',
   4: 'The token or the admin request was rejected',
-  5: 'No node is available, or the outcome of a conditional write or an increment is unknown',
+  5: "No node or no majority is available, or a write wasn't confirmed and may still take effect",
   65: "The value can't be decrypted",
   69: "The node can't start yet, the port or data directory is in use, or the only root list has expired",
   75: 'The node stopped with values that no other node is known to have, or "mcp" has lost notes',
@@ -145,9 +145,20 @@ function translated(error: unknown): unknown {
 /** The errors in which a node may advise a command. */
 const ADVISING: readonly (ErrorCode | undefined)[] = ['blocked', 'unavailable', 'outcome_unknown'];
 
+/** For an error code, the commands with a flag that accepts a weaker result, and what to say about that flag. */
+const FLAG_ADVICE: Readonly<Partial<Record<ErrorCode, readonly [commands: readonly string[], advice: string]>>> = {
+  unavailable: [
+    ['get', 'exists', 'wait', 'ls', 'du', 'export'],
+    "to read one node's own copy, which may be outdated, pass --consistency one",
+  ],
+  ttl_too_long: [['put', 'increment', 'queue', 'import'], 'to let the node shorten the TTL, pass --no-exact-ttl'],
+};
+
 /** Prints an error and returns its exit code. Doesn't wait for the output to be flushed. */
-export function reportError(io: CliIo, thrown: unknown, isJson = false, url?: string): number {
+export function reportError(io: CliIo, thrown: unknown, isJson = false, url?: string, command = ''): number {
   const [exitCode, code] = [reportText(io, thrown, url), requestCodeOf(thrown)];
+  const [commands, advice] = (code && FLAG_ADVICE[code]) ?? [];
+  if (advice !== undefined && commands?.includes(command)) void say(io, advice);
   if (isJson && code !== undefined) void io.stderr.write(`${JSON.stringify({ code })}\n`);
   return exitCode;
 }

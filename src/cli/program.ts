@@ -126,7 +126,7 @@ export async function runCli(args: readonly string[], io: CliIo): Promise<number
     if (io.stdout.failure !== undefined) throw io.stdout.failure;
     return code;
   } catch (error) {
-    return reportError(io, error, wantsJson(args), givenUrl(args));
+    return reportError(io, error, wantsJson(args), givenUrl(args), args[0]);
   }
 }
 

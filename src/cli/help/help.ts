@@ -63,9 +63,10 @@ Examples:
   repram-node get greeting
   repram-node get photo --output photo.jpg
   repram-node get greeting --json
+  repram-node get greeting --consistency one
 
-Exits with 1 if the key is missing or has expired, with 5 if no node is available, and with 65 if the value
-can't be decrypted (see "repram-node help secret").`,
+Sees every confirmed change. Exits with 1 if the key is missing or has expired, with 5 if no majority of the nodes
+is available, and with 65 if the value can't be decrypted (see "repram-node help secret").`,
   wait: `
 Examples:
   repram-node wait result
@@ -77,21 +78,21 @@ Examples:
   repram-node exists greeting
   if repram-node exists greeting --quiet; then echo found; fi
 
-Exits with 0 if the key exists, and with 1 if it doesn't.`,
+Exits with 0 if the key exists, with 1 if it doesn't, and with 5 if no majority of the nodes is available.`,
   export: `
 Examples:
   repram-node export --file values.jsonl
   repram-node export sessions/ | gzip > sessions.jsonl.gz
 
 Stop your programs and release their locks first. Queues aren't exported, and encrypted values stay encrypted. The file
-doesn't delete itself.`,
+doesn't delete itself. If most nodes are down, --consistency one saves what one node has.`,
   import: `
 Examples:
   repram-node import --file values.jsonl
   gunzip < sessions.jsonl.gz | repram-node import
 
-Values keep their expiry times, so expired values don't return. An import is safe to repeat. Exits with 2 at a cut or
-damaged line, after importing the lines before it.`,
+Values keep their expiry times, so expired values don't return. An import is safe to repeat. Exits with 1 at a value
+that has more time left than the node's --max-ttl, with 2 at a cut or damaged line, and with 5 if a write isn't confirmed.`,
   secret: `
 Examples:
   export REPRAM_VALUE_SECRET=$(repram-node secret)
@@ -105,7 +106,8 @@ Examples:
   repram-node bench
   repram-node bench --count 50000 --size 1024 --url localhost:8080,localhost:8081,localhost:8082
 
-The test values are left to expire. Each node's rate limit for this client is printed first.`,
+Writes and reads go through a majority, as a program's calls do. The test values are left to expire.
+Each node's rate limit for this client is printed first.`,
   put: `
 Examples:
   repram-node put greeting hello --ttl 10m
@@ -116,19 +118,20 @@ Examples:
   repram-node put plan 'second draft' --no-hold --if-match "$(repram-node get plan --json | jq -r .etag)"
   repram-node put plan 'same expiry' --no-hold --if-match '*' --ttl keep
 
-Prints "stored" once a quorum has the value. Prints "pending" and still exits with 0 if the node stored
-the value but a quorum didn't confirm it in time. Warns on stderr if the node raised or lowered the TTL.
-Exits with 1 if the condition isn't met, and with 5 if the outcome is unknown.`,
+Prints "stored" once a majority of the nodes has the value. Exits with 1 if the condition isn't met, the key is a
+lock, or the TTL is above the node's limit. Exits with 5 if no majority confirms the write, which may still take effect.
+With --consistency one, such a write prints "pending" and exits with 0.`,
   rm: `
 Examples:
   repram-node rm greeting
   repram-node rm --prefix thumbs/
+  repram-node rm db/migration --force
   repram-node rm plan --if-match "$(repram-node get plan --json | jq -r .etag)"
 
-Exits with 1 if the key is missing or the ETag doesn't match, and with 5 if the outcome is unknown.
+Exits with 1 if the key is missing, the key is a lock, or the ETag doesn't match, and with 5 if the outcome is unknown.
 
---prefix asks first, and exits with 0 even if no key matches. It keeps queues and locks, but recognizes an encrypted
-lock only with its secret. If it stops halfway, run it again.`,
+--prefix asks first, and exits with 0 even if no key matches. It keeps queues, locks, and values that it can't
+decrypt. If it stops halfway, run it again.`,
   du: `
 Examples:
   repram-node du
@@ -152,7 +155,8 @@ A claim prevents overlapping runs, not repeated ones: the key is free again as s
 To run a cron job on only one machine, use "put --if-absent" with a TTL below the period, and at most an
 hour (see "repram-node help put").
 
-The claim stores this host's name and the process id. "repram-node get KEY" shows them.`,
+The claim stores this host's name and the process id. "repram-node get KEY" shows them.
+"put" and "rm" refuse to change the key without --force.`,
   increment: `
 Examples:
   repram-node increment visits
@@ -179,7 +183,8 @@ exits with 0. "wait" exits with 3 if the task was set aside, was cancelled or ha
 is unknown or has not ended. To run the tasks, see "repram-node help work".
 
 "add --lines" skips empty lines. It prints the ids, or their number on a terminal. With --json, it prints an
-object for each line. It names the lines that failed, and if it stops early, the line to resume from.`,
+object for each line. It fails unless every task is queued. It names the lines that failed, and if it stops early,
+the line to resume from.`,
   work: `
 Examples:
   repram-node work images --concurrency 4 -- ./resize.sh

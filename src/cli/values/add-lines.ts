@@ -1,6 +1,6 @@
 import { createReadStream } from 'node:fs';
 import { RepramError } from '../../basics/error.js';
-import { ClientError, hasCode, OutcomeUnknown, Refused, TooLarge } from '../../client/errors.js';
+import { ClientError, hasCode, OutcomeUnknown, Refused, TasksNotAdded, TooLarge } from '../../client/errors.js';
 import { MAX_TASKS_PER_REQUEST } from '../../client/http-api.js';
 import { MAX_TASK_BYTES } from '../../client/jobs/content.js';
 import { unlessAborted } from '../../client/time.js';
@@ -157,6 +157,7 @@ class LineAdder {
     const tasks = lines.filter(({ bytes }) => bytes !== undefined).map(({ bytes }) => ({ value: bytes }));
     const results = await unlessAborted(this.#queue.addMany(tasks, taskOptions(this.#flags)), overdue).catch(
       (error: Error) => {
+        if (error instanceof TasksNotAdded) return error.results;
         if (!overdue.aborted) throw error;
         return tasks.map((): FailedAdd => ({ id: undefined, added: undefined, error }));
       },

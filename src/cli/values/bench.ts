@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { normaliseHost } from '../../basics/address.js';
 import { durationText } from '../../basics/duration.js';
-import { Refused } from '../../client/errors.js';
+import { Refused, Unconfirmed } from '../../client/errors.js';
 import type { Repram } from '../../client/types.js';
 import { isLoopback } from '../../config/checks.js';
 import { clientsOf } from '../api-clients.js';
@@ -40,6 +40,11 @@ function percentile(sorted: readonly number[], share: number): number {
   return Math.round((sorted[Math.ceil(sorted.length * share) - 1] ?? 0) * 100) / 100;
 }
 
+function statusOf(error: unknown): number {
+  if (error instanceof Unconfirmed) return 202;
+  return error instanceof Refused ? error.status : 0;
+}
+
 /**
  * Makes one call per key, `flags.parallel` at a time, until the time limit. The keys of successful calls are appended
  * to `done`.
@@ -61,9 +66,10 @@ async function load(
     for (const [index, key] of queue) {
       const beganMs = performance.now();
       if (beganMs >= startMs + flags.for) return;
-      const status = await call(key, index).catch((error: unknown) => (error instanceof Refused ? error.status : 0));
+      const result = await call(key, index).catch((error: unknown) => ({ error }));
+      const status = typeof result === 'number' ? result : statusOf(result.error);
       answers[status] = (answers[status] ?? 0) + 1;
-      if (status < 200 || status >= 300) continue;
+      if (typeof result !== 'number' || status >= 300) continue;
       timesMs.push(performance.now() - beganMs);
       done.push(key);
     }
@@ -100,7 +106,7 @@ export async function runBench(io: CliIo, flags: BenchFlags): Promise<number> {
   const ttl = Math.ceil((3 * flags.for) / 1000);
   const values = `${flags.count} new keys with values of ${flags.size} bytes, ${flags.parallel} at a time`;
   await say(io, `writing and reading ${values}, for up to ${durationText(flags.for)} per phase`);
-  await say(io, `using ${urls.join(', ')} with key prefix ${prefix} and a TTL of ${ttl} s, or the nodes' minimum`);
+  await say(io, `using ${urls.join(', ')} with key prefix ${prefix} and a TTL of ${ttl} s`);
   const isLocal = nodes.every(({ origin }) => isLoopback(normaliseHost(new URL(origin).hostname) ?? ''));
   if (
     !isLocal &&

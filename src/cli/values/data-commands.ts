@@ -3,7 +3,8 @@ import { writeFile } from 'node:fs/promises';
 import { durationText } from '../../basics/duration.js';
 import { RepramError } from '../../basics/error.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
-import { secretNeeded } from '../../client/errors.js';
+import { NotReachable, secretNeeded } from '../../client/errors.js';
+import { TimeUp } from '../../client/time.js';
 import type { Entry, HoldOptions } from '../../client/types.js';
 import { quoted } from '../../runtime/text.js';
 import { type ClientFlags, DEFAULT_TIMEOUT_MS, secretsOf } from '../client-options.js';
@@ -19,9 +20,7 @@ interface ShowFlags {
   readonly json?: true;
 }
 
-export interface GetFlags extends ClientFlags, ShowFlags {
-  readonly consistency?: 'one' | 'quorum';
-}
+export interface GetFlags extends ClientFlags, ShowFlags {}
 
 function metadata({ key, size, createdAt, ttl, expiresIn, version }: Entry): Readonly<Record<string, unknown>> {
   return {
@@ -60,7 +59,7 @@ async function show(io: CliIo, entry: Entry, flags: ShowFlags): Promise<void> {
 export async function runGet(io: CliIo, key: string, flags: GetFlags): Promise<number> {
   const secret = secretsOf(io);
   const client = await readingClient(io, flags, { secret });
-  const entry = await client.getEntry(key, { quorum: flags.consistency === 'quorum' });
+  const entry = await client.getEntry(key);
   if (entry === undefined)
     throw new RepramError('NOT_FOUND', `key ${quoted(key)} not found at ${client.url}; it may have expired`, {
       meta: { code: 'no_value' },
@@ -70,9 +69,7 @@ export async function runGet(io: CliIo, key: string, flags: GetFlags): Promise<n
   return EXIT.ok;
 }
 
-export interface WaitFlags extends ShowFlags {
-  readonly url?: string;
-  readonly caFile?: string;
+export interface WaitFlags extends Omit<ClientFlags, 'timeout'>, ShowFlags {
   /** How long to wait for the value, in milliseconds. Unlimited by default. */
   readonly timeout?: number;
 }
@@ -112,6 +109,7 @@ export interface PutFlags extends ClientFlags, HoldOptions {
   readonly ttl?: number | 'keep';
   readonly ifAbsent?: true;
   readonly ifMatch?: string;
+  readonly force?: true;
 }
 
 function readAll(source: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
@@ -156,8 +154,14 @@ export async function runPut(io: CliIo, key: string, value: string | undefined, 
     throw new RepramError('BAD_USAGE', '--no-hold needs --if-absent or --if-match; other writes are never blocked');
   const client = await clusterClient(io, flags);
   const bytes = await readValue(io, value, flags);
-  const { quorum, ttl } = await client.put(key, bytes, { ttl: asked });
-  if (!quorum) await say(io, `${client.url} stored the value, but timed out waiting for a quorum to confirm it (202)`);
+  const { quorum, ttl } = await client
+    .put(key, bytes, { ttl: asked, force: flags.force })
+    .catch(async (error: unknown) => {
+      if (error instanceof NotReachable && error.cause instanceof TimeUp)
+        await say(io, `the write of ${quoted(key)} got no answer, but may still take effect`);
+      throw error;
+    });
+  if (!quorum) await say(io, `${client.url} stored the value, but no quorum has confirmed it (202)`);
   await sayLifetime(io, asked, ttl);
   const outcome = quorum ? 'stored' : 'pending';
   const result = { key, size: bytes.length, outcome, ...(ttl > 0 && { ttl }) };
@@ -173,19 +177,20 @@ export async function sayLifetime(
   what = 'TTL',
 ): Promise<void> {
   if (asked === undefined || given === undefined || given === asked) return;
-  const [verb, flag] =
-    given > asked ? ['raised', '--min-ttl; --exact-ttl allows a shorter TTL'] : ['lowered', '--max-ttl'];
+  const [verb, flag] = given > asked ? ['raised', '--min-ttl'] : ['lowered', '--max-ttl'];
   await say(io, `the node ${verb} the ${what} from ${asked} s to ${given} s because of its ${flag}`);
 }
 
 /** A conditional `put`. It is either stored or rejected, never pending. */
 async function putIf(io: CliIo, key: string, value: string | undefined, flags: PutFlags): Promise<number> {
+  if (flags.consistency === 'one')
+    throw new RepramError('BAD_USAGE', '--if-absent and --if-match need a majority; leave out --consistency one');
   const client = await clusterClient(io, flags);
   const bytes = await readValue(io, value, flags);
-  const { ttl, hold, ifMatch: etag } = flags;
+  const { ttl, hold, force, ifMatch: etag } = flags;
   const written = await (etag === undefined
     ? client.create(key, bytes, { ttl, hold })
-    : client.replace(key, bytes, { ttl, hold, etag }));
+    : client.replace(key, bytes, { ttl, hold, force, etag }));
   // Cron would mail the message from every machine that lost the race.
   if (written === undefined && flags.ifAbsent && !flags.json && !io.stderr.isTty) return EXIT.failure;
   if (written === undefined) throw unmet(key, etag);
@@ -205,12 +210,16 @@ function unmet(key: string, etag: string | undefined): RepramError {
 
 export interface RmFlags extends ClientFlags, HoldOptions {
   readonly ifMatch?: string;
+  readonly force?: true;
 }
 
 /** `rm`: deletes a value. */
-export async function runRm(io: CliIo, key: string, { ifMatch: etag, hold, ...flags }: RmFlags): Promise<number> {
+export async function runRm(io: CliIo, key: string, flags: RmFlags): Promise<number> {
+  const { ifMatch: etag, hold, force } = flags;
+  if (flags.consistency === 'one')
+    throw new RepramError('BAD_USAGE', 'a delete needs a majority; leave out --consistency one');
   const client = await clusterClient(io, flags);
-  const isDeleted = await client.delete(key, etag === undefined ? { hold } : { hold, etag });
+  const isDeleted = await client.delete(key, etag === undefined ? { hold, force } : { hold, force, etag });
   if (!isDeleted)
     throw etag === undefined
       ? new RepramError('NOT_FOUND', `key ${quoted(key)} not found`, { meta: { code: 'no_value' } })

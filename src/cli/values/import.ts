@@ -3,7 +3,7 @@ import type { ApiClient } from '../../api/client/api-client.js';
 import { RepramError } from '../../basics/error.js';
 import { commandLine, urlHint } from '../../basics/notice.js';
 import type { Client } from '../../client/client.js';
-import { Full } from '../../client/errors.js';
+import { Full, OutcomeUnknown } from '../../client/errors.js';
 import { type Blocked, beginAdvice, blockedText } from '../../consensus/memory/blocks.js';
 import { platformCode } from '../../runtime/platform-code.js';
 import { counted, printable, quoted, reasonOf } from '../../runtime/text.js';
@@ -153,9 +153,15 @@ class Importer {
     );
     const failure = results.find((result) => result !== undefined);
     if (failure === undefined) return;
-    await this.#say(`cannot import key ${quoted(failure.value.key)} from line ${failure.value.line}`);
-    if (failure.error instanceof Full) await this.#say('make room, and repeat the import');
-    throw failure.error;
+    const { value, error } = failure;
+    const which = `key ${quoted(value.key)} from line ${value.line}`;
+    await this.#say(
+      error instanceof OutcomeUnknown
+        ? `the write of ${which} wasn't confirmed, but may still take effect; repeat the import`
+        : `cannot import ${which}`,
+    );
+    if (error instanceof Full) await this.#say('make room, and repeat the import');
+    throw error;
   }
 
   async #create({ key, bytes, expiresAtMs }: NumberedValue): Promise<undefined> {
@@ -164,7 +170,7 @@ class Importer {
       this.counts.expired++;
       return;
     }
-    // A conditional write ignores --min-ttl. Without a hold, it doesn't wait for the locks from before a restart.
+    // Without a hold, the write doesn't wait for the locks from before a restart.
     const written = await this.#client.create(key, bytes, { ttl, hold: false });
     this.counts[written === undefined ? 'existing' : 'imported']++;
     if (written !== undefined && written.ttl < ttl) this.counts.shortened++;

@@ -41,7 +41,7 @@ export function addQueue(program: Command, io: CliIo, finish: Finish): void {
   const add = command('add', 'Add a task and print its id').argument('[task]', 'The task; reads stdin if omitted or -');
   add.addOption(new CliOption('-f, --file <file>', 'Read the task from a file').completedWith('file'));
   add.option('--lines', 'Add each line of stdin or the file as a task');
-  add.option('-t, --ttl <duration>', 'How long the task can be taken (default: the delay plus 1h)', seconds);
+  add.option('-t, --ttl <duration>', 'How long the task can be taken (default: the delay plus 1 day)', seconds);
   addExactTtl(add);
   add.option('--delay <duration>', 'How long nobody gets the task', waitingMs);
   add.option('--id <id>', 'Add nothing if the queue still has a task with this id');

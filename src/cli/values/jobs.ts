@@ -87,8 +87,8 @@ export async function runStats(io: CliIo, name: string, flags: ClientFlags): Pro
   return EXIT.ok;
 }
 
-function statsOf({ setAside, oldestAge, ...counts }: QueueStats): object {
-  return { ...counts, set_aside: setAside, oldest_age: oldestAge ?? null };
+function statsOf({ setAside, oldestAge, expired, ...counts }: QueueStats): object {
+  return { ...counts, set_aside: setAside, oldest_age: oldestAge ?? null, expired: expired ?? null };
 }
 
 function dataOf(task: Pick<Entry, 'bytes'>, encoding: 'utf8' | 'base64'): string | undefined {
@@ -217,8 +217,8 @@ export interface ListFlags extends ClientFlags {
 /** `queue ls`: lists the queues with their counts. */
 export async function runQueues(io: CliIo, flags: ListFlags): Promise<number> {
   const queues = await (await clusterClient(io, flags)).queues({ prefix: flags.prefix });
-  const rows = queues.map(({ name, waiting, running, delayed, setAside, oldestAge }) =>
-    [name, waiting, running, delayed, setAside, oldestAge === undefined ? '-' : `${oldestAge}s`].map(String),
+  const rows = queues.map(({ name, waiting, running, delayed, setAside, oldestAge, expired = '-' }) =>
+    [name, waiting, running, delayed, setAside, oldestAge === undefined ? '-' : `${oldestAge}s`, expired].map(String),
   );
   const header = [
     'QUEUE',
@@ -227,6 +227,7 @@ export async function runQueues(io: CliIo, flags: ListFlags): Promise<number> {
     { name: 'DELAYED', usual: ['0'] },
     { name: 'SET ASIDE', usual: ['0'] },
     'OLDEST',
+    { name: 'EXPIRED', usual: ['0'] },
   ];
   await printTable(io, flags, { queues: queues.map(statsOf) }, header, rows, 'no queues');
   return EXIT.ok;

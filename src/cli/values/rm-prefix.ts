@@ -17,6 +17,7 @@ const MAX_COUNTED = 100_000;
 export interface RmPrefixFlags extends ClientFlags, HoldOptions {
   readonly yes?: true;
   readonly includeLocks?: true;
+  readonly force?: true;
 }
 
 /** `rm --prefix`: deletes every value under a prefix, except locks. */
@@ -24,6 +25,9 @@ export async function runRmPrefix(io: CliIo, prefix: string, flags: RmPrefixFlag
   // An unset shell variable must not wipe the cluster.
   if (prefix === '')
     throw new RepramError('BAD_USAGE', 'an empty --prefix would delete every value; pass at least one character');
+  // People may expect it to skip the prompt, as in `rm -rf`.
+  if (flags.force)
+    throw new RepramError('BAD_USAGE', '--force breaks one lock; with --prefix, pass --include-locks to break all');
   const secret = secretsOf(io);
   const client = await readingClient(io, flags, { secret: false, isLasting: true });
   const includesLocks = flags.includeLocks === true;
@@ -58,7 +62,7 @@ async function reportKept(io: CliIo, { locks, unreadable, changing, blocked }: S
     const which = count === 1 ? `the ${noun}` : `${counted(count, noun)}, such as`;
     if (count > 0) await say(io, `kept ${which} ${quoted(first)}; ${advice}`);
   };
-  await report(locks, 'lock', '"repram-node rm KEY" breaks a lock, and --include-locks breaks all');
+  await report(locks, 'lock', '"repram-node rm KEY --force" breaks a lock, and --include-locks breaks all');
   await report(
     unreadable,
     'encrypted value',

@@ -1,6 +1,6 @@
 import type { Cipher } from '../../client/cipher.js';
 import { Content, readableBytes } from '../../client/entry.js';
-import { Busy, OutcomeUnknown, Refused } from '../../client/errors.js';
+import { Busy, Full, hasCode, OutcomeUnknown, Refused } from '../../client/errors.js';
 import type { Entry, HoldOptions, Repram } from '../../client/types.js';
 import { claimIn } from '../../mcp/claim-text.js';
 import { forEachPaced } from './paced.js';
@@ -11,8 +11,11 @@ const MAX_ATTEMPTS = 5;
 /** If this many keys are blocked before one is deleted, probably all are blocked. */
 const MAX_BLOCKED = 1000;
 
-/** A lock that was taken over HTTP can have any value, so the manual asks for this word in its key. */
+/** `put --if-absent` and 0.9.0 don't mark their locks, so the manual asks for this word in the key. */
 const LOCK_KEY = /(^|[/:._-])locks?($|[/:._-])/;
+
+/** No value has this ETag. */
+const NEVER = '"never"';
 
 export interface SweepOptions extends HoldOptions {
   readonly cipher: Cipher | undefined;
@@ -34,7 +37,7 @@ export class KeptKeys {
 /** Leaves out the value, so that deletes in flight take little memory. */
 interface Target {
   readonly key: string;
-  /** The version that is known not to be a lock. Absent if any version may go. */
+  /** The version that doesn't look like a lock. Absent if any version may go. */
   readonly etag?: string;
 }
 
@@ -45,7 +48,7 @@ interface Target {
 export class Sweep {
   deleted = 0;
   readonly locks: KeptKeys = new KeptKeys();
-  /** Encrypted with a secret that we lack, so they may be locks. */
+  /** Encrypted with a secret that we lack, so they may be unmarked locks. */
   readonly unreadable: KeptKeys = new KeptKeys();
   readonly changing: KeptKeys = new KeptKeys();
   readonly blocked: KeptKeys = new KeptKeys();
@@ -62,7 +65,7 @@ export class Sweep {
   /** Waits for all deletes in flight, so that the counts are right even if it throws. */
   async run(prefix: string): Promise<void> {
     await forEachPaced(this.#targets(prefix), (target) =>
-      this.#delete(target).catch((error: unknown) => this.#skipIfBlocked(target, error)),
+      this.#delete(target).catch((error: unknown) => this.#skipIfKept(target, error)),
     );
     if (this.#blockedError !== undefined) throw this.#blockedError;
   }
@@ -98,7 +101,7 @@ export class Sweep {
       return;
     }
     if (etag === undefined) return;
-    // The value has changed or expired, or the node listed an outdated copy.
+    // The value has changed or expired.
     const entry = await this.#client.getEntry(key, { quorum: true });
     const target = entry && (await this.#check(entry));
     if (target === undefined) return;
@@ -107,11 +110,10 @@ export class Sweep {
 
   /** Repeats a delete that timed out while others succeeded. The cluster is then only busy. */
   async #send(key: string, etag: string | undefined, attempt = 1): Promise<boolean> {
-    const { signal, hold } = this.#options;
-    signal.throwIfAborted();
+    this.#options.signal.throwIfAborted();
     const before = this.deleted;
     try {
-      return await this.#client.delete(key, etag === undefined ? { hold } : { hold, etag });
+      return await this.#remove(key, etag);
     } catch (error) {
       const isUnknown = error instanceof OutcomeUnknown;
       const isPassing = isUnknown || (error instanceof Busy && error.code !== 'blocked');
@@ -121,8 +123,27 @@ export class Sweep {
     }
   }
 
-  /** A key that waits for an old claim must not keep the keys after it from being deleted. */
-  #skipIfBlocked({ key }: Target, error: unknown): void {
+  /** Throws `key_is_lock` if the key is a marked lock that must be kept. */
+  async #remove(key: string, etag: string | undefined): Promise<boolean> {
+    const [client, { hold, includesLocks }] = [this.#client, this.#options];
+    if (etag === undefined) {
+      // We force a delete only after a refusal, because a forced call can't use a session.
+      return client.delete(key, { hold }).catch((error: unknown) => {
+        if (includesLocks && hasCode(error, 'key_is_lock')) return client.delete(key, { hold, force: true });
+        throw error;
+      });
+    }
+    // A listing doesn't show the mark, and a node accepts a delete with an ETag. But it refuses any write to a lock, so
+    // we first send a write whose condition can't hold.
+    await client.replace(key, '', { etag: NEVER, hold: false }).catch((error: unknown) => {
+      if (!(error instanceof Full)) throw error;
+    });
+    return client.delete(key, { hold, etag });
+  }
+
+  /** A lock, or a key that waits for an old claim, must not keep the keys after it from being deleted. */
+  #skipIfKept({ key }: Target, error: unknown): void {
+    if (hasCode(error, 'key_is_lock')) return void this.locks.add(key);
     if (!(error instanceof Refused && error.code === 'blocked')) throw error;
     this.#blockedError ??= error;
     this.blocked.add(key);

@@ -16,7 +16,7 @@ import { addIncrement, addQueue, addWork } from './job-commands.js';
 import type { LsFlags } from './ls.js';
 import type { RmPrefixFlags } from './rm-prefix.js';
 import type { SecretFlags } from './secret.js';
-import { ANY_NODE, addExactTtl, seconds, secondsOrKeep, waitingMs } from './value-options.js';
+import { ANY_NODE, addConsistency, addExactTtl, seconds, secondsOrKeep, waitingMs } from './value-options.js';
 
 type Finish = (code: number) => void;
 
@@ -35,9 +35,7 @@ function addNoHold(command: Command): void {
 function addGet(program: Command, io: CliIo, finish: Finish): void {
   const get = program.command('get').description('Read a value').argument('<key>', 'Key to read');
   addShowOptions(get);
-  const levels = ['one', 'quorum'];
-  const consistency = new CliOption('--consistency <level>', 'Read from one node, or the newest value from a quorum');
-  get.addOption(consistency.completedWith(levels).choices(levels));
+  addConsistency(get);
   get.action(async (key: string, flags: GetFlags) =>
     finish(await (await import('./data-commands.js')).runGet(io, key, flags)),
   );
@@ -48,6 +46,7 @@ function addWait(program: Command, io: CliIo, finish: Finish): void {
   const wait = program.command('wait').description('Wait for a key to exist and print its value');
   wait.argument('<key>', 'Key to wait for');
   addShowOptions(wait);
+  addConsistency(wait);
   addUrlOptions(wait, ANY_NODE);
   const timeout = new Option('--timeout <duration>', 'How long to wait; 0 reads once (default: no limit)');
   wait.addOption(timeout.argParser(waitingMs));
@@ -61,6 +60,7 @@ function addExists(program: Command, io: CliIo, finish: Finish): void {
   const exists = program.command('exists').description('Check whether a key exists');
   exists.argument('<key>', 'Key to check');
   exists.option('-q, --quiet', 'Print nothing; only set the exit code');
+  addConsistency(exists);
   exists.action(async (key: string, flags: ExistsFlags) =>
     finish(await (await import('./data-commands.js')).runExists(io, key, flags)),
   );
@@ -77,6 +77,8 @@ function addPut(program: Command, io: CliIo, finish: Finish): void {
   put.addOption(new Option('--if-absent', "Write only if the key doesn't exist").conflicts('ifMatch'));
   put.option('--if-match <tag>', 'Write only if the current ETag matches (see get --meta)');
   addNoHold(put);
+  put.addOption(new Option('--force', 'Overwrite a lock, even if it is held').conflicts('ifAbsent'));
+  addConsistency(put, 'accepts a write that only the node has stored');
   put.action(async (key: string, value: string | undefined, flags: PutFlags) =>
     finish(await (await import('./data-commands.js')).runPut(io, key, value, flags)),
   );
@@ -93,6 +95,8 @@ function addRm(program: Command, io: CliIo, finish: Finish): void {
   rm.option('-y, --yes', 'Skip the confirmation prompt of --prefix');
   rm.option('--if-match <tag>', 'Delete only if the current ETag matches (see get --meta)');
   addNoHold(rm);
+  rm.option('--force', 'Delete a lock, even if it is held');
+  addConsistency(rm, "lets --prefix list the node's own copy");
   rm.action(async (key: string | undefined, { prefix, ...flags }: RmFlags & RmPrefixFlags & { prefix?: string }) => {
     if (key !== undefined && prefix !== undefined)
       throw new RepramError('BAD_USAGE', 'pass a key or --prefix, not both');
@@ -124,6 +128,7 @@ function addLs(program: Command, io: CliIo, finish: Finish): void {
   ls.option('-c, --cursor <cursor>', 'Start after this key');
   ls.option('-a, --all', 'List all pages');
   ls.option('-l, --long', "Also show each value's size and remaining TTL");
+  addConsistency(ls);
   ls.action(async (flags: LsFlags) => finish(await (await import('./ls.js')).runLs(io, flags)));
   addClientOptions(ls, ANY_NODE);
 }
@@ -133,6 +138,7 @@ function addDu(program: Command, io: CliIo, finish: Finish): void {
   du.argument('[prefix]', 'Show the next level below this prefix');
   du.option('-n, --limit <count>', 'Rows to show; one more row sums up the rest', upTo(MAX_LIMIT), 20);
   du.option('--separators <chars>', "Characters that end a level; '' lists single keys", '/:');
+  addConsistency(du);
   du.action(async (prefix: string | undefined, flags: DuFlags) =>
     finish(await (await import('./du.js')).runDu(io, prefix ?? '', flags)),
   );
@@ -150,6 +156,7 @@ function addBench(program: Command, io: CliIo, finish: Finish): void {
   bench.option('--size <bytes>', 'Size of each value, in bytes', upTo(MAX_VALUE_BYTES), 100);
   // With only a few requests in flight, the result shows the latency rather than what the nodes can handle.
   bench.option('--parallel <count>', 'Number of concurrent requests', upTo(MAX_PARALLEL), 64);
+  addConsistency(bench, "measures reads of a node's own copy");
   bench.option('-y, --yes', 'Skip the confirmation prompt for remote nodes');
   bench.action(async (flags: BenchFlags) => finish(await (await import('./bench.js')).runBench(io, flags)));
   addClientOptions(bench, 'Comma-separated node URLs, used round-robin');

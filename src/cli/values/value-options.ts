@@ -1,7 +1,8 @@
-import { type Command, InvalidArgumentError } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import { MAX_WIRE_TTL_S } from '../../basics/limits.js';
 import { parseDuration, parseLifetime } from '../../client/http-api.js';
 import { LIFETIME_FORM } from '../../config/value-types.js';
+import { CliOption } from '../help/help.js';
 
 /** Help text for `--url` in commands that fail over to another node. */
 export const ANY_NODE = 'Node URL, or a comma-separated list for failover';
@@ -13,9 +14,17 @@ export function seconds(text: string): number {
   return value;
 }
 
-/** `clusterClient` passes this flag on to the client. */
-export function addExactTtl(command: Command): void {
-  command.option('--exact-ttl', 'Get exactly this duration, down to 1s, or fail');
+/** `clusterClient` passes these flags on to the client. */
+export function addExactTtl(command: Command, text = 'Let the node raise or lower the duration to its limits'): void {
+  command.addOption(new Option('--exact-ttl').hideHelp());
+  command.option('--no-exact-ttl', text);
+}
+
+/** `clusterClient` passes this flag on to the client. `ofOne` says what the level `one` does. */
+export function addConsistency(command: Command, ofOne = "reads the node's own copy, which may be outdated"): void {
+  const levels = ['one', 'quorum'];
+  const option = new CliOption('--consistency <level>', `Whether a majority must confirm; "one" ${ofOne}`);
+  command.addOption(option.completedWith(levels).choices(levels));
 }
 
 export function secondsOrKeep(text: string): number | 'keep' {

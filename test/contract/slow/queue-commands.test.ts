@@ -101,7 +101,7 @@ test('cancel stops a command and its children', async () => {
 
 test('lists and clears queues, and explains a missing outcome', async () => {
   await queue('add', 'idle', 'hello', '--id', 't');
-  expect((await queue('ls', '--prefix', 'id')).stdout).toMatch(/^idle\t1\t0\t0\t0\t\d+s\n$/);
+  expect((await queue('ls', '--prefix', 'id')).stdout).toMatch(/^idle\t1\t0\t0\t0\t\d+s\t0\n$/);
   expect((await queue('wait', 'idle', 't', '--for', '0')).stderr).toContain('has not ended');
   expect((await queue('clear', 'idle')).stdout).toBe('1\n');
   for (const call of ['get', 'wait'])

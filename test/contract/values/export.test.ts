@@ -81,7 +81,7 @@ test('without a terminal, an export only warns about data', async () => {
 test('imports a file that 0.7.0 exported', async () => {
   const { node, client, world } = await start();
   const secret = 'repram-secret-a957e382d3b7ea6e945495f81d1a59771c62955b1038d678afd4d1d2b8e08ac5';
-  const { code, stdout } = await run(world, 'import', '--file', 'test/compat/export-0.7.0.jsonl');
+  const { code, stdout } = await run(world, 'import', '--file', 'test/compat/export-0.7.0.jsonl', '--no-exact-ttl');
   expect([code, stdout]).toEqual([0, 'imported 5 values, skipped 0 existing and 0 expired\n']);
   expect(await client.getBytes('binary')).toEqual(Uint8Array.from({ length: 256 }, (_, at) => at));
   expect(await client.get('é/鍵 🔑')).toBe('Grüße, 世界 🌍\u2028"\r\n');
@@ -103,11 +103,32 @@ test('pipes several pages of one prefix, and shows progress on a terminal', asyn
 
 test('imports the values of a cut file, without waiting for old locks', async () => {
   const { client, world } = await start();
-  const { code, stderr, calls } = await run({ ...world, stdin: V1.replace(endLine(5), '') }, 'import');
+  const { code, stderr, calls } = await run(
+    { ...world, stdin: V1.replace(endLine(5), '') },
+    'import',
+    '--no-exact-ttl',
+  );
   expect(code).toBe(2);
   expect(stderr).toMatch(/1 expired.*4 values will expire early.*--max-ttl.*stdin, line 7/s);
   expect(await client.keys()).toEqual(['binary', 'empty', 'greeting', 'é b/text']);
   expect(calls.filter(({ path }) => path.includes('hold=false'))).toHaveLength(4);
+});
+
+test('shortens no value unless it is told to', async () => {
+  const { client, world } = await start();
+  const { code, stderr } = await run({ ...world, stdin: V1 }, 'import');
+  expect([code, await client.keys()]).toEqual([1, []]);
+  expect(stderr).toMatch(/from line 2.*at most 34560000 s.*--no-exact-ttl/s);
+});
+
+test('exits with 5 if a write of the import is not confirmed', async () => {
+  const { world } = await start();
+  const unknown = answer(504, 'no majority answered in time', { 'x-repram-error': 'outcome_unknown' });
+  const unsure = (call: HttpCall) => (call.method === 'PUT' ? unknown : world.answer(call));
+  expect(await run({ ...world, answer: unsure, stdin: backup() }, 'import', '--timeout', '1s')).toMatchObject({
+    code: 5,
+    stderr: expect.stringMatching(/"k" from line 2 .*may still take effect/),
+  });
 });
 
 test('names the value that does not fit', async () => {

@@ -148,6 +148,16 @@ describe('rm --prefix', () => {
     expect(JSON.parse((await cli(`rm -p race/${name} -y --json`, { answer: racing })).stdout)).toMatchObject(result);
   });
 
+  test('empties a full node', async ({ onTestFinished }) => {
+    const small = await startTestNode({ maxStorageBytes: 1024 * 1024 });
+    onTestFinished(() => small.stop());
+    await small.ready;
+    let count = 0;
+    for (const size of [20_000, 1])
+      while ((await fetch(`${small.url}/v1/data/f/${count}`, { method: 'PUT', body: 'x'.repeat(size) })).ok) count++;
+    expect(await cli(`rm -p f/ -y --url ${small.url}`)).toMatchObject({ code: 0, stdout: `deleted ${count} values\n` });
+  });
+
   test('goes on after a blocked key', async () => {
     await fill('held/', 100);
     const blocked = answer(503, 'blocked for 60 min', { 'x-repram-error': 'blocked', 'retry-after': '3600' });
@@ -219,7 +229,7 @@ describe('claim', () => {
     const world = worldWith({ tty: true });
     const ran = world.run('claim', 'stuck', '--', 'true');
     await expect.poll(() => String(world.stderr.bytes())).toContain('waiting for "stuck", which is claimed by "ada"');
-    await cli('rm stuck');
+    await cli('rm stuck --force');
     const { code, calls } = await ran;
     const { value } = JSON.parse(String(calls.findLast(({ method }) => method === 'PUT')?.body));
     expect([code, value]).toEqual([0, { host: hostname(), pid: process.pid }]);

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { inputLines } from '../../../../src/cli/values/input-lines.js';
-import { Full, NotReachable, OutcomeUnknown } from '../../../../src/client/errors.js';
-import type { NewTask, Queue } from '../../../../src/client/types.js';
+import { Full, NotReachable, OutcomeUnknown, TasksNotAdded } from '../../../../src/client/errors.js';
+import type { FailedAdd, NewTask, Queue } from '../../../../src/client/types.js';
 import { FakeWorld, type World } from '../harness.js';
 
 async function linesIn(chunks: readonly string[]): Promise<string[]> {
@@ -39,7 +39,9 @@ const FAILURES: Readonly<Record<string, object>> = {
 function adding(settings: World, onCall: () => unknown = () => undefined) {
   const addMany = vi.fn(async (tasks: readonly NewTask[]) => {
     await onCall();
-    return tasks.map(({ value }) => FAILURES[String(value)] ?? { id: String(value), added: true, ttl: 300 });
+    const results = tasks.map(({ value }) => FAILURES[String(value)] ?? { id: String(value), added: true, ttl: 300 });
+    if (results.some((result) => 'error' in result)) throw new TasksNotAdded('failed', results as FailedAdd[]);
+    return results;
   });
   const world = new FakeWorld({ ...settings, client: { queue: () => ({ addMany }) as unknown as Queue } });
   return { world, addMany, run: (...flags: string[]) => world.run('queue', 'add', 'q', '--lines', ...flags) };

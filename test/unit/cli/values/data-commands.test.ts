@@ -10,6 +10,8 @@ import { answer, FakeWorld, jsonAnswer, run } from '../harness.js';
 
 const BINARY = Uint8Array.from([0, 255, 10, 13, 128]);
 
+const CURRENT = 'consistency=quorum&current=true';
+
 const VALUE_HEADERS = { 'x-created-at': '2026-01-01T00:00:00.000Z', 'x-original-ttl': '600', 'x-remaining-ttl': '599' };
 
 let directory: string;
@@ -31,17 +33,17 @@ describe('get', () => {
   });
 
   test.each([
-    ['a/b c', '/v1/data/a/b%20c'],
-    ['..', '/v1/data/?key=%2E%2E'],
-    ['a/../b', '/v1/data/?key=a%2F..%2Fb'],
-    ['?x#y%', '/v1/data/?key=%3Fx%23y%25'],
-    ['ü\n', '/v1/data/?key=%C3%BC%0A'],
+    ['a/b c', '/v1/data/a/b%20c?'],
+    ['..', '/v1/data/?key=%2E%2E&'],
+    ['a/../b', '/v1/data/?key=a%2F..%2Fb&'],
+    ['?x#y%', '/v1/data/?key=%3Fx%23y%25&'],
+    ['ü\n', '/v1/data/?key=%C3%BC%0A&'],
   ])('sends %j in a form that proxies leave alone', async (key, path) => {
-    expect((await run(world, 'get', key)).calls[0]?.path).toBe(path);
+    expect((await run(world, 'get', key)).calls[0]?.path).toBe(path + CURRENT);
   });
 
   test('accepts a key that looks like a flag after --', async () => {
-    expect((await run(world, 'get', '--', '--json')).calls[0]?.path).toBe('/v1/data/--json');
+    expect((await run(world, 'get', '--', '--json')).calls[0]?.path).toBe(`/v1/data/--json?${CURRENT}`);
   });
 
   test('passes --consistency to the node, and rejects an unknown level', async () => {
@@ -101,16 +103,16 @@ describe('put', () => {
   test('sends the argument with the TTL in seconds, and prints "stored"', async () => {
     const ran = await run(stored, 'put', 'k', 'é', '--ttl', '10m');
     expect(ran).toMatchObject({ code: 0, stdout: 'stored\n', stderr: '' });
-    expect(ran.calls).toMatchObject([{ method: 'PUT', path: '/v1/data/k?ttl=600' }]);
+    expect(ran.calls).toMatchObject([{ method: 'PUT', path: '/v1/data/k?ttl=exact:600' }]);
     expect(bodyOf(ran.calls)).toEqual([...Buffer.from('é')]);
   });
 
   test.each([
     ['300', 'raised'],
     ['30', 'lowered'],
-  ])('warns if the node changes the TTL to %s s', async (ttl, how) => {
+  ])('--no-exact-ttl warns if the node changes the TTL to %s s', async (ttl, how) => {
     const world = { answer: () => answer(201, 'OK', { 'x-original-ttl': ttl }) };
-    const ran = await run(world, 'put', 'k', 'v', '--ttl', '1m', '--json');
+    const ran = await run(world, 'put', 'k', 'v', '--ttl', '1m', '--no-exact-ttl', '--json');
     expect(JSON.parse(ran.stdout)).toMatchObject({ outcome: 'stored', ttl: Number(ttl) });
     expect(ran.stderr).toContain(`repram-node: the node ${how} the TTL from 60 s to ${ttl} s because of its --m`);
   });
@@ -142,10 +144,25 @@ describe('put', () => {
     expect(await run({ ...stored, stdin: new Uint8Array(MAX_VALUE_BYTES) }, 'put', 'k')).toMatchObject({ code: 0 });
   });
 
-  test('treats 202 as success, with a warning about the quorum', async () => {
-    const ran = await run({ answer: () => answer(202, 'Accepted (quorum pending)', VALUE_HEADERS) }, 'put', 'k', 'v');
-    expect(ran).toMatchObject({ code: 0, stdout: 'pending\n' });
-    expect(ran.stderr).toContain('timed out waiting for a quorum to confirm');
+  const [WEAK, FAILED] = [{ 'x-repram-weak': 'reason' }, { code: 5, stdout: '', stderr: /may still take effect/ }];
+  const PENDING = { code: 0, stdout: 'pending\n', stderr: /no quorum has confirmed/ };
+
+  test.each([
+    [[], {}, FAILED],
+    [['--consistency', 'one'], {}, PENDING],
+    [[], WEAK, PENDING],
+    [['--consistency', 'quorum'], WEAK, FAILED],
+  ])('with %j, handles a 202 with the headers %j', async (flags, headers, { stderr, ...result }) => {
+    const world = { answer: () => answer(202, 'Accepted (quorum pending)', { ...VALUE_HEADERS, ...headers }) };
+    const ran = await run(world, 'put', 'k', 'v', ...flags);
+    expect(ran).toMatchObject({ ...result, stderr: expect.stringMatching(stderr) });
+  });
+
+  test('says that a write without an answer may still take effect', async () => {
+    const silent = ({ signal }: HttpCall) =>
+      new Promise<never>((_, reject) => signal?.addEventListener('abort', () => reject(signal.reason)));
+    const ran = await run({ answer: silent }, 'put', 'k', 'v', '--timeout', '50ms');
+    expect(ran).toMatchObject({ code: 5, stderr: expect.stringContaining('may still take effect') });
   });
 
   test('fails if the node is full', async () => {
@@ -169,8 +186,8 @@ describe('put', () => {
 
 describe('ls', () => {
   const pages: Readonly<Record<string, unknown>> = {
-    '/v1/keys?prefix=&limit=2': { keys: ['a', 'b\tc'], next_cursor: 'b\tc' },
-    '/v1/keys?prefix=&limit=2&cursor=b%09c': { keys: ['d'] },
+    '/v1/keys?prefix=&limit=2&current=true': { keys: ['a', 'b\tc'], next_cursor: 'b\tc' },
+    '/v1/keys?prefix=&limit=2&cursor=b%09c&current=true': { keys: ['d'] },
   };
   const world = { answer: ({ path }: HttpCall) => jsonAnswer(pages[path]) };
 
@@ -223,7 +240,7 @@ describe('ls', () => {
       '--cursor',
       'a&c',
     );
-    expect(calls[0]?.path).toBe('/v1/keys?prefix=a%26b&limit=1000&cursor=a%26c');
+    expect(calls[0]?.path).toBe('/v1/keys?prefix=a%26b&limit=1000&cursor=a%26c&current=true');
   });
 
   test("fails instead of looping if the node's cursor does not advance", async () => {
@@ -315,16 +332,27 @@ describe('bench', () => {
       answer: ({ method, path }: HttpCall) =>
         path === '/v1/status'
           ? jsonAnswer({ status: 'healthy', node_id: 'a', network: 'private', enclave: 'e' })
-          : answer(method === 'PUT' ? 202 : 200, '', VALUE_HEADERS),
+          : answer(method === 'PUT' ? 201 : 200, '', { ...VALUE_HEADERS, 'x-original-ttl': '30' }),
     };
     const ran = await run(world, 'bench', '--count', '3', '--json', '--url', '127.0.0.1:1');
     expect(ran.stderr).toContain(
       'writing and reading 3 new keys with values of 100 bytes, 64 at a time, for up to 10 s per phase',
     );
-    expect(JSON.parse(ran.stdout)).toMatchObject({ writes: { answers: { 202: 3 } }, reads: { answers: { 200: 3 } } });
+    expect(JSON.parse(ran.stdout)).toMatchObject({ writes: { answers: { 201: 3 } }, reads: { answers: { 200: 3 } } });
     const puts = ran.calls.filter(({ method }) => method === 'PUT').map(({ path }) => path);
     expect(puts).toHaveLength(3);
-    for (const path of puts) expect(path).toMatch(/^\/v1\/data\/bench\/\w{8}\/\d\?ttl=30$/);
+    for (const path of puts) expect(path).toMatch(/^\/v1\/data\/bench\/\w{8}\/\d\?ttl=exact:30$/);
+    expect(ran.calls.at(-1)?.path).toContain(CURRENT);
+  });
+
+  test('counts an unconfirmed write as a failure, unless --consistency is one', async () => {
+    const status = jsonAnswer({ status: 'healthy', node_id: 'a', network: 'private', enclave: 'e' });
+    const pending = answer(202, '', { 'x-original-ttl': '30' });
+    const world = { answer: ({ path }: HttpCall) => (path === '/v1/status' ? status : pending) };
+    const writesOf = async (...flags: string[]) =>
+      JSON.parse((await run(world, 'bench', '-n', '3', '--json', ...flags)).stdout).writes;
+    expect(await writesOf()).toMatchObject({ per_second: 0, answers: { 202: 3 } });
+    expect((await writesOf('--consistency', 'one')).per_second).toBeGreaterThan(0);
   });
 
   test.each([
