@@ -79,5 +79,11 @@ test('the programs in the pages on counters and queues work', async () => {
     "{ host: 'example.com' }\n",
     '',
   ]);
-  expect(await node.client.queue('pages').stats()).toEqual({ waiting: 0, running: 0, delayed: 0, setAside: 0 });
+  expect(await node.client.queue('pages').stats()).toEqual({
+    waiting: 0,
+    running: 0,
+    delayed: 0,
+    setAside: 0,
+    expired: 0,
+  });
 });

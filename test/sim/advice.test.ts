@@ -31,7 +31,9 @@ describe.each([3, 5, 9])('with %i nodes, the advice restores health', (size) => 
     const { site, most, asked } = await cluster(size);
     await site.kill(most);
     const { text, voters } = await site.status(asked);
-    expect(text).toMatch(/^no quorum: .*202, and locks and quorum reads fail\. restart the missing.*granted twice$/);
+    expect(text).toMatch(
+      /^no quorum: .*202, and locks and quorum reads fail; the clients' default reads and writes fail\. restart the missing.*granted twice$/,
+    );
     expect(voters).toEqual({ total, live: needed - 1, needed, may_fail: 0 });
     expect(await site.calls(asked)).toEqual(NONE_WORK);
     const refusal = await site.result(asked.core.operations.remove(most[0].id, { force: false }));

@@ -43,7 +43,9 @@ test.each([20, undefined])('with a result TTL of %s, a wait sees every kind of e
   await site.run(2);
   for (const [at, id] of ids.entries()) expect((await run(getting(id))).state).toBe(resultSeconds && states[at]);
   expect(await run({ kind: 'stats', queue })).toMatchObject({ waiting: 0, aside: 0 });
-  expect(await run({ kind: 'queues', prefix: '' })).toMatchObject({ queues: [] });
+  expect(await run({ kind: 'queues', prefix: '' })).toMatchObject({
+    queues: [{ name: queue, waiting: 0, aside: 0, expired: 1 }],
+  });
   await site.run(20);
   for (const id of ids) expect(await run(getting(id))).toMatchObject({ kind: 'unmet' });
 });

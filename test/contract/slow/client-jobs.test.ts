@@ -20,7 +20,7 @@ let node: RunningNode;
 const clients: Repram[] = [];
 let names = 0;
 const newName = (): string => `name-${names++}`;
-const EMPTY = { waiting: 0, running: 0, delayed: 0, setAside: 0 };
+const EMPTY = { waiting: 0, running: 0, delayed: 0, setAside: 0, expired: 0 };
 
 function client(options: ConnectOptions = {}, urls = [node.url]): Repram {
   clients.push(connect(urls, options));
