@@ -33,8 +33,9 @@ export async function refusalOfLock(
   { cluster }: CallCore,
   { call, key, condition, attempt: { deadline, requestId } }: ChangeRequest,
 ): Promise<ChangeAnswer | undefined> {
-  const own = await cluster.calls.lookups.find(key);
-  if (own.kind === 'absent' || (own.kind === 'found' && !isLock(own.entry.version))) return undefined;
+  // A confirmed release may not have reached this node yet.
+  const now = await cluster.calls.read(key);
+  if (now.kind === 'absent' || (now.kind === 'found' && !isLock(now.entry.version))) return undefined;
   const repeat = condition === undefined ? call.repeat.plain : call.repeat.conditional;
   if (requestId === undefined || repeat !== 'first result') return KEY_IS_LOCK;
   // Only the voters know whether the id has been used. This probe can't change anything.

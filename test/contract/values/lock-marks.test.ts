@@ -154,6 +154,17 @@ test('an expired lock refuses nothing', async () => {
   expect((await ask(member.port, 'PUT', '/v1/data/brief', { body: 'data' })).status).toBe(201);
 });
 
+test('a released lock refuses nothing, even on a node that the release has not reached yet', async () => {
+  const [first, ...others] = await nodes.substrates('a', 'b', 'c');
+  for (let round = 0; round < 20; round++) {
+    const [key, other] = [`released-${round}`, others[round % 2]];
+    const lock = await first.client.claim(key);
+    await expect.poll(async () => (await get(other, key)).status).toBe(200);
+    await lock.release();
+    await other.client.put(key, 'data');
+  }
+});
+
 describe('ttl_too_long', () => {
   test.each([
     ['PUT', '/v1/data/long?lock=true&ttl=2d', DAY_S],
