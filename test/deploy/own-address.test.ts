@@ -61,7 +61,7 @@ describe.runIf(hasNamespaces)('without --address', () => {
     expect(a.log).toMatch(/"address":"10\.0\.0\.1.*routes to the seed 10\.0\.0\.2:8080/);
   });
 
-  test('a first node without --peers gets a data directory when another machine joins', async () => {
+  test('a first node without --peers keeps its locks after another machine has joined', async () => {
     const claim = (key: string): Promise<string> => {
       const request = "{ method: 'PUT', body: 'x', headers: { 'if-none-match': '*' } }";
       const url = `http://localhost:8080/v1/data/${key}?ttl=3600`;
@@ -69,10 +69,9 @@ describe.runIf(hasNamespaces)('without --address', () => {
     };
     a.startNode();
     await expect.poll(() => claim('held'), SLOWLY).toBe('201');
-    expect(a.log).not.toContain('default data directory');
+    expect(a.log).toContain('using the default data directory');
     b.startNode('--peers', '10.0.0.1');
     await untilVoters(2, a, b);
-    await expect.poll(() => a.log).toContain('using the default data directory');
     await expect.poll(() => b.cli('status'), SLOWLY).not.toContain('no data directory');
 
     await Promise.all([a.killNodes(), b.killNodes()]);

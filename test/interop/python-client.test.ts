@@ -68,6 +68,7 @@ test.concurrent.for(
     'test_values.Enums',
     'test_errors.Codes',
     'test_clusters.StandIns',
+    'test_clusters.Choice',
     'test_clusters.Enclaves',
     'test_clusters.Tokens',
     'test_repeats.Serials',

@@ -51,7 +51,7 @@ def dials_of(client, **how):
 def patience():
     """Keeps new clients from finding a node or a connection slow, however busy the machine is."""
     with mock.patch.multiple("repram._liveness", CHECK=60, LEAVE=120, _PING=60, _PING_ALONE=60):
-        with mock.patch("repram._pool._OVERDUE", 60):
+        with mock.patch("repram._pool._OVERDUE", 60), mock.patch.multiple("repram._survey", LEAVE=60, _PREFERRED=60):
             yield
 
 
@@ -90,6 +90,7 @@ def failing_over(test, make):
     stack = ExitStack()
     test.addCleanup(stack.close)
     stack.enter_context(mock.patch("repram._liveness.LEAVE", 60))
+    stack.enter_context(mock.patch.multiple("repram._survey", LEAVE=60, _PREFERRED=60))
     return make([stack.enter_context(dead_node()), *URLS], timeout=120)
 
 

@@ -1,11 +1,12 @@
-"""Tests that a client keeps to the cluster and the enclave that it first reached, and which of their nodes it uses."""
+"""Tests that a client keeps to the cluster and the enclave of most of its URLs, and which of their nodes it uses."""
 
 import asyncio
 import json
 import queue
 import socket
+import threading
 import unittest
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager, suppress
 from unittest import mock
 from urllib.parse import quote
 
@@ -22,10 +23,15 @@ class Node:
     def __init__(self, stack, cluster, enclave="", is_old=False):
         self.enclave, self.is_old = enclave, is_old
         self.cluster, self.status, self.peers, self.calls = cluster, 200, [], []
+        self.is_up = True
         self.url = stack.enter_context(served(stand_in(self.respond, self.health)))
 
     def health(self):
-        return 200, self.headers(), json.dumps({"enclave": self.enclave})
+        return (
+            (200 if self.is_up else 503),
+            (self.headers() if self.is_up else {}),
+            json.dumps({"enclave": self.enclave}),
+        )
 
     def headers(self):
         names = {"X-REPRAM-Cluster-Id": self.cluster, "X-REPRAM-Enclave": "" if self.is_old else quote(self.enclave)}
@@ -41,6 +47,16 @@ class Node:
         return self.status, {}, self.url
 
 
+@contextmanager
+def down(*nodes):
+    """The nodes fail their health checks, so they don't count when a client chooses its cluster."""
+    for node in nodes:
+        node.is_up = False
+    yield
+    for node in nodes:
+        node.is_up = True
+
+
 class StandIns(unittest.TestCase):
     def setUp(self):
         self.stack = ExitStack()
@@ -54,7 +70,8 @@ class StandIns(unittest.TestCase):
         """Returns a client that has used the first node, which now refuses calls, and the nodes."""
         nodes = [Node(self.stack, cluster) for cluster in clusters]
         client = self.stack.enter_context(connect([node.url for node in nodes]))
-        client.put("a", 1)
+        with down(*nodes[1:]):
+            client.put("a", 1)
         nodes[0].status = 503
         return client, *nodes
 
@@ -103,9 +120,10 @@ class StandIns(unittest.TestCase):
             self.assertFalse(identities.is_foreign("http://b"))
 
     def test_does_not_repeat_a_first_call_on_another_cluster(self):
-        first, foreign = Node(self.stack, "a"), Node(self.stack, "b")
-        first.status = 504
-        self.assertRaises(repram.OutcomeUnknown, connect([first.url, foreign.url], timeout=3).increment, "a")
+        first, foreign, ours = (Node(self.stack, cluster) for cluster in "aba")
+        first.status = ours.status = 504
+        client = connect([first.url, foreign.url, ours.url], timeout=3)
+        self.assertRaises(repram.OutcomeUnknown, client.increment, "a")
         self.assertEqual(foreign.calls, [])
 
     def test_learns_the_clusters_in_the_background(self):
@@ -113,10 +131,12 @@ class StandIns(unittest.TestCase):
         client, checked = self.stack.enter_context(connect([first.url, foreign.url, ours.url])), queue.SimpleQueue()
         nodes = client._calls.nodes
         nodes.responds = lambda *given, ask=nodes.responds, **named: checked.put(ask(*given, **named))
-        with mock.patch("repram._nodes._SURVEY", 0):
+        with down(foreign, ours), mock.patch("repram._nodes.in_background") as start_later:
             client.get("a")
-            for _ in range(3):
-                checked.get(timeout=60)
+        with mock.patch("repram._nodes._SURVEY", 0):
+            start_later.call_args[0][0]()
+        for _ in range(2):
+            checked.get(timeout=60)
         # The cluster restarts without its first node.
         first.status, ours.cluster = 503, "c"
         self.assertEqual((client.get("a"), foreign.calls), (ours.url, []))
@@ -131,6 +151,56 @@ class StandIns(unittest.TestCase):
     def test_a_short_program_exits_at_once(self):
         program = f"import repram; repram._nodes._SURVEY = 600; print(repram.connect({URLS}).get('nothing'))"
         self.assertEqual(run_program(program), "None\n")
+
+
+class Choice(unittest.IsolatedAsyncioTestCase):
+    setUp = StandIns.setUp
+
+    async def test_uses_the_cluster_of_most_nodes_that_answer(self):
+        for make in (connect, connect_async):
+            foreign, *ours = (Node(self.stack, cluster) for cluster in "baa")
+            client = make([self.stack.enter_context(dead_node()), foreign.url, *(node.url for node in ours)])
+            self.assertEqual((await result(client.get("a")), foreign.calls), (ours[0].url, []))
+            await result(client.close())
+        self.assertEqual(self.warning.call_count, 2)
+
+    def test_uses_the_enclave_of_most_upstream_nodes(self):
+        nodes = [Node(self.stack, "", enclave, is_old=True) for enclave in ("west", "east", "east")]
+        client = self.stack.enter_context(connect([node.url for node in nodes]))
+        self.assertEqual((client.get("a"), nodes[0].calls), (nodes[1].url, []))
+
+    def test_every_first_call_raises_on_a_tie_until_a_node_breaks_it(self):
+        nodes = [Node(self.stack, cluster) for cluster in "baa"]
+        client = self.stack.enter_context(connect([node.url for node in nodes]))
+        calls = (client.get, client.increment, client.claim, client.wait, lambda key: next(client.watch(key)))
+        with down(nodes[2]):
+            for call in calls:
+                with self.assertRaises(repram.NotReachable) as raised:
+                    call("a")
+                self.assertEqual(raised.exception.code, "different_clusters")
+        self.assertEqual((client.get("a"), nodes[0].calls), (nodes[1].url, []))
+
+    def frozen(self):
+        thawed = threading.Event()
+        frozen = self.stack.enter_context(served(stand_in(None, lambda: (thawed.wait(), (200, {}, ""))[1])))
+        self.addCleanup(thawed.set)
+        return frozen
+
+    async def test_calls_with_short_deadlines_get_past_a_frozen_node(self):
+        node = Node(self.stack, "a")
+        with mock.patch("repram._survey.LEAVE", 0.5):
+            async with connect_async([self.frozen(), node.url]) as client:
+                while not node.calls:
+                    with suppress(asyncio.TimeoutError):
+                        await asyncio.wait_for(client.get("a"), 0.1)
+                    await asyncio.sleep(0.6)
+
+    def test_does_not_wait_for_a_frozen_node_if_most_agree(self):
+        frozen = self.frozen()
+        for cluster in ("a", ""):
+            urls = [Node(self.stack, cluster).url for _ in range(2)]
+            with mock.patch("repram._survey._PREFERRED", 0), connect([frozen, *urls], timeout=600) as client:
+                self.assertEqual(client.get("a"), urls[0])
 
 
 class Enclaves(unittest.TestCase):
@@ -150,8 +220,8 @@ class Enclaves(unittest.TestCase):
         self.assertEqual((foreign.calls, self.warning.call_count), ([], 1))
 
     def test_does_not_repeat_a_first_call_in_another_enclave(self):
-        client, first, foreign = self.start("east", "west", is_old=True)
-        first.status = 503
+        client, first, foreign, ours = self.start("east", "west", "east", is_old=True)
+        first.status = ours.status = 503
         self.assertRaises(repram.Busy, client.increment, "a")
         self.assertEqual(foreign.calls, [])
 
@@ -206,10 +276,11 @@ class TwoClusters(unittest.IsolatedAsyncioTestCase):
             holder.create("two clusters", 1)
             foreign.create("first decision", 1)
             for make in (connect, connect_async):
-                is_up, client = True, make([url, dead, URLS[-1]], timeout=3)
-                self.assertIsNone(await result(client.create("two clusters", 2)))
+                is_up, client = True, make([URLS[-1], url, dead, url.replace("127.0.0.1", "localhost")], timeout=3)
+                with self.assertLogs("repram"):
+                    self.assertIsNone(await result(client.create("two clusters", 2)))
                 is_up = False
-                with self.assertLogs("repram"), self.assertRaisesRegex(repram.NotReachable, "another cluster"):
+                with self.assertRaisesRegex(repram.NotReachable, "another cluster"):
                     await result(client.get("two clusters"))
                 with self.assertRaises(repram.ClientError):
                     await result(client.create("two clusters", 2))

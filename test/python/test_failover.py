@@ -227,6 +227,8 @@ class HungNode(unittest.TestCase):
         def use(make, call):
             client, moved = make([URLS[2], silent, URLS[0]]), threading.Event()
             nodes = client._calls.nodes
+            # This is about later calls. A first call asks all nodes for their cluster.
+            nodes.identities.is_chosen = True
             with closing(client._calls), mock.patch.object(nodes, "avoid", lambda _: moved.set()):
                 with suppress(asyncio.TimeoutError):
                     call(client)

@@ -1,4 +1,4 @@
-"""Keeps a client to the enclave that it first used, because each enclave has its own values and locks."""
+"""Keeps a client to one enclave, because each enclave has its own values and locks."""
 
 from __future__ import annotations
 
@@ -37,6 +37,11 @@ class OwnEnclave:
         except (ValueError, LookupError, TypeError):
             name = None
         self.heard(url, name if isinstance(name, str) else self.of[url] or "")
+
+    def choose(self, name: str) -> None:
+        """Without this, the first node that is used sets the enclave."""
+        self._ours.setdefault(0, name)
+        self._update()
 
     def use(self, url: str) -> None:
         if url != self._used:

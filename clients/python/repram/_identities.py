@@ -1,4 +1,4 @@
-"""Remembers what each node has said about itself, and keeps a client to the cluster that it first reached."""
+"""Remembers what each node has said about itself, and keeps a client to one cluster."""
 
 from __future__ import annotations
 
@@ -6,12 +6,13 @@ import json
 import logging
 import urllib.parse
 from math import inf
-from typing import Dict, Iterable, NamedTuple, Set
+from typing import Dict, Iterable, List, NamedTuple, Set
 
 from ._clock import now
 from ._enclave import OwnEnclave
-from ._errors import ClientError, NotReachable
+from ._errors import ClientError, NotReachable, with_code
 from ._request import Answer
+from ._survey import majority_of
 
 # A node of another cluster is asked again after this many seconds, because the clusters may have merged.
 _RECHECK = 1
@@ -29,9 +30,11 @@ class Identity(NamedTuple):
 
 class Identities:
     """
-    A URL is ours if it was the first with a cluster id that the client used, or if it has named the same id as a URL
-    that is ours. It stays ours if its id changes, as after a merge or a complete restart. A node without an id is
-    always used.
+    Before its first call, a client with several URLs chooses the cluster and the enclave of most nodes that answer. If
+    most of them name no cluster id, the first node that is used with an id sets the cluster.
+
+    A URL is ours once it has named the same id as a URL that is ours. It stays ours if its id changes, as after a merge
+    or a complete restart. A node without an id is always used.
 
     Threads share this without a lock, because a fork or a signal handler could leave a lock taken forever.
     """
@@ -39,6 +42,7 @@ class Identities:
     def __init__(self, urls: Iterable[str]):
         self.of = dict.fromkeys(urls, Identity())
         self.enclave = OwnEnclave(self.of)
+        self.is_chosen = len(self.of) == 1
         # The nodes whose latest response named a release that is too old.
         self.too_old: Set[str] = set()
         self._used: Set[str] = set()
@@ -64,6 +68,31 @@ class Identities:
             logging.getLogger("repram").warning("repram: %s", error)
         self.too_old.add(url)
 
+    def choose(self, answered: List[str]) -> None:
+        """Raises if no cluster or enclave has most of these nodes."""
+        ids = {url: self.of[url].cluster for url in answered}
+        named = list(filter(None, ids.values()))
+        cluster = majority_of(named)
+        in_cluster = [url for url in answered if ids[url] in ("", cluster)]
+        enclaves = list(filter(None, map(self.enclave.of.get, in_cluster)))
+        enclave = majority_of(enclaves)
+        if (named and not cluster) or (enclaves and not enclave):
+            places = (f"{url} (cluster {ids[url] or 'unknown'}, enclave {self.enclave.of[url]!r})" for url in answered)
+            message = (
+                f"the URLs lead to different clusters or enclaves, and none has most of them: {', '.join(places)}; "
+                "list only the nodes of one enclave"
+            )
+            raise with_code(NotReachable(message), "different_clusters")
+        if enclave:
+            self.enclave.choose(enclave)
+        if 2 * len(named) >= len(answered):
+            self._ours.add(self._first.setdefault(0, next(url for url in in_cluster if ids[url])))
+            self._update()
+        self.is_chosen = True
+        # This warns at once.
+        for url in filter(self.is_foreign, answered):
+            self.rejection(url)
+
     def use(self, url: str) -> None:
         self.enclave.use(url)
         if url not in self._used:
@@ -79,7 +108,7 @@ class Identities:
 
     def needs_check(self, url: str) -> bool:
         """Whether the node must say who it is before it gets a call."""
-        if url in self.too_old:
+        if url in self.too_old or not self.is_chosen:
             return True
         identity = self.of[url]
         if self.enclave.is_unknown(url) or (self.enclave.is_outside(url) and identity.said_at < now() - _RECHECK):

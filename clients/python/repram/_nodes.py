@@ -29,6 +29,7 @@ from ._request import QUORUM, Answer, Attempt, Call
 from ._request_ids import RequestIds
 from ._retries import Retries
 from ._sessions import Sessions
+from ._survey import Survey
 from ._unconfirmed import UnconfirmedWrites
 
 # The least time between two warnings about a node that is cut off, in seconds.
@@ -41,7 +42,7 @@ _TOPOLOGY = "/v1/topology"
 _ODD_SEGMENT = re.compile(r"(^|/)\.{0,2}(/|\Z)")
 _ODD_CHARACTER = re.compile(r"[%?#;\\\x00-\x1f\x7f]")
 
-# Seconds after the first response until the client asks the other nodes for their cluster. Short programs never do.
+# Seconds after the first response until the client asks the nodes that missed the first survey.
 _SURVEY = 1
 
 # Maximum number of redirects to follow. A node's replacement may itself have been replaced.
@@ -107,7 +108,9 @@ class Nodes:
         self.request_ids = RequestIds()
         self.unconfirmed = UnconfirmedWrites()
         self.identities = Identities(self.urls)
-        # The process that has started the survey. A forked child doesn't have its thread.
+        # The latest survey that chooses the cluster. Concurrent calls share it.
+        self._choice: Optional[Survey] = None
+        # The process that has started the later survey. A forked child doesn't have its thread.
         self._surveyed_by = 0
         self.connections = Connections(ca_file, token, self.deadlines)
         self.liveness: Dict[str, Liveness] = {url: Liveness(url, self) for url in self.urls}
@@ -130,6 +133,48 @@ class Nodes:
         self._search: Optional[_Search] = None
         self._search_failed = -inf
         self._warned_at = -inf
+
+    async def choose_cluster(self, limits: Limits) -> None:
+        """
+        Raises if no cluster has a majority. If no node answers soon, this returns without a choice. The call then
+        checks the nodes in turn, and `vet` chooses.
+        """
+        await self._choose(limits, now() + min(self.timeout / 2, _READY))
+        first = self.urls[0]
+        if self.liveness[first].is_cut_off and (better := await self.better_than(first, limits)):
+            self._prefer(better)
+
+    async def _choose(self, limits: Limits, until: float, known: str = "") -> None:
+        """`known` is a node that has just answered."""
+        survey = self._choice
+        if survey is not None:
+            # Its callers may have been cancelled. After a tie, we ask again.
+            with suppress(NotReachable):
+                self._choose_from(survey)
+        if self.identities.is_chosen:
+            return
+        if survey is None or not survey.is_running:
+            survey = self._choice = Survey(self.urls, partial(self._place_of, known=known), self.timeout)
+        await survey.wait(limits, until)
+        self._choose_from(survey)
+
+    def _choose_from(self, survey: Survey) -> None:
+        identities = self.identities
+        if not survey.has_ended or not (answered := survey.answered) or identities.is_chosen:
+            return
+        identities.choose(answered)
+        for url in self.urls:
+            if url not in answered or identities.is_foreign(url) or identities.enclave.is_outside(url):
+                self.avoid(url)
+
+    def _place_of(self, url: str, known: str) -> Optional[Tuple[str, Optional[str]]]:
+        """Returns the node's cluster and enclave, or `None` if it doesn't pass a health check. Blocks."""
+        call = Call("GET", _HEALTH, Limits())
+        with suppress(ClientError):
+            attempt = Attempt(call, now() + min(self.timeout, FAIL / 2))
+            if url == known or _passes_check(run_blocking(self._exchange(url, call, attempt))):
+                return self.identities.of[url].cluster, self.identities.enclave.of[url]
+        return None
 
     async def better_than(self, url: str, limits: Limits) -> Optional[str]:
         """Returns a node to use instead of `url`, which is cut off, or `None` if none is better for now."""
@@ -220,8 +265,11 @@ class Nodes:
 
     async def ask(self, call: Call, urls: Optional[Iterable[str]] = None) -> Answer:
         """Runs a call on the first node that can answer it. `Retries` decides which nodes get it, and how often."""
+        end = call.clock.now() + self.timeout
+        if not self.identities.is_chosen:
+            await self.choose_cluster(call.limits)
         preferred = self.urls[0]
-        retries = Retries(self, call, self.urls if urls is None else urls, call.clock.now() + self.timeout)
+        retries = Retries(self, call, self.urls if urls is None else urls, end)
         url, answer = await retries.run()
         self.served_by = url
         # A late answer from the node that we preferred at the start must not undo a move that happened since.
@@ -281,6 +329,8 @@ class Nodes:
         return is_checked
 
     async def _reject_if_foreign(self, url: str, attempt: Attempt, may_ask: bool) -> None:
+        while not self.identities.is_chosen and self.identities.of[url].is_known:
+            await self._choose(attempt.call.limits, inf, url)
         if self.identities.enclave.is_outside(url):
             raise self.identities.enclave.rejection(url)
         if may_ask and self.identities.is_foreign(url):
@@ -400,7 +450,7 @@ class Nodes:
             self.identities.heard(url, response)
         if call.path not in (_HEALTH, _TOPOLOGY, "/readyz"):
             self.identities.use(url)
-        if self.can_fail_over and self._surveyed_by != os.getpid():
+        if self.can_fail_over and self.identities.is_chosen and self._surveyed_by != os.getpid():
             self._surveyed_by = os.getpid()
             in_background(partial(_survey, weakref.ref(self)))
 

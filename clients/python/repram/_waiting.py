@@ -95,6 +95,8 @@ class Wait:
             return False
         if self.is_accepted or is_block(error):
             return True
+        if error.code == "different_clusters":
+            return False
         if self._fails_fast:
             # A node that restarts ends a poll with 503, and then refuses connections for a while.
             self.is_accepted = self._calls.nodes.has_answered and now() >= self._began + PAUSE

@@ -91,6 +91,8 @@ class _Watch:
         # The nodes that are busy and want a retry before the call's timeout.
         busy: Set[str] = set()
         end = min(now() + self._nodes.timeout, self._limits.until)
+        if not self._nodes.identities.is_chosen:
+            await self._nodes.choose_cluster(self._limits)
         while True:
             # Pick the node that can be retried soonest. On a tie, prefer the previous node, which can replay missed
             # events.

@@ -33,6 +33,7 @@ interface Nodes {
   linkTo(url: string): Link;
   deniedBy(url: string, signal: AbortSignal | undefined): Promise<void>;
   avoid(url: string): void;
+  moveToMajority(url: string, signal: AbortSignal | undefined): Promise<boolean>;
   betterThan(url: string, signal: AbortSignal | undefined): Promise<string | undefined>;
 }
 
@@ -87,6 +88,7 @@ export class Call {
   async run(): Promise<ClientAnswer> {
     const { signal, timeoutMs = this.#nodes.timeoutMs, earlier } = this.#request;
     try {
+      if (!this.#nodes.cluster.isChosen) await this.#chooseCluster();
       if (earlier !== undefined) await this.#takeOver(earlier);
       for (let turn = this.#queue.shift(); turn !== undefined && turn.atMs < this.endMs; turn = this.#queue.shift()) {
         await pause(turn.atMs - performance.now(), signal);
@@ -101,6 +103,14 @@ export class Call {
     } finally {
       if (this.#id !== undefined) this.#nodes.ids.close(this.#id);
     }
+  }
+
+  async #chooseCluster(): Promise<void> {
+    const [nodes, { signal }] = [this.#nodes, this.#request];
+    await nodes.cluster.choose(this.endMs - performance.now(), signal);
+    const first = nodes.linkTo(nodes.urls[0] as string);
+    if (first.liveness.isCutOff) await nodes.moveToMajority(first.url, signal);
+    this.#sortQueue();
   }
 
   /** Continues a call whose first attempt was part of another request. */
@@ -323,6 +333,10 @@ export class Call {
     if (next.step === 'again') return void this.#queue.unshift(turn);
     if (next.step === 'later' && this.comesBack) this.#queue.push(turn);
     // While this node failed, the client may have found one that responds.
+    this.#sortQueue();
+  }
+
+  #sortQueue(): void {
     const { urls } = this.#nodes;
     this.#queue.sort((a, b) => a.atMs - b.atMs || urls.indexOf(a.url) - urls.indexOf(b.url));
   }

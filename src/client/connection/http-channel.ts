@@ -191,9 +191,10 @@ export class HttpChannel {
     return Promise.any(Array.from({ length: 1 + idle }, check));
   }
 
-  /** Updates the node's report in the background. The short timeout keeps it from delaying the program's exit. */
-  async askReport(signal: AbortSignal): Promise<void> {
-    this.#hear(await this.#get(HEALTH_PATH, LEAVE_MS, signal), HEALTH_PATH);
+  /** Updates the node's report. Returns false if the node doesn't say where it belongs, or is too old. */
+  async askReport(signal: AbortSignal, ms: number): Promise<boolean> {
+    const reply = await this.#get(HEALTH_PATH, ms, signal);
+    return this.#hear(reply, HEALTH_PATH) && this.#report.tooOld === undefined && this.#report.enclave !== undefined;
   }
 
   /** Returns the `host:port` of each member that the node knows, dead or alive. */

@@ -1,5 +1,5 @@
 import type { ClientAnswer } from '../entry.js';
-import { BadUsage, isInterruption } from '../errors.js';
+import { BadUsage, isInterruption, NotReachable } from '../errors.js';
 import { HEALTH_PATH, parseNodeUrl } from '../http-api.js';
 import type { WebSocketClass } from '../types.js';
 import { Attempt } from './attempt.js';
@@ -61,10 +61,10 @@ export class Nodes {
       new Link(url, parts, {
         avoid: () => this.avoid(url),
         findOther: (reach, signal) => this.#findOther(url, reach, signal),
-        moveToMajority: () => this.#moveToMajority(url),
+        moveToMajority: () => this.moveToMajority(url, undefined),
       });
     this.#links = new Map(this.#urls.map((url) => [url, linkTo(url)]));
-    this.cluster = new OwnCluster([...this.#links.values()], warn);
+    this.cluster = new OwnCluster([...this.#links.values()], { timeoutMs, warn, avoid: (url) => this.avoid(url) });
     this.cutOffWarning = new CutOffWarning(warn);
   }
 
@@ -143,8 +143,8 @@ export class Nodes {
     };
   }
 
-  async #moveToMajority(url: string): Promise<boolean> {
-    const better = await this.betterThan(url, undefined);
+  async moveToMajority(url: string, signal: AbortSignal | undefined): Promise<boolean> {
+    const better = await this.betterThan(url, signal);
     if (better === undefined) return false;
     this.avoid(url);
     this.#prefer(better);
@@ -164,6 +164,10 @@ export class Nodes {
   /** For requests that bypass `ask`. Rejects if the node is too old, belongs to another cluster, or can't be asked. */
   async admit(url: string, signal: AbortSignal | undefined): Promise<void> {
     const link = this.linkTo(url);
+    if (!this.cluster.isChosen) {
+      await this.cluster.choose(this.timeoutMs, signal);
+      if (this.cluster.isChosen && link.liveness.responses === 0) throw new NotReachable(`${url} has not responded`);
+    }
     // A session doesn't show the node's release.
     if ((link.liveness.responses > 0 || link.isInProcess) && this.cluster.accepts(link)) return;
     const health = this.cluster.needsReport(link) ? await this.#check(link, signal) : undefined;

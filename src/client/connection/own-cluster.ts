@@ -1,17 +1,29 @@
-import { type ClientError, NotReachable } from '../errors.js';
-import { later, unlessAborted } from '../time.js';
+import { type ClientError, NotReachable, withCode } from '../errors.js';
+import { later, TimeUp, unlessAborted, within } from '../time.js';
 import type { Link } from './link.js';
+import { DROPPED_MS, LEAVE_MS } from './liveness.js';
 import { OwnEnclave } from './own-enclave.js';
 import { canShareWork } from './platform.js';
+import { majorityOf, survey } from './survey.js';
 
-/** The delay before asking the other nodes for their cluster and enclave. A program that exits sooner never asks. */
+/** The delay before asking the nodes that missed the first survey. A program that exits sooner never asks. */
 const SURVEY_MS = 1000;
 
 /** A node of another cluster is asked again after this time, because the clusters may have merged. */
 const RECHECK_MS = 1000;
 
+interface Client {
+  readonly timeoutMs: number;
+  warn(message: string): void;
+  /** Makes later calls try this node last. */
+  avoid(url: string): void;
+}
+
 /**
- * Keeps a client to the cluster that it first reached. Otherwise a wrong URL could give a lock a second holder.
+ * Keeps a client to one cluster. Otherwise a wrong URL could give a lock a second holder.
+ *
+ * Before its first call, a client with several URLs chooses the cluster and the enclave of most nodes that answer. If
+ * most of them name no cluster id, the first node that is used with an id sets the cluster.
  *
  * A URL is ours once it has named the same cluster id as another URL of ours. It stays ours if its id changes, so the
  * client follows a merge or a complete restart. A node that names no id is always used.
@@ -21,29 +33,87 @@ const RECHECK_MS = 1000;
 export class OwnCluster {
   readonly enclave: OwnEnclave;
   readonly #links: readonly Link[];
-  readonly #warn: (message: string) => void;
+  readonly #client: Client;
   readonly #ours = new Set<Link>();
   /** The ids that our URLs have named. Only a merge or a complete restart adds one. */
   readonly #ourIds = new Set<string>();
   /** The latest check of the peer list, for each node that reported a different cluster id. */
   readonly #looks = new Map<Link, { readonly atMs: number; readonly isOurs: Promise<boolean> }>();
   readonly #warned = new Set<Link>();
+  #isChosen: boolean;
+  /** The choice that concurrent calls share. */
+  #choosing: Promise<ClientError | undefined> | undefined;
+  #endChoice: (() => void) | undefined;
   #endSurvey: (() => void) | undefined;
 
-  constructor(links: readonly Link[], warn: (message: string) => void) {
-    this.enclave = new OwnEnclave(links, warn);
+  constructor(links: readonly Link[], client: Client) {
+    this.enclave = new OwnEnclave(links, client.warn);
     this.#links = links;
-    this.#warn = warn;
+    this.#client = client;
+    this.#isChosen = links.length === 1;
+  }
+
+  get isChosen(): boolean {
+    return this.#isChosen;
+  }
+
+  /**
+   * Chooses the cluster, and throws if none has a majority. If no node answers soon, this returns without a choice. The
+   * call then checks the nodes in turn, and `refusalOf` chooses.
+   */
+  async choose(leftMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const wait = (limited: AbortSignal) => unlessAborted(this.#choice(undefined), limited);
+    const tie = await within(Math.min(leftMs / 2, DROPPED_MS), signal, wait).catch((error: unknown) => {
+      if (signal?.aborted || !(error instanceof TimeUp)) throw error;
+    });
+    if (tie) throw tie;
+  }
+
+  #choice(known: Link | undefined): Promise<ClientError | undefined> {
+    if (this.#choosing !== undefined && canShareWork()) return this.#choosing;
+    const ended = new AbortController();
+    this.#endChoice = () => ended.abort();
+    this.#choosing = survey(this.#links, known, this.#client.timeoutMs, ended)
+      .finally(() => {
+        this.#choosing = undefined;
+      })
+      .then((answered) => (this.isChosen || answered.length === 0 ? undefined : this.#chooseAmong(answered)));
+    return this.#choosing;
+  }
+
+  #chooseAmong(answered: readonly Link[]): ClientError | undefined {
+    const ids = answered.flatMap(({ report }) => report.clusterId ?? []);
+    const id = majorityOf(ids);
+    const inCluster = answered.filter(({ report }) => (report.clusterId ?? id) === id);
+    const enclaves = inCluster.flatMap(({ report }) => report.enclave || []);
+    const enclave = majorityOf(enclaves);
+    if ((ids.length > 0 && id === undefined) || (enclaves.length > 0 && enclave === undefined))
+      return differentClusters(answered);
+    this.#isChosen = true;
+    this.enclave.choose(enclave);
+    const named = inCluster.filter(({ report }) => report.clusterId !== undefined);
+    if (2 * ids.length >= answered.length) for (const link of named) this.#ours.add(link);
+    this.#avoidAllBut(answered);
+    return undefined;
+  }
+
+  /** Also avoids the nodes that have answered from elsewhere, and warns about them. */
+  #avoidAllBut(answered: readonly Link[]): void {
+    for (const link of this.#links) {
+      const refusal = this.#ours.size === 0 ? this.enclave.refusalOf(link) : this.knownRefusalOf(link);
+      if (refusal !== undefined || !answered.includes(link)) this.#client.avoid(link.url);
+    }
   }
 
   close(): void {
+    this.#endChoice?.();
     this.#endSurvey?.();
     this.#endSurvey = () => {};
   }
 
-  /** Whether the node may be used, as far as its last report tells. The first node that is used sets the cluster. */
+  /** Whether the node may be used, as far as its last report tells. */
   accepts(link: Link): boolean {
-    return link.report.tooOld === undefined && this.enclave.accepts(link) && this.#isInCluster(link);
+    return this.isChosen && link.report.tooOld === undefined && this.enclave.accepts(link) && this.#isInCluster(link);
   }
 
   #isInCluster(link: Link): boolean {
@@ -64,6 +134,10 @@ export class OwnCluster {
 
   /** Returns an error if the node is too old, or belongs to another cluster or enclave. */
   async refusalOf(link: Link, signal: AbortSignal | undefined): Promise<ClientError | undefined> {
+    while (!this.isChosen && link.report.tooOld === undefined && link.report.enclave !== undefined) {
+      const tie = await unlessAborted(this.#choice(link), signal);
+      if (tie !== undefined) return tie;
+    }
     const refusal = link.report.tooOld ?? this.enclave.refusalOf(link);
     if (refusal !== undefined || this.#isInCluster(link)) return refusal;
     if (await unlessAborted(this.#hasPeerOfOurs(link), signal)) this.#ours.add(link);
@@ -73,10 +147,11 @@ export class OwnCluster {
   /** Like `refusalOf`, but sends no request. */
   knownRefusalOf(link: Link): ClientError | undefined {
     const refusal = link.report.tooOld ?? this.enclave.refusalOf(link);
-    if (refusal !== undefined || link.report.clusterId === undefined || this.#isInCluster(link)) return refusal;
+    if (refusal !== undefined || !this.isChosen || link.report.clusterId === undefined || this.#isInCluster(link))
+      return refusal;
     const urls = [...this.#ours].map(({ url }) => url).join(', ');
     const message = `${link.url} belongs to a different cluster than ${urls}, so this client doesn't use it`;
-    if (!this.#warned.has(link)) this.#warn(`${message}; list only the nodes of one cluster`);
+    if (!this.#warned.has(link)) this.#client.warn(`${message}; list only the nodes of one cluster`);
     this.#warned.add(link);
     return new NotReachable(message);
   }
@@ -95,26 +170,35 @@ export class OwnCluster {
 
   /** Called after each answer. Learns the ids of the other nodes early, while they still match. */
   answered(link: Link): void {
+    if (!this.isChosen) return;
     this.enclave.use(link);
     if (this.#ours.size === 0) this.accepts(link);
     if (this.#endSurvey !== undefined || this.#links.length === 1 || !canShareWork()) return;
-    const survey = new AbortController();
+    const closed = new AbortController();
     const cancel = later(SURVEY_MS, () => {
-      for (const other of this.#links) void this.#survey(other, link, survey.signal);
+      for (const other of this.#links) void this.#askLate(other, link, closed.signal);
     });
     this.#endSurvey = () => {
       cancel();
-      survey.abort();
+      closed.abort();
     };
   }
 
-  async #survey(link: Link, first: Link, signal: AbortSignal): Promise<void> {
-    if (link.report.enclave === undefined) await link.http.askReport(signal).catch(() => undefined);
+  async #askLate(link: Link, first: Link, signal: AbortSignal): Promise<void> {
+    // The short timeout keeps this from delaying the program's exit.
+    if (link.report.enclave === undefined) await link.http.askReport(signal, LEAVE_MS).catch(() => undefined);
     this.accepts(first);
     if (this.#ours.size > 0) for (const other of this.#links) this.accepts(other);
-    // Warn now, because another client with these URLs may have started in the other enclave.
     for (const other of this.#links) this.enclave.refusalOf(other);
   }
+}
+
+function differentClusters(links: readonly Link[]): ClientError {
+  const places = links.map(
+    ({ url, report }) => `${url} (cluster ${report.clusterId ?? 'unknown'}, enclave '${report.enclave}')`,
+  );
+  const message = `the URLs lead to different clusters or enclaves, and none has most of them: ${places.join(', ')}`;
+  return withCode(new NotReachable(`${message}; list only the nodes of one enclave`), 'different_clusters');
 }
 
 function addressOf(url: string): string {

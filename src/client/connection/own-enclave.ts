@@ -2,8 +2,8 @@ import { NotReachable } from '../errors.js';
 import type { Link } from './link.js';
 
 /**
- * Keeps a client to the enclave that it first used, because each enclave has its own values and locks. The client
- * changes its enclave only if all its URLs have left it. A node that names no enclave is always used.
+ * Keeps a client to one enclave, because each enclave has its own values and locks. The client changes its enclave
+ * only if all its URLs have left it. A node that names no enclave is always used.
  */
 export class OwnEnclave {
   readonly #links: readonly Link[];
@@ -16,6 +16,11 @@ export class OwnEnclave {
   constructor(links: readonly Link[], warn: (message: string) => void) {
     this.#links = links;
     this.#warn = warn;
+  }
+
+  /** Without a name, the first node that is used sets the enclave. */
+  choose(name: string | undefined): void {
+    this.#name = name;
   }
 
   use(link: Link): void {

@@ -10,7 +10,7 @@ import {
   Refused,
   TooLarge,
 } from '../../../src/client/index.js';
-import { answerWith, asked, hang, reset, unreached, useScriptedFetch } from './scripted-fetch.js';
+import { answerWith, asked, hang, reset, skipClusterChoice, unreached, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -19,6 +19,7 @@ const found = (body: string | Uint8Array<ArrayBuffer>, status = 200) => new Resp
 const hosts = () => asked.map(({ host }) => host);
 
 test('tries the node that answered last first, and fails over to the next', async () => {
+  skipClusterChoice();
   const repram = connect(['a', 'http://b:1/proxy/']);
   answerWith(({ host }) => (host === 'a:8080' ? unreached() : found('x')));
   expect(await repram.get('k')).toBe('x');
@@ -34,6 +35,7 @@ const dataCalls = () =>
   asked.filter(({ path }) => path.startsWith('/v1/data')).map(({ host, ms }) => `${host[0]} ${ms}`);
 
 test('moves on from a hanging node after one second if there are others', async () => {
+  skipClusterChoice();
   const call = connect(['a', 'b', 'c']).get('k');
   answerWith((call) => (call.host === 'c:8080' ? found('x') : hang(call)));
   await vi.advanceTimersByTimeAsync(2000);
@@ -42,6 +44,7 @@ test('moves on from a hanging node after one second if there are others', async 
 });
 
 test('retries a briefly stalled node if the other node fails the call', async () => {
+  skipClusterChoice();
   const call = connect(['a', 'b']).get('k');
   answerWith((call) =>
     call.host === 'b:8080' ? new Response('Full', { status: 507 }) : dataCalls().length < 3 ? hang(call) : found('x'),
@@ -62,6 +65,7 @@ test('fails after ten seconds if the only node hangs', async () => {
 });
 
 test('gives a slow but healthy node its share of the timeout', async () => {
+  skipClusterChoice();
   const call = connect(['a', 'b'], { timeout: 10 }).put('k', 'v');
   answerWith((call) => (call.path === '/v1/health' || call.host === 'b:8080' ? found('x', 201) : hang(call)));
   await vi.advanceTimersByTimeAsync(5000);
@@ -130,6 +134,7 @@ test.each([
 ])(
   'maps %i to its own error class, and fails over only if another node might answer differently',
   async (status, type, count) => {
+    skipClusterChoice();
     answerWith(() => new Response('No', { status }));
     const error = await connect(['a', 'b'])
       .put('k', 'v')

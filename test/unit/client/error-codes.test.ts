@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { answerWith, asked, useScriptedFetch } from './scripted-fetch.js';
+import { answerWith, asked, skipClusterChoice, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -31,6 +31,7 @@ test.each([
   [507, 'storage_full', 'ab'],
   [413, 'result_too_large', 'a'],
 ])('after %i %s, a write has gone to the nodes %s', async (status, code, hosts) => {
+  skipClusterChoice();
   refuseWith(status, 'no', code);
   await errorOf(connect(['a', 'b']).put('k', 'v'));
   const writes = asked.filter(({ method }) => method === 'PUT');

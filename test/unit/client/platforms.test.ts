@@ -5,7 +5,7 @@ import { Liveness } from '../../../src/client/connection/liveness.js';
 import { MajoritySearch } from '../../../src/client/connection/majority.js';
 import type { Nodes } from '../../../src/client/connection/nodes.js';
 import { connect, type Repram } from '../../../src/client/index.js';
-import { answerWith, asked, useScriptedFetch } from './scripted-fetch.js';
+import { answerWith, asked, skipClusterChoice, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -51,6 +51,7 @@ describe('in Next.js', () => {
     const interruption = Object.assign(new Error('this page is dynamic'), { [mark]: value });
 
     test.each(Object.keys(CALLS))('passes through %s, with no retry and no failover', async (name) => {
+      skipClusterChoice();
       const repram = connect(['a', 'b']);
       answerWith(() => new Response('x'));
       await repram.get('earlier');

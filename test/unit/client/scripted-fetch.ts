@@ -1,4 +1,5 @@
-import { afterEach, beforeEach, vi } from 'vitest';
+import { afterEach, beforeEach, onTestFinished, vi } from 'vitest';
+import { OwnCluster } from '../../../src/client/connection/own-cluster.js';
 
 export interface FetchCall {
   readonly method: string;
@@ -40,6 +41,12 @@ export function reset(): never {
 /** Simulates a node that accepts a request and never answers. */
 export function hang({ signal }: FetchCall): Promise<Response> {
   return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
+}
+
+/** For a test about later calls: its clients don't first ask all their nodes which cluster they belong to. */
+export function skipClusterChoice(): void {
+  const chosen = vi.spyOn(OwnCluster.prototype, 'isChosen', 'get').mockReturnValue(true);
+  onTestFinished(() => chosen.mockRestore());
 }
 
 /** Fakes `fetch` and timers for every test in the file. Advance time with `vi.advanceTimersByTimeAsync`. */

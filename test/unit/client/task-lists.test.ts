@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { BadUsage, connect, Full, NotReachable, OutcomeUnknown, TasksNotAdded } from '../../../src/client/index.js';
-import { answerWith, asked, unreached, useScriptedFetch } from './scripted-fetch.js';
+import { answerWith, asked, skipClusterChoice, unreached, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -84,6 +84,7 @@ test.each([
   ['is down', unreached, true],
   ['is busy', () => refusal(503), false],
 ])('a list moves on whole if its node %s', async (_, fail, isFirst) => {
+  skipClusterChoice();
   answerWith(({ host }) => (host === 'a' ? fail() : results(201, 201)));
   expect(await settled(queue('http://a,http://b').addMany([{ value: 'a' }, { value: 'b' }]))).toEqual([ADDED, ADDED]);
   expect([singles(), asked.findLast(isList).path.includes('first=true')]).toEqual([[], isFirst]);

@@ -1,6 +1,15 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { connect, type Repram } from '../../../src/client/index.js';
-import { answerWith, asked, type FetchCall, hang, type Script, unreached, useScriptedFetch } from './scripted-fetch.js';
+import {
+  answerWith,
+  asked,
+  type FetchCall,
+  hang,
+  type Script,
+  skipClusterChoice,
+  unreached,
+  useScriptedFetch,
+} from './scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -101,6 +110,7 @@ test('a wait without a deadline fails if it cannot start within the timeout', as
 });
 
 test('many waits share their pings, and an idle client sends nothing', async () => {
+  skipClusterChoice();
   const [client, abort] = [connect(['a', 'b']), new AbortController()];
   onTestFinished(() => client.close());
   answerWith(empty);

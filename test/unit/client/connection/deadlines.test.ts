@@ -1,6 +1,14 @@
 import { expect, test, vi } from 'vitest';
 import { connect } from '../../../../src/client/index.js';
-import { answerWith, asked, type FetchCall, hang, unreached, useScriptedFetch } from '../scripted-fetch.js';
+import {
+  answerWith,
+  asked,
+  type FetchCall,
+  hang,
+  skipClusterChoice,
+  unreached,
+  useScriptedFetch,
+} from '../scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -68,6 +76,7 @@ test.each([
   ['resets the connection', () => Promise.reject(new Error('reset')), 0],
   ['hangs, and the clock is wrong', hang, -5000],
 ])('if a node %s, the repeat counts only after the first deadline', async (_, fail, aheadMs) => {
+  skipClusterChoice();
   const node = nodeAt(aheadMs);
   answerWith((call) => (call.host === 'a:8080' ? fail(call) : node(call)));
   await after(8000, connect(['a', 'b']).put('k', 1));
@@ -77,6 +86,7 @@ test.each([
 });
 
 test('a write that was never sent moves on at once, and so do calls beside one that waits', async () => {
+  skipClusterChoice();
   const node = nodeAt(0);
   answerWith((call) => (call.host === 'a:8080' ? unreached() : node(call)));
   await connect(['a', 'b']).put('k', 1);

@@ -47,7 +47,7 @@ test.each(CALLS)('%s fails soon with a wrong token, although nodes are dead or s
 });
 
 test.each(CALLS)('%s does not move to another cluster after a denial', async (_, call) => {
-  await expect(call(start({ a: node(403), b: node(200, 'two') }))).rejects.toMatchObject(FORBIDDEN);
+  await expect(call(start({ a: node(403), b: node(200, 'two'), c: node(403) }))).rejects.toMatchObject(FORBIDDEN);
 });
 
 test('a denial is not final while the node that accepted the token is down', async () => {

@@ -6,6 +6,7 @@ import {
   type FetchCall,
   hang,
   type Script,
+  skipClusterChoice,
   unreached,
   useScriptedFetch,
 } from '../scripted-fetch.js';
@@ -89,6 +90,7 @@ describe('if its node is cut off, a client', () => {
     ['is not ready', () => new Response('not ready', { status: 503 })],
     ['refuses the call', (call) => (call.path === '/readyz' ? well(call) : new Response('', { status: 403 }))],
   ])('stays without slowing down while the other node %s, and moves when it recovers', async (_, other) => {
+    skipClusterChoice();
     nodesAre({ a: cutOff, b: other });
     const repram = connect(['a', 'b']);
     const first = repram.get('k');

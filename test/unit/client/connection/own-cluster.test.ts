@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { connect } from '../../../../src/client/index.js';
+import { connect, type Repram } from '../../../../src/client/index.js';
 import { answerWith, asked, hang, unreached, useScriptedFetch } from '../scripted-fetch.js';
 
 useScriptedFetch();
@@ -7,7 +7,7 @@ useScriptedFetch();
 /** Each node's cluster id, or how it fails. A read returns the node's name. */
 type States = Record<string, string | undefined | typeof hang>;
 
-async function start(states: States, peers: readonly string[] = []) {
+function open(states: States, peers: readonly string[] = []) {
   answerWith((call) => {
     const state = states[call.host.charAt(0)];
     if (typeof state === 'function') return state(call);
@@ -23,9 +23,104 @@ async function start(states: States, peers: readonly string[] = []) {
   const onWarning = vi.fn();
   const repram = connect(Object.keys(states), { onWarning });
   onTestFinished(() => repram.close());
-  await repram.put('k', 'x');
   return { repram, onWarning };
 }
+
+/** Makes the first call while only `a` answers. */
+async function start(states: States, peers: readonly string[] = []) {
+  const [later, client] = [{ ...states }, open(states, peers)];
+  for (const name of Object.keys(states).slice(1)) states[name] = unreached;
+  await client.repram.put('k', 'x');
+  Object.assign(states, later);
+  return client;
+}
+
+const calledNodes = () => asked.flatMap(({ host, path }) => (path === '/v1/health' ? [] : host.charAt(0))).join('');
+
+const CALLS = Object.entries<(repram: Repram) => Promise<unknown>>({
+  get: (repram) => repram.get('k'),
+  put: (repram) => repram.put('k', 'x'),
+  increment: (repram) => repram.increment('k'),
+  claim: (repram) => repram.claim('k'),
+  wait: (repram) => repram.wait('k'),
+  keys: (repram) => repram.keys(''),
+  take: (repram) => repram.queue('q').take(),
+  watch: (repram) => repram.watch('').next(),
+  mirror: (repram) => repram.mirror('').ready(),
+});
+
+test.each(CALLS)('a first %s throws if no cluster has most of the nodes that answer', async (name, call) => {
+  const { repram } = open({ a: unreached, b: 'two', c: 'one', d: unreached });
+  const thrown = expect(call(repram)).rejects.toMatchObject({ code: 'different_clusters' });
+  await Promise.all([thrown, vi.advanceTimersByTimeAsync(name === 'mirror' ? 60_000 : 100)]);
+  expect(calledNodes()).toBe('');
+});
+
+test.each(CALLS)('a first %s skips a first URL that leads to another cluster', async (_, call) => {
+  const { repram, onWarning } = open({ a: 'two', b: 'one', c: 'one' });
+  void call(repram).catch(String);
+  await vi.advanceTimersByTimeAsync(100);
+  expect(asked.filter(({ host, path }) => host === 'a:8080' && !/health|topology/.test(path))).toEqual([]);
+  expect(calledNodes()).toMatch(/[bc]/);
+  expect(onWarning).toHaveBeenCalledWith(expect.stringContaining('http://a:8080 belongs to a different cluster'));
+});
+
+test.each<[string, States, string, number]>([
+  ['a dead first node and a wrong second one', { a: unreached, b: 'two', c: 'one', d: 'one' }, 'c', 0],
+  ['a dead node of two', { a: unreached, b: 'one' }, 'b', 0],
+  ['a frozen last node of three', { a: 'one', b: 'one', c: hang }, 'a', 0],
+  ['a frozen first node of three', { a: hang, b: 'one', c: 'one' }, 'b', 250],
+  ['a frozen node of two', { a: 'one', b: hang }, 'a', 1000],
+  ['nodes without an id', { a: undefined, b: undefined, c: hang }, 'a', 0],
+  ['one node with an id', { a: undefined, b: undefined, c: 'one' }, 'a', 0],
+])('the first call with %s', async (_, states, node, ms) => {
+  const { repram } = open(states);
+  const [value] = await Promise.all([repram.get('k'), vi.advanceTimersByTimeAsync(ms)]);
+  expect([value, asked.at(-1)?.ms]).toEqual([node, ms]);
+});
+
+test('concurrent first calls share one survey, and one URL needs none', async () => {
+  const { repram } = open({ a: 'one', b: 'one' });
+  await Promise.all([repram.get('k'), repram.get('l')]);
+  await open({ c: 'one' }).repram.get('k');
+  expect(asked.map(({ host }) => host.charAt(0)).join('')).toBe('abaac');
+});
+
+test('a client chooses later if its first call finds no node, or a tie', async () => {
+  const states: States = { a: unreached, b: unreached, c: unreached };
+  const { repram } = open(states);
+  await expect(repram.get('k')).rejects.toMatchObject({ code: 'not_reachable' });
+  Object.assign(states, { a: 'two', b: 'one' });
+  await expect(repram.get('k')).rejects.toMatchObject({ code: 'different_clusters' });
+  states.c = 'one';
+  expect(await repram.get('k')).toBe('b');
+});
+
+test('calls with short deadlines get past a frozen node', async () => {
+  const { repram } = open({ a: hang, b: 'one' });
+  const aborted = new AbortController();
+  void repram.get('k', { signal: aborted.signal }).catch(String);
+  await vi.advanceTimersByTimeAsync(50);
+  aborted.abort();
+  await vi.advanceTimersByTimeAsync(1000);
+  expect(await repram.get('k')).toBe('b');
+});
+
+test('closing the client ends the survey', async () => {
+  const { repram } = open({ a: 'one', b: hang });
+  const aborted = new AbortController();
+  void repram.get('k', { signal: aborted.signal }).catch(String);
+  await vi.advanceTimersByTimeAsync(50);
+  aborted.abort();
+  await repram.close();
+  await vi.advanceTimersByTimeAsync(0);
+  expect(vi.getTimerCount()).toBe(0);
+});
+
+test("a framework's interruption passes through the survey", async () => {
+  const interruption = Object.assign(new Error('this page is dynamic'), { digest: 'DYNAMIC_SERVER_USAGE' });
+  await expect(open({ a: () => Promise.reject(interruption), b: 'one' }).repram.get('k')).rejects.toBe(interruption);
+});
 
 const OTHER = 'http://b:8080 belongs to a different cluster than http://a:8080';
 
@@ -64,7 +159,6 @@ test('a node that names no cluster is used', async () => {
 test('a client follows a new id, even if its first node never comes back', async () => {
   const states: States = { a: 'one', b: 'one', c: unreached };
   const { repram, onWarning } = await start(states);
-  expect(asked).toHaveLength(1);
   await vi.advanceTimersByTimeAsync(1000);
   Object.assign(states, { a: unreached, b: 'two', c: 'two' });
   await repram.put('k', 'x');

@@ -45,9 +45,9 @@ test.each(['', 'bc', 'abc'])("a client skips another enclave, and warns once (up
 });
 
 test('a call waits for its silent node rather than move to another enclave', async () => {
-  const states: States = { a: 'öst', b: 'west' };
+  const states: States = { a: 'öst', b: unreached };
   const { repram } = await start(states);
-  states.a = hang;
+  Object.assign(states, { a: hang, b: 'west' });
   await Promise.all([expect(repram.get('k')).rejects.toThrow(OTHER), vi.advanceTimersByTimeAsync(11_000)]);
 });
 
@@ -58,6 +58,13 @@ test('a first URL that was dead does not choose the enclave, and causes a warnin
   await vi.advanceTimersByTimeAsync(1000);
   expect(onWarning).toHaveBeenCalledExactlyOnceWith(expect.stringContaining(OTHER));
   expect(await repram.get('k')).toBe('a');
+});
+
+test.each(['', 'abc'])("a client uses the enclave of most URLs, or throws (upstream nodes: '%s')", async (old) => {
+  await expect(start({ a: 'west', b: 'öst' }, old)).rejects.toMatchObject({ code: 'different_clusters' });
+  const { repram } = await start({ a: 'west', b: 'öst', c: 'öst' }, old);
+  expect(await repram.get('k')).toBe('b');
+  expect(asked.filter(({ host, path }) => host === 'a:8080' && path !== '/v1/health')).toEqual([]);
 });
 
 test('a node that names no enclave is used', async () => {

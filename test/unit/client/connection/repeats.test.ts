@@ -8,6 +8,7 @@ import {
   hang,
   reset,
   type Script,
+  skipClusterChoice,
   unreached,
   useScriptedFetch,
 } from '../scripted-fetch.js';
@@ -145,6 +146,8 @@ function slowLines(roundTripMs: number, needsHandshakes: boolean): void {
 test.each([1200, 1800, 2600].flatMap((ms) => [[ms, false] as const, [ms, true] as const]))(
   'with three URLs and a round trip of %i ms, first changes stay with their node (handshakes: %s)',
   async (roundTripMs, needsHandshakes) => {
+    // The choice would prefer the nodes that answer much sooner.
+    if (needsHandshakes) skipClusterChoice();
     slowLines(roundTripMs, needsHandshakes);
     expect(await outcomeOf(connect(['a', 'b', 'c']).put('k', 'x'))).toMatchObject({ quorum: true });
     expect(await outcomeOf(connect(['a', 'b', 'c']).increment('k'))).toMatchObject({ value: 1 });

@@ -1,8 +1,9 @@
-import { expect, test, vi } from 'vitest';
+import { beforeEach, expect, test, vi } from 'vitest';
 import { connect, type Repram } from '../../../../src/client/index.js';
-import { answerWith, asked, hang, unreached, useScriptedFetch } from '../scripted-fetch.js';
+import { answerWith, asked, hang, skipClusterChoice, unreached, useScriptedFetch } from '../scripted-fetch.js';
 
 useScriptedFetch();
+beforeEach(skipClusterChoice);
 
 const URLS = ['http://a:8080', 'http://b:8080', 'http://c:8080'];
 
