@@ -359,11 +359,14 @@ export class SessionCalls {
   }
 
   #readElsewhere(session: Session, call: DecodedCall, declared: ReadCall, read: Promise<AnyRead>): void {
-    const startedMs = session.begin();
+    // The own copy is usually as large as the answer.
+    const own = declared.sendsValue ? this.#parts.core.store.get(call.key as string) : undefined;
+    const expectedBytes = Math.min(own?.bytes.byteLength ?? 0, MAX_BODY_BYTES);
+    const startedMs = session.begin(expectedBytes);
     void read
       .then((outcome) => answerToRead(call, declared, outcome))
       .catch((error: unknown) => this.#failed(call, error))
-      .then((answer) => session.end(call.operation, answer, startedMs));
+      .then((answer) => session.end(call.operation, answer, startedMs, expectedBytes));
   }
 }
 

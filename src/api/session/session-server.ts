@@ -123,8 +123,7 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
   };
 
   /**
-   * Enforces `#maxUnreadBytes`. Backpressure limits local reads, but quorum reads that are already in progress can
-   * all finish at once.
+   * Enforces `#maxUnreadBytes`. Backpressure limits reads, but many waits can end at once.
    */
   #limitUnread(): void {
     let all = 0;
@@ -133,9 +132,10 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
       all += session.unreadBytes;
       if (session.unreadBytes > (most?.unreadBytes ?? 0)) most = session;
     }
-    if (all <= this.#maxUnreadBytes) return;
+    if (most === undefined || all <= this.#maxUnreadBytes) return;
     this.#counters.repram_sessions_displaced_total.inc();
-    most?.cut();
+    this.#open.delete(most);
+    most.cut();
   }
 
   /** Whether clients should go to another node. */

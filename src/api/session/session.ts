@@ -14,6 +14,9 @@ export const MAX_CALLS = 1024;
  */
 export const MAX_UNREAD_BYTES: number = 128 * 1024;
 
+/** A session also stops once its reads in progress will return this many bytes. They may all finish at once. */
+const MAX_EXPECTED_BYTES = 1024 * 1024;
+
 /** Close codes (RFC 6455 section 7.4.1). */
 const GOING_AWAY = 1001;
 const POLICY = 1008;
@@ -75,6 +78,7 @@ export class Session {
   #answers: CallAnswer[] = [];
   #answerBytes = 0;
   #underWay = 0;
+  #expectedBytes = 0;
   #isRefused = false;
 
   constructor(line: SessionLine, address: string, owner: SessionOwner) {
@@ -96,12 +100,14 @@ export class Session {
   }
 
   /** Registers a call that `end` will answer later. Returns the call's start time. */
-  begin(): number {
+  begin(expectedBytes = 0): number {
+    this.#expectedBytes += expectedBytes;
     this.#underWay++;
     return this.usedMs;
   }
 
-  end(operation: number, answer: CallAnswer, startedMs: number): void {
+  end(operation: number, answer: CallAnswer, startedMs: number, expectedBytes = 0): void {
+    this.#expectedBytes -= expectedBytes;
     this.#underWay--;
     this.answer(operation, answer, startedMs);
   }
@@ -146,7 +152,8 @@ export class Session {
   }
 
   get #hasCapacity(): boolean {
-    return this.#underWay < MAX_CALLS && this.#answerBytes + this.unreadBytes < MAX_UNREAD_BYTES;
+    const mayStart = this.#underWay < MAX_CALLS && this.#expectedBytes < MAX_EXPECTED_BYTES;
+    return mayStart && this.#answerBytes + this.unreadBytes < MAX_UNREAD_BYTES;
   }
 
   /** Starts queued calls while there is capacity. */

@@ -162,19 +162,30 @@ describe('a session', () => {
   });
 });
 
-test('a session is dropped if unread quorum answers use too much memory', async () => {
+test('a session gets every answer to many quorum reads of a large value', async () => {
   const node = await startTestNode();
-  await expect.poll(async () => (await ask(node.port, 'GET', '/readyz')).status).toBe(200);
-  const sessions = [await openSession(node.port), await openSession(node.port)];
-  const [first] = sessions;
-  first?.ws.send(encodeCalls([[0, { operation: PUT, key: 'long', body: 'x'.repeat(MAX_BODY_BYTES) }]]));
-  await waitUntil(() => first?.answers.size === 1);
+  await node.client.put('long', 'x'.repeat(MAX_BODY_BYTES));
+  const { ws, answers } = await openSession(node.port);
   const call = { operation: GET, key: 'long', isQuorum: true };
-  const many = encodeCalls(Array.from({ length: MAX_CALLS }, (_, id) => [id, call]));
+  ws.send(encodeCalls(Array.from({ length: 2 * MAX_CALLS }, (_, id) => [id, call])));
+  await waitUntil(() => answers.size === 2 * MAX_CALLS);
+  expect(new Set([...answers.values()].map(({ status }) => status))).toEqual(new Set([200]));
+  ws.terminate();
+  await node.stop();
+});
+
+test('a session is dropped if unread answers use too much memory', async () => {
+  const node = await startTestNode();
+  await node.ready;
+  const sessions = [await openSession(node.port), await openSession(node.port)];
+  const call = { operation: WAIT, key: 'long', ttl: 60 };
+  const many = encodeCalls(Array.from({ length: 750 }, (_, id) => [id, call]));
   for (const { ws } of sessions) {
     ws.pause();
     ws.send(many);
   }
+  await expect.poll(() => metric(node.port, 'repram_waits')).toBe(1500);
+  await ask(node.port, 'PUT', '/v1/data/long', { body: 'x'.repeat(MAX_BODY_BYTES) });
   await expect.poll(() => metric(node.port, 'repram_sessions_displaced_total')).toBe(1);
   await expect.poll(() => metric(node.port, 'repram_sessions_open')).toBe(1);
   for (const { ws } of sessions) ws.terminate();
