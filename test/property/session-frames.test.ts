@@ -56,6 +56,7 @@ describe('session calls', () => {
         canFailOver: false,
         wantsMarks: false,
         isInLine: false,
+        isLock: false,
         isData: false,
         isCache: false,
         ttlSeconds,

@@ -99,7 +99,7 @@ describe('locks', () => {
       if (call.method === 'DELETE') meanwhile.push((await cli('put own v')).code, (await cli('rm own')).code);
       return request(call);
     };
-    expect((await cli('claim own -- true', { answer: intruding })).code).toBe(0);
+    expect((await cli('claim own -- node --version', { answer: intruding })).code).toBe(0);
     expect(meanwhile).toEqual([1, 1]);
   });
 

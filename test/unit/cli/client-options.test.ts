@@ -47,7 +47,8 @@ describe('every client command', () => {
     [['put', 'k', 'v'], answer(201, '', { 'x-original-ttl': '600' }), 'stored\n'],
     [['ls'], jsonAnswer({ keys: ['k'] }), 'k\n'],
   ])('%j fails over to the next node after a 503', async (args, given, stdout) => {
-    const world = { answer: ({ origin }: HttpCall) => (origin === 'http://h:1' ? answer(503) : given) };
+    const healthy = (path: string) => (path.startsWith('/v1/health') ? jsonAnswer({ status: 'healthy' }) : given);
+    const world = { answer: ({ origin, path }: HttpCall) => (origin === 'http://h:1' ? answer(503) : healthy(path)) };
     expect(await run(world, ...args, '--url', 'h:1,g:2')).toMatchObject({ code: 0, stdout });
   });
 
