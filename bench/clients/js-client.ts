@@ -3,13 +3,14 @@ import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Repram } from '../../src/client/types.js';
 import { EXISTING_KEYS, keyOf } from '../keys.js';
-import type { ClientOrder, ClientSetup } from './orders.js';
+import { type ClientOrder, type ClientSetup, isRead } from './orders.js';
 
 type Calls = Readonly<Record<ClientOrder['call'], (key: string) => Promise<boolean>>>;
 
 const VALUE = new Uint8Array(1024).fill(120);
 const HOUR_MS = 3_600_000;
 const BRIEF = { ttl: 30 };
+const LOCAL = { quorum: false };
 const HOLDER = VALUE.subarray(0, 32);
 /** The built package, as a program would load it. */
 const PACKAGE: string = 'repram-node/client';
@@ -29,6 +30,7 @@ async function repramCalls({ ports, secure }: ClientSetup): Promise<Calls> {
       return true;
     },
     get: async (key) => (await repram.getBytes(key))?.length === VALUE.length,
+    getLocal: async (key) => (await repram.getBytes(key, LOCAL))?.length === VALUE.length,
   };
 }
 
@@ -45,6 +47,7 @@ async function natsCalls({ ports, secure }: ClientSetup): Promise<Calls> {
   // The servers first have to elect a leader.
   const bucket = await untilDone(open);
   const create = async (key: string): Promise<boolean> => (await bucket.create(key, VALUE)) > 0;
+  const get = async (key: string): Promise<boolean> => (await bucket.get(key))?.value.length === VALUE.length;
   return {
     put: async (key) => (await bucket.put(key, VALUE)) > 0,
     create,
@@ -54,7 +57,8 @@ async function natsCalls({ ports, secure }: ClientSetup): Promise<Calls> {
       await bucket.delete(key, { previousSeq: await bucket.create(key, HOLDER) });
       return true;
     },
-    get: async (key) => (await bucket.get(key))?.value.length === VALUE.length,
+    get,
+    getLocal: get,
   };
 }
 
@@ -73,7 +77,7 @@ async function rateOf(calls: Calls, { call, atOnce, first, count, seconds = Infi
   let next = 0;
   const work = async (): Promise<void> => {
     while (next < count && performance.now() - startMs < 1000 * seconds) {
-      const index = call === 'get' ? next++ % EXISTING_KEYS.count : first + next++;
+      const index = isRead(call) ? next++ % EXISTING_KEYS.count : first + next++;
       if (!(await calls[call](keyOf(index)))) throw new Error(`${call} of ${keyOf(index)} failed`);
     }
   };

@@ -18,8 +18,11 @@ export interface ClientSetup {
 
 /** One line of JSON on the program's standard input. It answers with a line that holds the calls per second. */
 export interface ClientOrder {
-  /** `createBrief` creates a key with a TTL of 30 s. `lock` takes and releases a lock with a new name. */
-  readonly call: 'put' | 'create' | 'createBrief' | 'lock' | 'get';
+  /**
+   * `createBrief` creates a key with a TTL of 30 s. `lock` takes and releases a lock with a new name. `getLocal` reads
+   * the node's own copy. On the other systems, it is the same as `get`.
+   */
+  readonly call: 'put' | 'create' | 'createBrief' | 'lock' | 'get' | 'getLocal';
   readonly atOnce: number;
   /** The indexes for `keyOf`. Reads cycle through the existing keys instead. */
   readonly first: number;
@@ -27,6 +30,8 @@ export interface ClientOrder {
   /** Stops after this time, even if keys are left. JavaScript only. */
   readonly seconds?: number;
 }
+
+export const isRead = (call: ClientOrder['call']): boolean => call === 'get' || call === 'getLocal';
 
 /** An order for `contention/client.ts`. */
 export interface ContentionOrder {

@@ -5,7 +5,14 @@ import { EXISTING_KEYS, NewKeys } from '../keys.js';
 import type { MeasurementPlan, MeasurementResult, Sample, Subject } from '../measurement.js';
 import { bound } from '../rivals/system.js';
 import { type TakeTurns, type TargetConditions, warmUp } from '../rivals/targets.js';
-import type { ClientOrder, ClientSetup, ContentionOrder, FailoverOrder, JobOrder } from './orders.js';
+import {
+  type ClientOrder,
+  type ClientSetup,
+  type ContentionOrder,
+  type FailoverOrder,
+  isRead,
+  type JobOrder,
+} from './orders.js';
 import type { UsePorts } from './servers.js';
 
 /** A client program and the servers that it talks to. */
@@ -39,7 +46,7 @@ export function measureCalls(
   return withRunning(programs, (runs + 1) * 2, async (running) => {
     for (const { rateOf } of running) await rateOf({ call: 'put', atOnce: 64, ...EXISTING_KEYS });
     const results = new Map<CallRow, MeasurementResult>();
-    for (const row of rows.toSorted((a, b) => Number(a.call !== 'get') - Number(b.call !== 'get'))) {
+    for (const row of rows.toSorted((a, b) => Number(isRead(b.call)) - Number(isRead(a.call)))) {
       await takeTurns(warmUp(planOf(row, warmUpSeconds)), running, 1);
       results.set(row, await takeTurns(planOf(row, loadSeconds), running, runs));
     }
@@ -54,7 +61,7 @@ function planOf({ call, atOnce, title, target, perSecond }: CallRow, seconds: nu
     title,
     figures: [{ id, title, unit: '/s', better: 'higher', target }],
     run: async ({ newKeys, rateOf }) => {
-      const keys = call === 'get' ? { first: 0, count: seconds * perSecond } : newKeys.take(seconds * perSecond);
+      const keys = isRead(call) ? { first: 0, count: seconds * perSecond } : newKeys.take(seconds * perSecond);
       return { [id]: await rateOf({ call, atOnce, ...keys }) };
     },
   };

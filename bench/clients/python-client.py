@@ -27,11 +27,16 @@ def calls_of(setup: Dict[str, Any], is_async: bool) -> Calls:
     if setup["system"] == "repram":
         repram = importlib.import_module("repram")
         client = (repram.connect_async if is_async else repram.connect)([f"127.0.0.1:{p}" for p in setup["ports"]])
-        return {"put": lambda key: client.put(key, VALUE), "get": client.get_bytes}
+        return {
+            "put": lambda key: client.put(key, VALUE),
+            "get": client.get_bytes,
+            "getLocal": lambda key: client.get_bytes(key, quorum=False),
+        }
     redis = importlib.import_module("redis.asyncio" if is_async else "redis").Redis(port=setup["ports"][0])
     return {
         "put": lambda key: redis.pipeline(transaction=False).set(key, VALUE, ex=HOUR).wait(1, WAIT_MS).execute(),
         "get": redis.get,
+        "getLocal": redis.get,
     }
 
 
@@ -51,7 +56,8 @@ async def main() -> None:
     for line in sys.stdin:
         order = json.loads(line)
         name, count = order["call"], order["count"]
-        keys = iter([key_of(i % EXISTING_KEYS if name == "get" else order["first"] + i) for i in range(count)])
+        is_read = name in ("get", "getLocal")
+        keys = iter([key_of(i % EXISTING_KEYS if is_read else order["first"] + i) for i in range(count)])
         start = time.perf_counter()
         if order["atOnce"] == 1:
             for key in keys:

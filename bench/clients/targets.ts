@@ -31,8 +31,10 @@ const OURS: Subject = { label: 'repram-node', template: CLI };
 const JS_ROWS: readonly CallRow[] = [
   { title: 'writes, 64 at a time', call: 'put', atOnce: 64, perSecond: 8000, target: '≥ 1.2× NATS' },
   { title: 'writes, one at a time', call: 'put', atOnce: 1, perSecond: 1000, target: '≥ 0.9× NATS' },
-  { title: 'reads, 64 at a time', call: 'get', atOnce: 64, perSecond: 15_000, target: '≥ 2× NATS' },
-  { title: 'reads, one at a time', call: 'get', atOnce: 1, perSecond: 3000, target: '≥ 2× NATS' },
+  { title: 'reads, 64 at a time', call: 'get', atOnce: 64, perSecond: 15_000, target: '≥ 3× NATS' },
+  { title: 'reads, one at a time', call: 'get', atOnce: 1, perSecond: 3000, target: '≥ 0.8× NATS' },
+  { title: 'local reads, 64 at a time', call: 'getLocal', atOnce: 64, perSecond: 15_000, target: '≥ 2× NATS' },
+  { title: 'local reads, one at a time', call: 'getLocal', atOnce: 1, perSecond: 3000, target: '≥ 2× NATS' },
   { title: 'creates, one at a time', call: 'create', atOnce: 1, perSecond: 600, target: '≥ 0.6× NATS' },
 ];
 
@@ -72,7 +74,8 @@ const javascript: TargetMeasurement = {
 };
 
 const PYTHON_ROWS: readonly CallRow[] = [
-  { title: 'reads, one at a time', call: 'get', atOnce: 1, perSecond: 4000, target: '≥ 0.5× Redis' },
+  { title: 'reads, one at a time', call: 'get', atOnce: 1, perSecond: 2000, target: '≥ 0.25× Redis' },
+  { title: 'local reads, one at a time', call: 'getLocal', atOnce: 1, perSecond: 4000, target: '≥ 0.5× Redis' },
   { title: 'writes, one at a time', call: 'put', atOnce: 1, perSecond: 1000, target: '≥ 0.25× Redis' },
   { title: 'asyncio: reads, 64 at a time', call: 'get', atOnce: 64, perSecond: 4000, target: '≥ 0.5× Redis' },
   { title: 'asyncio: writes, 64 at a time', call: 'put', atOnce: 64, perSecond: 3000, target: '≥ 0.5× Redis' },
