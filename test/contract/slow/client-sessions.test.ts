@@ -36,7 +36,7 @@ async function story(repram: Repram): Promise<unknown[]> {
   await take(repram.get('a/../b'));
   await take(repram.getEntry('a/../b'));
   await take(repram.getInfo('a/../b'));
-  await take(repram.put('a/../b', { any: 'json' }, { ttl: 1 }));
+  await take(repram.put('a/../b', { any: 'json' }, { ttl: 1, exactTtl: false }));
   await take(repram.getJson('a/../b', { quorum: true }));
   await take(repram.put('bytes', bytes));
   await take(repram.getBytes('bytes'));
