@@ -42,6 +42,7 @@ export interface Facts {
   readonly version: string;
   /** Fencing number. Only conditional writes have one. */
   readonly fence?: number | undefined;
+  readonly lock?: true | undefined;
 }
 
 /** Reads value metadata from the headers. Older nodes send no ETag, so the write time serves as the version. */
@@ -121,6 +122,7 @@ export class ReadEntry extends Content implements Entry {
   readonly expiresIn: number;
   readonly createdAt: Date;
   readonly version: string;
+  declare readonly lock?: true;
 
   /** @param bytes the result of decrypting the value, if the client has a secret */
   constructor(
@@ -134,6 +136,7 @@ export class ReadEntry extends Content implements Entry {
     this.expiresIn = facts.expiresIn;
     this.createdAt = new Date(facts.createdMs);
     this.version = facts.version;
+    if (facts.lock) this.lock = true;
   }
 }
 

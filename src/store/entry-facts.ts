@@ -1,7 +1,7 @@
 import { hash as digest } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import type { Entry } from '../basics/entry.js';
-import { isDeletion, isShareable } from '../basics/version.js';
+import { isDeletion, isLock, isShareable } from '../basics/version.js';
 import { EntryHash } from '../wire/key-space.js';
 import type { EntryFacts } from './key-json.js';
 
@@ -64,6 +64,7 @@ export function factsOf(entry: Entry, nowMs: number): EntryFacts {
     original_ttl: ttlSeconds,
     remaining_ttl: remainingSeconds(entry, nowMs),
     etag: entityTag(entry),
+    ...(isLock(entry.version) && { lock: true }),
   };
 }
 

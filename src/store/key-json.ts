@@ -8,6 +8,7 @@ export const entryFacts = z.object({
   original_ttl: whole.describe('The TTL that the node applied, in seconds.'),
   remaining_ttl: whole.describe('Seconds until the value expires.'),
   etag: z.string().describe('The ETag, including its quotes.'),
+  lock: z.literal(true).optional().describe('Present if the value is marked as a lock.'),
 });
 /** A value's metadata, as shown in listings and events. */
 export type EntryFacts = Infer<typeof entryFacts>;

@@ -110,9 +110,9 @@ export class KeyChanges {
   }
 
   /** Copies field by field, because an object spread would take longer than the rest of the write path. */
-  #written({ key, size, original_ttl, remaining_ttl, etag }: EntryFacts): void {
+  #written({ key, size, original_ttl, remaining_ttl, etag, lock }: EntryFacts): void {
     const id = this.lastId + 1;
-    this.#add({ id, at: this.#now(), kind: 'written', key, size, original_ttl, remaining_ttl, etag });
+    this.#add({ id, at: this.#now(), kind: 'written', key, size, original_ttl, remaining_ttl, etag, lock });
   }
 
   /** Changes in the same millisecond share one string, because formatting a date is slow. */

@@ -234,7 +234,7 @@ const PAGING = [
   optional('query', 'prefix', 'Only list keys that start with this prefix.'),
   optional('query', 'cursor', 'The `next_cursor` from the previous response.'),
   optional('query', 'limit', 'Maximum number of keys to return. Defaults to all.', { type: 'integer', minimum: 1 }),
-  optional('query', 'details', 'Include each key’s size, TTL and `ETag`.', FLAG),
+  optional('query', 'details', 'Include each key’s size, TTL and `ETag`, and `lock: true` for a lock.', FLAG),
 ];
 
 /** Parameters for resuming an event stream. */

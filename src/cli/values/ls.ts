@@ -83,9 +83,10 @@ function jsonEnd(count: number, cursor: string | undefined): string {
 
 function jsonOf(item: Item): string | object {
   if (typeof item === 'string') return item;
-  const { key, size, ttl, expiresIn, version } = item;
+  const { key, size, ttl, expiresIn, version, lock } = item;
   // Older nodes send no ETag.
-  return { key, size, original_ttl: ttl, remaining_ttl: expiresIn, ...(version.startsWith('"') && { etag: version }) };
+  const etag = version.startsWith('"') ? version : undefined;
+  return { key, size, original_ttl: ttl, remaining_ttl: expiresIn, etag, lock };
 }
 
 function headerLines({ isTty }: CliOutput, { long }: LsFlags): string[] {

@@ -1,6 +1,6 @@
 import type { Cipher } from '../../client/cipher.js';
 import { Content, readableBytes } from '../../client/entry.js';
-import { Busy, Full, hasCode, OutcomeUnknown, Refused } from '../../client/errors.js';
+import { Busy, hasCode, OutcomeUnknown, Refused } from '../../client/errors.js';
 import type { Entry, HoldOptions, Repram } from '../../client/types.js';
 import { claimIn } from '../../mcp/claim-text.js';
 import { forEachPaced } from './paced.js';
@@ -13,9 +13,6 @@ const MAX_BLOCKED = 1000;
 
 /** `put --if-absent` and 0.9.0 don't mark their locks, so the manual asks for this word in the key. */
 const LOCK_KEY = /(^|[/:._-])locks?($|[/:._-])/;
-
-/** No value has this ETag. */
-const NEVER = '"never"';
 
 export interface SweepOptions extends HoldOptions {
   readonly cipher: Cipher | undefined;
@@ -37,7 +34,7 @@ export class KeptKeys {
 /** Leaves out the value, so that deletes in flight take little memory. */
 interface Target {
   readonly key: string;
-  /** The version that doesn't look like a lock. Absent if any version may go. */
+  /** The version that is known not to be a lock. Absent if any version may go. */
   readonly etag?: string;
 }
 
@@ -84,7 +81,8 @@ export class Sweep {
 
   /** Returns `undefined` and counts the key if it must be kept. */
   async #check(entry: Entry): Promise<Target | undefined> {
-    const [{ key, version }, { cipher }] = [entry, this.#options];
+    const [{ key, version, lock }, { cipher }] = [entry, this.#options];
+    if (lock) return void this.locks.add(key);
     const content =
       cipher && entry.encrypted ? new Content(key, await cipher.tryDecrypt(key, entry.bytes()), true) : entry;
     const bytes = readableBytes(content);
@@ -103,7 +101,10 @@ export class Sweep {
     if (etag === undefined) return;
     // The value has changed or expired.
     const entry = await this.#client.getEntry(key, { quorum: true });
-    const target = entry && (await this.#check(entry));
+    if (entry === undefined) return;
+    // Only `getMany` shows the mark, but on a node of 0.9.0 only `getEntry` is current.
+    if ((await this.#client.getMany([key], { quorum: true })).get(key)?.lock) return this.locks.add(key);
+    const target = await this.#check(entry);
     if (target === undefined) return;
     return attempt < MAX_ATTEMPTS ? this.#delete(target, attempt + 1) : this.changing.add(key);
   }
@@ -133,11 +134,6 @@ export class Sweep {
         throw error;
       });
     }
-    // A listing doesn't show the mark, and a node accepts a delete with an ETag. But it refuses any write to a lock, so
-    // we first send a write whose condition can't hold.
-    await client.replace(key, '', { etag: NEVER, hold: false }).catch((error: unknown) => {
-      if (!(error instanceof Full)) throw error;
-    });
     return client.delete(key, { hold, etag });
   }
 

@@ -71,8 +71,9 @@ export function infoOf({
   original_ttl: ttl,
   remaining_ttl: expiresIn,
   etag: version,
+  lock,
 }: ValueMetadata): KeyInfo {
-  return { key, size, ttl, expiresIn, version };
+  return { key, size, ttl, expiresIn, version, ...(lock && { lock }) };
 }
 
 /**

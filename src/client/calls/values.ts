@@ -37,14 +37,22 @@ export class Values {
   }
 
   /** Returns `undefined` if the key has no value by now. */
-  async entryOf(item: Item, { signal, urls, isCurrent }: Limits): Promise<Entry | undefined> {
+  async entryOf(item: Item, limits: Limits): Promise<Entry | undefined> {
     if (item === undefined) return undefined;
     const key = typeof item === 'string' ? item : item.key;
-    const answer =
-      included(item) ??
-      (await this.#nodes.ask({ method: 'GET', path: dataPath(key), value: { key }, isCurrent, signal }, urls));
+    const answer = included(item) ?? (await this.#readAlone(key, item, limits));
     if (answer.status === 404) return undefined;
     return new ReadEntry(key, answer, await this.#cipher?.tryDecrypt(key, answer.bytes));
+  }
+
+  /** A single read doesn't show the mark of a lock, so the mark comes from the item, or from a newer item. */
+  async #readAlone(key: string, item: Item, limits: Limits): Promise<ClientAnswer> {
+    const { signal, urls, isCurrent } = limits;
+    const request = { method: 'GET', path: dataPath(key), value: { key }, isCurrent, signal } as const;
+    const answer = await this.#nodes.ask(request, urls);
+    if (typeof item !== 'object' || answer.status === 404) return answer;
+    const [latest] = item.etag === answer.facts.version ? [item] : await this.#ask([key], limits);
+    return typeof latest === 'object' && latest.lock ? { ...answer, facts: { ...answer.facts, lock: true } } : answer;
   }
 
   /** Yields one result for each item, in order. */

@@ -24,6 +24,7 @@ export interface ValueMetadata extends InlineValue {
   readonly original_ttl: number;
   readonly remaining_ttl: number;
   readonly etag: string;
+  readonly lock?: true;
   /** Comes with an included value. */
   readonly created_at?: string;
   /** Why a value that was asked for is left out. */

@@ -93,6 +93,11 @@ describe('queues', () => {
 });
 
 describe('locks', () => {
+  /** Too large to be included in a listing. */
+  const LARGE = 'x'.repeat(40_000);
+  const lock = (key: string, body: string) =>
+    fetch(`${node.url}/v1/data/${key}?lock=true`, { method: 'PUT', body, headers: { 'if-none-match': '*' } });
+
   test('claim marks its lock', async () => {
     const meanwhile: number[] = [];
     const intruding = async (call: HttpCall) => {
@@ -127,14 +132,56 @@ describe('locks', () => {
   });
 
   test('rm --prefix keeps a marked lock, whatever its name and value', async () => {
-    await fetch(`${node.url}/v1/data/m/leader?lock=true`, {
-      method: 'PUT',
-      body: 'ann',
-      headers: { 'if-none-match': '*' },
-    });
-    await node.client.put('m/data', 'ann');
-    expect(await jsonOf('rm -p m/ -y')).toMatchObject({ deleted: 1, locks_kept: 1 });
+    await Promise.all([lock('m/leader', 'ann'), lock('m/large', LARGE), node.client.put('m/data', 'ann')]);
+    const { stdout, calls } = await cli('rm -p m/ -y --json');
+    expect(JSON.parse(stdout)).toMatchObject({ deleted: 1, locks_kept: 2 });
+    expect(calls.filter(({ path }) => path.includes('data', '/v1/data'.length))).toMatchObject([{ method: 'DELETE' }]);
     expect(await cli('rm -p m/ -y --force')).toMatchObject({ code: 2, calls: [] });
-    expect(await jsonOf('rm -p m/ -y --include-locks')).toMatchObject({ deleted: 1, locks_kept: 0 });
+    expect(await jsonOf('rm -p m/ -y --include-locks')).toMatchObject({ deleted: 2, locks_kept: 0 });
+  });
+
+  test.each([
+    ['DELETE', 'ann'],
+    ['DELETE', LARGE],
+    ['GET', 'ann'],
+    ['GET', LARGE],
+  ])('rm --prefix keeps a lock that replaces a listed value just before its %s (%#)', async (method, value) => {
+    const key = `swap/${method}/${value.length}/leader`;
+    await node.client.put(key, LARGE);
+    let swapping: Promise<unknown> | undefined;
+    const racing = async (call: HttpCall) => {
+      if (call.method === method && call.path.startsWith('/v1/data/'))
+        swapping ??= node.client.delete(key).then(() => lock(key, value));
+      await swapping;
+      return request(call);
+    };
+    const { stdout } = await cli(`rm -p ${key} -y --json`, { answer: racing });
+    expect(JSON.parse(stdout)).toMatchObject({ deleted: 0, locks_kept: 1 });
+    expect(await node.client.get(key)).toBe(value);
+  });
+
+  test('listings and changes show which keys are locks', async () => {
+    const { client } = node;
+    await client.create('shown/data', 'ann');
+    await lock('shown/large', LARGE);
+    const mirror = client.mirror('shown/');
+    await mirror.list();
+    const changes = client.watch('shown/', { existing: true });
+    const seen = [(await changes.next()).value, (await changes.next()).value];
+    await lock('shown/small', 'ann');
+    seen.push((await changes.next()).value);
+    await changes.return();
+    await expect.poll(() => mirror.keys()).toHaveLength(3);
+    for (const items of [
+      seen,
+      (await jsonOf('ls -l -p shown/')).keys,
+      await client.list('shown/'),
+      await client.list('shown/', { values: true }),
+      [...(await client.getMany(await client.keys('shown/'))).values()],
+      await mirror.list(),
+      await mirror.list('shown/', { values: true }),
+    ])
+      expect(items.map((item: { lock?: true }) => item.lock)).toEqual([undefined, true, true]);
+    await mirror.close();
   });
 });

@@ -127,10 +127,11 @@ describe('rm --prefix', () => {
       await node.client.claim('own/large', { value: 'x'.repeat(40_000) }),
       await node.encryptedClient([secret]).claim('own/hidden'),
     ];
+    await node.encryptedClient([secret]).put('own/secret', 'x');
     const { code, stdout, stderr } = await cli('rm -p own/ -y --json');
-    expect([code, JSON.parse(stdout)]).toEqual([1, { prefix: 'own/', deleted: 2, locks_kept: 4, others_kept: 1 }]);
-    expect(stderr).toMatch(/"own\/hidden".*REPRAM_VALUE_SECRET/);
-    expect(await cli('rm -p own/ -y --include-locks')).toMatchObject({ code: 0, stdout: 'deleted 5 values\n' });
+    expect([code, JSON.parse(stdout)]).toEqual([1, { prefix: 'own/', deleted: 2, locks_kept: 5, others_kept: 1 }]);
+    expect(stderr).toMatch(/"own\/secret".*REPRAM_VALUE_SECRET/);
+    expect(await cli('rm -p own/ -y --include-locks')).toMatchObject({ code: 0, stdout: 'deleted 6 values\n' });
     for (const claim of claims) await claim.release();
   });
 
