@@ -84,7 +84,7 @@ const TABLE = {
   bad_usage: { happened: 'no', repeat: 'no' },
   /** The client was closed before or during the call. */
   client_closed: { happened: 'maybe', repeat: 'no' },
-  /** No node answered. Only a plain write or an admin call may have happened. */
+  /** No node answered. Only an admin call may have happened. */
   not_reachable: { happened: 'maybe', repeat: 'yes' },
   /** No majority has confirmed the write. It may still take effect. */
   unconfirmed: { happened: 'maybe', repeat: 'yes' },

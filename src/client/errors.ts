@@ -75,7 +75,7 @@ export class OutcomeUnknown extends ClientError {
   override readonly code: ErrorCode = 'outcome_unknown';
 }
 
-/** A node has stored a plain write, but no majority has confirmed it. It may still take effect, or be lost. */
+/** A plain write may have reached a node, but no majority has confirmed it. It may still take effect, or be lost. */
 export class Unconfirmed extends OutcomeUnknown {
   override readonly name = 'Unconfirmed';
   override readonly code: ErrorCode = 'unconfirmed';
@@ -324,14 +324,21 @@ export function blocksUntil(error: unknown, endMs: number): boolean {
 /** Error codes that mean the request was never sent. */
 const UNSENT = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|ERR_PROXY_TUNNEL|ConnectionRefused)$/;
 
+/** Error codes of a failed TLS handshake, which also comes before the request. */
+const NO_HANDSHAKE = /CERT|^UNABLE_TO_VERIFY_LEAF_SIGNATURE$|^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/;
+
 /** Deno's errors have no code. This text means that it couldn't connect. */
 const UNSENT_IN_DENO = 'client error (Connect)';
+
+type SystemFault = { readonly code?: string; readonly syscall?: string; readonly cause?: SystemFault };
 
 /** Whether the node may have applied the request despite this error. Accepts errors from a node or from `fetch`. */
 export function mayHaveHappened(error: unknown): boolean {
   if (error instanceof Refused) return ERROR_CODES[error.code].happened === 'maybe';
   // A single attempt ends with any other `ClientError` only if no node received it.
   if (error instanceof ClientError) return false;
-  const { code, cause } = error as { code?: string; cause?: { code?: string } };
-  return !UNSENT.test(cause?.code ?? code ?? '') && !reasonOf(error).includes(UNSENT_IN_DENO);
+  const fault = error as SystemFault;
+  const { code = '', syscall } = fault.cause?.code === undefined ? fault : fault.cause;
+  if (syscall === 'connect' || UNSENT.test(code) || NO_HANDSHAKE.test(code)) return false;
+  return !reasonOf(error).includes(UNSENT_IN_DENO);
 }

@@ -26,7 +26,7 @@ from typing import (
 from ._arguments import KEEP, AskedTtl, path_of, utf8
 from ._cipher import Cipher
 from ._clock import now
-from ._errors import BadUsage, NotReadable, OutcomeUnknown, Refused, Unconfirmed, timed_out, with_code
+from ._errors import BadUsage, NotReadable, OutcomeUnknown, Refused, Unconfirmed, timed_out, unconfirmed_if, with_code
 from ._io import Limits
 from ._lines import Claimants, Line, Turn
 from ._nodes import Nodes
@@ -166,12 +166,14 @@ class Calls:
         was_upstream = self.nodes.is_upstream
         answer = told = await self._put(key, body, asked, cache, was_upstream)
         if answer.is_upstream_write != was_upstream and asked is not None and self.exact_ttl is None:
-            answer = told = await self._put(key, body, asked, cache, answer.is_upstream_write)
+            with unconfirmed_if(lambda: True, key):
+                answer = told = await self._put(key, body, asked, cache, answer.is_upstream_write)
         is_weak = answer.is_upstream_write or "x-repram-weak" in answer.headers
         if answer.status == 202 and (not is_weak if self.quorum is None else self.quorum):
             raise Unconfirmed(f"no majority has confirmed the write of {key!r}; it may still take effect")
         if answer.is_upstream_write:
-            told = await self.nodes.ask(Call("HEAD", path_of(key), self.open))
+            with unconfirmed_if(lambda: True, key):
+                told = await self.nodes.ask(Call("HEAD", path_of(key), self.open))
         given = told.whole("x-original-ttl", asked or 0)
         return Written(key, given, self._adjusted(key, asked, given, warns), answer.status == 201, told.version)
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import contextmanager
 from math import inf
-from typing import Any, Mapping, Optional, Tuple, TypeVar
+from typing import Any, Callable, Iterator, Mapping, Optional, Tuple, TypeVar
 
 from ._error_codes import ERROR_CODES, code_of_status
 
@@ -69,7 +70,7 @@ class OutcomeUnknown(ClientError):
 
 
 class Unconfirmed(OutcomeUnknown):
-    """A node has stored the value, but no majority has confirmed it. The write may still take effect."""
+    """The write may have reached a node, but no majority has confirmed it. It may still take effect."""
 
     code = "unconfirmed"
 
@@ -183,6 +184,20 @@ def may_have_happened(error: ClientError) -> bool:
         # A node that is too old may have run the call, but repeating it there can never give a result.
         return ERROR_CODES[error.code].happened == "maybe" and not is_unsuitable(error)
     return isinstance(error, NotReachable) and error._may_have_happened
+
+
+@contextmanager
+def unconfirmed_if(may_be_stored: Callable[[], bool], key: str) -> Iterator[None]:
+    """
+    Raises `Unconfirmed` if a plain write fails after a node may have stored it. A final refusal, such as a wrong token,
+    stays as it is, because it applies to every attempt.
+    """
+    try:
+        yield
+    except ClientError as error:
+        if isinstance(error, Unconfirmed) or not (is_passing(error) and may_be_stored()):
+            raise
+        raise Unconfirmed(f"the write of {key!r} is unconfirmed, but may still take effect: {error}") from error
 
 
 def timed_out(verb: str, key: str, timeout: float, why: str) -> Busy:

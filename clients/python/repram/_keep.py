@@ -12,7 +12,7 @@ from typing import Optional
 from ._arguments import Duration, body_of, lifetime, path_of
 from ._calls import Calls
 from ._clock import now
-from ._errors import ClientError, Ended, NotReachable
+from ._errors import ClientError, Ended, Unconfirmed
 from ._io import TICK, Asyncio, Limits, run_blocking
 from ._renewal import ATTEMPTS, RENEWALS, Handle, Renewal
 
@@ -53,7 +53,7 @@ class Keeper(Renewal):
             run_blocking(self._write(body, Limits(self.over), self._period))
         except Exception as error:
             if not self.over.is_set():
-                self._report(NotReachable("no node responded in time") if isinstance(error, Ended) else error)
+                self._report(Unconfirmed("no node responded in time") if isinstance(error, Ended) else error)
             return began + self._period / ATTEMPTS
         finally:
             self._is_writing = False

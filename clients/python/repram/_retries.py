@@ -21,6 +21,7 @@ from ._errors import (
     is_passing,
     is_unsuitable,
     may_have_happened,
+    unconfirmed_if,
 )
 from ._failures import unreachable
 from ._identities import Identities
@@ -108,7 +109,8 @@ class Retries:
         """Returns the first answer, and its node. If the call is still in doubt, an earlier attempt may have worked."""
         try:
             await self._wait_out_earlier()
-            return await self._try_nodes()
+            with unconfirmed_if(lambda: self._is_unconfirmed, self._call.stores):
+                return await self._try_nodes()
         except ClientError as error:
             if isinstance(error, Ended) or not (self._call.is_in_doubt and self._call.doubt_text):
                 raise

@@ -3,8 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { durationText } from '../../basics/duration.js';
 import { RepramError } from '../../basics/error.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
-import { NotReachable, secretNeeded } from '../../client/errors.js';
-import { TimeUp } from '../../client/time.js';
+import { secretNeeded } from '../../client/errors.js';
 import type { Entry, HoldOptions } from '../../client/types.js';
 import { quoted } from '../../runtime/text.js';
 import { type ClientFlags, DEFAULT_TIMEOUT_MS, secretsOf } from '../client-options.js';
@@ -154,13 +153,7 @@ export async function runPut(io: CliIo, key: string, value: string | undefined, 
     throw new RepramError('BAD_USAGE', '--no-hold needs --if-absent or --if-match; other writes are never blocked');
   const client = await clusterClient(io, flags);
   const bytes = await readValue(io, value, flags);
-  const { quorum, ttl } = await client
-    .put(key, bytes, { ttl: asked, force: flags.force })
-    .catch(async (error: unknown) => {
-      if (error instanceof NotReachable && error.cause instanceof TimeUp)
-        await say(io, `the write of ${quoted(key)} got no answer, but may still take effect`);
-      throw error;
-    });
+  const { quorum, ttl } = await client.put(key, bytes, { ttl: asked, force: flags.force });
   if (!quorum) await say(io, `${client.url} stored the value, but no quorum has confirmed it (202)`);
   await sayLifetime(io, asked, ttl);
   const outcome = quorum ? 'stored' : 'pending';

@@ -1,4 +1,5 @@
 import { dataPath, type RequestBody } from '../arguments.js';
+import { unconfirmedAfter } from '../connection/faults.js';
 import { type NodeRequest, withQuery } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
@@ -30,12 +31,17 @@ export class Puts {
   async write(put: PlainPut, body: RequestBody): Promise<Written> {
     const { key, ttl: asked, signal, timeoutMs } = put;
     let [sent, answer] = await this.#send(put, body);
+    const failAfterStoring = (error: unknown): never => {
+      throw signal?.aborted ? error : unconfirmedAfter(key, error);
+    };
     // Only an answer shows which kind of node this is. If we guessed wrong, the value has the wrong TTL.
-    if (sent !== this.#ttlFor(put, isUpstream(answer))) [sent, answer] = await this.#send(put, body);
+    if (sent !== this.#ttlFor(put, isUpstream(answer)))
+      [sent, answer] = await this.#send(put, body).catch(failAfterStoring);
     const quorum = answer.status === 201;
     if (!quorum && (put.quorum ?? !(answer.isWeak || isUpstream(answer)))) throw unconfirmed(key);
     const { ttl = asked ?? 0, version } = isUpstream(answer)
-      ? (await this.#nodes.ask({ method: 'HEAD', path: dataPath(key), signal, timeoutMs })).facts
+      ? (await this.#nodes.ask({ method: 'HEAD', path: dataPath(key), signal, timeoutMs }).catch(failAfterStoring))
+          .facts
       : answer.facts;
     checkExact(key, sent, ttl);
     const written = { key, ttl, quorum, version };

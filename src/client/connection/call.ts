@@ -13,6 +13,7 @@ import {
   outweighsDoubt,
   refusedFailure,
   unansweredFailure,
+  unconfirmedAfter,
 } from './faults.js';
 import type { Link } from './link.js';
 import { type EarlierAttempt, kindOf, type NodeRequest, waitMsOf } from './node-request.js';
@@ -100,6 +101,8 @@ export class Call {
         else if (outcome !== undefined) return this.#answered(turn, attempt, outcome);
       }
       throw this.#first?.error ?? this.#summary(timeoutMs);
+    } catch (error) {
+      throw this.#isUnconfirmed && !signal?.aborted ? unconfirmedAfter(this.#request.value?.key ?? '', error) : error;
     } finally {
       if (this.#id !== undefined) this.#nodes.ids.close(this.#id);
     }

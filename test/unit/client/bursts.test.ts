@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { Busy, connect, NotReachable } from '../../../src/client/index.js';
+import { Busy, connect, NotReachable, Unconfirmed } from '../../../src/client/index.js';
 import { answerWith, asked, hang, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
@@ -72,7 +72,7 @@ test('a long queue of writes outlasts the timeout while it moves, but not if it 
   answerWith(hang);
   const stuck = Promise.allSettled(keys(10).map((value) => repram.put('k', value)));
   await vi.advanceTimersByTimeAsync(1000);
-  expect((await stuck).map(({ reason }) => reason.constructor)).toEqual([NotReachable, ...Array(9).fill(Busy)]);
+  expect((await stuck).map(({ reason }) => reason.constructor)).toEqual([Unconfirmed, ...Array(9).fill(Busy)]);
 });
 
 test('an aborted or invalid write leaves the queue without holding up the rest', async () => {

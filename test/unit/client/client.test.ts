@@ -57,7 +57,7 @@ test('retries a briefly stalled node if the other node fails the call', async ()
 test('fails after ten seconds if the only node hangs', async () => {
   answerWith(hang);
   const call = expect(connect('a').put('k', 'v')).rejects.toThrow(
-    /^cannot reach http:\/\/a:8080: the node has been unresponsive/,
+    /^the write of 'k' is unconfirmed, but may still take effect: cannot reach http:\/\/a:8080: the node has been unresponsive/,
   );
   await vi.advanceTimersByTimeAsync(10_000);
   await call;
