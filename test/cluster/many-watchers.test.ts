@@ -1,4 +1,4 @@
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { MAX_WATCHERS } from '../../src/api/data/watch-routes.js';
 import { connect } from '../../src/client/index.js';
 import { TOOLS } from '../../src/mcp/tools.js';
@@ -31,7 +31,12 @@ test('over 1,000 watchers from one address each get their own change, and furthe
 
   const refusal = `Too many subscribers to key changes from this address: the limit is ${PER_ADDRESS}`;
   expect((await ask(node.port, 'GET', '/v1/watch')).body.toString()).toBe(refusal);
+
+  // An agent that can't watch still gets its value, from a later listing.
   const notes = connect(`127.0.0.1:${node.port}`, { WebSocket: false, timeout: 9 });
+  const watching = vi.spyOn(notes, 'watch');
   const wait = TOOLS['repram_wait'].run({ prefix: 'empty/' }, { notes, signal: new AbortController().signal });
-  await expect(wait).rejects.toThrow(refusal);
+  await expect.poll(() => watching.mock.calls.length).toBe(1);
+  await node.client.put('empty/late', 'hello');
+  expect(await wait).toMatchObject({ key: 'empty/late', data: 'hello' });
 });

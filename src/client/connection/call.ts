@@ -102,10 +102,15 @@ export class Call {
       }
       throw this.#first?.error ?? this.#summary(timeoutMs);
     } catch (error) {
-      throw this.#isUnconfirmed && !signal?.aborted ? unconfirmedAfter(this.#request.value?.key ?? '', error) : error;
+      throw this.#forCaller(error);
     } finally {
       if (this.#id !== undefined) this.#nodes.ids.close(this.#id);
     }
+  }
+
+  #forCaller(error: unknown): unknown {
+    const { signal, value } = this.#request;
+    return this.#isUnconfirmed && !signal?.aborted ? unconfirmedAfter(value?.key ?? '', error) : error;
   }
 
   async #chooseCluster(): Promise<void> {

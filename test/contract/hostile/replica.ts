@@ -13,6 +13,7 @@ const READ: ReplicaFields = {
   from: text('nobody'),
   enclave: text('default'),
   at: Date.now(),
+  time: Date.now(),
   key: text('k'),
 };
 const ENTRY: ReplicaFields = {

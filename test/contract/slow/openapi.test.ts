@@ -97,6 +97,13 @@ describe('responses match the description for', () => {
     for (const id of ['getValue', 'headValue', 'deleteValue']) await api.call(port, id, 404);
   });
 
+  test('plain changes of a lock', async () => {
+    const key = 'leader';
+    await api.call(node.port, 'putValue', 201, { with: { key, lock: 'true', 'If-None-Match': '*' } });
+    for (const id of ['putValue', 'deleteValue']) await api.call(node.port, id, 409, { with: { key } });
+    await api.call(node.port, 'deleteValue', 200, { with: { key, force: 'true' } });
+  });
+
   test('invalid requests', async () => {
     const { port } = node;
     const bad = { key: 'x'.repeat(1025) };
@@ -142,6 +149,9 @@ describe('responses match the description for', () => {
       begin.call(this, key, bytes, ttl, (_outcome, entry) => onDone('pending', entry));
     });
     await api.call(lonely.port, 'putValue', 202);
+    const weak = await startTestNode({ replication: 2 });
+    onTestFinished(() => weak.stop());
+    await api.call(weak.port, 'putValue', 202);
   });
 
   test('every change that has missed its deadline', async () => {
