@@ -320,6 +320,7 @@ tests:
       - *up
       - { series: 'repram_omega_list_expires_unix_seconds{job="repram", instance="a"}', values: 1200x50 9000x9 }
       - { series: 'repram_omega_list_renew_by_unix_seconds{job="repram", instance="a"}', values: 600x50 8000x9 }
+      - { series: 'repram_omega_list_needed{job="repram", instance="a"}', values: 1x60 }
       - { series: 'repram_omega_list_expires_unix_seconds{job="repram", instance="b"}', values: 1200x50 9000x9 }
       - { series: 'repram_omega_list_renew_by_unix_seconds{job="repram", instance="b"}', values: 600x50 8000x9 }
       - { series: 'repram_omega_list_expires_unix_seconds{job="repram", instance="no-list"}', values: 0x60 }

@@ -42,6 +42,7 @@ export interface Facts {
   readonly version: string;
   /** Fencing number. Only conditional writes have one. */
   readonly fence?: number | undefined;
+  /** The mark of a lock. Only listings and `/v1/read` show it. */
   readonly lock?: true | undefined;
 }
 
@@ -122,7 +123,7 @@ export class ReadEntry extends Content implements Entry {
   readonly expiresIn: number;
   readonly createdAt: Date;
   readonly version: string;
-  declare readonly lock?: true;
+  readonly #hasLockMark: boolean;
 
   /** @param bytes the result of decrypting the value, if the client has a secret */
   constructor(
@@ -136,7 +137,12 @@ export class ReadEntry extends Content implements Entry {
     this.expiresIn = facts.expiresIn;
     this.createdAt = new Date(facts.createdMs);
     this.version = facts.version;
-    if (facts.lock) this.lock = true;
+    this.#hasLockMark = facts.lock === true;
+  }
+
+  /** This is not a field of `Entry`, because it is false for every result of `getEntry`. */
+  static isListedAsLock(entry: Entry): boolean {
+    return #hasLockMark in entry && entry.#hasLockMark;
   }
 }
 

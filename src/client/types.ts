@@ -233,8 +233,6 @@ export interface KeyInfo {
   readonly expiresIn: number;
   /** Changes with every write. */
   readonly version: string;
-  /** Set by `list`, `getMany` and `watch` if the value is marked as a lock. Reads of a single key don't report it. */
-  readonly lock?: true;
 }
 
 /**

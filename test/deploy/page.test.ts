@@ -75,9 +75,10 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
     await page.click('#write');
     await shows('#key-status', '201');
     await shows('#key-value', EVIL);
-    await page.$eval('#ttl', (field) => ((field as HTMLInputElement).value = '10'));
+    await page.$eval('#ttl', (field) => ((field as HTMLInputElement).value = '200'));
     await page.click('#write');
-    await shows('#key-status', 'raised to 5 min');
+    // This TTL is below the node's minimum of 5 minutes.
+    await shows('#key-life', 'Expires in 3 min');
     await page.click('#list-keys');
     await shows('#keys', EVIL);
     await page.click('#keys button');
@@ -132,7 +133,7 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
     await expect.poll(add, WITHIN).toBe(201);
     await page.waitForSelector('#queues', { visible: true, ...WITHIN });
     const cells = await page.$$eval('#queue-rows tr > *', (all) => all.map(({ textContent }) => textContent));
-    expect(cells).toEqual([name, '1', '0', '0', '0', expect.stringMatching(/^\d+ s$/)]);
+    expect(cells).toEqual([name, '1', '0', '0', '0', '0', expect.stringMatching(/^\d+ s$/)]);
     expect(await page.$eval('#queues', (section) => section.scrollWidth - section.clientWidth)).toBe(0);
   });
 

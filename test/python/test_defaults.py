@@ -139,13 +139,6 @@ class Healthy(Case):
                 self.assertIsNone(await result(own.create(held.key, "x")))
                 self.assertTrue(await result(change(held.key, force=True)))
 
-    def test_a_listing_shows_which_keys_are_locks(self):
-        with connect(URLS[0]) as client:
-            client.create("shown/data", "x")
-            with client.claim("shown/large", 60, value="x" * 40_000), client.claim("shown/small", 60):
-                for values in (False, True):
-                    self.assertEqual([item.lock for item in client.list("shown/", values=values)], [None, True, True])
-
     def test_a_renewed_lock_stays_marked(self):
         with connect(URLS[0]) as client:
             with client.claim("renewed", 6):

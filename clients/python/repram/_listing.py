@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import urllib.parse
-from dataclasses import replace
 from typing import Any, AsyncGenerator, Iterable, Optional
 
 from ._arguments import text_of, utf8
@@ -70,8 +69,7 @@ async def _infos_of(calls: Calls, items: AsyncGenerator[Any, None]) -> AsyncGene
     async with closing(items):
         async for item in items:
             if not isinstance(item, str):
-                ttl, expires_in = item["original_ttl"], item["remaining_ttl"]
-                yield KeyInfo(item["key"], item["size"], ttl, expires_in, item["etag"], item.get("lock"))
+                yield KeyInfo(item["key"], item["size"], item["original_ttl"], item["remaining_ttl"], item["etag"])
             elif info := await calls.info(item):
                 yield info
 
@@ -82,6 +80,4 @@ async def _entries_of(calls: Calls, items: AsyncGenerator[Any, None]) -> AsyncGe
         async for listed in items:
             item = {"key": listed} if isinstance(listed, str) else listed
             if stored := entry_in(item) or await calls.read_stored(item["key"]):
-                if item.get("lock"):
-                    stored = replace(stored, lock=True)
                 yield calls.decrypted_or_unreadable(stored)

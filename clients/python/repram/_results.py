@@ -65,8 +65,6 @@ class KeyInfo:
     """The remaining TTL, in seconds."""
     version: str
     """Changes with every write."""
-    lock: Optional[bool] = field(default=None, compare=False)
-    """`True` if `list` found the value marked as a lock. Reads of a single key don't report it."""
 
 
 @dataclass(frozen=True)
@@ -84,8 +82,6 @@ class Entry:
     _created: str = field(repr=False)
     encrypted: bool = False
     """Whether the stored value is encrypted. `value` is decrypted if the client has a secret."""
-    lock: Optional[bool] = field(default=None, compare=False)
-    """`True` if `list` found the value marked as a lock. Reads of a single key don't report it."""
 
     @property
     def size(self) -> int:

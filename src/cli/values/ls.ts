@@ -83,10 +83,9 @@ function jsonEnd(count: number, cursor: string | undefined): string {
 
 function jsonOf(item: Item): string | object {
   if (typeof item === 'string') return item;
-  const { key, size, ttl, expiresIn, version, lock } = item;
+  const { key, size, ttl, expiresIn, version } = item;
   // Older nodes send no ETag.
-  const etag = version.startsWith('"') ? version : undefined;
-  return { key, size, original_ttl: ttl, remaining_ttl: expiresIn, etag, lock };
+  return { key, size, original_ttl: ttl, remaining_ttl: expiresIn, ...(version.startsWith('"') && { etag: version }) };
 }
 
 function headerLines({ isTty }: CliOutput, { long }: LsFlags): string[] {

@@ -1,5 +1,5 @@
 import type { Cipher } from '../../client/cipher.js';
-import { Content, readableBytes } from '../../client/entry.js';
+import { Content, ReadEntry, readableBytes } from '../../client/entry.js';
 import { Busy, hasCode, OutcomeUnknown, Refused } from '../../client/errors.js';
 import type { Entry, HoldOptions, Repram } from '../../client/types.js';
 import { claimIn } from '../../mcp/claim-text.js';
@@ -81,8 +81,8 @@ export class Sweep {
 
   /** Returns `undefined` and counts the key if it must be kept. */
   async #check(entry: Entry): Promise<Target | undefined> {
-    const [{ key, version, lock }, { cipher }] = [entry, this.#options];
-    if (lock) return void this.locks.add(key);
+    const [{ key, version }, { cipher }] = [entry, this.#options];
+    if (ReadEntry.isListedAsLock(entry)) return void this.locks.add(key);
     const content =
       cipher && entry.encrypted ? new Content(key, await cipher.tryDecrypt(key, entry.bytes()), true) : entry;
     const bytes = readableBytes(content);
@@ -103,7 +103,8 @@ export class Sweep {
     const entry = await this.#client.getEntry(key, { quorum: true });
     if (entry === undefined) return;
     // Only `getMany` shows the mark, but on a node of 0.9.0 only `getEntry` is current.
-    if ((await this.#client.getMany([key], { quorum: true })).get(key)?.lock) return this.locks.add(key);
+    const listed = (await this.#client.getMany([key], { quorum: true })).get(key);
+    if (listed && ReadEntry.isListedAsLock(listed)) return this.locks.add(key);
     const target = await this.#check(entry);
     if (target === undefined) return;
     return attempt < MAX_ATTEMPTS ? this.#delete(target, attempt + 1) : this.changing.add(key);

@@ -71,9 +71,8 @@ export function infoOf({
   original_ttl: ttl,
   remaining_ttl: expiresIn,
   etag: version,
-  lock,
 }: ValueMetadata): KeyInfo {
-  return { key, size, ttl, expiresIn, version, ...(lock && { lock }) };
+  return { key, size, ttl, expiresIn, version };
 }
 
 /**

@@ -112,5 +112,6 @@ export class Values {
 function included(item: string | ValueMetadata): Omit<ClientAnswer, 'isCutOff'> | undefined {
   if (typeof item === 'string') return undefined;
   const bytes = inlineBytes(item);
-  return bytes && { status: 200, bytes, facts: { ...infoOf(item), createdMs: Date.parse(item.created_at ?? '') } };
+  const facts = { ...infoOf(item), createdMs: Date.parse(item.created_at ?? ''), lock: item.lock };
+  return bytes && { status: 200, bytes, facts };
 }

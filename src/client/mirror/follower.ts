@@ -1,5 +1,4 @@
 import { durationText } from '../../basics/duration.js';
-import { infoOf } from '../calls/keys.js';
 import { WatchNodes } from '../calls/watch-nodes.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
@@ -429,7 +428,7 @@ export class Follower {
 function hintsIn(events: readonly WatchEvent[]): Sightings {
   return events
     .filter(({ kind }) => kind === 'written' || kind === 'deleted' || kind === 'expired')
-    .map((event) => [event.key, event.kind === 'written' ? infoOf(event) : undefined]);
+    .map(({ kind, key, etag, size }) => [key, kind === 'written' ? { version: etag, size } : undefined]);
 }
 
 function commonPrefix(a: string, b: string): string {

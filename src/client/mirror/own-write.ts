@@ -22,7 +22,7 @@ export function changedKey(request: NodeRequest): string | undefined {
 export function applyOwnWrite(
   copy: Copy,
   key: string,
-  { method, body = '', value }: NodeRequest,
+  { method, body = '' }: NodeRequest,
   answer: ClientAnswer | undefined,
 ): OwnWrite {
   if (method === 'DELETE' && answer?.status === 200) {
@@ -33,7 +33,7 @@ export function applyOwnWrite(
     return { hint: { version: '', size: copy.get(key)?.info.size ?? 0 }, isApplied: false };
   const bytes = typeof body === 'string' ? new TextEncoder().encode(body) : body;
   const { ttl, expiresIn, version, createdMs } = answer.facts;
-  const info = { key, size: bytes.length, ttl, expiresIn, version, ...(value?.isLock && { lock: true as const }) };
+  const info = { key, size: bytes.length, ttl, expiresIn, version };
   copy.set({ info, value: { bytes, createdMs }, age: stopwatch() });
   return { hint: info, isApplied: true };
 }

@@ -15,7 +15,7 @@ const HEADS_AT_A_TIME = 128;
 const KEYS_A_REQUEST = 1000;
 
 /** What a key is expected to hold, or `undefined` for nothing. A read has the last word. */
-export type Hint = Pick<KeyInfo, 'version' | 'size' | 'lock'> | undefined;
+export type Hint = Pick<KeyInfo, 'version' | 'size'> | undefined;
 
 type Hints = ReadonlyMap<string, Hint>;
 
@@ -120,21 +120,17 @@ export class Refresh {
 
   /** Reads from a quorum. That also repairs the node, so its later answers can't be older. */
   confirm(hints: Hints): Promise<void> {
-    return this.#readSingly(this.#plan(hints), true, hints);
+    return this.#readSingly(this.#plan(hints), true);
   }
 
   /** Reads the node's own values. */
   async read(hints: Hints): Promise<void> {
     const reads = this.#plan(hints);
     const isShared = ({ key, method }: Read) => method === 'GET' || hints.get(key) === undefined;
-    await this.#readTogether(
-      reads.filter(isShared).map(({ key }) => key),
-      hints,
-    );
+    await this.#readTogether(reads.filter(isShared).map(({ key }) => key));
     await this.#readSingly(
       reads.filter((read) => !isShared(read)),
       false,
-      hints,
     );
   }
 
@@ -155,12 +151,11 @@ export class Refresh {
     });
   }
 
-  async #readTogether(keys: readonly string[], hints?: Hints): Promise<void> {
+  async #readTogether(keys: readonly string[]): Promise<void> {
     if (keys.length <= READS_AT_A_TIME)
       return this.#readSingly(
         keys.map((key) => ({ key, method: 'GET' })),
         false,
-        hints,
       );
     const { nodes, url, signal } = this.#source;
     const values = new Values(nodes, undefined);
@@ -171,16 +166,15 @@ export class Refresh {
     }
   }
 
-  async #readSingly(reads: readonly Read[], isQuorum: boolean, hints: Hints | undefined): Promise<void> {
+  async #readSingly(reads: readonly Read[], isQuorum: boolean): Promise<void> {
     const readAll = async (method: Read['method'], step: number): Promise<void> => {
       const left = reads.filter((read) => read.method === method);
-      while (left.length > 0)
-        await Promise.all(left.splice(0, step).map((read) => this.#readOne(read, isQuorum, hints?.get(read.key))));
+      while (left.length > 0) await Promise.all(left.splice(0, step).map((read) => this.#readOne(read, isQuorum)));
     };
     await Promise.all([readAll('GET', READS_AT_A_TIME), readAll('HEAD', HEADS_AT_A_TIME)]);
   }
 
-  async #readOne({ key, method }: Read, isQuorum: boolean, hint: Hint): Promise<void> {
+  async #readOne({ key, method }: Read, isQuorum: boolean): Promise<void> {
     const [{ nodes, url, signal }, age] = [this.#source, stopwatch()];
     const path = dataPath(key) + (isQuorum ? '?consistency=quorum' : '');
     const answer = await nodes.ask({ method, path, value: { key, isQuorum }, signal }, [url]);
@@ -188,13 +182,7 @@ export class Refresh {
     // The bytes may be a view of a larger buffer.
     const value =
       method === 'GET' ? { bytes: new Uint8Array(answer.bytes), createdMs: answer.facts.createdMs } : undefined;
-    // A single read doesn't show the mark of a lock.
-    const lock = [hint, this.#copy.get(key)?.info].some((known) => known?.lock && known.version === info?.version);
-    const held = info && {
-      info: { ...info, ...(lock && { lock }), size: value?.bytes.length ?? info.size },
-      value,
-      age,
-    };
+    const held = info && { info: { ...info, size: value?.bytes.length ?? info.size }, value, age };
     if (isQuorum) this.#store(key, held);
     else this.#storeUnlessOlder(key, held);
   }
@@ -215,9 +203,9 @@ export class Refresh {
 }
 
 function heldOf(entry: Entry, age: Stopwatch): Held {
-  const { key, size, ttl, expiresIn, version, lock, createdAt } = entry;
+  const { key, size, ttl, expiresIn, version, createdAt } = entry;
   return {
-    info: { key, size, ttl, expiresIn, version, ...(lock && { lock }) },
+    info: { key, size, ttl, expiresIn, version },
     value: { bytes: new Uint8Array(entry.bytes()), createdMs: createdAt.getTime() },
     age,
   };

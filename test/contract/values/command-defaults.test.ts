@@ -160,28 +160,10 @@ describe('locks', () => {
     expect(await node.client.get(key)).toBe(value);
   });
 
-  test('listings and changes show which keys are locks', async () => {
-    const { client } = node;
-    await client.create('shown/data', 'ann');
-    await lock('shown/large', LARGE);
-    const mirror = client.mirror('shown/');
-    await mirror.list();
-    const changes = client.watch('shown/', { existing: true });
-    const seen = [(await changes.next()).value, (await changes.next()).value];
-    await lock('shown/small', 'ann');
-    seen.push((await changes.next()).value);
-    await changes.return();
-    await expect.poll(() => mirror.keys()).toHaveLength(3);
-    for (const items of [
-      seen,
-      (await jsonOf('ls -l -p shown/')).keys,
-      await client.list('shown/'),
-      await client.list('shown/', { values: true }),
-      [...(await client.getMany(await client.keys('shown/'))).values()],
-      await mirror.list(),
-      await mirror.list('shown/', { values: true }),
-    ])
-      expect(items.map((item: { lock?: true }) => item.lock)).toEqual([undefined, true, true]);
-    await mirror.close();
+  test('a listing over HTTP shows which keys are locks', async () => {
+    await node.client.create('shown/data', 'ann');
+    await Promise.all([lock('shown/large', LARGE), lock('shown/small', 'ann')]);
+    const { keys } = await (await fetch(`${node.url}/v1/keys?prefix=shown/&details=true`)).json();
+    expect(keys.map((item: { lock?: true }) => item.lock)).toEqual([undefined, true, true]);
   });
 });
