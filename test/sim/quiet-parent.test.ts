@@ -34,6 +34,7 @@ type Stage = Awaited<ReturnType<typeof attached>>;
 
 const CALLS: Record<string, (client: Repram, serial: number) => Promise<unknown>> = {
   put: (client) => client.put('plain', 'x'),
+  localPut: (client) => client.put('local', 'x', { quorum: false }),
   read: (client) => client.get('plain', { quorum: true }),
   create: (client, serial) => client.create(`new${serial}`, 'x'),
   claim: async (client) => (await client.claim('lock')).release(),
@@ -110,10 +111,11 @@ describe.each([
 });
 
 describe('a transient keeps its parent', () => {
-  it('if the only member stalls, and no call fails', async () => {
+  it('if the only member stalls, and only the writes that it could not confirm throw', async () => {
     const stage = await attached(1, 1);
     const { failed } = await callThrough(stage, () => stage.world.stall(stage.members[0], 3000));
-    expect([failed, stage.moves()]).toEqual([[], 0]);
+    // After 2 s the node is offline, and answers writes with 202.
+    expect([[...new Set(failed)], stage.moves()]).toEqual([['put: Unconfirmed'], 0]);
   });
 
   it('if the transient itself stalls', async () => {

@@ -29,6 +29,8 @@ test('a client with several URLs leaves a stalling node, and the node recovers',
     await world.run(1000);
     return slowNode.core.store.lastVersion(key).origin;
   };
+  // A client that starts during the stall would avoid the node from its first call.
+  await writerOf('first');
   const stop = runInBursts(world, slowNode, 50, () => 350);
   expect(await writerOf('early')).toBe(victim.id);
   await world.run(12_000);
