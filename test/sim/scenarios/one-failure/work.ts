@@ -44,11 +44,10 @@ export class Tasks {
   async add(user: User): Promise<void> {
     const [queue, kind] = [user.client.queue(QUEUE), this.#adds++ % 4];
     const values = kind < 2 ? [user.newValue()] : [user.newValue(), user.newValue()];
-    const addMany = async () => {
-      const results = await queue.addMany(values.map((value) => ({ value })));
-      for (const { error } of results) if (error) throw error;
-      return results;
-    };
+    const addMany = () =>
+      queue.addMany(values.map((value) => ({ value }))).catch((error: Error) => {
+        throw error.name === 'TasksNotAdded' ? error.cause : error;
+      });
     // The client sends the adds of one tick as a list too.
     const addEach = () => Promise.all(values.map((value) => queue.add(value)));
     const { result = [] } = await user.call(`add ${values}`, kind === 3 ? addMany : addEach);

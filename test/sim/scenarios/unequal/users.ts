@@ -1,3 +1,4 @@
+import type { ReadOptions } from '../../../../src/client/types.js';
 import { type Rng, shuffled } from '../../../../src/ports/ports.js';
 import { INVARIANTS } from '../../oracle/invariant.js';
 import type { World } from '../../world/world.js';
@@ -25,6 +26,8 @@ const BALLAST_BYTES = [MAX_SMALL_BYTES / 10, 500, 1].flatMap((bytes) => Array<nu
 const SPREAD_MS = 3000;
 /** Each visit reads this many notes. */
 const NOTES_READ = 3;
+/** Current reads, and reads of the node's own copy. */
+const READS: readonly ReadOptions[] = [{}, { quorum: false }];
 /** The time that the nodes get to notice a failure and to replace voters. */
 const SERVES_WITHIN_MS = 60_000;
 const RETRY_MS = 5000;
@@ -83,7 +86,7 @@ export class Users {
         await program.pause(1000);
         await (this.#grantsFullTtl(seat) && chance(program.rng, 0.7) ? pick(program.rng, changes) : read)?.(program);
       };
-      await Promise.all([...subjects.map(use), this.#readNotes(program, seat)]);
+      await Promise.all([...subjects.map(use), ...READS.map((how) => this.#readNotes(program, seat, how))]);
     });
   }
 
@@ -93,14 +96,16 @@ export class Users {
     return !deciding.some((each) => this.#nodes.has(each, 'TTL'));
   }
 
-  async #readNotes(program: Program, seat: Seat): Promise<void> {
-    for (const key of shuffled(program.rng, this.#notes).slice(0, NOTES_READ)) {
-      const { result } = await timed(program, `has ${key}`, async () => (await program.client.get(key)) !== undefined);
-      if (result !== false) continue;
+  /** The calls overlap, because on an isolated node each current read takes the client's whole timeout. */
+  async #readNotes(program: Program, seat: Seat, how: ReadOptions): Promise<void> {
+    const read = async (key: string): Promise<void> => {
+      const has = async () => (await program.client.get(key, how)) !== undefined;
+      if ((await timed(program, `has ${key}`, has)).result !== false) return;
       const when = seat.node?.isReady ? '' : ' before it is ready';
       this.#found(INVARIANTS.absence, `${this.#nodes.describe(seat)} says${when} that ${key} doesn't exist`);
-    }
-    const { result: listed } = await timed(program, 'keys note/', () => program.client.keys('note/'));
+    };
+    await Promise.all(shuffled(program.rng, this.#notes).slice(0, NOTES_READ).map(read));
+    const { result: listed } = await timed(program, 'keys note/', () => program.client.keys('note/', how));
     const missing = listed && this.#notes.find((key) => !listed.includes(key));
     if (missing) this.#found(INVARIANTS.absence, `${this.#nodes.describe(seat)} doesn't list ${missing}`);
   }
