@@ -28,7 +28,7 @@ export type UplinkRead =
 /** A key that had a value while its page was made. */
 export interface ListedKey {
   readonly key: string;
-  /** No change that was confirmed before the listing has a higher version. Missing if nobody has named it. */
+  /** Set if a majority has this version, and no change that was confirmed before the listing has a higher one. */
   readonly version?: Version | undefined;
 }
 

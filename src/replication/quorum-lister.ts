@@ -1,18 +1,23 @@
+import { majorityOf } from '../basics/majority.js';
 import { compareKeys } from '../basics/text.js';
 import { compareVersions, type Version } from '../basics/version.js';
+import type { ClusterPorts } from '../ports/cluster-ports.js';
 import type { Store } from '../ports/store.js';
+import { within } from '../ports/timers.js';
 import type { CurrentPage, ListedKey } from '../ports/uplink.js';
 import type { ReplicaReply } from '../wire/requests.js';
 import { ownKeys, type PageQuery } from './member-lookups.js';
 import type { ReadOutcome, Unreached } from './read-outcome.js';
-import type { VoterSurvey } from './voter-survey.js';
+import type { Survey, VoterSurvey } from './voter-survey.js';
 
 /** How many keys of a page get a quorum read at once. Each may fetch a value of 10 MiB. */
 const READS_AT_A_TIME = 16;
+/** How long a page with more doubtful keys than that waits for the remaining voters. */
+const OTHERS_MS = 500;
 
 export type ListOutcome = CurrentPage | Unreached | { readonly kind: 'overloaded' };
 
-type VoterPage = Pick<ReplicaReply<'keys'>, 'keys' | 'versions' | 'open' | 'cursor'>;
+type VoterPage = Pick<ReplicaReply<'keys'>, 'keys' | 'versions' | 'open' | 'cursor' | 'cover'>;
 
 /** Returns the keys whose last vote may be decided, but hasn't reached this node's store. */
 export type OpenVotes = (isSelected: (key: string) => boolean) => readonly string[];
@@ -33,16 +38,21 @@ export function voterPage(store: Store, openVotes: OpenVotes, query: PageQuery):
 
 /**
  * Lists keys through a majority of the voters. Every confirmed change is in one of their stores, or among their open
- * votes. So if they all list a key, or none does, that is right. Any other key gets a quorum read.
+ * votes. So if a majority lists a key, or none does, that is right. Any other key gets a quorum read.
  */
 export class QuorumLister {
-  readonly #store: Store;
+  readonly #ports: Pick<ClusterPorts, 'clock' | 'store'>;
   readonly #voters: VoterSurvey;
   readonly #openVotes: OpenVotes;
   readonly #read: (key: string) => Promise<ReadOutcome>;
 
-  constructor(store: Store, voters: VoterSurvey, openVotes: OpenVotes, read: (key: string) => Promise<ReadOutcome>) {
-    this.#store = store;
+  constructor(
+    ports: Pick<ClusterPorts, 'clock' | 'store'>,
+    voters: VoterSurvey,
+    openVotes: OpenVotes,
+    read: (key: string) => Promise<ReadOutcome>,
+  ) {
+    this.#ports = ports;
     this.#voters = voters;
     this.#openVotes = openVotes;
     this.#read = read;
@@ -52,9 +62,7 @@ export class QuorumLister {
   async page(query: PageQuery): Promise<ListOutcome> {
     const survey = await this.#voters.ask<'keys'>(() => ({ op: 'keys', ...query, isCurrent: true }));
     if (survey.kind === 'unreached') return survey;
-    const pages: VoterPage[] = survey.answers.filter(({ counts }) => counts).map(({ answer }) => answer);
-    if (survey.isVoter) pages.push(voterPage(this.#store, this.#openVotes, query));
-    const { items, doubtful, nextCursor } = compared(pages, query.limit);
+    const { items, doubtful, nextCursor } = await this.#compare(survey, query);
     const settled = new Map<string, ListedKey>();
     for (let at = 0; at < doubtful.length; at += READS_AT_A_TIME) {
       for (const outcome of await Promise.all(doubtful.slice(at, at + READS_AT_A_TIME).map(this.#read))) {
@@ -68,37 +76,64 @@ export class QuorumLister {
     const kept = items.flatMap((item) => (unsure.has(item.key) ? (settled.get(item.key) ?? []) : item));
     return { kind: 'listed', items: kept, nextCursor };
   }
+
+  /** A full voter lacks many keys. The other voters' pages settle those faster than a read of each. */
+  async #compare({ list, isVoter, ownCover, answers, asked }: Survey<'keys'>, query: PageQuery): Promise<Comparison> {
+    const { clock, store } = this.#ports;
+    const own = isVoter ? [{ ...voterPage(store, this.#openVotes, query), cover: ownCover }] : [];
+    const compare = (): Comparison => {
+      const pages = [...answers.filter(({ counts }) => counts).map(({ answer }) => answer), ...own];
+      return compared(pages, query.limit, majorityOf(list.voters.length));
+    };
+    const first = compare();
+    if (first.doubtful.length <= READS_AT_A_TIME) return first;
+    await within(clock, Promise.all(asked), OTHERS_MS);
+    return compare();
+  }
 }
 
 interface Comparison {
   /** Every key that any voter has named, in order. */
   readonly items: readonly ListedKey[];
-  /** The keys among them that some voter lacks, or has an open vote for. */
+  /** The keys among them that no majority lists, or that have an open vote. */
   readonly doubtful: readonly string[];
   readonly nextCursor: string | undefined;
 }
 
+interface Tally {
+  readonly key: string;
+  version: Version | undefined;
+  /** How many pages list the key, and how many of those come from voters that aren't `lacking`. */
+  votes: number;
+  sureVotes: number;
+}
+
 /** Merges pages that start at the same cursor. The result ends where the shortest page ends. */
-function compared(pages: readonly VoterPage[], limit: number): Comparison {
+function compared(pages: readonly VoterPage[], limit: number, needed: number): Comparison {
   const [end] = pages.flatMap(({ cursor }) => cursor ?? []).sort(compareKeys);
-  const tally = new Map<string, { key: string; version: Version | undefined; votes: number }>();
-  for (const { keys, versions } of pages) {
+  const tally = new Map<string, Tally>();
+  for (const { keys, versions, cover } of pages) {
+    const sureVote = cover === 'lacking' ? 0 : 1;
     for (const [at, key] of keys.entries()) {
-      const [known, version] = [tally.get(key), versions?.[at]];
-      if (known === undefined) tally.set(key, { key, version, votes: 1 });
-      else Object.assign(known, { version: newerOf(known.version, version), votes: known.votes + 1 });
+      const known = tally.get(key) ?? { key, version: versions?.[at], votes: 0, sureVotes: 0 };
+      known.version = sharedBy(known.version, versions?.[at]);
+      known.votes++;
+      known.sureVotes += sureVote;
+      tally.set(key, known);
     }
   }
-  for (const key of pages.flatMap(({ open = [] }) => open)) tally.set(key, { key, version: undefined, votes: 0 });
+  for (const key of pages.flatMap(({ open = [] }) => open))
+    tally.set(key, { key, version: undefined, votes: 0, sureVotes: 0 });
   const all = [...tally.values()]
     .filter(({ key }) => end === undefined || compareKeys(key, end) <= 0)
     .sort((a, b) => compareKeys(a.key, b.key));
   const items = all.slice(0, limit);
-  const doubtful = items.filter(({ votes }) => votes < pages.length).map(({ key }) => key);
+  const isDoubtful = ({ votes, sureVotes }: Tally): boolean => votes < pages.length && sureVotes < needed;
+  const doubtful = items.filter(isDoubtful).map(({ key }) => key);
   return { items, doubtful, nextCursor: all.length > limit ? items.at(-1)?.key : end };
 }
 
-/** If one voter's version is unknown, so is the newest. */
-function newerOf(a: Version | undefined, b: Version | undefined): Version | undefined {
-  return a && b && (compareVersions(a, b) >= 0 ? a : b);
+/** Only a version that the whole majority has may be shown without a quorum read. A later read could miss any other. */
+function sharedBy(a: Version | undefined, b: Version | undefined): Version | undefined {
+  return a && b && compareVersions(a, b) === 0 ? a : undefined;
 }

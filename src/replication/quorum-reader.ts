@@ -107,7 +107,7 @@ export class QuorumReader {
     this.#formation = formation;
     this.#voters = new VoterSurvey(ports.clock, peers, client, voting.adopter, timeoutMs);
     this.#writeBack = new WriteBack(ports, client, this.#voters, timeoutMs);
-    this.#lister = new QuorumLister(ports.store, this.#voters, voting.openVotes, (key) => this.read(key));
+    this.#lister = new QuorumLister(ports, this.#voters, voting.openVotes, (key) => this.read(key));
   }
 
   /** Never rejects. */

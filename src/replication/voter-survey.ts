@@ -38,6 +38,7 @@ export interface Survey<Op extends SurveyOp> {
   readonly list: VoterList;
   /** Whether this node's own copies count. */
   readonly isVoter: boolean;
+  readonly ownCover: Cover;
   /** The answers so far. They include a majority that has every confirmed value. */
   readonly answers: readonly VoterAnswer<Op>[];
   /** One promise for each voter that was asked. It resolves with `undefined` if the voter doesn't answer. */
@@ -116,7 +117,8 @@ export class VoterSurvey {
     const answers: VoterAnswer<Op>[] = [];
     let open = members.length;
     return new Promise((resolve) => {
-      const end = (): void => resolve([{ kind: 'surveyed', list, isVoter, answers, asked }, [...covers]]);
+      const end = (): void =>
+        resolve([{ kind: 'surveyed', list, isVoter, ownCover: cover, answers, asked }, [...covers]]);
       const asked = members.map(async (member) => {
         const heard = await this.askOne(member, list, question, deadlineMs);
         open--;

@@ -143,3 +143,23 @@ test.each([
   const { nodes } = await cluster(3, 1, () => config);
   expect(nodes[0].core.cluster.calls.weakness).toBe(weakness);
 });
+
+test('a listing shows no value that only its own node has', async () => {
+  const { site, nodes } = await cluster();
+  const { calls } = nodes[0].core.cluster;
+  await site.result(nodes[0].put('k', text('old'), 600));
+  await site.run(1);
+  const [item] = (await site.result(calls.list({ prefix: 'k', limit: 10 }))).items;
+  expect(calls.copyOf(item)).toBeDefined();
+  void nodes[0].put('k', text('new'), 600);
+  expect(calls.copyOf(item)).toBeUndefined();
+});
+
+test('a full voter lists the keys that it lacks without reading each', async () => {
+  const { site, nodes } = await cluster(3, 1, (machine) => (machine === 1 ? { maxStorageBytes: 4000 } : {}));
+  for (let at = 0; at < 300; at++) await site.result(nodes[1].put(`k${at}`, text('x'), 600));
+  site.world.network.setBase({ delay: { kind: 'uniform', minMs: 15, maxMs: 25 } });
+  const startMs = site.world.trueMs;
+  const { items } = await site.result(nodes[0].core.cluster.calls.list({ prefix: 'k', limit: 1000 }));
+  expect([items.length, site.world.trueMs - startMs < 200]).toEqual([300, true]);
+});
