@@ -1,7 +1,7 @@
 import type { Entry } from '../basics/entry.js';
 import { hashOfBytes, hashOfText } from '../basics/hash.js';
 import { isReservedKey } from '../basics/reserved-keys.js';
-import { compareVersions, isDeletion, type Version } from '../basics/version.js';
+import { compareVersions, isDeletion, isLock, type Version } from '../basics/version.js';
 import { FOUNDING_ADVICE } from '../gossip/peers/voter-table.js';
 import { budgetsOf } from '../ports/budgets.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
@@ -285,6 +285,7 @@ export class ConditionalWriter {
           return verdict.former === undefined ? { kind: 'absent' } : { kind: 'deleted', entry: verdict.entry };
         return { kind: 'written', entry: verdict.entry, isNew: verdict.former === undefined };
       case 'kept':
+        if (isSpared(condition, verdict.present)) return { kind: 'locked' };
         return isDeleting && isEmpty(condition)
           ? { kind: 'absent' }
           : { kind: 'unmet', present: this.#factsOf(verdict.present) };
@@ -334,8 +335,9 @@ export class ConditionalWriter {
     return { kind: 'undecided', why: `${what}; ${advice}`, blockedMs, ...(isOneKey && { isOneKey }) };
   }
 
-  #holds({ ifMatch, ifNoneMatch }: Condition, present: Present): boolean {
-    const tag = present && this.#options.tagOf(present);
+  #holds(condition: Condition, present: Present): boolean {
+    if (isSpared(condition, present)) return false;
+    const [{ ifMatch, ifNoneMatch }, tag] = [condition, present && this.#options.tagOf(present)];
     return (ifMatch === undefined || names(ifMatch, tag)) && (ifNoneMatch === undefined || !names(ifNoneMatch, tag));
   }
 
@@ -381,6 +383,10 @@ function lostText(waitMs: number): string {
 
 function undecided(why: string): UpdateFailure {
   return { kind: 'undecided', why };
+}
+
+function isSpared({ sparesLock = false }: Condition, present: Present): boolean {
+  return sparesLock && present !== undefined && isLock(present.version);
 }
 
 function isEmpty({ ifMatch, ifNoneMatch }: Condition): boolean {

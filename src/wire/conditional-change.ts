@@ -12,6 +12,8 @@ export interface Condition {
   readonly isData?: boolean | undefined;
   /** The new value is a lock, so its version gets the mark `LOCKED`. */
   readonly isLock?: boolean | undefined;
+  /** The change is refused if the key's value has the mark of a lock. */
+  readonly sparesLock?: boolean | undefined;
   /** The client's node also rejects the write while other claims wait for the key. Never sent to other nodes. */
   readonly isInLine?: boolean | undefined;
   /**
@@ -77,6 +79,7 @@ export interface PresentValue extends Pick<Entry, 'createdMs' | 'ttlSeconds' | '
  * - `full`: there is no room for the value. Nothing has changed.
  * - `overloaded`: too many writes are pending. Nothing has changed.
  * - `late`: the deadline has passed. Nothing has changed.
+ * - `locked`: the value is a lock, and the condition spares it. Nothing has changed.
  * - `reused`: a different request has used the request id. Nothing has changed.
  *
  * With `isReplay`, an earlier attempt has made the change. `entry` then has this attempt's bytes, so nobody may store it.
@@ -86,4 +89,4 @@ export type ChangeOutcome =
   | { readonly kind: 'unmet'; readonly present?: PresentValue | undefined }
   | { readonly kind: 'undecided'; readonly why: string; readonly blockedMs?: number | undefined }
   | { readonly kind: 'deleted'; readonly entry: Entry; readonly isReplay?: true }
-  | { readonly kind: 'absent' | 'unknown' | 'full' | 'overloaded' | 'late' | 'reused' };
+  | { readonly kind: 'absent' | 'unknown' | 'full' | 'overloaded' | 'late' | 'locked' | 'reused' };

@@ -101,6 +101,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       other: condition.ifNoneMatch,
       unheld: condition.isData,
       lock: condition.isLock,
+      spare: condition.sparesLock,
       unconfirmed: condition.unconfirmedSeconds,
       data: value?.bytes,
       ttl: value?.ttlSeconds,
@@ -113,6 +114,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
         ifNoneMatch: fields.parsed('other', readText),
         ...(fields.flag('unheld') && { isData: true }),
         ...(fields.flag('lock') && { isLock: true }),
+        ...(fields.flag('spare') && { sparesLock: true }),
         ...present({ unconfirmedSeconds: fields.parsed('unconfirmed', upTo(MAX_WIRE_TTL_S)) }),
       },
       ...present({
@@ -272,7 +274,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
 };
 
 const MAX_TEXT_BYTES = 8192;
-const PLAIN_OUTCOMES = ['absent', 'unknown', 'full', 'overloaded', 'late'] as const;
+const PLAIN_OUTCOMES = ['absent', 'unknown', 'full', 'overloaded', 'late', 'locked'] as const;
 
 function readText(value: unknown): string | undefined {
   return typeof value === 'string' && fitsUtf8(value, MAX_TEXT_BYTES) ? value : undefined;

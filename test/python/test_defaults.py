@@ -139,6 +139,10 @@ class Healthy(Case):
                 self.assertIsNone(await result(own.create(held.key, "x")))
                 self.assertTrue(await result(change(held.key, force=True)))
 
+    def test_an_increment_of_a_lock_is_refused(self):
+        with connect(URLS[0]) as client, client.claim("no-counter", 60):
+            self.assertRaisesRegex(repram.Refused, "the key is a lock", client.increment, "no-counter")
+
     def test_a_renewed_lock_stays_marked(self):
         with connect(URLS[0]) as client:
             with client.claim("renewed", 6):

@@ -186,7 +186,7 @@ class Call:
         if self.method == "POST":
             if self.feature and answer.code in ("result_too_large", "no_room_for_result"):
                 return True
-            return answer.status in ((200, 201, 409) if self.feature else (200,))
+            return answer.status in ((200, 201, 409) if self.feature and answer.code != "key_is_lock" else (200,))
         if self.method == "DELETE":
             return answer.status in (200, 404, 412)
         # A 404 with a body means an unknown path rather than a missing key.

@@ -4,8 +4,8 @@ import { answerToChange, type ChangeAnswer } from '../../network/http/conditions
 import type { InFlight } from '../../network/http/connections.js';
 import { isMissed } from '../../network/http/deadlines.js';
 import type { WriteOutcome } from '../../replication/writes/writer.js';
-import type { ChangeOutcome } from '../../wire/conditional-change.js';
-import { hasLock, mayBreakLock, refusalOfLock } from './lock-guard.js';
+import { type ChangeOutcome, KEEP_TTL } from '../../wire/conditional-change.js';
+import { hasLock, isStillLocked, mayBreakLock } from './lock-guard.js';
 import type { CallCore, ChangeRequest } from './value-calls.js';
 
 /** The value of a change that takes none. */
@@ -52,7 +52,12 @@ export class ValueChanges {
     if (isMissed(attempt.deadline, this.#core.clock)) return end('late');
     // Its sender may have repeated it elsewhere, so long ago that the id is forgotten.
     if (attempt.requestId && !attempt.deadline && this.#core.thaw?.isActive) return end(THAWING);
-    if (mayBreakLock(request) && hasLock(this.#core.store, request.key)) this.#runUnlessLocked(request, end);
+    if (!mayBreakLock(request)) return this.#run(request, end);
+    const { call, key, ttl, condition } = request;
+    // The voters check a change that they decide. A plain write asks nobody, so only this node's copy can stop it.
+    if (condition !== undefined || ttl === KEEP_TTL || !call.takesValue)
+      this.#run({ ...request, condition: { ...condition, sparesLock: true } }, end);
+    else if (hasLock(this.#core.store, key)) this.#runUnlessLocked(request, end);
     else this.#run(request, end);
   }
 
@@ -66,8 +71,8 @@ export class ValueChanges {
     // A session reuses its attempt for the next call.
     const { deadline, requestId, mayFailOver = false } = request.attempt;
     const kept = { ...request, attempt: { deadline, requestId, mayFailOver } };
-    refusalOfLock(this.#core, kept).then(
-      (refusal) => (refusal === undefined ? this.#run(kept, end) : end(refusal)),
+    isStillLocked(this.#core, kept.key).then(
+      (isLocked) => (isLocked ? end({ kind: 'locked' }) : this.#run(kept, end)),
       (error: unknown) => end(failure(error)),
     );
   }

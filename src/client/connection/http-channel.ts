@@ -257,8 +257,8 @@ function answerIn(url: string, call: NodeRequest, response: HttpReply): ClientAn
   // A 404 with a body means that the path is unknown, not that the key is missing. DELETE is the exception.
   const size = call.method === 'HEAD' ? facts.size : body.length;
   const isUnknownPath = status === 404 && call.method !== 'DELETE' && size > 0;
-  if (!isFromNode(response) || !isExpected(call, status) || isUnknownPath) return refusal(url, response, body);
   const code = status < 400 ? undefined : (response.headers.get(ERROR_HEADER) ?? undefined);
+  if (!isFromNode(response) || !isExpected(call, status, code) || isUnknownPath) return refusal(url, response, body);
   const [isCutOff, isWeak] = [response.headers.has(CUT_OFF_HEADER), response.headers.has(WEAK_HEADER)];
   return { status, code, isCutOff, isWeak, facts, bytes: body };
 }

@@ -148,7 +148,7 @@ export class Link {
     // Don't await before an HTTP request: the next call of a burst must see this request in `http.calls`.
     const answer = asking && (await asking);
     if (answer !== undefined) {
-      if (isExpected(call, answer.status)) return answerOf(call, answer);
+      if (isExpected(call, answer.status, answer.code)) return answerOf(call, answer);
       return answer.status === BY_HTTP
         ? new NeedsHttp(`${this.url} takes this call only over HTTP`)
         : sessionRefusal(this.url, answer);

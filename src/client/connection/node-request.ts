@@ -143,8 +143,8 @@ export function withFailover(path: string, canFailOver: boolean): string {
   return canFailOver ? withQuery(path, 'failover=true') : path;
 }
 
-export function isExpected({ method, value, job }: NodeRequest, status: number): boolean {
-  if (job !== undefined) return EXPECTED_OF_JOB.includes(status);
+export function isExpected({ method, value, job }: NodeRequest, status: number, code: unknown): boolean {
+  if (job !== undefined) return EXPECTED_OF_JOB.includes(status) && code !== 'key_is_lock';
   const isConditional = method === 'PUT' && value?.condition !== undefined;
   return (isConditional ? EXPECTED_OF_CHANGE : (EXPECTED[method] as readonly number[])).includes(status);
 }

@@ -80,7 +80,19 @@ export class Calls {
       name: 'repram_conditional_writes_total',
       help: 'Conditional writes and deletes by clients, by outcome.',
       label: 'outcome',
-      values: ['written', 'deleted', 'absent', 'unmet', 'undecided', 'unknown', 'full', 'overloaded', 'late', 'reused'],
+      values: [
+        'written',
+        'deleted',
+        'absent',
+        'unmet',
+        'undecided',
+        'unknown',
+        'full',
+        'overloaded',
+        'late',
+        'locked',
+        'reused',
+      ],
     });
     metrics.gauge('repram_quorum_reads_pending', 'Quorum reads in progress.', () => this.#reads);
   }
@@ -137,10 +149,10 @@ export class Calls {
     return { kind: 'listed', items: outcome.keys.map((key) => ({ key })), nextCursor: outcome.nextCursor };
   }
 
-  /** Returns this node's copy of a listed key, if it is at least as new as the listing. Otherwise, call `read`. */
+  /** Returns this node's copy of a listed key, if it has the listed version. Otherwise, call `read`. */
   copyOf({ key, version }: ListedKey): Entry | undefined {
     const entry = version && this.#store.get(key);
-    return entry && version && compareVersions(entry.version, version) >= 0 ? entry : undefined;
+    return entry && version && compareVersions(entry.version, version) === 0 ? entry : undefined;
   }
 
   /**

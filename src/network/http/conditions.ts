@@ -60,6 +60,11 @@ export function answerToChange(outcome: WriteOutcome | ChangeOutcome): ChangeAns
         ...refusedChange(undecidedCode(outcome), `Nothing was changed: ${outcome.why}`),
         retryAfter: retryAfterOf(outcome),
       };
+    case 'locked':
+      return refusedChange(
+        'key_is_lock',
+        `${LOCK_TEXT}. Use another key for data, or break the lock with force=true (--force)`,
+      );
     case 'reused':
       return refusedChange('request_id_reused', REUSED_TEXT);
     case 'unknown':
@@ -79,6 +84,8 @@ export function undecidedCode({ blockedMs }: { readonly blockedMs?: number | und
 export function retryAfterOf({ blockedMs = 0 }: { readonly blockedMs?: number | undefined }): number {
   return Math.max(1, Math.ceil(blockedMs / 1000));
 }
+
+export const LOCK_TEXT = 'Nothing was changed: the key is a lock, and this change would take it from its holder';
 
 const UNKNOWN = 'Outcome unknown: read the key with ?consistency=quorum to see whether the change was applied';
 

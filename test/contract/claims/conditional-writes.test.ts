@@ -86,8 +86,10 @@ describe('a conditional write', () => {
     const since = 'If-Unmodified-Since: Thu, 01 Jan 2026 00:00:00 GMT';
     await change('PUT', [header, ...('ifMatch' in condition ? [since] : [])], '?ttl=2s');
     await change('DELETE', [header]);
-    expect(write.mock.calls).toEqual([['k', Buffer.from('value'), 2, condition, undefined, undefined]]);
-    expect(remove.mock.calls).toEqual([['k', condition, undefined, undefined, ROOM_CHECK]]);
+    const [ofWrite, ofDelete] = [write.mock.calls[0]?.[3], remove.mock.calls[0]?.[1]];
+    expect(write.mock.calls).toEqual([['k', Buffer.from('value'), 2, ofWrite, undefined, undefined]]);
+    expect(remove.mock.calls).toEqual([['k', ofDelete, undefined, undefined, ROOM_CHECK]]);
+    for (const sent of [ofWrite, ofDelete]) expect({ ...sent, sparesLock: undefined }).toEqual(condition);
   });
 
   test('is rejected if its condition is malformed; a delete needs no condition', async () => {
@@ -98,7 +100,10 @@ describe('a conditional write', () => {
       expect(answers[0]?.body.toString()).toMatch(/^Invalid If-(None-)?Match .* a quoted ETag/);
     }
     expect(await change('DELETE')).toMatchObject({ status: 200 });
-    expect([write.mock.calls, remove.mock.calls]).toEqual([[], [['k', undefined, undefined, undefined, ROOM_CHECK]]]);
+    expect([write.mock.calls, remove.mock.calls]).toEqual([
+      [],
+      [['k', { sparesLock: true }, undefined, undefined, ROOM_CHECK]],
+    ]);
   });
 });
 
@@ -138,12 +143,12 @@ describe('a conditional write in a session', () => {
     await call(DELETE, '"a"');
     await call(DELETE);
     expect(write.mock.calls).toEqual([
-      ['k', Buffer.from('1\n2'), 5, { ifMatch: '"a"' }, undefined, undefined],
+      ['k', Buffer.from('1\n2'), 5, { ifMatch: '"a"', sparesLock: true }, undefined, undefined],
       ['k', Buffer.from(''), 3600, { ifNoneMatch: '*' }, undefined, undefined],
     ]);
     expect(remove.mock.calls).toEqual([
       ['k', { ifMatch: '"a"' }, undefined, undefined, ROOM_CHECK],
-      ['k', {}, undefined, undefined, ROOM_CHECK],
+      ['k', { sparesLock: true }, undefined, undefined, ROOM_CHECK],
     ]);
   });
 

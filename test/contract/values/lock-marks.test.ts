@@ -165,6 +165,23 @@ test('a released lock refuses nothing, even on a node that the release has not r
   }
 });
 
+test('a delete or an update spares a lock that has not reached its node yet', async () => {
+  const { member, child } = byRole;
+  for (let round = 0; round < 20; round++) {
+    const key = `fresh-${round}`;
+    const lock = await member.client.claim(key);
+    for (const change of [() => child.client.delete(key), () => child.client.update(key, () => 'data')])
+      await expect(change()).rejects.toMatchObject({ code: 'key_is_lock' });
+    await lock.release();
+  }
+});
+
+test('a client reports an increment of a lock as such', async () => {
+  const { client } = byRole.member;
+  await client.claim('no-counter');
+  await expect(client.increment('no-counter')).rejects.toMatchObject({ code: 'key_is_lock' });
+});
+
 describe('ttl_too_long', () => {
   test.each([
     ['PUT', '/v1/data/long?lock=true&ttl=2d', DAY_S],
