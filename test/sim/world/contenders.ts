@@ -186,6 +186,7 @@ const OUTCOMES: Readonly<Record<ChangeOutcome['kind'], RegisterChange['outcome']
   full: 'undone',
   overloaded: 'undone',
   late: 'undone',
+  locked: 'unmet',
   reused: 'undone',
   unknown: 'unknown',
 };
