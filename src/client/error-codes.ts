@@ -19,8 +19,10 @@ const TABLE = {
   ttl_too_long: { status: 400, happened: 'no', repeat: 'no' },
   /** The node needs a token. */
   token_required: { status: 401, happened: 'no', repeat: 'no' },
-  /** The token is invalid or read-only, or the request's origin isn't allowed. */
+  /** The token is invalid or read-only. */
   forbidden: { status: 403, happened: 'no', repeat: 'no' },
+  /** The node doesn't serve this address or page without a token. See `--allow-from` and `--allow-origin`. */
+  not_allowed: { status: 403, happened: 'no', repeat: 'no' },
   /** The token may not use this key or queue. */
   out_of_scope: { status: 403, happened: 'no', repeat: 'no' },
   /** The path, node, group or operation doesn't exist. */

@@ -215,7 +215,7 @@ export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean
 
 /** Whether a node rejected the token. Each node has its own tokens, so another node may accept it. */
 export function isDenial(error: unknown): boolean {
-  return hasCode(error, 'token_required', 'forbidden', 'out_of_scope');
+  return hasCode(error, 'token_required', 'forbidden', 'not_allowed', 'out_of_scope');
 }
 
 /** Whether the node can't serve the call at all. Waiting won't help, but another node may. */

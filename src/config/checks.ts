@@ -45,6 +45,17 @@ export function hasRootListSource(config: NodeConfig): boolean {
   return ROOT_LIST_SOURCES.some((name) => config[name] !== undefined);
 }
 
+export function hasClientTokens({ clientToken, clientTokensFile }: NodeConfig): boolean {
+  return (clientToken ?? clientTokensFile) !== undefined;
+}
+
+/** Whether a peer must have the cluster secret or a client certificate. */
+export function checksPeers(config: NodeConfig): boolean {
+  const { clusterSecrets, alsoAcceptUnsigned, tlsCertFile, tlsCaFile, tlsMode = 'require' } = config;
+  const needsCertificate = tlsCertFile !== undefined && tlsCaFile !== undefined && tlsMode === 'require';
+  return needsCertificate || (clusterSecrets.length > 0 && !alsoAcceptUnsigned);
+}
+
 type SeedOptions = Pick<NodeConfig, 'peers' | 'seedDomains' | 'joinToken' | 'joinTokenFile'>;
 
 /** Whether any seeds are configured, directly or through a seed domain or join token. */
@@ -152,8 +163,8 @@ export function likelyMistakes(config: NodeConfig): readonly string[] {
   // Nobody dials a node that attaches.
   const unreachable = remote && isLocal && config.inbound !== 'false' && !config.peers.some(hasUrl);
   const isShut = config.joinPolicy === 'token' && !hasSeeds(config) && !hasRootListSource(config);
-  const hasTokens = (config.clientToken ?? config.clientTokensFile) !== undefined;
-  const isBesideOpenDoor = hasTokens && config.clusterSecrets.length === 0 && !isLoopback(config.host ?? '');
+  const isBesideOpenDoor =
+    hasClientTokens(config) && config.clusterSecrets.length === 0 && !isLoopback(config.host ?? '');
   const isKeyIdle = config.omegaPublicKeys.length > 0 && !hasRootListSource(config);
   return [
     ...(isKeyIdle

@@ -101,7 +101,9 @@ export interface NodeConfig {
   readonly clientTokensFile?: string | undefined;
   /** Require a client token for the metrics. Defaults to false. */
   readonly protectMetrics?: boolean | undefined;
-  /** Websites that may call an attached node without a token, although its cluster has tokens. `*` allows all. */
+  /** More addresses and ranges that may use routes without a secret or token. `all` allows everyone. */
+  readonly allowFrom?: readonly string[] | undefined;
+  /** Websites that may call the node without a token, and under their own host names. `*` allows all. */
   readonly allowOrigins?: readonly string[] | undefined;
   /** This node's PEM certificate. Requires `tlsKeyFile`. TLS is off if not set. */
   readonly tlsCertFile?: string | undefined;

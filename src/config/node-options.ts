@@ -25,6 +25,7 @@ interface FlagForms {
   clusterSecretFile: string;
   alsoAcceptSecret: string;
   alsoAcceptSecretFile: List;
+  allowFrom: List;
   allowOrigin: List;
   adminTokenFile: string;
   healTokenFile: string;

@@ -3,6 +3,7 @@ import { PROFILE_NAMES, PROFILES } from '../gossip/membership/timing.js';
 import { accept, refuse } from '../runtime/text.js';
 import { DEFAULT_ENCLAVE } from '../wire/fields.js';
 import { START_ID } from '../wire/node-info.js';
+import { rangeList } from './address-ranges.js';
 import { KEEP_ALIVE_HINT_S, KEEP_ALIVE_MS } from './keep-alive.js';
 import {
   FAIR_SHARE_MODES,
@@ -445,7 +446,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
     },
     clientToken: {
       name: 'client-token',
-      summary: 'Token required from clients; without tokens, anyone can read and write',
+      summary: 'Token required from clients; without tokens, all private addresses can read and write',
       type: bearerToken,
       isSecret: true,
     },
@@ -460,9 +461,14 @@ export const OPTIONS: OptionsOf<SettingName> = {
       type: yesNo,
       fallback: false,
     },
+    allowFrom: {
+      name: 'allow-from',
+      summary: 'More addresses that need no secret or token; private addresses need none anyway',
+      type: rangeList,
+    },
     allowOrigins: {
       name: 'allow-origin',
-      summary: 'Websites that may use an attached node without a token, although its cluster has tokens',
+      summary: 'Websites that may use the node without a token, such as its own name behind a proxy',
       type: originList,
     },
     rateLimit: {

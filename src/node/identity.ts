@@ -1,5 +1,6 @@
 import { hostname } from 'node:os';
 import { normaliseHost } from '../basics/address.js';
+import { hasClientTokens, isLoopback } from '../config/checks.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { NO_IDENTITY } from '../gossip/peers/identity.js';
 import type { Self } from '../gossip/peers/self.js';
@@ -39,7 +40,9 @@ export function createSelf(
   };
 }
 
-function accessOf({ clientToken, clientTokensFile, isPortPrivate }: NodeConfig): NonNullable<Self['access']> {
-  if ((clientToken ?? clientTokensFile) !== undefined) return 'tokens';
-  return isPortPrivate ? 'private' : 'open';
+/** How the node's port is guarded while it is attached. */
+function accessOf(config: NodeConfig): NonNullable<Self['access']> {
+  if (hasClientTokens(config)) return 'tokens';
+  const isWidened = config.allowFrom !== undefined || !isLoopback(config.host ?? 'localhost');
+  return isWidened && !config.isPortPrivate ? 'open' : 'private';
 }

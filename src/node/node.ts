@@ -361,7 +361,7 @@ function assemble(
   const client = lazy(() => ownClient(false));
   const contact = new Contact(core);
   const router = new Router(
-    { ...ports, clientTokens, askNode, notes, contact, dialTls },
+    { ...ports, ...network, clientTokens, notes, contact, dialTls },
     config,
     self,
     core,
@@ -392,10 +392,10 @@ function assemble(
   const malformed = countMalformed(metrics);
   const handlers: RequestHandlers = {
     request: router.handle,
-    ...(hasFastLane && !config.isPortPrivate && { plain: router.plain }),
+    ...(hasFastLane && { plain: router.plain }),
     expectation: router.handleExpectation,
     unknownExpectation: router.handleUnknownExpectation,
-    upgrade: upgrades(acceptor.upgrade, router.muxes.upgrade, router.guard.upgrade, router.sessions.upgrade),
+    upgrade: upgrades(router.guard.upgrade, acceptor.upgrade, router.muxes.upgrade, router.sessions.upgrade),
     failed: (req, error) => logFailure(log, req, error),
     malformed: () => malformed.inc(),
     handshakeFault: (address, error) => peerTls?.handshakeFailed(address, error),

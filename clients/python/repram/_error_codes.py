@@ -22,6 +22,7 @@ ERROR_CODES: Mapping[str, ErrorRule] = {
     "ttl_too_long": ErrorRule(400, happened="no", repeat="no"),
     "token_required": ErrorRule(401, happened="no", repeat="no"),
     "forbidden": ErrorRule(403, happened="no", repeat="no"),
+    "not_allowed": ErrorRule(403, happened="no", repeat="no"),
     "out_of_scope": ErrorRule(403, happened="no", repeat="no"),
     "not_found": ErrorRule(404, happened="no", repeat="no"),
     "no_value": ErrorRule(404, happened="no", repeat="no"),

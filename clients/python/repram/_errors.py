@@ -153,7 +153,7 @@ def is_unsuitable(error: ClientError) -> bool:
 
 def is_denial(error: ClientError) -> bool:
     """Whether a node rejected the token. Each node has its own tokens, so another node may accept it."""
-    return error.code in ("token_required", "forbidden", "out_of_scope")
+    return error.code in ("token_required", "forbidden", "not_allowed", "out_of_scope")
 
 
 def final_denial(errors: Mapping[str, ClientError], served_by: Optional[str]) -> Optional[ClientError]:

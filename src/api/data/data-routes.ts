@@ -529,6 +529,7 @@ interface PlainRouteParts {
   readonly log: Log;
   readonly core: Pick<Core, 'store' | 'state' | 'cluster' | 'tree' | 'ttl'>;
   readonly admission: RequestAdmission;
+  readonly guard: { admitsPlain(socket: Socket): boolean };
   readonly access: ClientAccess;
   readonly data: DataRoutes;
   readonly counts: CallCounts;
@@ -550,10 +551,9 @@ export class PlainRoutes implements PlainHandler {
     const { method, url, fields } = request;
     const call = CALL_BY_METHOD.get(method);
     if (call === undefined || !fields.isUsual || !url.startsWith(DATA_PREFIX)) return false;
-    const { core, access } = this.#parts;
-    if (whyNotServing(core.state.now) !== undefined) return false;
+    const { core, guard, access } = this.#parts;
     const target = parseTarget(url);
-    if (target === undefined) return false;
+    if (target === undefined || whyNotServing(core.state.now) !== undefined || !guard.admitsPlain(socket)) return false;
     const path = target.path.slice(DATA_PREFIX.length);
     // A local read doesn't store its key, so the key can be a substring of the request. Other requests get a copy from
     // `percentDecode`.

@@ -1,10 +1,9 @@
 import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Repram } from '../../client/index.js';
-import type { Self } from '../../gossip/peers/self.js';
 import type { Contact } from '../../mcp/contact.js';
 import type { McpCaller, McpHttp } from '../../mcp/http-handler.js';
-import { shownToken, whyForeignPage } from '../../network/http/admin-access.js';
+import { shownToken } from '../../network/http/admin-access.js';
 import type { BodyReader } from '../../network/http/bodies.js';
 import { hasTooManyValues, MAX_MESSAGE_BYTES, TOO_MANY_VALUES } from '../../network/http/mcp-limits.js';
 import { BASE_HEADERS, pairsOf, reply, replyText } from '../../network/http/replies.js';
@@ -26,7 +25,6 @@ const ONLY_POST = JSON.stringify({
 
 interface McpRouteParts {
   readonly log: Log;
-  readonly self: Pick<Self, 'address'>;
   readonly counts: Pick<CallCounts, 'countMcpRejection'>;
   /** Returns a client that reads and writes through this node, with a caller's token. */
   readonly notes: (token: string | undefined) => Repram;
@@ -52,15 +50,7 @@ export class McpRoutes {
   }
 
   async handle(req: IncomingMessage, res: ServerResponse): Promise<void> {
-    const { self, bodies } = this.#parts;
-    const why = whyForeignPage(req, self.address.host);
-    if (why !== undefined)
-      return replyText(
-        req,
-        res,
-        403,
-        `The MCP server does not accept requests from other websites. This request ${why}`,
-      );
+    const { bodies } = this.#parts;
     if (req.method !== 'POST')
       return reply(req, res, 405, Buffer.from(ONLY_POST), ['Content-Type', 'application/json', 'Allow', 'POST']);
     const message = await this.#messageOf(req, res, bodies);

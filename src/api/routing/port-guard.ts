@@ -1,117 +1,173 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { hostname } from 'node:os';
+import { HEALTH_PATH } from '../../client/http-api.js';
 import type { NodeConfig } from '../../config/node-config.js';
-import { TOPOLOGY_PATH } from '../../network/envelope/paths.js';
-import { mayBeBrowser, shownToken, whyOtherSite } from '../../network/http/admin-access.js';
+import {
+  BOOTSTRAP_PATH,
+  CLUSTER_PREFIX,
+  MESSAGE_PATH,
+  MUX_PATH,
+  REPLICA_PATH,
+  TOPOLOGY_PATH,
+  TREE_PATH,
+} from '../../network/envelope/paths.js';
+import { shownToken } from '../../network/http/admin-access.js';
 import type { ClientTokens } from '../../network/http/client-tokens.js';
 import type { UpgradeHandler } from '../../network/http/http-server.js';
-import { rawResponse, replyText } from '../../network/http/replies.js';
-import { schemeOf } from '../../network/http/request-target.js';
-import type { Log } from '../../ports/ports.js';
-import type { ParentInfo } from '../../tree/transient/parent.js';
+import { codeHeader, rawResponse, replyText } from '../../network/http/replies.js';
+import { forwardedAddress, type PeerCertificates } from '../../network/http/request-admission.js';
+import { parseTarget } from '../../network/http/request-target.js';
+import { countersBy, type Ports } from '../../ports/ports.js';
+import { METRICS_PATH, PAGE_PATH, PROBES } from '../calls/paths.js';
 import type { DataPlane } from '../parts/core.js';
+import {
+  type EntryRefusal,
+  type EntrySettings,
+  entrySettingsOf,
+  type RouteKind,
+  refusalOf,
+  type Visit,
+} from './entry-rule.js';
+import { type AddressPorts, KnownAddresses } from './known-addresses.js';
 
-const PRIVATE =
-  'This port is private to "repram-node mcp", because its cluster may require client tokens. ' +
-  'Send the request to a member, or start mcp with --http-port';
-const NO_PAGES =
-  'This attached node refuses other websites, because its cluster may require client tokens. ' +
-  'To allow a site, start the node with --allow-origin';
-const GAP =
-  "the cluster asks clients for tokens, but this node doesn't, so any program that reaches its port can read and " +
-  'write everything; set REPRAM_CLIENT_TOKEN or --client-tokens-file';
+/** The least time between two log lines for one reason. Anybody can cause a refusal. */
+const WARNING_MS = 60_000;
 
-/**
- * Whether the cluster asks its clients for tokens. `yes` is final, because this node keeps the values that it has copied.
- * It is `pending` until a parent has answered.
- */
-type TokenUse = 'pending' | 'yes' | 'no';
+const ROUTES: ReadonlyMap<string, RouteKind> = new Map([
+  ...[...PROBES, HEALTH_PATH, PAGE_PATH].map((path) => [path, 'health'] as const),
+  ...[MESSAGE_PATH, BOOTSTRAP_PATH, REPLICA_PATH, TREE_PATH, MUX_PATH].map((path) => [path, 'peers'] as const),
+  [METRICS_PATH, 'metrics'],
+]);
 
-interface GuardPorts {
-  readonly log: Log;
+export interface GuardPorts extends Pick<Ports, 'log' | 'metrics'>, AddressPorts {
   readonly clientTokens: ClientTokens;
+  /** Set if peers use TLS. */
+  readonly peerCertificates?: PeerCertificates | undefined;
 }
 
-type GuardConfig = Pick<NodeConfig, 'isPortPrivate' | 'allowOrigins' | 'clusterSecrets'>;
-type GuardCore = Pick<DataPlane, 'self' | 'tree'>;
+type GuardCore = Pick<DataPlane, 'self' | 'state' | 'cluster' | 'formation'>;
 
-/**
- * Keeps an attached node from opening what its cluster protects with client tokens. A private port then serves only its
- * own process. Any other port still serves programs, but refuses other sites' pages unless it has tokens of its own.
- *
- * The fast lane needs no check: it serves neither browsers nor a private port.
- */
+/** Applies `entry-rule` to every request, WebSocket and connection of the fast lane. */
 export class PortGuard {
   readonly #ports: GuardPorts;
-  readonly #config: GuardConfig;
+  readonly #settings: EntrySettings;
+  readonly #trustProxy: boolean;
+  /** Such a node counts as attached from its first moment. */
+  readonly #neverJoins: boolean;
   readonly #core: GuardCore;
-  /** The open connections to drop if the guard turns on. Bounded by the number of connections. */
-  readonly #tolerated = new Set<Socket>();
-  #tokenUse: TokenUse = 'pending';
+  readonly #known: KnownAddresses;
+  readonly #refusals;
+  readonly #warnedMs = { address: Number.NEGATIVE_INFINITY, page: Number.NEGATIVE_INFINITY };
+  /** The addresses of each open connection that has asked for data. The node checks them again when it attaches. */
+  readonly #admitted = new Map<Socket, readonly string[]>();
+  #wasAttached = false;
 
-  constructor(ports: GuardPorts, config: GuardConfig, core: GuardCore) {
+  constructor(ports: GuardPorts, config: NodeConfig, core: GuardCore) {
     this.#ports = ports;
-    this.#config = config;
+    this.#settings = entrySettingsOf(config, hostname());
+    this.#trustProxy = config.trustProxy;
+    this.#neverJoins = config.inbound === 'false';
     this.#core = core;
-    core.tree.transient.subscribe(({ kind, parent }) => kind === 'attached' && this.#attached(parent));
+    const members = () => [...core.cluster.members.all()].map(({ address }) => address);
+    this.#known = new KnownAddresses(
+      ports,
+      () => core.self.address,
+      () => [...core.formation.places, ...members()],
+    );
+    this.#refusals = countersBy(ports.metrics, {
+      name: 'repram_entry_refusals_total',
+      help: "Requests refused because of their address, or because they came from another site's page.",
+      label: 'reason',
+      values: ['address', 'page'],
+    });
+    core.state.reconcilers.add(() => this.#reconcile());
   }
 
-  /** Returns true if the request may go on to the token checks. Otherwise sends the error response. */
-  admit(req: IncomingMessage, res: ServerResponse): boolean {
-    const refusal = this.#refusalOf(req);
-    if (refusal === undefined) return true;
-    // Dropping Origin suppresses the CORS headers.
-    delete req.headers.origin;
-    replyText(req, res, 403, refusal);
-    return false;
+  /** Returns whether the request may go on to its route. Otherwise sends the error response. Never rejects. */
+  admit(req: IncomingMessage, res: ServerResponse, path: string): true | Promise<boolean> {
+    const checking = this.#check(req, path);
+    if (checking === undefined) return true;
+    return checking.then((refusal) => {
+      if (refusal !== undefined) replyText(req, res, 403, refusal.text, codeHeader('not_allowed'));
+      return refusal === undefined && !req.socket.destroyed;
+    });
   }
 
-  /** Must run before the handler for sessions, because browsers don't apply CORS to WebSockets. */
+  /** Must run before the other handlers, which take the connection. */
   readonly upgrade: UpgradeHandler = async (req) => {
-    const refusal = this.#refusalOf(req);
-    return refusal === undefined ? 'unknown' : { refusal: rawResponse(403, refusal) };
+    const refusal = await this.#check(req, parseTarget(req.url ?? '')?.path ?? '');
+    return refusal === undefined ? 'unknown' : { refusal: rawResponse(403, refusal.text, codeHeader('not_allowed')) };
   };
 
-  get #isOn(): boolean {
-    const { isPortPrivate = false, clusterSecrets } = this.#config;
-    if (this.#tokenUse === 'yes') return true;
-    if (this.#tokenUse === 'no' || this.#core.tree.role === 'substrate') return false;
-    // The outbox would later deliver a page's write with the secret's authority.
-    return isPortPrivate || (this.#tokenUse === 'pending' && clusterSecrets.length > 0);
+  /** For the fast lane, which serves neither browsers nor proxies. If this returns false, the router decides. */
+  admitsPlain(socket: Socket): boolean {
+    return this.#admitted.has(socket) || this.#admits(plainVisit([socket.remoteAddress ?? '']), socket);
   }
 
-  #refusalOf(req: IncomingMessage): string | undefined {
-    const objection = this.#config.isPortPrivate ? this.#whyNotOwn(req) : this.#whyNotAllowed(req);
-    if (objection === undefined || this.#isOn) return objection;
-    const { socket } = req;
-    if (!socket.destroyed && !this.#tolerated.has(socket))
-      this.#tolerated.add(socket.once('close', () => this.#tolerated.delete(socket)));
-    return undefined;
+  /** Returns `undefined` at once if the request is let in without a new look at the addresses. */
+  #check(req: IncomingMessage, path: string): Promise<EntryRefusal | undefined> | undefined {
+    const visit = this.#visitOf(req, path);
+    if (this.#admits(visit, req.socket)) return undefined;
+    return this.#known.look().then(() => (this.#admits(visit, req.socket) ? undefined : this.#refuse(visit)));
   }
 
-  /** Other nodes may read the topology, in case this node becomes a member. */
-  #whyNotOwn(req: IncomingMessage): string | undefined {
-    const [{ clientTokens }, token = ''] = [this.#ports, shownToken(req)];
-    const isNode = req.url === TOPOLOGY_PATH && clientTokens.holderOf(token)?.may === 'ask';
-    return isNode || clientTokens.isOwn(token) ? undefined : PRIVATE;
+  #admits(visit: Visit, socket: Socket): boolean {
+    if (this.#refusalOf(visit) !== undefined) return false;
+    if (visit.route !== 'data' || visit.token === 'process' || socket.destroyed) return true;
+    if (!this.#admitted.has(socket)) socket.once('close', () => this.#admitted.delete(socket));
+    this.#admitted.set(socket, visit.addresses);
+    return true;
   }
 
-  #whyNotAllowed(req: IncomingMessage): string | undefined {
-    const { headers } = req;
-    if (this.#ports.clientTokens.areNeeded || !mayBeBrowser((name) => headers[name])) return undefined;
-    // A page's GET to its own site has no Origin.
-    const origin = headers.origin ?? `${schemeOf(req)}://${headers.host}`;
-    if (this.#config.allowOrigins?.some((allowed) => allowed === '*' || allowed === origin)) return undefined;
-    const why = whyOtherSite(req, this.#core.self.address.host);
-    return why && `${NO_PAGES}. This request ${why}`;
+  #refusalOf(visit: Visit): EntryRefusal | undefined {
+    return refusalOf(visit, this.#settings, { ...this.#known.now, isAttached: this.#isAttached });
   }
 
-  #attached({ isOurs, asksForTokens }: ParentInfo): void {
-    if (this.#tokenUse === 'yes') return;
-    // Older nodes have no tokens.
-    this.#tokenUse = isOurs && asksForTokens !== false ? 'yes' : 'no';
-    if (this.#tokenUse === 'no') return;
-    for (const socket of this.#tolerated) socket.destroy();
-    if (this.#core.self.access === 'open') this.#ports.log.warn(GAP);
+  get #isAttached(): boolean {
+    return this.#neverJoins || this.#core.state.now.role === 'attached';
   }
+
+  #visitOf(req: IncomingMessage, path: string): Visit {
+    const { headers, socket } = req;
+    const forwarded = forwardedAddress(req, this.#trustProxy);
+    const addresses = [socket.remoteAddress ?? '', ...(forwarded === undefined ? [] : [forwarded])];
+    const route = ROUTES.get(path) ?? (path.startsWith(CLUSTER_PREFIX) ? 'admin' : 'data');
+    const { clientTokens, peerCertificates } = this.#ports;
+    // Hashing a token costs more than the rest of the check, and the route for values does it again.
+    const isTokenOfUse = route === 'metrics' || path === TOPOLOGY_PATH || this.#settings.isPortPrivate;
+    const token = isTokenOfUse ? shownToken(req) : undefined;
+    const holder = token === undefined ? undefined : clientTokens.holderOf(token);
+    if (token === undefined || holder === undefined) return { route, addresses, headers };
+    if (holder.may !== 'ask')
+      return { route, addresses, headers, token: clientTokens.isOwn(token) ? 'process' : 'client' };
+    // Nodes read each other's topology. Without a secret, anyone knows their token.
+    const isNode = path === TOPOLOGY_PATH && peerCertificates?.refusalOf(socket) === undefined;
+    return { route: isNode ? 'peers' : route, addresses, headers };
+  }
+
+  #refuse(visit: Visit): EntryRefusal {
+    const refusal = this.#refusalOf(visit) as EntryRefusal;
+    const [{ reason, text }, nowMs] = [refusal, this.#ports.clock.monotonicMs()];
+    this.#refusals[reason].inc();
+    if (nowMs - this.#warnedMs[reason] < WARNING_MS) return refusal;
+    this.#warnedMs[reason] = nowMs;
+    this.#ports.log.warn('refused a request', { why: text });
+    return refusal;
+  }
+
+  /** A stream or session from the node's time as a member would otherwise stay open. */
+  #reconcile(): void {
+    if (this.#wasAttached === this.#isAttached) return;
+    this.#wasAttached = this.#isAttached;
+    const refused = () => [...this.#admitted].filter(([, addresses]) => this.#refusalOf(plainVisit(addresses)));
+    if (refused().length === 0) return;
+    void this.#known.look().then(() => {
+      for (const [socket] of refused()) socket.destroy();
+    });
+  }
+}
+
+function plainVisit(addresses: readonly string[]): Visit {
+  return { route: 'data', addresses, headers: {} };
 }

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { DATA_PREFIX, HEALTH_PATH, READY_PATH } from '../../client/http-api.js';
+import { DATA_PREFIX, READY_PATH } from '../../client/http-api.js';
 import type { Repram } from '../../client/index.js';
 import { SESSION_PATH } from '../../client/session-format.js';
 import type { NodeConfig } from '../../config/node-config.js';
@@ -29,12 +29,12 @@ import {
   replyText,
   withDefaultCode,
 } from '../../network/http/replies.js';
-import { type Allowance, type PeerCertificates, RequestAdmission } from '../../network/http/request-admission.js';
+import { type Allowance, RequestAdmission } from '../../network/http/request-admission.js';
 import { countMalformed, parseTarget, type RequestTarget, requestFault } from '../../network/http/request-target.js';
 import type { DialTls } from '../../network/transport/dialing.js';
 import { ABORT_AFTER_MS } from '../../operations/migration/parts.js';
 import type { AskNode } from '../../operations/node-answer.js';
-import type { Clock, Log } from '../../ports/ports.js';
+import type { Log } from '../../ports/ports.js';
 import type { PrometheusMetrics } from '../../runtime/metrics.js';
 import { awakeMs } from '../../runtime/real-time.js';
 import { ClusterRoutes } from '../admin/cluster-routes.js';
@@ -80,13 +80,10 @@ import { SessionServer } from '../session/session-server.js';
 import { registerQueueGauges } from '../status/queue-gauges.js';
 import { readinessOf } from '../status/readiness.js';
 import { hasSameTokens } from '../status/token-comparison.js';
-import { PortGuard } from './port-guard.js';
+import { type GuardPorts, PortGuard } from './port-guard.js';
 
 /** What Prometheus, `status` and the status page read. Like the admin routes, these use the operators' rate limit. */
 const MONITORING: ReadonlySet<string> = new Set([METRICS_PATH, STATUS_PATH, TOPOLOGY_PATH, OVERVIEW_PATH, PAGE_PATH]);
-
-/** Health checks reveal no data, and the peers' routes have their own checks. */
-const UNGUARDED: ReadonlySet<string> = new Set([...PROBES, HEALTH_PATH, MESSAGE_PATH, BOOTSTRAP_PATH, REPLICA_PATH]);
 
 /** The methods that cross-origin pages may use. */
 const CORS_METHODS: string = [...new Set(['GET', 'HEAD', 'PUT', 'POST', ...CALL_BY_METHOD.keys(), 'OPTIONS'])].join(
@@ -109,17 +106,12 @@ interface ClientRoute {
   readonly handle: Handler;
 }
 
-export interface RouterPorts {
-  readonly clock: Clock;
-  readonly log: Log;
+export interface RouterPorts extends GuardPorts {
   readonly metrics: PrometheusMetrics;
-  readonly clientTokens: ClientTokens;
   readonly askNode: AskNode;
   /** Returns a client that reads and writes through this node, with a caller's token. */
   readonly notes: (token: string | undefined) => Repram;
   readonly contact: Contact;
-  /** Set if peers use TLS. */
-  readonly peerCertificates?: PeerCertificates | undefined;
   readonly dialTls?: DialTls | undefined;
 }
 
@@ -188,6 +180,7 @@ export class Router {
       log: ports.log,
       core,
       admission,
+      guard: this.guard,
       access: this.#access,
       data,
       counts,
@@ -200,7 +193,6 @@ export class Router {
     const mcp = new McpRoutes({
       ...ports,
       counts,
-      self,
       access: this.#access,
       bodies: this.#bodies,
     });
@@ -277,8 +269,6 @@ export class Router {
     if (fault !== undefined) return this.#refuse(req, res, fault, ['Connection', 'close']);
     const target = parseTarget(req.url ?? '');
     const meant = target && meantBy(req, target);
-    if (meant !== undefined && !UNGUARDED.has(meant.path) && !this.guard.admit(req, res))
-      return this.#counts.countRequest(req.method ?? '', meant.path, res, awakeMs());
     if (req.method === 'OPTIONS' && (target !== undefined || req.url === '*')) return this.#options(req, res, target);
     if (meant === undefined) return this.#refuse(req, res, 'Bad request target');
     const startedMs = awakeMs();
@@ -305,6 +295,8 @@ export class Router {
 
   async #dispatch(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
     const { path } = target;
+    const isLetIn = this.guard.admit(req, res, path);
+    if (isLetIn !== true && !(await isLetIn)) return;
     if (path === MESSAGE_PATH || path === BOOTSTRAP_PATH || path === REPLICA_PATH) {
       return this.#peers.handle(req, res, path);
     }

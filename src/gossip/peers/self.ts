@@ -27,7 +27,7 @@ export interface Self {
   readonly canMigrate?: true;
   /** The operator chose this node's id. */
   readonly isNamed?: true;
-  /** Who may use this node's client API. `private` is the port that `mcp` picks. Only its parent and children are told. */
+  /** Who may use this node's client API. `private` means its own machine. Only its parent and children are told. */
   readonly access?: 'open' | 'tokens' | 'private';
   readonly zone?: string;
   /** See `NodeExtension.rootListS`. */

@@ -1,6 +1,5 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
-import { isIP } from 'node:net';
 import { quoted } from '../../runtime/text.js';
 import type { RawHeaders } from './replies.js';
 import { schemeOf } from './request-target.js';
@@ -74,14 +73,6 @@ function whyNotLocal(req: IncomingMessage): string | undefined {
   return whyFromPage(headers, schemeOf(req));
 }
 
-/** Returns a reason if the request comes from a web page that the node at `ownHost` did not serve. */
-export function whyForeignPage(req: IncomingMessage, ownHost: string): string | undefined {
-  const { headers } = req;
-  // Browsers add Origin to every POST from a page. `none` marks a request that no page started, as in Electron apps.
-  if (headers.origin === undefined && (headers['sec-fetch-site'] ?? 'none') === 'none') return undefined;
-  return whyOtherSite(req, ownHost);
-}
-
 /**
  * Deno's `fetch` sends Accept-Language without Sec-Fetch-Mode. Its User-Agent proves nothing, because Firefox lets a
  * page set that header. No page can set Accept-Encoding, and browsers send `identity` or a list with `deflate`.
@@ -99,22 +90,6 @@ export function mayBeBrowser(header: (name: string) => unknown): boolean {
   if (has('sec-fetch-mode')) return false;
   if (String(header('user-agent')).includes('Gecko')) return true;
   return has('accept-language') && !DENO_ENCODINGS.test(String(header('accept-encoding')));
-}
-
-/**
- * Like `whyForeignPage`, for a request that is known to come from a browser.
- *
- * The Host header is checked too, because a page can point its own host name at this address (DNS rebinding) and then
- * appear to have the same origin.
- */
-export function whyOtherSite(req: IncomingMessage, ownHost: string): string | undefined {
-  const { headers } = req;
-  const host = headers.host ?? '';
-  const name = host.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
-  const isOwn = LOOPBACK_HOST.test(host) || isIP(name) > 0 || name.toLowerCase() === ownHost.toLowerCase();
-  return isOwn
-    ? whyFromPage(headers, schemeOf(req))
-    : `is addressed to ${quoted(host)}, which is not this node’s host name`;
 }
 
 function whyFromPage(

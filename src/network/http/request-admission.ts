@@ -29,7 +29,7 @@ export function clientAddress(req: IncomingMessage, trustProxy: boolean): string
 }
 
 /** Returns `undefined` if no trusted proxy has named an address, and an empty string if the address is invalid. */
-function forwardedAddress({ headers }: IncomingMessage, trustProxy: boolean): string | undefined {
+export function forwardedAddress({ headers }: IncomingMessage, trustProxy: boolean): string | undefined {
   const entries = trustProxy ? (headers['x-forwarded-for'] ?? headers['x-real-ip']) : undefined;
   return entries === undefined ? undefined : lastAddress(String(entries));
 }

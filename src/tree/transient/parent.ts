@@ -30,8 +30,6 @@ export interface ParentInfo {
   readonly isOurs: boolean;
   /** May be `undefined` for an older node that doesn't list itself in its welcome. */
   readonly enclave: string | undefined;
-  /** Whether the parent's clients need a token, if its welcome says so. */
-  readonly asksForTokens?: boolean | undefined;
 }
 
 /**
@@ -207,6 +205,5 @@ export function infoOf(target: ParentTarget, { parentId, topology, extension }: 
     address: target.address,
     isOurs: extension !== undefined,
     enclave: listed?.enclave ?? known,
-    asksForTokens: extension?.asksForTokens,
   };
 }

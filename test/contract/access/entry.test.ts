@@ -1,11 +1,9 @@
-import { once } from 'node:events';
 import { afterEach, expect, test, vi } from 'vitest';
-import { WebSocket } from 'ws';
 import type { NodeConfig } from '../../../src/config/node-config.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { ask, json } from '../support/ask.js';
 import { silentLog } from '../support/test-node.js';
-import { attachedTo, TreeNodes } from '../support/tree-nodes.js';
+import { TreeNodes } from '../support/tree-nodes.js';
 
 const TOKEN = 't'.repeat(32);
 const BEARER = `Authorization: Bearer ${TOKEN}`;
@@ -17,10 +15,9 @@ const HEADLESS = ['Host: site.example', 'User-Agent: Mozilla/5.0 AppleWebKit/537
 const PRIVATE = { isPortPrivate: true } as const;
 const UPGRADE = ['Connection: Upgrade', 'Upgrade: websocket', 'Sec-WebSocket-Version: 13'];
 const WAYS_IN = [
-  ...['GET', 'HEAD', 'PUT', 'DELETE', 'OPTIONS'].map((method) => [method, '/v1/data/k']),
+  ...['GET', 'HEAD', 'PUT', 'DELETE'].map((method) => [method, '/v1/data/k']),
   ...['keys', 'watch', 'events', 'overview', 'status', 'metrics', 'queues'].map((name) => ['GET', `/v1/${name}`]),
   ...['/mcp', '/v1/read', '/v1/increment', '/v1/cluster/drain'].map((path) => ['POST', path]),
-  ['GET', '/', 'Accept: text/html'],
   ['GET', '/v1/session', ...UPGRADE],
 ];
 
@@ -29,13 +26,12 @@ afterEach(() => nodes.stop());
 
 async function secured(parts: Partial<NodeConfig>) {
   const parent = await nodes.substrate('n1', [], { clientToken: TOKEN });
-  const warn = vi.fn();
   const peers = [{ host: '127.0.0.1', port: parent.port }];
-  const laptop = await nodes.start({ nodeId: 'laptop', inbound: 'false', peers, ...parts }, { ...silentLog, warn });
+  const laptop = await nodes.start({ nodeId: 'laptop', inbound: 'false', peers, ...parts });
   await laptop.ready;
   await laptop.client.put('k', 'private');
   const gaps = json(await ask(parent.port, 'GET', '/v1/status?verbose', { headers: [BEARER] }))['token_gaps'];
-  return { parent, laptop, gaps, hasWarned: warn.mock.calls.join().includes('asks clients for tokens') };
+  return { parent, laptop, gaps };
 }
 
 async function read({ port }: RunningNode, headers: readonly string[]): Promise<number> {
@@ -50,8 +46,8 @@ async function expectClosed({ port }: RunningNode, headers: readonly string[]): 
 }
 
 test.for([{}, { clientToken: TOKEN }])('a private port serves only its own process: %o', async (tokens) => {
-  const { parent, laptop, gaps, hasWarned } = await secured({ ...PRIVATE, ...tokens, allowOrigins: ['*'] });
-  expect([gaps, hasWarned]).toEqual([undefined, false]);
+  const { parent, laptop, gaps } = await secured({ ...PRIVATE, ...tokens, allowOrigins: ['*'] });
+  expect(gaps).toBeUndefined();
   for (const headers of [[LOCAL], [LOCAL, BEARER], PAGE]) await expectClosed(laptop, headers);
   expect((await ask(laptop.port, 'GET', '/readyz')).status).toBe(200);
   // A large value travels over HTTP.
@@ -61,9 +57,9 @@ test.for([{}, { clientToken: TOKEN }])('a private port serves only its own proce
   await expectClosed(laptop, [LOCAL]);
 });
 
-test('a chosen port serves programs and its own page, refuses other sites, and is reported', async () => {
-  const { parent, laptop, gaps, hasWarned } = await secured({});
-  expect([gaps, hasWarned]).toMatchObject([{ client: ['laptop'] }, true]);
+test('a chosen port serves programs and its own page, and refuses other sites', async () => {
+  const { parent, laptop, gaps } = await secured({});
+  expect(gaps).toBeUndefined();
   for (const headers of [PAGE, REBOUND, HEADLESS, [LOCAL, 'Origin: null'], [LOCAL, 'Sec-Fetch-Site: cross-site']])
     await expectClosed(laptop, headers);
   const nodeFetch = ['Host: laptop', 'Accept-Language: *', 'Sec-Fetch-Mode: cors'];
@@ -83,9 +79,13 @@ test('--allow-origin admits only the sites that it names', async () => {
   expect([await read(laptop, PAGE), await read(laptop, [LOCAL, `Origin: ${SITE}:8443`])]).toEqual([200, 403]);
 });
 
+test('an attached node that serves other machines without tokens is reported', async () => {
+  expect((await secured({ allowFrom: ['10.0.0.0/8'] })).gaps).toMatchObject({ client: ['laptop'] });
+});
+
 test('a chosen port with its own token is no gap, and serves pages that have the token', async () => {
-  const { laptop, gaps, hasWarned } = await secured({ clientToken: TOKEN });
-  expect([gaps, hasWarned]).toEqual([undefined, false]);
+  const { laptop, gaps } = await secured({ clientToken: TOKEN });
+  expect(gaps).toBeUndefined();
   expect([await read(laptop, PAGE), await read(laptop, [...PAGE, BEARER])]).toEqual([401, 200]);
 });
 
@@ -93,15 +93,35 @@ test.for([PRIVATE, {}])('the guard is on before the first welcome: %o', async (p
   await expectClosed(await nodes.transient('laptop', [], parts), PAGE);
 });
 
-test.for([PRIVATE, {}])('tokens that are turned on later end open sessions and streams: %o', async (parts) => {
-  const open = await nodes.substrate('n1', [], { drainTimeoutMs: 2000 });
-  const guarded = await nodes.substrate('n2', [open], { clientToken: TOKEN });
-  const laptop = await nodes.child('laptop', [open], parts);
-  const session = new WebSocket(`ws://127.0.0.1:${laptop.port}/v1/session`, { origin: SITE });
-  await once(session, 'open');
-  const stream = await fetch(`${laptop.url}/v1/events`, { headers: { origin: SITE } });
-  await attachedTo(laptop, open);
-  await Promise.all([once(session, 'close'), expect(stream.text()).rejects.toThrow(), open.stop()]);
-  await guarded.stop();
-  await expectClosed(laptop, PAGE);
+const PROXIED = { trustProxy: true, clusterSecrets: [] };
+const from = (address: string): readonly string[] => [LOCAL, `X-Forwarded-For: ${address}`];
+
+test('an open member refuses public addresses and other sites on every route but health', async () => {
+  const warn = vi.fn();
+  const node = await nodes.start({ nodeId: 'n1', ...PROXIED }, { ...silentLog, warn });
+  await node.client.put('k', 'private');
+  for (const headers of [from('198.51.100.7'), PAGE, REBOUND]) {
+    await expectClosed(node, headers);
+    for (const path of ['/v1/bootstrap', '/v1/gossip/message'])
+      expect((await ask(node.port, 'POST', path, { headers })).status).toBe(403);
+    expect((await ask(node.port, 'GET', '/v1/ws', { headers: [...headers, ...UPGRADE] })).status).toBe(403);
+    for (const path of ['/livez', '/readyz', '/v1/health'])
+      expect((await ask(node.port, 'GET', path, { headers })).status).toBe(200);
+    expect((await ask(node.port, 'GET', '/', { headers: [...headers, 'Accept: text/html'] })).status).toBe(200);
+    const preflight = [...headers, 'Access-Control-Request-Method: PUT'];
+    expect((await ask(node.port, 'OPTIONS', '/v1/data/k', { headers: preflight })).status).toBe(200);
+  }
+  expect(await read(node, from('10.1.2.3'))).toBe(200);
+  const lines = warn.mock.calls.filter(([text]) => text === 'refused a request').map(([, { why }]) => why);
+  expect(lines).toEqual([expect.stringContaining('--allow-from'), expect.stringContaining('--allow-origin')]);
+  const metrics = await (await fetch(`${node.url}/v1/metrics`)).text();
+  expect(metrics).toContain(`repram_entry_refusals_total{reason="address"} ${WAYS_IN.length + 3}`);
+});
+
+test('an attached node refuses the private addresses that a member serves', async () => {
+  const parent = await nodes.substrate('n1', [], PROXIED);
+  const laptop = await nodes.child('laptop', [parent], PROXIED);
+  await laptop.client.put('k', 'private');
+  expect([await read(parent, from('192.168.1.9')), await read(laptop, [LOCAL])]).toEqual([200, 200]);
+  await expectClosed(laptop, from('192.168.1.9'));
 });

@@ -1,0 +1,150 @@
+// Decides who may use a node's port. A route that asks for credentials is open to all, and checks them itself. Any other
+// route serves only nearby addresses, and no other site's pages.
+
+import type { IncomingHttpHeaders } from 'node:http';
+import { isIP } from 'node:net';
+import { EVERYONE, type IpRange, ipOf, isInRange, rangeOf } from '../../config/address-ranges.js';
+import { checksPeers, hasClientTokens, hasRootListSource, isLoopback } from '../../config/checks.js';
+import type { NodeConfig } from '../../config/node-config.js';
+import { mayBeBrowser } from '../../network/http/admin-access.js';
+import { quoted } from '../../runtime/text.js';
+
+/** `health` includes the status page's HTML and preflights. `data` includes the status. */
+export type RouteKind = 'health' | 'peers' | 'admin' | 'metrics' | 'data';
+
+/**
+ * Who gets through to a route. `--allow-from` adds its ranges to `private` and `machine`.
+ *
+ * - `credentials`: those that have the secret, a client certificate or a token.
+ * - `private`: private addresses, this machine, and the seeds and members.
+ * - `process`: only the node's own client.
+ */
+export type Audience = 'anyone' | 'credentials' | 'private' | 'machine' | 'process';
+
+/** What the configuration says about entry. */
+export interface EntrySettings {
+  readonly isProtected: Readonly<Record<Exclude<RouteKind, 'health'>, boolean>>;
+  /** A public network with a root list. */
+  readonly isOpenNetwork: boolean;
+  /** Whether `--host` names an interface other than loopback. */
+  readonly isHostGiven: boolean;
+  readonly isPortPrivate: boolean;
+  readonly allowsEveryone: boolean;
+  readonly ranges: readonly IpRange[];
+  readonly origins: readonly string[];
+  /** The host names under which a browser may use the node, besides IP addresses and `localhost`. */
+  readonly names: ReadonlySet<string>;
+}
+
+/** What changes while the node runs. Addresses are in the form of `Ip.toString`. */
+export interface Surroundings {
+  readonly isAttached: boolean;
+  readonly own: ReadonlySet<string>;
+  /** The seeds and members. */
+  readonly peers: ReadonlySet<string>;
+}
+
+export interface Visit {
+  readonly route: RouteKind;
+  /** The connection's address, and then the client's if a trusted proxy has named it. */
+  readonly addresses: readonly string[];
+  readonly headers: IncomingHttpHeaders;
+  /** Whose valid client token the request shows. */
+  readonly token?: 'client' | 'process' | undefined;
+}
+
+export interface EntryRefusal {
+  readonly reason: 'address' | 'page';
+  readonly text: string;
+}
+
+/** Private (RFC 1918), shared (RFC 6598), unique local (RFC 4193) and link-local addresses, as ipaddr.js names them. */
+const PRIVATE_RANGES: ReadonlySet<string> = new Set(['private', 'carrierGradeNat', 'uniqueLocal', 'linkLocal']);
+
+const PRIVATE_PORT =
+  'This port is private to "repram-node mcp". Send the request to a member, or start mcp with --http-port';
+
+/** @param machineName this machine's host name */
+export function entrySettingsOf(config: NodeConfig, machineName = 'localhost'): EntrySettings {
+  const { allowFrom = [], allowOrigins: origins = [], host = 'localhost', protectMetrics = false } = config;
+  const data = hasClientTokens(config);
+  const names = [config.address, host, machineName, ...origins.map((origin) => URL.parse(origin)?.hostname ?? host)];
+  return {
+    isProtected: { peers: checksPeers(config), admin: !!config.adminToken, metrics: data && protectMetrics, data },
+    isOpenNetwork: config.network === 'public' && hasRootListSource(config),
+    isHostGiven: !isLoopback(host),
+    isPortPrivate: config.isPortPrivate === true,
+    allowsEveryone: allowFrom.includes(EVERYONE),
+    ranges: allowFrom.map(rangeOf).filter((range) => range !== undefined),
+    origins,
+    names: new Set(names.map((name) => name.toLowerCase())),
+  };
+}
+
+export function audienceOf(route: RouteKind, settings: EntrySettings, isAttached: boolean): Audience {
+  if (route === 'health') return 'anyone';
+  // An attached node answers its peers' address checks like a member, so that it can become one again.
+  const servesAsAttached = isAttached && route !== 'peers';
+  if (servesAsAttached && settings.isPortPrivate) return 'process';
+  if (settings.isProtected[route]) return 'credentials';
+  if (settings.allowsEveryone) return 'anyone';
+  if (servesAsAttached && !settings.isHostGiven && !settings.isProtected.data) return 'machine';
+  return settings.isOpenNetwork ? 'anyone' : 'private';
+}
+
+/** Returns `undefined` if the request may go on to its route. */
+export function refusalOf(visit: Visit, settings: EntrySettings, around: Surroundings): EntryRefusal | undefined {
+  const { route, token } = visit;
+  const audience = audienceOf(route, settings, around.isAttached);
+  if (route === 'health' || audience === 'credentials' || token === 'process') return undefined;
+  if (audience === 'process') return { reason: 'address', text: PRIVATE_PORT };
+  if (token === 'client' && route === 'metrics') return undefined;
+  const stranger = visit.addresses.find((address) => !isAmong(audience, address, settings, around));
+  if (stranger !== undefined) return { reason: 'address', text: addressText(stranger, audience) };
+  const text = settings.isOpenNetwork ? undefined : whyForeign(visit.headers, settings);
+  return text === undefined ? undefined : { reason: 'page', text };
+}
+
+function isAmong(audience: Audience, address: string, { ranges }: EntrySettings, around: Surroundings): boolean {
+  if (audience === 'anyone') return true;
+  const ip = ipOf(address);
+  if (ip === undefined) return false;
+  const [kind, text] = [ip.range(), ip.toString()];
+  if (kind === 'loopback' || around.own.has(text) || ranges.some((range) => isInRange(ip, range))) return true;
+  return audience === 'private' && (PRIVATE_RANGES.has(kind) || around.peers.has(text));
+}
+
+/** The option comes early, because a joining node logs only the first 100 characters. */
+function addressText(address: string, audience: Audience): string {
+  const why =
+    audience === 'machine'
+      ? 'This attached node has no client tokens, so it serves only its own machine'
+      : 'Without a cluster secret and client tokens, a node serves only private addresses';
+  const remedy = audience === 'machine' ? 'REPRAM_CLIENT_TOKEN' : 'REPRAM_CLUSTER_SECRET and REPRAM_CLIENT_TOKEN';
+  return `Address not allowed: ${ipOf(address) ?? 'unknown'} is not in --allow-from. ${why}. Set ${remedy} on the node, or allow that address`;
+}
+
+/** Returns the refusal's text if the request comes from a page that the operator hasn't let in. */
+function whyForeign(headers: IncomingHttpHeaders, { origins, names }: EntrySettings): string | undefined {
+  if (!mayBeBrowser((name) => headers[name]) || origins.includes('*')) return undefined;
+  const { host = '', origin, referer = '', 'sec-fetch-site': site = 'none' } = headers;
+  // A page can point its own host name at this address (DNS rebinding), and then has the same origin.
+  const name = URL.parse(`http://${host}`)?.hostname ?? '';
+  const isKnownName = isLocalName(name) || isIP(name.replace(/^\[|\]$/g, '')) > 0 || names.has(name);
+  const page = URL.parse(origin ?? referer);
+  // A page that is let in may use any name.
+  if (page && (origins.includes(`${page.protocol}//${page.host}`) || isLocalName(page.hostname))) return undefined;
+  if (!isKnownName) return pageText(`Host name not allowed: this node doesn't know the name ${quoted(name)}`);
+  const isOwnPage =
+    origin === undefined ? site === 'none' || site === 'same-origin' : page?.host === host.toLowerCase();
+  return isOwnPage ? undefined : pageText(`Site not allowed: the page is at ${quoted(origin ?? 'another site')}`);
+}
+
+function pageText(fault: string): string {
+  return `${fault}. Such a page needs a client token, or --allow-origin with its origin on the node`;
+}
+
+/** Names under `localhost` are loopback too (RFC 6761 section 6.3). */
+function isLocalName(name: string): boolean {
+  return /(^|\.)localhost$|^127(\.\d+){3}$|^\[::1\]$/.test(name);
+}

@@ -1,0 +1,73 @@
+import { LRUCache } from 'lru-cache';
+import { type HostPort, isIp } from '../../basics/address.js';
+import { ipOf } from '../../config/address-ranges.js';
+import { NAME_FRESH_MS, type ResolveName } from '../../omega/seed-names.js';
+import type { Clock } from '../../ports/ports.js';
+import type { Surroundings } from './entry-rule.js';
+
+/** The least time between two looks. A stranger can ask for one with each request. */
+const APART_MS = 100;
+/** The most host names whose addresses are kept. The least recently used go first. */
+const MAX_NAMES = 10_000;
+
+export type Known = Pick<Surroundings, 'own' | 'peers'>;
+
+export interface AddressPorts {
+  readonly clock: Clock;
+  readonly resolveName?: ResolveName | undefined;
+  readonly localNetwork?: { addresses(): readonly string[] } | undefined;
+}
+
+const NOBODY: Known = { own: new Set(), peers: new Set() };
+
+/** The IP addresses of this machine, and of the node's seeds and members. They are looked up only on demand. */
+export class KnownAddresses {
+  readonly #ports: AddressPorts;
+  readonly #self: () => HostPort;
+  readonly #peers: () => readonly HostPort[];
+  readonly #names: LRUCache<string, readonly string[]>;
+  #known = NOBODY;
+  #lookedMs = Number.NEGATIVE_INFINITY;
+  #next: Promise<void> | undefined;
+
+  constructor(ports: AddressPorts, self: () => HostPort, peers: () => readonly HostPort[]) {
+    this.#ports = ports;
+    this.#self = self;
+    this.#peers = peers;
+    this.#names = new LRUCache({
+      // Using `max` instead would preallocate memory for all entries.
+      maxSize: MAX_NAMES,
+      sizeCalculation: () => 1,
+      ttl: NAME_FRESH_MS,
+      // A failing resolver must not shut members out.
+      fetchMethod: async (name, former) => (await ports.resolveName?.(name)) ?? former ?? [],
+      allowStale: true,
+    });
+  }
+
+  /** The result of the last look, unless that is old. */
+  get now(): Known {
+    return this.#ports.clock.monotonicMs() - this.#lookedMs < NAME_FRESH_MS ? this.#known : NOBODY;
+  }
+
+  /** Resolves once `now` has everything that the node knew at this call. Never rejects. */
+  look(): Promise<void> {
+    this.#next ??= this.#lookSoon();
+    return this.#next;
+  }
+
+  async #lookSoon(): Promise<void> {
+    const { clock, localNetwork } = this.#ports;
+    await clock.sleep(Math.max(0, this.#lookedMs + APART_MS - clock.monotonicMs()));
+    this.#next = undefined;
+    // Behind NAT, the node's own address is on none of its interfaces. Neighbours share it, so it isn't this machine.
+    const peers = await this.#addressesOf([this.#self(), ...this.#peers()].map(({ host }) => host));
+    this.#known = { own: await this.#addressesOf(localNetwork?.addresses() ?? []), peers };
+    this.#lookedMs = clock.monotonicMs();
+  }
+
+  async #addressesOf(hosts: readonly string[]): Promise<ReadonlySet<string>> {
+    const found = await Promise.all(hosts.map((host) => (isIp(host) ? host : this.#names.fetch(host))));
+    return new Set(found.flat().flatMap((address = '') => ipOf(address)?.toString() ?? []));
+  }
+}

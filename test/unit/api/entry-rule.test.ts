@@ -1,0 +1,139 @@
+import { describe, expect, it } from 'vitest';
+import { entrySettingsOf, refusalOf } from '../../../src/api/routing/entry-rule.js';
+import { rangeList } from '../../../src/config/address-ranges.js';
+import { defaultConfig } from '../../../src/config/resolve.js';
+
+const [OWN, SEED, STRANGER, LAN] = ['203.0.113.1', '203.0.113.2', '198.51.100.7', '192.168.1.9'];
+const ROUTES = ['health', 'peers', 'admin', 'metrics', 'data'];
+
+const SECRET = { clusterSecrets: ['s'.repeat(32)] };
+const TOKENS = { ...SECRET, clientToken: 't'.repeat(32) };
+const CERTIFICATES = { tlsCertFile: 'crt', tlsKeyFile: 'key', tlsCaFile: 'ca' };
+const ROOT_LIST = { network: 'public', omegaDomain: 'example.org' };
+const ATTACHED = { isAttached: true };
+
+function reasonFor(visit, { isAttached = false, ...config } = {}) {
+  const settings = entrySettingsOf({ ...defaultConfig(), address: 'Node.example', ...config }, 'box');
+  const around = { isAttached, own: new Set([OWN]), peers: new Set([SEED]) };
+  return refusalOf({ route: 'data', addresses: [LAN], headers: {}, ...visit }, settings, around)?.reason;
+}
+
+const routesFor = (visit, config) => ROUTES.filter((route) => !reasonFor({ route, ...visit }, config)).join(' ');
+const ALL = ROUTES.join(' ');
+
+describe('the routes that an address gets through to', () => {
+  it.each([
+    ['a stranger', {}, STRANGER, 'health'],
+    ['a private address', {}, LAN, ALL],
+    ['a seed', {}, SEED, ALL],
+    ['this machine', {}, OWN, ALL],
+    ['a stranger, with a secret', SECRET, STRANGER, 'health peers'],
+    ['a stranger, while a secret is added', { ...SECRET, alsoAcceptUnsigned: true }, STRANGER, 'health'],
+    ['a stranger, with client certificates', CERTIFICATES, STRANGER, 'health peers'],
+    ['a stranger, while TLS is turned on', { ...CERTIFICATES, tlsMode: 'prefer' }, STRANGER, 'health'],
+    ['a stranger, with TLS but no CA', { ...CERTIFICATES, tlsCaFile: undefined }, STRANGER, 'health'],
+    ['a stranger, with tokens', TOKENS, STRANGER, 'health peers data'],
+    ['a stranger, with protected metrics', { ...TOKENS, protectMetrics: true }, STRANGER, 'health peers metrics data'],
+    ['a stranger, with protected metrics but no tokens', { protectMetrics: true }, STRANGER, 'health'],
+    ['a stranger, with an admin token', { adminToken: 'a'.repeat(32) }, STRANGER, 'health admin'],
+    ['a stranger in --allow-from', { allowFrom: ['198.51.100.0/24'] }, STRANGER, ALL],
+    ['a stranger outside --allow-from', { allowFrom: ['198.51.101.0/24', '::/0'] }, STRANGER, 'health'],
+    ['a stranger, with --allow-from all', { allowFrom: ['all'] }, STRANGER, ALL],
+    ['a stranger on an open network', ROOT_LIST, STRANGER, ALL],
+    ['a stranger, if a root list only names seeds', { ...ROOT_LIST, network: 'private' }, STRANGER, 'health'],
+    ["an attached node's neighbour", ATTACHED, LAN, 'health peers'],
+    ["an attached node's seed", ATTACHED, SEED, 'health peers'],
+    ["an attached node's machine", ATTACHED, OWN, ALL],
+    ["an attached node's neighbour on an open network", { ...ATTACHED, ...ROOT_LIST }, LAN, 'health peers'],
+    ["an attached node's neighbour, with tokens", { ...ATTACHED, ...TOKENS }, LAN, ALL],
+    ["an attached node's neighbour, with --host", { ...ATTACHED, host: '0.0.0.0' }, LAN, ALL],
+    ['a stranger, if an attached node has --host', { ...ATTACHED, host: '0.0.0.0' }, STRANGER, 'health'],
+    ["an attached node's neighbour in --allow-from", { ...ATTACHED, allowFrom: [LAN] }, LAN, ALL],
+    ["an attached node's other neighbour", { ...ATTACHED, allowFrom: [LAN] }, '192.168.1.10', 'health peers'],
+    ['a program beside mcp', { ...ATTACHED, ...TOKENS, isPortPrivate: true }, '127.0.0.1', 'health peers'],
+  ])('%s', (_, config, address, routes) => {
+    expect(routesFor({ addresses: [address] }, config)).toBe(routes);
+  });
+
+  it('needs both the proxy and its client to be allowed', () => {
+    const pairs = [
+      [LAN, LAN],
+      [LAN, STRANGER],
+      [STRANGER, LAN],
+      [LAN, ''],
+    ];
+    expect(pairs.map((addresses) => reasonFor({ addresses }))).toEqual([undefined, 'address', 'address', 'address']);
+  });
+
+  it("takes a token for the metrics, and only the own client's token on a private port", () => {
+    expect(reasonFor({ route: 'metrics', addresses: [STRANGER], token: 'client' }, TOKENS)).toBeUndefined();
+    const config = { ...ATTACHED, isPortPrivate: true };
+    expect(['client', 'process'].map((token) => reasonFor({ token }, config))).toEqual(['address', undefined]);
+  });
+});
+
+describe('a default node', () => {
+  it.each(
+    `127.9.9.9 ::1 ::ffff:127.0.0.1 10.0.0.1 172.16.0.1 172.31.255.255 100.64.0.1 169.254.3.4 fd12::1 fe80::1%br-1.2
+    ::ffff:10.0.0.1 ::ffff:a00:1 ::ffff:${SEED}`.split(/\s+/),
+  )('serves %s', (address) => expect(reasonFor({ addresses: [address] })).toBeUndefined());
+
+  it.each(
+    `172.32.0.1 100.128.0.1 2001:db8::1 ::ffff:${STRANGER} ::10.0.0.1 64:ff9b::10.0.0.1 2002:a00:1:: 0.0.0.0 :: 10 012.0.0.1
+    localhost`.split(/\s+/),
+  )('refuses %s', (address) => expect(reasonFor({ addresses: [address] })).toBe('address'));
+});
+
+describe('--allow-from', () => {
+  it.each([
+    ['2001:DB8::/32', '2001:db8:5::1'],
+    ['198.51.100.0/24', `::ffff:${STRANGER}`],
+    ['::ffff:198.51.100.0/120', STRANGER],
+    ['0.0.0.0/0', STRANGER],
+  ])('%s lets %s in', (range, address) => {
+    expect(reasonFor({ addresses: [address] }, { allowFrom: [range] })).toBeUndefined();
+  });
+
+  it.each(['10/8', '10.0.0.0/33', '10.0.0.0/', '::/129', '::ffff:0:0/8', 'example.org', '010.0.0.1', '*'])(
+    'rejects %s',
+    (text) => expect(rangeList.parse(text).ok).toBe(false),
+  );
+});
+
+describe('pages', () => {
+  const BROWSER = { 'user-agent': 'Mozilla/5.0 Gecko', host: '10.0.0.1:8080' };
+  const SITE = { origin: 'https://site.example' };
+  const NAMED = { allowOrigins: ['https://site.example'] };
+
+  it.each([
+    ["the node's own page", { origin: 'http://10.0.0.1:8080' }, {}, true],
+    ['an address that is typed in', {}, {}, true],
+    ["the node's name", { host: 'node.EXAMPLE:8080' }, {}, true],
+    ["the machine's name", { host: 'box:8080', origin: 'http://box:8080' }, {}, true],
+    ['an IPv6 address', { host: '[fd00::1]:8080', origin: 'http://[fd00::1]:8080' }, {}, true],
+    ['a page on localhost', { origin: 'http://localhost:5173' }, {}, true],
+    ['a page on loopback', { origin: 'http://[::1]:5173', host: 'any.example' }, {}, true],
+    ['another site', SITE, {}, false],
+    ['another port', { origin: 'http://10.0.0.1:3000' }, {}, false],
+    ['a name that starts like loopback', { origin: 'http://127.0.0.1.site.example' }, {}, false],
+    ['a name that ends like localhost', { origin: 'http://notlocalhost' }, {}, false],
+    ['a sandboxed page', { origin: 'null', referer: 'http://localhost/' }, {}, false],
+    ["another site's script tag", { 'sec-fetch-site': 'cross-site' }, {}, false],
+    ['a rebound name', { host: 'site.example:8080' }, {}, false],
+    ['a write under a rebound name', { host: 'site.example:8080', origin: 'http://site.example:8080' }, {}, false],
+    ['a named site', SITE, NAMED, true],
+    ["a named site's image", { 'sec-fetch-site': 'cross-site', referer: 'https://site.example/a' }, NAMED, true],
+    ["a named site's other port", { origin: 'https://site.example:8443' }, NAMED, false],
+    ["a proxy's name", { host: 'site.example' }, NAMED, true],
+    ['any site, with *', { origin: 'null', host: 'any.example' }, { allowOrigins: ['*'] }, true],
+    ['another site, with --allow-from all', SITE, { allowFrom: ['all'] }, false],
+    ['another site on an open network', SITE, ROOT_LIST, true],
+    ['curl under any name', { 'user-agent': 'curl/8', host: 'any.example' }, {}, true],
+  ])('%s', (_, headers, config, isLetIn) => {
+    expect(routesFor({ headers: { ...BROWSER, ...headers } }, config)).toBe(isLetIn ? ALL : 'health');
+  });
+
+  it('leaves another site to the routes that ask for credentials', () => {
+    expect(routesFor({ headers: { ...BROWSER, ...SITE } }, TOKENS)).toBe('health peers data');
+  });
+});
