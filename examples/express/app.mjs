@@ -55,7 +55,7 @@ app.use((request, response, next) => (request.session.user ? next() : response.s
 app.get('/me', (request, response) => response.json({ user: request.session.user }));
 
 const fiveAnHour = rateLimit({
-  store: new RateLimitStore(node.client),
+  store: new RateLimitStore(node.plainClient),
   windowMs: HOUR_MS,
   limit: 5,
   keyGenerator: (request) => request.session.user,

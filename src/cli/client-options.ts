@@ -1,7 +1,14 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { RepramError } from '../basics/error.js';
-import { type NodeUrl, parseDuration, parseNodeUrl, SECRET_VARIABLE } from '../client/http-api.js';
+import {
+  type NodeUrl,
+  parseDuration,
+  parseNodeUrl,
+  SECRET_FILE_VARIABLE,
+  SECRET_VARIABLE,
+} from '../client/http-api.js';
 import { containsSecret, secretsFrom } from '../client/secrets.js';
+import { isNearMiss } from '../config/similar-names.js';
 import { bearerToken } from '../config/tokens.js';
 import { itemsOf, VARIABLE_PREFIX } from '../config/value-types.js';
 import { CA_FILE_VARIABLE, URL_VARIABLE, variableText } from '../config/variables.js';
@@ -144,10 +151,13 @@ export function secretsOf({ env }: Pick<ClientIo, 'env'>): readonly string[] | f
   const secrets = secretsFrom((name) => env[name]);
   if (secrets.length > 0) return secrets;
   // Otherwise a misspelled variable would silently store values in the clear.
-  const stray = Object.keys(env).find((name) => name.startsWith(VARIABLE_PREFIX) && containsSecret(env[name] ?? ''));
+  const names = Object.keys(env).filter((name) => env[name]);
+  const stray =
+    names.find((name) => name.startsWith(VARIABLE_PREFIX) && containsSecret(env[name] ?? '')) ??
+    names.find((name) => isNearMiss(name, [SECRET_VARIABLE, SECRET_FILE_VARIABLE]));
   if (stray === undefined) return false;
   throw new RepramError(
     'BAD_USAGE',
-    `${printable(stray)} contains a secret for values; did you mean ${SECRET_VARIABLE}?`,
+    `${printable(stray)} looks like a secret for values; did you mean ${SECRET_VARIABLE} or ${SECRET_FILE_VARIABLE}?`,
   );
 }

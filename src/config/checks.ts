@@ -95,6 +95,26 @@ export function missingSecretProblems(config: NodeConfig, origins?: Origins): re
   ];
 }
 
+/**
+ * Finds settings that only look safe. A secret or CA counts even while the node accepts unsigned or plaintext traffic
+ * too, because a running cluster needs those steps to turn it on.
+ */
+export function falseSafetyProblems(config: NodeConfig): readonly string[] {
+  if (!hasClientTokens(config)) {
+    const remedy = 'set REPRAM_CLIENT_TOKEN or --client-tokens-file, or remove the option';
+    return config.protectMetrics ? [`--protect-metrics has no effect without client tokens; ${remedy}`] : [];
+  }
+  const { clusterSecrets, tlsCertFile, tlsCaFile, host = '', inbound, clientToken } = config;
+  const hasCertificates = tlsCertFile !== undefined && tlsCaFile !== undefined;
+  if (clusterSecrets.length > 0 || hasCertificates || isLoopback(host) || inbound === 'false') return [];
+  return [
+    `${nameOf(clientToken === undefined ? 'clientTokensFile' : 'clientToken', undefined)} protects nothing without a ` +
+      'cluster secret or client certificates, because anyone could join as a node, then read and write; ' +
+      'set REPRAM_CLUSTER_SECRET or --cluster-secret-file on all nodes (a running cluster needs --also-accept-unsigned ' +
+      'first), use TLS with --tls-ca-file, or listen only on --host 127.0.0.1',
+  ];
+}
+
 /** Reports an error if both a join token and a token file are set, because it would be unclear which one is used. */
 function joinTokenProblems({ joinToken, joinTokenFile }: NodeConfig, origins: Origins): readonly string[] {
   if (joinToken === undefined || joinTokenFile === undefined) return [];
@@ -139,7 +159,7 @@ function missingKeyProblems(config: NodeConfig, origins: Origins, faulty: Readon
 }
 
 export function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || host.startsWith('127.');
+  return host === 'localhost' || host === '::1' || /^127\.[\d.]+$/.test(host);
 }
 
 export function isWildcard(host: string): boolean {
@@ -163,18 +183,10 @@ export function likelyMistakes(config: NodeConfig): readonly string[] {
   // Nobody dials a node that attaches.
   const unreachable = remote && isLocal && config.inbound !== 'false' && !config.peers.some(hasUrl);
   const isShut = config.joinPolicy === 'token' && !hasSeeds(config) && !hasRootListSource(config);
-  const isBesideOpenDoor =
-    hasClientTokens(config) && config.clusterSecrets.length === 0 && !isLoopback(config.host ?? '');
   const isKeyIdle = config.omegaPublicKeys.length > 0 && !hasRootListSource(config);
   return [
     ...(isKeyIdle
       ? ['the trusted public key has no effect because no root list is configured; set --omega-domain']
-      : []),
-    ...(isBesideOpenDoor
-      ? [
-          'client tokens do not protect your data without a cluster secret: anyone who can reach this node can join as a peer, then read ' +
-            'and write; set REPRAM_CLUSTER_SECRET or --cluster-secret-file',
-        ]
       : []),
     ...(isShut
       ? [

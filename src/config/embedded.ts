@@ -1,14 +1,16 @@
 import { formatHostPort, type HostPort, hasUrl } from '../basics/address.js';
+import { secretsFrom } from '../client/secrets.js';
 import { cannotStart } from '../runtime/start-faults.js';
 import { quoted, readTextFile } from '../runtime/text.js';
+import { isLoopback } from './checks.js';
 import type { NodeConfig } from './node-config.js';
 import type { NodeOptions } from './node-options.js';
 import { OPTIONS, SETTING_NAMES } from './options.js';
 import { defaultConfig, resolveConfig } from './resolve.js';
 import { didYouMean, similarNames } from './similar-names.js';
-import type { RawValue } from './sources.js';
+import { CONFIG_VARIABLE, protectivePart, type RawValue } from './sources.js';
 import { type OptionValues, type SettingName, textOf, type ValueType } from './value-types.js';
-import type { Environment } from './variables.js';
+import { type Environment, variableText } from './variables.js';
 
 function camelCase(text: string): string {
   return text.replace(/-(\w)/g, (_, letter: string) => letter.toUpperCase());
@@ -128,7 +130,7 @@ class GivenOptions {
 }
 
 /** Catches `clusterSecret: process.env.SECRET` if the variable is missing. */
-function unsetWarnings(options: NodeOptions, config: NodeConfig, isComplete: boolean): string[] {
+function unsetProtections(options: NodeOptions, config: NodeConfig, isComplete: boolean): string[] {
   const unprotected: readonly (keyof NodeOptions)[] = [
     ...(config.clusterSecrets.length === 0 ? (['clusterSecret', 'clusterSecretFile'] as const) : []),
     ...(isComplete || config.clientToken || config.clientTokensFile
@@ -139,7 +141,27 @@ function unsetWarnings(options: NodeOptions, config: NodeConfig, isComplete: boo
   ];
   return unprotected
     .filter((key) => key in options)
-    .map((key) => `${key} is undefined, so it does not protect this node`);
+    .map((key) => `${key} is undefined, so it does not protect this node; give it a value, or leave it out`);
+}
+
+/**
+ * Returns the variables that apply to an embedded node if its program passes no `env`.
+ *
+ * @throws RepramError `BAD_CONFIG` if `REPRAM_CONFIG` is set. Its file may protect the node, or describe another node.
+ */
+export function impliedVariables(options: NodeOptions, own: Environment): Environment | undefined {
+  if (!variableText(own, CONFIG_VARIABLE) || options?.config !== undefined) return protectivePart(own);
+  const remedy = 'pass { env: process.env } as the second argument to use it, or { env: {} } to ignore all variables';
+  throw cannotStart(`${CONFIG_VARIABLE} is set, and its file may protect this node; ${remedy}`, false);
+}
+
+/** @throws RepramError `BAD_CONFIG` if the variables for a value secret are unusable */
+export function valueSecretsOf(env: Environment): readonly string[] {
+  try {
+    return secretsFrom((name) => env[name]);
+  } catch (error) {
+    throw cannotStart((error as Error).message, false);
+  }
 }
 
 /**
@@ -158,10 +180,11 @@ export function resolveOptions(
   }
   const { values, problems, warnings, isComplete } = new GivenOptions(options);
   if (problems.length > 0) throw cannotStart(problems.join('\n'), false);
-  const resultOf = (config: NodeConfig, more: readonly string[] = []) => ({
-    config,
-    warnings: [...warnings, ...more, ...unsetWarnings(options, config, isComplete)],
-  });
+  const resultOf = (config: NodeConfig, more: readonly string[] = []) => {
+    const unset = unsetProtections(options, config, isComplete);
+    if (unset.length > 0 && !isLoopback(config.host ?? '')) throw cannotStart(unset.join('\n'), false);
+    return { config, warnings: [...warnings, ...more, ...unset] };
+  };
   const hasOtherSources =
     (env ?? options.config ?? options.omegaPublicKeyFile ?? Object.keys(defaults)[0]) !== undefined;
   if (isComplete && !hasOtherSources && [...values.values()].every(({ parsed }) => parsed !== undefined)) {

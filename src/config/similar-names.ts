@@ -30,6 +30,11 @@ export function similarNames(name: string, known: readonly string[]): readonly s
   return known.filter((candidate) => parts.every((part) => words(candidate).includes(part))).slice(0, MAX_SUGGESTIONS);
 }
 
+/** Whether `name` is at most two typos away from one of the upper-case `variables`, but is none of them. */
+export function isNearMiss(name: string, variables: readonly string[]): boolean {
+  return !variables.includes(name) && variables.some((variable) => distance(name.toUpperCase(), variable) <= 2);
+}
+
 /** Returns `; did you mean X or Y?`, or an empty string if nothing is similar. */
 export function didYouMean(name: string, known: readonly string[]): string {
   const names = similarNames(name, known);

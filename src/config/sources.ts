@@ -4,7 +4,7 @@ import type { MemoryLimit } from '../runtime/memory-limit.js';
 import { printable, quoted, type ReadFile, reasonOf } from '../runtime/text.js';
 import type { Origin } from './node-config.js';
 import { OPTIONS, SETTING_NAMES } from './options.js';
-import { didYouMean } from './similar-names.js';
+import { didYouMean, isNearMiss } from './similar-names.js';
 import { UNSEEN } from './text-types.js';
 import { fileKeyOf, flagOf, type OptionNames, type SettingName, VARIABLE_PREFIX, variableOf } from './value-types.js';
 import {
@@ -20,14 +20,14 @@ import {
 
 const COMMENT = /\s#(\s|$)/;
 
-/** Returns warnings for `REPRAM_*` variables that have no effect. `known` lists the supported variables. */
-function ignoredVariables(env: Environment, known: readonly string[]): readonly string[] {
+/** Returns warnings for `REPRAM_*` variables that have no effect, and are harmless to ignore. */
+function ignoredVariables(env: Environment): readonly string[] {
   const names = Object.keys(env).filter((name) => name.startsWith(VARIABLE_PREFIX));
   const kubernetesNames = names.filter((name) => isKubernetesVariable(name, env[name]));
-  const others = names.filter((name) => !kubernetesNames.includes(name));
+  const others = names.filter((name) => !kubernetesNames.includes(name) && !looksProtective(name, env));
   return [
-    ...serviceWarning([...kubernetesNames.filter((name) => known.includes(name)), ...kubernetesNames]),
-    ...others.filter((name) => !known.includes(name)).map((name) => unknownWarning(name, known)),
+    ...serviceWarning([...kubernetesNames.filter((name) => KNOWN_VARIABLES.includes(name)), ...kubernetesNames]),
+    ...others.filter((name) => !KNOWN_VARIABLES.includes(name)).map((name) => `ignoring ${unknownVariable(name)}`),
   ];
 }
 
@@ -41,10 +41,10 @@ function serviceWarning(names: readonly string[]): string[] {
   ];
 }
 
-function unknownWarning(name: string, known: readonly string[]): string {
+function unknownVariable(name: string): string {
   const bare = (variable: string): string => variable.slice(VARIABLE_PREFIX.length);
-  const hint = didYouMean(bare(name), known.map(bare)).replace(/\b[A-Z_]{2,}\b/g, `${VARIABLE_PREFIX}$&`);
-  return `ignoring unknown variable ${printable(name)}${hint}`;
+  const hint = didYouMean(bare(name), KNOWN_VARIABLES.map(bare)).replace(/\b[A-Z_]{2,}\b/g, `${VARIABLE_PREFIX}$&`);
+  return `unknown variable ${printable(name)}${hint}`;
 }
 
 /**
@@ -190,6 +190,44 @@ const KNOWN_VARIABLES = [
   'REPRAM_URL_FILE',
 ];
 
+const SECURITY_VARIABLES = ALL_OPTIONS.filter(({ group }) => group === OPTIONS.clusterSecret.group).map(variableOf);
+/** A config file may contain any security option. */
+const PROTECTIVE_VARIABLES = [...SECURITY_VARIABLES, CONFIG_VARIABLE, SECRET_VARIABLE, SECRET_FILE_VARIABLE];
+const PROTECTIVE_WORD = /^REPRAM_(.*_)?(SECRET|TOKEN|TLS|SSL|CERT|PASSWORD|AUTH|ALLOW(ED)?|CONFIG_(FILE|PATH))S?(_|$)/;
+
+/** Whether an unknown variable was probably meant to protect the node. */
+function looksProtective(name: string, env: Environment): boolean {
+  // Windows ignores the case of a variable's name.
+  const isRead = KNOWN_VARIABLES.includes(name.toUpperCase()) && env[name.toUpperCase()] !== undefined;
+  if (isRead || !variableText(env, name)) return false;
+  return PROTECTIVE_WORD.test(name) || isNearMiss(name, PROTECTIVE_VARIABLES);
+}
+
+/** Returns the variables that a node must not ignore, or `undefined` if there are none. */
+export function protectivePart(env: Environment): Environment | undefined {
+  const names = Object.keys(env).filter(
+    (name) => SECURITY_VARIABLES.includes(name.toUpperCase()) || looksProtective(name, env),
+  );
+  const entries = names.map((name) => [name.toUpperCase(), env[name.toUpperCase()] ?? env[name]]);
+  return entries.length === 0 ? undefined : Object.fromEntries(entries);
+}
+
+/** Finds variables that were meant to protect the node, but don't. */
+function variableProblems({ env }: ConfigInput, values: Sources['values']): string[] {
+  const misspelled = Object.keys(env).filter((name) => looksProtective(name, env));
+  // These may be empty if their file is set.
+  const empty = (['clusterSecret', 'adminToken'] as const)
+    .filter((name) => !values.has(name) && !values.has(`${name}File`))
+    .map((name) => variableOf(OPTIONS[name]))
+    .filter((variable) => env[variable] !== undefined);
+  return [
+    ...misspelled.map(
+      (name) => `${unknownVariable(name)} (ignoring it could leave the node open, so rename or unset it)`,
+    ),
+    ...empty.map((variable) => `${variable} is empty; give it a value, or unset it to run without this protection`),
+  ];
+}
+
 /**
  * Options for which an empty variable is an error. Ignoring the variable could silently leave the cluster unprotected
  * or split it.
@@ -249,19 +287,11 @@ function fromFile(name: SettingName, path: string, values: ReadonlyMap<string, s
 }
 
 function warningsOf({ env }: ConfigInput, values: Sources['values']): string[] {
-  const secret = variableOf(OPTIONS.clusterSecret);
-  const isOpen = env[secret] !== undefined && !values.has('clusterSecret') && !values.has('clusterSecretFile');
   const names = SETTING_NAMES.filter((name) => OPTIONS[name].type.isName).flatMap((name) => {
     const raw = values.get(name);
     return (raw && nameWarning(raw, env[variableOf(OPTIONS[name])])) ?? [];
   });
-  return [
-    ...ignoredVariables(env, KNOWN_VARIABLES),
-    ...names,
-    ...(isOpen
-      ? [`${secret} is empty, so messages are unsigned and anyone who can reach this node can join and write`]
-      : []),
-  ];
+  return [...ignoredVariables(env), ...names];
 }
 
 function configPath({ flags, env }: ConfigInput): string | undefined {
@@ -286,6 +316,6 @@ export function collectSources(input: ConfigInput): Sources {
     // A secret from a variable overrides a secret file named in the config file.
     if (values.has(name) && values.get(`${name}File`)?.origin.kind === 'file') values.delete(`${name}File`);
   }
-  const problems = [...secretFlagProblems(input), ...(file?.problems ?? [])];
+  const problems = [...secretFlagProblems(input), ...variableProblems(input, values), ...(file?.problems ?? [])];
   return { values, problems, warnings: warningsOf(input, values) };
 }

@@ -1,6 +1,7 @@
 import type { SecureContext } from 'node:tls';
 import { RepramError } from '../basics/error.js';
 import {
+  falseSafetyProblems,
   groupProblems,
   hasRootListSource,
   hasSeeds,
@@ -50,6 +51,7 @@ export async function readInputs(config: NodeConfig): Promise<Inputs> {
     ...groupProblems(config),
     ...zoneProblems(config),
     ...tlsProblems(config),
+    ...falseSafetyProblems(config),
   ];
   if (problem !== undefined) throw new RepramError('BAD_CONFIG', problem);
   const clientTokens = await ClientTokens.open(config, systemFiles);

@@ -10,7 +10,7 @@ import { formatHostPort, type HostPort, isHttps } from '../basics/address.js';
 import { RepramError } from '../basics/error.js';
 import { type ConnectOptions, connect, type Repram } from '../client/index.js';
 import { hasSeeds } from '../config/checks.js';
-import { resolveOptions } from '../config/embedded.js';
+import { impliedVariables, resolveOptions, valueSecretsOf } from '../config/embedded.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { NodeOptions } from '../config/node-options.js';
 import { whyNotReady } from '../gossip/state/node-state.js';
@@ -103,8 +103,10 @@ export interface RunningNode {
    * case the promise stays pending.
    */
   readonly refused: Promise<RepramError>;
-  /** A client connected to this node. It never encrypts, whatever the environment says. */
+  /** A client connected to this node. It encrypts values if `REPRAM_VALUE_SECRET` or its `_FILE` form is set. */
   readonly client: Repram;
+  /** A client that never encrypts, as counters require. */
+  readonly plainClient: Repram;
   /** Creates a client that encrypts values, and keeps it until `stop()`. The node itself doesn't get the secret. */
   encryptedClient(secret: ConnectOptions['secret']): Repram;
   /** Membership events, including changes to this node's own role. */
@@ -128,7 +130,10 @@ export interface RunningNode {
 export interface StartOptions {
   /** Replaces the default logger, which writes to standard error. */
   readonly log?: Log | undefined;
-  /** Pass `process.env` to apply the `REPRAM_*` variables, which are otherwise ignored. Options override them. */
+  /**
+   * Pass `process.env` to apply all `REPRAM_*` variables, or `{}` for none. By default, `startNode` applies only the
+   * security variables, and `startTestNode` none. Options override variables.
+   */
   readonly env?: Environment | undefined;
 }
 
@@ -140,8 +145,9 @@ export interface StartOptions {
  * @throws RepramError `BAD_CONFIG` if an option is invalid, options conflict, or a file or directory is unusable
  */
 export async function startNode(options: NodeOptions = {}, { log, env }: StartOptions = {}): Promise<RunningNode> {
-  const { config, warnings } = resolveOptions(options, env);
-  return startNodeWith(config, { log, env, warnings, usesHome: true });
+  const { config, warnings } = resolveOptions(options, env ?? impliedVariables(options, process.env));
+  const valueSecrets = valueSecretsOf(env ?? process.env);
+  return startNodeWith(config, { log, env, warnings, valueSecrets, usesHome: true });
 }
 
 const TEST_DEFAULTS = {
@@ -164,6 +170,7 @@ export async function startTestNode(options: NodeOptions = {}, { log, env }: Sta
   const node = await startNodeWith(config, {
     log,
     env: env ?? {},
+    valueSecrets: valueSecretsOf(env ?? {}),
     detectsThaw: false,
     isFixture: true,
     ...(log && { warnings }),
@@ -179,6 +186,8 @@ export async function startTestNode(options: NodeOptions = {}, { log, env }: Sta
 export interface Replaced {
   /** Warnings about the options, to log at startup. */
   readonly warnings?: readonly string[];
+  /** The secrets of `node.client`. The command's node has none. */
+  readonly valueSecrets?: readonly string[];
   readonly log?: Log | undefined;
   readonly clock?: Clock;
   readonly assertions?: Assertions;
@@ -252,7 +261,7 @@ function assemble(
   { dataDir, keeper }: { readonly dataDir: DataDir | undefined; readonly keeper: DefaultKeeper | undefined },
   replaced: Replaced,
 ) {
-  const { clock = systemClock, reached, hasFastLane = true, env = process.env } = replaced;
+  const { clock = systemClock, reached, hasFastLane = true, env = process.env, valueSecrets = [] } = replaced;
   const [rng, metrics] = [systemRng, new PrometheusMetrics()];
   const self = createSelf({ ...config, address }, port, { clock, rng }, dataDir?.nodeId);
   const log =
@@ -358,7 +367,8 @@ function assemble(
   // `/mcp` gets a client for each caller's token. With a secret, they would decrypt values for
   // anyone who can reach the node.
   const notes = (token: string | undefined): Repram => clientWith(false, token);
-  const client = lazy(() => ownClient(false));
+  const plainClient = lazy(() => ownClient(false));
+  const client = valueSecrets.length === 0 ? plainClient : lazy(() => ownClient(valueSecrets));
   const contact = new Contact(core);
   const router = new Router(
     { ...ports, ...network, clientTokens, notes, contact, dialTls },
@@ -428,6 +438,7 @@ function assemble(
     clientTokens,
     tls,
     client,
+    plainClient,
     ownClient,
     contact,
   };
@@ -518,6 +529,9 @@ function run(config: NodeConfig, node: NodeParts, { tokensPollMs, detectsThaw = 
     refused,
     get client() {
       return node.client();
+    },
+    get plainClient() {
+      return node.plainClient();
     },
     encryptedClient: node.ownClient,
     events: node.events,

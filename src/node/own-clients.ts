@@ -2,7 +2,7 @@ import type { Repram } from '../client/index.js';
 
 /** The clients that a node has given to its program. They know no other node, so they close when the node stops. */
 export class OwnClients {
-  /** `node.client`, and one entry for each call of `encryptedClient`. */
+  /** `node.client`, `node.plainClient`, and one entry for each call of `encryptedClient`. */
   readonly #clients: Repram[] = [];
   #isClosed = false;
 

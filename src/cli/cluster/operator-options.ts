@@ -20,6 +20,8 @@ const TOKEN_VARIABLES = [OPTIONS.adminToken, OPTIONS.adminTokenFile].map(variabl
 /** Reads the admin token from the same environment variables as a node does. */
 function adminTokenOf({ env }: CliIo): string | undefined {
   const given = Object.fromEntries(TOKEN_VARIABLES.map((name) => [name, env[name]]));
+  // Unlike a node, a command opens nothing by ignoring an empty token.
+  if (Object.values(given).every((text) => !text?.trim())) return undefined;
   const result = resolveConfig({ flags: {}, env: given, readFile: readTextFile });
   if (!result.ok) throw new RepramError('BAD_USAGE', result.problems.join('; '));
   return result.config.adminToken;

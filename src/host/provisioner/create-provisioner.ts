@@ -43,6 +43,8 @@ const SHARED = [
   'maxMessageAgeMs',
   'clientTokensFile',
   'protectMetrics',
+  'allowFrom',
+  'allowOrigins',
   'tlsCertFile',
   'tlsKeyFile',
   'tlsCaFile',

@@ -115,7 +115,7 @@ test('a client recognises its encrypted claim although the response was lost', a
   await claim.release();
 });
 
-test("clients take the secret from the environment, but the node's own client doesn't", async () => {
+test("clients take the secret from the environment, but a test node's own client doesn't", async () => {
   vi.stubEnv('REPRAM_VALUE_SECRET', secret);
   const url = `127.0.0.1:${node.port}`;
   await connect(url).put('from-environment', 'private');

@@ -24,7 +24,7 @@ afterEach(() => void vi.restoreAllMocks());
 /** Returns the exit code of the startup checks. `@name` is a file in the test's directory. */
 async function codeOf(line: string): Promise<number> {
   const args = line.split(' ').map((arg) => (arg.startsWith('@') ? certificates.path(arg.slice(1)) : arg));
-  const env = line.includes('--join-token-file') ? { REPRAM_CLUSTER_SECRET: 'secret' } : {};
+  const env = /--(join-token|client-tokens)-file/.test(line) ? { REPRAM_CLUSTER_SECRET: 'secret' } : {};
   return (await run({ env }, '--print-config', '--network', 'private', ...args)).code;
 }
 

@@ -152,7 +152,7 @@ describe('--print-config', () => {
   });
 
   test.each<[string, Readonly<Record<string, string>>, string | RegExp]>([
-    ['a file without tokens', { REPRAM_CLIENT_TOKENS_FILE: 'comment' }, 'no tokens found'],
+    ['a file without tokens', { REPRAM_CLIENT_TOKENS_FILE: 'comment', REPRAM_CLUSTER_SECRET: 's' }, 'no tokens found'],
     [
       'an invalid certificate',
       { REPRAM_TLS_CERT_FILE: 'comment', REPRAM_TLS_KEY_FILE: 'comment' },

@@ -53,6 +53,7 @@ describe.each([
     [{ tls: {} }, 'unknown option'],
     [{ env: {} }, 'second argument'],
     [{ clusterSecret: '' }, 'it is empty'],
+    [{ clusterSecret: undefined }, 'clusterSecret is undefined'],
     [{ clusterSecret: null }, 'clusterSecret: invalid'],
     [{ clusterSecrets: SECRET }, 'expected an array'],
     [{ clusterSecrets: ['a'], clusterSecret: 'b' }, 'use only one'],
@@ -63,8 +64,10 @@ describe.each([
     expect(() => resolve(options)).toThrow(message);
   });
 
-  test('cause a warning if they are unknown, or a secret is undefined', () => {
-    expect(resolve({ minTTL: 1, clusterSecret: undefined }).warnings.join()).toMatch(/mean minTtl.*is undefined/);
+  test('cause a warning if they are unknown, or a secret is undefined on loopback', () => {
+    expect(resolve({ minTTL: 1, host: '::1', clusterSecret: undefined }).warnings.join()).toMatch(
+      /mean minTtl.*is undefined/,
+    );
   });
 
   test('override the environment', () => {

@@ -137,7 +137,6 @@ describe('warnings', () => {
     ['REPRAM_PORT', 'REPRAM_HTTP_PORT or REPRAM_GOSSIP_PORT'],
     ['REPRAM_PEER', 'REPRAM_PEERS'],
     ['REPRAM_MAX_STORAGE', 'REPRAM_MAX_STORAGE_MB'],
-    ['REPRAM_SECRET', 'REPRAM_CLUSTER_SECRET or REPRAM_CLUSTER_SECRET_FILE or REPRAM_ALSO_ACCEPT_SECRET'],
   ])('suggest a name for the unknown variable %s', (name, suggestion) => {
     expect(warningsOf({ [name]: 'x' })).toEqual([`ignoring unknown variable ${name}; did you mean ${suggestion}?`]);
   });

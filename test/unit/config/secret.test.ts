@@ -57,11 +57,9 @@ describe('the cluster secret', () => {
     expect(problems[0]).not.toContain('hunter2');
   });
 
-  test.each(['', ' ', '\r'])('counts as unset, with a warning, if its variable is %j', (blank) => {
-    const result = resolve({ env: { REPRAM_CLUSTER_SECRET: blank } });
-    expect(result).toMatchObject({ ok: true, config: { clusterSecrets: [] } });
-    expect(result.warnings).toEqual([
-      expect.stringContaining('REPRAM_CLUSTER_SECRET is empty, so messages are unsigned'),
+  test.each(['', ' ', '\r'])('must not be %j in its variable, unless a file is set', (blank) => {
+    expect(problemsOf({ env: { REPRAM_CLUSTER_SECRET: blank } })).toEqual([
+      expect.stringContaining('REPRAM_CLUSTER_SECRET is empty'),
     ]);
     const both = resolve({ env: { REPRAM_CLUSTER_SECRET: blank, REPRAM_CLUSTER_SECRET_FILE: '/s' }, files });
     expect(both).toMatchObject({ ok: true, config: { clusterSecrets: ['hunter2'] }, warnings: [] });
@@ -237,7 +235,7 @@ describe('the admin token', () => {
       { flags: { config: 'named.toml' } },
     ];
     for (const place of places) expect(configOf({ files: tokens, ...place }).adminToken).toBe(TOKEN);
-    expect(configOf({ env: { REPRAM_ADMIN_TOKEN: ' ' } }).adminToken).toBeUndefined();
+    expect(problemsOf({ env: { REPRAM_ADMIN_TOKEN: ' ' } })).toEqual([expect.stringContaining('is empty')]);
   });
 
   test.each<[GivenInput, string]>([
