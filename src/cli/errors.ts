@@ -73,7 +73,12 @@ export function statusOf(error: unknown): number | undefined {
   return typeof status === 'number' ? status : undefined;
 }
 
-/** Whether the node rejected the request because the token is missing or wrong. */
+/** Whether another token may help. A node that says `not_allowed` has no tokens. */
+export function wantsToken(error: unknown): boolean {
+  return isForbidden(error) && !(error instanceof RepramError && error.meta['code'] === 'not_allowed');
+}
+
+/** Whether the node rejected the request's token or address. */
 function isForbidden(error: unknown): boolean {
   const status = statusOf(error);
   return status === 401 || status === 403;
@@ -174,7 +179,7 @@ function reportText(io: CliIo, thrown: unknown, url: string | undefined): number
   }
   const error = translated(thrown);
   // Errors from the client library already include this hint.
-  const needsHelp = isForbidden(error) && error === thrown;
+  const needsHelp = wantsToken(error) && error === thrown;
   const hint = ADVISING.includes(requestCodeOf(thrown)) ? urlHint(url) : '';
   void say(io, messageOf(error) + (needsHelp ? ' (set the token in REPRAM_CLIENT_TOKEN)' : hint));
   return isLate(thrown) ? EXIT.noAnswer : exitCodeOf(error);

@@ -274,6 +274,7 @@ function refusedWith(message: string, status: number, code: ErrorCode, againMs: 
 }
 
 function tokenHelp(status: number, code: ErrorCode, body: Uint8Array): string {
+  if (code === 'not_allowed') return body.byteLength === 0 ? ' (see --allow-from and --allow-origin on the node)' : '';
   if (status === 403 && body.byteLength === 0)
     return ' (set REPRAM_CLIENT_TOKEN to a valid token that may use this key)';
   return code === 'token_required' || code === 'forbidden' ? ' (set REPRAM_CLIENT_TOKEN to a valid token)' : '';

@@ -1,4 +1,5 @@
 import type { Core, DataPlane } from '../api/parts/core.js';
+import { reachOf } from '../api/routing/entry-rule.js';
 import { answerOf } from '../api/status/own-report.js';
 import { USUAL_MAX_TTL_S } from '../basics/limits.js';
 import { buildCluster } from '../cluster/build.js';
@@ -180,6 +181,7 @@ function buildDataPlane(
       client: (config.clientToken ?? config.clientTokensFile) !== undefined,
       admin: config.adminToken !== undefined,
     },
+    reach: () => reachOf(config, cluster.state.now.role === 'attached'),
     outlook: () => platform.outlook?.() ?? {},
     rejectedFiles: () => platform.reloads?.rejected ?? [],
   };

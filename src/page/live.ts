@@ -1,6 +1,7 @@
 import { isNodeEventKind, type NodeEvent } from '../api/events/node-event.js';
 import type { Overview } from '../api/status/overview-json.js';
 import { streamEvents } from '../client/connection/stream.js';
+import { ERROR_HEADER } from '../client/http-api.js';
 import { within } from '../client/time.js';
 import { callNode } from './call.js';
 
@@ -17,6 +18,8 @@ export interface OverviewListener {
   onQueryDenied(): void;
   /** Called on every poll that fails because the token is missing (401) or wrong (403). */
   onLocked(status: number): void;
+  /** Called on every poll if the node doesn't serve this address or host name. `why` is the node's explanation. */
+  onNotAllowed(why: string): void;
   /** Called on every poll that gets no response, or an error other than 401 or 403. */
   onSilence(why: string): void;
   onEvent(event: NodeEvent): void;
@@ -72,6 +75,8 @@ export class Live {
         if (query === this.#listener.query()) this.#listener.onOverview(overview);
         else againMs = 0;
         void this.#follow();
+      } else if (response.headers.get(ERROR_HEADER) === 'not_allowed') {
+        this.#listener.onNotAllowed((await response.text()).trim());
       } else if (response.status === 403 && query !== '') {
         this.#listener.onQueryDenied();
         againMs = 0;

@@ -27,6 +27,13 @@ const findings = new Keyed(byId('findings'), newFinding);
 let latest: { readonly overview: Overview; readonly cluster: DisplayedCluster; readonly names: ShortNames } | undefined;
 let answeredMs = Date.now();
 
+function lock(text: string, asksForToken: boolean): void {
+  document.body.className = 'locked';
+  setText(byId('pulse'), 'locked');
+  tokenForm.hidden = !asksForToken;
+  say([{ tone: 'warn', text }]);
+}
+
 function newFinding(): HTMLElement {
   const sign = html('span', 'sign');
   sign.setAttribute('aria-hidden', 'true');
@@ -97,13 +104,12 @@ const live = new Live({
     if (isFirst) live.askIn(300);
   },
   onLocked(status) {
-    document.body.className = 'locked';
-    setText(byId('pulse'), 'locked');
-    tokenForm.hidden = false;
     const text =
       status === 401 ? 'This node requires a token.' : 'This node rejected the token. It may be wrong or out of date.';
-    say([{ tone: 'warn', text }]);
+    lock(text, true);
   },
+  // Only a node without tokens says this, so it would accept none.
+  onNotAllowed: (why) => lock(`${why}.`, false),
   onSilence(why) {
     document.body.className = 'silent';
     const at = new Date(answeredMs).toLocaleTimeString('en-GB');

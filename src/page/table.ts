@@ -1,3 +1,4 @@
+import { audienceText } from '../api/parts/reach.js';
 import type { OverviewNode } from '../api/status/overview-json.js';
 import { conditionOf, type DisplayedCluster, isLive, isNotable, NEARLY_FULL, transientCondition } from './cluster.js';
 import { byId, html, Keyed, setText } from './dom.js';
@@ -18,6 +19,7 @@ const COLUMNS = [
   'enclave',
   'address',
   'version',
+  'open-to',
 ] as const;
 
 type Column = (typeof COLUMNS)[number];
@@ -25,6 +27,7 @@ type Cells = Readonly<Partial<Record<Column, string>>>;
 
 const HINTS: Cells = {
   'round-trip': 'How long the node takes to answer this node',
+  'open-to': 'Who can read and write through the node',
   lag: 'How long a request waits because the process is busy or paused',
 };
 
@@ -109,12 +112,13 @@ function rowOfTransient(transient: Transient): NodeRow {
   return { id, node, cells, className: `transient ${transientCondition(transient)}${isSelf ? ' self' : ''}` };
 }
 
-function figuresOf({ storage, round_trip_ms: roundTripMs, lag_ms: lagMs, keys }: OverviewNode): Cells {
+function figuresOf({ storage, round_trip_ms: roundTripMs, lag_ms: lagMs, keys, reach }: OverviewNode): Cells {
   return {
     storage: storage ? storageText(storage) : '',
     'round-trip': milliseconds(roundTripMs),
     lag: milliseconds(lagMs),
     keys: keys === undefined ? '' : count(keys),
+    'open-to': reach ? audienceText(reach, 'data') : '',
   };
 }
 

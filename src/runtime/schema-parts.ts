@@ -37,6 +37,15 @@ export const storage = object({
   max_bytes: whole.nullable(),
 });
 
+const audience = z.string().describe('`anyone`, `credentials`, `private`, `machine` or `process`.');
+
+/** Who can use a node's data, and who can use its peers' routes. */
+export const reach = object({
+  data: audience,
+  peers: audience,
+  allow_from: z.array(z.string()).optional().describe('The ranges that add to `private` and `machine`.'),
+});
+
 /** How one node in a list of nodes is doing. A field is absent if the node is down or doesn't report it. */
 export const vitals = object({
   storage: storage.optional(),
@@ -134,6 +143,7 @@ export const parts = {
   rejected,
   notices,
   zones,
+  reach,
   text: z.string(),
   flag: z.boolean(),
   number: z.number(),

@@ -74,6 +74,8 @@ export type DialOutcome =
       readonly urlFault?: string;
       /** What the user can do, if this machine's operating system may have blocked the dial. */
       readonly systemFault?: string;
+      /** Set if the node doesn't serve this node's address. */
+      readonly isNotAllowed?: boolean;
       /** Set if a URL answered 403 or 404. It may still serve clients. */
       readonly isClosedToNodes?: boolean;
     };

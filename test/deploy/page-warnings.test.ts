@@ -5,16 +5,28 @@ import { WARNED_CLUSTERS } from '../contract/support/warned-clusters.js';
 import { findChromium } from './support/programs.js';
 
 const chromium = findChromium();
+const args = ['--no-sandbox', '--no-proxy-server', '--host-resolver-rules=MAP * 127.0.0.1'];
 
 describe.skipIf(chromium === undefined)('the web page', () => {
   const nodes = new TreeNodes({ drainTimeoutMs: 0 });
   let browser: Browser;
 
   beforeAll(async () => {
-    browser = await puppeteer.launch({ executablePath: chromium ?? '', args: ['--no-sandbox'] });
+    browser = await puppeteer.launch({ executablePath: chromium ?? '', args });
   });
   afterEach(() => nodes.stop());
   afterAll(() => browser.close());
+
+  it('says what it needs under an unknown host name, and who can reach the node under a known one', async () => {
+    const [{ port }, page] = await Promise.all([nodes.substrate('n1'), browser.newPage()]);
+    onTestFinished(() => page.close());
+    const textOf = (selector: string) => () => page.$eval(selector, ({ textContent }) => textContent);
+    await page.goto(`http://site.test:${port}`);
+    await expect.poll(textOf('#findings')).toMatch(/"site\.test".*client token, or --allow-origin/);
+    expect(await page.$('#token-form[hidden]')).not.toBeNull();
+    await page.goto(`http://localhost:${port}`);
+    await expect.poll(textOf('td.open-to')).toBe('private addresses');
+  });
 
   it.each(WARNED_CLUSTERS)('shows the warning %s', async (_, text, start) => {
     const [node, page] = await Promise.all([start(nodes), browser.newPage()]);

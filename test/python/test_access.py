@@ -45,6 +45,18 @@ class Token(unittest.TestCase):
         self.assertTrue(wait_in_session(client, "b"))
 
 
+class NotAllowed(unittest.TestCase):
+    def test_names_the_option_and_asks_for_no_token(self):
+        head = b"HTTP/1.1 403 Forbidden\r\nX-REPRAM-Node: 1.0.0\r\nX-REPRAM-Error: not_allowed\r\n"
+        with served(raw_proxy(head + b"Connection: close\r\nContent-Length: 0\r\n\r\n", [])) as url:
+            calls = (get_blocking, get_async, lambda url: connect(url).wait("k"), lambda url: next(connect(url).watch()))
+            for call in calls:
+                with self.assertRaisesRegex(repram.Refused, "--allow-from") as caught:
+                    call(url)
+                self.assertEqual(caught.exception.code, "not_allowed")
+                self.assertNotIn("TOKEN", str(caught.exception))
+
+
 class Https(unittest.TestCase):
     def test_requires_a_certificate_from_the_ca(self):
         with self.assertRaisesRegex(repram.NotReachable, "certificate.*REPRAM_CA_FILE"):

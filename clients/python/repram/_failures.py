@@ -71,6 +71,8 @@ def refusal(url: str, answer: Answer) -> ClientError:
     if code in ("token_required", "forbidden") or (code == "out_of_scope" and not words):
         scope = " that may use this key" if status == 403 and not words else ""
         message += f" (set REPRAM_CLIENT_TOKEN to a valid token{scope})"
+    elif code == "not_allowed" and not words:
+        message += " (see --allow-from and --allow-origin on the node)"
     elif status == 407 and route != url:
         message += LOGIN_HELP
     elif status < 500 and not is_from_node:

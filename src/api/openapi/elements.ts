@@ -129,7 +129,10 @@ export type RefusalName = keyof typeof REFUSALS;
 /** Error responses shared by many routes. */
 export const REFUSALS = {
   Unauthorized: text('The node requires a token, and none was sent.', 'WWW-Authenticate', ERROR_HEADER),
-  Forbidden: text('The token is invalid or does not allow this operation or name.', ERROR_HEADER),
+  Forbidden: text(
+    'The token is invalid or does not allow this operation or name. Or the address or page is not allowed.',
+    ERROR_HEADER,
+  ),
   TooManyRequests: text('Too many requests from this address.', 'Retry-After', ERROR_HEADER),
   Unavailable: text(
     'The node is busy, stopping, removed or without a majority, or cannot tell whether a key exists. Or the key is blocked. Retry, or use another node.',

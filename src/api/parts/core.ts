@@ -15,6 +15,7 @@ import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { TtlRange } from '../../replication/ttl-limits.js';
 import type { MemoryStore } from '../../store/memory-store.js';
 import type { TreeManager } from '../../tree/tree-manager.js';
+import type { Reach } from './reach.js';
 
 /** The parts that store values and keep the node in its cluster. They don't depend on the control plane. */
 export interface DataPlane {
@@ -34,6 +35,7 @@ export interface DataPlane {
   readonly seeds: Seeds;
   readonly formation: Formation;
   readonly askedTokens: { readonly client: boolean; readonly admin: boolean };
+  readonly reach: () => Reach;
   readonly outlook: () => Outlook;
   readonly rejectedFiles: () => readonly RejectedFile[];
 }

@@ -8,6 +8,7 @@ import { checksPeers, hasClientTokens, hasRootListSource, isLoopback } from '../
 import type { NodeConfig } from '../../config/node-config.js';
 import { mayBeBrowser } from '../../network/http/admin-access.js';
 import { quoted } from '../../runtime/text.js';
+import type { Reach } from '../parts/reach.js';
 
 /** `health` includes the status page's HTML and preflights. `data` includes the status. */
 export type RouteKind = 'health' | 'peers' | 'admin' | 'metrics' | 'data';
@@ -19,7 +20,7 @@ export type RouteKind = 'health' | 'peers' | 'admin' | 'metrics' | 'data';
  * - `private`: private addresses, this machine, and the seeds and members.
  * - `process`: only the node's own client.
  */
-export type Audience = 'anyone' | 'credentials' | 'private' | 'machine' | 'process';
+type Audience = 'anyone' | 'credentials' | 'private' | 'machine' | 'process';
 
 /** What the configuration says about entry. */
 export interface EntrySettings {
@@ -39,6 +40,8 @@ export interface EntrySettings {
 /** What changes while the node runs. Addresses are in the form of `Ip.toString`. */
 export interface Surroundings {
   readonly isAttached: boolean;
+  /** `--inbound auto` hasn't decided yet. */
+  readonly mayAttach?: boolean;
   readonly own: ReadonlySet<string>;
   /** The seeds and members. */
   readonly peers: ReadonlySet<string>;
@@ -54,7 +57,8 @@ export interface Visit {
 }
 
 export interface EntryRefusal {
-  readonly reason: 'address' | 'page';
+  /** Only `undecided` passes by itself. */
+  readonly reason: 'address' | 'page' | 'undecided';
   readonly text: string;
 }
 
@@ -63,6 +67,9 @@ const PRIVATE_RANGES: ReadonlySet<string> = new Set(['private', 'carrierGradeNat
 
 const PRIVATE_PORT =
   'This port is private to "repram-node mcp". Send the request to a member, or start mcp with --http-port';
+
+const UNDECIDED =
+  'This node has no client tokens, and serves only its own machine until a seed has reached it. See /readyz';
 
 /** @param machineName this machine's host name */
 export function entrySettingsOf(config: NodeConfig, machineName = 'localhost'): EntrySettings {
@@ -81,7 +88,7 @@ export function entrySettingsOf(config: NodeConfig, machineName = 'localhost'): 
   };
 }
 
-export function audienceOf(route: RouteKind, settings: EntrySettings, isAttached: boolean): Audience {
+function audienceOf(route: RouteKind, settings: EntrySettings, isAttached: boolean): Audience {
   if (route === 'health') return 'anyone';
   // An attached node answers its peers' address checks like a member, so that it can become one again.
   const servesAsAttached = isAttached && route !== 'peers';
@@ -92,8 +99,22 @@ export function audienceOf(route: RouteKind, settings: EntrySettings, isAttached
   return settings.isOpenNetwork ? 'anyone' : 'private';
 }
 
+export function reachOf(config: NodeConfig, isAttached: boolean): Reach {
+  const settings = entrySettingsOf(config);
+  const to = (route: RouteKind) => audienceOf(route, settings, isAttached);
+  return { data: to('data'), peers: to('peers'), ...(settings.ranges.length > 0 && { allow_from: config.allowFrom }) };
+}
+
 /** Returns `undefined` if the request may go on to its route. */
 export function refusalOf(visit: Visit, settings: EntrySettings, around: Surroundings): EntryRefusal | undefined {
+  const refusal = refusalInRole(visit, settings, around);
+  if (refusal !== undefined || !around.mayAttach || visit.route !== 'data') return refusal;
+  // The secret has let this node in, so it must not pass the data on to neighbours that it may be about to shut out.
+  const mustWait = settings.isProtected.peers && refusalInRole(visit, settings, { ...around, isAttached: true });
+  return mustWait ? { reason: 'undecided', text: UNDECIDED } : undefined;
+}
+
+function refusalInRole(visit: Visit, settings: EntrySettings, around: Surroundings): EntryRefusal | undefined {
   const { route, token } = visit;
   const audience = audienceOf(route, settings, around.isAttached);
   if (route === 'health' || audience === 'credentials' || token === 'process') return undefined;
@@ -128,6 +149,8 @@ function addressText(address: string, audience: Audience): string {
 function whyForeign(headers: IncomingHttpHeaders, { origins, names }: EntrySettings): string | undefined {
   if (!mayBeBrowser((name) => headers[name]) || origins.includes('*')) return undefined;
   const { host = '', origin, referer = '', 'sec-fetch-site': site = 'none' } = headers;
+  // No page can cause such a request. Electron apps send it.
+  if (origin === undefined && headers['sec-fetch-site'] === 'none') return undefined;
   // A page can point its own host name at this address (DNS rebinding), and then has the same origin.
   const name = URL.parse(`http://${host}`)?.hostname ?? '';
   const isKnownName = isLocalName(name) || isIP(name.replace(/^\[|\]$/g, '')) > 0 || names.has(name);

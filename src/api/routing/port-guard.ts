@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { hostname } from 'node:os';
 import { HEALTH_PATH } from '../../client/http-api.js';
+import { hasRootListSource, hasSeeds } from '../../config/checks.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import {
   BOOTSTRAP_PATH,
@@ -15,7 +16,7 @@ import {
 import { shownToken } from '../../network/http/admin-access.js';
 import type { ClientTokens } from '../../network/http/client-tokens.js';
 import type { UpgradeHandler } from '../../network/http/http-server.js';
-import { codeHeader, rawResponse, replyText } from '../../network/http/replies.js';
+import { codeHeader, type RawHeaders, rawResponse, replyText } from '../../network/http/replies.js';
 import { forwardedAddress, type PeerCertificates } from '../../network/http/request-admission.js';
 import { parseTarget } from '../../network/http/request-target.js';
 import { countersBy, type Ports } from '../../ports/ports.js';
@@ -55,19 +56,21 @@ export class PortGuard {
   readonly #trustProxy: boolean;
   /** Such a node counts as attached from its first moment. */
   readonly #neverJoins: boolean;
+  /** Only its seeds can make a starting node attach. */
+  readonly #hasSeeds: boolean;
   readonly #core: GuardCore;
   readonly #known: KnownAddresses;
   readonly #refusals;
   readonly #warnedMs = { address: Number.NEGATIVE_INFINITY, page: Number.NEGATIVE_INFINITY };
   /** The addresses of each open connection that has asked for data. The node checks them again when it attaches. */
   readonly #admitted = new Map<Socket, readonly string[]>();
-  #wasAttached = false;
 
   constructor(ports: GuardPorts, config: NodeConfig, core: GuardCore) {
     this.#ports = ports;
     this.#settings = entrySettingsOf(config, hostname());
     this.#trustProxy = config.trustProxy;
     this.#neverJoins = config.inbound === 'false';
+    this.#hasSeeds = hasSeeds(config) || hasRootListSource(config);
     this.#core = core;
     const members = () => [...core.cluster.members.all()].map(({ address }) => address);
     this.#known = new KnownAddresses(
@@ -89,20 +92,24 @@ export class PortGuard {
     const checking = this.#check(req, path);
     if (checking === undefined) return true;
     return checking.then((refusal) => {
-      if (refusal !== undefined) replyText(req, res, 403, refusal.text, codeHeader('not_allowed'));
-      return refusal === undefined && !req.socket.destroyed;
+      if (refusal === undefined) return !req.socket.destroyed;
+      // A page may read why it was refused, but admin routes never send CORS headers.
+      if (path.startsWith(CLUSTER_PREFIX)) delete req.headers.origin;
+      replyText(req, res, ...responseTo(refusal));
+      return false;
     });
   }
 
   /** Must run before the other handlers, which take the connection. */
   readonly upgrade: UpgradeHandler = async (req) => {
     const refusal = await this.#check(req, parseTarget(req.url ?? '')?.path ?? '');
-    return refusal === undefined ? 'unknown' : { refusal: rawResponse(403, refusal.text, codeHeader('not_allowed')) };
+    return refusal === undefined ? 'unknown' : { refusal: rawResponse(...responseTo(refusal)) };
   };
 
   /** For the fast lane, which serves neither browsers nor proxies. If this returns false, the router decides. */
   admitsPlain(socket: Socket): boolean {
-    return this.#admitted.has(socket) || this.#admits(plainVisit([socket.remoteAddress ?? '']), socket);
+    if (this.#admitted.has(socket) && !this.#mayAttach) return true;
+    return this.#admits(plainVisit([socket.remoteAddress ?? '']), socket);
   }
 
   /** Returns `undefined` at once if the request is let in without a new look at the addresses. */
@@ -121,7 +128,17 @@ export class PortGuard {
   }
 
   #refusalOf(visit: Visit): EntryRefusal | undefined {
-    return refusalOf(visit, this.#settings, { ...this.#known.now, isAttached: this.#isAttached });
+    return refusalOf(visit, this.#settings, {
+      ...this.#known.now,
+      isAttached: this.#isAttached,
+      mayAttach: this.#mayAttach,
+    });
+  }
+
+  /** A node that has started its own cluster has nobody else's data, and no seed may ever come to check it. */
+  get #mayAttach(): boolean {
+    const { formation, state } = this.#core;
+    return this.#hasSeeds && formation.reachability.isOpen && state.now.cluster !== 'provisional';
   }
 
   get #isAttached(): boolean {
@@ -149,6 +166,7 @@ export class PortGuard {
   #refuse(visit: Visit): EntryRefusal {
     const refusal = this.#refusalOf(visit) as EntryRefusal;
     const [{ reason, text }, nowMs] = [refusal, this.#ports.clock.monotonicMs()];
+    if (reason === 'undecided') return refusal;
     this.#refusals[reason].inc();
     if (nowMs - this.#warnedMs[reason] < WARNING_MS) return refusal;
     this.#warnedMs[reason] = nowMs;
@@ -158,14 +176,18 @@ export class PortGuard {
 
   /** A stream or session from the node's time as a member would otherwise stay open. */
   #reconcile(): void {
-    if (this.#wasAttached === this.#isAttached) return;
-    this.#wasAttached = this.#isAttached;
+    if (!this.#isAttached && !this.#mayAttach) return;
     const refused = () => [...this.#admitted].filter(([, addresses]) => this.#refusalOf(plainVisit(addresses)));
     if (refused().length === 0) return;
     void this.#known.look().then(() => {
       for (const [socket] of refused()) socket.destroy();
     });
   }
+}
+
+function responseTo({ reason, text }: EntryRefusal): [status: number, text: string, headers: RawHeaders] {
+  if (reason === 'undecided') return [503, text, [...codeHeader('unavailable'), 'Retry-After', '1']];
+  return [403, text, codeHeader('not_allowed')];
 }
 
 function plainVisit(addresses: readonly string[]): Visit {

@@ -6,6 +6,7 @@ import {
   type Infer,
   loss,
   notices,
+  reach,
   rejected,
   storage,
   texts,
@@ -33,6 +34,7 @@ const overviewNode = z.object({
   children: z.array(z.string()).exactOptional(),
   keys: whole.exactOptional(),
   version: z.string().exactOptional(),
+  reach: reach.optional().describe('Who can reach the node, if it reports that.'),
   ...vitals.shape,
 });
 /** A node as seen by the responding node. Field names match `GET /v1/cluster/nodes`. */

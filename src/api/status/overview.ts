@@ -17,7 +17,7 @@ import { askOthers, viewFor } from './cluster-view.js';
 import { valuesOf } from './field.js';
 import { noticesOf, WARNINGS } from './notices.js';
 import type { Overview, OverviewNode } from './overview-json.js';
-import { answerOf } from './own-report.js';
+import { answerOf, type Report } from './own-report.js';
 import { MAX_QUEUES } from './queue-gauges.js';
 import { readinessOf } from './readiness.js';
 import { storageOf, votersOf } from './status-fields.js';
@@ -172,8 +172,13 @@ function withRoles(nodes: readonly OverviewNode[], facts: readonly NodeFacts[], 
   });
 }
 
-function ownWord(answer: NodeAnswer | undefined): Partial<OverviewNode> {
+function ownWord(answer: (NodeAnswer & Pick<Report, 'reach'>) | undefined): Partial<OverviewNode> {
   if (answer === undefined) return {};
-  const { children, storage, version } = answer;
-  return { children, ...(storage && { keys: storage.values }), ...(version !== undefined && { version }) };
+  const { children, storage, version, reach } = answer;
+  return {
+    children,
+    ...(reach && { reach }),
+    ...(storage && { keys: storage.values }),
+    ...(version !== undefined && { version }),
+  };
 }

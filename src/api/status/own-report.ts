@@ -86,9 +86,14 @@ export const REPORT_FIELDS = {
       }),
     value: ({ core }) => core.askedTokens,
   }),
+  reach: field({
+    description: 'Who can reach the node.',
+    schema: ({ reach }) => reach,
+    value: ({ core }) => core.reach(),
+  }),
   unguarded: field({
     role: 'member',
-    description: 'Ids of the attached nodes that ask for no client token, although this node does.',
+    description: 'Ids of the attached nodes that serve other machines without a client token, unlike this node.',
     schema: ({ list, text }) => list(text),
     value: ({ core: { askedTokens, tree } }) =>
       unlessEmpty(tree.substrate.children.filter(({ isOpen }) => isOpen && askedTokens.client).map(({ id }) => id)),

@@ -6,6 +6,7 @@ import { zoneReport } from '../../operations/zones.js';
 import type { Infer, parts } from '../../runtime/schema-parts.js';
 import type { TransientStatus } from '../../tree/transient/transient.js';
 import type { Core } from '../parts/core.js';
+import { reachGroups } from '../parts/reach.js';
 import { type ClusterView, viewOf } from './cluster-view.js';
 import { fieldOf } from './field.js';
 import { noticesOf, WARNINGS } from './notices.js';
@@ -108,6 +109,11 @@ export const STATUS_FIELDS = {
       const up = factsOf(core, view).filter(({ isRoot, state }) => isRoot && state === 'alive');
       return { total: list.roots.length, up: up.map(({ id }) => id).sort(), self: includesSelf };
     },
+  }),
+  reach: field({
+    description: 'Who can reach which nodes. Leaves out the nodes that do not report it. Sent only with `verbose`.',
+    schema: ({ reach, list, text }) => list(reach.extend({ nodes: list(text) })),
+    value: ({ view }) => view && reachGroups(view.believed),
   }),
   storage: field({
     schema: ({ storage }) => storage,

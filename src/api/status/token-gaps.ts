@@ -18,8 +18,9 @@ type TokenFacts = Pick<ReportingNode, 'id' | 'isSelf' | 'state' | 'answer'>;
 export function tokenGaps(nodes: readonly TokenFacts[]): TokenGaps | undefined {
   const running = nodes.filter(({ state }) => state === 'alive' || state === 'suspect');
   const gapOf = (kind: 'client' | 'admin', risk: string) => {
+    const compared = kind === 'client' ? running.filter(servesOtherMachines) : running;
     const idsWith = (asks: boolean) =>
-      running.filter(({ answer }) => answer?.tokens?.[kind] === asks).map(({ id }) => id);
+      compared.filter(({ answer }) => answer?.tokens?.[kind] === asks).map(({ id }) => id);
     const [guarded, open] = [idsWith(true), idsWith(false)];
     if (guarded.length === 0 || open.length === 0) return { ids: [], texts: [] };
     const ask = `${listed(guarded)} ${guarded.length === 1 ? 'asks' : 'ask'} for the ${kind} token`;
@@ -41,6 +42,11 @@ export function tokenGaps(nodes: readonly TokenFacts[]): TokenGaps | undefined {
   ].join('; ');
   if (detail === '') return undefined;
   return { detail, client: [...client.ids, ...attached], admin: admin.ids, ...(different.length > 0 && { different }) };
+}
+
+function servesOtherMachines({ answer }: TokenFacts): boolean {
+  const { data, allow_from: ranges } = answer?.reach ?? {};
+  return data !== 'process' && (data !== 'machine' || ranges !== undefined);
 }
 
 function differenceTexts(ids: readonly string[], nodes: readonly TokenFacts[]): readonly string[] {

@@ -7,7 +7,7 @@ import { variableOf } from '../../config/value-types.js';
 import { printable, readTextFile } from '../../runtime/text.js';
 import { askInTurn, clientsOf, type NodeClients, reach } from '../api-clients.js';
 import { addClientOptions, type ClientFlags } from '../client-options.js';
-import { AdminRefusal, EXIT, messageOf, statusOf } from '../errors.js';
+import { AdminRefusal, EXIT, messageOf, statusOf, wantsToken } from '../errors.js';
 import { type CliIo, say } from '../io.js';
 
 export function addOperatorOptions(command: Command, summary?: string): Command {
@@ -83,7 +83,8 @@ export async function unlessRefused(command: () => Promise<number>, ifConflict =
   } catch (error) {
     const help = statusOf(error) === 409 ? ifConflict : REFUSALS.get(statusOf(error));
     if (help === undefined) throw error;
-    throw new AdminRefusal(messageOf(error) + help, { cause: error });
+    const isAddressRefused = statusOf(error) === 403 && !wantsToken(error);
+    throw new AdminRefusal(messageOf(error) + (isAddressRefused ? '' : help), { cause: error });
   }
 }
 

@@ -1,5 +1,6 @@
 import type { NodeStatus, Topology, TopologyPeer } from '../../api/client/answers.js';
 import type { EventMember } from '../../api/events/event-json.js';
+import { reachText } from '../../api/parts/reach.js';
 import { stateNotice } from '../../api/status/notices.js';
 import { formatHostPort, normaliseHost } from '../../basics/address.js';
 import { durationText } from '../../basics/duration.js';
@@ -129,13 +130,15 @@ function ownRows(status: NodeStatus): StatusRow[] {
 }
 
 /** Summarizes the status for a terminal. */
-function readableRows({ members, quorum, voters, roots, zones, storage, usage, memory }: NodeStatus): StatusRow[] {
+function readableRows(status: NodeStatus): StatusRow[] {
+  const { members, quorum, voters, roots, zones, reach: groups = [], storage, usage, memory } = status;
   const rows: StatusRow[] = [];
   if (members !== undefined) rows.push(['members', membersText(members)]);
   if (quorum !== undefined) rows.push(['quorum', quorumText(quorum, voters)]);
   if (voters !== undefined) rows.push(['voters', votersText(voters)]);
   if (roots !== undefined) rows.push(['roots', rootsText(roots)]);
   if (zones !== undefined) rows.push(...zoneRows(zones));
+  rows.push(...groups.map((group) => ['reach', reachText(group)]));
   if (storage !== undefined) rows.push(['keys', `${storage.keys}, ${storageText(storage)}`]);
   if (usage !== undefined) rows.push(['storage', usage.detail]);
   const { rss } = memory ?? {};

@@ -3,7 +3,7 @@ import { isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { type ClientOptions, WebSocket } from 'ws';
 import { formatHostPort, hasUrl, isHttps, type Seed } from '../../basics/address.js';
-import { localNetworkAdvice, NODE_HEADER } from '../../client/http-api.js';
+import { ERROR_HEADER, localNetworkAdvice, NODE_HEADER } from '../../client/http-api.js';
 import { Masking } from '../../client/masking.js';
 import type { Ports } from '../../ports/ports.js';
 import { platformCode } from '../../runtime/platform-code.js';
@@ -219,6 +219,8 @@ function rejectionIn({ statusCode = 0, headers }: IncomingMessage): Dialled {
   // The node requires TLS (RFC 2817 section 4.2).
   if (statusCode === 426 && headers.upgrade?.startsWith('TLS')) return { outcome: { kind: 'tls' } };
   const isNodesAnswer = headers[NODE_HEADER.toLowerCase()] !== undefined;
+  if (headers[ERROR_HEADER.toLowerCase()] === 'not_allowed')
+    return { outcome: { kind: 'rejected', isNotAllowed: true }, isNodesAnswer };
   const isUpgradeLost = statusCode === 426 || (!isNodesAnswer && PLAIN_STATUSES.includes(statusCode));
   // A tunnel may get past a transparent proxy that strips the header.
   return isUpgradeLost

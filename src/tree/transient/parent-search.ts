@@ -46,6 +46,11 @@ const OBJECTIONS = {
     means:
       'a candidate parent answered the WebSocket request as plain HTTP; the likely cause is a proxy that strips the Upgrade header, or else a server without WebSockets',
   },
+  'not allowed': {
+    level: 'warn',
+    means:
+      "a candidate parent doesn't serve this node's address; set a cluster secret on all nodes, or --allow-from on the members",
+  },
   URL: { level: 'warn', means: 'cannot attach through a URL' },
   system: { level: 'warn', means: 'a candidate parent is unreachable' },
   proxy: { level: 'debug', means: 'a candidate parent is unreachable, both directly and through the proxy' },
@@ -88,7 +93,7 @@ class Objections {
   /** @param reason arbitrary text if it comes from a goodbye. Unknown reasons are ignored. */
   add(reason: string, { address }: ParentTarget, detail?: string): void {
     if (!isObjection(reason)) return;
-    this.isRefused ||= reason === 'hello refused';
+    this.isRefused ||= reason === 'hello refused' || reason === 'not allowed';
     const { level, means } = OBJECTIONS[reason];
     this.#latest = detail === undefined ? means : `${means}: ${detail}`;
     const line = reason === 'proxy' ? means : this.#latest;
@@ -100,7 +105,8 @@ class Objections {
   addFailedDial(target: ParentTarget, outcome: Exclude<DialOutcome, { kind: 'open' }>): void {
     const { kind, isUpgradeLost, proxyFault, systemFault, urlFault } = outcome;
     this.isRefused ||= outcome.isClosedToNodes === true;
-    if (proxyFault !== undefined) this.add('proxy', target, proxyFault);
+    if (outcome.isNotAllowed) this.add('not allowed', target);
+    else if (proxyFault !== undefined) this.add('proxy', target, proxyFault);
     else if (systemFault !== undefined) this.add('system', target, systemFault);
     else if (urlFault !== undefined) this.add('URL', target, `${formatSeed(target.address)}: ${urlFault}`);
     else if (kind === 'rejected') this.add(isUpgradeLost ? 'no upgrade' : 'no WebSocket', target);

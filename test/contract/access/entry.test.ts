@@ -1,9 +1,14 @@
-import { afterEach, expect, test, vi } from 'vitest';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { reachText } from '../../../src/api/parts/reach.js';
+import { connect } from '../../../src/client/index.js';
 import type { NodeConfig } from '../../../src/config/node-config.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { ask, json } from '../support/ask.js';
 import { silentLog } from '../support/test-node.js';
-import { TreeNodes } from '../support/tree-nodes.js';
+import { status, TreeNodes } from '../support/tree-nodes.js';
 
 const TOKEN = 't'.repeat(32);
 const BEARER = `Authorization: Bearer ${TOKEN}`;
@@ -124,4 +129,47 @@ test('an attached node refuses the private addresses that a member serves', asyn
   await laptop.client.put('k', 'private');
   expect([await read(parent, from('192.168.1.9')), await read(laptop, [LOCAL])]).toEqual([200, 200]);
   await expectClosed(laptop, from('192.168.1.9'));
+});
+
+test('the status says who can reach each node, and sees no gap in a node that serves only its machine', async () => {
+  const { laptop } = await secured({});
+  const verbose = async () => json(await ask(laptop.port, 'GET', '/v1/status?verbose'));
+  await expect
+    .poll(async () => ((await verbose())['reach'] as Parameters<typeof reachText>[0][]).map(reachText))
+    .toEqual([
+      'laptop: its own machine can read and write',
+      'n1: clients with a token can read and write; nodes with credentials can join',
+    ]);
+  expect(await verbose()).not.toHaveProperty('token_gaps');
+});
+
+test('a client fails with not_allowed in every kind of call', async () => {
+  const { laptop } = await secured(PRIVATE);
+  const client = connect(laptop.url, { timeout: '10m' });
+  const calls = [
+    () => client.get('k'),
+    () => client.has('k'),
+    () => client.getMany(['k', 'l']),
+    () => client.put('k', 'v'),
+    () => client.increment('n'),
+    () => client.wait('k'),
+    () => client.claim('lock', { wait: '10m' }),
+    () => client.queue('q').add('task'),
+    () => client.watch()[Symbol.asyncIterator]().next(),
+  ];
+  for (const call of calls)
+    await expect(call()).rejects.toMatchObject({ code: 'not_allowed', message: expect.not.stringContaining('TOKEN') });
+});
+
+test.for(['auto', 'true', 'false'] as const)('a node that its seed refuses waits, with --inbound %s', async (inbound) => {
+  const headers = { 'X-REPRAM-Node': '1.0.0', 'X-REPRAM-Error': 'not_allowed' };
+  const seed = createServer((_, res) => res.writeHead(403, headers).end('not in --allow-from')).listen(0, '127.0.0.1');
+  await once(seed, 'listening');
+  onTestFinished(() => void seed.close());
+  const peers = [{ host: '127.0.0.1', port: (seed.address() as AddressInfo).port }];
+  const warn = vi.fn();
+  const node = await nodes.start({ inbound, peers }, { ...silentLog, warn });
+  await expect.poll(() => JSON.stringify(warn.mock.calls)).toContain('--allow-from');
+  expect(await status(node)).toMatchObject({ cluster_id: null });
+  expect((await ask(node.port, 'GET', '/readyz')).status).toBe(503);
 });

@@ -26,10 +26,10 @@ test.each([
   ['GET', '/v1/watch?prefix=a'],
 ])('%s %s is redirected to the successor unchanged', async (method, path) => {
   const [source, target] = nodes;
-  const answer = await ask(source.port, method, path, { headers: ['Origin: https://page.test'] });
+  const answer = await ask(source.port, method, path, { headers: ['Origin: http://localhost:3000'] });
   expect(answer).toMatchObject({
     status: 307,
-    headers: { location: target.url + path, 'access-control-allow-origin': 'https://page.test' },
+    headers: { location: target.url + path, 'access-control-allow-origin': 'http://localhost:3000' },
   });
 });
 

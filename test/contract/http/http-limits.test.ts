@@ -100,7 +100,7 @@ describe('the rate limit', () => {
   });
 
   test('uses the last X-Forwarded-For entry if the proxy is trusted', async () => {
-    const port = await start({ rateLimit: SLOW_RATE, trustProxy: true });
+    const port = await start({ rateLimit: SLOW_RATE, trustProxy: true, allowFrom: ['192.0.2.0/24'] });
     const from = (forwarded: string) => health(port, [`X-Forwarded-For: ${forwarded}`]).then(({ status }) => status);
     expect(await from('192.0.2.1')).toBe(200);
     expect(await from('192.0.2.1')).toBe(429);

@@ -179,7 +179,7 @@ describe('GET /v1/events', () => {
   test('limits the number of readers, and accepts a new reader when a slot is free', async () => {
     const node = await start({ trustProxy: true });
     const readFrom = (i: number) =>
-      read(node.port, '', { 'x-forwarded-for': `192.0.2.${Math.floor(i / MAX_EVENT_STREAMS_PER_ADDRESS)}` });
+      read(node.port, '', { 'x-forwarded-for': `10.0.2.${Math.floor(i / MAX_EVENT_STREAMS_PER_ADDRESS)}` });
     const readers = await Promise.all(Array.from({ length: MAX_EVENT_STREAMS }, (_, i) => readFrom(i)));
     expect(readers.every(({ answer }) => answer.statusCode === 200)).toBe(true);
     const refused = await ask(node.port, 'GET', '/v1/events');
@@ -194,15 +194,15 @@ describe('GET /v1/events', () => {
 
   test('limits the readers per address, so that other addresses can still connect', async () => {
     const node = await start({ trustProxy: true });
-    const greedy = { 'x-forwarded-for': '192.0.2.1' };
+    const greedy = { 'x-forwarded-for': '10.0.2.1' };
     const readers = await Promise.all(
       Array.from({ length: MAX_EVENT_STREAMS_PER_ADDRESS }, () => read(node.port, '', greedy)),
     );
     expect(readers.every(({ answer }) => answer.statusCode === 200)).toBe(true);
-    const refused = await ask(node.port, 'GET', '/v1/events', { headers: ['X-Forwarded-For: 192.0.2.1'] });
+    const refused = await ask(node.port, 'GET', '/v1/events', { headers: ['X-Forwarded-For: 10.0.2.1'] });
     expect(refused).toMatchObject({ status: 503, headers: { 'retry-after': '10' } });
     expect(refused.body.toString()).toBe('Too many subscribers to events from this address: the limit is 16');
-    expect((await read(node.port, '', { 'x-forwarded-for': '192.0.2.2' })).answer.statusCode).toBe(200);
+    expect((await read(node.port, '', { 'x-forwarded-for': '10.0.2.2' })).answer.statusCode).toBe(200);
     readers[0]?.close();
     await expect.poll(async () => (await read(node.port, '', greedy)).answer.statusCode).toBe(200);
   });

@@ -160,18 +160,22 @@ test('other paths return 404', async () => {
 });
 
 describe('access control', () => {
+  const NO_TOKEN = { status: 401, headers: { 'www-authenticate': 'Bearer' } };
+  const NOT_ALLOWED = { status: 403, headers: { 'x-repram-error': 'not_allowed' } };
+
   test.each([
-    ['a web page', ['Origin: https://page.example']],
-    ['a web page using DNS rebinding', ['Host: rebound.example']],
-    ['a proxy', ['X-Forwarded-For: 192.0.2.1']],
-  ])('without an admin token, rejects %s', async (_, headers) => {
+    ['a web page', ['Origin: https://page.example'], NOT_ALLOWED],
+    ['a local web page', ['Origin: http://localhost:3000'], NO_TOKEN],
+    ['a web page using DNS rebinding', ['Host: rebound.example'], NO_TOKEN],
+    ['a proxy', ['X-Forwarded-For: 192.0.2.1'], NO_TOKEN],
+  ])('without an admin token, rejects %s', async (_, headers, refusal) => {
     for (const [method, path] of [
       ['POST', '/v1/cluster/drain'],
       ['DELETE', '/v1/cluster/nodes/b'],
       ['GET', '/v1/cluster/nodes'],
     ] as const) {
       const answer = await askLocally(node.port, method, path, headers);
-      expect(answer).toMatchObject({ status: 401, headers: { 'www-authenticate': 'Bearer' } });
+      expect(answer).toMatchObject(refusal);
       expect(answer.headers).not.toHaveProperty('access-control-allow-origin');
     }
     expect(node.operations.asked).toEqual([]);

@@ -99,6 +99,6 @@ test.each([
 
 test('a web page cannot pause a group', async () => {
   const answer = await askLocally('POST', `${PATH}/managers/pause`, ['Origin: https://page.example']);
-  expect(answer.status).toBe(401);
+  expect(answer.status).toBe(403);
   expect(node.groups.asked).toEqual([]);
 });

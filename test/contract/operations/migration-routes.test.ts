@@ -131,6 +131,6 @@ test.each([
 
 test('a web page cannot start a migration', async () => {
   const answer = await askLocally('POST', PATH, JSON.stringify(WISH), ['Origin: https://page.example']);
-  expect(answer.status).toBe(401);
+  expect(answer.status).toBe(403);
   expect(node.migrations.asked).toEqual([]);
 });

@@ -107,30 +107,30 @@ test.each([
   const node = await startTestNode({ trustProxy: true });
   onTestFinished(() => node.stop());
   const { port } = node;
-  for (const address of ['192.0.2.1', '192.0.2.2']) {
+  for (const address of ['10.0.2.1', '10.0.2.2']) {
     const headers = [from(address), `X-Repram-Signature: ${'0'.repeat(64)}`, `Content-Length: ${size}`];
     await stall(port, 150, requestText(method, target, headers));
   }
   await expect.poll(() => metric(port, 'repram_bodies_held_bytes')).toBe(MAX_LARGE_BODIES_BYTES);
-  for (const address of ['192.0.2.1', '192.0.2.3']) {
+  for (const address of ['10.0.2.1', '10.0.2.3']) {
     const headers = [from(address)];
     const gossip = await ask(port, 'POST', '/v1/gossip/message', { headers, body: PING });
     const write = await ask(port, 'PUT', '/v1/data/small', { headers, body: Buffer.alloc(60_000) });
     expect([gossip.status, write.status]).toEqual([200, 201]);
   }
-  const large = await ask(port, method, target, { headers: [from('192.0.2.3')], body: HALF_MIB });
+  const large = await ask(port, method, target, { headers: [from('10.0.2.3')], body: HALF_MIB });
   expect(large).toMatchObject({ status: 503, headers: { 'retry-after': '1' } });
 });
 
 test('stalled uploads from one address leave room for large bodies from others', async () => {
   const node = await startTestNode({ trustProxy: true });
   onTestFinished(() => node.stop());
-  const headers = [from('192.0.2.1'), `Content-Length: ${MAX_VALUE_BYTES}`];
+  const headers = [from('10.0.2.1'), `Content-Length: ${MAX_VALUE_BYTES}`];
   await stall(node.port, 100, requestText('PUT', '/v1/data/large', headers));
   await expect.poll(() => metric(node.port, 'repram_bodies_held_bytes')).toBe(MAX_LARGE_BODIES_BYTES / 2);
   const put = (address: string) => ask(node.port, 'PUT', '/v1/data/k', { headers: [from(address)], body: HALF_MIB });
-  expect((await put('192.0.2.1')).status).toBe(503);
-  expect((await put('192.0.2.2')).status).toBe(201);
+  expect((await put('10.0.2.1')).status).toBe(503);
+  expect((await put('10.0.2.2')).status).toBe(201);
 });
 
 test('a stalled body gets a 408, and its connection is closed', async () => {
@@ -201,10 +201,10 @@ describe('a node whose clients do not read', () => {
     onTestFinished(() => node.stop());
     const put = (fill: number) => ask(node.port, 'PUT', '/v1/data/k', { body: Buffer.alloc(MAX_VALUE_BYTES, fill) });
     await put(0);
-    const patient = await askUnread(node.port, '/v1/data/k', from('192.0.2.1'));
+    const patient = await askUnread(node.port, '/v1/data/k', from('10.0.2.1'));
     for (let i = 1; i <= 13; i++) {
       await put(i);
-      await askUnread(node.port, '/v1/data/k', from('192.0.2.2'));
+      await askUnread(node.port, '/v1/data/k', from('10.0.2.2'));
     }
     await put(14);
     expect(await metric(node.port, 'repram_answers_held_bytes')).toBe(12 * MAX_VALUE_BYTES);

@@ -8,7 +8,7 @@ import { startTestNode } from '../support/test-node.js';
 const KIB = 1024;
 const LEASE = 'lease_id=0123456789abcdef';
 /** The other client is behind a proxy, because 127.0.0.2 doesn't exist on every system. */
-const OTHER = 'X-Forwarded-For: 192.0.2.7';
+const OTHER = 'X-Forwarded-For: 10.0.2.7';
 
 /** Starts a node, and writes from 127.0.0.1 until even a tiny value is refused. */
 async function startFilled(config: Partial<NodeConfig>) {

@@ -12,9 +12,9 @@ const CERTIFICATES = { tlsCertFile: 'crt', tlsKeyFile: 'key', tlsCaFile: 'ca' };
 const ROOT_LIST = { network: 'public', omegaDomain: 'example.org' };
 const ATTACHED = { isAttached: true };
 
-function reasonFor(visit, { isAttached = false, ...config } = {}) {
+function reasonFor(visit, { isAttached = false, mayAttach = false, ...config } = {}) {
   const settings = entrySettingsOf({ ...defaultConfig(), address: 'Node.example', ...config }, 'box');
-  const around = { isAttached, own: new Set([OWN]), peers: new Set([SEED]) };
+  const around = { isAttached, mayAttach, own: new Set([OWN]), peers: new Set([SEED]) };
   return refusalOf({ route: 'data', addresses: [LAN], headers: {}, ...visit }, settings, around)?.reason;
 }
 
@@ -50,6 +50,14 @@ describe('the routes that an address gets through to', () => {
     ['a stranger, if an attached node has --host', { ...ATTACHED, host: '0.0.0.0' }, STRANGER, 'health'],
     ["an attached node's neighbour in --allow-from", { ...ATTACHED, allowFrom: [LAN] }, LAN, ALL],
     ["an attached node's other neighbour", { ...ATTACHED, allowFrom: [LAN] }, '192.168.1.10', 'health peers'],
+    [
+      'a neighbour, while a node with a secret may attach',
+      { ...SECRET, mayAttach: true },
+      LAN,
+      'health peers admin metrics',
+    ],
+    ['the same with tokens', { ...TOKENS, mayAttach: true }, LAN, ALL],
+    ['the same without a secret', { mayAttach: true }, LAN, ALL],
     ['a program beside mcp', { ...ATTACHED, ...TOKENS, isPortPrivate: true }, '127.0.0.1', 'health peers'],
   ])('%s', (_, config, address, routes) => {
     expect(routesFor({ addresses: [address] }, config)).toBe(routes);

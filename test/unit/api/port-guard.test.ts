@@ -6,20 +6,24 @@ import { OwnState } from '../../../src/gossip/state/own-state.js';
 import { PrometheusMetrics } from '../../../src/runtime/metrics.js';
 import { VirtualClock } from '../../support/virtual-clock.js';
 
+const JOINER = { ...defaultConfig(), clusterSecrets: ['s'.repeat(32)], peers: [{ host: 'seed.example', port: 8080 }] };
 const log = { debug() {}, info() {}, warn() {}, error() {} };
-let [clock, state, guard, members, resolveName] = [];
+let [clock, state, guard, members, resolveName, reachability] = [];
 
-beforeEach(() => {
+beforeEach(() => start(defaultConfig()));
+
+function start(config) {
   [clock, state, members] = [new VirtualClock(), new OwnState(log), []];
   resolveName = vi.fn(async (name) => (name === 'seed.example' ? ['203.0.113.2'] : undefined));
+  reachability = { isOpen: false };
   const localNetwork = { addresses: () => ['192.168.1.2'] };
-  guard = new PortGuard({ clock, log, metrics: new PrometheusMetrics(), resolveName, localNetwork }, defaultConfig(), {
+  guard = new PortGuard({ clock, log, metrics: new PrometheusMetrics(), resolveName, localNetwork }, config, {
     self: { address: { host: '203.0.113.1' } },
     state,
     cluster: { members: { all: () => members } },
-    formation: { places: [{ host: 'seed.example' }] },
+    formation: { reachability, places: [{ host: 'seed.example' }] },
   });
-});
+}
 
 const socketAt = (remoteAddress) => Object.assign(new EventEmitter(), { remoteAddress, destroy: vi.fn() });
 
@@ -54,4 +58,28 @@ it("closes its neighbours' connections when the node attaches, but not those of 
   state.apply({ kind: 'formation', event: 'undialable' });
   await clock.run(200);
   expect(sockets.map(({ destroy }) => destroy.mock.calls.length)).toEqual([1, 0, 0]);
+});
+
+it('makes neighbours retry while a node with a secret may still attach', async () => {
+  start(JOINER);
+  reachability.isOpen = true;
+  const outcome = guard.upgrade({ url: '/v1/session', headers: {}, socket: socketAt('192.168.1.9') });
+  await clock.run(200);
+  expect(String((await outcome).refusal)).toMatch(/^HTTP\/1.1 503.*Retry-After/s);
+  expect(['192.168.1.9', '192.168.1.2'].map((address) => guard.admitsPlain(socketAt(address)))).toEqual([false, true]);
+  expect(await isLetIn('192.168.1.9')).toBe(true);
+  reachability.isOpen = false;
+  expect(await isLetIn('192.168.1.9', '/v1/session')).toBe(true);
+});
+
+it('serves neighbours from a cluster that it has started, until it meets the real one', async () => {
+  start(JOINER);
+  reachability.isOpen = true;
+  state.apply({ kind: 'formation', event: 'started' });
+  const socket = socketAt('192.168.1.9');
+  expect(guard.admitsPlain(socket)).toBe(true);
+  state.apply({ kind: 'formation', event: 'switched' });
+  expect(guard.admitsPlain(socket)).toBe(false);
+  await clock.run(200);
+  expect(socket.destroy).toHaveBeenCalled();
 });
