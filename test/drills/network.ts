@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { constants } from 'node:os';
 import type { NodeLocation } from './nodes.js';
 
-/** A subnet from the range reserved for benchmarks (RFC 2544). This process uses the last host address. */
-const SUBNET = '198.18.0';
+/** A private subnet, which nodes serve by default. This process uses the last host address. */
+const SUBNET = '10.198.0';
 const OWN = `${SUBNET}.254`;
 const BRIDGE = 'drill-bridge';
 const PORT = 8080;

@@ -91,10 +91,13 @@ test.concurrent.for(classes('test_encryption.Encryption', 'test_outcomes.Encrypt
   },
 );
 
-test.concurrent.for(classes('test_access.Token', 'test_access.NotAllowed'))('%s passes on a node that needs a token', async (name) => {
-  const node = await startTestNode({ clientToken: TOKEN });
-  await runPythonTests(name, [node], { TOKEN }).finally(() => node.stop());
-});
+test.concurrent.for(classes('test_access.Token', 'test_access.NotAllowed'))(
+  '%s passes on a node that needs a token',
+  async (name) => {
+    const node = await startTestNode({ clientToken: TOKEN });
+    await runPythonTests(name, [node], { TOKEN }).finally(() => node.stop());
+  },
+);
 
 test.concurrent.for(classes('test_outcomes.FullNode', 'test_defaults.SmallNode'))(
   '%s passes on a small node',

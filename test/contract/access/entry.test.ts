@@ -148,7 +148,7 @@ test('a client fails with not_allowed in every kind of call', async () => {
   const client = connect(laptop.url, { timeout: '10m' });
   const calls = [
     () => client.get('k'),
-    () => client.has('k'),
+    () => client.exists('k'),
     () => client.getMany(['k', 'l']),
     () => client.put('k', 'v'),
     () => client.increment('n'),
@@ -161,15 +161,21 @@ test('a client fails with not_allowed in every kind of call', async () => {
     await expect(call()).rejects.toMatchObject({ code: 'not_allowed', message: expect.not.stringContaining('TOKEN') });
 });
 
-test.for(['auto', 'true', 'false'] as const)('a node that its seed refuses waits, with --inbound %s', async (inbound) => {
-  const headers = { 'X-REPRAM-Node': '1.0.0', 'X-REPRAM-Error': 'not_allowed' };
-  const seed = createServer((_, res) => res.writeHead(403, headers).end('not in --allow-from')).listen(0, '127.0.0.1');
-  await once(seed, 'listening');
-  onTestFinished(() => void seed.close());
-  const peers = [{ host: '127.0.0.1', port: (seed.address() as AddressInfo).port }];
-  const warn = vi.fn();
-  const node = await nodes.start({ inbound, peers }, { ...silentLog, warn });
-  await expect.poll(() => JSON.stringify(warn.mock.calls)).toContain('--allow-from');
-  expect(await status(node)).toMatchObject({ cluster_id: null });
-  expect((await ask(node.port, 'GET', '/readyz')).status).toBe(503);
-});
+test.for(['auto', 'true', 'false'] as const)(
+  'a node that its seed refuses waits, with --inbound %s',
+  async (inbound) => {
+    const headers = { 'X-REPRAM-Node': '1.0.0', 'X-REPRAM-Error': 'not_allowed' };
+    const seed = createServer((_, res) => res.writeHead(403, headers).end('not in --allow-from')).listen(
+      0,
+      '127.0.0.1',
+    );
+    await once(seed, 'listening');
+    onTestFinished(() => void seed.close());
+    const peers = [{ host: '127.0.0.1', port: (seed.address() as AddressInfo).port }];
+    const warn = vi.fn();
+    const node = await nodes.start({ inbound, peers }, { ...silentLog, warn });
+    await expect.poll(() => JSON.stringify(warn.mock.calls)).toContain('--allow-from');
+    expect(await status(node)).toMatchObject({ cluster_id: null });
+    expect((await ask(node.port, 'GET', '/readyz')).status).toBe(503);
+  },
+);
