@@ -1,5 +1,5 @@
-import { audienceText } from '../api/parts/reach.js';
 import type { OverviewNode } from '../api/status/overview-json.js';
+import { audienceText } from '../basics/reach.js';
 import { conditionOf, type DisplayedCluster, isLive, isNotable, NEARLY_FULL, transientCondition } from './cluster.js';
 import { byId, html, Keyed, setText } from './dom.js';
 import type { Transient } from './format.js';

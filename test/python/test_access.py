@@ -49,8 +49,8 @@ class NotAllowed(unittest.TestCase):
     def test_names_the_option_and_asks_for_no_token(self):
         head = b"HTTP/1.1 403 Forbidden\r\nX-REPRAM-Node: 1.0.0\r\nX-REPRAM-Error: not_allowed\r\n"
         with served(raw_proxy(head + b"Connection: close\r\nContent-Length: 0\r\n\r\n", [])) as url:
-            calls = (get_blocking, get_async, lambda url: connect(url).wait("k"), lambda url: next(connect(url).watch()))
-            for call in calls:
+            waits = (lambda url: connect(url).wait("k"), lambda url: next(connect(url).watch()))
+            for call in (get_blocking, get_async, *waits):
                 with self.assertRaisesRegex(repram.Refused, "--allow-from") as caught:
                     call(url)
                 self.assertEqual(caught.exception.code, "not_allowed")

@@ -1,3 +1,4 @@
+import type { Reach } from '../../basics/reach.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { Formation } from '../../gossip/formation/formation.js';
 import type { Self } from '../../gossip/peers/self.js';
@@ -15,7 +16,6 @@ import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { TtlRange } from '../../replication/ttl-limits.js';
 import type { MemoryStore } from '../../store/memory-store.js';
 import type { TreeManager } from '../../tree/tree-manager.js';
-import type { Reach } from './reach.js';
 
 /** The parts that store values and keep the node in its cluster. They don't depend on the control plane. */
 export interface DataPlane {

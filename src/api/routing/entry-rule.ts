@@ -3,12 +3,12 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
+import type { Reach } from '../../basics/reach.js';
 import { EVERYONE, type IpRange, ipOf, isInRange, rangeOf } from '../../config/address-ranges.js';
 import { checksPeers, hasClientTokens, hasRootListSource, isLoopback } from '../../config/checks.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import { mayBeBrowser } from '../../network/http/admin-access.js';
 import { quoted } from '../../runtime/text.js';
-import type { Reach } from '../parts/reach.js';
 
 /** `health` includes the status page's HTML and preflights. `data` includes the status. */
 export type RouteKind = 'health' | 'peers' | 'admin' | 'metrics' | 'data';

@@ -1,3 +1,4 @@
+import { reachGroups } from '../../basics/reach.js';
 import type { Scope } from '../../config/scope.js';
 import { isLive } from '../../gossip/peers/member.js';
 import type { OmegaStatus } from '../../omega/refresher.js';
@@ -6,7 +7,6 @@ import { zoneReport } from '../../operations/zones.js';
 import type { Infer, parts } from '../../runtime/schema-parts.js';
 import type { TransientStatus } from '../../tree/transient/transient.js';
 import type { Core } from '../parts/core.js';
-import { reachGroups } from '../parts/reach.js';
 import { type ClusterView, viewOf } from './cluster-view.js';
 import { fieldOf } from './field.js';
 import { noticesOf, WARNINGS } from './notices.js';

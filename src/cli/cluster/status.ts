@@ -1,10 +1,10 @@
 import type { NodeStatus, Topology, TopologyPeer } from '../../api/client/answers.js';
 import type { EventMember } from '../../api/events/event-json.js';
-import { reachText } from '../../api/parts/reach.js';
 import { stateNotice } from '../../api/status/notices.js';
 import { formatHostPort, normaliseHost } from '../../basics/address.js';
 import { durationText } from '../../basics/duration.js';
 import { commandLine, type Notice } from '../../basics/notice.js';
+import { reachText } from '../../basics/reach.js';
 import { listed } from '../../basics/text.js';
 import { sizeText } from '../../operations/migration/progress.js';
 import { counted } from '../../runtime/text.js';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { reachText } from '../../../src/api/parts/reach.js';
+import { reachText } from '../../../src/basics/reach.js';
 import { connect } from '../../../src/client/index.js';
 import type { NodeConfig } from '../../../src/config/node-config.js';
 import type { RunningNode } from '../../../src/node/node.js';

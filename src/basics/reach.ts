@@ -1,4 +1,4 @@
-import { listed } from '../../basics/text.js';
+import { listed } from './text.js';
 
 /** Who gets through to a node. `data` and `peers` are each an `Audience`, but later releases may add more. */
 export interface Reach {
