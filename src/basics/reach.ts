@@ -1,6 +1,9 @@
 import { listed } from './text.js';
 
-/** Who gets through to a node. `data` and `peers` are each an `Audience`, but later releases may add more. */
+/**
+ * Who gets through to a node. `data` and `peers` are each an `Audience`, or `loopback` if the node listens only there.
+ * Later releases may add more.
+ */
 export interface Reach {
   readonly data: string;
   readonly peers: string;
@@ -13,6 +16,7 @@ interface ReachGroup extends Reach {
 
 const AUDIENCES: ReadonlyMap<string, string> = new Map([
   ['private', 'private addresses'],
+  ['loopback', 'its own machine'],
   ['machine', 'its own machine'],
   ['process', 'its own process'],
 ]);

@@ -37,7 +37,7 @@ export const storage = object({
   max_bytes: whole.nullable(),
 });
 
-const audience = z.string().describe('`anyone`, `credentials`, `private`, `machine` or `process`.');
+const audience = z.string().describe('`anyone`, `credentials`, `private`, `loopback`, `machine` or `process`.');
 
 /** Who can use a node's data, and who can use its peers' routes. */
 export const reach = object({

@@ -25,7 +25,7 @@ describe.skipIf(chromium === undefined)('the web page', () => {
     await expect.poll(textOf('#findings')).toMatch(/"site\.test".*client token, or --allow-origin/);
     expect(await page.$('#token-form[hidden]')).not.toBeNull();
     await page.goto(`http://localhost:${port}`);
-    await expect.poll(textOf('td.open-to')).toBe('private addresses');
+    await expect.poll(textOf('td.open-to')).toBe('its own machine');
   });
 
   it.each(WARNED_CLUSTERS)('shows the warning %s', async (_, text, start) => {

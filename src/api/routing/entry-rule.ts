@@ -101,7 +101,11 @@ function audienceOf(route: RouteKind, settings: EntrySettings, isAttached: boole
 
 export function reachOf(config: NodeConfig, isAttached: boolean): Reach {
   const settings = entrySettingsOf(config);
-  const to = (route: RouteKind) => audienceOf(route, settings, isAttached);
+  const isLocal = isLoopback(config.host ?? '') && !config.trustProxy;
+  const to = (route: RouteKind) => {
+    const audience = audienceOf(route, settings, isAttached);
+    return audience === 'private' && isLocal ? 'loopback' : audience;
+  };
   return { data: to('data'), peers: to('peers'), ...(settings.ranges.length > 0 && { allow_from: config.allowFrom }) };
 }
 
@@ -121,7 +125,7 @@ function refusalInRole(visit: Visit, settings: EntrySettings, around: Surroundin
   if (audience === 'process') return { reason: 'address', text: PRIVATE_PORT };
   if (token === 'client' && route === 'metrics') return undefined;
   const stranger = visit.addresses.find((address) => !isAmong(audience, address, settings, around));
-  if (stranger !== undefined) return { reason: 'address', text: addressText(stranger, audience) };
+  if (stranger !== undefined) return { reason: 'address', text: addressText(stranger, route, audience, settings) };
   const text = settings.isOpenNetwork ? undefined : whyForeign(visit.headers, settings);
   return text === undefined ? undefined : { reason: 'page', text };
 }
@@ -136,13 +140,17 @@ function isAmong(audience: Audience, address: string, { ranges }: EntrySettings,
 }
 
 /** The option comes early, because a joining node logs only the first 100 characters. */
-function addressText(address: string, audience: Audience): string {
+function addressText(address: string, route: RouteKind, audience: Audience, { isProtected }: EntrySettings): string {
+  const fault = `Address not allowed: ${ipOf(address) ?? 'unknown'}`;
+  if (route === 'admin') return `${fault}. Admin routes serve only localhost, unless the node has REPRAM_ADMIN_TOKEN`;
+  if (route === 'metrics' && isProtected.data)
+    return `${fault} is not in --allow-from. Send a client token, or allow that address`;
   const why =
     audience === 'machine'
       ? 'This attached node has no client tokens, so it serves only its own machine'
       : 'Without a cluster secret and client tokens, a node serves only private addresses';
   const remedy = audience === 'machine' ? 'REPRAM_CLIENT_TOKEN' : 'REPRAM_CLUSTER_SECRET and REPRAM_CLIENT_TOKEN';
-  return `Address not allowed: ${ipOf(address) ?? 'unknown'} is not in --allow-from. ${why}. Set ${remedy} on the node, or allow that address`;
+  return `${fault} is not in --allow-from. ${why}. Set ${remedy} on the node, or allow that address`;
 }
 
 /** Returns the refusal's text if the request comes from a page that the operator hasn't let in. */

@@ -5,7 +5,7 @@ import { NAME_FRESH_MS, type ResolveName } from '../../omega/seed-names.js';
 import type { Clock } from '../../ports/ports.js';
 import type { Surroundings } from './entry-rule.js';
 
-/** The least time between two looks. A stranger can ask for one with each request. */
+/** The least time between two looks at the same hosts. A stranger can ask for a look with each request. */
 const APART_MS = 100;
 /** The most host names whose addresses are kept. The least recently used go first. */
 const MAX_NAMES = 10_000;
@@ -28,7 +28,7 @@ export class KnownAddresses {
   readonly #names: LRUCache<string, readonly string[]>;
   #known = NOBODY;
   #lookedMs = Number.NEGATIVE_INFINITY;
-  #next: Promise<void> | undefined;
+  #last: { readonly key: string; readonly atMs: number; readonly done: Promise<void> } | undefined;
 
   constructor(ports: AddressPorts, self: () => HostPort, peers: () => readonly HostPort[]) {
     this.#ports = ports;
@@ -50,20 +50,25 @@ export class KnownAddresses {
     return this.#ports.clock.monotonicMs() - this.#lookedMs < NAME_FRESH_MS ? this.#known : NOBODY;
   }
 
-  /** Resolves once `now` has everything that the node knew at this call. Never rejects. */
+  /** Resolves once `now` has all seeds and members that the node knew at this call. Never rejects. */
   look(): Promise<void> {
-    this.#next ??= this.#lookSoon();
-    return this.#next;
+    // Behind NAT, the node's own address is on none of its interfaces. Neighbours share it, so it isn't this machine.
+    const hosts = [this.#self(), ...this.#peers()].map(({ host }) => host);
+    const [key, atMs] = [hosts.join(), this.#ports.clock.monotonicMs()];
+    const last = this.#last;
+    if (last?.key === key && atMs - last.atMs < APART_MS) return last.done;
+    // An earlier look must not finish later and overwrite this one.
+    const done = Promise.all([this.#find(hosts), last?.done]).then(([known]) => {
+      this.#known = known;
+      this.#lookedMs = this.#ports.clock.monotonicMs();
+    });
+    this.#last = { key, atMs, done };
+    return done;
   }
 
-  async #lookSoon(): Promise<void> {
-    const { clock, localNetwork } = this.#ports;
-    await clock.sleep(Math.max(0, this.#lookedMs + APART_MS - clock.monotonicMs()));
-    this.#next = undefined;
-    // Behind NAT, the node's own address is on none of its interfaces. Neighbours share it, so it isn't this machine.
-    const peers = await this.#addressesOf([this.#self(), ...this.#peers()].map(({ host }) => host));
-    this.#known = { own: await this.#addressesOf(localNetwork?.addresses() ?? []), peers };
-    this.#lookedMs = clock.monotonicMs();
+  async #find(hosts: readonly string[]): Promise<Known> {
+    const own = this.#ports.localNetwork?.addresses() ?? [];
+    return { peers: await this.#addressesOf(hosts), own: await this.#addressesOf(own) };
   }
 
   async #addressesOf(hosts: readonly string[]): Promise<ReadonlySet<string>> {

@@ -171,7 +171,7 @@ describe('node information', () => {
       role: 'substrate',
       children: [],
       storage,
-      reach: { data: 'private', peers: 'private' },
+      reach: { data: 'loopback', peers: 'loopback' },
     };
     expect(json(await ask(node.port, 'GET', '/v1/topology'))).toEqual({ ...alone, voters });
     const joiner = { node_id: 'b', address: '127.0.0.1', gossip_port: 1, http_port: 1, enclave: 'other' };

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { entrySettingsOf, refusalOf } from '../../../src/api/routing/entry-rule.js';
+import { entrySettingsOf, reachOf, refusalOf } from '../../../src/api/routing/entry-rule.js';
+import { reachText } from '../../../src/basics/reach.js';
 import { rangeList } from '../../../src/config/address-ranges.js';
 import { defaultConfig } from '../../../src/config/resolve.js';
 
@@ -144,4 +145,25 @@ describe('pages', () => {
   it('leaves another site to the routes that ask for credentials', () => {
     expect(routesFor({ headers: { ...BROWSER, ...SITE } }, TOKENS)).toBe('health peers data');
   });
+});
+
+it.each([
+  ['metrics', 'Send a client token'],
+  ['admin', 'REPRAM_ADMIN_TOKEN'],
+])('a node with a secret and tokens names what its %s routes lack', (route, remedy) => {
+  const settings = entrySettingsOf({ ...defaultConfig(), ...TOKENS });
+  const around = { isAttached: false, own: new Set(), peers: new Set() };
+  const text = refusalOf({ route, addresses: [STRANGER], headers: {} }, settings, around)?.text;
+  expect(text).toContain(remedy);
+  expect(text).not.toContain('REPRAM_CLUSTER_SECRET');
+});
+
+it.each([
+  [{}, 'private addresses can read, write and join'],
+  [{ host: '127.0.0.1' }, 'its own machine can read, write and join'],
+  [{ host: '::1', allowFrom: [STRANGER] }, 'its own machine can read, write and join'],
+  [{ host: 'localhost', ...SECRET }, 'its own machine can read and write; nodes with credentials can join'],
+  [{ host: '127.0.0.1', trustProxy: true }, 'private addresses can read, write and join'],
+])('the reach of a member with %o', (config, text) => {
+  expect(reachText({ nodes: ['a'], ...reachOf({ ...defaultConfig(), ...config }, false) })).toBe(`a: ${text}`);
 });
