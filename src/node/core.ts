@@ -1,4 +1,5 @@
 import type { Core, DataPlane } from '../api/parts/core.js';
+import { RefusedNode } from '../api/parts/refused-node.js';
 import { reachOf } from '../api/routing/entry-rule.js';
 import { answerOf } from '../api/status/own-report.js';
 import { USUAL_MAX_TTL_S } from '../basics/limits.js';
@@ -182,6 +183,7 @@ function buildDataPlane(
       admin: config.adminToken !== undefined,
     },
     reach: () => reachOf(config, cluster.state.now.role === 'attached'),
+    refusedNode: new RefusedNode(ports.clock),
     outlook: () => platform.outlook?.() ?? {},
     rejectedFiles: () => platform.reloads?.rejected ?? [],
   };

@@ -16,6 +16,7 @@ import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { TtlRange } from '../../replication/ttl-limits.js';
 import type { MemoryStore } from '../../store/memory-store.js';
 import type { TreeManager } from '../../tree/tree-manager.js';
+import type { RefusedNode } from './refused-node.js';
 
 /** The parts that store values and keep the node in its cluster. They don't depend on the control plane. */
 export interface DataPlane {
@@ -36,6 +37,7 @@ export interface DataPlane {
   readonly formation: Formation;
   readonly askedTokens: { readonly client: boolean; readonly admin: boolean };
   readonly reach: () => Reach;
+  readonly refusedNode: RefusedNode;
   readonly outlook: () => Outlook;
   readonly rejectedFiles: () => readonly RejectedFile[];
 }

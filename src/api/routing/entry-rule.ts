@@ -60,6 +60,8 @@ export interface EntryRefusal {
   /** Only `undecided` passes by itself. */
   readonly reason: 'address' | 'page' | 'undecided';
   readonly text: string;
+  /** The address that isn't allowed. */
+  readonly stranger?: string;
 }
 
 /** Private (RFC 1918), shared (RFC 6598), unique local (RFC 4193) and link-local addresses, as ipaddr.js names them. */
@@ -125,7 +127,8 @@ function refusalInRole(visit: Visit, settings: EntrySettings, around: Surroundin
   if (audience === 'process') return { reason: 'address', text: PRIVATE_PORT };
   if (token === 'client' && route === 'metrics') return undefined;
   const stranger = visit.addresses.find((address) => !isAmong(audience, address, settings, around));
-  if (stranger !== undefined) return { reason: 'address', text: addressText(stranger, route, audience, settings) };
+  if (stranger !== undefined)
+    return { reason: 'address', stranger, text: addressText(stranger, route, audience, settings) };
   const text = settings.isOpenNetwork ? undefined : whyForeign(visit.headers, settings);
   return text === undefined ? undefined : { reason: 'page', text };
 }

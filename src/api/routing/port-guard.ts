@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { hostname } from 'node:os';
 import { HEALTH_PATH } from '../../client/http-api.js';
+import { ipOf } from '../../config/address-ranges.js';
 import { hasRootListSource, hasSeeds } from '../../config/checks.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import {
@@ -47,7 +48,7 @@ export interface GuardPorts extends Pick<Ports, 'log' | 'metrics'>, AddressPorts
   readonly peerCertificates?: PeerCertificates | undefined;
 }
 
-type GuardCore = Pick<DataPlane, 'self' | 'state' | 'cluster' | 'formation'>;
+type GuardCore = Pick<DataPlane, 'self' | 'state' | 'cluster' | 'formation' | 'refusedNode'>;
 
 /** Applies `entry-rule` to every request, WebSocket and connection of the fast lane. */
 export class PortGuard {
@@ -165,9 +166,11 @@ export class PortGuard {
 
   #refuse(visit: Visit): EntryRefusal {
     const refusal = this.#refusalOf(visit) as EntryRefusal;
-    const [{ reason, text }, nowMs] = [refusal, this.#ports.clock.monotonicMs()];
+    const [{ reason, text, stranger = '' }, nowMs] = [refusal, this.#ports.clock.monotonicMs()];
     if (reason === 'undecided') return refusal;
     this.#refusals[reason].inc();
+    const node = visit.route === 'peers' ? ipOf(stranger) : undefined;
+    if (node !== undefined) this.#core.refusedNode.note(node.toString());
     if (nowMs - this.#warnedMs[reason] < WARNING_MS) return refusal;
     this.#warnedMs[reason] = nowMs;
     this.#ports.log.warn('refused a request', { why: text });

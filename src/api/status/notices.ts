@@ -126,6 +126,17 @@ export const WARNINGS = {
       return { detail: [...named, ...more].join('. '), nodes: recent.map(({ id }) => id) };
     },
   }),
+  refused_node: field({
+    role: 'member',
+    description: 'Present if the node has recently refused another node because of its address.',
+    schema: ({ object, texts }) => object(texts('detail', 'address')),
+    value: ({ core: { refusedNode } }) => {
+      const { address } = refusedNode;
+      if (address === undefined) return undefined;
+      const advice = 'If that node is yours, the cluster may be split: set a cluster secret, --peers or --allow-from';
+      return { detail: `this node refused a node at the public address ${address}. ${advice}`, address };
+    },
+  }),
   other_cluster: field({
     description: 'Present if the node has recently met another cluster.',
     schema: ({ object, texts }) => object(texts('detail', 'command')),

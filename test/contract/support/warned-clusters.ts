@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { onTestFinished, vi } from 'vitest';
 import { freePort } from '../../../scripts/lib/node-process.js';
 import type { RunningNode } from '../../../src/node/node.js';
+import { ask } from './ask.js';
 import type { TreeNodes } from './tree-nodes.js';
 
 /** A public key that signs nothing. */
@@ -49,6 +50,15 @@ export const WARNED_CLUSTERS: readonly (readonly [code: string, text: string, st
         syncBuiltinESMExports();
       });
       return pair({ address: 'n1.test' }, { address: 'n2.test' })(nodes);
+    },
+  ],
+  [
+    'refused_node',
+    'refused a node at the public address 198.51.100.7',
+    async (nodes) => {
+      const n1 = await nodes.substrate('n1', [], { trustProxy: true });
+      await ask(n1.port, 'POST', '/v1/bootstrap', { headers: ['X-Forwarded-For: ::ffff:198.51.100.7'] });
+      return n1;
     },
   ],
   [
