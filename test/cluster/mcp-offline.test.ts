@@ -93,6 +93,9 @@ test('an agent survives the loss of a parent, fails without a majority, and work
   expect(await attached.call('increment', { key: 'count' })).toMatchObject({ value: 1 });
 
   await second.kill();
+  // While the agent's node looks for a parent, it is offline.
+  const metrics = async () => (await fetch(`${last.url}/v1/metrics`)).text();
+  await expect.poll(metrics, { timeout: 30_000 }).toMatch(/^repram_tree_children 2$/m);
   const reads = [
     ['retrieve', plan],
     ['exists', plan],

@@ -152,7 +152,7 @@ describe('replica channel', () => {
       key,
       condition: complete({
         ...texts('ifMatch ifNoneMatch'),
-        ...flags('isData isLock'),
+        ...flags('isData isLock sparesLock'),
         unconfirmedSeconds: undefined,
       }),
       value: { bytes, ttlSeconds: 1 },

@@ -15,7 +15,7 @@ afterAll(stop);
 
 test.each(['/v1/data/k', '/v1/keys', '/v1/health', '/readyz'])('a node that is cut off marks %s', async (path) => {
   const headersAt = async (url: string) =>
-    (await fetch(url + path, { headers: { origin: 'http://page.test' } })).headers;
+    (await fetch(url + path, { headers: { origin: 'http://localhost:3000' } })).headers;
   const headers = await headersAt(minority.url);
   expect(headers.get('x-repram-cut-off')).toBe('true');
   expect(headers.get('access-control-expose-headers')).toContain('X-REPRAM-Cut-Off');

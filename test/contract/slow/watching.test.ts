@@ -30,7 +30,7 @@ describe('an entity tag', () => {
     expect(tag).toMatch(/^"[\da-z-]{3,15}"$/);
     expect(await get('tagged')).toMatchObject({ status: 200, headers: { etag: tag } });
     for (const known of [tag, `W/${tag}`, `"a", "b,c" ,${tag}`, '*']) {
-      const same = await get('tagged', [`If-None-Match: ${known}`, 'Origin: https://page.test']);
+      const same = await get('tagged', [`If-None-Match: ${known}`, 'Origin: http://localhost']);
       expect(same).toMatchObject({
         status: 304,
         headers: { etag: tag, 'cache-control': 'no-store, no-transform', vary: 'Origin' },
