@@ -54,6 +54,8 @@ export class Registers {
   #longestSeconds = FIRST_LONGEST_S;
   /** The highest offer that this voter has taken from each proposer under this list. Bounded by `MAX_OFFERERS`. */
   readonly #taken = new Map<string, Ballot>();
+  /** The same for the offers that it has declined for lack of room. It takes no lower offer from that proposer. */
+  readonly #declined = new Map<string, Ballot>();
   readonly #overflows;
   readonly #instance: string;
 
@@ -74,8 +76,8 @@ export class Registers {
     const promised = register?.promised ?? this.table.floor;
     const order = compareVersions(ballot, promised);
     if (kind === 'offer' && order <= 0) return this.#mayHaveTaken(ballot) ? { kind: 'refused', promised } : DECLINED;
-    // Declined offers keep raising a busy voter's floor. If it named that floor, proposers would take it for a rival.
-    if (order < 0) return register || this.table.budget.hasRoom(false) ? this.#refuse(register) : tryLater(step);
+    if (kind === 'offer' && compareVersions(ballot, this.#declined.get(ballot.origin) ?? LOWEST) <= 0) return DECLINED;
+    if (order < 0) return this.#refuse(register);
     if (kind === 'accept') return this.#accept(step, register);
     return kind === 'offer' ? this.#consider(step, register, mayTakeOffer) : this.#prepare(step, register);
   }
@@ -146,6 +148,7 @@ export class Registers {
   listChanged(longestSeconds: number): void {
     this.#longestSeconds = longestSeconds;
     this.#taken.clear();
+    this.#declined.clear();
     this.#lists++;
   }
 
@@ -188,12 +191,15 @@ export class Registers {
   }
 
   /**
-   * Takes or declines an offer. Promises its ballot either way, so that a duplicate of a declined offer is never taken.
+   * Takes or declines an offer. Remembers its ballot either way, so that a duplicate of a declined offer is never taken.
    */
   #consider(step: VoteStep, known: Register | undefined, mayTake: boolean): StepResult {
     const { key, ballot } = step;
     if (known === undefined && this.table.refusalOf(step, true) !== undefined) {
-      this.table.raiseFloor(ballot);
+      // The floor applies to all keys, so raising it would turn away the other proposers' ballots too.
+      if (this.#declined.size < MAX_OFFERERS || this.#declined.has(ballot.origin))
+        this.#declined.set(ballot.origin, ballot);
+      else this.table.raiseFloor(ballot);
       return DECLINED;
     }
     const register = known ?? this.table.add(key, ballot);
