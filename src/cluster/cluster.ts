@@ -243,17 +243,12 @@ export class Cluster {
       listChanger: voting.changer,
       purges: applier.purges,
     });
-    const purge = new PurgeAnswers(ports, peers, applier, voting);
-    this.purger = new Purger(
-      ports,
-      peers,
-      { client, own: purge, repair: this.repair, quorums: this.quorums },
-      idleMsFor(timeoutMs),
-    );
+    const [own, minAgeMs] = [new PurgeAnswers(ports, peers, applier, voting), idleMsFor(timeoutMs)];
+    this.purger = new Purger(ports, peers, { client, own, repair: this.repair, quorums: this.quorums, minAgeMs });
     this.purges = applier.purges;
     this.purges.onCaughtUp = (ms) => voting.registers.table.dropMissedVotes(ms);
     this.voteBudget = voting.registers.table.budget;
-    this.replica = new ReplicaHandler(ports, peers, applier, local, voting, this.volunteers, purge);
+    this.replica = new ReplicaHandler(ports, peers, applier, local, voting, this.volunteers, this.purger);
     this.enclave = self.enclave;
     this.replication = options.replication;
     this.voterTable = peers.voterTable;

@@ -1,5 +1,6 @@
 import type { Entry } from '../basics/entry.js';
 import { isReservedKey } from '../basics/reserved-keys.js';
+import { isDeletion } from '../basics/version.js';
 import type { Formation } from '../gossip/formation/formation.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
@@ -91,8 +92,14 @@ export class Voting {
     // This voter may have the only copy. A recall without its vote would abort the value, so it first learns.
     if (this.adopter.isLearning) return;
     const bytes = RECALL_BYTES + valueBytes;
-    if (this.#recalls.take(bytes, valueBytes))
-      void this.decider.decide(key, OWN_RECALL).finally(() => this.#recalls.release(bytes));
+    if (this.#recalls.take(bytes, valueBytes)) void this.#finishVote(key).finally(() => this.#recalls.release(bytes));
+  }
+
+  /** Repair brings a deletion that another voter has stored. A vote would leave its ballot behind for the key's TTL. */
+  async #finishVote(key: string): Promise<void> {
+    const { version } = this.registers.table.get(key)?.decided ?? {};
+    const mayBeStored = version !== undefined && isDeletion(version) && !isReservedKey(key);
+    if (!(mayBeStored && (await this.decider.isStored({ key, version })))) await this.decider.decide(key, OWN_RECALL);
   }
 
   /**

@@ -105,7 +105,7 @@ export class Jobs {
     this.expired = new ExpiredTasks(ports, {
       writer: cluster.conditional,
       ttl: cluster.ttl,
-      isCoordinator: () => this.#coordinator.candidates[0]?.instance === self.instance,
+      isCoordinator: () => cluster.latency.votersInOrder[0]?.instance === self.instance,
       advance: (queue) => this.index.queue(queue),
     });
     this.index.onExpiry = (queue, endMs) => this.expired.add(queue, endMs);

@@ -24,7 +24,7 @@ import type {
 import type { Cover } from '../wire/voter-list.js';
 import { ownKeys } from './member-lookups.js';
 import { entryCost, MAX_PAGE_BYTES } from './pages.js';
-import type { PurgeAnswers } from './purge/purge-answers.js';
+import type { Purger } from './purge/purger.js';
 import { isBehind } from './purge/rule.js';
 import { type OpenVotes, voterPage } from './quorum-lister.js';
 import type { Applier } from './receiving/receiver.js';
@@ -80,7 +80,7 @@ export class ReplicaHandler {
   readonly #votes: VoteAnswers;
   readonly #openVotes: OpenVotes;
   readonly #volunteers: VolunteerRequests;
-  readonly #purge: PurgeAnswers;
+  readonly #purge: Purger;
   readonly #repair: RepairAnswers;
   readonly #unsent: UnsentChanges;
   readonly #asked;
@@ -93,7 +93,7 @@ export class ReplicaHandler {
     local: LocalReplica,
     { adopter: votes, openVotes }: { readonly adopter: VoteAnswers; readonly openVotes: OpenVotes },
     volunteers: VolunteerRequests,
-    purge: PurgeAnswers,
+    purge: Purger,
   ) {
     this.#purge = purge;
     this.#volunteers = volunteers;

@@ -52,7 +52,7 @@ import type {
   Ticket,
 } from './requests.js';
 import { PURGE_STEPS } from './requests.js';
-import { decidedByOwnTime, listFields, readListName, VOTE_CODECS } from './vote-codec.js';
+import { decidedByOwnTime, listFields, readListName, readText, VOTE_CODECS } from './vote-codec.js';
 import { readCover } from './voter-list.js';
 import { readWitness, witnessRow } from './voter-list-codec.js';
 
@@ -158,8 +158,12 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       list: readListName(fields),
       entries: fields.certain('data', decodeEntryRows) ?? [],
     }),
-    reply: ({ isDone }) => ({ ok: isDone }),
-    readReply: (fields) => ({ op: 'purge', ...(fields.flag('ok') && { isDone: true }) }),
+    reply: ({ isDone, why }) => ({ ok: isDone, why }),
+    readReply: (fields) => ({
+      op: 'purge',
+      why: fields.parsed('why', readText),
+      ...(fields.flag('ok') && { isDone: true }),
+    }),
   },
   give: {
     question: ({ entries, expired }) => ({

@@ -73,7 +73,7 @@ export interface Ticket {
   readonly oldest: number;
 }
 
-export const PURGE_STEPS = ['apply', 'check', 'forget'] as const;
+export const PURGE_STEPS = ['ask', 'apply', 'check', 'forget'] as const;
 
 /**
  * The requests that a member can send.
@@ -85,7 +85,8 @@ export const PURGE_STEPS = ['apply', 'check', 'forget'] as const;
  * - `give`: stores the entries. `expired` lists newer versions of the receiver's keys that recently expired on the
  *   sender.
  * - `purge`: takes a step of the purge at `ms`, under the named list. The receiver stores the deletions in `entries`
- *   (`apply`), notes that it has them all (`check`), or forgets them (`forget`).
+ *   (`apply`), notes that it has them all (`check`), or forgets them (`forget`). With `ask`, the sender wants the
+ *   receiver to lead a purge of `entries`. If there are none, it wants the receiver's own deletions purged.
  * - `digest`: checks whether both sides have the same data. `root` is the digest of all the sender's entries.
  *   With `since`, an attached node asks for `ParentChanges` instead.
  * - `leaves`: returns the leaf digests of the given branches.
@@ -206,7 +207,8 @@ interface Replies {
     /** Set if the responder is a voter of the list in `witness`: how many of the earlier lists' values it has. */
     readonly cover?: Cover;
   } & Admission;
-  readonly purge: { readonly isDone?: true };
+  /** `why` answers `ask` with the reason for the last failure. */
+  readonly purge: { readonly isDone?: true; readonly why?: string | undefined };
   /** `cursor` is set if there are more keys. */
   readonly keys: {
     readonly keys: readonly string[];

@@ -276,7 +276,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
 const MAX_TEXT_BYTES = 8192;
 const PLAIN_OUTCOMES = ['absent', 'unknown', 'full', 'overloaded', 'late', 'locked'] as const;
 
-function readText(value: unknown): string | undefined {
+export function readText(value: unknown): string | undefined {
   return typeof value === 'string' && fitsUtf8(value, MAX_TEXT_BYTES) ? value : undefined;
 }
 

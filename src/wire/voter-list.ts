@@ -134,6 +134,10 @@ export function compareLists(a: ListName, b: ListName): number {
   return compareEras(a.era, b.era) || a.number - b.number;
 }
 
+export function haveSameVoters({ voters }: VoterList, other: VoterList | undefined): boolean {
+  return voters.length === other?.voters.length && voters.every((voter) => isIn(other.voters, voter));
+}
+
 export function isIn(voters: readonly Voter[], { instance }: Pick<Voter, 'instance'>): boolean {
   return voters.some((voter) => voter.instance === instance);
 }

@@ -189,7 +189,7 @@ describe('replica channel', () => {
       ...encodeOutcomes([{ kind: 'aside', tasks: times(MAX_CALLS, task), cursor: 'c', entry: small }]),
       entry: small,
     },
-    purge: { isDone: true },
+    purge: { isDone: true, why: 'x' },
     give: { expired, ...numbers('taken stored pauseMs') },
     digest: {
       branches: new Uint8Array(BRANCHES * DIGEST_BYTES),

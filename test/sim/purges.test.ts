@@ -286,13 +286,41 @@ test('a small member copies old values once a purge has made room', async () => 
   await until(() => nodes[2].core.store.held.values === 10);
 });
 
-test.each([3, 5])("a small member's own purges leave the other members a turn, among %i", async (size) => {
-  const { nodes, churnFor } = await setUp(size, (machine) => ({
-    maxStorageBytes: machine === 3 ? CAP / 5 : 4 * CAP,
+test.each([
+  [3, 1],
+  [3, 2],
+  [3, 3],
+  [5, 3],
+])('all of %i members get their room back if member %i is small', async (size, small) => {
+  const { site, nodes, remove } = await setUp(size, (machine) => ({
+    maxStorageBytes: machine === small ? CAP / 5 : 4 * CAP,
   }));
-  // The small member keeps purging the few deletions that it has room for. All of them would fill the others twice.
-  await churnFor(120);
-  expect(nodes[2].metrics.value('repram_purges_total', { outcome: 'done' })).toBeGreaterThan(0);
+  // The small member has room for few of these deletions. All of them would fill the others twice.
+  for (const [at, key] of times(1200, (at) => `churn/${at}`).entries()) {
+    expect(await site.put(nodes[small % size], key)).toBe(201);
+    await remove(key, nodes[small % size]);
+    if (at % 10 === 9) await site.run(1);
+  }
+  await site.run(60);
+  const { store, cluster } = nodes[small - 1].core;
+  expect([store.held.bytes < CAP / 10, cluster.voteBudget.ownBytes]).toEqual([true, 0]);
+});
+
+test.each([0, 1])("quick restarts in turn don't stop purges, if each takes %f s", async (downS) => {
+  const { site, nodes, restart, churn, until } = await setUp(3, () => ({ maxStorageBytes: 4 * CAP }));
+  for (let turn = 0; turn < 36; turn++) {
+    const [at, other] = [turn % 3, nodes[(turn + 1) % 3]];
+    for (let tries = 0; !(await site.next(other)).ok; tries++) {
+      expect(tries).toBeLessThan(300);
+      await site.run(0.1);
+    }
+    await site.stop(nodes[at]);
+    await churn(other, 20 + 10 * downS);
+    await site.run(downS);
+    nodes[at] = restart(nodes[at]);
+    await until(() => nodes[at].isReady);
+    await site.run(1);
+  }
 });
 
 test("a small member doesn't interrupt a purge that takes seconds to send", async () => {
@@ -305,6 +333,17 @@ test("a small member doesn't interrupt a purge that takes seconds to send", asyn
   }
   site.world.network.setBase({ delay: { kind: 'uniform', minMs: 250, maxMs: 250 } });
   await until(() => nodes[0].core.store.size < 400);
+});
+
+test('purges go on if a different member freezes each time', async () => {
+  const { site, nodes, churn } = await setUp(3, () => ({ maxStorageBytes: 4 * CAP }));
+  for (let turn = 0; turn < 24; turn++) {
+    site.world.stall(nodes[turn % 3], 5000);
+    for (let second = 0; second < 7; second++) {
+      await churn(nodes[(turn + 1) % 3], 10);
+      await site.run(1);
+    }
+  }
 });
 
 test.each([

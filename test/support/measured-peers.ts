@@ -11,5 +11,5 @@ export function measuredPeers(clock, ownId, list) {
     nodesOf: (some) => some.map(({ id }) => members.get(id) ?? 'self'),
   };
   const roundTrips = new RoundTrips(clock);
-  return { self, members, voterTable, roundTrips, latency: new Latency(self, voterTable, roundTrips) };
+  return { self, members, voterTable, roundTrips, latency: new Latency(self, members, voterTable, roundTrips) };
 }

@@ -8,8 +8,10 @@
 // If C's request reaches B between steps 1 and 2, B and C refuse ballot 5. A then starts again with a higher ballot.
 
 import type { Entry } from '../../basics/entry.js';
+import { compareVersions } from '../../basics/version.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { backoffMs } from '../../ports/backoff.js';
+import type { KeyVersion } from '../../wire/requests.js';
 import { lookAt } from '../../wire/votes.js';
 import { type KeyState, lineageOf, stateOf } from './key-state.js';
 import type { Polls } from './polls.js';
@@ -135,6 +137,14 @@ export class Decider {
     const receipts = new Receipts(decided, this.#ports.clock.clusterMs());
     if (proposal.plan(present, newest !== undefined, 0, receipts) !== 'keep' || receipts.hasFound) return undefined;
     return { kind: 'kept', present, version: newest?.version, lineage: lineageOf(decided), receipts };
+  }
+
+  /** Whether some voter's store has this version of the key, or a later one. */
+  async isStored({ key, version }: KeyVersion): Promise<boolean> {
+    const outcome = await this.#polls.ask(lookAt(key), true);
+    const stored =
+      outcome.kind === 'majority' ? outcome.told.map((each) => (each.isDecided ? each.decided : each.held)) : [];
+    return stored.some((each) => each !== undefined && compareVersions(each.version, version) >= 0);
   }
 
   /**

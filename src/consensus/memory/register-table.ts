@@ -183,6 +183,16 @@ export class RegisterTable {
     return { records, next, isLast: true, floor: this.floor, lossMs };
   }
 
+  /** Whether the store has had no room for the deletions of values that this voter accepted long ago. */
+  hasUnstoredDeletions(ageMs: number): boolean {
+    const isOld = ({ key, decided }: Register): boolean =>
+      !!decided &&
+      isDeletion(decided.version) &&
+      this.#clock.sinceMs(decided.version.ms) > ageMs &&
+      !isReservedKey(key);
+    return this.#unshared.some((register) => isOld(register) && this.#isOpen(register));
+  }
+
   hasVoteBefore({ key, version }: KeyVersion): boolean {
     const decided = this.get(key)?.decided;
     return decided !== undefined && compareVersions(decided.version, version) < 0;

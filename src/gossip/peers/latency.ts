@@ -8,7 +8,8 @@
 
 import { majorityOf } from '../../basics/majority.js';
 import { MAX_MAJORITY_MS } from '../../wire/node-info.js';
-import type { Member } from './member.js';
+import { isAvailable, type Member } from './member.js';
+import type { MemberTable } from './member-table.js';
 import type { RoundTrip, RoundTrips } from './round-trips.js';
 import type { Self } from './self.js';
 import { type Counted, isAlive, type VoterTable } from './voter-table.js';
@@ -18,13 +19,21 @@ export const NOTICEABLE_MS = 20;
 /** A voter is slow if it needs this many times as long as the best voter. */
 const SLOW_FACTOR = 3;
 
+/** `member` is absent for this node. */
+export interface RunningVoter {
+  readonly instance: string;
+  readonly member?: Member;
+}
+
 export class Latency {
   readonly #self: Self;
+  readonly #members: MemberTable;
   readonly #voterTable: VoterTable;
   readonly #roundTrips: RoundTrips;
 
-  constructor(self: Self, voterTable: VoterTable, roundTrips: RoundTrips) {
+  constructor(self: Self, members: MemberTable, voterTable: VoterTable, roundTrips: RoundTrips) {
     this.#self = self;
+    this.#members = members;
     this.#voterTable = voterTable;
     this.#roundTrips = roundTrips;
   }
@@ -61,6 +70,18 @@ export class Latency {
     if (ms === 0) return false;
     const bestMs = Math.min(...this.#running.map((voter) => this.#announcedMs(voter)));
     return ms > SLOW_FACTOR * bestMs + NOTICEABLE_MS;
+  }
+
+  /** The running voters, in the order of the list, but with the slow ones last. The first coordinates and purges. */
+  get votersInOrder(): readonly RunningVoter[] {
+    const running: RunningVoter[] = [];
+    for (const { id, instance } of this.#voterTable.list?.voters ?? []) {
+      const member = this.#members.get(id);
+      if (instance === this.#self.instance) running.push({ instance });
+      else if (member?.extension?.instance === instance && isAvailable(member)) running.push({ instance, member });
+    }
+    const isSlow = ({ member }: RunningVoter): boolean => this.isSlow(member ?? 'self');
+    return running.some(isSlow) ? running.sort((a, b) => Number(isSlow(a)) - Number(isSlow(b))) : running;
   }
 
   /** Orders the voters that this node could ask, lowest first. Voters at about the same distance have the same rank. */

@@ -46,7 +46,7 @@ export class Peers {
     this.stalls = new Stalls(ports);
     this.silent = new SilentPeers(ports, self.enclave, this.voterTable, this.state);
     this.roundTrips = new RoundTrips(ports.clock);
-    this.latency = new Latency(self, this.voterTable, this.roundTrips);
+    this.latency = new Latency(self, this.members, this.voterTable, this.roundTrips);
     this.lag = new LoopLag(ports);
     this.sender = new Sender(ports, this);
   }

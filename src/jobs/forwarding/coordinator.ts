@@ -1,6 +1,6 @@
 import { majorityOf } from '../../basics/majority.js';
 import { isReservedKey } from '../../basics/reserved-keys.js';
-import { isAvailable, type Member } from '../../gossip/peers/member.js';
+import type { RunningVoter } from '../../gossip/peers/latency.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { FOUNDING_ADVICE } from '../../gossip/peers/voter-table.js';
 import { whyBehind, whyNotServing } from '../../gossip/state/node-state.js';
@@ -33,12 +33,6 @@ const PARTIAL: JobOutcome = {
 };
 
 const UNSURVEYED: JobOutcome = { kind: 'unsure', why: 'too few voters have reported their tasks' };
-
-/** A running voter that could coordinate. `member` is absent for this node. */
-export interface Candidate {
-  readonly instance: string;
-  readonly member?: Member;
-}
 
 /**
  * Runs calls on counters and queues for the whole enclave. Nodes send their calls to the first candidate, so that
@@ -82,20 +76,7 @@ export class Coordinator {
 
   /** Whether this node is the first that its own calls go to. */
   get isSelf(): boolean {
-    return this.candidates[0]?.member === undefined;
-  }
-
-  /** The running voters, in the order of the list, but with the slow ones last. */
-  get candidates(): readonly Candidate[] {
-    const { voterTable, members, latency } = this.#cluster;
-    const candidates: Candidate[] = [];
-    for (const { id, instance } of voterTable.list?.voters ?? []) {
-      const member = members.get(id);
-      if (instance === this.#self.instance) candidates.push({ instance });
-      else if (member?.extension?.instance === instance && isAvailable(member)) candidates.push({ instance, member });
-    }
-    const isSlow = ({ member }: Candidate): boolean => latency.isSlow(member ?? 'self');
-    return candidates.some(isSlow) ? candidates.sort((a, b) => Number(isSlow(a)) - Number(isSlow(b))) : candidates;
+    return this.#cluster.latency.votersInOrder[0]?.member === undefined;
   }
 
   /** Never rejects. */
@@ -140,7 +121,7 @@ export class Coordinator {
    * or it has been suspected. A task that it has missed would otherwise be overtaken by later ones.
    */
   #takeOver(): Promise<void> {
-    const place = this.candidates.findIndex(({ member }) => member === undefined);
+    const place = this.#cluster.latency.votersInOrder.findIndex(({ member }) => member === undefined);
     const situation = `${this.#cluster.voterTable.list?.number} ${place} ${this.#self.incarnation}`;
     // Calls reach a later voter only while their node avoids the first.
     const isReturning = place !== 0 && this.#clock.monotonicMs() - this.#readMs > RECHECK_MS;
@@ -165,13 +146,13 @@ export class Coordinator {
     const { replicaClient, repair } = this.#cluster;
     if (cursor !== undefined && cursor === this.#surveyedCursor) return true;
     const stop = new AbortController();
-    const copy = async ({ member, instance }: Candidate): Promise<boolean> => {
+    const copy = async ({ member, instance }: RunningVoter): Promise<boolean> => {
       if (member === undefined) return this.finishVotes().then(() => true);
       const { kind } = await replicaClient.ask<'job'>(member, { op: 'job', call: FINISH_VOTES }, SURVEY_MS);
       return kind === 'ok' && (await repair.takeFrom(member, instance, stop.signal)) !== 'failed';
     };
     const copied = this.#untilMajority((onCopied) =>
-      Promise.all(this.candidates.map(async (each) => (await copy(each)) && onCopied())),
+      Promise.all(this.#cluster.latency.votersInOrder.map(async (each) => (await copy(each)) && onCopied())),
     );
     const isComplete = await within(this.#clock, copied, SURVEY_MS);
     stop.abort();
@@ -202,7 +183,7 @@ export class Coordinator {
       lacksTasks ||= isReservedKey(key) && bytes > HEAD_BYTES;
       if (lacksTasks && mode === 'stop-if-lacking') stop.abort();
     };
-    const copies = this.candidates.map(async ({ member, instance }) => {
+    const copies = this.#cluster.latency.votersInOrder.map(async ({ member, instance }) => {
       const isCopied =
         !member || (await this.#cluster.repair.takeFrom(member, instance, stop.signal, onUnheld)) !== 'failed';
       this.#index.lacksTasks ||= lacksTasks;

@@ -163,7 +163,7 @@ export class Forwarding {
   /** If no voter can coordinate, this node does. */
   async #askVoters(journey: Journey): Promise<JobOutcome> {
     const { call } = journey;
-    const { candidates } = this.#coordinator;
+    const candidates = this.#cluster.latency.votersInOrder;
     const own =
       call.kind === 'increment' &&
       !this.#coordinator.counters.isShared(call, candidates.length) &&

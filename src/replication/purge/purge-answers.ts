@@ -5,17 +5,10 @@ import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { counters } from '../../ports/ports.js';
 import type { PutOutcome } from '../../ports/store.js';
 import { NO_PURGES } from '../../wire/purge-stamp.js';
-import type { KeyVersion, QuestionOf, ReplicaReply } from '../../wire/requests.js';
-import { compareLists } from '../../wire/voter-list.js';
+import type { KeyVersion, QuestionOf } from '../../wire/requests.js';
+import { compareLists, haveSameVoters, type VoterList } from '../../wire/voter-list.js';
 import type { Purges } from './purges.js';
 import { isBehind, isSameEra, type PurgeName, takesStep } from './rule.js';
-
-/**
- * How long a node starts no purge after a step of another node's. `Purger` pauses for longer than this after a failed
- * `apply`, and after `forget` unless it has more to purge. So every node gets a turn, even if the leader lacks most
- * deletions or keeps failing.
- */
-const YIELD_MS = { apply: 1000, check: 4000, forget: 500 } as const;
 
 /** What a purge needs from this node's votes. */
 export interface PurgedVotes {
@@ -23,6 +16,7 @@ export interface PurgedVotes {
   readonly adopter: { readonly isLearning: boolean };
   readonly registers: {
     readonly table: {
+      hasUnstoredDeletions(ageMs: number): boolean;
       hasVoteBefore(deletion: KeyVersion): boolean;
       dropVotesUpTo(deletion: KeyVersion): boolean;
     };
@@ -44,10 +38,7 @@ export class PurgeAnswers {
   readonly #peers: Peers;
   readonly #votes: PurgedVotes;
   readonly #counters;
-  #joined: PurgeName | undefined;
-  #yieldsUntilMs = Number.NEGATIVE_INFINITY;
-  /** Monotonic time at which another node's purge last got past its first step here. */
-  askedMs: number = Number.NEGATIVE_INFINITY;
+  #joined: (PurgeName & { readonly list: VoterList | undefined }) | undefined;
 
   constructor(ports: ClusterPorts, peers: Peers, applier: DeletionSink, votes: PurgedVotes) {
     this.#peers = peers;
@@ -59,33 +50,25 @@ export class PurgeAnswers {
     });
   }
 
-  /** Whether another node's purge may still be running. */
-  get isYielding(): boolean {
-    return this.#ports.clock.monotonicMs() < this.#yieldsUntilMs;
-  }
-
-  /** Answers another node. A purge that fails at its first step must not keep this node from trying. */
-  receive(request: PurgeStep): ReplicaReply<'purge'> {
-    const { step } = request;
-    if (!this.take(request)) return { op: 'purge' };
-    const nowMs = this.#ports.clock.monotonicMs();
-    if (step !== 'apply') this.askedMs = nowMs;
-    this.#yieldsUntilMs = nowMs + YIELD_MS[step];
-    return { op: 'purge', isDone: true };
+  hasUnstoredDeletions(ageMs: number): boolean {
+    return this.#votes.registers.table.hasUnstoredDeletions(ageMs);
   }
 
   /** Returns false if this node refuses the step. */
   take(request: PurgeStep): boolean {
     const [{ step, ms, from, list, entries, purges: theirs = NO_PURGES }, { purges }] = [request, this.#applier];
-    const { voterTable, state } = this.#peers;
-    // A removed node doesn't follow the list any more.
-    const isSameList = state.now.removal || (voterTable.list && compareLists(voterTable.list, list) === 0);
-    if (!isSameList) return false;
+    if (step === 'ask') return isSameEra(purges.stamp, theirs) && !isBehind(theirs, purges.stamp);
+    const [{ voterTable, state }, joined] = [this.#peers, this.#joined];
+    const isJoined = joined?.ms === ms && joined.from === from;
+    // A purge outlasts a renewal of the list. A removed node doesn't follow the list any more.
+    const own = voterTable.list;
+    if (!(state.now.removal || (own && (isJoined ? haveSameVoters(own, joined.list) : compareLists(own, list) === 0))))
+      return false;
     purges.join(theirs);
     // A leader that is behind would bring back the deletions that the others have forgotten.
     if (!isSameEra(purges.stamp, theirs) || isBehind(theirs, purges.stamp)) return false;
-    if (!takesStep(purges.stamp, this.#joined, request)) return false;
-    this.#joined = { ms, from };
+    if (!takesStep(purges.stamp, joined, request)) return false;
+    this.#joined = { ms, from, list: own };
     if (step === 'forget') this.#forget(entries);
     else if (this.#votes.adopter.isLearning) return false;
     if (step === 'check') purges.check(ms);
