@@ -47,6 +47,8 @@ export const CALL = {
  * The body of `REQUEST_ID` has the same format as `REQUEST_ID_HEADER`. It gets no answer, and applies only to the next
  * call.
  *
+ * `ABANDON` ends the long poll whose id is in `ttl`. Only that poll gets an answer.
+ *
  * The other operations are the calls on counters and queues. The key is the counter's key or the queue's name. The body
  * is the query string of the HTTP call, followed by a line feed and the HTTP body if there is one. The answer has the
  * same status and body as over HTTP.
@@ -83,6 +85,7 @@ export const OPERATIONS = {
   REQUEST_ID: 28,
   ADD_MANY: 29,
   DONE_MANY: 30,
+  ABANDON: 31,
 } as const;
 
 /**

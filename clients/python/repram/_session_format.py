@@ -10,9 +10,12 @@ from ._request import CURRENT, Answer, Call
 
 _CALL = struct.Struct("<IBBHII")
 _ANSWER = struct.Struct("<IHHIIIId")
-_TOKEN, _WAIT, _TASK = 0, 4, 22
+_TOKEN, _WAIT, _TASK, _ABANDON = 0, 4, 22, 31
 _PLAIN, _QUORUM, _FAILOVER = 0, 1, 2
 _CUT_OFF = 0x8000
+
+# No poll has this id.
+NO_ID = 2**32 - 1
 
 
 def token_call(token: str, can_fail_over: bool) -> bytes:
@@ -29,6 +32,11 @@ def poll_call(id: int, call: Call) -> bytes:
     key, body = call.subject.encode(), text.encode()
     mode = _QUORUM if call.path.endswith(f"&{CURRENT}") else _PLAIN
     return _CALL.pack(id, operation, mode, len(key), seconds, len(body)) + key + body
+
+
+def abandon_call(id: int) -> bytes:
+    """Makes the node answer a poll now."""
+    return _CALL.pack(NO_ID, _ABANDON, _PLAIN, 0, id, 0)
 
 
 def whole_seconds(seconds: float) -> int:

@@ -20,7 +20,7 @@ from ._io import POLL, TICK, Limits, in_background, run_blocking
 from ._liveness import FAIL, Liveness, Unresponsive
 from ._pool import Connections
 from ._request import Answer, Attempt, Call
-from ._session_format import answers_in, poll_call, token_call
+from ._session_format import NO_ID, abandon_call, answers_in, poll_call, token_call
 from ._websocket import WebSocket
 
 # Together, these stay below a node's limit of waits for one address.
@@ -62,7 +62,7 @@ class Sessions:
     async def ask(self, call: Call, attempt: Attempt) -> Answer:
         if len(call.path) + sum(map(len, call.headers.values())) > _BATCH:
             raise NoSession
-        id = next(self._ids) % 2**32
+        id = next(self._ids) % NO_ID
         answer = await self._reserve(id).ask(id, poll_call(id, call), attempt)
         # HTTP handles large values, redirects and refusals.
         if answer.status not in ((200,) if call.feature else (200, 304, 404)):
@@ -96,7 +96,7 @@ class _Session:
     """One WebSocket. Its thread does all reading and writing, and consults the node's `Liveness` for all its calls."""
 
     def __init__(self, url: str, connections: Connections, liveness: Liveness, can_fail_over: bool):
-        # The ids of the unanswered polls. A node also holds a cancelled poll to its end.
+        # The ids of the unanswered polls, even if they were cancelled.
         self.held: Set[int] = set()
         # Set when the session ends.
         self.rests_until = inf
@@ -134,7 +134,8 @@ class _Session:
             self._is_dropped = True
             raise NoSession from None
         finally:
-            self._callers.pop(id, None)
+            if self._callers.pop(id, None):
+                self._unsent.append(abandon_call(id))
         answer: Optional[Answer] = turn.result() if turn.done() else None
         if answer is not None:
             return answer

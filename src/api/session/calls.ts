@@ -95,6 +95,7 @@ export class SessionCalls {
     if (call.operation === OPERATIONS.TOKEN) return this.#takeToken(session, call.body);
     if (call.operation === OPERATIONS.DEADLINE) return this.#takeDeadline(session, call);
     if (call.operation === OPERATIONS.REQUEST_ID) return this.#takeRequestId(session, call.body);
+    if (call.operation === OPERATIONS.ABANDON) return session.onGone.get(call.ttlSeconds)?.();
     this.#counters.repram_session_calls_total.inc();
     try {
       const declared = CALL_BY_CODE.get(call.operation) ?? JOB_BY_CODE.get(call.operation);
@@ -250,10 +251,9 @@ export class SessionCalls {
     const { id, key: subject = '', body } = call;
     const split = body.includes(LINE_FEED) ? body.indexOf(LINE_FEED) : body.length;
     const [query, data] = [body.toString('utf8', 0, split), body.subarray(split + 1)];
-    let end: (() => void) | undefined;
-    const onGone: OnGone = (callback) => {
-      end = callback;
-      session.onGone.add(callback);
+    let forget: (() => void) | undefined;
+    const onGone: OnGone = (end) => {
+      forget = session.hold(id, end);
     };
     const startedMs = session.begin();
     try {
@@ -269,7 +269,7 @@ export class SessionCalls {
       };
       const answer = await this.#parts.jobs.answer(declared, request);
       // The token may have been revoked or narrowed while a take waited.
-      const refusal = end && this.#denialOf(session, call, declared, subject);
+      const refusal = forget && this.#denialOf(session, call, declared, subject);
       const { status, code, retryAfter } = answer;
       session.end(
         call.operation,
@@ -279,7 +279,7 @@ export class SessionCalls {
     } catch (error) {
       session.end(call.operation, this.#failed(call, error), UNTIMED);
     }
-    if (end !== undefined) session.onGone.delete(end);
+    forget?.();
   }
 
   /** The session equivalent of `?wait=`. */
@@ -340,11 +340,10 @@ export class SessionCalls {
     name: string,
     wait: (ms: number, onGone: OnGone) => Promise<CallAnswer>,
   ): void {
-    let end: (() => void) | undefined;
+    let forget: (() => void) | undefined;
     session.begin();
-    void wait(1000 * Math.min(call.ttlSeconds, MAX_HELD_S), (callback) => {
-      end = callback;
-      session.onGone.add(callback);
+    void wait(1000 * Math.min(call.ttlSeconds, MAX_HELD_S), (end) => {
+      forget = session.hold(call.id, end);
     })
       .then((answer) => {
         const denial = this.#denialOf(session, call, declared, name);
@@ -353,7 +352,7 @@ export class SessionCalls {
       })
       .catch((error: unknown) => this.#failed(call, error))
       .then((answer) => {
-        if (end !== undefined) session.onGone.delete(end);
+        forget?.();
         session.end(call.operation, answer, UNTIMED);
       });
   }

@@ -90,7 +90,7 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
   endRevokedWaits(): void {
     for (const { token, rights, onGone } of this.#open) {
       if (onGone.size === 0 || (rights && !this.#parts.access.isNarrowed(token, rights.holder))) continue;
-      for (const end of onGone) end();
+      for (const end of onGone.values()) end();
     }
   }
 
@@ -170,7 +170,7 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
 
   closed(session: Session): void {
     this.#open.delete(session);
-    for (const end of session.onGone) end();
+    for (const end of session.onGone.values()) end();
   }
 
   #add(session: Session): void {

@@ -65,8 +65,8 @@ export class Session {
   mayFailOver = false;
   /** When the last message arrived, in monotonic milliseconds. */
   usedMs: number = awakeMs();
-  /** Callbacks that cancel pending calls when the client disconnects or loses access. Bounded by `MAX_CALLS`. */
-  readonly onGone: Set<() => void> = new Set();
+  /** By call id: ends a long poll if the client abandons it, disconnects or loses access. Bounded by `MAX_CALLS`. */
+  readonly onGone: Map<number, () => void> = new Map();
   readonly #line: SessionLine;
   readonly #owner: SessionOwner;
   /**
@@ -104,6 +104,13 @@ export class Session {
     this.#expectedBytes += expectedBytes;
     this.#underWay++;
     return this.usedMs;
+  }
+
+  /** Registers a long poll, and returns a function that unregisters it. A poll with the same id ends. */
+  hold(id: number, end: () => void): () => void {
+    this.onGone.get(id)?.();
+    this.onGone.set(id, end);
+    return () => this.onGone.get(id) === end && this.onGone.delete(id);
   }
 
   end(operation: number, answer: CallAnswer, startedMs: number, expectedBytes = 0): void {

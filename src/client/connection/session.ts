@@ -54,10 +54,7 @@ export class Session {
     slackMs: TICK_MS / 2,
     onTimeout: (overdue) => this.#timedOut(overdue),
   });
-  /**
-   * The long polls that the node hasn't answered. This includes aborted polls, which the node can't know about. Bounded
-   * by `MAX_HELD`.
-   */
+  /** The long polls that the node hasn't answered, even if they were aborted. Bounded by `MAX_HELD`. */
   readonly #held = new Set<number>();
   readonly #batch = new CallBatch();
   readonly #stopLooking: () => void;
@@ -195,6 +192,7 @@ export class Session {
     if (signal !== undefined) {
       const forget = onAbort(signal, () => {
         this.#asked.fail(id, signal.reason);
+        if (this.#held.has(id)) this.#send(NO_ID, { operation: OPERATIONS.ABANDON, key: '', ttl: id, body: '' });
         this.#unrefIfIdle();
       });
       answer.then(forget, forget);

@@ -1,11 +1,43 @@
-import { afterAll, expect, test, vi } from 'vitest';
+import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
+import { WebSocket } from 'ws';
 import { Waits } from '../../../src/api/data/waits.js';
+import { connect } from '../../../src/client/index.js';
+import { metric } from '../support/ask.js';
+import { keepSessionsOpen } from '../support/session-calls.js';
 import { TreeNodes } from '../support/tree-nodes.js';
 
 const nodes = new TreeNodes();
 afterAll(() => {
   vi.restoreAllMocks();
   return nodes.stop();
+});
+
+test.each([
+  ['sessions', WebSocket],
+  ['http', false],
+] as const)('aborted waits end on the node at once: %s', async (name, Socket) => {
+  keepSessionsOpen();
+  const { url } = await nodes.substrate(name);
+  await vi.waitUntil(async () => (await fetch(`${url}/readyz`)).ok, { timeout: 60_000 });
+  const [repram, abort] = [connect(url, { WebSocket: Socket }), new AbortController()];
+  onTestFinished(() => repram.close());
+  const [{ signal }, jobs] = [abort, repram.queue('jobs')];
+  const { id } = await jobs.add('x', { resultTtl: '5m' });
+  const waits = Promise.allSettled([
+    repram.wait('key', { signal }),
+    repram.wait('key', { signal, quorum: true }),
+    jobs.wait(id, { signal }),
+    repram.queue('empty').take({ wait: '5m', signal }),
+  ]);
+  const other = repram.wait('other');
+  // Shorter than a poll, which would end by itself.
+  const count = () => expect.poll(() => metric(Number(new URL(url).port), 'repram_waits'), { timeout: 15_000 });
+  await count().toBe(5);
+  abort.abort();
+  await waits;
+  await count().toBe(1);
+  await repram.put('other', 'x');
+  expect((await other)?.text()).toBe('x');
 });
 
 test('a node at its limit on waiters rejects only the calls that would have to wait', async () => {

@@ -230,6 +230,7 @@ test('each session code and each method belongs to exactly one call', () => {
     OPERATIONS.TOKEN,
     OPERATIONS.DEADLINE,
     OPERATIONS.REQUEST_ID,
+    OPERATIONS.ABANDON,
     ...CALLS.flatMap((call) => call.codes),
     ...Object.values(JOB_CALLS).map(({ code }) => code),
   ];
