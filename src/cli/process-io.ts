@@ -129,13 +129,13 @@ export function processIo(): CliIo {
     env: process.env,
     request: createHttpRequest(),
     openStream: createHttpStreams(),
-    // Commands and MCP tools report a changed TTL themselves, so the client's warning would only repeat it.
-    connect: async (nodes, options, exchange) =>
-      (await import('../client/create-client.js')).createClient(
-        nodes,
-        { onWarning: () => undefined, ...options },
-        exchange,
-      ),
+    connect: async (nodes, options, exchange) => {
+      const { createClient } = await import('../client/create-client.js');
+      const { NO_CONTACT } = await import('../client/connection/nodes.js');
+      // Commands and MCP tools report a changed TTL themselves, so the client's warning would only repeat it.
+      const onWarning = (text: string) => text.startsWith(NO_CONTACT) && messages.write(`repram-node: ${text}\n`);
+      return createClient(nodes, { onWarning, ...options }, exchange);
+    },
     startNode: async (config) =>
       (await import('../node/node.js')).startNodeWith(config, { ownsProcess: true, usesHome: true }),
     checkStart: async (config) => (await import('../node/inputs.js')).checkStart(config),

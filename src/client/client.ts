@@ -221,7 +221,7 @@ export class Client implements Repram {
       granted: (given) => this.#ttlWarnings.check('value', key, asked.ttl, given),
       failed: (error) => this.#warn(`cannot renew ${JSON.stringify(key)}, still trying: ${String(error)}`),
     };
-    return this.#order.run('write', key, options.signal, () => keep(kept, this.#renewals, options.signal));
+    return this.#order.run('write', key, options.signal, () => keep(kept, this.#nodes, this.#renewals, options.signal));
   }
 
   #putOf(key: string, options: KeepOptions): PlainPut {

@@ -43,7 +43,7 @@ export class Wait {
     return performance.now() >= this.#limit.endMs;
   }
 
-  /** If true, the next poll doesn't wait, so a wrong URL or an unsuitable node fails quickly. */
+  /** If true, the next poll doesn't wait, so a wrong URL or an unsuitable node shows quickly. */
   get #isUnproven(): boolean {
     const { endMs, throwsAll } = this.#limit;
     return !this.#nodes.hasAnswered || !(this.#isAccepted || throwsAll || Number.isFinite(endMs));
@@ -92,12 +92,29 @@ export class Wait {
     return this.#isAccepted || this.#mayStartAfter(error as ClientError);
   }
 
-  /** A wrong URL or an unsuitable node fails at once. Without a deadline, a wait must start within the timeout. */
+  /** Without a deadline, a wait must start within the timeout. */
   #mayStartAfter(error: ClientError): boolean {
-    if (ERROR_CODES[error.code].repeat !== 'yes' || !(this.#nodes.hasAnswered || error instanceof Refused))
-      return false;
-    return (
-      Number.isFinite(this.#limit.endMs) || performance.now() + 2 * ROUND_MS < this.#startMs + this.#nodes.timeoutMs
-    );
+    const nodes = this.#nodes;
+    const hasTime =
+      Number.isFinite(this.#limit.endMs) || performance.now() + 2 * ROUND_MS < this.#startMs + nodes.timeoutMs;
+    if (!hasTime || ERROR_CODES[error.code].repeat !== 'yes') return false;
+    return nodes.awaitsContact(error) || nodes.hasAnswered || error instanceof Refused;
+  }
+}
+
+/** Repeats a call for up to the client's timeout, while no node has ever answered. Repeats get the time that is left. */
+export async function untilContact<T>(
+  nodes: Nodes,
+  signal: AbortSignal | undefined,
+  call: (timeoutMs: number | undefined) => Promise<T>,
+): Promise<T> {
+  const endMs = performance.now() + nodes.timeoutMs;
+  for (let leftMs: number | undefined; ; leftMs = endMs - performance.now()) {
+    try {
+      return await call(leftMs);
+    } catch (error) {
+      if (signal?.aborted || performance.now() + 2 * ROUND_MS >= endMs || !nodes.awaitsContact(error)) throw error;
+    }
+    await pause(ROUND_MS, signal);
   }
 }

@@ -217,7 +217,7 @@ class Waits(unittest.TestCase):
         """
         self.assertEqual(run_program(program).strip(), URLS[1])
 
-    def test_only_a_new_client_fails_fast(self):
+    def test_a_wait_survives_a_refused_connection(self):
         with (
             connect(URLS[0]) as known,
             mock.patch.object(known._calls.nodes.connections, "keep", lambda _, one: one.wire.close()),
@@ -227,7 +227,7 @@ class Waits(unittest.TestCase):
                 refused = repram._pool.unreachable(URLS[0], ConnectionRefusedError(), False)
                 errors = [refused, *[repram.Refused("retried", 400)] * 9]
                 with connect(URLS[0]) as new, dials_of(new, side_effect=errors):
-                    self.assertRaises(repram.NotReachable, wait, new)
+                    self.assertRaisesRegex(repram.Refused, "retried", wait, new)
                 with dials_of(known, side_effect=errors):
                     self.assertRaisesRegex(repram.Refused, "retried", wait, known)
 

@@ -6,7 +6,6 @@ import asyncio
 import logging
 from concurrent.futures import TimeoutError as FutureTimeout
 from contextlib import suppress
-from math import inf
 from typing import Optional
 
 from ._arguments import Duration, body_of, lifetime, path_of
@@ -15,6 +14,7 @@ from ._clock import now
 from ._errors import ClientError, Ended, Unconfirmed
 from ._io import TICK, Asyncio, Limits, run_blocking
 from ._renewal import ATTEMPTS, RENEWALS, Handle, Renewal
+from ._waiting import until_contact
 
 # The default TTL in seconds. It matches the default minimum TTL of a node.
 _DEFAULT_TTL = 300
@@ -38,8 +38,8 @@ class Keeper(Renewal):
 
     async def begin(self) -> Presence:
         """Writes the value and starts renewing it. After any exception, the caller must call `abandon`."""
-        body = await self._body()
-        await self._write(body, self._calls.open, inf)
+        body, limits = await self._body(), self._calls.open
+        await until_contact(self._calls.nodes, limits, lambda left: self._write(body, limits, left))
         presence = Presence(self)
         self.start(presence, now() + self._period)
         self._calls.open.check()

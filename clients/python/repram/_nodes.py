@@ -18,7 +18,7 @@ from typing import Callable, Dict, Iterable, List, Optional, Set, Tuple
 from ._arguments import DATA, base_url
 from ._clock import now
 from ._deadlines import Deadlines
-from ._errors import BadUsage, ClientError, NotReachable, Refused, TimeUp, with_code
+from ._errors import BadUsage, ClientError, NotReachable, Refused, TimeUp, is_passing, with_code
 from ._failures import refusal, too_old, unreachable
 from ._http import Connection
 from ._identities import Identities
@@ -60,6 +60,8 @@ _DOUBT = 10
 
 # The statuses that a node returns for a path that it doesn't understand.
 _NOT_UNDERSTOOD = (400, 404, 405)
+
+_NO_CONTACT = ("not_reachable", "unconfirmed")
 
 
 class _Search:
@@ -119,6 +121,7 @@ class Nodes:
         }
         # Whether a node has ever responded, which shows that the URLs are right.
         self.has_answered = False
+        self._no_contact_warning = threading.Lock()
         # The node that last accepted the token, unless it has rejected it since.
         self.served_by: Optional[str] = None
         # `connections.end` can't tell us this: it also runs at exit, when `atexit` handlers may still make calls.
@@ -133,6 +136,15 @@ class Nodes:
         self._search: Optional[_Search] = None
         self._search_failed = -inf
         self._warned_at = -inf
+
+    def awaits_contact(self, error: ClientError) -> bool:
+        """Whether the error may only mean that the program started before its network or its nodes. Warns once."""
+        is_from_proxy = isinstance(error, Refused) and not error.is_from_node and error.status >= 500
+        if self.has_answered or not (is_passing(error) if is_from_proxy else error.code in _NO_CONTACT):
+            return False
+        if self._no_contact_warning.acquire(blocking=False):
+            logging.getLogger("repram").warning("repram: no node has answered yet, still trying: %s", error)
+        return True
 
     async def choose_cluster(self, limits: Limits) -> None:
         """

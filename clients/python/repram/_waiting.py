@@ -13,6 +13,7 @@ from ._error_codes import ERROR_CODES
 from ._errors import ClientError, Ended, NotReachable, Refused, blocks_for, is_block, is_passing, may_have_happened
 from ._io import TICK, Limits
 from ._liveness import LEAVE
+from ._nodes import Nodes
 from ._pool import MAX_CALLS
 from ._request import Answer, Call
 from ._retry_policy import AGAIN
@@ -45,6 +46,22 @@ _DENIED = (401, 403, 407)
 class Next(enum.Enum):
     NOW = enum.auto()
     """A poll returns this if it has learned something, and the next should follow at once."""
+
+
+async def until_contact(nodes: Nodes, limits: Limits, call: Callable[[float], Awaitable[_T]]) -> _T:
+    """Repeats a call for up to the client's timeout, while no node has ever responded. Repeats get the seconds left."""
+    end, left = now() + nodes.timeout, inf
+    while True:
+        try:
+            return await call(left)
+        except ClientError as error:
+            if isinstance(error, Ended) and left < inf:
+                limits.check()
+                raise NotReachable("no node responded in time") from None
+            if now() + 2 * PAUSE >= end or not nodes.awaits_contact(error):
+                raise
+        await limits.pause(PAUSE)
+        left = end - now()
 
 
 class Wait:
@@ -87,7 +104,7 @@ class Wait:
                 await self.pause_until(began + PAUSE)
 
     def can_survive(self, error: ClientError) -> bool:
-        """Whether the error may pass in time. At the start, a wrong URL or an unsuitable node fails the wait."""
+        """Whether the error may pass in time. Without a deadline, a wait must start within the timeout."""
         left = self.end - now()
         if left <= 0 or not is_passing(error) or error.code == "cluster_outdated" or blocks_for(error, left):
             return False
@@ -104,8 +121,8 @@ class Wait:
         # Without a deadline, a mistake would hang the program.
         if left == inf and now() + PAUSE >= self._began + self._calls.nodes.timeout:
             return False
-        may_pass = ERROR_CODES[error.code].repeat == "yes"
-        return may_pass and (self._calls.nodes.has_answered or isinstance(error, Refused))
+        nodes, may_pass = self._calls.nodes, ERROR_CODES[error.code].repeat == "yes"
+        return may_pass and (nodes.awaits_contact(error) or nodes.has_answered or isinstance(error, Refused))
 
     async def pause_until(self, moment: float) -> None:
         await self.limits.pause(min(moment, self.end) - now(), TICK)

@@ -91,6 +91,7 @@ class _Watch:
         # The nodes that are busy and want a retry before the call's timeout.
         busy: Set[str] = set()
         end = min(now() + self._nodes.timeout, self._limits.until)
+        contact_end = end if self._limits.until == inf else self._limits.until
         if not self._nodes.identities.is_chosen:
             await self._nodes.choose_cluster(self._limits)
         while True:
@@ -119,7 +120,9 @@ class _Watch:
                     ready[url] = max(ready[url], now() + error.retry_after)
                     if ready[url] < end:
                         busy.add(url)
-                if not (self._has_answer or busy or any(one not in ready for one in urls)):
+                if self._has_answer or busy or any(one not in ready for one in urls):
+                    continue
+                if min(ready.values()) >= contact_end or not self._nodes.awaits_contact(error):
                     raise
 
     async def _note_failure(self, url: str, error: ClientError) -> None:

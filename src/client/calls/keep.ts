@@ -1,9 +1,11 @@
 import type { RequestBody } from '../arguments.js';
 import { type Closers, DISPOSE } from '../closing.js';
 import type { NodeRequest } from '../connection/node-request.js';
+import type { Nodes } from '../connection/nodes.js';
 import { isPassing } from '../errors.js';
 import { laterOn, onAbort, stopwatch } from '../time.js';
 import type { Presence } from '../types.js';
+import { untilContact } from '../waiting.js';
 
 /**
  * How many times a value is renewed per TTL, and how many attempts each renewal gets. This lets several attempts fail
@@ -50,8 +52,12 @@ class Keeper {
     this.#stopped.abort(reason);
   }
 
+  start(nodes: Nodes): Promise<void> {
+    return untilContact(nodes, this.#stopped.signal, (timeoutMs) => this.#write(timeoutMs));
+  }
+
   /** Writes the value and schedules the next renewal. */
-  async write(timeoutMs?: number): Promise<void> {
+  async #write(timeoutMs: number | undefined): Promise<void> {
     const body = await this.#kept.body();
     this.#isWriting = true;
     try {
@@ -74,7 +80,7 @@ class Keeper {
     this.#cancel();
     if (this.#stopped.signal.aborted) return;
     this.#cancel = laterOn(stopwatch(), ms, () => {
-      this.write(this.#periodMs).catch((error: unknown) => this.#failed(error));
+      this.#write(this.#periodMs).catch((error: unknown) => this.#failed(error));
     });
   }
 
@@ -89,7 +95,12 @@ class Keeper {
 }
 
 /** Writes a value and keeps renewing it until `signal` aborts, `stop()` is called or the client closes. */
-export async function keep(kept: Kept, closers: Closers, signal: AbortSignal | undefined): Promise<Presence> {
+export async function keep(
+  kept: Kept,
+  nodes: Nodes,
+  closers: Closers,
+  signal: AbortSignal | undefined,
+): Promise<Presence> {
   signal?.throwIfAborted();
   const keeper = new Keeper(kept);
   const stop = () => {
@@ -100,7 +111,7 @@ export async function keep(kept: Kept, closers: Closers, signal: AbortSignal | u
   const forget = onAbort(signal, stop);
   const unregister = closers.add(stop);
   try {
-    await keeper.write();
+    await keeper.start(nodes);
   } catch (error) {
     stop();
     throw error;

@@ -156,12 +156,13 @@ class Watch {
     if (denial !== undefined) throw denial;
   }
 
-  /** Throws once every node has failed at the start. Like other calls, it waits for a busy node until `endMs`. */
+  /** Throws once every node has failed at the start. Until `endMs`, it waits for a busy node or a first contact. */
   #checkStart(url: string, error: unknown, endMs: number): void {
     if (error instanceof Busy && Number.isFinite(error.retryAfterMs)) this.#busy.set(url, error);
     else this.#busy.delete(url);
     if (!this.#order.hasTriedAll) return;
     if ([...this.#busy.keys()].some((other) => performance.now() + this.#order.waitMs(other) < endMs)) return;
+    if (performance.now() + this.#order.waitMs(this.#order.next()) < endMs && this.#nodes.awaitsContact(error)) return;
     const [busy] = this.#busy.values();
     throw busy === undefined ? error : stillBusy(busy, this.#nodes.timeoutMs);
   }

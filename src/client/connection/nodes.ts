@@ -1,5 +1,5 @@
 import type { ClientAnswer } from '../entry.js';
-import { BadUsage, isInterruption, NotReachable } from '../errors.js';
+import { BadUsage, hasCode, isInterruption, isPassing, NotReachable, Refused } from '../errors.js';
 import { HEALTH_PATH, parseNodeUrl } from '../http-api.js';
 import type { WebSocketClass } from '../types.js';
 import { Attempt } from './attempt.js';
@@ -14,6 +14,9 @@ import type { NodeRequest } from './node-request.js';
 import { OwnCluster } from './own-cluster.js';
 import { RequestIds } from './request-ids.js';
 import { UnconfirmedWrites } from './unconfirmed-writes.js';
+
+/** Starts the warning of `awaitsContact`. */
+export const NO_CONTACT = 'no node has answered yet, still trying';
 
 export interface NodesOptions {
   readonly timeoutMs: number;
@@ -41,6 +44,8 @@ export class Nodes {
   readonly #links: ReadonlyMap<string, Link>;
   readonly #majority = new MajoritySearch((url) => this.#isWithMajority(this.linkTo(url)));
   #hasAnswered = false;
+  /** Unset once it has been used. */
+  #warnOfNoContact: NodesOptions['warn'] | undefined;
   #servedBy: string | undefined;
   /** Base URLs, starting with the node that last responded. */
   #urls: readonly string[];
@@ -51,6 +56,7 @@ export class Nodes {
       throw new BadUsage("fetch is not available on this platform; pass it to connect as the 'fetch' option");
     this.#urls = [...new Set(nodes.map(baseUrl))];
     this.timeoutMs = timeoutMs;
+    this.#warnOfNoContact = warn;
     this.deadlines = new Deadlines(this.canFailOver);
     const request = fetchOf(send, token);
     const parts = {
@@ -81,6 +87,15 @@ export class Nodes {
   /** Whether a node has ever answered a call, which shows that the URLs are right. */
   get hasAnswered(): boolean {
     return this.#hasAnswered;
+  }
+
+  /** Whether the error may only mean that the program started before its network or its nodes. Warns the first time. */
+  awaitsContact(error: unknown): boolean {
+    const isFromProxy = error instanceof Refused && !error.isFromNode && error.status >= 500 && isPassing(error);
+    if (this.#hasAnswered || !(isFromProxy || hasCode(error, 'not_reachable', 'unconfirmed'))) return false;
+    this.#warnOfNoContact?.(`${NO_CONTACT}: ${(error as Error).message}`);
+    this.#warnOfNoContact = undefined;
+    return true;
   }
 
   /** The node that last accepted the token, unless it has rejected it since. */

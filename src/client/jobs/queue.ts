@@ -24,6 +24,7 @@ import type {
   TaskWaitOptions,
   WorkOptions,
 } from '../types.js';
+import { untilContact } from '../waiting.js';
 import { Adds, MAX_ATTEMPTS, TASK_OPTIONS } from './adds.js';
 import { contentOf, type ErrorJson, errorOf, type TaskJson } from './content.js';
 import { type Ending, type Finish, finishIn, type Loss, type Renewal, renewalIn, sendEnding } from './endings.js';
@@ -150,7 +151,8 @@ export class TaskQueue implements Queue {
   }
 
   async #hold(terms: TakeTerms): Promise<HeldTask | undefined> {
-    const taken = await new Take(this.#context, terms).run();
+    const take = () => new Take(this.#context, terms).run();
+    const taken = await (terms.waitMs > 0 ? take() : untilContact(this.#context.nodes, terms.signal, take));
     return taken && new HeldTask(this.#context, this.name, taken, secondsIn(terms.lease));
   }
 

@@ -57,9 +57,10 @@ test('wait stops sending If-None-Match after a delete, because the node would an
 });
 
 test('wait throws if no node is reachable at the start or at the deadline', async () => {
-  const repram = connect('a');
-  await expect(repram.wait('k')).rejects.toThrow(/connection refused/);
-  answerWith(({ path, ms }) => (path === READ && ms === 0 ? notFound() : unreached()));
+  const repram = connect('a', { onWarning() {} });
+  const failed = expect(repram.wait('k')).rejects.toThrow(/connection refused/);
+  await Promise.all([failed, vi.advanceTimersByTimeAsync(30_000)]);
+  answerWith(({ path, ms }) => (path === READ && ms === 30_000 ? notFound() : unreached()));
   const waiting = expect(repram.wait('k', { for: 1 })).rejects.toThrow(/connection refused/);
   await vi.advanceTimersByTimeAsync(1000);
   await waiting;
