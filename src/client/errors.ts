@@ -312,6 +312,12 @@ export function isPassing(error: unknown): boolean {
   return error instanceof ClientError && ERROR_CODES[error.code].repeat !== 'no';
 }
 
+/** Whether the error is an outage, such as a restart. An upgrade or a full node takes too long to wait for. */
+export function mayPassSoon(error: unknown): boolean {
+  const isLasting = isUnsuitable(error) || lacksRoomForResult(error) || hasCode(error, 'cluster_outdated');
+  return isPassing(error) && !isLasting;
+}
+
 /** Whether the voters wait for old claims to expire. */
 export function isBlock(error: unknown): error is Busy {
   return error instanceof Busy && error.code === 'blocked';

@@ -38,6 +38,7 @@ test.concurrent.for(
   classes(
     'test_deadlines.Deadlines',
     'test_waiting.Waits',
+    'test_outages.Outages',
     'test_defaults.Healthy',
     'test_defaults.Requests',
     'test_async.Async',

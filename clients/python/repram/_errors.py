@@ -146,6 +146,11 @@ def is_passing(error: BaseException) -> bool:
     return isinstance(error, ClientError) and ERROR_CODES[error.code].repeat != "no" and not is_unsuitable(error)
 
 
+def may_pass_soon(error: ClientError) -> bool:
+    """An upgrade takes too long to wait for."""
+    return is_passing(error) and error.code != "cluster_outdated"
+
+
 def is_unsuitable(error: ClientError) -> bool:
     """Whether the node can't serve the call at all. Waiting won't help, but another node may."""
     return error.code in ("node_too_old", "unknown_call")

@@ -6,21 +6,23 @@ import asyncio
 import threading
 from abc import abstractmethod
 from contextlib import contextmanager
+from itertools import count
 from math import inf
 from typing import Iterator, Optional
 
 from ._calls import Calls
 from ._clock import now
-from ._errors import ClientError
+from ._errors import ClientError, Ended, may_pass_soon
 from ._io import POLL, TICK, Limits, run_blocking
 from ._renewal import ATTEMPTS, RENEWALS, Handle, Renewal
 from ._results import Decided
+from ._retry_policy import AGAIN
 
 # If there are other nodes to try, a request may use only this share of the time that the lease has left. A node that
 # has just been cut off from its cluster still answers health checks, and takes seconds to reject a write.
 _REQUEST_SHARE = 1 / 3
 
-# How many times to try releasing a lease before leaving it to expire.
+# How many times to try releasing a lease at once. Only an outage gets further attempts.
 _RELEASES = 3
 
 
@@ -125,11 +127,20 @@ class ClaimLease(Lease):
         self.start(handle, began + self._period)
 
     def finish(self) -> None:
-        limits = Limits(until=self._end)
-        for _ in range(_RELEASES):
-            # A cancelled renewal may still have written a new version. Stop trying once the key has expired.
-            if now() >= self._end or self._is_deleted(limits) or not self._may_be_there(limits):
-                break
+        limits, end = Limits(until=self._end), now() + self._calls.nodes.timeout
+        for attempts in count(1):
+            try:
+                if now() >= self._end or self._is_deleted(limits):
+                    return
+                is_outage = False
+            except ClientError as error:
+                is_outage = may_pass_soon(error) or isinstance(error, Ended)
+            # A cancelled renewal may still have written a new version.
+            if not self._may_be_there(limits):
+                return
+            # A program that closes its client shouldn't wait for a node that may never return.
+            if attempts >= _RELEASES and (not is_outage or now() + AGAIN >= end or self._calls.open.stop.wait(AGAIN)):
+                return
 
     def _is_renewed(self, began: float) -> bool:
         try:
@@ -150,11 +161,8 @@ class ClaimLease(Lease):
         return False
 
     def _is_deleted(self, limits: Limits) -> bool:
-        try:
-            with self._request(limits) as shorter:
-                return run_blocking(self._calls.delete(self.key, self._version, shorter))
-        except ClientError:
-            return False
+        with self._request(limits) as shorter:
+            return run_blocking(self._calls.delete(self.key, self._version, shorter))
 
     def _may_be_there(self, limits: Limits) -> bool:
         """Checks with a quorum read that we still hold the lease, and updates the version. True if the read fails."""

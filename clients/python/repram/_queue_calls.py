@@ -19,7 +19,7 @@ from ._errors import (
     NoSuchTask,
     OutcomeUnknown,
     blocks_for,
-    is_passing,
+    may_pass_soon,
 )
 from ._io import Limits
 from ._listing import with_query
@@ -35,11 +35,6 @@ _MAX_ATTEMPTS = 1000
 
 def attempts(max_attempts: Optional[int]) -> Optional[int]:
     return None if max_attempts is None else whole_number("max_attempts", max_attempts, 1, _MAX_ATTEMPTS)
-
-
-def _may_pass(error: ClientError) -> bool:
-    """An upgrade takes too long to wait for."""
-    return is_passing(error) and error.code != "cluster_outdated"
 
 
 def _counts(stats: Any) -> Tuple[int, int, int, int, Optional[int], Optional[int]]:
@@ -125,7 +120,7 @@ class QueueCalls:
                 raise OutcomeUnknown(f"{doubt}: no node responded in time") from None
             except ClientError as error:
                 left = end - call.clock.now()
-                may_repeat = _may_pass(error) and left > 2 * AGAIN and not blocks_for(error, left)
+                may_repeat = may_pass_soon(error) and left > 2 * AGAIN and not blocks_for(error, left)
                 if call.is_in_doubt or not (may_repeat and now() < insists_until):
                     raise
             await limits.pause(AGAIN)

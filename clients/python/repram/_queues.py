@@ -6,6 +6,7 @@ from typing import Any, Callable, Iterable, List, Optional, overload
 
 from ._adds import Add, NewTask
 from ._arguments import Duration
+from ._halt import Event
 from ._io import run_blocking
 from ._outcomes import TaskStatus
 from ._queue_calls import QueueCalls
@@ -13,7 +14,7 @@ from ._results import Added, QueueStats
 from ._task_lease import TaskLease
 from ._task_lists import add_many
 from ._tasks import AsyncTask, SetAsideTask, Task
-from ._work import Event, Work
+from ._work import Work
 
 
 def _status(queue: QueueCalls, item: Any) -> Optional[TaskStatus]:

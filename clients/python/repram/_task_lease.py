@@ -14,6 +14,7 @@ from ._arguments import Duration, end_after, lifetime, milliseconds
 from ._clock import now
 from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, is_block, is_passing, with_code
 from ._failures import refusal
+from ._halt import Halt, Overdue
 from ._io import Asyncio, Limits, in_thread, run_blocking
 from ._lease import Lease
 from ._listing import with_query
@@ -21,7 +22,7 @@ from ._outcomes import Failure, error_body
 from ._queue_calls import QueueCalls
 from ._request import Answer, Call
 from ._retry_policy import AGAIN
-from ._waiting import Next, Wait
+from ._waiting import Next, Wait, until_contact
 
 _T = TypeVar("_T")
 
@@ -66,7 +67,12 @@ class TaskLease(Lease):
     """
 
     def __init__(
-        self, queue: QueueCalls, seconds: Optional[Duration], worker: str = "", retry_delay: Optional[float] = None
+        self,
+        queue: QueueCalls,
+        seconds: Optional[Duration],
+        worker: str = "",
+        retry_delay: Optional[float] = None,
+        halt: Optional[Halt] = None,
     ):
         super().__init__(queue.calls)
         self.queue = queue
@@ -84,6 +90,9 @@ class TaskLease(Lease):
         # The task that came with the previous task's `done`.
         self._delivered: Any = None
         self._is_stopping = False
+        # The worker's stop, and the event that ends this lease's requests one timeout later.
+        self._halt = halt or Halt()
+        self._overdue = Halt()
         self._asked = lifetime(seconds, "lease") or queue.lease
         self._lease_id = (worker and f"{worker}--") + secrets.token_hex(16)
         self._is_for_work = worker != ""
@@ -130,7 +139,7 @@ class TaskLease(Lease):
         self.abandon()
         io = self._calls.open.io
         if isinstance(cause, Exception) or not isinstance(io, Asyncio):
-            await self._release(Limits(io=io))
+            await self._release(Limits(self._overdue, io=io))
         else:
             # Cancelling ends a call at once. The program doesn't exit before this thread has ended.
             in_thread(lambda: run_blocking(self._release(Limits())), daemon=False, or_here=True)
@@ -163,8 +172,10 @@ class TaskLease(Lease):
             return self._delivered
         # `work` reports errors itself, and only one of its takes waits.
         waiting = Wait(self._calls, end, limits, fails_fast=self._is_for_work)
-        if self._is_for_work or now() >= end:
+        if self._is_for_work:
             return await self._poll_for_task(waiting)
+        if now() >= end:
+            return await until_contact(self._calls.nodes, limits, lambda _: self._poll_for_task(waiting))
         line = self._calls.line("take", self.queue.name, _POLLERS)
         try:
             await line.enter(limits.before(end))
@@ -277,6 +288,23 @@ class TaskLease(Lease):
         self.why_lost = why
         self.lost.set()
 
+    def _report_limits(self) -> Limits:
+        """Closing the client must not cut off the report of finished work. A worker's stop leaves it one timeout."""
+        limits = self._calls.open
+        if not self._is_for_work:
+            return replace(limits, grace=_GRACE)
+        self._overdue = Overdue(self._halt, self._calls.nodes.timeout)
+        if self.next is not None:
+            self.next._overdue = self._overdue
+        return replace(limits, stop=Halt(limits.stop, self._overdue), grace=_GRACE)
+
+    async def _settle(self, call: Call, doubt: str, insists_until: float = 0) -> Answer:
+        try:
+            return await self.queue.settle(call, doubt, insists_until)
+        except Ended:
+            self._calls.open.check()
+            raise OutcomeUnknown(f"{doubt}: the worker is stopping, and no node responded in time") from None
+
     async def _wait_for_room(self, call: Call, full: ClientError, doubt: str) -> Tuple[Call, Answer]:
         """Repeats a `done` until its result fits. It outlasts an outage that is shorter than the lease."""
         # The next task goes back, because its lease would run out.
@@ -288,10 +316,10 @@ class TaskLease(Lease):
         while not self._is_stopping:
             await self._calls.open.pause(pause * random.uniform(0.5, 1))
             pause = min(2 * pause, _MAX_PAUSE)
-            call = self._last_call("done", replace(self._calls.open, grace=_GRACE), call.body or b"", None)
+            call = self._last_call("done", self._report_limits(), call.body or b"", None)
             call.is_in_doubt = is_in_doubt
             try:
-                answer = await self.queue.settle(call, doubt)
+                answer = await self._settle(call, doubt)
             except ClientError as error:
                 is_in_doubt = call.is_in_doubt
                 if not is_passing(error) or now() >= renewed + _RENEWED:
@@ -318,12 +346,11 @@ class TaskLease(Lease):
             self.over.set()
         if is_lost or self._ended_by:
             return self._ended_by == verb
-        # Closing the client must not cut off the report of finished work.
-        call = self._last_call(verb, replace(self._calls.open, grace=_GRACE), body, delay)
+        call = self._last_call(verb, self._report_limits(), body, delay)
         call.is_in_doubt, self._maybe_ended_by = self._maybe_ended_by == verb, verb
         doubt = f"{verb}() may or may not have worked on {self.queue.subject_of(self._task_id)}"
         answer = await self.next._start_with(call) if self.next and verb == "done" else None
-        answer = answer or await self.queue.settle(call, doubt, self._end)
+        answer = answer or await self._settle(call, doubt, self._end)
         if answer.code == _NO_ROOM:
             call, answer = await self._wait_for_room(call, refusal(call.sent_to, answer), doubt)
         if answer.status == 200:

@@ -9,16 +9,16 @@ import os
 import random
 import sys
 import threading
-import time
 from concurrent.futures import Future, wait
 from dataclasses import replace
 from math import inf
-from typing import Any, Callable, List, Optional, Protocol, Set, Type
+from typing import Any, Callable, List, Optional, Set, Type
 
 from ._arguments import Duration, lifetime, seconds_of, whole_number
 from ._clock import now
 from ._errors import BadUsage, ClaimLost, ClientError, Ended, is_block, is_passing, with_code
-from ._io import POLL, Asyncio, in_thread, is_done_within, run_blocking
+from ._halt import Event, Halt
+from ._io import Asyncio, in_thread, is_done_within, run_blocking
 from ._lines import Line
 from ._process import is_shutdown, running_tasks, worker_id
 from ._queue_calls import QueueCalls
@@ -41,32 +41,6 @@ _NO_GENERATORS = "work cannot run a generator, because nothing iterates over it;
 
 class _CannotRun(BadUsage):
     """Ends `work`, because every other task would fail in the same way."""
-
-
-class Event(Protocol):
-    """An event from `threading`, `asyncio` or `multiprocessing`."""
-
-    def is_set(self) -> bool: ...
-
-
-class _Halt:
-    """Is set if any of its events is. It has no lock that a signal handler could leave taken."""
-
-    def __init__(self, *events: Optional[Event]):
-        self._events = [event for event in events if event is not None]
-        self._is_set = False
-
-    def set(self) -> None:
-        self._is_set = True
-
-    def is_set(self) -> bool:
-        return self._is_set or any(event.is_set() for event in self._events)
-
-    def wait(self, timeout: float) -> bool:
-        end = now() + timeout
-        while not self.is_set() and now() < end:
-            time.sleep(min(timeout, POLL))
-        return self.is_set()
 
 
 class Work:
@@ -103,7 +77,7 @@ class Work:
         self._concurrency = whole_number("concurrency", concurrency, 1, _MAX_CONCURRENCY)
         self._lease = lifetime(lease, "lease")
         self._retry_delay = None if retry_delay is None else seconds_of("retry_delay", retry_delay, 0)
-        self._halt = _Halt(stop, queue.calls.open.stop)
+        self._halt = Halt(stop, queue.calls.open.stop)
         self._limits = replace(queue.calls.open, stop=self._halt)
         # At most one for each worker.
         self._leases: Set[TaskLease] = set()
@@ -156,7 +130,7 @@ class Work:
                 raise outcome
 
     def _new_lease(self) -> TaskLease:
-        return TaskLease(self._queue, self._lease, worker_id(), self._retry_delay)
+        return TaskLease(self._queue, self._lease, worker_id(), self._retry_delay, self._halt)
 
     async def _worker(self, kind: Type[TakenTask]) -> None:
         task, pid = None, os.getpid()

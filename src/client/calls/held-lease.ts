@@ -1,8 +1,9 @@
 import { ASYNC_DISPOSE, type Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
+import { AGAIN_MS } from '../connection/retry-policy.js';
 import type { ErrorCode } from '../error-codes.js';
-import { ClaimLost, withCode } from '../errors.js';
-import { laterOn, within } from '../time.js';
+import { ClaimLost, mayPassSoon, withCode } from '../errors.js';
+import { laterOn, pause, TimeUp, within } from '../time.js';
 import type { Claim, Decided } from '../types.js';
 import { keepAliveWhileAwaited } from './awaited-signal.js';
 import { ATTEMPTS, RENEWALS } from './keep.js';
@@ -14,7 +15,7 @@ import { Lease } from './lease.js';
  */
 const REQUEST_SHARE = 1 / 3;
 
-/** How many times to try releasing a claim before leaving it to expire. */
+/** How many times to try releasing a claim at once. Only an outage gets further attempts. */
 const RELEASES = 3;
 
 /** A shared abort reason. The default one would capture a stack for each task of a queue. */
@@ -80,7 +81,7 @@ export class HeldLease implements Claim {
 
   get isLost(): boolean {
     // Check the clock too: the expiry timer is late if the event loop was blocked or the machine slept.
-    if (this.#leftMs <= 0) this.#expire();
+    if (this.leftMs <= 0) this.#expire();
     return this.#loss !== undefined;
   }
 
@@ -98,7 +99,7 @@ export class HeldLease implements Claim {
     return this.#isInDoubt;
   }
 
-  get #leftMs(): number {
+  get leftMs(): number {
     return this.#lease.leftMs(this.#ttlMs);
   }
 
@@ -125,7 +126,7 @@ export class HeldLease implements Claim {
   #watchExpiry(): void {
     this.#cancelEnd();
     this.#cancelEnd = laterOn(
-      () => this.#ttlMs - this.#leftMs,
+      () => this.#ttlMs - this.leftMs,
       this.#ttlMs,
       () => this.#expire(),
     );
@@ -163,7 +164,7 @@ export class HeldLease implements Claim {
   #renewAt(ageMs: number): void {
     if (this.#isOver) return;
     const renew = (): void => {
-      if (this.#leftMs <= 0) return this.#expire();
+      if (this.leftMs <= 0) return this.#expire();
       this.#watchExpiry();
       this.#renewal = this.#renew().catch(() => this.#renewAt(this.#lease.age() + this.#periodMs / ATTEMPTS));
     };
@@ -176,9 +177,9 @@ export class HeldLease implements Claim {
   async #ask<T>(signal: AbortSignal | undefined, request: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { nodes } = this.#leased;
     const [url = ''] = nodes.urls;
-    const ms = nodes.canFailOver ? Math.max(this.#leftMs * REQUEST_SHARE, this.#periodMs / ATTEMPTS) : this.#periodMs;
+    const ms = nodes.canFailOver ? Math.max(this.leftMs * REQUEST_SHARE, this.#periodMs / ATTEMPTS) : this.#periodMs;
     try {
-      return await within(this.#isInDoubt ? this.#leftMs : ms, signal, request);
+      return await within(this.#isInDoubt ? this.leftMs : ms, signal, request);
     } catch (error) {
       if (!signal?.aborted) nodes.avoid(url);
       throw error;
@@ -209,7 +210,11 @@ export class HeldLease implements Claim {
   }
 
   release(): Promise<void> {
-    this.#release ??= this.#leave().finally(this.#unregister);
+    return this.releaseUnless(undefined);
+  }
+
+  releaseUnless(signal: AbortSignal | undefined): Promise<void> {
+    this.#release ??= this.#leave(signal).finally(this.#unregister);
     return this.#release;
   }
 
@@ -217,16 +222,23 @@ export class HeldLease implements Claim {
     return this.release();
   }
 
-  async #leave(): Promise<void> {
+  async #leave(stop: AbortSignal | undefined): Promise<void> {
+    const { nodes, closers } = this.#leased;
+    const endMs = performance.now() + nodes.timeoutMs;
     this.#end();
     // An aborted renewal may still have written a new version.
     await this.#renewal;
     // Stop trying once the claim has expired.
-    for (let attempts = 0; attempts < RELEASES && this.#leftMs > 0; attempts++) {
-      const isDeleted = await this.#ask(undefined, (signal) => this.#leased.release(this.#version, signal)).catch(
-        () => false,
+    for (let attempts = 1; this.leftMs > 0 && !stop?.aborted; attempts++) {
+      const result = await this.#ask(stop, (signal) => this.#leased.release(this.#version, signal)).catch(
+        (error: unknown) => error,
       );
-      if (isDeleted || !(await this.#isThere().catch(() => true))) return;
+      if (result === true || !(await this.#isThere().catch(() => true))) return;
+      if (attempts < RELEASES) continue;
+      // A program that closes its client shouldn't wait for a node that may never return.
+      const isOutage = mayPassSoon(result) || result instanceof TimeUp;
+      if (!isOutage || closers.isClosed || performance.now() + AGAIN_MS >= endMs) return;
+      await pause(AGAIN_MS, undefined);
     }
   }
 }

@@ -1,8 +1,10 @@
 import type { RequestBody } from '../arguments.js';
+import { AGAIN_MS } from '../connection/retry-policy.js';
 import type { ClientAnswer } from '../entry.js';
-import { Refused } from '../errors.js';
+import { blocksUntil, mayPassSoon, OutcomeUnknown, Refused } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import { type Parameters, queryOf } from '../query.js';
+import { pause } from '../time.js';
 import type { CallOptions } from '../types.js';
 import { checkSize, encode, errorBody } from './content.js';
 import { messageOf } from './error-text.js';
@@ -23,6 +25,8 @@ export interface Ending extends CallOptions {
   /** For `RETRY`. */
   readonly error?: unknown;
   readonly setAside?: boolean | undefined;
+  /** An ending that had no effect is repeated for this long, but not beyond the client's timeout. */
+  readonly leaseLeftMs?: number;
 }
 
 /** Why a worker no longer has its task. */
@@ -83,7 +87,7 @@ async function send(
   ending: Ending,
   body?: RequestBody,
 ): Promise<ClientAnswer> {
-  const { as, id, leaseId, delay, setAside, signal } = ending;
+  const { as, id, leaseId, delay, setAside, signal, leaseLeftMs = 0 } = ending;
   const next = as === 'DONE' ? ending.next : undefined;
   const parameters = (url: string): Parameters => ({
     id,
@@ -94,15 +98,22 @@ async function send(
   });
   const head = queueRequest(as, queue, (url) => queryOf(parameters(url)), signal);
   const request = Object.assign(head, { body, isGuarded: next === undefined });
-  try {
-    const answer = await (as === 'DONE'
-      ? batches.ask('DONE_MANY', queue, { request, parameters })
-      : nodes.ask(request));
-    next?.readDone(answer);
-    return answer;
-  } catch (error) {
-    // After a failover, the node may reject the take's exact lease. Only the first request carries the take.
-    if (next !== undefined && error instanceof Refused && error.status === 400) return nodes.ask(request);
-    throw error;
+  const startMs = performance.now();
+  const endMs = startMs + Math.min(leaseLeftMs, nodes.timeoutMs);
+  let asking = as === 'DONE' ? batches.ask('DONE_MANY', queue, { request, parameters }) : nodes.ask(request);
+  for (;;) {
+    try {
+      const answer = await asking;
+      next?.readDone(answer);
+      return answer;
+    } catch (error) {
+      // After a failover, the node may reject the take's exact lease. Only the first request carries the take.
+      if (next !== undefined && error instanceof Refused && error.status === 400) return nodes.ask(request);
+      // A call in doubt has had its repeats.
+      const mayRepeat = mayPassSoon(error) && !(error instanceof OutcomeUnknown || blocksUntil(error, endMs));
+      if (!mayRepeat || performance.now() + 2 * AGAIN_MS >= endMs) throw error;
+    }
+    await pause(AGAIN_MS, signal);
+    asking = nodes.ask({ ...request, timeoutMs: startMs + nodes.timeoutMs - performance.now() });
   }
 }

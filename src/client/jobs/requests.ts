@@ -7,6 +7,7 @@ import type { Parameters } from '../query.js';
 import { OPERATIONS } from '../session-format.js';
 import type { Slots } from '../slots.js';
 import type { TtlWarnings } from '../ttls.js';
+import type { Grace } from './grace.js';
 
 export type ListOperation = 'ADD_MANY' | 'DONE_MANY';
 
@@ -41,6 +42,8 @@ export interface QueueContext {
   readonly adds: Slots;
   readonly batches: Lists;
   readonly ttlWarnings: TtlWarnings;
+  /** Set within `work`. */
+  readonly grace?: Grace;
   warn(message: string): void;
 }
 

@@ -196,11 +196,11 @@ export class Take {
   async release(): Promise<void> {
     this.#isReleased = true;
     if (this.#url === undefined) return;
-    const { nodes } = this.#context;
+    const { nodes, grace } = this.#context;
     // Any node can return the task, but only the node that has the take can end its wait.
     const urls = [...new Set([this.#url, ...nodes.urls])];
     const query = queryOf({ lease_id: this.#leaseId });
-    await within(RELEASE_MS, undefined, (signal) =>
+    await within(RELEASE_MS, grace?.signal, (signal) =>
       nodes.ask(queueRequest('RELEASE', this.#terms.queue, query, signal), urls),
     ).catch(() => undefined);
   }

@@ -35,6 +35,7 @@ export class HeldTask implements Task {
   readonly #leaseId: string;
   readonly #held: HeldLease;
   #isEnded = false;
+  #hasReported = false;
   #cancelLimit: (() => void) | undefined;
   /** The report that the attempt has passed its time limit. Never rejects. */
   #overrun: Promise<unknown> | undefined;
@@ -113,7 +114,9 @@ export class HeldTask implements Task {
   release(): Promise<void> {
     this.#isEnded = true;
     this.#cancelLimit?.();
-    return this.#held.release();
+    const { grace } = this.#context;
+    if (!this.#hasReported) grace?.restart();
+    return this.#held.releaseUnless(grace?.signal);
   }
 
   async #end(ending: OwnEnding): Promise<boolean> {
@@ -160,8 +163,12 @@ export class HeldTask implements Task {
   }
 
   #send(ending: OwnEnding): Promise<ClientAnswer> {
-    return this.#context.calls.finish(
-      endLease(this.#context, this.#queue, { id: this.id, leaseId: this.#leaseId, ...ending }),
+    const { calls, grace } = this.#context;
+    this.#hasReported = true;
+    grace?.restart();
+    const [signal, leaseLeftMs] = [ending.signal ?? grace?.signal, this.#held.leftMs];
+    return calls.finish(
+      endLease(this.#context, this.#queue, { id: this.id, leaseId: this.#leaseId, ...ending, signal, leaseLeftMs }),
     );
   }
 

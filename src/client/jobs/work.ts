@@ -7,6 +7,7 @@ import type { Duration, Task, WorkOptions } from '../types.js';
 import { ROUND_MS } from '../waiting.js';
 import { MAX_ERROR_BYTES } from './content.js';
 import { withCauses } from './error-text.js';
+import { Grace } from './grace.js';
 import type { QueueContext } from './requests.js';
 import { Take } from './take.js';
 import { HeldTask } from './task.js';
@@ -57,7 +58,7 @@ export class Work {
     const { onError = warn } = options;
     if (typeof fn !== 'function') throw new BadUsage('the first argument of work must be a function that runs a task');
     if (typeof onError !== 'function') throw new BadUsage("option 'onError' must be a function");
-    this.#context = context;
+    this.#context = { ...context, grace: new Grace(this.#stop.signal, context.nodes.timeoutMs) };
     this.#queue = queue;
     this.#lease = lease;
     this.#fn = fn;

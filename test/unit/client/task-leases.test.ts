@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { ClaimLost, connect } from '../../../src/client/index.js';
-import { answerCallsWith, answerWith, asked, unreached, useScriptedFetch } from './scripted-fetch.js';
+import { answerCallsWith, answerWith, asked, hang, unreached, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -45,6 +45,55 @@ test('done reports an unknown outcome that is settled only after the lease', asy
   await vi.advanceTimersByTimeAsync(3500);
   answerWith(() => new Response('ended', { status: 409 }));
   await Promise.all([failed, vi.advanceTimersByTimeAsync(1000)]);
+});
+
+const longTask = (id = 'a') => ({ task: { ...taken(0).task, id, lease: 60 }, more: true });
+
+test.each(['done', 'retry', 'postpone', 'setAside', 'release'] as const)('%s outlasts a restart', async (ending) => {
+  answerWith(() => Response.json(longTask()));
+  const task = await queue().take();
+  answerWith(unreached);
+  const ended = task?.[ending]();
+  await vi.advanceTimersByTimeAsync(3000);
+  const back = vi.fn(() => Response.json({ set_aside: false }));
+  answerCallsWith(back);
+  await vi.advanceTimersByTimeAsync(300);
+  expect([await ended, back.mock.calls.length]).toEqual([ending === 'release' ? undefined : true, 1]);
+});
+
+test.each([
+  ['lease', taken(0), 3000],
+  ['timeout', longTask(), 30_000],
+])('done stops trying at the end of the %s', async (_, answer, ms) => {
+  answerWith(() => Response.json(answer));
+  const task = await queue().take();
+  answerWith(unreached);
+  const failed = expect(task?.done()).rejects.toMatchObject({ name: 'NotReachable' });
+  await Promise.all([failed, vi.advanceTimersByTimeAsync(ms)]);
+  expect(calls('/done').at(-1)?.ms).toBeGreaterThan(ms - 1000);
+});
+
+test.each([
+  ['return', 'before', () => {}],
+  ['return', 'after', () => {}],
+  ['fail', 'after', () => Promise.reject(new Error('failed'))],
+  ['are interrupted', 'after', (stop: AbortSignal) => stop.throwIfAborted()],
+])('a worker whose node hangs stops within one timeout if its tasks %s %s the stop', async (_, when, end) => {
+  answerWith(() => Response.json(longTask(String(asked.length))));
+  const [stop, onError, onEnd] = [new AbortController(), vi.fn(), vi.fn()];
+  const run = vi.fn(() => after(5000, {}).then(() => end(stop.signal)));
+  const client = connect('http://a');
+  void client
+    .queue('jobs')
+    .work(run, { concurrency: 8, signal: stop.signal, onError })
+    .then(() => client.close())
+    .then(onEnd);
+  await vi.advanceTimersByTimeAsync(1000);
+  answerWith(hang);
+  await vi.advanceTimersByTimeAsync(when === 'before' ? 4001 : 0);
+  stop.abort();
+  await vi.advanceTimersByTimeAsync(when === 'before' ? 30_001 : 34_001);
+  expect([run.mock.calls.length, onEnd.mock.calls.length]).toEqual([8, 1]);
 });
 
 test('a long wait takes several polls', async () => {

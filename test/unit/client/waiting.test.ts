@@ -16,6 +16,8 @@ useScriptedFetch();
 const HEADERS = { etag: '"1"', 'x-original-ttl': '300', 'x-remaining-ttl': '300', 'x-fencing-number': '1' };
 const TASK = { id: 'k', value: 'x', attempts: 1, max_attempts: 3, fence: 1, lease: 300, waited_ms: 0 };
 
+const NOT_REACHABLE = expect.stringContaining('NotReachable');
+
 const isLongPoll = ({ path }: FetchCall) => /wait=(?![01]ms)/.test(path);
 
 /** A node on which nothing has come yet. */
@@ -77,8 +79,9 @@ describe.each(WAITS)('a wait for %s', (_, wait) => {
     expect(await stateAfter(1500)).toBe('came');
   });
 
-  test('fails at once if the client has never reached a node', async () => {
-    expect(await follow(wait(connect('a')))(0)).toContain('NotReachable');
+  test('fails at its deadline if the client never reaches a node', async () => {
+    const stateAfter = follow(wait(connect('a', { onWarning() {} })));
+    expect([await stateAfter(299_000), await stateAfter(1100)]).toEqual(['waiting', NOT_REACHABLE]);
   });
 
   test('gets its result while other waits occupy all sockets', async () => {
@@ -95,6 +98,43 @@ describe.each(WAITS)('a wait for %s', (_, wait) => {
     answerWith((call) => (call.path.includes('-last') ? ready(call) : crowded(call)));
     expect(await stateAfter(1100)).toBe('came');
   });
+});
+
+describe.each(
+  Object.entries<(client: Repram) => Promise<unknown>>({
+    keep: (client) => client.keep('k', 'x'),
+    watch: (client) => client.watch('k', { existing: true }).next(),
+    take: (client) => client.queue('q').take(),
+    claim: (client) => client.claim('lock'),
+    wait: (client) => client.wait('k'),
+  }),
+)('before the first contact, %s', (_, call) => {
+  const listed = { key: 'k', size: 1, original_ttl: 300, remaining_ttl: 300, etag: '"1"' };
+  const event = JSON.stringify({ id: 1, kind: 'written', ...listed });
+
+  test.each([['a'], ['a', 'b']])('keeps trying, and warns once', async (...urls) => {
+    const onWarning = vi.fn();
+    const stateAfter = follow(call(connect(urls, { onWarning })));
+    expect(await stateAfter(20_000)).toBe('waiting');
+    expect(onWarning.mock.calls).toEqual([[expect.stringContaining('still trying: cannot reach http://')]]);
+    answerWith((asked) => (asked.path.startsWith('/v1/watch') ? new Response(`data: ${event}\n\n`) : ready(asked)));
+    expect(await stateAfter(2100)).toBe('came');
+  });
+
+  test('fails within the timeout', async () => {
+    const stateAfter = follow(call(connect('a', { onWarning() {} })));
+    expect([await stateAfter(27_000), await stateAfter(3000)]).toEqual(['waiting', NOT_REACHABLE]);
+  });
+});
+
+test('a claim is released when its node is back from a restart', async () => {
+  answerWith(ready);
+  const claim = await connect('a').claim('lock');
+  answerWith(unreached);
+  const stateAfter = follow(claim.release().then(() => asked.at(-1)?.method === 'DELETE'));
+  expect(await stateAfter(3000)).toBe('waiting');
+  answerWith(ready);
+  expect(await stateAfter(300)).toBe('came');
 });
 
 test('a wait without a deadline fails if it cannot start within the timeout', async () => {

@@ -1,0 +1,99 @@
+"""Tests of a node that is missing at the start, restarts or hangs."""
+
+import asyncio
+import json
+import os
+import secrets
+import threading
+import time
+import unittest
+from unittest import mock
+
+import repram
+from repram import connect, connect_async
+from support import URLS, dials_of, served, sessions_only, stand_in
+
+
+def refusing_at_first(client, count):
+    """Refuses the client's next `count` connections."""
+    dial, refusals = client._calls.nodes.connections.dial, iter(range(count))
+
+    async def refusing(*given):
+        if next(refusals, None) is not None:
+            raise repram._failures.unreachable(URLS[0], ConnectionRefusedError(), False)
+        return await dial(*given)
+
+    return dials_of(client, side_effect=refusing)
+
+
+class Outages(unittest.TestCase):
+    def test_calls_keep_trying_before_the_first_contact_and_warn_once(self):
+        name = secrets.token_hex(8)
+        with connect(URLS[0]) as other:
+            other.put(name, 1)
+            other.queue(name).add("")
+        calls = {
+            "keep": lambda client: client.keep(f"kept/{name}", 1),
+            "watch": lambda client: next(client.watch(name, existing=True)),
+            "take": lambda client: client.queue(name).take(),
+            "claim": lambda client: client.claim(f"claims/{name}"),
+            "wait": lambda client: client.wait(name),
+        }
+        for kind, call in calls.items():
+            with self.subTest(kind), connect(URLS[0]) as client, refusing_at_first(client, 2):
+                with self.assertLogs("repram") as logs:
+                    self.assertTrue(call(client))
+                self.assertEqual(["still trying" in line for line in logs.output], [True])
+            with self.subTest(kind), connect(URLS[0], timeout=1) as client, refusing_at_first(client, 1000):
+                self.assertRaises(repram.NotReachable, call, client)
+
+    def test_a_claim_is_released_when_its_node_is_back(self):
+        with connect(URLS[0]) as client:
+            claim = client.claim(secrets.token_hex(8), 60)
+            ask, refusals = client._calls.nodes.ask, iter(range(10))
+
+            async def restarting(*given):
+                if next(refusals, None) is not None:
+                    raise repram.NotReachable("refused")
+                return await ask(*given)
+
+            with mock.patch.object(client._calls.nodes, "ask", restarting):
+                claim.release()
+            self.assertIsNone(client.get(claim.key, quorum=True))
+
+    def test_a_stopped_worker_gives_its_reports_one_timeout(self):
+        stop, over, errors = threading.Event(), threading.Event(), []
+        task = {"id": "a", "value": "", "attempts": 1, "max_attempts": 3, "fence": 1, "lease": 600, "waited_ms": 0}
+
+        def respond(_, path):
+            if "/take" not in path:
+                stop.set()
+                over.wait()
+            return 200, {}, json.dumps({"task": task, "more": True})
+
+        with served(stand_in(respond)) as url, connect(url, timeout=4) as client:
+            began = time.monotonic()
+            client.queue("q").work(lambda _: None, stop=stop, on_error=lambda error, _: errors.append(type(error)))
+            seconds = time.monotonic() - began
+            over.set()
+        self.assertEqual(errors, [repram.OutcomeUnknown])
+        self.assertLess(seconds, 7)
+
+    def test_a_cancelled_wait_ends_on_the_node(self):
+        async def main(polled):
+            async with connect_async(URLS[0]) as client:
+                # The second wait keeps the session open.
+                waits = [asyncio.ensure_future(client.wait(secrets.token_hex(8))) for _ in range(2)]
+                for _ in waits:
+                    await asyncio.to_thread(polled.acquire)
+                [session] = client._calls.nodes._sessions[URLS[0]]._open[os.getpid()][1]
+                waits[0].cancel()
+                # Shorter than a poll, which would end by itself.
+                end = time.monotonic() + 15
+                while len(session.held) > 1 and time.monotonic() < end:  # noqa: ASYNC110
+                    await asyncio.sleep(0.01)
+                self.assertEqual(len(session.held), 1)
+                waits[1].cancel()
+
+        with sessions_only() as polled:
+            asyncio.run(main(polled))
