@@ -62,7 +62,7 @@ export interface CliIo {
   readonly startNode: (config: NodeConfig) => Promise<StoppableNode>;
   /** Rejects if `startNode` would reject the configuration. Doesn't start a node. */
   readonly checkStart: (config: NodeConfig) => Promise<void>;
-  /** Registers a handler for a signal, replacing the default action of exiting. */
+  /** Registers a handler for a signal, replacing the default action of exiting. `StopSignals` drops copies. */
   readonly onSignal: (signal: StopSignal, handler: () => void) => void;
   /** Resolves after `ms` milliseconds, or as soon as `signal` aborts. Keeps the process alive while waiting. */
   readonly pause: (ms: number, signal: AbortSignal) => Promise<void>;
@@ -70,24 +70,9 @@ export interface CliIo {
   readonly exit: (code: number) => void;
 }
 
-/**
- * Under npm, Ctrl-C arrives twice: once from the terminal and once forwarded by npm. Signals within this many
- * milliseconds count as one.
- */
-const COPY_MS = 1000;
-
-/** Calls `handler` for each stop signal, ignoring duplicates forwarded by npm. */
+/** Calls `handler` for each stop signal. */
 export function onEachSignal(io: CliIo, handler: (signal: StopSignal) => void): void {
-  const copyMs = io.env['npm_lifecycle_event'] === undefined ? 0 : COPY_MS;
-  let heardMs = Number.NEGATIVE_INFINITY;
-  for (const signal of Object.keys(SIGNAL_EXIT) as StopSignal[]) {
-    io.onSignal(signal, () => {
-      const nowMs = performance.now();
-      if (nowMs - heardMs < copyMs) return;
-      heardMs = nowMs;
-      handler(signal);
-    });
-  }
+  for (const signal of Object.keys(SIGNAL_EXIT) as StopSignal[]) io.onSignal(signal, () => handler(signal));
 }
 
 /**

@@ -6,6 +6,7 @@ import { isatty } from 'node:tty';
 import { createHttpRequest, createHttpStreams } from '../network/requests/http.js';
 import { standardError } from '../runtime/standard-error.js';
 import { type CliIo, type CliOutput, endOnSignal, type Input } from './io.js';
+import { StopSignals } from './stop-signals.js';
 
 /** Resolves on the first signal. A second signal exits the process. */
 export function firstSignal(io: CliIo): Promise<void> {
@@ -118,7 +119,9 @@ function letGoOfClosedTerminals(): void {
 /** Returns the `CliIo` of the real process. stdin is opened lazily. */
 export function processIo(): CliIo {
   process.on('exit', letGoOfClosedTerminals);
-  whenNpmIsGone(process.env, () => process.kill(process.pid, 'SIGTERM'));
+  const signals = new StopSignals(process);
+  // If we have had a signal, it has probably ended npm too.
+  whenNpmIsGone(process.env, () => signals.hasArrived || process.kill(process.pid, 'SIGTERM'));
   return {
     stdout: outputOf(process.stdout),
     // A Windows console decodes raw writes with its code page, which is rarely UTF-8, so use the TTY stream there.
@@ -143,7 +146,8 @@ export function processIo(): CliIo {
       // Node.js undoes the effect of nohup, so we ignore SIGHUP ourselves if there is no terminal. Windows is the
       // exception: it kills the process a few seconds after its window closes anyway.
       const isIgnored = signal === 'SIGHUP' && TERMINALS.length === 0 && process.platform !== 'win32';
-      process.on(signal, isIgnored ? () => undefined : handler);
+      if (isIgnored) process.on(signal, () => undefined);
+      else signals.on(signal, handler);
     },
     pause: (ms, signal) => sleep(ms, undefined, { signal }).catch(() => undefined),
     exit: (code) => process.exit(code),

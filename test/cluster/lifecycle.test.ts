@@ -62,8 +62,17 @@ describe('lifecycle', () => {
     await eventually(async () => (await node.metric('repram_bodies_held_bytes')) === 4, 'the upload to start');
     node.signal('SIGTERM');
     await eventually(() => node.log.includes('draining'), 'draining');
+    // Signals within half a second count as one, so repeat it.
+    const repeat = setInterval(() => node.signal('SIGTERM'), 100);
+    expect(await node.exited().finally(() => clearInterval(repeat))).toBe(143);
+  });
+
+  it('two signals at once count as one, so the node finishes its drain', async () => {
+    fresh();
+    const node = await cluster.add('twice', await freePort()).start();
+    node.signal('SIGINT');
     node.signal('SIGTERM');
-    expect(await node.exited()).toBe(143);
+    expect([await node.exited(), node.log]).toEqual([0, expect.stringContaining('stopped')]);
   });
 
   it('a node exits with 69 and explains why if its port is in use', async () => {

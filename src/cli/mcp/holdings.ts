@@ -14,13 +14,15 @@ interface Holding extends Pick<ToolCall, 'args' | 'context'> {
 
 const TRACKED = /^repram_(lock|renew_lock|unlock|take_task|renew_task|finish_task)$/;
 
+const subjectOf = ({ args }: Pick<ToolCall, 'args'>): unknown => args['key'] ?? args['lease_id'];
+
 /** Remembers the locks and tasks that this process has taken or renewed, for `mcp --release-on-exit`. */
 export class Holdings {
   readonly #run: Runner;
   /** An entry ends with its lock or lease, so the cluster's storage bounds this table. */
   readonly #held = new Map<string, { readonly holding: Holding; readonly expiry: NodeJS.Timeout }>();
-  /** The running calls that may change `#held`. */
-  readonly #changing = new Set<Promise<ToolAnswer>>();
+  /** The running calls that may change `#held`, with their subjects. */
+  readonly #changing = new Map<Promise<ToolAnswer>, unknown>();
 
   constructor(run: Runner) {
     this.#run = run;
@@ -31,7 +33,7 @@ export class Holdings {
     const running: Promise<ToolAnswer> = this.#run(call)
       .then((answer) => this.#record(call, answer))
       .finally(() => this.#changing.delete(running));
-    this.#changing.add(running);
+    this.#changing.set(running, subjectOf(call));
     return running;
   };
 
@@ -59,10 +61,18 @@ export class Holdings {
       const tool = TOOLS[name] as ToolCall['tool'];
       return this.run({ name, tool, args: tool.check(args), context: { ...context, signal } });
     };
+    const tried = new Set<Holding>();
+    const giveBackAll = (except: readonly unknown[]): Promise<unknown> => {
+      const due = [...this.#held.values()]
+        .map(({ holding }) => holding)
+        .filter((holding) => !tried.has(holding) && !except.includes(subjectOf(holding)));
+      for (const holding of due) tried.add(holding);
+      return Promise.allSettled(due.map(giveBack));
+    };
     // A task that is being finished must not go back to its queue, and a call that waits may still get something.
-    const releasing = Promise.allSettled(this.#changing).then(() =>
-      Promise.allSettled([...this.#held.values()].map(({ holding }) => giveBack(holding))),
-    );
+    // Everything else goes first, because some apps kill us after half a second.
+    const later = Promise.allSettled(this.#changing.keys()).then(() => giveBackAll([]));
+    const releasing = Promise.all([giveBackAll([...this.#changing.values()]), later]);
     await unlessAborted(releasing, signal).catch(() => undefined);
     return this.#held.size;
   }

@@ -103,6 +103,8 @@ test('a task that is being finished does not go back, and a failed release is co
   await holdings.run({ name: 'repram_lock', args: { key: 'k' } });
   void holdings.run({ name: 'repram_finish_task', args: { queue: 'q', id: 'a', lease_id: 'lease' } });
   const left = holdings.release();
+  // The lock doesn't wait for that call.
+  expect(runner.mock.lastCall?.[0].name).toBe('repram_unlock');
   finish({ finished: true });
   expect(await left).toBe(1);
   expect(runner.mock.calls.slice(3).map(([{ name }]) => name)).toEqual(['repram_unlock']);

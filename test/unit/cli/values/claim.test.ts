@@ -134,13 +134,6 @@ describe('claim', () => {
     expect([ran.code, process.listenerCount(signal)]).toEqual([128 + constants.signals[signal], listeners]);
   });
 
-  test('forwards a signal only once if npm sends a duplicate', async () => {
-    const { sent } = watchKills();
-    const twice = (world: FakeWorld) => [world.signal('SIGINT'), world.signal('SIGINT')];
-    await running(giving().client, '', twice, { npm_lifecycle_event: 'npx' });
-    expect(sent()).toEqual(['SIGINT']);
-  });
-
   test('keeps the claim while the command runs, even without permission to signal it', async () => {
     const { client, released } = giving();
     const { kill } = watchKills();
