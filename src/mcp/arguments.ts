@@ -28,8 +28,8 @@ export function converted(name: string, value: unknown, type: unknown): unknown 
   const isScalar = typeof value === 'string' || typeof value === 'number';
   if (type === 'boolean' && isScalar) return BOOLEANS.get(String(value).trim().toLowerCase()) ?? value;
   if (type !== 'string' || typeof value === 'string' || isLeftEmpty(name, value)) return value;
-  // JSON.parse has already rounded a larger integer, so its text would differ from what the model sent.
-  if (Number.isInteger(value)) return Number.isSafeInteger(value) ? String(value) : value;
+  // `parseMessage` has turned long numbers into text already.
+  if (Number.isSafeInteger(value)) return String(value);
   return ANY_JSON.includes(name) ? JSON.stringify(value) : value;
 }
 

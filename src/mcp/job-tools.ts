@@ -166,11 +166,12 @@ const finishTask = tool(
     const as = postpone ? 'POSTPONE' : verdict;
     if (delay_seconds > 0 && as === 'DONE') throw new BadUsage('delay_seconds requires retry or postpone');
     const delay = as === 'DONE' ? undefined : delayText('delay_seconds', delay_seconds);
-    return endingOf(await notes.queue(queue).finish({ as, id, leaseId, delay, result, error, setAside, signal }));
+    const state = await notes.queue(queue).finish({ as, id, leaseId, delay, result, error, setAside, signal });
+    return endingOf(state === 'queued' && delay_seconds > 0 ? 'delayed' : state);
   },
 );
 
-function endingOf(state: Finish): ToolAnswer {
+function endingOf(state: Finish | 'delayed'): ToolAnswer {
   if (state === 'unsure') return { finished: 'unknown', reason: REASONS.unsure };
   const isLost = state === 'lost' || state === 'cancelled' || state === 'time_limit';
   return isLost ? { finished: false, reason: REASONS[state] } : { finished: true, state };

@@ -5,7 +5,7 @@ import type { Contact } from '../../mcp/contact.js';
 import type { McpCaller, McpHttp } from '../../mcp/http-handler.js';
 import { shownToken } from '../../network/http/admin-access.js';
 import type { BodyReader } from '../../network/http/bodies.js';
-import { hasTooManyValues, MAX_MESSAGE_BYTES, TOO_MANY_VALUES } from '../../network/http/mcp-limits.js';
+import { MAX_MESSAGE_BYTES, parseMessage, TOO_MANY_VALUES } from '../../network/http/mcp-message.js';
 import { BASE_HEADERS, pairsOf, reply, replyText } from '../../network/http/replies.js';
 import type { Log } from '../../ports/ports.js';
 import type { CallCounts } from '../calls/call-counts.js';
@@ -74,12 +74,10 @@ export class McpRoutes {
     const maxBytes = Math.min(MAX_MESSAGE_BYTES, bodies.largestBytes);
     const body = await bodies.read(req, maxBytes, 'clients');
     if (!body.ok) return replyToBadBody(req, res, body.reason, maxBytes);
-    if (hasTooManyValues(body.bytes)) return replyText(req, res, 413, TOO_MANY_VALUES);
-    try {
-      return JSON.parse(Buffer.from(body.bytes).toString());
-    } catch {
-      return reply(req, res, 400, Buffer.from(NO_JSON), ['Content-Type', 'application/json']);
-    }
+    const parsed = parseMessage(body.bytes);
+    if (parsed === 'too large') return replyText(req, res, 413, TOO_MANY_VALUES);
+    if (parsed === 'invalid') return reply(req, res, 400, Buffer.from(NO_JSON), ['Content-Type', 'application/json']);
+    return parsed.json;
   }
 
   /** A forgotten client closes its connections once they are idle. */

@@ -7,7 +7,7 @@ import {
   type Transport,
 } from '@modelcontextprotocol/server';
 import { withoutEmptyFields } from '../../mcp/placeholders.js';
-import { hasTooManyValues, MAX_MESSAGE_BYTES, TOO_MANY_VALUES } from '../../network/http/mcp-limits.js';
+import { MAX_MESSAGE_BYTES, parseMessage, TOO_MANY_VALUES } from '../../network/http/mcp-message.js';
 import type { CliIo } from '../io.js';
 
 /** How long to keep answering pending calls after stdin closes, in milliseconds. The client may already be gone. */
@@ -102,16 +102,17 @@ export class LineTransport implements Transport {
     this.#queued.clear();
   }
 
-  async #take(line: string | undefined): Promise<void> {
+  async #take(line: Buffer | undefined): Promise<void> {
     if (line === undefined)
       return this.#refuse(
         ProtocolErrorCode.InvalidRequest,
         `message too large: the limit is ${MAX_MESSAGE_BYTES} bytes`,
       );
-    if (line.trim() === '') return;
-    if (hasTooManyValues(Buffer.from(line))) return this.#refuse(ProtocolErrorCode.InvalidRequest, TOO_MANY_VALUES);
-    const json = parsed(line);
-    if (json === undefined) return this.#refuse(ProtocolErrorCode.ParseError, 'invalid JSON');
+    const parsed = parseMessage(line);
+    if (parsed === 'too large') return this.#refuse(ProtocolErrorCode.InvalidRequest, TOO_MANY_VALUES);
+    if (parsed === 'invalid')
+      return line.toString().trim() === '' ? undefined : this.#refuse(ProtocolErrorCode.ParseError, 'invalid JSON');
+    const { json } = parsed;
     if (Array.isArray(json)) return this.#takeBatch(json, line.length);
     const message = messageIn(json);
     return message === undefined ? this.#write(invalid(json)) : this.#pass(message, line.length);
@@ -180,14 +181,6 @@ export class LineTransport implements Transport {
   }
 }
 
-function parsed(line: string): unknown {
-  try {
-    return JSON.parse(line);
-  } catch {
-    return undefined;
-  }
-}
-
 function messageIn(json: unknown): JSONRPCMessage | undefined {
   try {
     return parseJSONRPCMessage(withoutEmptyFields(json));
@@ -204,9 +197,7 @@ function invalid(json: unknown): JSONRPCMessage {
 }
 
 /** Splits a stream into lines. A line longer than `maxBytes` is discarded and yields `undefined`. */
-async function* linesOf(source: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<string | undefined> {
-  // Drops the byte order mark that PowerShell prepends.
-  const decoder = new TextDecoder();
+async function* linesOf(source: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<Buffer | undefined> {
   let parts: Uint8Array[] = [];
   let length = 0;
   const add = (part: Uint8Array): void => {
@@ -218,10 +209,10 @@ async function* linesOf(source: AsyncIterable<Uint8Array>, maxBytes: number): As
     let from = 0;
     for (let at = chunk.indexOf(NEWLINE); at >= 0; at = chunk.indexOf(NEWLINE, from)) {
       add(chunk.subarray(from, at));
-      yield length > maxBytes ? undefined : decoder.decode(Buffer.concat(parts));
+      yield length > maxBytes ? undefined : Buffer.concat(parts);
       [parts, length, from] = [[], 0, at + 1];
     }
     add(chunk.subarray(from));
   }
-  if (length > 0) yield length > maxBytes ? undefined : decoder.decode(Buffer.concat(parts));
+  if (length > 0) yield length > maxBytes ? undefined : Buffer.concat(parts);
 }

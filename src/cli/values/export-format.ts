@@ -6,12 +6,16 @@ import { RepramError } from '../../basics/error.js';
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../basics/limits.js';
 import { counted, jsonLine, markedEncoding } from '../../runtime/text.js';
 import { type JsonObject, parseJsonText } from '../../wire/fields.js';
+import { isJsonWithin } from '../../wire/json-scan.js';
 
 const FORMAT = 'repram-export';
 const VERSION = 1;
 
 /** JSON escapes can triple the size of a text. */
 const MAX_LINE_LENGTH = 4 * MAX_VALUE_BYTES;
+
+/** Our lines have five JSON values. The rest is room for unknown fields. */
+const MAX_LINE_VALUES = 10_000;
 
 const TIME_WITH_ZONE = /^\d{4}-\d\d-\d\d[T ][\d:.]+(Z|[+-]\d\d:?\d\d)$/;
 
@@ -88,7 +92,7 @@ export async function* readExport(
         line++;
         continue;
       }
-      const fields = parseJsonText(text, Number.POSITIVE_INFINITY);
+      const fields = fieldsIn(text);
       if (part === 'end') throw new BadLine('unexpected text after the end line; import one export at a time');
       if (part === 'header') {
         onHeader(headerIn(fields));
@@ -140,6 +144,12 @@ async function* linesOf(texts: AsyncIterable<string>): AsyncGenerator<string> {
     if (rest.length > MAX_LINE_LENGTH) throw new BadLine('the line is too long for any value, so it is damaged');
   }
   if (rest !== '') yield rest;
+}
+
+function fieldsIn(text: string): JsonObject | undefined {
+  if (text.length > MAX_LINE_VALUES && !isJsonWithin(Buffer.from(text), MAX_LINE_VALUES))
+    throw new BadLine('the JSON is too deep or has too many values, so this is not a line of an export');
+  return parseJsonText(text, Number.POSITIVE_INFINITY);
 }
 
 function headerIn({ format, version, exported_at: time, enclave }: JsonObject = {}): ExportHeader {

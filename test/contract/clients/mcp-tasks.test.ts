@@ -28,7 +28,8 @@ test.each([
   [{ result: {}, retry: true }, 'queued', { state: 'waiting', error: expect.stringContaining('no message') }],
   [{ result: false, postpone: true }, 'queued', { state: 'waiting', attempts: 0 }],
   [{ error: 'no', set_aside: true }, 'set_aside', { state: 'set_aside', error: 'no' }],
-  [{ postpone: true, delay_seconds: 60 }, 'queued', { state: 'delayed', attempts: 0 }],
+  [{ postpone: true, delay_seconds: 60 }, 'delayed', { state: 'delayed', attempts: 0 }],
+  [{ retry: true, delay_seconds: 60 }, 'delayed', { state: 'delayed', attempts: 1 }],
 ])('the producer sees that an agent finished with %j', async (args, state, seen) => {
   const { name, held } = await taken();
   expect(await call('finish_task', { ...held, ...args })).toEqual({ finished: true, state });

@@ -131,6 +131,25 @@ test('a message with too many JSON values is rejected, but a string may hold any
   expect((await ask(node.port, 'GET', '/v1/data/brackets')).body.toString()).toBe(call.arguments.data);
 });
 
+const storing = (data: string) =>
+  `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"repram_store","arguments":{"key":"k","data":${data},"ttl_seconds":600.00000000000000001}}}`;
+
+test('a note keeps the digits of its numbers', async () => {
+  const node = await nodes.start({});
+  const notes = ['4611686018427388123', '{"a":[-4611686018427388123,"1e999\\"",1.000000000000000001,1e999,2]}'];
+  for (const data of [...notes, '6.02e+23', `${'['.repeat(990)}1e-999${']'.repeat(990)}`]) {
+    await ask(node.port, 'POST', '/mcp', { headers: HEADERS, body: storing(data) });
+    expect((await ask(node.port, 'GET', '/v1/data/k')).body.toString()).toBe(data);
+  }
+});
+
+test('a message that is too deep or not UTF-8 is rejected', async () => {
+  const node = await nodes.start({});
+  const post = (body: string | Buffer) => ask(node.port, 'POST', '/mcp', { headers: HEADERS, body });
+  expect(await post(storing('['.repeat(10_000) + ']'.repeat(10_000)))).toMatchObject({ status: 413 });
+  expect(await post(Buffer.from(storing('"müller"'), 'latin1'))).toMatchObject({ status: 400 });
+});
+
 test('cross-origin requests are rejected, whichever host name they use', async () => {
   const node = await nodes.start({});
   const own = `127.0.0.1:${node.port}`;

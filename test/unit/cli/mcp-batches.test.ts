@@ -42,3 +42,18 @@ test('reads pings and cancellations while tool calls queue, and never starts a c
   expect(await converse(lines, started)).toEqual([answer(500)]);
   expect(started).toEqual(ids.filter((id) => id !== 100));
 });
+
+test('each call of a batch keeps the digits of its long numbers', async () => {
+  const call = (id: number, data: string) =>
+    `{"jsonrpc":"2.0","id":${id},"method":"tools/call","params":{"arguments":{"data":${data}}}}`;
+  const stdin = [Buffer.from(`\ufeff[${call(1, '[1]')},${call(2, '{"é": 4611686018427388123}')}]\n`)];
+  const transport = new LineTransport({ stdin, stdout: { write: async () => undefined } }, Promise.resolve());
+  const data: unknown[] = [];
+  transport.onmessage = ({ id, params }) => {
+    data.push(params.arguments.data);
+    void transport.send(answer(id));
+  };
+  await transport.start();
+  await transport.ended;
+  expect(data).toEqual([[1], '{"é":4611686018427388123}']);
+});

@@ -69,3 +69,10 @@ test('limits the length of a line', async () => {
 test('reads the example in the manual', async () => {
   expect(await read(/```jsonl([^`]+)/.exec(readFileSync('docs/operate/export.md', 'utf8'))?.[1] ?? '')).toHaveLength(2);
 });
+
+test('refuses deep JSON without parsing it, but a value may hold any number of brackets', async () => {
+  const deep = '['.repeat(100_000) + ']'.repeat(100_000);
+  await expect(read(`${headerLine(0)}{"new":${deep}}\n`)).rejects.toThrow('line 2: the JSON is too deep');
+  const value = { key: 'k', bytes: Buffer.from(`"${deep}`), expiresAtMs: 0 };
+  expect((await read(headerLine(0) + valueLine(value) + endLine(1)))[0]?.bytes).toHaveLength(200_001);
+});
