@@ -81,6 +81,37 @@ export interface WatchFlags extends ClientFlags {
   readonly kinds?: readonly NodeEventKind[];
 }
 
+/**
+ * Each node numbers its own events, so a stream can't resume on another node. We report a gap, and show what the new
+ * node has recorded since our last event. That includes the end of the old node.
+ */
+class Moves {
+  #last: StreamEvent | undefined;
+  #isMoving = false;
+  /** The replay is skipped up to this time. */
+  #seenUntil = '';
+
+  /** Returns the id to start from on the new node. */
+  begin(): number | undefined {
+    this.#isMoving = this.#last !== undefined;
+    return this.#isMoving ? 0 : undefined;
+  }
+
+  shown(event: StreamEvent): readonly StreamEvent[] {
+    const { id, at, kind } = event;
+    if (this.#isMoving && this.#last !== undefined) {
+      // The new node's clock may be behind, and live events must never be skipped.
+      [this.#isMoving, this.#seenUntil] = [false, at < this.#last.at ? at : this.#last.at];
+      return [event, { id, at, kind: 'gap', after: this.#last.id }];
+    }
+    // A resumed stream greets us before it replays what we have missed.
+    if (kind === 'hello' || kind === 'gap') this.#last ??= event;
+    else if (at < this.#seenUntil) return [];
+    else [this.#last, this.#seenUntil] = [event, ''];
+    return [event];
+  }
+}
+
 const RETRY = { baseMs: 500, capMs: 10_000 } as const;
 
 /**
@@ -97,14 +128,15 @@ export async function runWatch(io: CliIo, { kinds, ...flags }: WatchFlags): Prom
   /** Id of the last event received. A reconnect resumes from there. */
   let lastId: number | undefined;
   let hasConnected = false;
+  const moves = new Moves();
   /** Number of failures since the last event. `reported` keeps the same error from being printed repeatedly. */
   let failures = 0;
   let reported: string | undefined;
   const chooseNode = async (): Promise<void> => {
     if (clients.length === 1) return;
     const reached = await Promise.race([reach(io, clients, (node) => node.topology()), stopped]);
-    // Each node numbers its own events, so a stream can't resume on another node.
-    if (reached !== undefined && reached.clients[0] !== clients[0]) [clients, lastId] = [reached.clients, undefined];
+    if (reached !== undefined && reached.clients[0] !== clients[0])
+      [clients, lastId] = [reached.clients, moves.begin()];
   };
   const follow = async (): Promise<string> => {
     try {
@@ -113,7 +145,7 @@ export async function runWatch(io: CliIo, { kinds, ...flags }: WatchFlags): Prom
       for await (const event of client.events({ signal, since: lastId, ...(kinds && { kinds }) })) {
         [lastId, hasConnected] = [event.id, true];
         [failures, reported] = [0, undefined];
-        await io.stdout.write(lineOf(event));
+        await io.stdout.write(moves.shown(event).map(lineOf).join(''));
         if (io.stdout.isClosed) ended.abort();
         if (signal.aborted) break;
       }

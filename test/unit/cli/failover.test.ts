@@ -99,25 +99,35 @@ test.each(CHANGES)('%s sends its change once, even if the answer is lost', async
   expect([code, stderr]).toEqual([5, expect.stringContaining(NOTICE)]);
 });
 
-test('watch resumes on the same node, and starts afresh on another', async () => {
-  async function* hello(): AsyncGenerator<Uint8Array> {
-    const event = { id: 7, kind: 'hello', at: '2026-01-01T00:00:00.000Z', node_id: 'a', members: [] };
-    yield Buffer.from(`data: ${JSON.stringify(event)}\n\n`);
+test('watch resumes on the same node, and on another reports a gap and what it has missed', async () => {
+  const at = (second: number) => `2026-01-01T00:00:0${second}.000Z`;
+  const hello = (id: number, second: number) => ({ id, kind: 'hello', at: at(second), node_id: 'a', members: [] });
+  const evicted = (id: number, second: number, name: string) => {
+    const member = { id: name, address: '::1', http_port: 81, enclave: 'e', state: 'dead' };
+    return { id, kind: 'evicted', at: at(second), member };
+  };
+  async function* events(origin: string): AsyncGenerator<Uint8Array> {
+    const sent = origin === A ? [hello(7, 2)] : [hello(0, 5), evicted(1, 1, 'old'), evicted(2, 3, 'a')];
+    for (const event of sent) yield Buffer.from(`data: ${JSON.stringify(event)}\n\n`);
+    if (origin === B) world.signal('SIGINT');
   }
   const up = jsonAnswer(STATUS);
   const world: FakeWorld = new FakeWorld({
     env,
     answer: script({ [`${A} GET /v1/topology`]: [up, up, failing('ECONNREFUSED')], 'GET /v1/topology': [up] }),
-    stream: ({ origin }) => {
-      if (origin === B) world.signal('SIGINT');
-      return { ...answer(200), body: hello() };
-    },
+    stream: ({ origin }) => ({ ...answer(200), body: events(origin) }),
   });
-  const { streamCalls, stderr } = await world.run('watch');
+  const { streamCalls, stdout, stderr } = await world.run('watch');
+  const lines = stdout.trimEnd().split('\n');
+  expect(lines.slice(2).map((line) => JSON.parse(line))).toEqual([
+    hello(0, 5),
+    { id: 0, at: at(5), kind: 'gap', after: 7 },
+    evicted(2, 3, 'a'),
+  ]);
   expect(streamCalls.map(({ origin, path }) => origin + path)).toEqual([
     `${A}/v1/events`,
     `${A}/v1/events?since=7`,
-    `${B}/v1/events`,
+    `${B}/v1/events?since=0`,
   ]);
   expect(stderr).toContain(NOTICE);
 });
