@@ -11,8 +11,10 @@ import { type CliIo, say } from '../io.js';
 interface Setting {
   readonly variable: string;
   readonly flag?: string;
-  readonly kind: 'text' | 'path' | 'paths' | 'secret';
+  readonly kind: 'text' | 'path' | 'paths' | 'proxy' | 'secret';
 }
+
+const named = (kind: Setting['kind'], ...names: string[]): Setting[] => names.map((variable) => ({ variable, kind }));
 
 const SETTINGS: readonly Setting[] = [
   { variable: URL_VARIABLE, kind: 'text' },
@@ -20,6 +22,10 @@ const SETTINGS: readonly Setting[] = [
   { variable: CONFIG_VARIABLE, flag: 'config', kind: 'path' },
   { variable: SECRET_VARIABLE, kind: 'secret' },
   { variable: SECRET_FILE_VARIABLE, kind: 'path' },
+  // Apps pass on only a few variables, such as PATH and HOME.
+  ...named('path', 'NODE_EXTRA_CA_CERTS', 'SSL_CERT_FILE'),
+  ...named('text', 'NODE_USE_SYSTEM_CA', 'SSL_CERT_DIR', 'NODE_USE_ENV_PROXY', 'NO_PROXY', 'no_proxy'),
+  ...named('proxy', 'HTTPS_PROXY', 'https_proxy', 'HTTP_PROXY', 'http_proxy'),
   ...SETTING_NAMES.map((name): Setting => {
     const option = OPTIONS[name];
     const { completion, isList } = option.type;
@@ -31,7 +37,7 @@ const SETTINGS: readonly Setting[] = [
 
 /** A desktop app starts its servers in another directory. */
 function absolute(text: string, { kind }: Setting): string {
-  if (kind === 'text') return text;
+  if (kind === 'text' || kind === 'proxy') return text;
   return (kind === 'paths' ? itemsOf(text) : [text]).map((path) => resolve(path)).join();
 }
 
@@ -46,7 +52,8 @@ export async function printClientConfig(
     const { variable, flag = '', kind } = setting;
     const text = String(flags[flag] ?? variableText(io.env, variable) ?? '');
     if (text === '') continue;
-    if (kind === 'secret') await say(io, `left out ${variable}, because it is a secret; add it to "env" yourself`);
+    const isSecret = kind === 'secret' || (kind === 'proxy' && text.includes('@'));
+    if (isSecret) await say(io, `left out ${variable}, because it is a secret; add it to "env" yourself`);
     else env[variable] = absolute(text, setting);
   }
   const program = realpathSync(process.argv[1] ?? '');

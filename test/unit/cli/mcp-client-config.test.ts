@@ -39,3 +39,11 @@ test('only a node that peers would dial is told to choose a reachable host', asy
   expect(member.stderr).toContain('cannot reach');
   expect((await run({ env }, 'mcp', '--print-config')).stderr).toBe('');
 });
+
+test('the entry keeps the variables for a CA and a proxy, unless they have a password', async () => {
+  const kept = { NODE_USE_ENV_PROXY: '1', https_proxy: 'http://proxy:3128', NO_PROXY: '.corp' };
+  const { stdout, stderr } = await print({ ...kept, NODE_EXTRA_CA_CERTS: 'ca.crt', HTTP_PROXY: 'ada:hunter2@proxy' });
+  expect(JSON.parse(stdout).mcpServers.repram.env).toEqual({ ...kept, NODE_EXTRA_CA_CERTS: resolve('ca.crt') });
+  expect(stderr).toContain('left out HTTP_PROXY');
+  expect(stderr).not.toContain('hunter2');
+});
