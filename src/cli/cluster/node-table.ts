@@ -1,6 +1,8 @@
 import type { ClusterNode } from '../../api/client/answers.js';
+import { listed } from '../../basics/text.js';
 import { sizeText } from '../../operations/migration/progress.js';
 import { DEFAULT_ENCLAVE } from '../../wire/fields.js';
+import { type CliOutput, renderTable } from '../io.js';
 import type { TableColumn, TableRows } from '../table.js';
 import { agoText } from './durations.js';
 import { addressOf, roleText } from './status.js';
@@ -79,4 +81,16 @@ export function nodeTable(nodes: readonly ClusterNode[], isTty: boolean): [reado
     columns.map(({ cell, piped }) => (!isTty && piped ? piped(node) : cell(node, withVoters))),
   );
   return [columns, rows];
+}
+
+/** `nodes show` lists all of a node's children. */
+const MAX_NAMED = 20;
+
+/** Names the attached nodes below the table, which has no room for them. */
+export function attachedLines(output: CliOutput, nodes: readonly ClusterNode[]): string {
+  const rows = nodes.flatMap(({ id, children = [] }) => {
+    const names = children.toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+    return names.length === 0 ? [] : [[`attached to ${id}`, listed(names, MAX_NAMED)]];
+  });
+  return rows.length === 0 ? '' : `\n${renderTable(output, undefined, rows)}`;
 }

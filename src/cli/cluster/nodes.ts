@@ -7,7 +7,7 @@ import { type ClientFlags, MAX_TIMEOUT_MS, print } from '../client-options.js';
 import { AdminRefusal, EXIT, isTransient, reportError, statusOf } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
 import { type ChangeFlags, type FollowOptions, follow, followDrain, hasExited, report } from './following.js';
-import { nodeTable, stateText } from './node-table.js';
+import { attachedLines, nodeTable, stateText } from './node-table.js';
 import {
   clientsForChange,
   FORCE_HINT,
@@ -28,7 +28,9 @@ function inOrder(a: ClusterNode, b: ClusterNode): number {
 export async function runNodesLs(io: CliIo, flags: ClientFlags): Promise<number> {
   const nodes = await askAny(operatorClients(io, flags), (client) => client.nodes());
   const sorted = [...nodes.slice(0, 1), ...nodes.slice(1).sort(inOrder)];
-  return print(io, flags, { nodes }, ...nodeTable(sorted, io.stdout.isTty));
+  await print(io, flags, { nodes }, ...nodeTable(sorted, io.stdout.isTty));
+  if (io.stdout.isTty && !flags.json) await io.stdout.write(attachedLines(io.stdout, sorted));
+  return EXIT.ok;
 }
 
 /** `nodes show`: prints the details of one node. */

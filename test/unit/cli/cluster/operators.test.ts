@@ -41,6 +41,8 @@ describe('nodes', () => {
       'a      10.0.0.1:8080  default  alive  this node  -         -         -',
       'b\\x1b  [::1]:1        e        dead   3 min ago  attached  2         1.2.3',
       '',
+      'attached to b\\x1b  x and y',
+      '',
     ]);
     const { stdout } = await run(world, 'nodes', 'ls');
     expect(stdout).toContain('b\\x1b\t[::1]:1\te\tdead\t3 min ago\ttransient\t2\t1.2.3\t-\t-\n');
