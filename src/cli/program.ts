@@ -4,6 +4,7 @@ import { withoutSecrets } from '../client/http-api.js';
 import { didYouMean } from '../config/similar-names.js';
 import { quoted } from '../runtime/text.js';
 import { VERSION } from '../runtime/version.js';
+import { checkEncoding } from './argument-encoding.js';
 import { asksForVersion, checkDashedWords } from './dashed-words.js';
 import { EXIT, reportError } from './errors.js';
 import { commandNamed, nodeOptionsOf } from './help/help.js';
@@ -142,6 +143,7 @@ function wantsJson(args: readonly string[]): boolean {
 }
 
 async function runCommand(args: readonly string[], io: CliIo): Promise<number> {
+  checkEncoding(args, io.env);
   let code: number = EXIT.ok;
   const program = await programFor(args, io, (result) => {
     code = result;

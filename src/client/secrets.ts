@@ -1,4 +1,5 @@
 // Finds and checks the secrets that encrypt values. No error message here includes a secret.
+import { readSmallFile, type SyncFiles } from '../basics/small-file.js';
 import { BadUsage } from './errors.js';
 import { SECRET_FILE_VARIABLE, SECRET_PREFIX, SECRET_VARIABLE } from './http-api.js';
 
@@ -64,7 +65,7 @@ function parseSecrets(source: string, text: string): readonly string[] {
 }
 
 interface FileAccess {
-  readonly process?: { getBuiltinModule?(name: 'node:fs'): { readFileSync(path: string): Uint8Array } };
+  readonly process?: { getBuiltinModule?(name: 'node:fs'): SyncFiles };
 }
 
 /** Loads `node:fs` without an import, because this module also runs in browsers. */
@@ -75,8 +76,9 @@ function readSecretFile(path: string): string {
   if (files === undefined) throw new BadUsage(`${problem} on this platform; set ${SECRET_VARIABLE} instead`);
   let bytes: Uint8Array;
   try {
-    bytes = files.readFileSync(path.trim().replace(/^(["'])(.*)\1$/, '$2'));
+    bytes = readSmallFile(files, path.trim().replace(/^(["'])(.*)\1$/, '$2'));
   } catch (error) {
+    if (error instanceof RangeError) throw new BadUsage(`${problem}: ${error.message}`);
     const { name, code = name } = error as Error & { code?: string };
     throw new BadUsage(`${problem}: ${code === 'ENOENT' ? 'no such file' : code}`);
   }

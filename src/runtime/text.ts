@@ -1,7 +1,8 @@
-import { readFileSync } from 'node:fs';
+import { closeSync, openSync, readSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import type * as whatwgEncoding from 'whatwg-encoding';
 import { errorText, RepramError } from '../basics/error.js';
+import { readSmallFile } from '../basics/small-file.js';
 import { binaryKind } from './openssl.js';
 
 /** The result of parsing a text. `detail` says which part is invalid, unless that is obvious. */
@@ -68,9 +69,9 @@ export function decodeText(bytes: Uint8Array, path = 'FILE'): Parsed<string> {
   return refuse(binaryKind(Buffer.from(bytes), path) ?? 'not UTF-8 text; save the file as UTF-8');
 }
 
-/** Reads a text file with `decodeText`. Throws on I/O errors and on an unsupported encoding. */
+/** Reads a text file with `decodeText`. Throws on I/O errors, a huge file and an unsupported encoding. */
 export function readTextFile(path: string): string {
-  const text = decodeText(readFileSync(path), path);
+  const text = decodeText(readSmallFile({ openSync, readSync, closeSync }, path), path);
   if (text.ok) return text.value;
   throw new RepramError('BAD_USAGE', text.detail ?? 'not a text file');
 }

@@ -33,6 +33,9 @@ class Secrets(unittest.TestCase):
             for encoding in ("utf-8", "utf-16-le"):
                 file.write_bytes(f"\ufeff{SECRET}\r\n# old\r'{OTHER_SECRET}'\n".encode(encoding))
                 self.assertEqual(self.found_in(REPRAM_VALUE_SECRET_FILE=f' "{file}" '), both)
+            file.write_text(SECRET.ljust(4 * 1024 * 1024 + 1))
+            with self.assertRaisesRegex(repram.BadUsage, "larger than 4 MiB"):
+                self.found_in(REPRAM_VALUE_SECRET_FILE=str(file))
 
     def test_explains_an_invalid_secret_without_showing_it(self):
         text, file = "REPRAM_VALUE_SECRET", "REPRAM_VALUE_SECRET_FILE"

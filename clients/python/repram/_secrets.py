@@ -14,6 +14,7 @@ SECRET_VARIABLE = "REPRAM_VALUE_SECRET"
 _SECRET_FILE_VARIABLE = "REPRAM_VALUE_SECRET_FILE"
 SECRET_PREFIX = "repram-secret-"
 _SECRET = re.compile(SECRET_PREFIX + "[0-9a-f]{64}")
+_MAX_FILE_BYTES = 4 * 1024 * 1024
 _HOW_TO_CREATE = "create one with: npx repram-node secret"
 
 # JavaScript's white space, so that both clients accept the same files. It includes the byte order mark.
@@ -69,10 +70,12 @@ def _parse_secrets(source: str, text: str) -> List[str]:
 def _read_secret_file(path: str) -> str:
     try:
         with open(re.sub(r"""^(["'])(.*)\1$""", r"\2", path.strip(_SPACE)), "rb") as file:
-            content = file.read()
+            content = file.read(_MAX_FILE_BYTES + 1)
     except OSError as error:
         code = errno.errorcode.get(error.errno or 0, "unknown error")
     else:
+        if len(content) > _MAX_FILE_BYTES:
+            raise BadUsage(f"cannot read the file in {_SECRET_FILE_VARIABLE}: the file is larger than 4 MiB")
         # Windows PowerShell saves the output of a command as UTF-16.
         return content.decode("utf-16-le" if content.startswith(b"\xff\xfe") else "utf-8", errors="replace")
     # Leaves out the path, and the `OSError` that has it, in case someone put the secret itself in this variable.

@@ -188,11 +188,13 @@ the line to resume from.`,
   work: `
 Examples:
   repram-node work images --concurrency 4 -- ./resize.sh
-  repram-node work images -- sh -c 'echo "$REPRAM_TASK_ID: $(cat)"'
+  repram-node work images -- sh -c 'name=$(cat); echo "$REPRAM_TASK_ID: $name"'
   repram-node work mails --postpone-on 75 --set-aside-on 65,67 -- ./send.sh
 
 The command gets the task on stdin, and the variables REPRAM_TASK_ID, REPRAM_TASK_ATTEMPTS and REPRAM_FENCE.
-If it exits with 0, the task is done, and its stdout is the result. Otherwise the task is retried, and its error
+No newline is added, so use name=$(cat): the shell's "read" fails without one, and "while read" skips the task.
+
+Exit code 0 means that the task is done, and stdout is its result. Otherwise the task is retried, and its error
 has the exit code and the end of stderr. A cancel, a time limit or a lost lease stops the command and its children.
 
 After SIGINT or SIGTERM, the worker lets running commands finish and exits with 0. A second signal stops them.
@@ -212,7 +214,7 @@ With REPRAM_URL or --follow, the server is a client of existing nodes. Otherwise
 same options as "start". The server exits when stdin is closed.`,
   ls: `
 Examples:
-  repram-node ls --prefix photos/
+  repram-node ls photos/
   repram-node ls --long
   repram-node ls --all --json
 
@@ -225,7 +227,8 @@ Examples:
   repram-node watch --keys photos/
   repram-node watch --json | jq -r 'select(.kind == "evicted").member.id'
 
-Runs until Ctrl-C, and reconnects if the connection drops. Prints JSON lines if stdout is not a terminal.`,
+Runs until Ctrl-C, and reconnects if the connection drops. On another node, it prints a gap and that node's recent
+events, so an event may appear twice. Prints JSON lines if stdout is not a terminal.`,
   nodes: `
 Examples:
   repram-node nodes ls

@@ -123,13 +123,18 @@ function addClaim(program: Command, io: CliIo, finish: Finish): void {
 
 function addLs(program: Command, io: CliIo, finish: Finish): void {
   const ls = program.command('ls').description('List keys');
-  ls.option('-p, --prefix <prefix>', 'List only keys with this prefix');
+  ls.argument('[prefix]', 'List only keys with this prefix');
+  ls.option('-p, --prefix <prefix>', 'Same as the argument');
   ls.option('-n, --limit <count>', 'Keys per page (default: 1000, or 10000 with --all)', upTo(MAX_LIMIT));
   ls.option('-c, --cursor <cursor>', 'Start after this key');
   ls.option('-a, --all', 'List all pages');
   ls.option('-l, --long', "Also show each value's size and remaining TTL");
   addConsistency(ls);
-  ls.action(async (flags: LsFlags) => finish(await (await import('./ls.js')).runLs(io, flags)));
+  ls.action(async (prefix: string | undefined, flags: LsFlags) => {
+    if (prefix !== undefined && flags.prefix !== undefined)
+      throw new RepramError('BAD_USAGE', 'pass the prefix as an argument or with --prefix, not both');
+    finish(await (await import('./ls.js')).runLs(io, { prefix: prefix ?? '', ...flags }));
+  });
   addClientOptions(ls, ANY_NODE);
 }
 
