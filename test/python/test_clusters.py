@@ -58,6 +58,13 @@ def down(*nodes):
 
 
 class StandIns(unittest.TestCase):
+    def test_many_dead_urls_are_ranked_once(self):
+        with dead_node() as dead, connect([f"{dead}/{at}" for at in range(50)]) as client:
+            ranks = mock.patch("repram._retries.enumerate", create=True, side_effect=enumerate)
+            with ranks as ranked, self.assertRaises(repram.NotReachable):
+                client.get("k")
+        self.assertEqual(ranked.call_count, 1)
+
     def setUp(self):
         self.stack = ExitStack()
         self.addCleanup(self.stack.close)

@@ -175,9 +175,8 @@ class Nodes:
         if not survey.has_ended or not (answered := survey.answered) or identities.is_chosen:
             return
         identities.choose(answered)
-        for url in self.urls:
-            if url not in answered or identities.is_foreign(url) or identities.enclave.is_outside(url):
-                self.avoid(url)
+        ours = {url for url in answered if not (identities.is_foreign(url) or identities.enclave.is_outside(url))}
+        self.urls = tuple(sorted(self.urls, key=lambda url: url not in ours))
 
     def _place_of(self, url: str, known: str) -> Optional[Tuple[str, Optional[str]]]:
         """Returns the node's cluster and enclave, or `None` if it doesn't pass a health check. Blocks."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import insort
 from math import inf
 from typing import Dict, Iterable, List, Optional, Protocol, Tuple
 
@@ -89,6 +90,8 @@ class Retries:
         self._kind = call.kind
         # The nodes to try, each with its earliest start.
         self._queue = [(0.0, url) for url in urls]
+        # The client's order of nodes when the queue was last sorted.
+        self._order: Tuple[str, ...] = ()
         self._has_moved = False
         self._was_denied = False
         # Whether an attempt of this plain write may be stored without a quorum.
@@ -251,7 +254,7 @@ class Retries:
             fault=fault,
             times=faults.count(fault),
             was_heard=nodes.liveness[url].heard_at > -inf,
-            has_others=len({url, *self.errors, *(other for _, other in queue)}) > 1,
+            has_others=bool(queue) or any(other != url for other in self.errors),
             took=took,
             retry_after=error.retry_after if isinstance(error, Busy) and may_wait else inf,
             was_denied=self._was_denied,
@@ -273,10 +276,12 @@ class Retries:
                 self.errors.setdefault(other, unreachable(other, error.__cause__ or error, False))
             queue.clear()
         elif step == "later" and self._comes_back:
-            queue.append((moment + pause, url))
+            insort(queue, (moment + pause, url))
         # While this node failed, the client may have found one that responds.
         order, self._has_moved = nodes.urls, True
-        queue.sort(key=lambda place: (place[0], order.index(place[1])))
+        if order is not self._order:
+            self._order, ranks = order, {other: rank for rank, other in enumerate(order)}
+            queue.sort(key=lambda place: (place[0], ranks[place[1]]))
         return True
 
     def _note_doubt(self, url: str, attempt: Attempt, error: ClientError) -> None:
@@ -288,6 +293,7 @@ class Retries:
             # A node that failed earlier may be back, and may now be the only one that can give the result.
             kept = {url, *(other for _, other in self._queue)}
             self._queue.extend((call.clock.now(), other) for other in self.errors if other not in kept)
+            self._order = ()
             if self._kind == "queue" or call.is_claim:
                 start = max(now(), attempt.deadline.end if attempt.deadline else 0) - call.clock.stalled
                 self.end = max(self.end, start + (_MIN_SETTLING if call.is_claim else self._nodes.timeout))

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import os
 import threading
+from collections import Counter
 from functools import partial
 from math import inf
-from typing import Callable, Dict, Hashable, List, Optional, Sequence, TypeVar
+from typing import Callable, Dict, Hashable, List, Optional, Sequence, Set, TypeVar
 
 from ._clock import now
 from ._io import POLL, Limits, in_background
@@ -23,7 +24,7 @@ _STEP = 0.002
 
 def majority_of(names: Sequence[_T], total: int = 0) -> Optional[_T]:
     """Returns the name that makes up more than half of `total`, or of all names."""
-    return next((name for name in names if 2 * names.count(name) > max(total, len(names))), None)
+    return next((name for name, count in Counter(names).items() if 2 * count > max(total, len(names))), None)
 
 
 class Survey:
@@ -36,7 +37,9 @@ class Survey:
 
     def __init__(self, urls: Sequence[str], ask: Callable[[str], Optional[Hashable]], timeout: float):
         self._urls, self._ask = urls, ask
-        self._places: Dict[str, Optional[Hashable]] = {}
+        # A node that answers enters `_places` before `_done`, so other threads never take it for dead.
+        self._places: Dict[str, Hashable] = {}
+        self._done: Set[str] = set()
         self._began, self._patience = now(), min(LEAVE, timeout / 3)
         self._until = inf
         self._is_complete = threading.Event()
@@ -55,7 +58,7 @@ class Survey:
 
     @property
     def answered(self) -> List[str]:
-        return [url for url in self._urls if self._places.get(url) is not None]
+        return [url for url in self._urls if url in self._places]
 
     async def wait(self, limits: Limits, until: float) -> None:
         """Waits until the survey ends, or until the given time."""
@@ -69,18 +72,19 @@ class Survey:
 
     def _run(self, url: str) -> None:
         try:
-            self._places[url] = self._ask(url)
+            if (place := self._ask(url)) is not None:
+                self._places[url] = place
         finally:
-            self._places.setdefault(url, None)
+            self._done.add(url)
             self._update()
 
     def _update(self) -> None:
-        known, moment = self._places.copy(), now()
-        places = [place for place in known.values() if place is not None]
+        pending, moment = len(self._urls) - len(self._done), now()
+        places = list(self._places.copy().values())
+        is_clear = majority_of(places, len(places) + pending) is not None
         # The nodes that have answered, or still may.
-        alive = [url for url in self._urls if known.get(url, "") is not None]
-        is_clear = majority_of(places, len(alive)) is not None
-        if len(known) == len(self._urls) or (is_clear and alive[0] in known):
+        alive = (url for url in self._urls if url not in self._done or url in self._places)
+        if pending == 0 or (is_clear and next(alive) in self._places):
             self._until = -inf
             self._is_complete.set()
         elif places:

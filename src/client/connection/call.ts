@@ -65,6 +65,8 @@ export class Call {
   readonly #kind: Kind;
   readonly #queue: Turn[];
   readonly #urls: readonly string[];
+  /** The client's order of nodes when the queue was last sorted. */
+  #order: readonly string[] | undefined;
   #request: NodeRequest;
   /** The most useful error from each node that has failed. */
   #errors: Map<string, Error> | undefined;
@@ -300,8 +302,9 @@ export class Call {
     if (settleMs !== undefined) this.endMs = Math.max(performance.now(), deadline.endMs) + settleMs;
     this.#request = request.repeat?.() ?? request;
     // A node that failed earlier may be back, and may now be the only one that can give the result.
-    const kept = [turn, ...this.#queue].map(({ url }) => url);
-    for (const url of this.#urls) if (!kept.includes(url)) this.#queue.push(turnOf(url, performance.now()));
+    const kept = new Set([turn, ...this.#queue].map(({ url }) => url));
+    for (const url of this.#urls) if (!kept.has(url)) this.#queue.push(turnOf(url, performance.now()));
+    this.#order = undefined;
   }
 
   #nextStep(turn: Turn, { fault, error }: Failure, tookMs: number): Step {
@@ -339,13 +342,17 @@ export class Call {
   #requeue(turn: Turn, next: Step, readyMs: number): void {
     turn.atMs = performance.now() + (next.step === 'later' ? next.pauseMs : readyMs);
     if (next.step === 'again') return void this.#queue.unshift(turn);
-    if (next.step === 'later' && this.comesBack) this.#queue.push(turn);
+    if (next.step === 'later' && this.comesBack)
+      this.#queue.splice(this.#queue.findLastIndex(({ atMs }) => atMs <= turn.atMs) + 1, 0, turn);
     // While this node failed, the client may have found one that responds.
     this.#sortQueue();
   }
 
   #sortQueue(): void {
     const { urls } = this.#nodes;
-    this.#queue.sort((a, b) => a.atMs - b.atMs || urls.indexOf(a.url) - urls.indexOf(b.url));
+    if (urls === this.#order) return;
+    this.#order = urls;
+    const ranks = new Map(urls.map((url, rank) => [url, rank]));
+    this.#queue.sort((a, b) => a.atMs - b.atMs || (ranks.get(a.url) ?? 0) - (ranks.get(b.url) ?? 0));
   }
 }

@@ -70,7 +70,7 @@ export class Nodes {
         moveToMajority: () => this.moveToMajority(url, undefined),
       });
     this.#links = new Map(this.#urls.map((url) => [url, linkTo(url)]));
-    this.cluster = new OwnCluster([...this.#links.values()], { timeoutMs, warn, avoid: (url) => this.avoid(url) });
+    this.cluster = new OwnCluster([...this.#links.values()], { timeoutMs, warn, avoid: this.avoid.bind(this) });
     this.cutOffWarning = new CutOffWarning(warn);
   }
 
@@ -138,9 +138,10 @@ export class Nodes {
     this.#majority.failed();
   }
 
-  /** Makes later calls try this node last. */
-  avoid(url: string): void {
-    this.#urls = [...this.#urls.filter((other) => other !== url), url];
+  /** Makes later calls try these nodes last. */
+  avoid(...urls: readonly string[]): void {
+    const last = new Set(urls);
+    this.#urls = [...this.#urls.filter((other) => !last.has(other)), ...last];
   }
 
   #prefer(url: string): void {

@@ -15,8 +15,8 @@ const RECHECK_MS = 1000;
 interface Client {
   readonly timeoutMs: number;
   warn(message: string): void;
-  /** Makes later calls try this node last. */
-  avoid(url: string): void;
+  /** Makes later calls try these nodes last. */
+  avoid(...urls: readonly string[]): void;
 }
 
 /**
@@ -93,16 +93,17 @@ export class OwnCluster {
     this.enclave.choose(enclave);
     const named = inCluster.filter(({ report }) => report.clusterId !== undefined);
     if (2 * ids.length >= answered.length) for (const link of named) this.#ours.add(link);
-    this.#avoidAllBut(answered);
+    this.#avoidAllBut(new Set(answered));
     return undefined;
   }
 
   /** Also avoids the nodes that have answered from elsewhere, and warns about them. */
-  #avoidAllBut(answered: readonly Link[]): void {
-    for (const link of this.#links) {
+  #avoidAllBut(answered: ReadonlySet<Link>): void {
+    const avoided = this.#links.filter((link) => {
       const refusal = this.#ours.size === 0 ? this.enclave.refusalOf(link) : this.knownRefusalOf(link);
-      if (refusal !== undefined || !answered.includes(link)) this.#client.avoid(link.url);
-    }
+      return refusal !== undefined || !answered.has(link);
+    });
+    this.#client.avoid(...avoided.map(({ url }) => url));
   }
 
   close(): void {
@@ -176,7 +177,9 @@ export class OwnCluster {
     if (this.#endSurvey !== undefined || this.#links.length === 1 || !canShareWork()) return;
     const closed = new AbortController();
     const cancel = later(SURVEY_MS, () => {
-      for (const other of this.#links) void this.#askLate(other, link, closed.signal);
+      for (const other of this.#links)
+        if (other.report.enclave === undefined) void this.#askLate(other, link, closed.signal);
+      this.#compareAll(link);
     });
     this.#endSurvey = () => {
       cancel();
@@ -186,7 +189,10 @@ export class OwnCluster {
 
   async #askLate(link: Link, first: Link, signal: AbortSignal): Promise<void> {
     // The short timeout keeps this from delaying the program's exit.
-    if (link.report.enclave === undefined) await link.http.askReport(signal, LEAVE_MS).catch(() => undefined);
+    if (await link.http.askReport(signal, LEAVE_MS).catch(() => false)) this.#compareAll(first);
+  }
+
+  #compareAll(first: Link): void {
     this.accepts(first);
     if (this.#ours.size > 0) for (const other of this.#links) this.accepts(other);
     for (const other of this.#links) this.enclave.refusalOf(other);

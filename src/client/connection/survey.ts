@@ -21,7 +21,11 @@ export function survey(
 ): Promise<readonly Link[]> {
   const startMs = performance.now();
   const pending = new Set(links.filter((link) => link !== known));
-  const answered = new Set(links.filter((link) => link === known));
+  /** The nodes that have answered or still may, in order. */
+  const alive = new Set(links);
+  const places = new Tally();
+  const count = ({ report }: Link): void => places.add(`${report.clusterId} ${report.enclave}`);
+  if (known !== undefined) count(known);
   return new Promise((resolve, reject) => {
     const timers: Partial<Record<'stragglers' | 'preferred', () => void>> = {};
     ended.signal.addEventListener('abort', () => {
@@ -29,17 +33,16 @@ export function survey(
       resolve([]);
     });
     const end = (): void => {
-      resolve(links.filter((link) => answered.has(link)));
+      resolve([...alive].filter((link) => !pending.has(link)));
       ended.abort();
     };
     const update = (): void => {
-      const places = [...answered].map(({ report }) => `${report.clusterId} ${report.enclave}`);
-      const isClear = majorityOf(places, places.length + pending.size) !== undefined;
-      const first = links.find((link) => pending.has(link) || answered.has(link));
+      const isClear = places.majorityOf(alive.size) !== undefined;
+      const [first] = alive;
       if (pending.size === 0 || (isClear && !pending.has(first as Link))) return end();
       const tookMs = performance.now() - startMs;
       if (isClear) timers.preferred ??= startTimeout(PREFERRED_MS, end);
-      if (answered.size > 0)
+      if (alive.size > pending.size)
         timers.stragglers ??= startTimeout(Math.max(Math.min(LEAVE_MS, timeoutMs / 3) - tookMs, tookMs), end);
     };
     const failed = (error: unknown): false => {
@@ -52,7 +55,8 @@ export function survey(
     const ask = async (link: Link): Promise<void> => {
       const hasAnswered = await link.http.askReport(ended.signal, Math.min(timeoutMs, STALE_MS)).catch(failed);
       pending.delete(link);
-      if (hasAnswered) answered.add(link);
+      if (hasAnswered) count(link);
+      else alive.delete(link);
       if (!ended.signal.aborted) update();
     };
     for (const link of pending) void ask(link);
@@ -60,7 +64,24 @@ export function survey(
   });
 }
 
-/** Returns the name that makes up more than half of `total`. */
-export function majorityOf(names: readonly string[], total: number = names.length): string | undefined {
-  return names.find((name) => 2 * names.filter((other) => other === name).length > total);
+class Tally {
+  readonly #counts = new Map<string, number>();
+  #leader: { readonly name?: string; readonly count: number } = { count: 0 };
+
+  add(name: string): void {
+    const count = (this.#counts.get(name) ?? 0) + 1;
+    this.#counts.set(name, count);
+    if (count > this.#leader.count) this.#leader = { name, count };
+  }
+
+  majorityOf(total: number): string | undefined {
+    return 2 * this.#leader.count > total ? this.#leader.name : undefined;
+  }
+}
+
+/** Returns the name that makes up more than half of `names`. */
+export function majorityOf(names: readonly string[]): string | undefined {
+  const tally = new Tally();
+  for (const name of names) tally.add(name);
+  return tally.majorityOf(names.length);
 }
