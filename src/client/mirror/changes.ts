@@ -80,10 +80,8 @@ export class CopyChanges {
 
   #noteExisting(): void {
     const { copy } = this.#mirror;
-    if (this.#options.existing) for (const key of copy.keys(this.#prefix, '')) this.#changed.add(key);
-    else
-      for (const { info, age } of copy.all())
-        if (info.key.startsWith(this.#prefix)) this.#known.set(info.key, { info, age });
+    if (this.#options.existing) for (const key of copy.keys(this.#prefix)) this.#changed.add(key);
+    else for (const { info, age } of copy.under(this.#prefix)) this.#known.set(info.key, { info, age });
   }
 
   async *#reportChanged(): AsyncGenerator<Change, void, undefined> {

@@ -1,7 +1,8 @@
 import { dropOldest } from '../../basics/bounded.js';
-import { compareKeys, textBytes } from '../../basics/text.js';
+import { textBytes } from '../../basics/text.js';
 import type { Stopwatch } from '../time.js';
 import type { Bytes, KeyInfo } from '../types.js';
+import { SortedKeys } from './sorted-keys.js';
 
 /** Roughly the memory that an entry takes besides its key and value. */
 const OVERHEAD_BYTES = 512;
@@ -40,6 +41,7 @@ export class Copy {
   readonly maxBytes: number;
   /** Bounded by `maxBytes`. */
   readonly #held = new Map<string, Held>();
+  #sorted = new SortedKeys();
   /** The entries that have their value, oldest first. */
   readonly #loaded = new Set<Held>();
   /** The keys that were removed last, oldest first. Bounded by `MAX_REMOVED`. */
@@ -47,6 +49,8 @@ export class Copy {
   /** One for each watch. Called with a key that may have changed, or with `undefined` when the copy is cleared. */
   readonly listeners: Set<(key: string | undefined) => void> = new Set();
   #bytes = 0;
+  /** No missing value is smaller. It spares a full copy a search after each change. */
+  #leastMissing = Number.POSITIVE_INFINITY;
   /** Only a `complete` copy may answer. It is `overflowed` if even the keys don't fit. */
   state: 'incomplete' | 'complete' | 'overflowed' = 'incomplete';
 
@@ -72,19 +76,24 @@ export class Copy {
   }
 
   /** Returns keys in the order in which nodes list them. */
-  keys(prefix: string, after: string): string[] {
-    return [...this.#held.keys()]
-      .filter((key) => key.startsWith(prefix) && compareKeys(key, after) > 0)
-      .sort(compareKeys);
+  keys(prefix: string, after = '', limit: number = Number.POSITIVE_INFINITY): string[] {
+    return this.#sorted.under(prefix, after, limit);
+  }
+
+  under(prefix: string): Held[] {
+    return this.keys(prefix).map((key) => this.get(key) as Held);
   }
 
   /** Returns keys whose values are missing, as far as they fit together. */
   loadable(): string[] {
-    if (this.#loaded.size === this.#held.size) return [];
+    if (this.#loaded.size === this.#held.size || this.room < this.#leastMissing) return [];
+    this.#leastMissing = Number.POSITIVE_INFINITY;
     const keys: string[] = [];
     let { room } = this;
     for (const { info, value } of this.all()) {
-      if (value !== undefined || info.size > room) continue;
+      if (value !== undefined) continue;
+      this.#leastMissing = Math.min(this.#leastMissing, info.size);
+      if (info.size > room) continue;
       keys.push(info.key);
       room -= info.size;
     }
@@ -96,6 +105,7 @@ export class Copy {
     if (this.state === 'overflowed') return;
     const before = this.get(info.key);
     const kept = value ?? (before?.info.version === info.version ? before.value : undefined);
+    if (before === undefined) this.#sorted.add(info.key);
     this.#remove(info.key);
     this.#add({ info, age, value: keyBytes(info.key) + info.size <= this.room ? kept : undefined });
     if (this.room < 0) this.#makeRoom();
@@ -114,12 +124,14 @@ export class Copy {
   #add(held: Held): void {
     this.#held.set(held.info.key, held);
     if (held.value !== undefined) this.#loaded.add(held);
+    else this.#leastMissing = Math.min(this.#leastMissing, held.info.size);
     this.#bytes += bytesOf(held);
   }
 
   delete(key: string): void {
     if (!this.#held.has(key)) return;
     this.#remove(key);
+    this.#sorted.delete(key);
     this.removed.delete(key);
     this.removed.add(key);
     dropOldest(this.removed, MAX_REMOVED);
@@ -136,6 +148,7 @@ export class Copy {
 
   clear(state: 'incomplete' | 'overflowed' = 'incomplete'): void {
     this.#held.clear();
+    this.#sorted = new SortedKeys();
     this.#loaded.clear();
     this.#bytes = 0;
     this.state = state;

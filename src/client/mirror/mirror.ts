@@ -1,3 +1,4 @@
+import { compareKeys } from '../../basics/text.js';
 import { checkOptions, checkPrefix, dataPath, wholeNumber } from '../arguments.js';
 import { listing } from '../calls/keys.js';
 import { endableWatch } from '../calls/watch.js';
@@ -28,6 +29,8 @@ import { Copy, type Held, infoNow, leftMs } from './copy.js';
 import { Follower } from './follower.js';
 
 const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
+
+const PAGE_KEYS = 1000;
 
 interface Context {
   readonly client: Pick<Repram, 'getEntry' | 'getInfo' | 'keys' | 'list' | 'watch'> & {
@@ -148,8 +151,8 @@ export class PrefixMirror implements Mirror {
   }
 
   async *#keys(prefix: string, options: KeysOptions): AsyncGenerator<string, void, undefined> {
-    yield* (await this.#infosUnder(prefix, options))?.map(({ key }) => key) ??
-      this.#client.keys(prefix, local(options));
+    const rest = (after: string | undefined) => this.#client.keys(prefix, local({ ...options, after }));
+    yield* this.#pages(prefix, options, (infos) => infos.map(({ key }) => key), rest);
   }
 
   list(prefix: string, options: ListOptions & { readonly values: true }): Listing<Entry>;
@@ -161,10 +164,13 @@ export class PrefixMirror implements Mirror {
   }
 
   async *#list(prefix: string, options: ListOptions): AsyncGenerator<KeyInfo, void, undefined> {
-    const infos = await this.#infosUnder(prefix, options);
-    if (infos === undefined || !options.values) return yield* infos ?? this.#client.list(prefix, local(options));
+    const rest = (after: string | undefined) => this.#client.list(prefix, local({ ...options, after }));
+    yield* this.#pages(prefix, options, (infos) => (options.values ? this.#withValues(infos, options) : infos), rest);
+  }
+
+  async *#withValues(infos: readonly KeyInfo[], { signal }: CallOptions): AsyncGenerator<KeyInfo, void, undefined> {
     const keys = infos.map(({ key }) => key);
-    for await (const entry of this.readEach(keys, { signal: options.signal })) if (entry !== undefined) yield entry;
+    for await (const entry of this.readEach(keys, { signal })) if (entry !== undefined) yield entry;
   }
 
   watch(
@@ -193,20 +199,36 @@ export class PrefixMirror implements Mirror {
     );
   }
 
-  /** Returns `undefined` if the copy can't answer. */
-  async #infosUnder(prefix: string, { after = '', quorum, signal }: KeysOptions): Promise<KeyInfo[] | undefined> {
-    if (quorum) return undefined;
-    const known = [...this.#follower.unconfirmed, ...Array.from(this.#copy.all(), ({ info }) => info.key)];
-    await this.#settle(
-      known.filter((key) => key.startsWith(prefix)),
-      signal,
-      prefix,
-    );
-    if (!this.#canAnswer || !this.#follower.followsAllUnder(prefix)) return undefined;
-    for (const key of this.#follower.unconfirmed)
-      if (key.startsWith(prefix) && this.#follower.lacksOwnChange(key)) return undefined;
-    const found = this.#copy.keys(prefix, after).map((key) => this.#find(key));
-    return found.filter((held) => typeof held === 'object').map(infoNow);
+  /** Lists a page at a time, because the caller may stop early. If the copy can't answer, `rest` asks the cluster. */
+  async *#pages<Item>(
+    prefix: string,
+    { after, quorum, signal }: KeysOptions,
+    itemsOf: (infos: KeyInfo[]) => Iterable<Item> | AsyncIterable<Item>,
+    rest: (after: string | undefined) => AsyncIterable<Item>,
+  ): AsyncGenerator<Item, void, undefined> {
+    while (!quorum) {
+      const known = this.#copy.keys(prefix, after, PAGE_KEYS);
+      await this.#settle([...this.#unconfirmedUnder(prefix), ...known], signal, prefix);
+      if (!this.#canList(prefix)) break;
+      // The wait may have added or removed keys.
+      const last = known[PAGE_KEYS - 1];
+      const now = this.#copy.keys(prefix, after, PAGE_KEYS);
+      const keys = last === undefined ? now : now.filter((key) => compareKeys(key, last) <= 0);
+      const found = keys.map((key) => this.#find(key));
+      yield* itemsOf(found.filter((held) => typeof held === 'object').map(infoNow));
+      after = keys[PAGE_KEYS - 1] ?? last;
+      if (after === undefined) return;
+    }
+    yield* rest(after);
+  }
+
+  #unconfirmedUnder(prefix: string): string[] {
+    return [...this.#follower.unconfirmed].filter((key) => key.startsWith(prefix));
+  }
+
+  #canList(prefix: string): boolean {
+    if (!this.#canAnswer || !this.#follower.followsAllUnder(prefix)) return false;
+    return !this.#unconfirmedUnder(prefix).some((key) => this.#follower.lacksOwnChange(key));
   }
 
   async #readEntry(name: string, key: string, options: ReadOptions = {}): Promise<Entry | undefined> {

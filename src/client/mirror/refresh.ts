@@ -57,7 +57,7 @@ export class Refresh {
     if (copy.state === 'overflowed') copy.clear();
     const trustsNode = copy.state === 'incomplete';
     const differences = new Map<string, Hint>();
-    for (const held of [...copy.all()].filter(({ info }) => info.key.startsWith(prefix) && !listed.has(info.key))) {
+    for (const held of copy.under(prefix).filter(({ info }) => !listed.has(info.key))) {
       if (trustsNode || leftMs(held) <= 0) this.#store(held.info.key, undefined);
       else differences.set(held.info.key, undefined);
     }

@@ -17,6 +17,9 @@ const HANDOFFS: readonly number[] = [OPERATIONS.TAKE, OPERATIONS.DONE, OPERATION
 
 const LIST_PATH = '/v1/keys?';
 
+/** How many of the copy's keys are compared with a page at a time. */
+const STEP = 100;
+
 /**
  * Returns what an answer shows of the keys under `prefix`, or `undefined` if it can't be ahead of the copy. A task shows
  * no keys, but its producer may have written some first.
@@ -57,10 +60,11 @@ function listed(query: URLSearchParams, answer: ClientAnswer, prefix: string, co
   const page = asked.startsWith(prefix) || prefix.startsWith(asked) ? pageIn(answer) : undefined;
   if (page === undefined) return undefined;
   const { hints, last } = page;
-  for (const { info } of copy.all()) {
-    if (!info.key.startsWith(asked) || hints.has(info.key) || compareKeys(info.key, after) <= 0) continue;
-    if (!last || compareKeys(info.key, last) <= 0) hints.set(info.key, undefined);
-  }
+  for (let keys = copy.keys(asked, after, STEP); keys.length > 0; keys = copy.keys(asked, keys.at(-1), STEP))
+    for (const key of keys) {
+      if (last && compareKeys(key, last) > 0) return [...hints];
+      if (!hints.has(key)) hints.set(key, undefined);
+    }
   return [...hints];
 }
 
