@@ -421,9 +421,14 @@ export class Client implements Repram {
   }
 
   queues(options: QueuesOptions = {}): Listing<QueueInfo> {
+    return this.queuesFrom(undefined, options);
+  }
+
+  /** Like `queues`, but starts at this name. */
+  queuesFrom(first: string | undefined, options: QueuesOptions): Listing<QueueInfo> {
     this.#checkCall('queues', options, ['prefix', 'signal']);
     if (options.prefix !== undefined && options.prefix !== '') queueName(options.prefix);
-    return listing(() => listQueues(this.#nodes, options));
+    return listing(() => listQueues(this.#nodes, options, first));
   }
 
   async get(key: string, options?: ReadOptions): Promise<string | undefined> {

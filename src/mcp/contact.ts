@@ -97,6 +97,11 @@ export class Contact {
     } while (cursor !== undefined);
   }
 
+  /** Reports each key that this node stores or removes. Returns a function that stops it. */
+  observeKeys(stored: (key: string) => void, removed: (key: string) => void): () => void {
+    return this.#core.store.observe({ stored: ({ key }) => stored(key), removed });
+  }
+
   /** Makes the node notice within the next moments if its parent has gone quiet. A local read alone wouldn't. */
   checkParent(): void {
     setTimeout(this.#core.tree.transient.watchParent(), CHECK_MS).unref();

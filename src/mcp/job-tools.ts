@@ -70,7 +70,7 @@ function countsOf({ setAside, oldestAge, ...rest }: QueueStats): Readonly<Record
 async function pageOfQueues(prefix: string, after: string, { notes, signal }: ToolContext): Promise<ToolAnswer> {
   const queues: ToolAnswer[] = [];
   let last = after;
-  for await (const found of notes.queues({ prefix, signal })) {
+  for await (const found of notes.queuesFrom(after || undefined, { prefix, signal })) {
     if (found.name <= after) continue;
     if (queues.length === MAX_VALUES) return { queues, more: true, next_cursor: last };
     queues.push(countsOf(found));

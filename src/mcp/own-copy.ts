@@ -1,13 +1,10 @@
 import { listing } from '../client/calls/keys.js';
 import type { Client } from '../client/client.js';
-import { pause } from '../client/time.js';
+import { onAbort } from '../client/time.js';
 import type { CallOptions, KeysOptions } from '../client/types.js';
 import { startsWithAny } from '../config/scope.js';
 import type { Contact } from './contact.js';
 import type { KeyChange, Reader, ToolContext } from './tool.js';
-
-/** How often a wait looks at the stored keys. */
-const LOOK_MS = 100;
 
 /**
  * Reads the copy of a node that is offline. If the node may lack values, it refuses listings, because a program would
@@ -37,11 +34,25 @@ export class OwnCopy implements Reader {
     yield* this.isIncomplete ? this.#stored(prefix, options.after) : this.#notes.keys(prefix, own(options));
   }
 
-  /** Reports the stored keys again and again. Until the node is back, only its own writes can add any. */
+  /** Reports the stored keys, and then each key that the node stores. */
   async *watch(prefix: string, { signal }: CallOptions): AsyncGenerator<KeyChange> {
-    while (!signal?.aborted) {
-      for (const key of this.#stored(prefix, undefined)) yield { kind: 'written', key };
-      await pause(LOOK_MS, signal).catch(() => undefined);
+    // It holds only stored keys, so the store bounds it.
+    const unreported = new Set(this.#stored(prefix, undefined));
+    let wake = (): void => {};
+    const stored = (key: string): void => {
+      if (!key.startsWith(prefix) || !startsWithAny(key, this.#allowed)) return;
+      unreported.add(key);
+      wake();
+    };
+    const stops = [this.#contact.observeKeys(stored, (key) => unreported.delete(key)), onAbort(signal, () => wake())];
+    try {
+      while (!signal?.aborted) {
+        const [key] = unreported;
+        if (key === undefined) await new Promise<void>((resolve) => (wake = resolve));
+        else if (unreported.delete(key)) yield { kind: 'written', key };
+      }
+    } finally {
+      for (const stop of stops) stop();
     }
   }
 

@@ -18,15 +18,20 @@ export function statsOf(stats: StatsJson): QueueStats {
   return { waiting, running, delayed, setAside, expired, oldestAge: age ?? undefined };
 }
 
-export async function* listQueues(nodes: Nodes, options: QueuesOptions): AsyncGenerator<QueueInfo, void, undefined> {
-  for await (const queue of listQueuesJson(nodes, options)) yield { name: queue.name, ...statsOf(queue) };
+/** @param cursor the name to start at */
+export async function* listQueues(
+  nodes: Nodes,
+  options: QueuesOptions,
+  cursor?: string,
+): AsyncGenerator<QueueInfo, void, undefined> {
+  for await (const queue of listQueuesJson(nodes, options, cursor)) yield { name: queue.name, ...statsOf(queue) };
 }
 
 export async function* listQueuesJson(
   nodes: Nodes,
   { prefix, signal }: QueuesOptions,
+  cursor?: string,
 ): AsyncGenerator<StatsJson, void, undefined> {
-  let cursor: string | undefined;
   do {
     const query = queryOf({ prefix, cursor });
     const job = { operation: OPERATIONS.QUEUES, subject: 'queues', query: () => query };

@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { Nodes } from '../../../src/client/connection/nodes.js';
 import { TOOLS } from '../../../src/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { startTestNode } from '../support/test-node.js';
@@ -140,4 +141,14 @@ test('an agent lists queues by page, and clears one', async () => {
     queues: [{ name: 'page-200', waiting: 1 }],
   });
   expect(await call('clear_queue', { queue: 'page-200' })).toEqual({ cleared: 1 });
+});
+
+test('a later page of queues starts at its cursor', async () => {
+  const names = Array.from({ length: 210 }, (_, at) => `paged-${1000 + at}`);
+  await Promise.all(names.map((name) => node.client.queue(name).add('x')));
+  const ask = vi.spyOn(Nodes.prototype, 'ask');
+  onTestFinished(() => ask.mockRestore());
+  const page = await call('list_queues', { prefix: 'paged-', cursor: names[199] });
+  expect(page).toEqual({ queues: names.slice(200).map((name) => expect.objectContaining({ name })) });
+  expect(ask).toHaveBeenCalledOnce();
 });

@@ -11,3 +11,17 @@ test("an offline listing keeps to the token's scope, and leaves other prefixes t
   expect([await copy.keys('pay'), copy.isIncomplete]).toEqual([[], false]);
   expect(notes.keys).toHaveBeenCalledOnce();
 });
+
+test('an offline watch lists the keys once, and then reports only new keys within its prefix and scope', async () => {
+  const [storedKeys, stop, ended] = [vi.fn(() => ['ada/in/1']), vi.fn(), new AbortController()];
+  const observeKeys = vi.fn<Contact['observeKeys']>(() => stop);
+  const context = { scope: { keys: ['ada/in/'], queues: [] } } as unknown as ToolContext;
+  const watch = new OwnCopy({ storedKeys, observeKeys } as unknown as Contact, context).watch('ada/', ended);
+  expect((await watch.next()).value).toEqual({ kind: 'written', key: 'ada/in/1' });
+  const next = watch.next();
+  for (const key of ['payroll', 'ada/out', 'ada/in/2']) observeKeys.mock.calls[0]?.[0](key);
+  expect((await next).value).toEqual({ kind: 'written', key: 'ada/in/2' });
+  const last = watch.next();
+  ended.abort();
+  expect([(await last).done, storedKeys.mock.calls.length, stop.mock.calls.length]).toEqual([true, 1, 1]);
+});
