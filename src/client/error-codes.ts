@@ -55,6 +55,8 @@ const TABLE = {
   too_large: { status: 413, happened: 'no', repeat: 'no' },
   /** The result is too large, so the task was set aside. */
   result_too_large: { status: 413, happened: 'partly', repeat: 'no' },
+  /** The request has a `Content-Encoding`. Nodes take a body only as it is. */
+  unsupported_encoding: { status: 415, happened: 'no', repeat: 'no' },
   /** The key's value isn't a counter. */
   not_a_number: { status: 422, happened: 'no', repeat: 'no' },
   /** The counter would overflow. */

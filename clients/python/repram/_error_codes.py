@@ -39,6 +39,7 @@ ERROR_CODES: Mapping[str, ErrorRule] = {
     "condition_failed": ErrorRule(412, happened="no", repeat="no"),
     "too_large": ErrorRule(413, happened="no", repeat="no"),
     "result_too_large": ErrorRule(413, happened="partly", repeat="no"),
+    "unsupported_encoding": ErrorRule(415, happened="no", repeat="no"),
     "not_a_number": ErrorRule(422, happened="no", repeat="no"),
     "out_of_range": ErrorRule(422, happened="no", repeat="no"),
     "request_id_reused": ErrorRule(422, happened="no", repeat="no"),

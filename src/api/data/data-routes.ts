@@ -409,6 +409,11 @@ function replyUnavailable(req: IncomingMessage, res: ServerResponse, why: Unavai
 /** Sends the error response for a rejected body. */
 export function replyToBadBody(req: IncomingMessage, res: ServerResponse, reason: BodyFault, maxBytes: number): void {
   if (reason === 'too-large') replyText(req, res, 413, `Body too large: the limit is ${maxBytes} bytes`);
+  if (reason === 'encoded')
+    replyText(req, res, 415, 'Content-Encoding is not supported: send the body without it', [
+      'Accept-Encoding',
+      'identity',
+    ]);
   if (reason === 'busy') replyText(req, res, 503, 'Too many concurrent uploads', ['Retry-After', '1']);
   if (reason === 'slow') replyText(req, res, 408, 'Request body arrived too slowly', CLOSE);
 }

@@ -26,7 +26,8 @@ const INFO = {
   summary: 'A peer-to-peer, in-memory key-value store whose values expire.',
   description:
     `Every response has an \`${NODE_HEADER}\` header. Read-only \`GET\` routes also accept \`HEAD\`. ` +
-    'Malformed requests return 400, unsupported methods return 405 with `Allow`, and unknown paths return 404.',
+    'Malformed requests return 400, unsupported methods return 405 with `Allow`, and unknown paths return 404. ' +
+    'A body with a `Content-Encoding` returns 415.',
   license: { name: 'MIT', identifier: 'MIT' },
 };
 

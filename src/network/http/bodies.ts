@@ -303,11 +303,14 @@ type BodySource = 'clients' | 'peers';
 
 /**
  * - `too-large`: the body exceeds the size limit.
+ * - `encoded`: the body has a Content-Encoding. Nodes neither decode bodies nor store that header.
  * - `busy`: too many bytes are being received, in total or from this address.
  * - `slow`: the body stalled, arrived too slowly, or was displaced by other bodies.
  * - `gone`: the client closed the connection.
  */
-export type BodyFault = 'too-large' | 'busy' | 'slow' | 'gone';
+export type BodyFault = 'too-large' | 'encoded' | 'busy' | 'slow' | 'gone';
+
+const NO_CODING = /^(identity)?$/i;
 
 export type BodyResult =
   | { readonly ok: true; readonly bytes: Buffer }
@@ -358,6 +361,8 @@ export class BodyReader {
    * caller must not keep it. Never rejects.
    */
   read(req: IncomingMessage, maxBytes: number, sender: BodySource): Promise<BodyResult> {
+    if (!NO_CODING.test(req.headers['content-encoding'] ?? ''))
+      return Promise.resolve({ ok: false, reason: 'encoded' });
     const announcedBytes = Number(req.headers['content-length'] ?? 0);
     if (announcedBytes > maxBytes) {
       this.#counters.repram_bodies_too_large_total.inc();

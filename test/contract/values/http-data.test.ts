@@ -81,6 +81,23 @@ describe('a value', () => {
   });
 });
 
+describe('a body with a Content-Encoding', () => {
+  test.each(['/v1/read', '/v1/queues/q/add', '/v1/queues/q/add-many', '/v1/cluster/join', '/mcp'])(
+    'gets 415 from %s',
+    async (path) => {
+      const answer = await ask(node.port, 'POST', path, {
+        body: '{}',
+        headers: ['Host: localhost', 'Content-Encoding: gzip', 'Content-Type: application/json'],
+      });
+      expect([answer.status, answer.headers['accept-encoding']]).toEqual([415, 'identity']);
+    },
+  );
+
+  test('is stored if the encoding is identity', async () => {
+    expect((await put('identity', 'x', ['Content-Encoding: identity'])).status).toBe(201);
+  });
+});
+
 describe('a write with an invalid or unsupported header', () => {
   test.each([
     ['If-Match: 1', 400],
@@ -89,6 +106,8 @@ describe('a write with an invalid or unsupported header', () => {
     ['if-match:', 400],
     ['If-Unmodified-Since: Thu, 01 Jan 2026 00:00:00 GMT', 501],
     ['Content-Range: bytes 3-5/6', 400],
+    ['Content-Encoding: gzip', 415],
+    ['Content-Encoding: identity, br', 415],
   ])('is rejected and stores nothing: %s → %i', async (header, status) => {
     await put('conditional', 'before');
     const answer = await put('conditional', 'after', [header]);
