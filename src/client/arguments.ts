@@ -1,6 +1,7 @@
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../basics/limits.js';
 import { BadUsage, TooLarge } from './errors.js';
 import { BEARER_TOKEN, parseDuration, withoutSecrets } from './http-api.js';
+import { type Loss, lossIn } from './json-loss.js';
 
 /** Converts a duration to milliseconds. Throws `BadUsage` if it is invalid or zero. */
 export function milliseconds(name: string, duration: unknown): number {
@@ -182,32 +183,28 @@ export function sizeOf(body: RequestBody, limit: number): number {
 /** @param form describes the allowed values in the error message */
 export function jsonOf(value: unknown, form = 'value must be a string, bytes or JSON-serializable'): string {
   const json = stringify(value, form);
-  // JSON would silently turn a promise or a Map into `{}`, and bytes into a map of numbers.
+  // JSON would silently turn an instance with only private fields into `{}`.
   const isEmptied = json === '{}' && !['Object', undefined].includes((value as object).constructor?.name);
-  const isLost = isEmptied || ArrayBuffer.isView(value);
-  if (json !== undefined && !isLost) return json;
-  const hint = value instanceof Promise ? ' (did you forget to await it?)' : '';
-  throw new BadUsage(`${form}; got ${shown(value)}${hint}`);
+  const loss: Loss | undefined = json === undefined || isEmptied ? { value } : lossIn(value, '');
+  if (loss === undefined) return json as string;
+  const place = loss.name ? `, but '${loss.name}' is` : '; got';
+  throw new BadUsage(`${form}${place} ${shown(loss.value)}${HINTS[nameOf(loss.value)] ?? ''}`);
 }
+
+const HINTS: Readonly<Record<string, string>> = {
+  '[object Promise]': ' (did you forget to await it?)',
+  '[object Map]': '; convert it with Object.fromEntries()',
+  '[object Set]': '; convert it with Array.from()',
+  '[object Error]': '; store its message instead',
+};
 
 function stringify(value: unknown, form: string): string | undefined {
   try {
-    const json = JSON.stringify(value) as string | undefined;
-    // A replacer is slow, so it runs only if a nested value may have been emptied.
-    if (json?.includes('{}', 1)) JSON.stringify(value, rejectCollection);
-    return json;
+    return JSON.stringify(value);
   } catch (cause) {
     // For example, the value contains a BigInt or refers to itself.
     throw new BadUsage(`${form}: ${cause instanceof Error ? cause.message : shown(cause)}`, { cause });
   }
-}
-
-/** A `JSON.stringify` replacer that throws for a Map or a Set, which would be stored as `{}`. */
-function rejectCollection(name: string, value: unknown): unknown {
-  const kind = nameOf(value);
-  if (kind === '[object Map]') throw new TypeError(`'${name}' is a Map; convert it with Object.fromEntries()`);
-  if (kind === '[object Set]') throw new TypeError(`'${name}' is a Set; convert it with Array.from()`);
-  return value;
 }
 
 function shown(value: unknown): string {

@@ -160,6 +160,7 @@ class Values(unittest.TestCase):
             "'ttl' must be a duration .*; got 'soon'": lambda: put("a", "x", ttl="soon"),
             "'exact_ttl' must be True or False": lambda: put("a", "x", exact_ttl="5s"),
             "value must be a string, bytes or JSON": lambda: put("a", object()),
+            "JSON-serializable: Out of range float": lambda: put("a", {"ratio": float("nan")}),
             "JSON-serializable: .*(recursion|overflow)": lambda: put("a", nested),
             "'etag' must be an entry.*; got None": lambda: delete("a", etag=None),
             "invalid node URL .*: expected a URL": lambda: connect("ftp://localhost"),

@@ -189,7 +189,7 @@ test('rejects bad arguments with a helpful message and sends nothing', async () 
     ],
     [repram.put('k', undefined), /^value must be a string, bytes or JSON-serializable; got undefined$/],
     [repram.put('k', Promise.resolve(1)), /got a Promise \(did you forget to await it\?\)$/],
-    [repram.put('k', new Map([[1, 2]])), /got a Map$/],
+    [repram.put('k', new Map([[1, 2]])), /got a Map; convert it with Object.fromEntries\(\)$/],
     [repram.put('k', new Uint8Array(10 * 1024 * 1024 + 1)), /^value must be at most 10485760 bytes/],
     [repram.get(undefined as unknown as string), /^key must be a non-empty string; got undefined$/],
     [repram.get('\ud800'), /an unpaired surrogate/],
