@@ -7,6 +7,7 @@ import {
   deleteKey,
   deleteKeys,
   HASH_PREFIX,
+  inBatches,
   keyFor,
   withinTtlLimit,
 } from './shared.js';
@@ -17,6 +18,9 @@ export interface RepramStoreOptions {
   /** The TTL of a value that Keyv would keep forever. Defaults to one day. */
   readonly ttl?: Duration | undefined;
 }
+
+// biome-ignore lint/suspicious/noExplicitAny: the types of Keyv 5 and 6 demand different results.
+type ForMany<Item> = (items: readonly Item[]) => Promise<any>;
 
 const MISS_AFTER_MS = 800;
 /** Keyv 6 puts this between the namespace and the key. */
@@ -29,8 +33,9 @@ const SEPARATOR = '::';
 export class RepramStore {
   /** Keyv 5 offers `iterator()` only for the dialects on its own list. */
   readonly opts: Record<string, unknown> = { dialect: 'etcd', url: '' };
-  /** Set by Keyv 5. Keyv 6 puts the namespace into the key. */
-  namespace: string | undefined;
+  #namespace: string | undefined;
+  /** Keyv 5 first sets the namespace, and Keyv 6 first looks for the methods for many keys. */
+  #version: 5 | 6 | undefined;
   readonly #client: Repram;
   readonly #patience: Patience;
   readonly #prefix: string;
@@ -42,6 +47,16 @@ export class RepramStore {
     this.#patience = patienceOf(client);
     this.#prefix = options.prefix ?? 'keyv/';
     this.#ttl = options.ttl ?? DEFAULT_TTL;
+  }
+
+  /** Set by Keyv 5. Keyv 6 puts the namespace into the key. */
+  get namespace(): string | undefined {
+    return this.#namespace;
+  }
+
+  set namespace(namespace: string | undefined) {
+    this.#version ??= 5;
+    this.#namespace = namespace;
   }
 
   get #scope(): string {
@@ -70,11 +85,11 @@ export class RepramStore {
 
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
     // The iterator needs the original key, and the name may be a hash.
-    const [name, json] = [keyFor(this.#scope, key), JSON.stringify([key, value])];
+    const [name, pair] = [keyFor(this.#scope, key), [key, value ?? null]];
     const ttl = ttlMs && Number.isFinite(ttlMs) ? Math.max(1, ttlMs / 1000) : this.#ttl;
     try {
       await this.#patience.put((signal) =>
-        withinTtlLimit((exact) => this.#client.put(name, json, { ttl, ...exact, cache: true, signal })),
+        withinTtlLimit((exact) => this.#client.put(name, pair, { ttl, ...exact, cache: true, signal })),
       );
     } catch (error) {
       if (error instanceof Full || error instanceof TooLarge) await this.#deleteOutdated(name);
@@ -91,6 +106,31 @@ export class RepramStore {
 
   async delete(key: string): Promise<boolean> {
     return deleteKey(this.#client, keyFor(this.#scope, key));
+  }
+
+  get getMany(): ForMany<string> {
+    return this.#forKeyv6((keys) => Promise.all(keys.map((key) => this.get(key))));
+  }
+
+  get setMany(): ForMany<{ readonly key: string; readonly value: unknown; readonly ttl?: number | undefined }> {
+    return this.#forKeyv6(async (entries) => {
+      const lastOfEachKey = new Map(entries.map((entry) => [entry.key, entry]));
+      await inBatches([...lastOfEachKey.values()], ({ key, value, ttl }) => this.set(key, value, ttl));
+      return entries.map(() => true);
+    });
+  }
+
+  get deleteMany(): ForMany<string> {
+    return this.#forKeyv6((keys) => inBatches(keys, (key) => this.delete(key)));
+  }
+
+  /**
+   * Without these methods, Keyv 6 handles one key after another, but Keyv 5 handles all at once. With them, Keyv 5 would
+   * expect other results, and some of its releases would pass `setMany` keys without their namespace.
+   */
+  #forKeyv6<Item>(method: (items: readonly Item[]) => Promise<unknown[]>): ForMany<Item> {
+    this.#version ??= 6;
+    return (this.#version === 6 ? method : undefined) as ForMany<Item>;
   }
 
   async clear(): Promise<void> {

@@ -6,7 +6,7 @@ import { patienceOf } from './patience.js';
 /** For values without a lifetime of their own. */
 export const DEFAULT_TTL = '1d';
 
-const DELETES_AT_ONCE = 64;
+const CHANGES_AT_ONCE = 64;
 
 export function checkArguments(client: Repram, options: { readonly prefix?: unknown }, known: readonly string[]): void {
   if (typeof client?.increment !== 'function')
@@ -46,7 +46,16 @@ export async function deleteAll(client: Repram, prefix: string): Promise<void> {
   await deleteKeys(client, await client.keys(prefix));
 }
 
-/** Empties `keys`. */
-export async function deleteKeys(client: Repram, keys: string[]): Promise<void> {
-  while (keys.length > 0) await Promise.all(keys.splice(-DELETES_AT_ONCE).map((key) => deleteKey(client, key)));
+export async function deleteKeys(client: Repram, keys: readonly string[]): Promise<void> {
+  await inBatches(keys, (key) => deleteKey(client, key));
+}
+
+export async function inBatches<Item, Result>(
+  items: readonly Item[],
+  change: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (let at = 0; at < items.length; at += CHANGES_AT_ONCE)
+    results.push(...(await Promise.all(items.slice(at, at + CHANGES_AT_ONCE).map(change))));
+  return results;
 }

@@ -95,3 +95,22 @@ test('without a namespace, clear() downloads no values of ordinary keys', async 
   expect(bytes).toBeLessThan(50_000);
   expect(await client.keys('large::')).toEqual([]);
 });
+
+test('Keyv 6 gets methods for many keys, which run at once and give a result for each key', async () => {
+  const cache = new RepramStore(client, { prefix: 'many/' });
+  const entries = ['a', 'b', 'a'].map((key, value) => ({ key, value }));
+  expect(await cache.setMany(entries)).toEqual([true, true, true]);
+  const get = vi.spyOn(cache, 'get');
+  const values = cache.getMany(['b', 'none', 'a']);
+  expect(get).toHaveBeenCalledTimes(3);
+  expect(await values).toEqual([1, undefined, 2]);
+  expect(await cache.deleteMany(['none', 'a'])).toEqual([false, true]);
+});
+
+test('Keyv 5 handles many keys itself', async () => {
+  const keyv = new Keyv(store(), { namespace: 'many' });
+  expect(keyv.store.setMany).toBeUndefined();
+  expect(await keyv.setMany([{ key: 'a', value: 1 }])).toEqual([true]);
+  expect(await keyv.getMany(['none', 'a'])).toEqual([undefined, 1]);
+  expect(await keyv.deleteMany(['none', 'a'])).toBe(false);
+});
