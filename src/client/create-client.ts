@@ -70,10 +70,15 @@ function secretsOfEnvironment(onWarning: (message: string) => void): readonly st
   }
 }
 
-/** Treats a blank or inaccessible variable as unset. */
+/** Strips the quotes that env files leave around a value. Treats a blank or inaccessible variable as unset. */
 function ofEnvironment(name: string): string | undefined {
   try {
-    return variable(name)?.trim() || undefined;
+    return (
+      variable(name)
+        ?.trim()
+        .replace(/^(["'])(.*)\1$/s, '$2')
+        .trim() || undefined
+    );
   } catch {
     return undefined;
   }

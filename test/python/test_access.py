@@ -33,6 +33,10 @@ class Token(unittest.TestCase):
                 self.assertEqual(caught.exception.status, status)
                 self.assertIn(caught.exception.words, str(caught.exception))
                 self.assertIn("REPRAM_CLIENT_TOKEN", str(caught.exception))
+        # Some readers of env files keep the quotes.
+        quoted = {"REPRAM_URL": f'"{URLS[0]}"', "REPRAM_CLIENT_TOKEN": f"'{os.environ['TOKEN']}'"}
+        with mock.patch.dict(os.environ, quoted):
+            connect().put("a", "x")
         with mock.patch.dict(os.environ, {"REPRAM_URL": URLS[0], "REPRAM_CLIENT_TOKEN": os.environ["TOKEN"]}):
             client = connect()
         client.put("a", "x")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import urllib.parse
 from datetime import timedelta
@@ -129,6 +130,11 @@ def body_of(value: object) -> bytes:
     if len(body) > MAX_VALUE_BYTES:
         raise TooLarge(f"value must be at most {MAX_VALUE_BYTES} bytes; got {len(body)}", 413)
     return body
+
+
+def variable(name: str) -> str:
+    """Returns an environment variable, without the white space and quotes that env files leave around it."""
+    return re.sub(r"""(?s)^(["'])(.*)\1$""", r"\2", os.environ.get(name, "").strip()).strip()
 
 
 def base_url(node: object) -> str:

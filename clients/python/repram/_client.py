@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from contextlib import contextmanager
 from functools import partial
 from typing import Any, Dict, Generator, Iterable, Iterator, List, Literal, Optional, Union, overload
 
-from ._arguments import TOKEN, Duration, body_of, lifetime, lifetime_or_keep, seconds_of, tag_of
+from ._arguments import TOKEN, Duration, body_of, lifetime, lifetime_or_keep, seconds_of, tag_of, variable
 from ._calls import Calls
 from ._cipher import Cipher
 from ._claims import Claim, acquire, lease_for
@@ -402,11 +401,11 @@ def connect(
 
     Each call can override `exact_ttl` and `quorum`.
     """
-    urls = nodes or os.environ.get("REPRAM_URL", "").strip() or "http://localhost:8080"
-    shown = (os.environ.get("REPRAM_CLIENT_TOKEN", "") if token is None else token).strip()
+    urls = nodes or variable("REPRAM_URL") or "http://localhost:8080"
+    shown = (variable("REPRAM_CLIENT_TOKEN") if token is None else token).strip()
     if shown and not TOKEN.fullmatch(shown):
         raise BadUsage("invalid token: expected only letters, digits and - . _ ~ + /, with = allowed at the end")
-    cas = ca_file or os.environ.get("REPRAM_CA_FILE", "").strip() or None
+    cas = ca_file or variable("REPRAM_CA_FILE") or None
     cluster = Nodes(urls.split(",") if isinstance(urls, str) else urls, seconds_of("timeout", timeout), shown, cas)
     found = secrets_in(secret)
     return Repram(cluster, Cipher(found) if found else None, exact_ttl=exact_ttl, quorum=quorum)
