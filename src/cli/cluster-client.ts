@@ -55,11 +55,11 @@ export async function readingClient(io: CliIo, flags: ConnectFlags, settings?: C
 
 async function socketsTrusting(ca: string | undefined): Promise<WebSocketClass> {
   const { WebSocket } = await import('ws');
-  // The types of `ws` wrongly say that `checkServerIdentity` returns a boolean.
-  const tls: object = { checkServerIdentity, ...(ca !== undefined && { ca }) };
+  // The types of `ws` lack `closeTimeout`, and wrongly say that `checkServerIdentity` returns a boolean.
+  const options: object = { closeTimeout: 1000, checkServerIdentity, ...(ca !== undefined && { ca }) };
   return class extends WebSocket {
     constructor(url: string) {
-      super(url, { perMessageDeflate: false, ...tls });
+      super(url, { perMessageDeflate: false, ...options });
     }
   };
 }

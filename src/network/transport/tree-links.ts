@@ -17,7 +17,13 @@ const CLOSE_TIMEOUT_MS = 1000;
 const MAX_REASON_BYTES = 123;
 
 /** WebSocket options for both sides. An oversized frame is discarded and closes the link with code 1009. */
-export const WS_OPTIONS: Readonly<{ perMessageDeflate: false; maxPayload: number; closeTimeout: number }> = {
+export const WS_OPTIONS: Readonly<{
+  autoPong: false;
+  perMessageDeflate: false;
+  maxPayload: number;
+  closeTimeout: number;
+}> = {
+  autoPong: false,
   perMessageDeflate: false,
   maxPayload: MAX_FRAME_BYTES,
   closeTimeout: CLOSE_TIMEOUT_MS,
@@ -31,6 +37,12 @@ const MAX_GATHERED_BYTES = 16 * 1024;
  * socket in a row, and so many small frames would keep every other socket waiting for seconds.
  */
 const FRAMES_PER_TURN = 256;
+
+/**
+ * Further pongs are only counted until these have been sent. A child pings as it uploads and counts the pongs, which
+ * may wait behind a long download. The library's automatic pongs would end the link at 60.
+ */
+const MAX_UNSENT_PONGS = 1024;
 
 const pieces = new EncodedOnce(framesOf);
 
@@ -87,6 +99,7 @@ class WsLink implements ChildLink {
   /** Whether the latest chunk completed a message, a ping or a pong. */
   #hasFrameEnded = false;
   #framesSincePause = 0;
+  readonly #pongs = { owed: 0, unsent: 0, payload: Buffer.alloc(0) };
   /** While frames are being gathered: the bytes that were queued before them. */
   #queuedBefore: number | undefined;
 
@@ -104,7 +117,13 @@ class WsLink implements ChildLink {
     this.#pauseForTurn();
     ws.on('error', () => observer.fault());
     ws.on('message', (data: Buffer, isBinary) => this.#receive(data, isBinary));
-    ws.on('ping', () => this.#frameEnded());
+    ws.on('ping', (payload) => {
+      this.#frameEnded();
+      // The copy frees the chunk that the ping came in.
+      this.#pongs.payload = Buffer.from(payload);
+      this.#pongs.owed++;
+      this.#pong();
+    });
     ws.on('pong', () => {
       this.#frameEnded();
       this.#notify(() => this.onPong?.());
@@ -151,6 +170,17 @@ class WsLink implements ChildLink {
 
   ping(): void {
     if (this.#ws.readyState === this.#ws.OPEN) this.#ws.ping();
+  }
+
+  #pong(): void {
+    const pongs = this.#pongs;
+    if (pongs.owed === 0 || pongs.unsent >= MAX_UNSENT_PONGS || this.#ws.readyState !== this.#ws.OPEN) return;
+    pongs.owed--;
+    pongs.unsent++;
+    this.#ws.pong(pongs.payload, undefined, () => {
+      pongs.unsent--;
+      this.#pong();
+    });
   }
 
   close(code: CloseCode, reason: string): void {

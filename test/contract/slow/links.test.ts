@@ -169,6 +169,14 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       expect(far.bytesReceived).toBeGreaterThan(before[1] ?? 0);
     });
 
+    it('every PING is answered, even if thousands of PONGs wait behind a large message', async () => {
+      const { near, far, heardNear, heardFar } = await attached();
+      far.send(bytes(10_000_000));
+      for (let i = 0; i < 3000; i++) near.ping();
+      await world.until(() => heardNear.pongs === 3000 || heardNear.closes.length > 0);
+      expect([heardNear.pongs, heardNear.closes, heardFar.closes]).toEqual([3000, [], []]);
+    });
+
     it('a PING is not answered while the other end is not reading', async () => {
       const { near, heardNear } = await attached();
       world.pause(true);
