@@ -228,6 +228,9 @@ export function stopwatch(): Stopwatch {
   return () => Math.max(performance.now() - startMs, Date.now() - wallMs);
 }
 
+/** What a node has said about a value is checked again once it is this old. TTLs are whole seconds. */
+export const STALE_ANSWER_MS = 2000;
+
 /** Timers stop during sleep too, so `laterOn` checks its stopwatch at this interval, in milliseconds. */
 const WAKE_MS = 250;
 

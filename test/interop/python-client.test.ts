@@ -52,6 +52,7 @@ test.concurrent.for(
     'test_claims.Claims',
     'test_outcomes.Outcomes',
     'test_waiting.Sockets',
+    'test_sleep.Sleep',
     'test_forks.Forks',
     'test_proxies.Proxies',
     'test_connections.RateLimits',

@@ -14,6 +14,9 @@ def now() -> float:
     return time.monotonic() if sys.platform == "win32" else time.clock_gettime(_CLOCK)
 
 
+# What a node has said about a value is checked again once it is this many seconds old. TTLs are whole seconds.
+STALE_ANSWER = 2
+
 # A wait that ends this many seconds late shows that the program stalled.
 _LATE = 0.25
 

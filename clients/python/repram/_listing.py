@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import json
 import urllib.parse
-from typing import Any, AsyncGenerator, Iterable, Optional
+from typing import Any, AsyncGenerator, Iterable, Mapping, Optional
 
 from ._arguments import text_of, utf8
 from ._calls import Calls
+from ._clock import STALE_ANSWER, now
 from ._errors import Refused
 from ._io import Limits, closing
 from ._request import Call
@@ -31,18 +32,34 @@ async def list_keys(
     after: str = "",
     is_optional: bool = False,
 ) -> AsyncGenerator[Any, None]:
-    """Lists keys page by page."""
+    """
+    Lists keys page by page. A page ages while its consumer is busy or asleep. If a key may have expired by then, the
+    listing asks again from there.
+    """
     cursor = {"cursor": after} if after else {}
     while True:
         path = calls.current(with_query("/v1/keys", prefix=prefix, limit=_KEYS_A_PAGE, **details, **cursor))
         page = json.loads((await calls.nodes.ask(Call("GET", path, limits, is_optional=is_optional), urls)).body)
-        for item in page["keys"] or []:
-            yield item
-        if not page.get("next_cursor"):
+        items, next_cursor, arrived = page["keys"] or [], page.get("next_cursor"), now()
+        for place, item in enumerate(items):
+            current = item if place == 0 or isinstance(item, str) else aged(item, now() - arrived)
+            if current is None:
+                next_cursor = items[place - 1]["key"]
+                break
+            yield current
+        if not next_cursor:
             return
-        if page["next_cursor"] == cursor.get("cursor"):
+        if next_cursor == cursor.get("cursor"):
             raise Refused("the node returned the same page of keys twice", 200)
-        cursor = {"cursor": page["next_cursor"]}
+        cursor = {"cursor": next_cursor}
+
+
+def aged(item: Mapping[str, Any], age: float) -> Optional[Mapping[str, Any]]:
+    """Takes `age` off the time that a value has left. Returns `None` if the value may have expired."""
+    if age < STALE_ANSWER:
+        return item
+    left = item["remaining_ttl"] - int(age)
+    return {**item, "remaining_ttl": left} if left > 0 else None
 
 
 def key_names(calls: Calls, prefix: str, after: Optional[str]) -> AsyncGenerator[str, None]:

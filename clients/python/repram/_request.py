@@ -210,6 +210,8 @@ class Attempt:
         # When to give up on the connection, but not on the node.
         self.connection_end = inf
         self.needs_new_connection = False
+        # For how many seconds a session saw this program pause. The call's own clock may not have noticed.
+        self.paused = 0.0
         self.request_id = ""
         # When the call itself went to the transport, after any health check.
         self.sent_at = 0.0

@@ -6,7 +6,7 @@ from bisect import insort
 from math import inf
 from typing import Dict, Iterable, List, Optional, Protocol, Tuple
 
-from ._clock import now
+from ._clock import STALE_ANSWER, now
 from ._deadlines import Deadline, Deadlines
 from ._errors import (
     Busy,
@@ -35,6 +35,9 @@ from ._unconfirmed import UnconfirmedWrites
 
 # Whatever the timeout, a claim in doubt gets this many seconds for its repeats. Otherwise its key may stay taken.
 _MIN_SETTLING = 5
+
+# How often a read is repeated after a pause. A program that keeps stalling must still get an answer.
+_MAX_REREADS = 2
 
 
 class Sender(Protocol):
@@ -94,6 +97,7 @@ class Retries:
         self._order: Tuple[str, ...] = ()
         self._has_moved = False
         self._was_denied = False
+        self._rereads = 0
         # Whether an attempt of this plain write may be stored without a quorum.
         self._is_unconfirmed = False
         # A missed deadline shows how long an attempt takes on this line.
@@ -153,8 +157,11 @@ class Retries:
             attempt = self._nodes.attempt(url, call, asked + share, stays)
             attempt.needs_new_connection = faults[-1:] == ["broken"]
             attempt.add_age = self._add_age
+            stalled = call.clock.stalled
             try:
-                if (answer := await self._try(url, attempt, faults)) is not None:
+                answer = await self._try(url, attempt, faults)
+                pause = max(call.clock.stalled - stalled, attempt.paused)
+                if answer is not None and not self._rereads_after(url, pause):
                     return url, answer
             except ClientError as error:
                 # Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing
@@ -164,6 +171,19 @@ class Retries:
                 if not await self._recover(url, attempt, error) or (call.is_once and call.deadline):
                     raise
         raise self._summary()
+
+    def _rereads_after(self, url: str, pause: float) -> bool:
+        """
+        Plans another read if the answer may have waited during a pause, because its values may have expired or changed
+        since. A task's outcome stays true, and leases keep their own time.
+        """
+        call = self._call
+        if pause < STALE_ANSWER or self._kind != "read" or call.feature or self._rereads == _MAX_REREADS:
+            return False
+        self._rereads += 1
+        call.held_until, self.end = 0, call.clock.now() + self._nodes.timeout
+        self._queue.insert(0, (0, url))
+        return True
 
     async def _try(self, url: str, attempt: Attempt, faults: List[Fault]) -> Optional[Answer]:
         """Sends the call at most once. Returns `None` if this node can't be asked."""

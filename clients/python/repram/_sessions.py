@@ -123,6 +123,7 @@ class _Session:
         # The session wakes its callers when the client closes. On Windows, Ctrl-C doesn't interrupt a wait.
         step = TICK if threading.get_ident() == threading.main_thread().ident else inf
         attempt.connection_end = call.clock.now() + call.waits + _DROPPED
+        stalled = self._call.clock.stalled
         try:
             self._callers[id] = lambda answer: io.resolve_turn(turn, answer)
             self._unsent.append(encoded)
@@ -138,6 +139,7 @@ class _Session:
                 self._unsent.append(abandon_call(id))
         answer: Optional[Answer] = turn.result() if turn.done() else None
         if answer is not None:
+            attempt.paused = self._call.clock.stalled - stalled
             return answer
         call.limits.check()
         if self._fault is None:

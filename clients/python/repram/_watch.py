@@ -6,6 +6,7 @@ import json
 import os
 from contextlib import suppress
 from dataclasses import replace
+from datetime import datetime
 from math import inf
 from typing import Any, AsyncGenerator, Dict, List, Mapping, Optional, Set, Tuple
 
@@ -15,7 +16,7 @@ from ._clock import now
 from ._errors import Busy, ClientError, Ended, NotReachable, Refused, final_denial, is_denial, is_passing, is_unsuitable
 from ._failures import refusal, unreachable
 from ._io import Limits, closing
-from ._listing import list_keys, with_query
+from ._listing import aged, list_keys, with_query
 from ._liveness import FAIL
 from ._request import QUORUM, Call
 from ._results import Change, Entry
@@ -70,6 +71,8 @@ class _Watch:
         self._errors: Dict[str, ClientError] = {}
         # The node to move to, because the previous node is cut off.
         self._better: Optional[str] = None
+        # The node's wall clock minus `now()`, which gives each event's age. In doubt, it is too high.
+        self._lead = -inf
 
     async def changes(self) -> AsyncGenerator[Change, None]:
         """
@@ -149,6 +152,7 @@ class _Watch:
         """Reports the changes from one connection. If the node is cut off, sets `_better` and ends."""
         last = self._last[1] if self._last and self._last[0] == url else None
         is_behind, self._is_behind = self._is_behind and last is None, True
+        asked = now()
         async with closing(self._events(url, last)) as events:
             async for event in events:
                 kind = event["kind"]
@@ -158,19 +162,40 @@ class _Watch:
                         self._better = better
                         return
                     continue
+                if kind == "hello":
+                    self._lead = _time_of(event) - asked
                 if not self._has_answer and not is_behind:
                     await self._note_existing(url)
                 self._has_answer, self._failure = True, None
                 if kind == "gap" or (kind == "hello" and is_behind):
                     async for missed in self._catch_up(url):
                         yield missed
-                elif kind == "written" and (change := await self._written(event, [url])):
-                    yield change
+                elif kind == "written":
+                    current = await self._current(url, event)
+                    if current and (change := await self._written(current, [url])):
+                        yield change
                 elif kind in ("expired", "deleted"):
                     self._known.pop(event["key"], None)
                     yield Change(kind, event["key"])
                 self._last = (url, event["id"])
                 self._errors.clear()
+
+    async def _current(self, url: str, event: Mapping[str, Any]) -> Optional[Mapping[str, Any]]:
+        """
+        Returns a write with the time that it has left now, because it may have waited in the socket or been replayed.
+        Returns `None` if the value is gone. A later event then says why.
+        """
+        at = _time_of(event)
+        self._lead = max(self._lead, at - now())
+        if item := aged(event, now() + self._lead - at):
+            return item
+        # A clock may have jumped or drifted, so only the node can tell.
+        answer = await self._nodes.ask(Call("HEAD", path_of(event["key"]), self._limits), [url])
+        if answer.status == 404 or answer.version != event["etag"]:
+            return None
+        left = answer.whole("x-remaining-ttl")
+        self._lead = at + event["remaining_ttl"] - left - now()
+        return {**event, "remaining_ttl": left}
 
     async def _note_existing(self, url: str) -> None:
         """
@@ -277,6 +302,11 @@ class _Watch:
                 return None
             stored = answer.entry(event["key"])
         return self._calls.decrypted_or_unreadable(stored)
+
+
+def _time_of(event: Mapping[str, Any]) -> float:
+    # Before Python 3.11, `fromisoformat` rejects the Z.
+    return datetime.fromisoformat(event["at"].replace("Z", "+00:00")).timestamp() if "at" in event else now()
 
 
 def watch(

@@ -3,6 +3,7 @@ import type { Nodes } from '../connection/nodes.js';
 import type { ValueMetadata } from '../connection/stream.js';
 import type { ClientAnswer } from '../entry.js';
 import { Refused } from '../errors.js';
+import { STALE_ANSWER_MS, stopwatch } from '../time.js';
 import type { KeyInfo, Listing } from '../types.js';
 
 const KEYS_A_PAGE = 1000;
@@ -21,6 +22,7 @@ export interface ListQuery {
 
 /**
  * Lists keys page by page. Yields details if they were requested and the node supports them, and plain keys otherwise.
+ * A page ages while its consumer is busy or asleep. If a key may have expired by then, the listing asks again from there.
  */
 export async function* listKeys(
   nodes: Nodes,
@@ -30,9 +32,24 @@ export async function* listKeys(
   let cursor = query.after;
   do {
     const page = await keyPage(nodes, { ...query, after: cursor }, KEYS_A_PAGE, withDetails);
-    yield* page.keys;
+    const age = stopwatch();
     cursor = page.next_cursor;
+    for (const [index, item] of page.keys.entries()) {
+      const ageMs = index > 0 && typeof item !== 'string' ? age() : 0;
+      const current = ageMs < STALE_ANSWER_MS ? item : aged(item as ValueMetadata, ageMs);
+      if (current === undefined) {
+        cursor = (page.keys[index - 1] as ValueMetadata).key;
+        break;
+      }
+      yield current;
+    }
   } while (cursor);
+}
+
+/** Takes `ageMs` off the time that a value has left. Returns `undefined` if the value may have expired. */
+export function aged(item: ValueMetadata, ageMs: number): ValueMetadata | undefined {
+  const seconds = item.remaining_ttl - Math.floor(ageMs / 1000);
+  return seconds > 0 ? { ...item, remaining_ttl: seconds } : undefined;
 }
 
 export interface KeyListPage {

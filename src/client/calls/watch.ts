@@ -3,9 +3,10 @@ import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
 import { eventsOfPoll, type ValueMetadata, type WatchEvent } from '../connection/stream.js';
 import { Busy, ClientError, isDenial, isPassing, Refused, sessionRefusal, stillBusy, unreachable } from '../errors.js';
-import { onAbort } from '../time.js';
+import { onAbort, type Stopwatch, stopwatch } from '../time.js';
 import type { Change, KeyInfo } from '../types.js';
-import { askInfo, infoOf, listKeys } from './keys.js';
+import { EventAges } from './event-ages.js';
+import { aged, askInfo, infoOf, listKeys } from './keys.js';
 import type { Values } from './values.js';
 import { WatchNodes } from './watch-nodes.js';
 
@@ -88,6 +89,9 @@ class Watch {
   readonly #prefix: string;
   readonly #values: Values | undefined;
   readonly #signal: AbortSignal;
+  /** The clock for the times below. It counts sleep. */
+  readonly #nowMs: Stopwatch = stopwatch();
+  readonly #ages = new EventAges();
   /** Values written before this time are not reported. */
   readonly #sinceMs: number;
   /**
@@ -112,7 +116,7 @@ class Watch {
     this.#order = new WatchNodes(nodes);
     this.#prefix = prefix;
     this.#signal = signal;
-    this.#sinceMs = existing ? Number.NEGATIVE_INFINITY : performance.now();
+    this.#sinceMs = existing ? Number.NEGATIVE_INFINITY : 0;
     this.#isBehind = existing;
   }
 
@@ -172,6 +176,7 @@ class Watch {
     const lastId = this.#last?.url === url ? this.#last.id : undefined;
     const isBehind = this.#isBehind && lastId === undefined;
     this.#isBehind = true;
+    const sinceAsked = stopwatch();
     try {
       const query = {
         prefix: this.#prefix,
@@ -180,6 +185,8 @@ class Watch {
         withValues: this.#values !== undefined,
       };
       for await (const event of changesAt(this.#nodes, url, query)) {
+        // The first answer to a resumed poll may take long, so only a new start shows the node's time.
+        if (event.kind === 'hello' && lastId === undefined) this.#ages.set(Date.parse(event.at), sinceAsked);
         const better =
           event.kind === 'cut-off'
             ? await this.#order.leave(url, this.#signal)
@@ -203,10 +210,24 @@ class Watch {
     this.#hasAnswer = true;
     this.#failure = undefined;
     if (event.kind === 'gap' || (event.kind === 'hello' && isBehind)) yield* this.#catchUp(url, true);
-    if (event.kind === 'written') yield* this.#written(url, event, infoOf(event));
+    const current = event.kind === 'written' && (await this.#current(url, event));
+    if (current) yield* this.#written(url, current, infoOf(current));
     if (event.kind === 'expired' || event.kind === 'deleted') yield this.#gone(event.kind, event.key);
     this.#last = { url, id: event.id };
     this.#order.worked();
+  }
+
+  /** Returns a write with the time that it has left now, or `undefined` if it is over. A later event then says why. */
+  async #current(url: string, event: WatchEvent): Promise<ValueMetadata | undefined> {
+    const atMs = Date.parse(event.at);
+    const ageMs = this.#ages.of(atMs);
+    const item = ageMs === 0 ? event : aged(event, ageMs);
+    if (item !== undefined) return item;
+    // A clock may have jumped or drifted, so only the node can tell.
+    const info = await askInfo(this.#nodes, event.key, { prefix: this.#prefix, signal: this.#signal, urls: [url] });
+    if (info?.version !== event.etag) return undefined;
+    this.#ages.set(atMs + (event.remaining_ttl - info.expiresIn) * 1000);
+    return { ...event, remaining_ttl: info.expiresIn };
   }
 
   /**
@@ -220,7 +241,7 @@ class Watch {
     try {
       for await (const item of listKeys(this.#nodes, query, true)) {
         if (typeof item === 'string') return;
-        this.#known.set(item.key, { endMs: performance.now() + item.remaining_ttl * 1000 });
+        this.#known.set(item.key, { endMs: this.#nowMs() + item.remaining_ttl * 1000 });
         if (this.#known.size >= MAX_FIRST_KEYS) return;
       }
     } catch (error) {
@@ -251,7 +272,7 @@ class Watch {
   ): AsyncGenerator<Change, void, undefined> {
     const missing = [...this.#known].filter(([key]) => !listed.has(key));
     // Report expired keys first, because they need no quorum.
-    for (const [key, { endMs }] of missing) if (endMs <= performance.now()) yield this.#gone('expired', key);
+    for (const [key, { endMs }] of missing) if (endMs <= this.#nowMs()) yield this.#gone('expired', key);
     for (const [key, state] of missing.filter(([key]) => this.#known.has(key))) {
       if (!hasQuorumReads) {
         // An older node may only be behind, so wait for the expiry or another node. Move the key to the back, so that
@@ -259,7 +280,7 @@ class Watch {
         this.#known.delete(key);
         this.#known.set(key, state);
       } else if (await this.#isGone(url, key)) {
-        yield this.#gone(state.endMs - ROUNDING_MS <= performance.now() ? 'expired' : 'deleted', key);
+        yield this.#gone(state.endMs - ROUNDING_MS <= this.#nowMs() ? 'expired' : 'deleted', key);
       }
     }
   }
@@ -298,7 +319,7 @@ class Watch {
     if (info === undefined) return;
     const { key, version, ttl, expiresIn } = info;
     const known = this.#known.get(key)?.version;
-    const nowMs = performance.now();
+    const nowMs = this.#nowMs();
     const isRecent = nowMs - (ttl - expiresIn) * 1000 > this.#sinceMs - ROUNDING_MS;
     const isNews = known === undefined ? isRecent : known !== version;
     // Read before noting the version, so that the write is still news after a failed read.

@@ -38,6 +38,9 @@ interface Nodes {
   betterThan(url: string, signal: AbortSignal | undefined): Promise<string | undefined>;
 }
 
+/** How often a read is repeated after a pause. A process that keeps stalling must still get an answer. */
+const MAX_REREADS = 2;
+
 /** A node that a call may try. */
 interface Turn {
   readonly url: string;
@@ -72,6 +75,7 @@ export class Call {
   #errors: Map<string, Error> | undefined;
   #id: RequestId | undefined;
   #wasDenied = false;
+  #rereads = 0;
   /** Whether an attempt of this plain write may be stored without a quorum. */
   #isUnconfirmed = false;
   /** The first attempt that failed but may have taken effect. */
@@ -98,7 +102,8 @@ export class Call {
         // The pause can overrun the timeout if this process is busy.
         if (this.#errors !== undefined && performance.now() >= this.endMs) break;
         const attempt = this.#attemptFor(turn);
-        const outcome = await this.#try(turn, attempt);
+        const pauses = this.#pausesOn(turn);
+        const outcome = this.#unlessPaused(turn, pauses, await this.#try(turn, attempt));
         if (outcome instanceof Failure) await this.#goOnAfter(turn, attempt, outcome);
         else if (outcome !== undefined) return this.#answered(turn, attempt, outcome);
       }
@@ -183,6 +188,24 @@ export class Call {
       this.#request.signal?.throwIfAborted();
       return unansweredFailure(turn.url, error);
     }
+  }
+
+  /** Returns 0 if a pause doesn't matter. A task's outcome stays true, and leases keep their own time. */
+  #pausesOn({ url }: Turn): number {
+    const mayReread = this.#kind === 'read' && this.#request.job === undefined && this.#rereads < MAX_REREADS;
+    return mayReread ? this.#nodes.linkTo(url).liveness.countPauses() : 0;
+  }
+
+  /**
+   * Drops a result that may have waited during a pause. Its values may have expired or changed since, and a failure may
+   * only mean that the connection didn't outlast the pause.
+   */
+  #unlessPaused<T>(turn: Turn, pauses: number, outcome: T | undefined): T | undefined {
+    if (outcome === undefined || pauses === this.#pausesOn(turn)) return outcome;
+    this.#rereads++;
+    this.#request = { ...this.#request, untilMs: undefined };
+    this.endMs = performance.now() + (this.#request.timeoutMs ?? this.#nodes.timeoutMs);
+    return void this.#queue.unshift(turn);
   }
 
   #firstStep({ times }: Turn, link: Link, mayCheck: boolean): FirstStep {

@@ -1,5 +1,5 @@
 import { durationText } from '../../basics/duration.js';
-import { everyTick, TimeUp } from '../time.js';
+import { everyTick, STALE_ANSWER_MS, TimeUp } from '../time.js';
 import { canShareWork } from './platform.js';
 
 /**
@@ -80,6 +80,10 @@ export class Liveness {
   #heardMs = Number.NEGATIVE_INFINITY;
   #responses = 0;
   #saidCutOff = false;
+  #pauses = 0;
+  /** The last `countPauses`, on both clocks. See `stopwatch`. */
+  #ranMs = 0;
+  #ranWallMs = 0;
 
   /** @param checkHealth rejects unless the node responds */
   constructor(checkHealth: (reach: Reach, signal: AbortSignal) => Promise<unknown>, failover: Failover | undefined) {
@@ -97,6 +101,19 @@ export class Liveness {
     this.#saidCutOff = isCutOff;
     this.#heardMs = performance.now();
     this.#responses++;
+  }
+
+  /**
+   * Returns a number that rises whenever this process has slept or stalled, so that a response may have waited in its
+   * socket. Timers call this while requests are open.
+   */
+  countPauses(): number {
+    const nowMs = performance.now();
+    const wallMs = Date.now();
+    if (Math.max(nowMs - this.#ranMs, wallMs - this.#ranWallMs) >= STALE_ANSWER_MS) this.#pauses++;
+    this.#ranMs = nowMs;
+    this.#ranWallMs = wallMs;
+    return this.#pauses;
   }
 
   get isCutOff(): boolean {
@@ -191,6 +208,7 @@ class Monitor {
     if (this.#cancelTick !== undefined) return;
     this.#reset();
     this.#cancelTick = everyTick(TICK_MS, (ms) => {
+      this.#node.countPauses();
       this.#tick(ms);
       this.#stopIfIdle();
     });

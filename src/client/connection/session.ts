@@ -286,6 +286,7 @@ export class Session {
 
   /** Checks the connection, and closes the session if it is idle. */
   #look(): void {
+    this.#owner.liveness.countPauses();
     if (++this.#ticks === OPENING_TICKS) this.#endPatience?.();
     if (!this.#isInProcess) this.#checkConnection();
     const isNeeded = this.#asked.size + this.#awaiting > 0 || (this.#isOpen && this.#owner.isCalling());

@@ -11,6 +11,8 @@ export type Limit = <T>(waitsMs: number, step: (signal: AbortSignal) => Promise<
 /** An event from `GET /v1/watch`, in wire format. */
 export interface WatchEvent extends ValueMetadata {
   readonly id: number;
+  /** When the event happened, on the node's wall clock. */
+  readonly at: string;
   /** `hello`, `written`, `expired`, `deleted`, `gap` or `cut-off`. Later releases may add more kinds. */
   readonly kind: string;
   /** In a `hello`, the parts of the prefix that the token may read. */

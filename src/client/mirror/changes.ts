@@ -89,6 +89,8 @@ export class CopyChanges {
       if (this.#signal.aborted || !this.#mirror.hasKeys()) return;
       this.#changed.delete(key);
       const held = this.#mirror.find(key);
+      // A copy that has only run out of time may have been renewed. The follower will replace or remove it.
+      if (held === undefined && this.#mirror.copy.get(key) !== undefined) continue;
       const change = held === undefined ? this.#gone(key) : await this.#written(held);
       if (change !== undefined) yield change;
     }

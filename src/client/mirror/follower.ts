@@ -30,6 +30,9 @@ const MAX_PENDING = 10_000;
 
 const TICK_MS = 1000;
 
+/** After a sleep, expired values stay this long, so that watches don't report keys that others have renewed. */
+const RECONNECT_MS = 30_000;
+
 /** News for an outdated mirror shows that its client is online. The mirror should have reconnected after this time. */
 const ONLINE_MS = 4000;
 
@@ -89,6 +92,8 @@ export class Follower {
   /** The latest proof whose changes are all in the copy. */
   #proof: Proof | undefined;
   #isBehind = true;
+  #sinceTick = stopwatch();
+  #sinceSleep: Stopwatch | undefined;
   #listing = { age: stopwatch(), restMs: 0, hasRemovals: false };
   /** Why the last connection ended, unless a round has succeeded since. */
   #failure: unknown;
@@ -213,7 +218,9 @@ export class Follower {
 
   /** Frees expired values while no node reports them. The listing that is due then restores any that still live. */
   #tick(): void {
-    if (this.#connection?.proof === undefined)
+    if (this.#sinceTick() > TICK_MS + LATE_MS) this.#sinceSleep = stopwatch();
+    this.#sinceTick = stopwatch();
+    if (this.#connection?.proof === undefined && (this.#sinceSleep?.() ?? RECONNECT_MS) >= RECONNECT_MS)
       for (const held of this.#copy.all()) if (leftMs(held) <= 0) this.#copy.delete(held.info.key);
     this.#wake();
   }
