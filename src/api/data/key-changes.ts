@@ -11,6 +11,7 @@ import { factsOf } from '../../store/entry-facts.js';
 import type { EntryFacts, KeyChange } from '../../store/key-json.js';
 import type { MemoryStore } from '../../store/memory-store.js';
 import { RecentEvents, type Replay } from '../events/event-log.js';
+import { type Doubts, HeldExpiries } from './held-expiries.js';
 import { WatchedPrefixes } from './watched-prefixes.js';
 
 /** Maximum number of changes kept for slow or reconnecting readers. They take about 12 MiB, plus their keys. */
@@ -36,6 +37,7 @@ export class KeyChanges {
   readonly #onChange: () => void;
   readonly #isCache: () => boolean;
   readonly #overflows;
+  readonly #expiries: HeldExpiries;
   #kept = emptyRecord();
   #watched: WatchedPrefixes;
   #stopObserving: (() => void) | undefined;
@@ -49,7 +51,9 @@ export class KeyChanges {
     store: Pick<MemoryStore, 'observe' | 'lastVersion'>,
     onChange: () => void,
     isCache: () => boolean = () => false,
+    doubts: Doubts = { isCatchingUp: () => false, isCutOff: () => false },
   ) {
+    this.#expiries = new HeldExpiries(clock, doubts, (key) => this.removed(key, 'expired'));
     this.#isCache = isCache;
     this.#clock = clock;
     this.#store = store;
@@ -74,8 +78,11 @@ export class KeyChanges {
     this.#lingering = undefined;
     this.#stopObserving ??= this.#store.observe({
       stored: (entry) => this.#watched.covers(entry.key) && this.#written(factsOf(entry, this.#clock.nowMs())),
-      // A cache's copy may expire although the value was renewed, so its parent reports the expiries.
-      removed: (key, kind) => (kind === 'deleted' || !this.#isCache()) && this.removed(key, kind),
+      removed: (key, kind) => {
+        if (kind === 'deleted') this.removed(key, kind);
+        // A cache's copy may expire although the value was renewed, so its parent reports the expiries.
+        else if (!this.#isCache() && this.#watched.covers(key)) this.#expiries.add(key);
+      },
     });
   }
 
@@ -124,6 +131,7 @@ export class KeyChanges {
 
   #add(change: KeyChange): void {
     if (!this.#watched.covers(change.key)) return;
+    this.#expiries.cancel(change.key);
     this.#kept.add(change, keptBytesOf(change.key));
     this.#onChange();
   }

@@ -103,6 +103,13 @@ export class WatchRoutes {
       store,
       () => this.#isRead && this.#gather(),
       () => state.now.isCache,
+      {
+        isCatchingUp: () =>
+          cluster.lag.hasJustStalled ||
+          state.now.parent === 'ahead' ||
+          (cluster.calls.lookups.asksAlways && !state.now.isCache),
+        isCutOff: () => state.now.isCutOff,
+      },
     );
     const { refusals, expiries, gaps } = cluster.repair.missedWrites;
     refusals.subscribe((entry) => this.#changes.refused(entry));

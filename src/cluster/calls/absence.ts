@@ -32,8 +32,10 @@ export class Absence {
   /** False while the node is cut off. It then answers from its copies, and marks the answers. */
   get isReturning(): boolean {
     const { state, lag } = this.#peers;
-    const { isCutOff, isBehind, parent } = state.now;
-    if (isCutOff || parent === 'unaskable') return false;
+    const { isCutOff, isBehind, parent, role } = state.now;
+    if (parent === 'unaskable') return false;
+    // A parent drops a child that sleeps. That says nothing about the network, so the child first tries to reattach.
+    if (isCutOff) return role === 'attached' && parent !== 'offline' && lag.wasPaused;
     return isBehind || this.#missedWrites.completeMs < this.#awayMs || lag.wasPaused;
   }
 

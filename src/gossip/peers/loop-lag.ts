@@ -39,6 +39,8 @@ export class LoopLag {
   #dueMs = Number.POSITIVE_INFINITY;
   #sampleMs = 0;
   #resumedMs = Number.NEGATIVE_INFINITY;
+  /** When `hasJustStalled` ends. */
+  #settledMs = Number.NEGATIVE_INFINITY;
   /** Wall-clock time minus monotonic time. */
   #aheadMs = 0;
   #windows: readonly number[] = Array(WINDOWS).fill(0);
@@ -74,6 +76,12 @@ export class LoopLag {
   get wasPaused(): boolean {
     const nowMs = this.#clock.monotonicMs();
     return nowMs - this.#dueMs >= LONG_MS || nowMs - this.#resumedMs < LONG_MS;
+  }
+
+  /** Like `wasPaused`, but from a pause of a beat on. It stays true for as long as the pause took, up to `LONG_MS`. */
+  get hasJustStalled(): boolean {
+    const nowMs = this.#clock.monotonicMs();
+    return nowMs - this.#dueMs >= CALM_BEAT_MS || nowMs < this.#settledMs;
   }
 
   start(): void {
@@ -126,6 +134,7 @@ export class LoopLag {
   }
 
   #notePausesAndJumps(nowMs: number, lateMs: number): void {
+    if (lateMs >= CALM_BEAT_MS) this.#settledMs = Math.max(this.#settledMs, nowMs + Math.min(lateMs, LONG_MS));
     if (lateMs >= LONG_MS) {
       this.#resumedMs = nowMs;
       this.pauses.add();

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import type { Doubts } from '../../../../src/api/data/held-expiries.js';
 import { KeyChanges, LINGER_MS, MAX_KEPT_CHANGES } from '../../../../src/api/data/key-changes.js';
 import { DELETED } from '../../../../src/basics/version.js';
 import { ClusterClock } from '../../../../src/ports/cluster-clock.js';
@@ -8,11 +9,11 @@ import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
 import { longestKey } from '../../../support/retained.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
-function setUp() {
+function setUp(doubts?: Doubts) {
   const virtual = new VirtualClock();
   const clock = new ClusterClock(virtual);
   const store = new MemoryStore({ clock, log: new RecordingLog(), metrics: new ReadableMetrics() }, { maxBytes: 0 });
-  const changes = new KeyChanges(clock, new ReadableMetrics(), store, () => undefined);
+  const changes = new KeyChanges(clock, new ReadableMetrics(), store, () => undefined, undefined, doubts);
   const write = (key: string, ttlSeconds = 600) => store.put(entry(clock.nowMs(), { key, ttlSeconds }));
   return { virtual, store, changes, write };
 }
@@ -92,4 +93,28 @@ test.each([
   expect([hasGap, from, events.length]).toEqual([true, begin + 3000 - kept, kept]);
   for (let i = 0; i < MAX_KEPT_CHANGES; i++) write('k'.repeat(100));
   expect(changes.after(begin + 3000).hasGap).toBe(false);
+});
+
+test.for([
+  ['has caught up', 20_000, false],
+  ['has been offline for 30 s', 29_000, true],
+] as const)('a woken node reports the keys that nobody renewed once it %s', ([, quietMs, isOffline]) => {
+  const node = { isCatchingUp: true, isCutOff: isOffline };
+  const { virtual, store, changes, write } = setUp({
+    isCatchingUp: () => node.isCatchingUp,
+    isCutOff: () => node.isCutOff,
+  });
+  store.start();
+  for (const key of ['renewed', 'ended']) write(key, 1);
+  changes.begin();
+  const begin = changes.lastId;
+  const reported = () => changes.after(begin).events.map(({ kind, key }) => `${kind} ${key}`);
+  virtual.advance(3000);
+  node.isCatchingUp = !isOffline;
+  virtual.advance(quietMs - 3000);
+  write('renewed');
+  expect(reported()).toEqual(['written renewed']);
+  node.isCatchingUp = false;
+  virtual.advance(5000);
+  expect(reported()).toEqual(['written renewed', 'expired ended']);
 });

@@ -20,7 +20,7 @@ function watching(budgets?) {
     return () => parent.watchers--;
   };
   const tree = { transient: { watchParent } };
-  const cluster = { repair: { missedWrites: new MissedWrites(ports) } };
+  const cluster = { repair: { missedWrites: new MissedWrites(ports) }, lag: {}, calls: { lookups: {} } };
   const core = {
     clock: ports.clock,
     store,
