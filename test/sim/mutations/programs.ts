@@ -1,13 +1,16 @@
 // Deliberate bugs that let a call act after it has returned, or miss what an earlier call did.
 
 import { ValueChanges } from '../../../src/api/calls/value-changes.js';
+import { Lookups } from '../../../src/cluster/calls/lookups.js';
 import { Receipts } from '../../../src/consensus/deciding/receipts.js';
+import { LoopLag } from '../../../src/gossip/peers/loop-lag.js';
 import { SilentPeers } from '../../../src/gossip/peers/silent-peers.js';
 import type { CallOf } from '../../../src/jobs/calls.js';
 import { Coordinator } from '../../../src/jobs/forwarding/coordinator.js';
 import { Queues } from '../../../src/jobs/queues/queues.js';
+import { NO_FALSE_END } from '../scenarios/programs/sleep.js';
 import { MODELS } from '../scenarios/programs/subject.js';
-import { both, type Mutation, method, type Plant } from './patch.js';
+import { both, getter, type Mutation, method, type Plant } from './patch.js';
 
 /** Receipts would hide a bug in the rules that protect calls without request ids. */
 export const withoutReceipts: Plant = method(Receipts, 'textAt', () => '');
@@ -69,5 +72,14 @@ export const PROGRAMS: readonly Mutation[] = [
     caughtBy: MODELS.tasks,
     scenario: 'clear-after-missed-add',
     plant: skipSurvey,
+  },
+  {
+    name: 'a-woken-node-trusts-its-copies',
+    caughtBy: NO_FALSE_END,
+    scenario: 'node-sleeps',
+    plant: both(
+      getter(LoopLag, 'hasJustStalled', () => false),
+      getter(Lookups, 'asksAlways', () => false),
+    ),
   },
 ];

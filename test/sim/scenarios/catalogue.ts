@@ -20,6 +20,7 @@ import { HALVES, isolationOfOne, totalIsolation } from './partitions.js';
 import { fullVoters } from './programs/full-voters.js';
 import { OWN_NODE } from './programs/own-node.js';
 import { minority, programs } from './programs/programs.js';
+import { SLEEPS } from './programs/sleep.js';
 import { PROGRAM_TRAPS } from './programs/traps.js';
 import { purges } from './purges.js';
 import { fastRestart, lastCopies, lateJoiner, lossAfterLeaving, readyRestart } from './refills.js';
@@ -75,6 +76,7 @@ const TRAPS: readonly Scenario[] = [
   ...PROGRAM_TRAPS,
   fullVoters,
   ...OWN_NODE,
+  ...SLEEPS,
 ];
 
 /** Scripted scenarios that are fast enough to run on every change. */

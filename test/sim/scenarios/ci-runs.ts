@@ -87,6 +87,8 @@ export const LAST_SEEDS: Readonly<Record<string, readonly [usual: number, full: 
   unequal: [30, 100],
   programs: [10, 50],
   minority: [5, 40],
+  'client-sleeps': [4, 30],
+  'node-sleeps': [4, 30],
   jobs: [3, 10],
   'tree-small': [5, 40],
   purges: [3, 30],

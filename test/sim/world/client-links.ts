@@ -4,6 +4,7 @@ import type { Rng } from '../../../src/ports/ports.js';
 import { type Accepted, SimApi } from './api.js';
 import type { Machine } from './links.js';
 import type { SimNode } from './node.js';
+import { SimProcess } from './process.js';
 import type { World } from './world.js';
 
 /** What happens to the messages between a client and a node. */
@@ -25,8 +26,11 @@ export class ClientLinks {
   readonly #world: World;
   readonly #name: string;
   readonly #rng: Rng;
+  readonly #process: SimProcess;
+  readonly #open = new Set<Connection>();
 
-  constructor(world: World, name: string) {
+  constructor(world: World, name: string, process: SimProcess = new SimProcess(world.clock, () => undefined)) {
+    this.#process = process;
     this.#world = world;
     this.#name = name;
     this.#rng = world.fork(`links of ${name}`);
@@ -60,6 +64,11 @@ export class ClientLinks {
       });
     });
 
+  /** Breaks every open connection, as a change of network does. */
+  resetAll(): void {
+    for (const connection of this.#open) connection.reset();
+  }
+
   get WebSocket(): WebSocketClass {
     const open = (url: string, socket: ClientSocket): Connection => this.#openSession(url, socket);
     return class extends ClientSocket {
@@ -85,7 +94,8 @@ export class ClientLinks {
   #connect(url: string, onError: (error: Error) => void): Connection {
     const { hostname, port } = new URL(url);
     const machine = this.#world.network.machineAt({ host: hostname, port: Number(port) });
-    return new Connection({ world: this.#world, rng: this.#rng, machine, faults: this.faults, onError });
+    const [world, rng, client] = [this.#world, this.#rng, this.#process];
+    return new Connection({ world, rng, client, machine, faults: this.faults, open: this.#open, onError });
   }
 
   #apiOf(node: SimNode): SimApi {
@@ -120,8 +130,10 @@ class ClientSocket {
 interface ConnectionParts {
   readonly world: World;
   readonly rng: Rng;
+  readonly client: SimProcess;
   readonly machine: Machine;
   readonly faults: ReadonlyMap<Machine, LinkFault>;
+  readonly open: Set<Connection>;
   readonly onError: (error: Error) => void;
 }
 
@@ -139,6 +151,7 @@ class Connection {
 
   constructor(parts: ConnectionParts) {
     this.#parts = parts;
+    parts.open.add(this);
     this.#node = parts.machine.listener as SimNode | undefined;
   }
 
@@ -156,11 +169,12 @@ class Connection {
   }
 
   toClient(deliver: () => void): void {
-    this.#carry('answers', () => this.#isClosed || deliver());
+    this.#carry('answers', () => this.#parts.client.input(() => this.#isClosed || deliver()));
   }
 
   close(): void {
     this.#isClosed = true;
+    this.#parts.open.delete(this);
     this.#node?.process.onEnd.delete(this.reset);
     this.#toNode(() => this.#accepted?.close());
   }
@@ -168,9 +182,9 @@ class Connection {
   readonly reset = (): void => this.#fail('ECONNRESET');
 
   #fail(code: string): void {
-    const { world, machine, onError } = this.#parts;
+    const { world, client, machine, onError } = this.#parts;
     world.after(1, () => {
-      if (machine.hasPower && !this.#isClosed) onError(Object.assign(new Error(code), { code }));
+      if (machine.hasPower) client.input(() => this.#isClosed || onError(Object.assign(new Error(code), { code })));
     });
   }
 

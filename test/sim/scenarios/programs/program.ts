@@ -25,6 +25,9 @@ export class Program {
   onlySeat: Seat | undefined;
   /** By default, clients print their warnings. */
   onWarning: ((message: string) => void) | undefined;
+  readonly #process: SimProcess;
+  /** How much sleep the monotonic clock has left out. */
+  #uncountedMs = 0;
   #values = 0;
 
   constructor(cluster: SimCluster, name: string) {
@@ -32,7 +35,8 @@ export class Program {
     this.name = name;
     this.world = world;
     this.rng = world.fork(name);
-    this.links = new ClientLinks(world, name);
+    this.#process = new SimProcess(world.clock, () => undefined);
+    this.links = new ClientLinks(world, name, this.#process);
     this.#cluster = cluster;
     const offsetsMs = [
       0,
@@ -42,15 +46,17 @@ export class Program {
       pick(this.rng, [-HOUR_MS, HOUR_MS]),
     ];
     this.wall.offsetMs = Math.round(pick(this.rng, offsetsMs) ?? 0);
-    const clock = new ProcessClock(world.clock, this.wall, new SimProcess(world.clock, () => undefined));
+    const clock = new ProcessClock(world.clock, this.wall, this.#process);
+    const sinceBootMs = clock.monotonicMs.bind(clock);
+    clock.monotonicMs = () => sinceBootMs() - this.#uncountedMs;
     this.code = loadClient(clock, world.fork(`client of ${name}`));
     this.client = this.connect();
   }
 
   /** Returns a new client, which knows neither the cluster's time nor which nodes work. */
-  connect(chosen: readonly Seat[] = this.#anySeats()): Repram {
-    const { rng, links } = this;
-    const WebSocket = chance(rng, 0.7) && links.WebSocket;
+  connect(chosen: readonly Seat[] = this.#anySeats(), hasSessions: boolean = chance(this.rng, 0.7)): Repram {
+    const { links } = this;
+    const WebSocket = hasSessions && links.WebSocket;
     this.world.note(
       'call',
       `${this.name} connects to ${chosen.map(({ id }) => id)}, clock ${this.wall.offsetMs} ms ahead`,
@@ -60,6 +66,12 @@ export class Program {
     const client = this.code.createClient(urls, { fetch, WebSocket, onWarning: this.onWarning }, links.exchange);
     // This warning is normal here, and must not excuse the client's later listings.
     return Object.assign(client, { onCutOff: () => undefined });
+  }
+
+  /** Stops the program's timers and input. Its connections stay open, and collect what the nodes send. */
+  sleep(ms: number, stopsClock: boolean): void {
+    this.#process.stall(ms);
+    if (stopsClock) this.#uncountedMs += ms;
   }
 
   #anySeats(): readonly Seat[] {
