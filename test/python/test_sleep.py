@@ -53,7 +53,8 @@ class Sleep(unittest.TestCase):
         batch = repram._sessions._Session._batch
 
         def write_then_send(session):
-            other.put("sleep/command", "old")
+            if not other.exists("sleep/command"):
+                other.put("sleep/command", "old")
             return batch(session)
 
         def sleep_then_answer(session, id, given):
