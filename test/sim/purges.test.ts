@@ -183,20 +183,37 @@ test('a voter that has missed a purge brings no deleted value back, by a read or
   expect([site.holders('k'), site.holders('lock')]).toEqual(['', '']);
 });
 
-test('with a dead voter, nothing is purged while a live voter lacks values', async () => {
-  const { site, nodes, isolate, churn } = await setUp(3, (machine) => (machine === 2 ? { maxStorageBytes: 4000 } : {}));
-  for (const key of times(20, (at) => `kept/${at}`)) await site.put(nodes[0], key);
-  site.cut([2]);
-  await churn();
+test.each([1, 2])('with a dead voter, nothing is purged while voter %i lacks values', async (small) => {
+  const { site, nodes, isolate, churn } = await setUp(3, (machine) =>
+    machine === small ? { maxStorageBytes: 4000 } : {},
+  );
+  const large = nodes[2 - small];
+  for (const key of times(20, (at) => `kept/${at}`)) await site.put(large, key);
+  site.cut([small]);
+  await churn(large);
   await isolate(3);
   site.heal();
   site.cut([3]);
-  const before = nodes[0].core.store.size;
+  const before = large.core.store.size;
   await site.run(40);
-  expect([usageOf(nodes[0].core).purge_obstacle, nodes[0].core.store.size]).toEqual([
-    'a voter is dead, and n2 may lack values',
+  expect([usageOf(large.core).purge_obstacle, large.core.store.size]).toEqual([
+    `a voter is dead, and n${small} may lack values`,
     before,
   ]);
+});
+
+test('a purge outlasts a renewal of the same voters', async () => {
+  const { site, nodes, voters, churn, until } = await setUp();
+  const { purges, listChanger } = voters[0].core.cluster;
+  await churn();
+  await until(() => purges.stamp.checkedMs > 0);
+  const { number } = listChanger.list;
+  await site.result(listChanger.allow(40_000, false));
+  expect([listChanger.list.number, purges.stamp.ms]).toEqual([number + 1, 0]);
+  await site.run(1.5);
+  const count = (outcome) =>
+    nodes.reduce((sum, { metrics }) => sum + metrics.value('repram_purges_total', { outcome }), 0);
+  expect([count('done'), count('failed')]).toEqual([1, 0]);
 });
 
 test("a delete outranks its client's write on a node that is away, also after purges", async () => {

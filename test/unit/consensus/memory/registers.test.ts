@@ -301,3 +301,17 @@ test('a sweep yields to other work, and still forgets every expired key', async 
   time.advance(16_000);
   expect([...sizes]).toEqual([1500, 500, 0]);
 });
+
+test("a full voter never takes an offer that it has declined, and still promises other proposers' lower ballots", () => {
+  const { store, registers } = voterWithStore(10_000);
+  const offer = (ms) => {
+    const version = ballot(ms, 'a');
+    const decided = { version, former: [], ttlSeconds: 1, expiresAtMs: 0, untilMs: 0, bytes: new Uint8Array(1) };
+    return registers.take({ kind: 'offer', key: 'new', ballot: version, decided }).kind;
+  };
+  store.countBeside(10_000);
+  expect(offer(5)).toBe('declined');
+  expect(registers.take({ kind: 'prepare', key: 'other', ballot: ballot(4, 'b') }).kind).toBe('told');
+  store.countBeside(-10_000);
+  expect([offer(5), offer(6)]).toEqual(['declined', 'accepted']);
+});
