@@ -17,9 +17,9 @@ import type { QuestionOf } from '../../wire/requests.js';
 import { haveSameVoters, isIn, type VoterList } from '../../wire/voter-list.js';
 import { batches, costOf, entryCost } from '../pages.js';
 import type { Quorums } from '../quorums.js';
-import type { Repair } from '../repair/repair.js';
 import type { ReplicaClient } from '../replica-client.js';
 import type { PurgeAnswers } from './purge-answers.js';
+import type { Purges } from './purges.js';
 
 export const MAX_PURGE_BYTES: number = 4 * 1024 * 1024;
 /** The pause before the time rises. Entries that are on their way between members arrive in time, or are sent again. */
@@ -46,7 +46,11 @@ interface Purge {
 export interface PurgeParts {
   readonly client: ReplicaClient;
   readonly own: PurgeAnswers;
-  readonly repair: Pick<Repair, 'purges' | 'shareWith'>;
+  readonly repair: {
+    readonly purges: Purges;
+    /** See `Repair.shareWith`. */
+    shareWith(member: Member, instance: string, signal: AbortSignal): Promise<boolean>;
+  };
   readonly quorums: Pick<Quorums, 'readsAskVoters'>;
   /** How long open calls may still need a deletion. */
   readonly minAgeMs: number;

@@ -44,14 +44,16 @@ describe.each(Object.entries(SERVERS))('%s', (name, listener) => {
   test('is never mistaken for a node', async () => {
     const url = await serve(listener);
     const repram = connect(url);
+    // Before the first contact, `watch` and `keep` try again for the whole timeout.
+    const hasty = connect(url, { timeout: 1, onWarning: () => undefined });
     const first = async () => {
-      for await (const change of repram.watch('', { existing: true })) return change;
+      for await (const change of hasty.watch('', { existing: true })) return change;
       return 'nothing';
     };
     const calls = [
       repram.put('k', 'v'),
       ...[repram.get('k'), repram.getInfo('k'), repram.exists('k'), repram.get('k', { quorum: true })],
-      ...[repram.wait('k', { for: 1 }), repram.keep('k', 'v'), repram.keys(), repram.list(), first()],
+      ...[repram.wait('k', { for: 1 }), hasty.keep('k', 'v'), repram.keys(), repram.list(), first()],
     ];
     await Promise.all(
       calls.map((call) => expect(call).rejects.toThrow(/^http:.* is not a REPRAM node: it returned \d+/)),

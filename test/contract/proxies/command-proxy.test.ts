@@ -100,7 +100,13 @@ async function faultyProxy(reply?: string) {
   return { url: `me:s3cret@127.0.0.1:${await listening(server)}`, closes };
 }
 
-describe.for(Object.entries(CALLS))('the error of %s', ([, call]) => {
+test('watch keeps trying for its timeout, and then names the fault of the proxy', async () => {
+  const { url } = await faultyProxy('HTTP/1.1 502 No\r\n\r\n');
+  const failure = async () => CALLS.watch(await clients('hidden.test', url, 500)).catch(messageOf);
+  await expect.poll(failure, { timeout: 20_000 }).toMatch(/the proxy in HTTP_PROXY did not connect to the target/);
+});
+
+describe.for(Object.entries(CALLS).filter(([name]) => name !== 'watch'))('the error of %s', ([, call]) => {
   const failure = async (proxyUrl: string, timeout?: number): Promise<string> => {
     const error = await call(await clients('hidden.test', proxyUrl, timeout)).catch((thrown: unknown) => thrown);
     return error instanceof NotReachable ? error.message : messageOf(error);

@@ -1,6 +1,7 @@
 // Deliberate bugs that make a cluster slow or unfair without a slow node, or that misreport its disks.
 
 import { ListChanger } from '../../../src/consensus/list/list-changer.js';
+import { Latency } from '../../../src/gossip/peers/latency.js';
 import { Coordinator } from '../../../src/jobs/forwarding/coordinator.js';
 import { Jobs } from '../../../src/jobs/jobs.js';
 import { ClaimTurns } from '../../../src/jobs/waiting/claim-turns.js';
@@ -60,7 +61,7 @@ export const SLOWNESS: readonly Mutation[] = [
     caughtBy: INVARIANTS.steadyCoordinator,
     scenario: 'slow-control',
     plant: withNewest(
-      getter(Coordinator, 'candidates', (_, sound) => {
+      getter(Latency, 'votersInOrder', (_, sound) => {
         const first = Math.floor(newest.clock.monotonicMs() / 1000) % sound.length;
         return [...sound.slice(first), ...sound.slice(0, first)];
       }),

@@ -1,5 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { beforeEach, expect, it, vi } from 'vitest';
+import { RefusedNode } from '../../../src/api/parts/refused-node.js';
 import { PortGuard } from '../../../src/api/routing/port-guard.js';
 import { defaultConfig } from '../../../src/config/resolve.js';
 import { OwnState } from '../../../src/gossip/state/own-state.js';
@@ -20,6 +21,7 @@ function start(config) {
   guard = new PortGuard({ clock, log, metrics: new PrometheusMetrics(), resolveName, localNetwork }, config, {
     self: { address: { host: '203.0.113.1' } },
     state,
+    refusedNode: new RefusedNode(clock),
     cluster: { members: { all: () => members } },
     formation: { reachability, places: [{ host: 'seed.example' }] },
   });
