@@ -202,7 +202,11 @@ export class JobRoutes {
     });
   }
 
-  readonly #hasTasks = (queue: string): boolean => (this.#core.jobs.index.queue(queue)?.waiting ?? 0) > 0;
+  /** If a node that lacks tasks said no, its workers would take one task at a time. */
+  readonly #hasTasks = (queue: string): boolean => {
+    const { index } = this.#core.jobs;
+    return index.isPartial || (index.queue(queue)?.waiting ?? 0) > 0;
+  };
 
   /** The default TTL starts after any delay. */
   #ttlOf({ ttl }: JobRoute, args: Partial<Arguments>, header: string): Checked<number> {

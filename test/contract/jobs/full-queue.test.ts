@@ -86,3 +86,10 @@ test('the work command waits for room until its second signal', async () => {
   world.signal('SIGTERM');
   expect(await ended).toMatchObject({ code: 143, stderr: expect.stringContaining('send the signal again') });
 });
+
+test('a full node says that more tasks may wait, because it may lack them', async () => {
+  const { client, jobs, post } = await startFull();
+  await jobs.cancel('a');
+  await expect(client.put('too-much', 'x'.repeat(60_000))).rejects.toMatchObject({ status: 507 });
+  expect(JSON.parse(String((await post('take?')).body))).toMatchObject({ task: { id: 'b' }, more: true });
+});
