@@ -352,6 +352,34 @@ test("a small member doesn't interrupt a purge that takes seconds to send", asyn
   await until(() => nodes[0].core.store.size < 400);
 });
 
+test("a leader that keeps freezing doesn't stop purges", async () => {
+  const { site, voters, churn } = await setUp(3, () => ({ maxStorageBytes: 2 * CAP }));
+  runInBursts(site.world, voters[0], 700, () => 3000);
+  for (let second = 0; second < 90; second++) {
+    await churn(voters[1], 8);
+    await site.run(1);
+  }
+});
+
+test("the leader's long write timeout doesn't delay the others' purge", async () => {
+  const { site, nodes, voters, churn } = await setUp(3, (machine) => (machine === 3 ? {} : { writeTimeoutMs: 30_000 }));
+  await churn();
+  await site.run(20);
+  expect([voters[0].id, nodes[2].metrics.value('repram_store_purged_total') >= 60]).toEqual(['n1', true]);
+});
+
+test('a member purges by itself if all voters run the previous release', async () => {
+  const { site, nodes, churn } = await setUp(8);
+  const spare = nodes.find(({ core }) => !core.state.now.isVoter);
+  const { latency } = spare.core.cluster;
+  const old = latency.votersInOrder.map(({ instance, member }) => ({ instance, member: { ...member, protocol: 18 } }));
+  Object.defineProperty(latency, 'votersInOrder', { value: old });
+  for (const { core } of nodes) if (core !== spare.core) core.cluster.purger.stop();
+  await churn();
+  await site.run(20);
+  expect(spare.metrics.value('repram_purges_total', { outcome: 'done' })).toBeGreaterThan(0);
+});
+
 test('purges go on if a different member freezes each time', async () => {
   const { site, nodes, churn } = await setUp(3, () => ({ maxStorageBytes: 4 * CAP }));
   for (let turn = 0; turn < 24; turn++) {

@@ -36,7 +36,7 @@ interface Purge {
   readonly list: VoterList;
   /** The members that take part, with their instances. */
   readonly members: ReadonlyMap<Member, string>;
-  /** The instances that ran at the start, and haven't failed to answer. */
+  /** The instances that ran at the start, and haven't failed it. */
   readonly steady: Set<string>;
   /** A removed node may be waiting for room to hand its values over. It can do that only if it misses no purge. */
   readonly removed: Set<Member>;
@@ -67,7 +67,8 @@ export class PurgeLeader {
   readonly #parts: PurgeParts;
   readonly #outcomes;
   /** The entries for the next purge, by key. Bounded by `MAX_PURGE_BYTES`. */
-  #asked = { entries: new Map<string, Entry>(), hasValues: false };
+  readonly #asked = new Map<string, Entry>();
+  #wantsValues = false;
   #isBusy = false;
   /** The removed processes that have stopped answering. They aren't asked again. */
   readonly #lost = new WeakSet<NodeExtension>();
@@ -92,25 +93,38 @@ export class PurgeLeader {
     return this.#failed?.why;
   }
 
-  /**
-   * Starts a purge, or keeps the entries for the next one. Returns true if a purge has succeeded. After a failure, the
-   * members ask again. Never rejects.
-   *
-   * @param hasValues raises the purge time of values, even if there is nothing to forget
-   */
-  async lead(entries: readonly Entry[], hasValues: boolean, signal: AbortSignal): Promise<boolean> {
-    const [{ clock }, { list }, asked] = [this.#ports, this.#peers.voterTable, this.#asked];
-    const ms = clock.clusterMs() - this.#parts.minAgeMs;
-    asked.hasValues ||= hasValues;
-    let bytes = costOf([...asked.entries.values()]);
+  /** @param wantsValues raises the purge time of values, even if there is nothing to forget */
+  add(entries: readonly Entry[], wantsValues = false): void {
+    this.#wantsValues ||= wantsValues;
+    let bytes = costOf([...this.#asked.values()]);
     for (const entry of entries) {
-      if (bytes >= MAX_PURGE_BYTES || asked.entries.has(entry.key) || entry.version.ms > ms) continue;
-      asked.entries.set(entry.key, entry);
+      if (bytes >= MAX_PURGE_BYTES || this.#asked.has(entry.key)) continue;
+      this.#asked.set(entry.key, entry);
       bytes += entryCost(entry.key, entry.bytes.byteLength);
     }
+  }
+
+  /** Returns what is left to purge, and forgets it. */
+  resign(): { readonly entries: readonly Entry[]; readonly wantsValues: boolean } {
+    const left = { entries: [...this.#asked.values()], wantsValues: this.#wantsValues };
+    this.#asked.clear();
+    this.#wantsValues = false;
+    return left;
+  }
+
+  /** Returns true if a purge has succeeded. After a failure, its entries stay for the next call. Never rejects. */
+  async lead(signal: AbortSignal): Promise<boolean> {
+    const [{ clock }, { list }] = [this.#ports, this.#peers.voterTable];
+    if (this.#isBusy || list === undefined) return false;
+    const { entries, wantsValues } = this.resign();
     if (clock.monotonicMs() - (this.#failed?.atMs ?? 0) > FAILURE_MS) this.#failed = undefined;
-    if (this.#isBusy || list === undefined || (asked.entries.size === 0 && !asked.hasValues)) return false;
-    [this.#asked, this.#isBusy] = [{ entries: new Map(), hasValues: false }, true];
+    if (entries.length === 0 && !wantsValues) return false;
+    this.#isBusy = true;
+    // A member with a shorter write timeout asks for younger deletions.
+    const ms = entries.reduce(
+      (last, { version }) => Math.max(last, version.ms),
+      clock.clusterMs() - this.#parts.minAgeMs,
+    );
     const purge = {
       ms,
       list,
@@ -119,11 +133,12 @@ export class PurgeLeader {
       removed: new Set(this.#enclave().filter((each) => each.state === 'removed' && !each.isNonVoting && isOurs(each))),
       signal,
     };
-    const why = await this.#purge(purge, [...asked.entries.values()], asked.hasValues);
+    const why = await this.#purge(purge, entries, wantsValues);
     this.#isBusy = false;
     this.#outcomes[why === undefined ? 'done' : 'failed'].inc();
     this.#failed = why === undefined ? undefined : { why, steady: purge.steady, atMs: clock.monotonicMs() };
-    if (why === undefined) for (const key of asked.entries.keys()) this.#asked.entries.delete(key);
+    if (why === undefined) for (const { key } of entries) this.#asked.delete(key);
+    else this.add(entries, wantsValues);
     return why === undefined;
   }
 
@@ -194,9 +209,11 @@ export class PurgeLeader {
       if (refusal !== undefined) return refusal;
       const asked = [...purge.members].map(async ([member, instance]) => {
         const answer = await this.#parts.client.askForRepair<'purge'>(member, question, costOf(part));
-        if (answer?.instance === instance) return answer.isDone ? undefined : refusalBy(member);
-        purge.steady.delete(instance);
-        return `${member.id} is not answering`;
+        const hasAnswered = answer?.instance === instance;
+        if (hasAnswered && answer.isDone) return undefined;
+        // A member that refuses gets a second chance, because a purge without it leaves it behind.
+        if (!hasAnswered || this.#failed) purge.steady.delete(instance);
+        return hasAnswered ? refusalBy(member) : `${member.id} is not answering`;
       });
       await Promise.all([...purge.removed].map((member) => this.#askRemoved(purge, member, question)));
       const why = (await Promise.all(asked)).find(Boolean);

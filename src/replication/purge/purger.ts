@@ -73,7 +73,8 @@ export class Purger {
     if (!this.#parts.own.take(request)) return { op: 'purge' };
     if (request.step !== 'ask') return { op: 'purge', isDone: true };
     this.#isAskedForValues ||= request.entries.length === 0;
-    if (this.#running) void this.#leader.lead(request.entries, false, this.#running.signal);
+    this.#leader.add(request.entries);
+    if (this.#running) void this.#leader.lead(this.#running.signal);
     return { op: 'purge', isDone: true, why: this.#leader.failure };
   }
 
@@ -97,15 +98,19 @@ export class Purger {
   async #run(signal: AbortSignal): Promise<boolean> {
     const { latency, state } = this.#peers;
     const voters = latency.votersInOrder.filter(({ member }) => (member?.protocol ?? PROTOCOL) >= PROTOCOL);
-    if (!state.now.hasCaughtUp || state.now.isNonVoting || !voters[0] || this.#leader.unfitNodes()) return false;
-    const [leader, { isDue, wantsValues }] = [voters[0].member, this.#needs(voters)];
+    if (!state.now.hasCaughtUp || state.now.isNonVoting || this.#leader.unfitNodes()) return false;
+    const [leader, { isDue, wantsValues }] = [voters[0]?.member, this.#needs(voters)];
     const entries = isDue ? await this.#search(wantsValues) : [];
     const isMore = costOf(entries) >= MAX_PURGE_BYTES;
     if (isMore) this.#period = 0;
-    if (leader !== undefined) await this.#ask(leader, partsOf(entries));
-    // Another member may have asked this node during its last purge, even if it isn't the leader now.
-    const isDone = await this.#leader.lead(leader ? [] : entries, wantsValues && !leader, signal);
-    if (leader === undefined) this.#failure = this.#leader.failure;
+    this.#leader.add(entries, wantsValues);
+    if (leader !== undefined) {
+      const left = this.#leader.resign();
+      await this.#ask(leader, [...partsOf(left.entries), ...(left.wantsValues && !wantsValues ? [[]] : [])]);
+      return false;
+    }
+    const isDone = await this.#leader.lead(signal);
+    this.#failure = this.#leader.failure;
     return isDone && isMore;
   }
 
@@ -126,7 +131,8 @@ export class Purger {
     const [{ clock, store }, { minAgeMs }] = [this.#ports, this.#parts];
     const withValues = wantsValues || store.forgettableBytes.values > store.maxForgettableBytes;
     const isDue = ({ key, version, createdMs }: Entry): boolean =>
-      isReservedKey(key) ? clock.nowMs() - createdMs >= TASKS_AGE_MS : withValues && !isLasting(version);
+      clock.sinceMs(version.ms) >= minAgeMs &&
+      (isReservedKey(key) ? clock.nowMs() - createdMs >= TASKS_AGE_MS : withValues && !isLasting(version));
     const entries: Entry[] = [];
     let bytes = 0;
     for (let left = Math.min(store.size, MAX_LOOKS); left > 0 && bytes < MAX_PURGE_BYTES; left -= LOOKS_AT_A_TIME) {
