@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import logging
 import queue
 import socket
 import threading
@@ -71,7 +72,7 @@ class StandIns(unittest.TestCase):
         self.stack.enter_context(patience())
         self.stack.enter_context(mock.patch("repram._nodes._SURVEY", 600))
         self.stack.enter_context(mock.patch("repram._identities._RECHECK", 0))
-        self.warning = self.stack.enter_context(mock.patch("logging.Logger.warning"))
+        self.warning = self.stack.enter_context(mock.patch.object(logging.getLogger("repram"), "warning"))
 
     def leaving_first(self, *clusters):
         """Returns a client that has used the first node, which now refuses calls, and the nodes."""
