@@ -20,7 +20,8 @@ import { type CliIo, say } from './io.js';
 /** Far larger than a value, or a full page of maximum-length keys. */
 const MAX_BYTES = 256 * 1024 * 1024;
 
-type ConnectFlags = Pick<ClientFlags, 'url' | 'timeout' | 'caFile' | 'consistency'> & Pick<ConnectOptions, 'exactTtl'>;
+type ConnectFlags = Pick<ClientFlags, 'url' | 'timeout' | 'caFile' | 'consistency'> &
+  Pick<ConnectOptions, 'exactTtl' | 'name'>;
 
 export interface ClientSettings {
   /** Defaults to the secrets in the environment. */
@@ -42,7 +43,8 @@ export async function clusterClient(
   const token = clientTokenOf(io);
   const WebSocket = isLasting && io.proxyEnv === undefined && (await socketsTrusting(io.ca));
   const quorum = flags.consistency && flags.consistency === 'quorum';
-  const options = { timeout: flags.timeout / 1000, token, secret, WebSocket, quorum, exactTtl: flags.exactTtl };
+  const { exactTtl, name } = flags;
+  const options = { timeout: flags.timeout / 1000, token, secret, WebSocket, quorum, exactTtl, name };
   return io.connect(urls, options, exchangeOver(io.request, token));
 }
 

@@ -81,6 +81,8 @@ const PRESENCE_TTL_S = 300;
  * modules.
  */
 export class Client implements Repram {
+  /** Shown as the holder of this client's locks and the worker of its tasks. */
+  readonly name: string | undefined;
   readonly #nodes: Nodes;
   readonly #values: Values;
   readonly #puts: Puts;
@@ -108,8 +110,9 @@ export class Client implements Repram {
     nodes: Nodes,
     warn: (message: string) => void,
     cipher?: Cipher,
-    defaults: TtlOptions & QuorumOptions = {},
+    defaults: TtlOptions & QuorumOptions & { readonly name?: string | undefined } = {},
   ) {
+    this.name = defaults.name;
     this.#defaults = defaults;
     this.#batches = new Batches(nodes);
     this.#ttlWarnings = new TtlWarnings(warn);

@@ -6,6 +6,7 @@ import { Nodes } from './connection/nodes.js';
 import { canShareWork } from './connection/platform.js';
 import { BadUsage } from './errors.js';
 import { SECRET_VARIABLE } from './http-api.js';
+import { nameOf } from './own-name.js';
 import { secretsFrom, secretsIn } from './secrets.js';
 import { wantsExact } from './ttls.js';
 import { tolerateRefusedTypeOfService } from './type-of-service.js';
@@ -13,7 +14,7 @@ import type { ConnectOptions, WebSocketClass } from './types.js';
 
 const DEFAULT_URL = 'http://localhost:8080';
 const DEFAULT_TIMEOUT = '30s';
-const OPTIONS = ['timeout', 'token', 'secret', 'fetch', 'WebSocket', 'onWarning', 'exactTtl', 'quorum'];
+const OPTIONS = ['timeout', 'token', 'secret', 'fetch', 'WebSocket', 'onWarning', 'exactTtl', 'quorum', 'name'];
 
 /** @param exchange replaces `fetch` for everything but streams. The commands use it */
 export function createClient(
@@ -35,7 +36,7 @@ export function createClient(
     new Nodes(urls, { timeoutMs, token: shown, send, Socket: webSocketOf(options), exchange, warn: onWarning }),
     onWarning,
     cipher,
-    { exactTtl: wantsExact(options, undefined), quorum: flag('quorum', options.quorum) },
+    { exactTtl: wantsExact(options, undefined), quorum: flag('quorum', options.quorum), name: nameOf(options.name) },
   );
 }
 

@@ -38,6 +38,11 @@ export interface ConnectOptions extends TtlOptions, QuorumOptions {
    * variable can't turn encryption off.
    */
   readonly secret?: string | readonly string[] | false | undefined;
+  /**
+   * Shown as the holder of this client's locks and the worker of its tasks. At most 64 bytes. Defaults to `host:pid` if
+   * the platform has them. Pass `false` for no name.
+   */
+  readonly name?: string | false | undefined;
   /** A custom `fetch`, for example to trust a private CA. */
   readonly fetch?: typeof fetch | undefined;
   /**

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { toNodeHandler } from '@modelcontextprotocol/node';
 import { createMcpHandler } from '@modelcontextprotocol/server';
+import { fittedName } from '../client/own-name.js';
 import { onceHalfClosed } from '../network/http/connections.js';
 import type { Log } from '../ports/ports.js';
 import { reasonOf } from '../runtime/text.js';
@@ -13,13 +14,22 @@ import { createMcpServer, type NotesAccess } from './server.js';
 /** Clients repeat this header from the `initialize` response. It only tells them apart, so no node stores it. */
 const SESSION_ID = 'mcp-session-id';
 
+/** The id ends in the client's name, because older revisions of MCP send that only with `initialize`. */
+function newSessionId(name: unknown): string {
+  return `${randomUUID()}.${Buffer.from(fittedName(name) ?? '').toString('base64url')}`;
+}
+
+function agentOf(session: unknown): string {
+  return Buffer.from(String(session).split('.')[1] ?? '', 'base64url').toString();
+}
+
 const ABANDONED = 'the call was cancelled, and took no task or lock; call the tool again if you still need one';
 
 /** The fields of a JSON-RPC message that are read before the SDK has checked it. */
 interface Message {
   readonly id?: unknown;
   readonly method?: unknown;
-  readonly params?: { readonly requestId?: unknown } | null;
+  readonly params?: { readonly requestId?: unknown; readonly clientInfo?: { readonly name?: unknown } | null } | null;
 }
 
 /** A tool call whose response is still open. */
@@ -63,6 +73,7 @@ export function createMcpHttp(
         abandoned: authInfo?.extra?.['abandoned'] as AbortSignal | undefined,
         cancelled: authInfo?.extra?.['cancelled'] as AbortSignal | undefined,
         session: authInfo?.extra?.['session'] as string | undefined,
+        agent: agentOf(authInfo?.extra?.['session']),
       }),
     {
       // Proxies close connections that are idle for a minute, but a call can wait for five. Streaming keeps the
@@ -86,7 +97,7 @@ export function createMcpHttp(
       const { id, method, params }: Message = Object(message);
       const session = req.headers[SESSION_ID] || undefined;
       const caller = JSON.stringify([token, session ?? req.socket.remoteAddress]);
-      if (method === 'initialize') res.setHeader(SESSION_ID, randomUUID());
+      if (method === 'initialize') res.setHeader(SESSION_ID, newSessionId(params?.clientInfo?.name));
       if (method === 'notifications/cancelled') cancelCall(params?.requestId, caller);
       const abandoned = new AbortController();
       const abandon = (): void => abandoned.abort(new Error(ABANDONED));

@@ -11,6 +11,7 @@ import type { Client } from '../client/client.js';
 import type { ErrorCode } from '../client/error-codes.js';
 import { BadUsage, ClientError } from '../client/errors.js';
 import type { Repram } from '../client/index.js';
+import { fittedName } from '../client/own-name.js';
 import { describeScope, type Prefixes } from '../config/scope.js';
 import { reasonOf } from '../runtime/text.js';
 import { VERSION } from '../runtime/version.js';
@@ -62,6 +63,8 @@ export interface NotesAccess {
   readonly cancelled?: AbortSignal | undefined;
   /** See `ToolContext`. */
   readonly session?: string | undefined;
+  /** The MCP client's name, if it came with an earlier request. */
+  readonly agent?: string | undefined;
 }
 
 /** Creates an MCP server with all tools. The caller connects it to a transport. */
@@ -111,8 +114,9 @@ export function createMcpServer(access: NotesAccess): Server {
       stopping?.throwIfAborted();
       if (refusal !== undefined) throw new Error(refusal);
       const signal = AbortSignal.any([mcpReq.signal, read.signal]);
+      const agent = fittedName(server.getClientVersion()?.name ?? access.agent);
       // `connect` always returns a `Client`. The tools need a few of its methods that aren't public.
-      const context = { notes: (await notes) as Client, signal, abandoned, scope, keyPrefix, session };
+      const context = { notes: (await notes) as Client, signal, abandoned, scope, keyPrefix, session, agent };
       if (tool.isReadOnly) await complete;
       return resultOf(await run({ name: params.name, tool, args: tool.check(params.arguments ?? {}), context }));
     } catch (error) {

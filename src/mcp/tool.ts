@@ -31,6 +31,8 @@ export interface ToolContext {
   readonly abandoned?: AbortSignal | undefined;
   /** Identifies the caller's MCP session. Over HTTP, revision 2026-07-28 has no sessions. */
   readonly session?: string | undefined;
+  /** The MCP client's name. The agent's locks and tasks show it instead of the name of `notes`. */
+  readonly agent?: string | undefined;
 }
 
 /** Objects are returned as JSON, and strings unchanged. */

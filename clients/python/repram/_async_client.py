@@ -29,6 +29,7 @@ from ._counters import increment
 from ._io import Asyncio, in_thread
 from ._keep import Keeper, Presence
 from ._listing import key_entries, key_infos, key_names
+from ._own_name import NameOption
 from ._queue_calls import QueueCalls, list_queues
 from ._queues import AsyncQueue
 from ._results import Change, Count, Decided, Entry, KeyInfo, QueueInfo, Tag, Updated, Written
@@ -322,8 +323,18 @@ def connect_async(
     secret: SecretOption = Default.FROM_ENVIRONMENT,
     exact_ttl: Optional[bool] = None,
     quorum: Optional[bool] = None,
+    name: NameOption = None,
 ) -> AsyncRepram:
     """Like `connect`, for asyncio. It sends nothing, so it needs no `await`."""
     return AsyncRepram(
-        connect(nodes, timeout=timeout, token=token, ca_file=ca_file, secret=secret, exact_ttl=exact_ttl, quorum=quorum)
+        connect(
+            nodes,
+            timeout=timeout,
+            token=token,
+            ca_file=ca_file,
+            secret=secret,
+            exact_ttl=exact_ttl,
+            quorum=quorum,
+            name=name,
+        )
     )

@@ -30,6 +30,7 @@ from ._errors import BadUsage, NotReadable, OutcomeUnknown, Refused, Unconfirmed
 from ._io import Limits
 from ._lines import Claimants, Line, Turn
 from ._nodes import Nodes
+from ._own_name import NameOption, checked_name, name_of
 from ._pool import MAX_CALLS
 from ._renewal import Renewal
 from ._request import CURRENT, QUORUM, Answer, Call, with_parameter
@@ -43,8 +44,9 @@ _T = TypeVar("_T")
 class Calls:
     """What `Repram` and `AsyncRepram` do. `open` says how the calls wait, and ends them when the client closes."""
 
-    def __init__(self, nodes: Nodes, cipher: Optional[Cipher]):
+    def __init__(self, nodes: Nodes, cipher: Optional[Cipher], name: NameOption = None):
         self.nodes = nodes
+        self._name = checked_name(name)
         self.open = Limits()
         # The claims, tasks and kept values. Each is removed when its thread ends.
         self.renewals: Set[Renewal] = set()
@@ -60,6 +62,11 @@ class Calls:
         self.quorum: Optional[bool] = None
         self.hold = True
         self.force = False
+
+    @property
+    def name(self) -> Optional[str]:
+        """Shown as the holder of this client's locks and the worker of its tasks."""
+        return name_of(self._name)
 
     def using(self, **options: Optional[bool]) -> Calls:
         """Like `under`, for the options `exact_ttl`, `quorum`, `hold` and `force`. `None` keeps our setting."""

@@ -16,6 +16,7 @@ from ._io import iterate_blocking, run_blocking
 from ._keep import Keeper, Presence
 from ._listing import key_entries, key_infos, key_names
 from ._nodes import Nodes
+from ._own_name import NameOption
 from ._queue_calls import QueueCalls, list_queues
 from ._queues import Queue
 from ._results import Change, Count, Decided, Entry, KeyInfo, QueueInfo, Tag, Updated, Written
@@ -34,8 +35,8 @@ class Repram:
     `keep` and cancels calls that are waiting in other threads.
     """
 
-    def __init__(self, nodes: Nodes, cipher: Optional[Cipher] = None, **options: Optional[bool]):
-        self._calls = Calls(nodes, cipher).using(**options)
+    def __init__(self, nodes: Nodes, cipher: Optional[Cipher] = None, name: NameOption = None, **options: Optional[bool]):
+        self._calls = Calls(nodes, cipher, name).using(**options)
 
     def __enter__(self) -> Repram:
         return self
@@ -383,6 +384,7 @@ def connect(
     secret: SecretOption = Default.FROM_ENVIRONMENT,
     exact_ttl: Optional[bool] = None,
     quorum: Optional[bool] = None,
+    name: NameOption = None,
 ) -> Repram:
     """
     Creates a client for one or more nodes of a cluster. The client sends nothing until the first call.
@@ -398,6 +400,8 @@ def connect(
       apply its `--min-ttl` and `--max-ttl`. `True` also raises if an upstream node changes the TTL.
     - quorum: by default, reads are current and writes are confirmed, if the cluster can promise that. `False` reads
       one node's copy and accepts unconfirmed writes. `True` makes `get` and `put` need a quorum on any cluster.
+    - name: shown as the holder of this client's locks and the worker of its tasks. At most 64 bytes. Defaults to
+      `host:pid`. `False` gives no name.
 
     Each call can override `exact_ttl` and `quorum`.
     """
@@ -408,4 +412,4 @@ def connect(
     cas = ca_file or variable("REPRAM_CA_FILE") or None
     cluster = Nodes(urls.split(",") if isinstance(urls, str) else urls, seconds_of("timeout", timeout), shown, cas)
     found = secrets_in(secret)
-    return Repram(cluster, Cipher(found) if found else None, exact_ttl=exact_ttl, quorum=quorum)
+    return Repram(cluster, Cipher(found) if found else None, name, exact_ttl=exact_ttl, quorum=quorum)

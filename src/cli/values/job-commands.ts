@@ -4,7 +4,7 @@ import { addAccessOptions, addClientOptions, upTo } from '../client-options.js';
 import { CliOption } from '../help/help.js';
 import type { CliIo, Finish } from '../io.js';
 import type { AddFlags, IncrementFlags, ListFlags, WaitFlags } from './jobs.js';
-import { ANY_NODE, addExactTtl, seconds, waitingMs } from './value-options.js';
+import { ANY_NODE, addExactTtl, addName, seconds, waitingMs } from './value-options.js';
 import type { WorkFlags } from './work.js';
 
 const MAX_ATTEMPTS = 1000;
@@ -97,6 +97,7 @@ export function addWork(program: Command, io: CliIo, finish: Finish): void {
   work.option('--set-aside-on <codes>', 'Exit codes that set the task aside at once (comma-separated)', exitCodes);
   work.option('--postpone-on <codes>', 'Exit codes that postpone the task without using an attempt', exitCodes);
   work.option('--postpone-delay <duration>', 'How long a task is postponed (default: 10s)', waitingMs);
+  addName(work, 'worker');
   work.action(async (name: string, command: readonly string[], flags: WorkFlags) =>
     finish(await (await import('./work.js')).runWork(io, name, command, flags)),
   );

@@ -16,7 +16,7 @@ import { addIncrement, addQueue, addWork } from './job-commands.js';
 import type { LsFlags } from './ls.js';
 import type { RmPrefixFlags } from './rm-prefix.js';
 import type { SecretFlags } from './secret.js';
-import { ANY_NODE, addConsistency, addExactTtl, seconds, secondsOrKeep, waitingMs } from './value-options.js';
+import { ANY_NODE, addConsistency, addExactTtl, addName, seconds, secondsOrKeep, waitingMs } from './value-options.js';
 
 type Finish = (code: number) => void;
 
@@ -115,6 +115,7 @@ function addClaim(program: Command, io: CliIo, finish: Finish): void {
   addExactTtl(claim);
   const wait = 'How long to wait for the claim; 0 tries once (default: no limit)';
   claim.option('-w, --wait <duration>', wait, waitingMs);
+  addName(claim, 'holder');
   claim.action(async (name: string, command: readonly string[], flags: ClaimFlags) =>
     finish(await (await import('./claim.js')).runClaim(io, name, command, flags)),
   );

@@ -1,6 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { MAX_WIRE_TTL_S } from '../../basics/limits.js';
 import { parseDuration, parseLifetime } from '../../client/http-api.js';
+import { fittedName, MAX_NAME_BYTES } from '../../client/own-name.js';
 import { LIFETIME_FORM } from '../../config/value-types.js';
 import { CliOption } from '../help/help.js';
 
@@ -25,6 +26,14 @@ export function addConsistency(command: Command, ofOne = "reads the node's own c
   const levels = ['one', 'quorum'];
   const option = new CliOption('--consistency <level>', `Whether a majority must confirm; "one" ${ofOne}`);
   command.addOption(option.completedWith(levels).choices(levels));
+}
+
+/** `clusterClient` passes this flag on to the client. */
+export function addName(command: Command, role: 'holder' | 'worker'): void {
+  command.option('--name <name>', `Name to show as the ${role}; '' for none (default: host:pid)`, (text) => {
+    if (text === '' || fittedName(text) === text) return text || false;
+    throw new InvalidArgumentError(`Expected at most ${MAX_NAME_BYTES} bytes, without control characters.`);
+  });
 }
 
 export function secondsOrKeep(text: string): number | 'keep' {
