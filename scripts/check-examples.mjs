@@ -1,14 +1,16 @@
 // Tests each example that has its own package.json, as a user gets it: copied from the tarball into an empty folder,
-// with the tarball as its dependency.
+// with the tarball as its dependency. Also runs the examples that check themselves, from the installed tarball.
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { build, DOWNLOAD, install, ROOT } from './lib/prepare.mjs';
 
-const examples = readdirSync(join(ROOT, 'examples')).filter((name) =>
+const SELF_CHECKING = ['fleet'];
+const projects = readdirSync(join(ROOT, 'examples')).filter((name) =>
   existsSync(join(ROOT, 'examples', name, 'package.json')),
 );
+const examples = [...projects, ...SELF_CHECKING];
 const args = process.argv.slice(2);
 if (args.some((name) => !examples.includes(name))) {
   const asksForHelp = args.length === 1 && ['-h', '--help'].includes(args[0]);
@@ -30,10 +32,13 @@ const tarball = join(folder, readdirSync(folder)[0]);
 for (const name of args.length > 0 ? args : examples) {
   const home = join(folder, name);
   mkdirSync(home);
-  run(home, 'tar', '-xzf', tarball, '--strip-components=3', `package/examples/${name}`);
+  const isProject = projects.includes(name);
+  if (isProject) run(home, 'tar', '-xzf', tarball, '--strip-components=3', `package/examples/${name}`);
+  else writeFileSync(join(home, 'package.json'), '{}');
   const command = ['npm', 'install', '--no-audit', '--no-fund', '--loglevel=error', `repram-node@file:${tarball}`];
   run(home, process.execPath, DOWNLOAD, '--clean', 'node_modules', ...command);
-  run(home, 'npm', 'test');
+  if (isProject) run(home, 'npm', 'test');
+  else run(home, process.execPath, `node_modules/repram-node/examples/${name}.mjs`);
 }
 
 /**
