@@ -1,9 +1,9 @@
 import { z } from 'zod';
+import { claimIn } from '../client/claim-text.js';
 import { ClientError, NotReadable, withCode } from '../client/errors.js';
 import { isEncrypted } from '../client/http-api.js';
 import type { Decided, Entry } from '../client/index.js';
 import { MAX_HOLD_S } from '../wire/conditional-change.js';
-import { claimIn } from './claim-text.js';
 import { claimValueOf, isHeldBy, isOfSession, lockerOf, waiterOf } from './lock-ids.js';
 import {
   DEFAULT_LEASE_S,

@@ -83,6 +83,7 @@ export function createMcpServer(access: NotesAccess): Server {
       jsonSchemaValidator: { getValidator: () => () => ({ valid: false, data: undefined, errorMessage: '' }) },
     },
   );
+  const agentOf = (): string | undefined => fittedName(server.getClientVersion()?.name ?? access.agent);
   server.setRequestHandler('tools/list', () => ({
     tools: Object.entries(TOOLS).map(([name, tool]) => infoOf(name, tool, isEncrypted, limits)),
   }));
@@ -114,9 +115,16 @@ export function createMcpServer(access: NotesAccess): Server {
       stopping?.throwIfAborted();
       if (refusal !== undefined) throw new Error(refusal);
       const signal = AbortSignal.any([mcpReq.signal, read.signal]);
-      const agent = fittedName(server.getClientVersion()?.name ?? access.agent);
       // `connect` always returns a `Client`. The tools need a few of its methods that aren't public.
-      const context = { notes: (await notes) as Client, signal, abandoned, scope, keyPrefix, session, agent };
+      const context = {
+        notes: (await notes) as Client,
+        signal,
+        abandoned,
+        scope,
+        keyPrefix,
+        session,
+        agent: agentOf(),
+      };
       if (tool.isReadOnly) await complete;
       return resultOf(await run({ name: params.name, tool, args: tool.check(params.arguments ?? {}), context }));
     } catch (error) {

@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
+import { claimIn } from '../client/claim-text.js';
 import {
   BadUsage,
   ClientError,
@@ -13,7 +14,6 @@ import {
 import { DEFAULT_TTL_SECONDS, isEncrypted, MAX_WAIT_SECONDS, SECRET_VARIABLE } from '../client/http-api.js';
 import type { Decided, Entry } from '../client/index.js';
 import { versionOf } from './arguments.js';
-import { claimIn } from './claim-text.js';
 import { JOB_TOOLS } from './job-tools.js';
 import { LOCK_TOOLS } from './lock-tools.js';
 import { MAX_SHOWN_BYTES, MAX_VALUES, readMany } from './many-values.js';

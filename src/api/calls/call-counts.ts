@@ -4,7 +4,7 @@ import type { Counter, Histogram, Metrics } from '../../ports/ports.js';
 import type { PrometheusMetrics } from '../../runtime/metrics.js';
 import { awakeMs } from '../../runtime/real-time.js';
 import { JOB_CALLS, type JobRoute, jobAt } from './job-calls.js';
-import { KEYS_PATH, MCP_PATH, QUEUES_PATH, READ_PATH, WATCH_PATH } from './paths.js';
+import { KEYS_PATH, LOCKS_PATH, MCP_PATH, QUEUES_PATH, READ_PATH, WATCH_PATH } from './paths.js';
 import { CALL_BY_METHOD, VALUE_CALLS, type ValueCall } from './value-calls.js';
 
 const METRIC = 'repram_calls_total';
@@ -68,7 +68,12 @@ const UNTIMED_OUTCOMES: readonly Outcome[] = ['redirected', 'invalid', 'denied',
 const IS_TIMED: readonly boolean[] = OUTCOME_NAMES.map((outcome) => !UNTIMED_OUTCOMES.includes(outcome));
 
 /** The calls that only exist over HTTP. */
-const HTTP_CALLS = { keys: { kind: 'read' }, read: { kind: 'read' }, mcp: { kind: 'mcp' } } as const;
+const HTTP_CALLS = {
+  keys: { kind: 'read' },
+  locks: { kind: 'read' },
+  read: { kind: 'read' },
+  mcp: { kind: 'mcp' },
+} as const;
 
 type CountedCall = ValueCall | JobRoute | (typeof HTTP_CALLS)[keyof typeof HTTP_CALLS];
 
@@ -78,6 +83,7 @@ const CALLS: readonly (readonly [name: string, call: CountedCall])[] = [VALUE_CA
 
 const CALL_BY_PATH: ReadonlyMap<string, CountedCall> = new Map<string, CountedCall>([
   [KEYS_PATH, HTTP_CALLS.keys],
+  [LOCKS_PATH, HTTP_CALLS.locks],
   [READ_PATH, HTTP_CALLS.read],
   [WATCH_PATH, VALUE_CALLS.watch],
 ]);

@@ -7,6 +7,7 @@ export const OPENAPI_PATH = '/v1/openapi.json';
 export const MCP_PATH = '/mcp';
 export const EVENTS_PATH = '/v1/events';
 export const KEYS_PATH = '/v1/keys';
+export const LOCKS_PATH = '/v1/locks';
 export const READ_PATH = '/v1/read';
 export const WATCH_PATH = '/v1/watch';
 export const INCREMENT_PATH = '/v1/increment';
@@ -39,6 +40,6 @@ export function isSharedPath(path: string): boolean {
   return (
     path.startsWith(DATA_PREFIX) ||
     isJobPath(path) ||
-    [KEYS_PATH, READ_PATH, EVENTS_PATH, WATCH_PATH, MCP_PATH].includes(path)
+    [KEYS_PATH, LOCKS_PATH, READ_PATH, EVENTS_PATH, WATCH_PATH, MCP_PATH].includes(path)
   );
 }

@@ -19,17 +19,18 @@ import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 import { factsOf } from '../../store/entry-facts.js';
 import type { EntryFacts } from '../../store/key-json.js';
 import { inlineEntry, valuesIn } from '../calls/inline-values.js';
+import { LOCKS_PATH } from '../calls/paths.js';
 import type { Core } from '../parts/core.js';
 import { entriesOf, type KeySource, pagesOf, replyUnsure, sourceOf } from './key-sources.js';
+import { lockList } from './lock-list.js';
 
 const ALLOW = 'GET, HEAD, OPTIONS';
 const HEADERS: RawHeaders = [...BASE_HEADERS, 'Content-Type', 'application/json'];
 
-type KeyCore = Pick<Core, 'clock' | 'store' | 'cluster'>;
+type KeyCore = Pick<Core, 'clock' | 'store' | 'cluster' | 'jobs'>;
 
 /**
- * Handles `GET /v1/keys`, which lists the keys. It uses node:http directly because long lists need
- * backpressure.
+ * Handles `GET /v1/keys` and `GET /v1/locks`. It uses node:http directly because long lists need backpressure.
  */
 export class KeyRoutes {
   readonly names = 'key-prefix';
@@ -43,7 +44,12 @@ export class KeyRoutes {
     this.#malformed = countMalformed(metrics);
   }
 
-  handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): void | Promise<void> {
+  handle(
+    req: IncomingMessage,
+    res: ServerResponse,
+    { path, query }: RequestTarget,
+    scope: Scope,
+  ): void | Promise<void> {
     if (req.method !== 'GET' && req.method !== 'HEAD') return replyMethodNotAllowed(req, res, ALLOW);
     const details = flagIn(query, 'details');
     const wanted = keyQuery(query);
@@ -62,8 +68,11 @@ export class KeyRoutes {
     const itemOf =
       details.value || maxBytes !== undefined ? (entry: Entry) => this.#detailsOf(entry, maxBytes) : undefined;
     const source = sourceOf(this.#core, current.value);
-    if (source !== undefined) {
-      const parts = fetchedList(source, prefixes, wanted.value, itemOf, maxBytes);
+    const parts =
+      path === LOCKS_PATH
+        ? lockList(this.#core, source, prefixes, wanted.value)
+        : source && fetchedList(source, prefixes, wanted.value, itemOf, maxBytes);
+    if (parts !== undefined) {
       return parts.next().then(
         (first) => this.#send(req, res, first, parts),
         (error: unknown) => replyUnsure(req, res, error),

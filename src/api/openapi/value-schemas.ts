@@ -32,6 +32,18 @@ export const VALUE_SCHEMAS = {
   ]),
   KeyValue: keyValue,
   KeyValuePage: z.object({ max_value_size, keys: z.array(keyValue), next_cursor: z.string().optional() }),
+  LockPage: z.object({
+    locks: z.array(
+      keyValue.extend({
+        holder: z.string().optional().describe('The name of the client that holds the lock, if it gave one.'),
+        claim_value: z.string().optional().describe('The value that the holder passed: a string, or else its JSON.'),
+        held_since: time.optional().describe('When the lock was taken, by the holder’s clock.'),
+        waiting: z.boolean().describe('Whether a client waits for the lock.'),
+        encrypted: z.boolean().describe('If true, the node can’t read `holder`, `claim_value` and `held_since`.'),
+      }),
+    ),
+    next_cursor: z.string().optional(),
+  }),
   ReadRequest: z.strictObject({ keys: z.array(z.string().min(1)).max(MAX_READ_KEYS) }),
   ReadResult: z.object({ max_value_size, keys: z.array(keyValue), missing: z.array(z.string()) }),
 };

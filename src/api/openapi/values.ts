@@ -16,10 +16,11 @@ import {
 import type { NodeConfig } from '../../config/node-config.js';
 import { formatDuration, LIFETIME_FORM } from '../../config/value-types.js';
 import { MAX_INLINE_BYTES } from '../calls/inline-values.js';
-import { KEYS_PATH, READ_PATH, WATCH_PATH } from '../calls/paths.js';
+import { KEYS_PATH, LOCKS_PATH, READ_PATH, WATCH_PATH } from '../calls/paths.js';
 import { ABOUT_EXACT } from '../calls/ttls.js';
 import type { VALUE_CALLS } from '../calls/value-calls.js';
 import { CONSISTENCIES, WAIT_FORM } from '../data/data-routes.js';
+import { MAX_LOCKS } from '../data/lock-list.js';
 import {
   type ApiOperation,
   type ApiResponse,
@@ -233,7 +234,11 @@ const READ_VALUES: ApiOperation = {
 const PAGING = [
   optional('query', 'prefix', 'Only list keys that start with this prefix.'),
   optional('query', 'cursor', 'The `next_cursor` from the previous response.'),
-  optional('query', 'limit', 'Maximum number of keys to return. Defaults to all.', { type: 'integer', minimum: 1 }),
+];
+const POSITIVE = { type: 'integer', minimum: 1 };
+const KEY_PAGING = [
+  ...PAGING,
+  optional('query', 'limit', 'Maximum number of keys to return. Defaults to all.', POSITIVE),
   optional('query', 'details', 'Include each key’s size, TTL and `ETag`, and `lock: true` for a lock.', FLAG),
 ];
 
@@ -307,7 +312,7 @@ export function valuePaths(config: NodeConfig): Paths {
         description:
           'Keys are sorted bytewise, so `10` comes before `2`. If the response has a `next_cursor`, more keys follow. ' +
           'If the node needs its peers for the list and loses them after the first 64 KiB, it closes the connection.',
-        parameters: [...PAGING, CURRENT, ...WITH_VALUES],
+        parameters: [...KEY_PAGING, CURRENT, ...WITH_VALUES],
         responses: {
           200: json('The keys.', ['KeyPage', 'KeyDetailsPage', 'KeyValuePage'], {
             keys: ['notes/1', 'notes/2'],
@@ -315,6 +320,17 @@ export function valuePaths(config: NodeConfig): Paths {
           }),
           400: text('Invalid parameter.'),
         },
+      },
+    },
+    [LOCKS_PATH]: {
+      get: {
+        operationId: 'listLocks',
+        summary: 'List locks and their holders',
+        description:
+          `Lists the keys that are marked as locks, in order and at most ${MAX_LOCKS} at a time. ` +
+          'Continue while the response has a `next_cursor`: among many other keys, a page may be short or empty.',
+        parameters: [...PAGING, optional('query', 'limit', 'Maximum number of locks to return.', POSITIVE), CURRENT],
+        responses: { 200: json('The locks.', 'LockPage', { locks: [] }), 400: text('Invalid parameter.') },
       },
     },
     [READ_PATH]: { post: READ_VALUES },

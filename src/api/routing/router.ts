@@ -51,6 +51,7 @@ import {
   isJobPath,
   isSharedPath,
   KEYS_PATH,
+  LOCKS_PATH,
   MCP_PATH,
   MEANT,
   METRICS_PATH,
@@ -199,6 +200,7 @@ export class Router {
     this.#routes = new Map<string, ClientRoute>([
       ...(config.noMcp ? [] : [[MCP_PATH, mcp] as const]),
       [KEYS_PATH, keys],
+      [LOCKS_PATH, keys],
       [READ_PATH, reads],
       [WATCH_PATH, watch],
       [EVENTS_PATH, { names: 'none', handle: (req, res, { query }) => stream.handle(req, res, query) }],

@@ -1,10 +1,10 @@
 import { hostname } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
+import { claimIn } from '../../client/claim-text.js';
 import { NotEncrypted, NotReadable } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
 import { within } from '../../client/time.js';
 import type { Entry, Repram } from '../../client/types.js';
-import { claimIn } from '../../mcp/claim-text.js';
 import { printable, quoted } from '../../runtime/text.js';
 import { isJsonObject } from '../../wire/fields.js';
 import { abridged } from '../text-width.js';

@@ -1,8 +1,8 @@
 import type { Cipher } from '../../client/cipher.js';
+import { claimIn } from '../../client/claim-text.js';
 import { Content, ReadEntry, readableBytes } from '../../client/entry.js';
 import { Busy, hasCode, OutcomeUnknown, Refused } from '../../client/errors.js';
 import type { Entry, HoldOptions, Repram } from '../../client/types.js';
-import { claimIn } from '../../mcp/claim-text.js';
 import { forEachPaced } from './paced.js';
 
 /** Attempts to delete a key that keeps changing, or whose vote times out. */

@@ -46,9 +46,14 @@ export class ClaimTurns implements StoreObserver {
     this.#lines = lines;
   }
 
+  /** Whether a client of any node waits for the claim. */
+  hasWaiters(key: string): boolean {
+    return this.#lines.get(lineOf(key))?.hasWaiters === true;
+  }
+
   /** Whether a new claim must join the line. One that holds the key already has only been sent twice. */
   mustWait(key: string, claim: Uint8Array): boolean {
-    if (!this.#lines.get(lineOf(key))?.hasWaiters) return false;
+    if (!this.hasWaiters(key)) return false;
     const held = this.#ports.store.get(key);
     return held === undefined || Buffer.compare(held.bytes, claim) !== 0;
   }
