@@ -153,7 +153,7 @@ const ADVISING: readonly (ErrorCode | undefined)[] = ['blocked', 'unavailable', 
 /** For an error code, the commands with a flag that accepts a weaker result, and what to say about that flag. */
 const FLAG_ADVICE: Readonly<Partial<Record<ErrorCode, readonly [commands: readonly string[], advice: string]>>> = {
   unavailable: [
-    ['get', 'exists', 'wait', 'ls', 'du', 'export'],
+    ['get', 'exists', 'wait', 'ls', 'locks', 'du', 'export'],
     "to read one node's own copy, which may be outdated, pass --consistency one",
   ],
   ttl_too_long: [['put', 'increment', 'queue', 'import'], 'to let the node shorten the TTL, pass --no-exact-ttl'],

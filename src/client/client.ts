@@ -9,10 +9,18 @@ import {
   tagOf,
   waitingMs,
 } from './arguments.js';
-import { type ClaimCalls, claim, claimUnrenewed, OTHERS_WAIT, type UnrenewedClaim } from './calls/claims.js';
+import {
+  type Caller,
+  type ClaimCalls,
+  claim,
+  claimUnrenewed,
+  OTHERS_WAIT,
+  type UnrenewedClaim,
+} from './calls/claims.js';
 import { type ChangeMarks, change, decided, marksOf } from './calls/conditional.js';
 import { type Kept, keep } from './calls/keep.js';
 import { askInfo, headInfo, type KeyListPage, keyPage, listing, listKeys } from './calls/keys.js';
+import { listLocks } from './calls/locks.js';
 import { type PlainPut, Puts } from './calls/puts.js';
 import { Turns } from './calls/turns.js';
 import { type UpdateCalls, Updates } from './calls/update.js';
@@ -53,6 +61,7 @@ import type {
   KeysOptions,
   Listing,
   ListOptions,
+  LockInfo,
   MirrorOptions,
   PlainPutOptions,
   Presence,
@@ -330,16 +339,19 @@ export class Client implements Repram {
   claim(key: string, options?: ClaimOptions & { readonly wait?: undefined }): Promise<Claim>;
   claim(key: string, options: ClaimOptions): Promise<Claim | undefined>;
   claim(key: string, options: ClaimOptions = {}): Promise<Claim | undefined> {
-    return this.#claim(claim, key, options);
+    return this.#claim(claim, key, options, { name: this.name });
   }
 
-  /**
-   * Like `claim`, but nothing renews or releases the claim. This is for the stateless MCP tools.
-   *
-   * @param waitedMs how long the caller has waited in earlier calls
-   */
-  claimUnrenewed(key: string, options: ClaimOptions = {}, waitedMs = 0): Promise<UnrenewedClaim | undefined> {
-    return this.#claim(claimUnrenewed, key, options, waitedMs);
+  locks(prefix = '', options: KeysOptions = {}): Listing<LockInfo> {
+    checkPrefix('locks', prefix);
+    this.#checkCall('locks', options, ['after', 'quorum', 'signal']);
+    const query = { prefix, after: options.after, ...this.#readingOf(options) };
+    return listing(() => listLocks(this.#nodes, this.#values, query));
+  }
+
+  /** Like `claim`, but nothing renews or releases the claim. This is for the stateless MCP tools. */
+  claimUnrenewed(key: string, options: ClaimOptions = {}, caller: Caller = {}): Promise<UnrenewedClaim | undefined> {
+    return this.#claim(claimUnrenewed, key, options, caller);
   }
 
   /** Like `replace`, but the new value is a lock too. This renews a claim from `claimUnrenewed`. */
@@ -362,13 +374,13 @@ export class Client implements Repram {
     acquire: (...call: Parameters<typeof claim>) => Promise<T>,
     key: string,
     options: ClaimOptions,
-    waitedMs = 0,
+    caller: Caller,
   ): Promise<T> {
     this.#checkCall('claim', options, ['ttl', 'exactTtl', 'wait', 'value', 'signal']);
     const claimed = await this.#waits.run(options.signal, (signal) =>
       acquire(this.#claimCalls, this.#nodes, this.#turns, key, {
         ...options,
-        waitedMs,
+        ...caller,
         exactTtl: this.#wantsExact(options),
         signal,
       }),

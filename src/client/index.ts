@@ -46,6 +46,7 @@ export type {
   KeysOptions,
   Listing,
   ListOptions,
+  LockInfo,
   Mirror,
   MirrorOptions,
   NewTask,

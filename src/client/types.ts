@@ -82,7 +82,7 @@ export interface CallOptions {
 export interface ReadOptions extends CallOptions, QuorumOptions {}
 
 export interface ForceOptions {
-  /** Changes the key even if it is a claim's lock. Its holder finds out only at its next renewal. */
+  /** Changes the key even if it is a claim's lock. Its holder finds out within about 5 s. */
   readonly force?: boolean | undefined;
 }
 
@@ -142,8 +142,22 @@ export interface ClaimOptions extends CallOptions, TtlOptions {
   readonly ttl?: Duration | undefined;
   /** How long to wait if another client holds the claim. 0 means don't wait. By default there is no limit. */
   readonly wait?: Duration | undefined;
-  /** A string or JSON value to store with the claim. Readers of the key get `{ holder, value }`. */
+  /** A string or JSON value to store with the claim. `locks` shows it. */
   readonly value?: unknown;
+}
+
+/** A lock that someone holds. */
+export interface LockInfo extends Omit<KeyInfo, 'size'> {
+  /** The `name` of the holder's client, if it has one. */
+  readonly holder: string | undefined;
+  /** The `value` that the holder passed to `claim`. */
+  readonly value: unknown;
+  /** When the lock was taken, by the holder's clock. */
+  readonly heldSince: Date | undefined;
+  /** Whether a client waits for the lock. */
+  readonly waiting: boolean;
+  /** False if this client's secret doesn't match the holder's. `holder`, `value` and `heldSince` are then unknown. */
+  readonly readable: boolean;
 }
 
 export interface WaitOptions extends ReadOptions {
@@ -572,6 +586,8 @@ export interface Repram {
    */
   claim(key: string, options?: ClaimOptions & { readonly wait?: undefined }): Promise<Claim>;
   claim(key: string, options: ClaimOptions): Promise<Claim | undefined>;
+  /** Lists the locks whose keys start with `prefix`, sorted by key. */
+  locks(prefix?: string, options?: KeysOptions): Listing<LockInfo>;
 
   /**
    * Adds to a whole number. A missing key counts as 0. A call counts at most once, even if a node fails, and throws

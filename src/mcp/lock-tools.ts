@@ -1,10 +1,12 @@
 import { z } from 'zod';
-import { claimIn } from '../client/claim-text.js';
+import { claimIn, holdingOf, valueText } from '../client/claim-text.js';
 import { ClientError, NotReadable, withCode } from '../client/errors.js';
 import { isEncrypted } from '../client/http-api.js';
-import type { Decided, Entry } from '../client/index.js';
+import type { Decided, Entry, LockInfo } from '../client/index.js';
 import { MAX_HOLD_S } from '../wire/conditional-change.js';
 import { claimValueOf, isHeldBy, isOfSession, lockerOf, waiterOf } from './lock-ids.js';
+import { MAX_SHOWN_BYTES } from './many-values.js';
+import { PART_BYTES } from './parts.js';
 import {
   DEFAULT_LEASE_S,
   expiresAt,
@@ -43,6 +45,7 @@ function lockOf(key: string, lockId: string): Lock {
 
 interface Refusal extends TimeLeft {
   readonly reason: string;
+  readonly holder?: string | undefined;
   readonly held_by_this_session?: true;
 }
 
@@ -55,7 +58,7 @@ async function refusalOf(key: string, usual: string, context: ToolContext): Prom
     const [claim, left] = [entry && claimIn(entry), { remaining_ttl_seconds: entry?.expiresIn ?? 0 }];
     if (claim && isOfSession(claim.value, session))
       return { held_by_this_session: true, reason: `${OWN_LOCK}. Otherwise ${usual}`, ...left };
-    if (entry === undefined || claim) return { reason: usual, ...left };
+    if (entry === undefined || claim) return { reason: usual, holder: holdingOf(claim).holder, ...left };
     if (isEncrypted(entry.bytes())) return { reason: unreadable, ...left };
     const note = `this key holds a note, not a lock, for another ${entry.expiresIn} s`;
     return { reason: `${note}. ${OWN_KEY}. Keep this key only if a program locks it with notes`, ...left };
@@ -114,7 +117,7 @@ const takeLock = tool(
     ...TERMS,
   },
   async ({ key, lock_id, timeout_seconds, ttl_seconds }, context) => {
-    const { notes, signal: cancelled, abandoned, session } = context;
+    const { notes, signal: cancelled, abandoned, session, agent } = context;
     const earlier = lock_id === undefined ? undefined : lockerOf(lock_id);
     const terms = leaseOf(ttl_seconds);
     const wait = Math.min(timeout_seconds, MAX_TAKE_WAIT_S);
@@ -128,7 +131,10 @@ const takeLock = tool(
     const options = { ...terms, wait, value: claimValueOf(id, session), signal };
     const answer =
       (await resume()) ??
-      granted(await notes.claimUnrenewed(key, options, Math.max(0, Date.now() - sinceMs)), id) ??
+      granted(
+        await notes.claimUnrenewed(key, options, { name: agent, waitedMs: Math.max(0, Date.now() - sinceMs) }),
+        id,
+      ) ??
       (await resume());
     if (answer !== undefined) return answer;
     // A note doesn't end the wait early, because programs also use `create` with any value as a lock.
@@ -136,6 +142,30 @@ const takeLock = tool(
     return { locked: false, lock_id: `${id}.${sinceMs}`, ...(await refusalOf(key, taken, { notes, signal, session })) };
   },
 );
+
+const listLocks = tool(
+  'reads',
+  'List locks and their holders.',
+  { prefix: z.string().default(''), cursor: z.string().optional().describe('next_cursor from the previous page.') },
+  async ({ prefix, cursor }, { notes, signal }) => {
+    const locks: ReturnType<typeof shownLock>[] = [];
+    let size = 0;
+    for await (const lock of notes.locks(prefix, { after: cursor, signal })) {
+      const shown = shownLock(lock);
+      size += Buffer.byteLength(JSON.stringify([[shown]], null, 2));
+      if (size > PART_BYTES && locks.length > 0) return { locks, more: true, next_cursor: locks.at(-1)?.key };
+      locks.push(shown);
+    }
+    return { locks };
+  },
+);
+
+function shownLock({ key, holder, value, heldSince, expiresIn, waiting, readable }: LockInfo) {
+  const text = valueText(value);
+  const isLarge = Buffer.byteLength(text ?? '') > MAX_SHOWN_BYTES;
+  const content = readable && !isLarge ? { value: text } : { value_omitted: readable ? 'too_large' : 'cannot_decrypt' };
+  return { key, holder, ...content, held_since: heldSince, remaining_ttl_seconds: expiresIn, waiting };
+}
 
 /** A lock is a claim that the agent renews itself. The tools keep no state, so each call may go to another node. */
 export const LOCK_TOOLS: Readonly<Record<string, Tool>> = {
@@ -156,4 +186,5 @@ export const LOCK_TOOLS: Readonly<Record<string, Tool>> = {
     const unlocked = await changeOwn(lockOf(key, lock_id), context, (etag) => notes.delete(key, { etag, signal }));
     return unlocked ? { unlocked } : { unlocked: false, ...(await refusalOf(key, NOT_HELD, context)) };
   }),
+  repram_list_locks: listLocks,
 };

@@ -4,11 +4,14 @@ import gc
 import itertools
 import os
 import signal
+import socket
 import subprocess
 import sys
+import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from unittest import mock
 
 import repram
 from repram import connect
@@ -25,6 +28,30 @@ class Claims(unittest.TestCase):
             self.assertEqual((held.held, held.ttl, second), (True, 15, None))
             self.assertIsNone(self.repram.claim("tried", wait=0))
         self.assertIsNone(self.repram.get("tried", quorum=True))
+
+    def test_lists_locks_with_their_holders(self):
+        self.repram.put("listed/plain", "x")
+        with connect(URLS, name="ada") as ada, connect(URLS, name=False) as nameless:
+            ada.claim("listed/a", value={"step": 1})
+            nameless.claim("listed/b")
+            with self.repram.claim("listed/c"):
+                locks = list(self.repram.locks("listed/"))
+        self.assertEqual([lock.holder for lock in locks], ["ada", None, f"{socket.gethostname()}:{os.getpid()}"])
+        self.assertEqual((locks[0].value, locks[0].waiting, locks[0].readable), ({"step": 1}, False, True))
+        self.assertAlmostEqual(locks[0].held_since.timestamp(), time.time(), delta=60)
+        self.assertEqual(list(self.repram.locks("listed/")), [])
+
+    def test_refuses_a_bad_name(self):
+        for name in ("", "é" * 33, "a\nb", 7, True):
+            with self.assertRaises(repram.BadUsage):
+                connect(URLS, name=name)
+
+    def test_notices_a_broken_lock_long_before_its_renewal(self):
+        with mock.patch("repram._lease._CHECK", 0.2), self.repram.claim("unbroken", "1h") as kept:
+            broken = self.repram.claim("broken", "1h")
+            self.repram.delete("broken", force=True)
+            self.assertTrue(broken.lost.wait(20))
+            self.assertTrue(kept.held)
 
     def test_grants_a_claim_to_one_thread_at_a_time(self):
         holders, fences = [], []

@@ -50,6 +50,7 @@ from ._results import (
     Entry,
     FailedAdd,
     KeyInfo,
+    LockInfo,
     QueueInfo,
     QueueStats,
     Tag,
@@ -61,10 +62,11 @@ from ._tasks import AsyncTask, SetAsideTask, Task
 
 __all__ = [
     "Added", "AsyncClaim", "AsyncQueue", "AsyncRepram", "AsyncTask", "BadUsage", "Busy", "Change", "Claim", "ClaimLost",
-    "ClientError", "Count", "Damaged", "Decided", "Duration", "Entry", "FailedAdd", "Full", "KeyInfo", "NewTask",
-    "NoSuchTask", "NotEncrypted", "NotReachable", "NotReadable", "OutcomeUnknown", "Presence", "Queue", "QueueInfo",
-    "QueueStats", "Refused", "Repram", "SecretNeeded", "SetAsideTask", "Tag", "Task", "TaskResult", "TaskStatus",
-    "TasksNotAdded", "TooLarge", "Unconfirmed", "Updated", "Written", "WrongSecret", "connect", "connect_async",
+    "ClientError", "Count", "Damaged", "Decided", "Duration", "Entry", "FailedAdd", "Full", "KeyInfo", "LockInfo",
+    "NewTask", "NoSuchTask", "NotEncrypted", "NotReachable", "NotReadable", "OutcomeUnknown", "Presence", "Queue",
+    "QueueInfo", "QueueStats", "Refused", "Repram", "SecretNeeded", "SetAsideTask", "Tag", "Task", "TaskResult",
+    "TaskStatus", "TasksNotAdded", "TooLarge", "Unconfirmed", "Updated", "Written", "WrongSecret", "connect",
+    "connect_async",
 ]  # fmt: skip
 
 # Tracebacks and pickles name an error by its public path.

@@ -29,10 +29,11 @@ from ._counters import increment
 from ._io import Asyncio, in_thread
 from ._keep import Keeper, Presence
 from ._listing import key_entries, key_infos, key_names
+from ._locks import list_locks
 from ._own_name import NameOption
 from ._queue_calls import QueueCalls, list_queues
 from ._queues import AsyncQueue
-from ._results import Change, Count, Decided, Entry, KeyInfo, QueueInfo, Tag, Updated, Written
+from ._results import Change, Count, Decided, Entry, KeyInfo, LockInfo, QueueInfo, Tag, Updated, Written
 from ._secrets import Default, SecretOption
 from ._update import Update, Updater
 from ._values import read_many
@@ -231,6 +232,13 @@ class AsyncRepram:
         except BaseException:
             keeper.abandon()
             raise
+
+    async def locks(
+        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None
+    ) -> AsyncGenerator[LockInfo, None]:
+        """Use it with `async for`."""
+        async for lock in list_locks(self._calls.using(quorum=quorum), prefix, after):
+            yield lock
 
     async def keys(
         self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None

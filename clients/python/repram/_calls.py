@@ -200,10 +200,10 @@ class Calls:
         self.nodes.is_upstream = answer.is_upstream_write
         return answer
 
-    def is_own_claim(self, stored: Entry, text: bytes) -> bool:
+    def is_own_claim(self, stored: Entry, start: bytes) -> bool:
         """A value that can't be decrypted belongs to a holder with a different secret, or with none."""
         try:
-            return self.decrypted(stored).value == text
+            return self.decrypted(stored).value.startswith(start)
         except NotReadable:
             return False
 

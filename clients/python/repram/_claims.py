@@ -7,6 +7,7 @@ import json
 import random
 import secrets
 import threading
+import time
 from contextlib import suppress
 from dataclasses import replace
 from math import inf
@@ -141,12 +142,10 @@ class AsyncClaim:
 
 def lease_for(calls: Calls, key: str, value: object) -> ClaimLease:
     """The random holder id lets us recognize our own write if the response is lost."""
+    fields = {"holder": secrets.token_hex(16), "value": value, "name": calls.name}
+    text = body_of({name: field for name, field in fields.items() if field is not None})
     # Renewals accept any TTL, because a rejected renewal would lose the claim.
-    return ClaimLease(
-        calls.using(exact_ttl=False),
-        key,
-        body_of({"holder": secrets.token_hex(16), **({} if value is None else {"value": value})}),
-    )
+    return ClaimLease(calls.using(exact_ttl=False), key, text[:-1])
 
 
 async def acquire(
@@ -315,7 +314,7 @@ async def _take(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Uni
         limits = Limits(until=now() + _GRACE)
         with suppress(ClientError):
             there = await calls.using(quorum=True).read_stored(lease.key, limits)
-            if there is not None and calls.is_own_claim(there, lease.text):
+            if there is not None and calls.is_own_claim(there, lease.opening):
                 await calls.delete(lease.key, there.version, limits)
         raise
 
@@ -339,6 +338,8 @@ async def _take_in_thread(calls: Calls, lease: ClaimLease, ttl: int, in_line: bo
 
 async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:
     condition, end = {"If-None-Match": "*"}, inf
+    # After an error, we may hold the claim. Only the same text then gets past the other waiters.
+    lease.text = lease.text or b'%s,"since":%d}' % (lease.opening, time.time() * 1000)
     while True:
         began, limits = now(), replace(calls.open, grace=_GRACE)
         written = await calls.write(lease.key, lease.text, ttl, condition, limits, in_line, "claim")
@@ -354,10 +355,11 @@ async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool)
         end = min(end, now() + max(ttl, _MIN_REWRITING))
         # The value may be ours. Without a request id, we may have seen the rejection of our own repeat, or a proxy's.
         there = await calls.using(quorum=True).read_stored(lease.key)
-        if there is not None and calls.is_own_claim(there, lease.text):
+        if there is not None and calls.is_own_claim(there, lease.opening):
             condition = {"If-Match": there.version}
         elif there is None and (written is not None or "If-Match" in condition) and now() < end:
             # Our own value has expired.
             condition = {"If-None-Match": "*"}
         else:
+            lease.text = b""
             return there

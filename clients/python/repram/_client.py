@@ -15,11 +15,12 @@ from ._errors import BadUsage
 from ._io import iterate_blocking, run_blocking
 from ._keep import Keeper, Presence
 from ._listing import key_entries, key_infos, key_names
+from ._locks import list_locks
 from ._nodes import Nodes
 from ._own_name import NameOption
 from ._queue_calls import QueueCalls, list_queues
 from ._queues import Queue
-from ._results import Change, Count, Decided, Entry, KeyInfo, QueueInfo, Tag, Updated, Written
+from ._results import Change, Count, Decided, Entry, KeyInfo, LockInfo, QueueInfo, Tag, Updated, Written
 from ._secrets import Default, SecretOption, secrets_in
 from ._update import Update, Updater
 from ._values import read_many
@@ -335,10 +336,15 @@ class Repram:
         client still holds the claim after `wait`. With `wait=0`, it doesn't wait. To combine `wait` and `with`, use
         `try_claim`.
 
-        `ttl` (15 s, at most a day) is how long the claim stays held if its holder dies. Readers of the key get a JSON
-        object with `holder` and `value`.
+        `ttl` (15 s, at most a day) is how long the claim stays held if its holder dies. `locks` shows `value`.
         """
         return self._claim(key, ttl, wait, value, exact_ttl)
+
+    def locks(
+        self, prefix: str = "", *, after: Optional[str] = None, quorum: Optional[bool] = None
+    ) -> Iterator[LockInfo]:
+        """Lists the locks whose keys start with `prefix`, sorted by key."""
+        return iterate_blocking(list_locks(self._calls.using(quorum=quorum), prefix, after))
 
     def _claim(
         self, key: str, ttl: Optional[Duration], wait: Optional[Duration], value: object, exact_ttl: Optional[bool]

@@ -25,6 +25,9 @@ _REQUEST_SHARE = 1 / 3
 # How many times to try releasing a lease at once. Only an outage gets further attempts.
 _RELEASES = 3
 
+# A holder notices a broken lock within this many seconds. With the default TTL, the renewals are frequent enough.
+_CHECK = 5
+
 
 class _Lost(threading.Event):
     """An event that is set when a lease is lost. It also checks the clock, in case the renewal thread is late."""
@@ -112,19 +115,35 @@ class Lease(Renewal):
 
 
 class ClaimLease(Lease):
-    """Rewrites a key while it still has our value, and deletes it at the end. `text` must be unique to this lease."""
+    """Rewrites a key while it still has our value, and deletes it at the end. `opening` must be unique to it."""
 
-    def __init__(self, calls: Calls, key: str, text: bytes):
+    def __init__(self, calls: Calls, key: str, opening: bytes):
         super().__init__(calls)
         self.key = key
-        self.text = text
+        # How our value starts. The whole `text` ends in the time of the attempt that took the claim.
+        self.opening = opening
+        self.text = b""
+        self._renew_at = 0.0
         self._version = ""
 
     def hold(self, handle: Handle, written: Decided, began: float) -> None:
         """Starts renewing. `began` is from before the write was sent."""
         self._version = written.version
         self._extend(written.ttl, began)
-        self.start(handle, began + self._period)
+        self._renew_at = began + self._period
+        self.start(handle, self._next_after(began))
+
+    def renew(self) -> float:
+        began = now()
+        if began >= self._renew_at:
+            self._renew_at = super().renew()
+        elif not self._may_be_there(Limits(self.over).before(min(self._renew_at, began + _CHECK))):
+            self._lose("it was overwritten or deleted")
+        return self._next_after(began)
+
+    def _next_after(self, began: float) -> float:
+        """A check needs time to finish before the next renewal is due."""
+        return began + _CHECK if began + _CHECK + 1 < self._renew_at else self._renew_at
 
     def finish(self) -> None:
         limits, end = Limits(until=self._end), now() + self._calls.nodes.timeout
@@ -171,7 +190,7 @@ class ClaimLease(Lease):
                 there = run_blocking(self._calls.using(quorum=True).read_stored(self.key, shorter))
         except ClientError:
             return True
-        if there is None or not self._calls.is_own_claim(there, self.text):
+        if there is None or not self._calls.is_own_claim(there, self.opening):
             return False
         self._version = there.version
         return True

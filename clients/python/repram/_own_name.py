@@ -15,12 +15,12 @@ _MAX_BYTES = 64
 _UNPRINTABLE = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 
 
-def _fitted(text: str, max_bytes: int = _MAX_BYTES) -> str:
+def fitted(text: str, max_bytes: int = _MAX_BYTES) -> str:
     return _UNPRINTABLE.sub("", text).encode()[:max_bytes].decode(errors="ignore")
 
 
 def checked_name(option: NameOption) -> NameOption:
-    if option is None or option is False or (isinstance(option, str) and option and _fitted(option) == option):
+    if option is None or option is False or (isinstance(option, str) and option and fitted(option) == option):
         return option
     raise BadUsage(f"option 'name' must be False, or 1 to {_MAX_BYTES} bytes of text without control characters")
 
@@ -30,4 +30,4 @@ def name_of(option: NameOption) -> Optional[str]:
     if option is not None:
         return option or None
     pid = f":{os.getpid()}"
-    return _fitted(socket.gethostname(), _MAX_BYTES - len(pid)) + pid
+    return fitted(socket.gethostname(), _MAX_BYTES - len(pid)) + pid

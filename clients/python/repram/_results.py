@@ -68,6 +68,26 @@ class KeyInfo:
 
 
 @dataclass(frozen=True)
+class LockInfo:
+    """A lock that someone holds."""
+
+    key: str
+    holder: Optional[str]
+    """The `name` of the holder's client, if it has one."""
+    value: Any
+    """The `value` that the holder passed to `claim`."""
+    held_since: Optional[datetime]
+    """When the lock was taken, by the holder's clock."""
+    ttl: int
+    expires_in: int
+    version: str
+    waiting: bool
+    """Whether a client waits for the lock."""
+    readable: bool
+    """False if the holder uses another secret. `holder`, `value` and `held_since` are then unknown."""
+
+
+@dataclass(frozen=True)
 class Entry:
     """A value and its metadata."""
 

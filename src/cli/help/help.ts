@@ -132,6 +132,12 @@ Exits with 1 if the key is missing, the key is a lock, or the ETag doesn't match
 
 --prefix asks first, and exits with 0 even if no key matches. It keeps queues, locks, and values that it can't
 decrypt. If it stops halfway, run it again.`,
+  locks: `
+Examples:
+  repram-node locks
+  repram-node locks db/ --json
+
+To break a lock, run "repram-node rm KEY --force".`,
   du: `
 Examples:
   repram-node du

@@ -17,6 +17,7 @@ export interface ClaimFlags extends Omit<ClientFlags, 'json'> {
   readonly ttl?: number;
   /** In milliseconds. Unlimited by default. */
   readonly wait?: number;
+  readonly name?: string | false;
 }
 
 /** A shorter wait isn't worth a message, or the read that it takes. */
@@ -35,7 +36,8 @@ export async function runClaim(
   onEachSignal(io, (signal) => pass(signal));
   const answered = new AbortController();
   if (io.stderr.isTty && (wait === undefined || wait > QUIET_MS)) void announceWait(io, client, name, answered.signal);
-  const options = { ttl, value: ownName(), wait: wait === undefined ? undefined : wait / 1000, signal: waiting.signal };
+  const value = flags.name === false ? undefined : ownName();
+  const options = { ttl, value, wait: wait === undefined ? undefined : wait / 1000, signal: waiting.signal };
   const claim = await client
     .claim(name, options)
     .catch((error: unknown) => {

@@ -1,6 +1,6 @@
 import { hostname } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
-import { claimIn } from '../../client/claim-text.js';
+import { claimIn, holdingOf, isOfAgent, valueText } from '../../client/claim-text.js';
 import { NotEncrypted, NotReadable } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
 import { within } from '../../client/time.js';
@@ -13,7 +13,7 @@ import { abridged } from '../text-width.js';
 const READ_MS = 2000;
 const MAX_NAME_CHARS = 200;
 
-/** What the `claim` command stores in its lock. */
+/** The value that the `claim` command stores in its lock. */
 export function ownName(): { readonly host: string; readonly pid: number } {
   return { host: hostname(), pid: process.pid };
 }
@@ -33,13 +33,21 @@ function holderOf(entry: Entry): string | undefined {
   if (isEncrypted(entry.bytes())) return 'a client that encrypts its values';
   const claim = claimIn(entry);
   if (claim === undefined) return `a plain value (it expires in ${entry.expiresIn} s)`;
-  return isDeepStrictEqual(claim.value, ownName()) ? undefined : nameOf(claim.value);
+  if (isDeepStrictEqual(claim.value, ownName())) return undefined;
+  const { holder, value } = holdingOf(claim);
+  if (isOfAgent(claim)) return holder === undefined ? 'an agent' : `the agent ${quoted(holder, MAX_NAME_CHARS)}`;
+  if (holder === undefined) return nameOf(value);
+  const isRedundant = value === undefined || (isProcess(value) && holder === `${value.host}:${value.pid}`);
+  return quoted(holder, MAX_NAME_CHARS) + (isRedundant ? '' : ` (${nameOf(value)})`);
+}
+
+function isProcess(value: unknown): value is ReturnType<typeof ownName> {
+  return isJsonObject(value) && typeof value['host'] === 'string' && Number.isInteger(value['pid']);
 }
 
 function nameOf(value: unknown): string {
   if (value === undefined) return 'a client that gave no name';
   if (typeof value === 'string') return quoted(value, MAX_NAME_CHARS);
-  if (isJsonObject(value) && typeof value['host'] === 'string' && Number.isInteger(value['pid']))
-    return `process ${value['pid']} on ${quoted(value['host'], MAX_NAME_CHARS)}`;
-  return printable(abridged(JSON.stringify(value), MAX_NAME_CHARS));
+  if (isProcess(value)) return `process ${value.pid} on ${quoted(value.host, MAX_NAME_CHARS)}`;
+  return printable(abridged(valueText(value) ?? '', MAX_NAME_CHARS));
 }

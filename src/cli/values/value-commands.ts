@@ -3,7 +3,14 @@ import { RepramError } from '../../basics/error.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
 import { DEFAULT_TTL_SECONDS } from '../../client/http-api.js';
 import { formatDuration } from '../../config/value-types.js';
-import { addAccessOptions, addClientOptions, addUrlOptions, timeoutMs, upTo } from '../client-options.js';
+import {
+  addAccessOptions,
+  addClientOptions,
+  addUrlOptions,
+  type ClientFlags,
+  timeoutMs,
+  upTo,
+} from '../client-options.js';
 import { DASH_ADVICE } from '../errors.js';
 import { CliOption } from '../help/help.js';
 import type { CliIo } from '../io.js';
@@ -122,6 +129,16 @@ function addClaim(program: Command, io: CliIo, finish: Finish): void {
   addAccessOptions(claim, ANY_NODE);
 }
 
+function addLocks(program: Command, io: CliIo, finish: Finish): void {
+  const locks = program.command('locks').description('List the locks and their holders');
+  locks.argument('[prefix]', 'List only locks with this prefix');
+  addConsistency(locks);
+  locks.action(async (prefix: string | undefined, flags: ClientFlags) =>
+    finish(await (await import('./locks.js')).runLocks(io, prefix ?? '', flags)),
+  );
+  addClientOptions(locks, ANY_NODE);
+}
+
 function addLs(program: Command, io: CliIo, finish: Finish): void {
   const ls = program.command('ls').description('List keys');
   ls.argument('[prefix]', 'List only keys with this prefix');
@@ -187,6 +204,7 @@ export function addValues(program: Command, io: CliIo, finish: Finish): void {
     addExists,
     addWait,
     addClaim,
+    addLocks,
     addIncrement,
     addQueue,
     addWork,

@@ -21,6 +21,9 @@ const LEAVING_MS = 1000;
 /** Even with a short timeout, a claim gets this long to settle an unknown outcome, which takes a second to report. */
 const MIN_SETTLING_MS = 5000;
 
+/** A holder notices a broken lock within this time. With the default TTL, the renewals are frequent enough. */
+const CHECK_MS = 5000;
+
 export const OTHERS_WAIT = 'others-wait';
 
 /** The calls that claims are built from. */
@@ -41,6 +44,12 @@ export interface ClaimCalls {
   readHolder(key: string, signal?: AbortSignal): Promise<Entry | undefined>;
 }
 
+export interface Caller {
+  readonly name?: string | undefined;
+  /** How long the caller has waited in earlier calls. */
+  readonly waitedMs?: number;
+}
+
 /** A caller that is trying to acquire a claim. */
 interface Claimant {
   readonly repram: ClaimCalls;
@@ -50,7 +59,9 @@ interface Claimant {
   readonly ttl: number;
   /** Doesn't apply to renewals: a rejected renewal would lose the claim. */
   readonly exactTtl: boolean;
-  /** The value to write. It contains a random holder id, so we can recognize our own write if the response is lost. */
+  /** How our value starts. It contains a random holder id, so we can recognize our own write if the response is lost. */
+  readonly start: string;
+  /** The value to write. It ends in the time of the attempt. */
   readonly text: string;
 }
 
@@ -87,25 +98,30 @@ function acquire(
   nodes: Nodes,
   turns: Turns,
   key: string,
-  { ttl, exactTtl = true, wait, value, signal, waitedMs = 0 }: ClaimOptions & { readonly waitedMs?: number },
+  { ttl, exactTtl = true, wait, value, signal, name, waitedMs = 0 }: ClaimOptions & Caller,
 ): Promise<Acquired | undefined> {
   dataPath(key);
   const terms = ttl === undefined ? { ttl: CLAIM_TTL_S, exactTtl: false } : { ttl: lifetime(ttl), exactTtl };
-  const claimant = { repram, nodes, key, ...terms, text: textOf(value) };
+  const start = startOf(value, name);
+  let text: string | undefined;
+  const attempt = async (isInLine: boolean): Promise<Turn<Acquired>> => {
+    // After an error, we may hold the claim. Only the same text then gets past the other waiters.
+    text ??= `${start},"since":${Date.now()}}`;
+    const turn = await take({ repram, nodes, key, ...terms, start, text }, isInLine);
+    text = undefined;
+    return turn;
+  };
   const endMs = performance.now() + waitingMs('wait', wait);
   signal?.throwIfAborted();
-  return unlessAborted(
-    turns.take(key, (isInLine) => take(claimant, isInLine), { endMs, signal, waitedMs }),
-    signal,
-  );
+  return unlessAborted(turns.take(key, attempt, { endMs, signal, waitedMs }), signal);
 }
 
-function textOf(value: unknown): string {
+function startOf(value: unknown, name: string | undefined): string {
   const told =
     value === undefined
       ? ''
       : `,"value":${jsonOf(value, 'the value of a claim must be a string or JSON-serializable')}`;
-  return `{"holder":"${randomHex(16)}"${told}}`;
+  return `{"holder":"${randomHex(16)}"${told}${name === undefined ? '' : `,"name":${JSON.stringify(name)}`}`;
 }
 
 /** Rejects when `signal` aborts. If the attempt in flight then acquires the claim anyway, releases the claim. */
@@ -155,8 +171,8 @@ function heldBy(entry: Entry | undefined): Turn<Acquired> {
   return { holder: entry && knownOf(entry) };
 }
 
-function ownOf({ text }: Claimant, entry: Entry | undefined): Entry | undefined {
-  return entry && new TextDecoder().decode(entry.bytes()) === text ? entry : undefined;
+function ownOf({ start }: Claimant, entry: Entry | undefined): Entry | undefined {
+  return entry && new TextDecoder().decode(entry.bytes()).startsWith(start) ? entry : undefined;
 }
 
 function leasedBy(claimant: Claimant): Leased {
@@ -166,6 +182,7 @@ function leasedBy(claimant: Claimant): Leased {
     texts: { subject: `the claim on '${key}'`, gone: 'it was overwritten or deleted' },
     nodes,
     closers: repram.closers,
+    checkMs: CHECK_MS,
     renew: (etag, signal) => repram.replace(key, text, { ttl, etag, signal }),
     release: (etag, signal) => repram.delete(key, { etag, signal }),
     ownVersion: async (signal) => {

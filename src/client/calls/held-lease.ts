@@ -3,7 +3,7 @@ import type { Nodes } from '../connection/nodes.js';
 import { AGAIN_MS } from '../connection/retry-policy.js';
 import type { ErrorCode } from '../error-codes.js';
 import { ClaimLost, mayPassSoon, withCode } from '../errors.js';
-import { laterOn, pause, TimeUp, within } from '../time.js';
+import { later, laterOn, pause, TimeUp, within } from '../time.js';
 import type { Claim, Decided } from '../types.js';
 import { keepAliveWhileAwaited } from './awaited-signal.js';
 import { ATTEMPTS, RENEWALS } from './keep.js';
@@ -30,6 +30,8 @@ export interface Leased {
   readonly texts: { readonly subject: string; readonly gone: string };
   readonly nodes: Nodes;
   readonly closers: Closers;
+  /** If renewals are further apart than this, reads in between check that the lease is still ours. */
+  readonly checkMs?: number;
   /** Returns `undefined` if the version has changed. */
   renew(version: string, signal: AbortSignal): Promise<Grant | undefined>;
   /** Returns false if the version has changed. */
@@ -55,6 +57,7 @@ export class HeldLease implements Claim {
   #ttlMs = 0;
   #cancelEnd = () => {};
   #cancelRenewal = () => {};
+  #cancelCheck = () => {};
   #renewal: Promise<void> = Promise.resolve();
   #release: Promise<void> | undefined;
 
@@ -120,6 +123,21 @@ export class HeldLease implements Claim {
     this.#ttlMs = written.ttl * 1000;
     this.#cancelEnd();
     this.#renewAt(this.#periodMs);
+    this.#checkLater();
+  }
+
+  #checkLater(): void {
+    const { checkMs = Number.POSITIVE_INFINITY } = this.#leased;
+    this.#cancelCheck();
+    if (this.#isOver || this.#periodMs <= checkMs) return;
+    this.#cancelCheck = later(checkMs, () => {
+      this.#checkLater();
+      within(checkMs, this.#overSignal, (signal) => this.#leased.ownVersion(signal)).then(
+        (version) => version ?? this.#lose(this.#leased.texts.gone),
+        // An outage doesn't end the lease before its time.
+        () => undefined,
+      );
+    });
   }
 
   /** A renewal is always due before the expiry, so this timer starts only then. */
@@ -156,6 +174,7 @@ export class HeldLease implements Claim {
   #end(): void {
     this.#cancelEnd();
     this.#cancelRenewal();
+    this.#cancelCheck();
     this.#isOver = true;
     this.#over?.abort(OVER);
   }

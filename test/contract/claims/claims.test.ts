@@ -172,7 +172,12 @@ describe('a claim', () => {
 
   test('returns undefined if still held when the wait ends, or immediately with wait: 0', async () => {
     const claim = await repram.claim('name', { value: 'me' });
-    expect(await repram.getJson('name')).toEqual({ holder: expect.stringMatching(/^[\da-f]{32}$/), value: 'me' });
+    expect(await repram.getJson('name')).toEqual({
+      holder: expect.stringMatching(/^[\da-f]{32}$/),
+      value: 'me',
+      name: expect.any(String),
+      since: expect.any(Number),
+    });
     expect(await repram.claim('name', { wait: 0 })).toBeUndefined();
     expect(await repram.claim('name', { wait: '50ms' })).toBeUndefined();
     await claim.release();

@@ -80,7 +80,16 @@ describe.each([true, false])('with a session: %s', (hasSession) => {
     expect(await ada('renew_lock', ISSUED)).toMatchObject({ renewed: true });
     expect(await ada('unlock', ISSUED)).toEqual({ unlocked: true });
     const { lock_id } = await ada('lock');
-    expect(await node.client.get(key)).toContain(`"value":"${markOf(lock_id)}"}`);
+    expect(await node.client.get(key)).toContain(`"value":"${markOf(lock_id)}"${hasSession ? '}' : ','}`);
+  });
+
+  test('a refusal and the listing show the name of the MCP client, and not its marks', async () => {
+    const { key, ada, bob } = await agents(hasSession);
+    await ada('lock');
+    expect(await bob('lock')).toMatchObject({ locked: false, holder: 'agent' });
+    expect(await bob('list_locks', undefined, { key: undefined, prefix: key })).toEqual({
+      locks: [{ key, holder: 'agent', held_since: expect.any(String), waiting: expect.any(Boolean), ...LEFT }],
+    });
   });
 });
 
@@ -92,7 +101,13 @@ test('a holder that asks again learns that, but not its id, and every refusal ha
   expect(own.reason).toContain('already holds the lock');
   expect(JSON.stringify(own)).not.toContain(lock_id);
   expect(await ada('unlock', own.lock_id)).toMatchObject({ unlocked: false, held_by_this_session: true, ...LEFT });
-  expect(other).toEqual({ locked: false, lock_id: expect.any(String), reason: expect.any(String), ...LEFT });
+  expect(other).toEqual({
+    locked: false,
+    lock_id: expect.any(String),
+    reason: expect.any(String),
+    holder: 'agent',
+    ...LEFT,
+  });
   expect(await bob('renew_lock', other.lock_id)).toMatchObject({ renewed: false, ...LEFT });
   await ada('unlock', lock_id);
   expect(await ada('unlock', lock_id)).toMatchObject({ unlocked: false, remaining_ttl_seconds: 0 });

@@ -69,7 +69,16 @@ afterAll(async () => {
 });
 
 test('clients need a token, but peers and supervisors do not', async () => {
-  const paths = ['/v1/data/k', '/v1/keys', '/v1/watch', '/v1/events', '/v1/status', '/v1/topology', '/v1/overview'];
+  const paths = [
+    '/v1/data/k',
+    '/v1/keys',
+    '/v1/locks',
+    '/v1/watch',
+    '/v1/events',
+    '/v1/status',
+    '/v1/topology',
+    '/v1/overview',
+  ];
   for (const path of paths) {
     expect(await ask(first.port, 'GET', path)).toMatchObject({
       status: 401,

@@ -1,5 +1,6 @@
 import { hostname } from 'node:os';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
 import { createHttpRequest } from '../../../src/network/requests/http.js';
 import type { HttpCall } from '../../../src/network/requests/http-call.js';
 import type { RunningNode } from '../../../src/node/node.js';
@@ -206,8 +207,12 @@ describe('claim', () => {
     ['x'.repeat(999), `"${'x'.repeat(200)}…"`],
     [{ job: '\u202e' }, '{"job":"\\u202e"}'],
     [undefined, 'a client that gave no name'],
-  ])('names holder %#', async (value, name) => {
-    const claim = await node.client.claim('named', { value });
+    [undefined, '"ada"', 'ada'],
+    ['billing', '"ada" ("billing")', 'ada'],
+    [{ host: 'web', pid: 7 }, '"web:7"', 'web:7'],
+    [`agent ${'a'.repeat(32)}`, 'the agent "ada"', 'ada'],
+  ])('names holder %#', async (value, name, own: string | false = false) => {
+    const claim = await connect(node.url, { name: own, WebSocket: false }).claim('named', { value });
     expect(await cli('claim named -w 0 -- true', { tty: true })).toMatchObject({
       code: 1,
       stderr: expect.stringContaining(`claimed by ${name};`),
@@ -218,7 +223,7 @@ describe('claim', () => {
   test('says why it has no name to show', async () => {
     const env = { REPRAM_VALUE_SECRET: secret };
     const claim = await node.encryptedClient([secret]).claim('hidden', { value: 'ada' });
-    expect((await cli('claim hidden -w 0 -- true', { env, tty: true })).stderr).toContain('by "ada"');
+    expect((await cli('claim hidden -w 0 -- true', { env, tty: true })).stderr).toContain('("ada")');
     expect((await cli('claim hidden -w 0 -- true', { tty: true })).stderr).toContain('encrypts its values');
     expect((await cli('claim flat_0 -w 0 -- true', { env, tty: true })).stderr).toContain('without a secret');
     expect((await cli('claim flat_0 -w 0 -- true', { tty: true })).stderr).toContain('a plain value');
@@ -229,7 +234,9 @@ describe('claim', () => {
     const claim = await node.client.claim('stuck', { value: 'ada' });
     const world = worldWith({ tty: true });
     const ran = world.run('claim', 'stuck', '--', 'true');
-    await expect.poll(() => String(world.stderr.bytes())).toContain('waiting for "stuck", which is claimed by "ada"');
+    await expect
+      .poll(() => String(world.stderr.bytes()))
+      .toContain(`waiting for "stuck", which is claimed by "${hostname()}:${process.pid}" ("ada")`);
     await cli('rm stuck --force');
     const { code, calls } = await ran;
     const { value } = JSON.parse(String(calls.findLast(({ method }) => method === 'PUT')?.body));

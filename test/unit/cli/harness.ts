@@ -22,6 +22,7 @@ export const COMMANDS: readonly string[] = [
     'exists',
     'rm',
     'claim',
+    'locks',
     'increment',
     'queue',
     'work',
