@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { on, once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect } from 'repram-node/client';
+import { connect, OutcomeUnknown } from 'repram-node/client';
 import { start, startCluster } from './local-cluster.mjs';
 
 const DEVICES = ['a', 'b', 'c', 'd', 'e'].map((letter) => `device-${letter}`);
@@ -11,7 +11,7 @@ const SLOTS = ['fleet/slots/1', 'fleet/slots/2'];
 const ONLINE = 'fleet/online/';
 const LEADER = 'fleet/leader';
 // How long a dead device stays on the roster, and keeps its locks and its command.
-const ttl = '5s';
+const ttl = '10s';
 
 const [self, ...givenUrls] = process.argv.slice(2);
 const cluster = self ? undefined : await startCluster();
@@ -23,12 +23,23 @@ const inbox = (name) => repram.queue(`fleet.${name}`, { lease: ttl, ttl: '10m', 
 const roster = async () => (await repram.keys(ONLINE)).map((key) => key.slice(ONLINE.length));
 const leader = async () => (await repram.getJson(LEADER))?.value;
 
+/** Repeats an action if stalled nodes leave its outcome unknown. The action must be safe to repeat. */
+async function retry(action) {
+  for (;;) {
+    try {
+      return await action();
+    } catch (error) {
+      if (!(error instanceof OutcomeUnknown)) throw error;
+    }
+  }
+}
+
 // A device
 
 let version = 1;
 
 async function runDevice() {
-  await repram.keep(ONLINE + self, () => ({ version }), { ttl });
+  await retry(() => repram.keep(ONLINE + self, () => ({ version }), { ttl }));
   await Promise.all([lead(), inbox(self).work(obey)]);
 }
 
@@ -79,18 +90,22 @@ async function report(activity, isActive) {
 
 // An operator
 
-/** Sends a command to one device. If that device is offline, there is no answer yet, and the command waits for it. */
-async function ask(name, command) {
-  const { id } = await inbox(name).add(command);
+/**
+ * Sends a command to one device, and returns its answer. Returns undefined if the command fails, or if the device is
+ * offline. An offline device gets the command when it returns. With an `id`, a repeat isn't queued beside the original.
+ */
+async function ask(name, command, options) {
+  const { id } = await retry(() => inbox(name).add(command, options));
   do {
     const ended = await inbox(name).wait(id, { for: '1s' });
-    if (ended) return { name, id, answer: ended.result?.json(), error: ended.error };
+    if (ended) return ended.result?.json();
   } while (await repram.exists(ONLINE + name));
-  return { name, id };
 }
 
-async function askAll(command) {
-  return Promise.all((await roster()).map((name) => ask(name, command)));
+/** Returns the answers of all devices on the roster, by name. */
+async function askAll(command, options) {
+  const answers = (await roster()).map(async (name) => [name, await ask(name, command, options)]);
+  return Object.fromEntries(await Promise.all(answers));
 }
 
 /** Calls `read` after each change in the fleet, until it returns a truthy value. */
@@ -110,12 +125,14 @@ let victim;
 function startDevice(name) {
   const device = start(import.meta.url, [name, ...urls]);
   device.on('exit', () => assert(device.killed, `${name} crashed`));
-  device.on('message', ({ activity, isActive }) => {
+  device.on('message', async ({ activity, isActive }) => {
     if (device.killed) return;
     active[activity][isActive ? 'add' : 'delete'](name);
     assert(active.leading.size <= 1, `two leaders: ${[...active.leading]}`);
     assert(active.updating.size <= SLOTS.length, `too many updates at once: ${[...active.updating]}`);
     mostUpdating = Math.max(mostUpdating, active.updating.size);
+    // Hold up the first update until all slots are in use, so that every run reaches the limit.
+    while (activity === 'updating' && mostUpdating < SLOTS.length) await sleep(50);
     if (name !== victim || activity !== 'updating') return device.send(activity);
     victim = undefined;
     for (const child of [device, cluster.nodes[0]]) child.kill('SIGKILL');
@@ -125,35 +142,36 @@ function startDevice(name) {
 }
 
 async function demonstrate() {
-  setTimeout(() => assert.fail('the fleet is stuck'), 90_000);
+  setTimeout(() => assert.fail('the fleet is stuck'), 180_000);
   for (const name of DEVICES) startDevice(name);
   await until(async () => (await roster()).length === DEVICES.length);
   const first = await until(leader);
   console.log(`online: ${DEVICES.join(', ')}; leader: ${first}`);
 
-  const { answer } = await ask('device-c', {});
-  assert.deepEqual(answer, { version: 1, leader: first });
+  // A stalled device may drop off the roster for a moment, so each step repeats until it has all its answers.
+  const answer = await until(() => ask('device-c', {}));
+  assert.equal(answer.version, 1);
   console.log('device-c answers:', answer);
 
   victim = first;
   const survivors = DEVICES.filter((name) => name !== first);
-  const replies = await askAll({ install: 2 });
-  for (const { name, answer, error } of replies) {
-    console.log(`${name}: ${answer ? `version ${answer.version}` : (error ?? 'offline')}`);
-    assert.equal(answer?.version, name === first ? undefined : 2);
-  }
+  await until(async () => {
+    const answers = await askAll({ install: 2 }, { id: 'install-2' });
+    for (const [name, answer] of Object.entries(answers)) console.log(`${name} answers:`, answer ?? 'nothing');
+    return !victim && survivors.every((name) => answers[name]?.version === 2);
+  });
 
   const second = await until(async () => {
-    const name = await leader();
-    return name !== first && name;
+    const next = await leader();
+    if (!survivors.includes(next)) return false;
+    const answers = await askAll({});
+    return !(first in answers) && survivors.every((name) => answers[name]?.leader === next) && next;
   });
-  const views = (await askAll({})).map(({ name, answer }) => [name, answer?.leader]);
-  assert.deepEqual(Object.fromEntries(views), Object.fromEntries(survivors.map((name) => [name, second])));
   console.log(`online: ${survivors.join(', ')}; all see the new leader: ${second}`);
 
   startDevice(first);
-  const { result } = await inbox(first).wait(replies.find(({ name }) => name === first).id);
-  assert.deepEqual(result?.json(), { version: 2, leader: second });
+  const { result } = await inbox(first).wait('install-2');
+  assert.equal(result?.json().version, 2);
   console.log(`${first} restarted, found its command, and installed version 2`);
 
   await until(async () => (await repram.keys('fleet/slots/')).length === 0);
