@@ -45,7 +45,7 @@ async function runDevice() {
 
 async function lead() {
   for (;;) {
-    const { signal } = await repram.claim(LEADER, { ttl, value: self });
+    const { signal } = await retry(() => repram.claim(LEADER, { ttl, value: self }));
     // Start the leader's work here, and pass it the signal.
     await report('leading', true);
     if (!signal.aborted) await once(signal, 'abort');
@@ -76,7 +76,7 @@ async function update(target, signal) {
 async function takeSlot(signal) {
   for (;;) {
     for (const key of SLOTS) {
-      const slot = await repram.claim(key, { ttl, value: self, wait: 0.5, signal });
+      const slot = await retry(() => repram.claim(key, { ttl, value: self, wait: 0.5, signal }));
       if (slot) return slot;
     }
   }
