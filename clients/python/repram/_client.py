@@ -36,7 +36,9 @@ class Repram:
     `keep` and cancels calls that are waiting in other threads.
     """
 
-    def __init__(self, nodes: Nodes, cipher: Optional[Cipher] = None, name: NameOption = None, **options: Optional[bool]):
+    def __init__(
+        self, nodes: Nodes, cipher: Optional[Cipher] = None, name: NameOption = None, **options: Optional[bool]
+    ):
         self._calls = Calls(nodes, cipher, name).using(**options)
 
     def __enter__(self) -> Repram:

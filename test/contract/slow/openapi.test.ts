@@ -247,6 +247,15 @@ describe('responses match the description for', () => {
     }
   });
 
+  test('listing locks', async () => {
+    const { port } = node;
+    const claim = await node.client.claim('described-lock', { value: { step: 1 } });
+    const page = json(await api.call(port, 'listLocks', 200, { with: { prefix: claim.key, current: 'true' } }));
+    expect(page.locks).toMatchObject([{ key: claim.key }]);
+    await api.call(port, 'listLocks', 400, { with: { limit: '0' } });
+    await claim.release();
+  });
+
   test('listing keys', async () => {
     const { port } = node;
     for (const key of [KEY, 'notes/2']) await api.call(port, 'putValue', 201, { with: { key } });

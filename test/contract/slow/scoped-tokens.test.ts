@@ -283,6 +283,18 @@ describe('a token sees only its own names', () => {
     }
   });
 
+  test('in a listing of locks', async () => {
+    const keys = ['l:a-rivalteam-lock', 'l:b-lock', 'l:c-rivalteam-lock', 'l:d-lock'];
+    const claims = await Promise.all(keys.map((key) => node.client.claim(key)));
+    const first = await get('/v1/locks?limit=1');
+    const pages = [first, await get(`/v1/locks?cursor=${first.next_cursor}`)];
+    const listed = await tool('lister', 'repram_list_locks', {});
+    await Promise.all(claims.map((claim) => claim.release()));
+    expect(pages).toMatchObject([{ locks: [{ key: 'l:b-lock' }] }, { locks: [{ key: 'l:d-lock' }] }]);
+    expect(listed).toContain('l:d-lock');
+    expect(JSON.stringify(pages) + listed).not.toContain('rivalteam');
+  });
+
   test.each(['a', ...NAMES])('after the cursor %s', async (cursor) => {
     const rest = VISIBLE.filter((name) => name > cursor);
     expect((await get(`/v1/keys?cursor=${cursor}`)).keys).toEqual(rest);

@@ -107,6 +107,18 @@ describe.each(['member', 'child'])('a %s that has missed changes', (name) => {
     expect(json(await readMany(node, [added, deleted, changed]))).toMatchObject({ keys, missing: [deleted] });
   });
 
+  test('sees them in a listing of locks', async () => {
+    const node = readers[name];
+    const released = await writer.client.claim(`${name}-locks/released`, { ttl: '1h' });
+    await vi.waitUntil(async () => (await get(node, released.key)).status === 200);
+    await freeze(node);
+    await released.release();
+    const taken = await writer.client.claim(`${name}-locks/taken`, { ttl: '1h' });
+    onTestFinished(() => taken.release());
+    const { locks } = json(await ask(node.port, 'GET', `/v1/locks?current=true&prefix=${name}-locks/`));
+    expect(locks).toMatchObject([{ key: taken.key }]);
+  });
+
   test('ends no wait with an outdated copy', async () => {
     const { node, changed, deleted, thaw } = await fallBehind();
     const first = await get(node, changed, '?current=true&wait=5m');
@@ -150,6 +162,7 @@ describe('without a majority', () => {
         get(node, 'own', '?current=true&consistency=one'),
         get(node, 'own', `${CURRENT}&wait=5m`),
         ask(node.port, 'GET', '/v1/keys?current=true'),
+        ask(node.port, 'GET', '/v1/locks?current=true'),
         readMany(node, ['own']),
         callBySession(node.port, { operation: OPERATIONS.GET, key: 'own', isQuorum: true, ttl: CURRENT_READ }),
         callBySession(node.port, waitCall('own')),
