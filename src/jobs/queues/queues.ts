@@ -267,6 +267,7 @@ function newTask(call: CallOf<'add'>, order: ClockReading, earlierAdds: readonly
     resultSeconds: call.resultSeconds ?? 0,
     limitSeconds: call.limitSeconds ?? 0,
     limitMs: 0,
+    workerName: '',
     data: call.data,
   };
 }

@@ -34,10 +34,12 @@ export interface Task {
   readonly limitSeconds: number;
   /** When the last attempt reaches that limit. */
   readonly limitMs: number;
+  /** The name of the worker that has the task, or whose attempt failed last. May be empty. */
+  readonly workerName: string;
   readonly data: Uint8Array;
 }
 
-export type TaskFacts = Omit<Task, 'data' | 'requestId' | 'earlierAdds' | 'limitSeconds' | 'limitMs'>;
+export type TaskFacts = Omit<Task, 'data' | 'requestId' | 'earlierAdds' | 'limitSeconds' | 'limitMs' | 'workerName'>;
 
 export type TaskState = 'waiting' | 'running' | 'delayed' | 'aside' | 'expired';
 
@@ -97,7 +99,7 @@ export function nameOfTask(key: string): TaskName | undefined {
 
 /** A later release may append fields. */
 const HEAD = new RegExp(
-  `^task1${' (\\d{1,16})'.repeat(7)} ([\\w-]{1,64}) ([\\w-]{0,64})${'(?: ([^ ]*))?'.repeat(5)}(?: |$)`,
+  `^task1${' (\\d{1,16})'.repeat(7)} ([\\w-]{1,64}) ([\\w-]{0,64})${'(?: ([^ ]*))?'.repeat(6)}(?: |$)`,
 );
 /** The line is padded to its greatest length, so that a take needs no room on a full node. */
 export const HEAD_BYTES = 216;
@@ -105,6 +107,8 @@ export const HEAD_BYTES = 216;
 const OPTIONS_BYTES = 32;
 const MAX_HEAD_BYTES = 512;
 const LINE_FEED = 10;
+const CUT = '…';
+const CUT_BYTES = Buffer.byteLength(CUT);
 
 export type EncodedTask = NewValue & { readonly ttlSeconds: number };
 
@@ -126,11 +130,23 @@ export function encodeTask(task: Task, nowMs: number, maxSeconds: number): Encod
   const earlier = task.earlierAdds.join();
   const options =
     resultSeconds + limitSeconds > 0 ? `${resultSeconds} ${limitSeconds} ${Math.max(0, task.limitMs - nowMs)}` : '';
-  const line = `task1 ${fields.join(' ')} ${earlier} ${failure ? FAILURES.indexOf(failure) : ''} ${options}`;
-  const head = line.padEnd(HEAD_BYTES + earlier.length + (options ? OPTIONS_BYTES : 0));
+  const line = `task1 ${fields.join(' ')} ${earlier} ${failure ? FAILURES.indexOf(failure) : ''} ${options || '  '} `;
+  const size = HEAD_BYTES + earlier.length + (options ? OPTIONS_BYTES : 0);
+  const name = nameField(task.workerName, size - line.length);
+  const head = (name ? line + name : line.trimEnd()).padEnd(size);
   const bytes = Buffer.allocUnsafe(head.length + 1 + data.byteLength);
   bytes.set(data, bytes.write(`${head}\n`, 'latin1'));
   return { bytes, ttlSeconds, holdSeconds };
+}
+
+/** Returns a name's UTF-8 bytes as Latin-1 text, cut to fit the padding. Tabs stand for spaces, which separate fields. */
+function nameField(name: string, room: number): string {
+  if (name === '' || room <= CUT_BYTES) return '';
+  const bytes = Buffer.from(name.replaceAll(' ', '\t'));
+  if (bytes.length <= room) return bytes.toString('latin1');
+  let end = room - CUT_BYTES;
+  while (((bytes[end] ?? 0) & 0xc0) === 0x80) end--;
+  return bytes.toString('latin1', 0, end + bytes.write(CUT, end));
 }
 
 /** How long a task's outcome is kept. A short TTL shortens this time to save memory. */
@@ -166,7 +182,7 @@ export function decodeTask(entry: Entry | undefined): Task | undefined {
   const fields = HEAD.exec(head);
   if (fields === null) return undefined;
   const [, ms, logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId = '', leaseId = '', earlier] = fields;
-  const [failure, resultSeconds, limitSeconds, limitMs] = fields.slice(11);
+  const [failure, resultSeconds, limitSeconds, limitMs, name] = fields.slice(11);
   return {
     order: { ms: Number(ms), logical: Number(logical) },
     attempts: Number(attempts),
@@ -182,6 +198,7 @@ export function decodeTask(entry: Entry | undefined): Task | undefined {
     resultSeconds: Number(resultSeconds) || 0,
     limitSeconds: Number(limitSeconds) || 0,
     limitMs: createdMs + (Number(limitMs) || -1),
+    workerName: name ? Buffer.from(name, 'latin1').toString().replaceAll('\t', ' ') : '',
     data: bytes.subarray(head.length + 1),
   };
 }
