@@ -86,6 +86,8 @@ export const OPERATIONS = {
   ADD_MANY: 29,
   DONE_MANY: 30,
   ABANDON: 31,
+  TASKS: 34,
+  REQUEUE: 35,
 } as const;
 
 /**

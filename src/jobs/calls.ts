@@ -11,6 +11,8 @@ import { MAX_REQUEST_ID_CHARS } from '../wire/request-id.js';
 export const MAX_TASK_BYTES: number = 60 * 1024;
 export const MAX_ERROR_BYTES = 1024;
 export const MAX_ATTEMPTS = 1000;
+/** Maximum number of tasks or queues on a page. The tasks' data and errors may also take at most `MAX_TASK_BYTES`. */
+export const PAGE = 100;
 /** Maximum number of calls that a node runs at once. */
 export const MAX_CALLS = 10_000;
 
@@ -54,6 +56,11 @@ export const isQueueName: Check<string> = matching(/^\w[\w.:-]{0,127}$/);
 /** Checks the random id with which a client can repeat an `add` or a `take`. */
 export const isRandomId: Check<string> = matching(/^[\w-]{16,64}$/);
 export const isCursor: Check<string> = matching(/^\d{1,15}\.\d{1,10}$/);
+export const isTasksCursor: Check<string> = matching(/^\d{1,16}\.\d{1,10}\.[0-3]\.\d{1,16}\.[\w-]{1,400}$/);
+export const isAttemptId: Check<string> = matching(/^[\w-]{11}$/);
+export const MAX_WORKER_BYTES = 64;
+export const isWorkerName = (value: unknown): value is string =>
+  isName(value) && Buffer.byteLength(value) <= MAX_WORKER_BYTES;
 export const isTaskId = (value: unknown): value is string => isName(value);
 
 const isInteger = (value: unknown): value is number => Number.isSafeInteger(value);
@@ -64,6 +71,9 @@ const isSeconds = between(1, MAX_WIRE_TTL_S);
 const isNatural = between(0, Number.MAX_SAFE_INTEGER);
 
 export const STATES = ['waiting', 'delayed', 'running', 'aside', 'expired', 'done', 'cancelled'] as const;
+/** In the order of a listing. Running tasks come first, so that a backlog doesn't hide them. */
+export const LISTED_STATES = ['running', 'waiting', 'delayed', 'aside'] as const;
+export type ListedState = (typeof LISTED_STATES)[number];
 /** Why an attempt failed. Only `error` comes with a message. Tasks store the position, so only append. */
 export const FAILURES = [
   'error',
@@ -108,7 +118,7 @@ const CALLS = {
      */
     draftMs: optional(isNatural),
   },
-  take: { ...TIMED, queue: isQueueName, leaseId: isRandomId, leaseSeconds: isSeconds },
+  take: { ...TIMED, queue: isQueueName, leaseId: isRandomId, leaseSeconds: isSeconds, worker: optional(isWorkerName) },
   /** `isFinished` lifts the attempt's time limit, while its result waits for room. */
   renew: { ...LEASED, leaseSeconds: isSeconds, isFinished: optional(isFlag) },
   /** `data` is the result. `failure` says why the result can't be kept. */
@@ -122,9 +132,18 @@ const CALLS = {
   clear: { ...TIMED, queue: isQueueName, cursor: optional(isCursor) },
   queues: { prefix: isText, cursor: optional(isQueueName) },
   release: { queue: isQueueName, leaseId: isRandomId },
-  restore: { ...TIMED, queue: isQueueName, id: isTaskId },
+  /** After this call and after `requeue`, the task has at least `ttlSeconds` left. 0.9.0 ignores that field. */
+  restore: { ...TIMED, queue: isQueueName, id: isTaskId, ttlSeconds: optional(isSeconds) },
+  requeue: { ...TIMED, queue: isQueueName, id: isTaskId, attemptId: isAttemptId, ttlSeconds: isSeconds },
   stats: { queue: isQueueName },
+  /** The part of `tasks` that 0.9.0 knows. */
   aside: { queue: isQueueName, cursor: optional(isCursor) },
+  tasks: {
+    queue: isQueueName,
+    state: optional(oneOf(...LISTED_STATES)),
+    cursor: optional(isTasksCursor),
+    size: optional(between(1, PAGE)),
+  },
 };
 
 /**
@@ -145,7 +164,15 @@ const STATS = {
   expired: optional(isNatural),
 };
 const ATTEMPTS = { attempts: isNatural, failure: optional(oneOf(...FAILURES)), message: optional(isData) };
-const LISTED = { id: isTaskId, ...ATTEMPTS, ageMs: isNatural, leftMs: isNatural, data: isData };
+/** `leaseMs` and `delayMs` are the time that is left of a lease or a delay. */
+const PROGRESS = {
+  worker: optional(isText),
+  attemptId: optional(isAttemptId),
+  leaseMs: optional(isNatural),
+  delayMs: optional(isNatural),
+};
+const ASIDE = { id: isTaskId, ...ATTEMPTS, ageMs: isNatural, leftMs: isNatural, data: isData };
+const LISTED = { ...ASIDE, ...PROGRESS, state: oneOf(...LISTED_STATES) };
 
 const OUTCOMES = {
   counted: { counts: listOf(COUNT), leftMs: isNatural },
@@ -158,8 +185,8 @@ const OUTCOMES = {
   empty: {},
   ok: { isSetAside: isFlag, state: optional(oneOf(...STATES)) },
   /**
-   * `mark` tells tasks with the same id apart, and `data` is the result. Unless it changes, a task expires in `leftMs`,
-   * and its lease ends in `leaseMs`.
+   * `mark` tells tasks with the same id apart, and `data` is the result. Unless it changes, a task expires in `leftMs`.
+   * `value` is the task's own data. A wait doesn't get it, and 0.9.0 doesn't send it.
    */
   task: {
     ...ATTEMPTS,
@@ -167,7 +194,9 @@ const OUTCOMES = {
     mark: isText,
     data: optional(isData),
     leftMs: optional(isNatural),
-    leaseMs: optional(isNatural),
+    ageMs: optional(isNatural),
+    value: optional(isData),
+    ...PROGRESS,
   },
   cleared: { count: isNatural, cursor: optional(isCursor) },
   queues: {
@@ -177,7 +206,8 @@ const OUTCOMES = {
   /** The task isn't in the state that the call needs. For a worker, the lease is lost. */
   unmet: { why: optional(oneOf('cancelled', 'time_limit')) },
   stats: STATS,
-  aside: { tasks: listOf(LISTED), cursor: optional(isCursor) },
+  aside: { tasks: listOf(ASIDE), cursor: optional(isCursor) },
+  tasks: { tasks: listOf(LISTED), cursor: optional(isTasksCursor) },
   /** The node can't coordinate now. Nothing has changed, and another node may be asked. */
   declined: { why: isText },
   /** The node may lack tasks that another node has. */
@@ -193,6 +223,7 @@ const OUTCOMES = {
 export type Increment = Fields<typeof INCREMENT>;
 export type Count = Fields<typeof COUNT>;
 export type QueueStats = Fields<typeof STATS>;
+export type AsideTask = Fields<typeof ASIDE>;
 export type ListedTask = Fields<typeof LISTED>;
 
 export type JobCall = OneOf<typeof CALLS>;

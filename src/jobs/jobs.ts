@@ -76,7 +76,7 @@ export class Jobs {
   readonly takes: Takes;
   readonly outcomes: Outcomes;
   readonly turns: ClaimTurns;
-  readonly queues: Pick<Queues, 'listed' | 'stats'>;
+  readonly queues: Pick<Queues, 'page' | 'stats'>;
   readonly expired: ExpiredTasks;
   readonly #clock: ClusterClock;
   readonly #store: JobsPorts['store'];

@@ -1,12 +1,12 @@
 import type { Entry } from '../../basics/entry.js';
 import { type RefusalCode, statusOfCode } from '../../client/error-codes.js';
-import type { Failure, JobOutcome, ListedTask, OutcomeOf, QueueStats } from '../../jobs/calls.js';
+import type { AsideTask, Failure, JobOutcome, ListedTask, OutcomeOf, QueueStats } from '../../jobs/calls.js';
 import { MAX_TASK_BYTES } from '../../jobs/calls.js';
 import { decodeTask, nameOfTask, type Task } from '../../jobs/queues/task.js';
 import { OVER_SHARE_TEXT, retryAfterOf, undecidedCode } from '../../network/http/conditions.js';
 import { LATE_TEXT } from '../../network/http/deadlines.js';
 import { valueJson } from './inline-values.js';
-import type { QueueStatsJson, SetAsideTaskJson, TakenTaskJson, TaskStatusJson } from './job-schemas.js';
+import type { ListedTaskJson, QueueStatsJson, SetAsideTaskJson, TakenTaskJson, TaskStatusJson } from './job-schemas.js';
 
 /** The answer to a call on a counter or a queue, for HTTP and sessions alike. */
 export interface JobAnswer {
@@ -109,9 +109,21 @@ function errorJson({
   return 'value' in json ? { failure, error: json.value } : { failure, error_base64: json.value_base64 };
 }
 
-export function asideJson(task: ListedTask): SetAsideTaskJson {
+export function asideJson(task: AsideTask): SetAsideTaskJson {
   const { id, attempts, ageMs, leftMs, data } = task;
   return { id, attempts, age: secondsOf(ageMs), expires_in: secondsOf(leftMs), ...errorJson(task), ...valueJson(data) };
+}
+
+function progressJson(
+  task: ListedTask | OutcomeOf<'task'>,
+): Pick<ListedTaskJson, 'worker' | 'attempt_id' | 'lease_ends_in' | 'due_in'> {
+  const { worker, attemptId, leaseMs, delayMs } = task;
+  const [leaseSeconds, delaySeconds] = [leaseMs, delayMs].map((ms) => ms && Math.ceil(ms / 1000));
+  return { worker, attempt_id: attemptId, lease_ends_in: leaseSeconds, due_in: delaySeconds };
+}
+
+export function listedJson(task: ListedTask): ListedTaskJson {
+  return { ...asideJson(task), state: task.state === 'aside' ? 'set_aside' : task.state, ...progressJson(task) };
 }
 
 function stateJson(state: OutcomeOf<'task'>['state']): TaskStatusJson['state'] {
@@ -121,7 +133,8 @@ function stateJson(state: OutcomeOf<'task'>['state']): TaskStatusJson['state'] {
 export function statusJson(id: string, task: OutcomeOf<'task'>): TaskStatusJson {
   const json = task.data?.byteLength ? valueJson(task.data) : undefined;
   const result = json && ('value' in json ? { result: json.value } : { result_base64: json.value_base64 });
-  return { id, state: stateJson(task.state), attempts: task.attempts, ...errorJson(task), ...result };
+  const details = task.value && { age: secondsOf(task.ageMs ?? 0), ...progressJson(task), ...valueJson(task.value) };
+  return { id, state: stateJson(task.state), attempts: task.attempts, ...errorJson(task), ...details, ...result };
 }
 
 /** The answer to `retry` and `postpone`. */

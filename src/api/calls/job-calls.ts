@@ -6,15 +6,17 @@ import {
   type CallOf,
   type Increment,
   isCursor,
+  isQueueName,
+  isTasksCursor,
   type JobCall,
   type JobOutcome,
   MAX_ERROR_BYTES,
   MAX_TASK_BYTES,
   type OutcomeOf,
+  PAGE,
   REFUSALS,
   UNKNOWN,
 } from '../../jobs/calls.js';
-import { PAGE } from '../../jobs/queues/queues.js';
 import { decodeTask, type TaskName } from '../../jobs/queues/task.js';
 import type { Taken } from '../../jobs/waiting/takes.js';
 import type { Permission } from '../../network/http/client-tokens.js';
@@ -28,6 +30,7 @@ import {
   failure,
   type JobAnswer,
   leaseJson,
+  listedJson,
   refusal,
   returnAnswer,
   statsJson,
@@ -129,6 +132,9 @@ function listOf(each: SingleRoute, code: number, takes: readonly ParameterName[]
 }
 
 const QUEUE = `${QUEUE_PREFIX}{queue}`;
+
+/** A worker may keep a task beyond its TTL. A requeue leaves the next worker at least this long to take it. */
+const REQUEUED_TTL_S = 60;
 
 const NOT_A_NUMBER = 'Nothing was changed: the value is not a whole number in decimal, or is beyond 2^53';
 const BEYOND_RANGE = `Nothing was changed: a counter must stay within ±${Number.MAX_SAFE_INTEGER}`;
@@ -300,11 +306,11 @@ const SINGLE_CALLS = {
     repeat: 'first result',
     names: 'queue',
     needs: ['queue'],
-    takes: ['wait', 'lease_id'],
+    takes: ['wait', 'lease_id', 'worker'],
     ttl: TTL_RULES.lease,
-    async run({ queue, wait = 0, lease_id: ownId }, { take, hasTasks, ttlSeconds, untilMs, requestId }) {
+    async run({ queue, wait = 0, lease_id: ownId, worker }, { take, hasTasks, ttlSeconds, untilMs, requestId }) {
       const leaseId = ownId ?? queueIdOf(requestId);
-      const call = { kind: 'take', queue, leaseId, leaseSeconds: ttlSeconds, untilMs } as const;
+      const call = { kind: 'take', queue, leaseId, leaseSeconds: ttlSeconds, untilMs, worker } as const;
       const { outcome, waitedMs, hasTurn } = await take(call, wait);
       const task = outcome.kind === 'empty' ? null : taskJson(outcome.entry, waitedMs);
       if (task === undefined) return failure(outcome, unknownText(`lease_id=${leaseId}`, requestId));
@@ -329,14 +335,14 @@ const SINGLE_CALLS = {
     names: 'queue',
     needs: ['queue', 'id', 'lease_id'],
     takesData: true,
-    takes: ['next'],
+    takes: ['next', 'worker'],
     ttl: TTL_RULES.lease,
-    async run({ queue, id, lease_id: leaseId, next }, context) {
+    async run({ queue, id, lease_id: leaseId, next, worker }, context) {
       if (next === leaseId) return refusal('invalid_request', 'Invalid next: must be a new lease id');
       const finishing = finish({ kind: 'done', queue, id, leaseId }, context);
       if (next === undefined) return (await finishing) ?? success({ done: true });
       const { outcome } = await context.take(
-        { kind: 'take', queue, leaseId: next, leaseSeconds: context.ttlSeconds, untilMs: context.untilMs },
+        { kind: 'take', queue, leaseId: next, leaseSeconds: context.ttlSeconds, untilMs: context.untilMs, worker },
         0,
       );
       const task = outcome.kind === 'empty' ? null : taskJson(outcome.entry, 0);
@@ -381,10 +387,23 @@ const SINGLE_CALLS = {
     repeat: 'no change',
     names: 'queue',
     needs: ['queue', 'id'],
-    async run({ queue, id }, { run, untilMs }) {
-      const outcome = await run({ kind: 'restore', queue, id, untilMs });
+    ttl: TTL_RULES.task,
+    async run({ queue, id }, { run, untilMs, ttlSeconds }) {
+      const outcome = await run({ kind: 'restore', queue, id, ttlSeconds, untilMs });
       if (outcome.kind === 'unmet') return refusal('not_set_aside', NOT_ASIDE);
       return outcome.kind === 'ok' ? success({ restored: true }) : failure(outcome);
+    },
+  }),
+  requeue: route('POST', `${QUEUE}/requeue`, {
+    code: OPERATIONS.REQUEUE,
+    repeat: 'no change',
+    names: 'queue',
+    needs: ['queue', 'id', 'attempt_id'],
+    async run({ queue, id, attempt_id: attemptId }, { run, untilMs, ttlRange }) {
+      const ttlSeconds = Math.min(REQUEUED_TTL_S, ttlRange.maxSeconds);
+      const outcome = await run({ kind: 'requeue', queue, id, attemptId, ttlSeconds, untilMs });
+      const requeued = outcome.kind === 'ok';
+      return requeued || outcome.kind === 'unmet' ? success({ requeued }) : failure(outcome);
     },
   }),
   task: route('GET', `${QUEUE}/task`, {
@@ -432,6 +451,7 @@ const SINGLE_CALLS = {
     needs: [],
     takes: ['prefix', 'cursor'],
     async run({ prefix = '', cursor }, { run, scope }) {
+      if (cursor !== undefined && !isQueueName(cursor)) return BAD_CURSOR;
       const outcome = await queuesUnder(scope.within('queue-prefix', prefix), cursor, run);
       if (outcome.kind !== 'queues') return failure(outcome);
       const queues = outcome.queues.map((each) => ({ ...statsJson(each.name, each), data_bytes: each.dataBytes }));
@@ -446,6 +466,19 @@ const SINGLE_CALLS = {
     async run({ queue }, { run }) {
       const outcome = await run({ kind: 'stats', queue });
       return outcome.kind === 'stats' ? success(statsJson(queue, outcome)) : failure(outcome);
+    },
+  }),
+  tasks: route('GET', `${QUEUE}/tasks`, {
+    code: OPERATIONS.TASKS,
+    repeat: 'no change',
+    names: 'queue',
+    needs: ['queue'],
+    takes: ['state', 'cursor', 'page_size'],
+    async run({ queue, state, cursor, page_size: size }, { run }) {
+      if (cursor !== undefined && !isTasksCursor(cursor)) return BAD_CURSOR;
+      const outcome = await run({ kind: 'tasks', queue, state, cursor, size });
+      if (outcome.kind !== 'tasks') return failure(outcome);
+      return success({ tasks: outcome.tasks.map(listedJson), next_cursor: outcome.cursor });
     },
   }),
   aside: route('GET', `${QUEUE}/set-aside`, {

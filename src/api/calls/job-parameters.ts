@@ -2,7 +2,17 @@ import { MAX_ID_BYTES, MAX_WIRE_TTL_S } from '../../basics/limits.js';
 import { listed } from '../../basics/text.js';
 import { MAX_WAIT_SECONDS, parseDuration } from '../../client/http-api.js';
 import { LIFETIME_FORM } from '../../config/value-types.js';
-import { isQueueName, isRandomId, isTaskId, MAX_ATTEMPTS } from '../../jobs/calls.js';
+import {
+  isAttemptId,
+  isQueueName,
+  isRandomId,
+  isTaskId,
+  isWorkerName,
+  type ListedState,
+  MAX_ATTEMPTS,
+  MAX_WORKER_BYTES,
+  PAGE,
+} from '../../jobs/calls.js';
 import { REQUEST_ID_FORM } from '../../network/http/attempts.js';
 import { percentDecode } from '../../network/http/request-target.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
@@ -53,6 +63,7 @@ function duration(about: string, maxSeconds: number): Parameter<number> {
 }
 
 export const CURSOR_FORM = 'the next_cursor of the previous page';
+const STATES = { running: 'running', waiting: 'waiting', delayed: 'delayed', set_aside: 'aside' } as const;
 const RANDOM_FORM = '16 to 64 random letters, digits, - or _';
 
 /** The parameters of the calls on counters and queues. */
@@ -97,7 +108,19 @@ export const PARAMETERS = {
   lease_id: text('Identifies one take. A take that is repeated with it gets the same task.', RANDOM_FORM, isRandomId),
   next: text('Also takes the next task, with this lease id.', RANDOM_FORM, isRandomId),
   waited: duration('How long the caller has waited already. This keeps its place in the line.', MAX_WIRE_TTL_S),
-  cursor: text('Where to continue.', CURSOR_FORM, isQueueName),
+  cursor: text('Where to continue.', CURSOR_FORM, (given) => given !== ''),
+  page_size: integer(`The most tasks on a page. Defaults to ${PAGE}.`, 1, PAGE),
+  state: {
+    about: 'Only tasks in this state.',
+    form: 'running, waiting, delayed or set_aside',
+    parse: (given) => (Object.hasOwn(STATES, given) ? STATES[given as keyof typeof STATES] : undefined),
+  } as Parameter<ListedState>,
+  worker: text(
+    "The worker's name, for listings. It is not encrypted.",
+    `1 to ${MAX_WORKER_BYTES} bytes of UTF-8 without control characters`,
+    isWorkerName,
+  ),
+  attempt_id: text('The attempt to end.', "a running task's attempt_id", isAttemptId),
 };
 
 export type ParameterName = keyof typeof PARAMETERS;

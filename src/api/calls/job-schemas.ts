@@ -24,11 +24,22 @@ const error = {
   error_base64: z.string().optional().describe('The message otherwise.'),
 };
 
+const age = whole.describe('Seconds since the task was added.');
+const progress = {
+  worker: z.string().optional().describe('The name of the worker that has the task, or whose attempt failed last.'),
+  attempt_id: z.string().optional().describe("Names a running task's attempt. Pass it to requeue."),
+  lease_ends_in: whole.optional().describe("Seconds until a running task's lease ends, rounded up."),
+  due_in: whole.optional().describe('Seconds until a delayed task can be taken, rounded up.'),
+};
+
 const taskStatus = object({
   id,
   state,
   attempts,
   ...error,
+  age: age.optional(),
+  ...progress,
+  ...value,
   result: z.string().optional().describe('The result, if there is one and it is plain text.'),
   result_base64: z.string().optional().describe('The result otherwise.'),
 });
@@ -54,12 +65,15 @@ export type TakenTaskJson = Infer<typeof takenTask>;
 const setAsideTask = object({
   id,
   attempts,
-  age: whole.describe('Seconds since the task was added.'),
+  age,
   expires_in: whole.describe('Seconds until the task expires.'),
   ...error,
   ...value,
 });
 export type SetAsideTaskJson = Infer<typeof setAsideTask>;
+
+const listedTask = setAsideTask.extend({ state: state.exclude(['done', 'cancelled', 'expired']), ...progress });
+export type ListedTaskJson = Infer<typeof listedTask>;
 
 export const queueStats = object({
   name: z.string(),
@@ -125,6 +139,8 @@ export const JOB_SCHEMAS = {
   }),
   QueueReleased: object({ released: z.boolean().describe('False if the take had no task.') }),
   QueueRestored: object({ restored: z.literal(true) }),
+  QueueRequeued: object({ requeued: z.boolean().describe('False if that attempt is no longer running.') }),
+  QueueTasks: object({ tasks: z.array(listedTask), next_cursor: z.string().optional() }),
   QueueTask: object({ task: taskStatus.nullable().describe("`null` if there is none, or its outcome isn't kept.") }),
   QueueCancelled: object({ cancelled: z.boolean().describe('False if the queue has no task with this id.') }),
   QueueCleared: object({ cleared: whole, next_cursor: z.string().optional().describe('Set if tasks are left.') }),

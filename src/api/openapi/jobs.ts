@@ -132,7 +132,9 @@ const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
   task: {
     operationId: 'getQueueTask',
     summary: "Read a task's state, or wait for its end",
-    description: 'With any `wait`, a recent outcome is reported even without a `result_ttl`. `wait=1ms` checks once.',
+    description:
+      'With any `wait`, a recent outcome is reported even without a `result_ttl`. `wait=1ms` checks once. ' +
+      "Without `wait`, the answer has the task's value, age and worker, unless the task is done or cancelled, or a node of 0.9.0 coordinates.",
     responses: { 200: json('The state at the end of the task or the wait.', 'QueueTask') },
   },
   cancel: {
@@ -159,7 +161,22 @@ const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
   restore: {
     operationId: 'restoreTask',
     summary: 'Put back a task that was set aside',
+    description: 'The task gets fresh attempts, and at least `ttl` from now.',
     responses: { 200: json('The task waits again.', 'QueueRestored'), 409: text('No task with this id is set aside.') },
+  },
+  requeue: {
+    operationId: 'requeueTask',
+    summary: 'Put back a running task',
+    description: 'Its worker loses the lease. The task gets the attempt back, and at least a minute to be taken.',
+    responses: { 200: json('That attempt is not running anymore.', 'QueueRequeued') },
+  },
+  tasks: {
+    operationId: 'listTasks',
+    summary: 'List the tasks of a queue',
+    description:
+      'Lists running, waiting, delayed and then set-aside tasks. Delayed tasks are sorted by the end of their delay, and the others oldest first. ' +
+      `A page has whole values, and ends early at ${MAX_TASK_BYTES} bytes. A task that changes its state between pages may be missed or listed twice.`,
+    responses: { 200: json('One page.', 'QueueTasks') },
   },
   stats: {
     operationId: 'getQueue',

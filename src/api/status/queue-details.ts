@@ -1,4 +1,3 @@
-import { compareReadings } from '../../basics/version.js';
 import type { Jobs } from '../../jobs/jobs.js';
 import { asideJson, statsJson } from '../calls/job-answers.js';
 import { BACKLOG_STEP_S, type Backlogs } from './backlogs.js';
@@ -10,24 +9,23 @@ const PREVIEW_BYTES = 256;
 
 /** Describes this node's copy of a queue, so it works without a majority. */
 export function queueDetails({ index, queues }: Jobs, backlogs: Backlogs, name: string): OverviewQueue {
-  const list = (state: 'running' | 'aside', places: Iterable<{ readonly id: string }> = []): OverviewTask[] => {
+  const list = (state: 'running' | 'aside'): OverviewTask[] => {
     const tasks: OverviewTask[] = [];
-    for (const { id } of places) {
-      const task = queues.listed({ queue: name, id }, state);
-      if (task) tasks.push({ ...asideJson({ ...task, data: startOf(task.data) }), size: task.data.byteLength });
-      if (tasks.length === MAX_TASKS) break;
-    }
+    let cursor: string | undefined;
+    do {
+      const page = queues.page({ queue: name, state, cursor, size: MAX_TASKS - tasks.length });
+      for (const task of page.tasks)
+        tasks.push({ ...asideJson({ ...task, data: startOf(task.data) }), size: task.data.byteLength });
+      cursor = page.cursor;
+    } while (cursor && tasks.length < MAX_TASKS);
     return tasks;
   };
-  const queue = index.queue(name);
-  // Every renewal changes the order of the leases.
-  const running = [...(queue?.leases.values() ?? [])].sort((a, b) => compareReadings(a.order, b.order));
   return {
     stats: statsJson(name, queues.stats(name)),
-    backlog: [...backlogs.of(name), queue?.waiting ?? 0],
+    backlog: [...backlogs.of(name), index.queue(name)?.waiting ?? 0],
     backlog_step: BACKLOG_STEP_S,
-    running: list('running', running),
-    set_aside: list('aside', queue?.asideFrom({ ms: 0, logical: 0 })),
+    running: list('running'),
+    set_aside: list('aside'),
   };
 }
 

@@ -24,7 +24,7 @@ const SURVEY_MS = 4000;
 const RECHECK_MS = 2000;
 
 /** The calls that are wrong if the index lacks a task. */
-const NEEDS_ALL: ReadonlySet<JobCall['kind']> = new Set(['stats', 'aside', 'clear', 'queues']);
+const NEEDS_ALL: ReadonlySet<JobCall['kind']> = new Set(['stats', 'aside', 'tasks', 'clear', 'queues']);
 const READS_INDEX: ReadonlySet<JobCall['kind']> = new Set(['take', 'release', ...NEEDS_ALL]);
 
 const PARTIAL: JobOutcome = {

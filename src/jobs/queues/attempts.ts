@@ -2,6 +2,7 @@ import { MAX_WIRE_TTL_S } from '../../basics/limits.js';
 import type { UpdateOutcome } from '../../consensus/conditional-writer.js';
 import type { Clock } from '../../ports/ports.js';
 import { type CallOf, type Failure, type JobOutcome, leaseOf, UNMET } from '../calls.js';
+import { attemptIdOf } from './listing.js';
 import { receiptOf, remembers } from './receipts.js';
 import {
   decodeTask,
@@ -12,6 +13,7 @@ import {
   type Task,
   type TaskName,
   withoutLease,
+  withTtl,
 } from './task.js';
 import type { IndexedTask, TaskIndex } from './task-index.js';
 import { entryIn, type Step, type TaskKeys } from './task-keys.js';
@@ -54,14 +56,16 @@ export class Attempts {
   }
 
   async #take(call: CallOf<'take'>, endMs: number): Promise<JobOutcome> {
+    const { worker: workerName = '' } = call;
     let isNew = true;
     const step: Step = (task, nowMs) => {
       isNew &&= task.leaseId !== call.leaseId;
       // A take is only repeated before its worker has started, so the time limit starts again too.
       const limitMs = nowMs + task.limitSeconds * 1000;
-      if (isLeasedAs(call.leaseId, task, nowMs)) return leased({ ...task, limitMs }, call, nowMs);
+      if (isLeasedAs(call.leaseId, task, nowMs))
+        return leased({ ...task, limitMs, workerName: workerName || task.workerName }, call, nowMs);
       if (stateOf(task, nowMs) !== 'waiting') return 'keep';
-      return leased({ ...withoutLease(task), attempts: task.attempts + 1, limitMs }, call, nowMs);
+      return leased({ ...withoutLease(task), attempts: task.attempts + 1, limitMs, workerName }, call, nowMs);
     };
     while (this.#clock.monotonicMs() < endMs) {
       const queue = this.#index.queue(call.queue);
@@ -130,6 +134,14 @@ export class Attempts {
     );
   }
 
+  /** Ends somebody else's attempt. */
+  requeue(call: CallOf<'requeue'>): Promise<UpdateOutcome> {
+    return this.#keys.change(call, (task, nowMs) => {
+      if (stateOf(task, nowMs) !== 'running' || attemptIdOf(task) !== call.attemptId) return 'keep';
+      return postponed(withTtl(task, nowMs, call.ttlSeconds), nowMs, 0);
+    });
+  }
+
   /** Undoes a take whose caller has stopped waiting. */
   release({ queue, leaseId }: CallOf<'release'>): JobOutcome | Promise<JobOutcome> {
     const id = this.#index.queue(queue)?.leases.get(leaseId)?.id;
@@ -179,7 +191,7 @@ function leased(task: Task, { leaseId, leaseSeconds }: CallOf<'take' | 'renew'>,
 /** Ends the lease, and gives its attempt back. */
 function postponed(task: Task, nowMs: number, delayMs: number): Task {
   const failure = delayMs > 0 && nowMs + delayMs >= task.expiresAtMs ? 'postponed' : task.failure;
-  return { ...returned(task, nowMs, delayMs), attempts: task.attempts - 1, failure };
+  return { ...returned(task, nowMs, delayMs), attempts: task.attempts - 1, failure, workerName: '' };
 }
 
 /** Ends the lease. A delay that reaches the task's expiry sets it aside. */

@@ -7,9 +7,8 @@ import {
   FULL,
   type JobOutcome,
   LATE,
-  type ListedTask,
-  MAX_TASK_BYTES,
   type OutcomeOf,
+  PAGE,
   type QueueCall,
   type QueueStats,
   UNMET,
@@ -17,6 +16,7 @@ import {
 import { Attempts } from './attempts.js';
 import type { Drafts } from './drafts.js';
 import type { ExpiredTasks } from './expired-tasks.js';
+import { type Page, type PageQuery, pageOf, progressOf } from './listing.js';
 import { addsIn, decodeReceipt, markOf, receiptOf, remembers } from './receipts.js';
 import type { QueueRoom } from './room.js';
 import {
@@ -26,14 +26,12 @@ import {
   reportedStateOf,
   stateOf,
   type Task,
-  type TaskName,
   withoutLease,
+  withTtl,
 } from './task.js';
 import type { TaskIndex } from './task-index.js';
 import { entryIn, type Step, type TaskKeys } from './task-keys.js';
 
-/** Maximum number of tasks or queues on a page. The tasks' data and errors may also take at most `MAX_TASK_BYTES`. */
-export const PAGE = 100;
 /** `clear` cancels a page of tasks at a time, and returns a cursor after this long. */
 const CLEAR_MS = 1000;
 
@@ -87,6 +85,8 @@ export class Queues {
         return this.#attempts.release(call);
       case 'restore':
         return this.#restore(call);
+      case 'requeue':
+        return this.#attempts.requeue(call).then(outcomeOf);
       case 'get':
         return this.#get(call);
       case 'cancel':
@@ -97,6 +97,8 @@ export class Queues {
         return { kind: 'stats', ...this.stats(call.queue) };
       case 'aside':
         return this.#aside(call);
+      case 'tasks':
+        return { kind: 'tasks', ...this.page(call) };
       case 'queues':
         return this.#queues(call);
     }
@@ -133,7 +135,9 @@ export class Queues {
 
   async #restore(call: CallOf<'restore'>): Promise<JobOutcome> {
     const step: Step = (task, nowMs) =>
-      stateOf(task, nowMs) === 'aside' ? { ...withoutLease(task), attempts: 0, dueMs: 0 } : 'keep';
+      stateOf(task, nowMs) === 'aside'
+        ? { ...withTtl(withoutLease(task), nowMs, call.ttlSeconds ?? 0), attempts: 0, dueMs: 0 }
+        : 'keep';
     return outcomeOf(await this.#keys.change(call, step));
   }
 
@@ -151,13 +155,14 @@ export class Queues {
     return isGone && !call.isAwaited ? UNMET : this.#describe(call, task, nowMs);
   }
 
-  async #describe(name: TaskName, task: Task, nowMs: number): Promise<JobOutcome> {
+  async #describe(call: CallOf<'get'>, task: Task, nowMs: number): Promise<JobOutcome> {
     const state = reportedStateOf(task, nowMs);
     const shown = state === 'running' ? task : withoutLease(task);
-    const leaseMs = state === 'running' ? task.dueMs - nowMs : undefined;
-    const leftMs = Math.max(task.expiresAtMs - nowMs, leaseMs ?? 0);
-    const [{ attempts, failure }, message] = [shown, await this.#keys.readMessage(name, shown)];
-    return { kind: 'task', state, attempts, failure, message, mark: markOf(task.requestId), leftMs, leaseMs };
+    const progress = progressOf(task, nowMs);
+    const leftMs = Math.max(task.expiresAtMs - nowMs, progress.leaseMs ?? 0);
+    const [{ attempts, failure }, message] = [shown, await this.#keys.readMessage(call, shown)];
+    const [mark, value] = [markOf(task.requestId), call.isAwaited ? undefined : Buffer.from(task.data)];
+    return { kind: 'task', state, attempts, failure, message, mark, leftMs, value, ...progress };
   }
 
   async #cancel(call: CallOf<'cancel'>): Promise<JobOutcome> {
@@ -193,28 +198,14 @@ export class Queues {
     return { kind: 'cleared', count };
   }
 
-  #aside({ queue, cursor = '' }: CallOf<'aside'>): JobOutcome {
-    const tasks: ListedTask[] = [];
-    let bytes = 0;
-    for (const { id, order } of this.#index.queue(queue)?.asideFrom(readingIn(cursor)) ?? []) {
-      const task = this.listed({ queue, id }, 'aside');
-      if (task === undefined) continue;
-      bytes += task.data.byteLength + (task.message?.byteLength ?? 0);
-      if (tasks.length === PAGE || (tasks.length > 0 && bytes > MAX_TASK_BYTES))
-        return { kind: 'aside', tasks, cursor: cursorOf(order) };
-      tasks.push(task);
-    }
-    return { kind: 'aside', tasks, cursor: undefined };
+  #aside(call: CallOf<'aside'>): JobOutcome {
+    const { tasks, cursor } = this.page({ ...call, state: 'aside' });
+    return { kind: 'aside', tasks, cursor: cursor && cursorOf(readingIn(cursor)) };
   }
 
-  /** Describes this node's copy of a task, if it is in that state. */
-  listed(name: TaskName, state: 'running' | 'aside'): ListedTask | undefined {
-    const [stored, nowMs] = [this.#keys.stored(name), this.#clock.nowMs()];
-    if (stored === undefined || stateOf(stored, nowMs) !== state) return undefined;
-    const task = state === 'running' ? stored : withoutLease(stored);
-    const [{ attempts, failure, data }, message] = [task, this.#keys.storedMessage(name, task)];
-    const [ageMs, leftMs] = [Math.max(0, nowMs - task.addedMs), Math.max(0, task.expiresAtMs - nowMs)];
-    return { id: name.id, attempts, failure, message, ageMs, leftMs, data };
+  /** Lists this node's copy of a queue. */
+  page(query: PageQuery): Page {
+    return pageOf(this.#keys, this.#index.queue(query.queue), query, this.#clock.nowMs());
   }
 
   /** Counts this node's copy of a queue. */

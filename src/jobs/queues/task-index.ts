@@ -1,9 +1,9 @@
 import { BTree } from '../../basics/btree.js';
 import type { Entry } from '../../basics/entry.js';
-import { type ClockReading, compareReadings } from '../../basics/version.js';
+import { compareReadings } from '../../basics/version.js';
 import type { Clock, Counter, Metrics } from '../../ports/ports.js';
 import type { Store, StoreObserver } from '../../ports/store.js';
-import type { QueueStats } from '../calls.js';
+import type { ListedState, QueueStats } from '../calls.js';
 import { isReceipt } from './receipts.js';
 import {
   decodeTask,
@@ -39,10 +39,25 @@ interface QueueLength {
   readonly tasks: number;
 }
 
-type Place = Pick<IndexedTask, 'order' | 'id'>;
+export type Place = Pick<IndexedTask, 'order' | 'id' | 'addedMs' | 'dueMs'>;
 
 function byOrder(a: Place, b: Place): number {
   return compareReadings(a.order, b.order) || Number(a.id > b.id) - Number(a.id < b.id);
+}
+
+/** Compares the ends of two delays in cluster time, so that all nodes agree. */
+function byDelay(a: Place, b: Place): number {
+  return a.order.ms - b.order.ms + (a.dueMs - a.addedMs) - (b.dueMs - b.addedMs) || byOrder(a, b);
+}
+
+/** Merges two sorted sequences. */
+function* merged(first: Iterator<Place, unknown>, second: Iterable<Place>): Iterable<Place> {
+  let next = first.next();
+  for (const place of second) {
+    for (; !next.done && byOrder(next.value, place) < 0; next = first.next()) yield next.value;
+    yield place;
+  }
+  for (; !next.done; next = first.next()) yield next.value;
 }
 
 /** Lease ids that are the same up to `--` belong to one worker process. */
@@ -87,7 +102,12 @@ export class QueueIndex {
     undefined,
     (a, b) => a.expiresAtMs - b.expiresAtMs || byOrder(a, b),
   );
-  readonly #aside = new BTree<Place, undefined>(undefined, byOrder);
+  /** For listings. Running tasks keep their place in the queue, because every renewal moves the end of a lease. */
+  readonly #listed = {
+    running: new BTree<Place, undefined>(undefined, byOrder),
+    delayed: new BTree<Place, undefined>(undefined, byDelay),
+    aside: new BTree<Place, undefined>(undefined, byOrder),
+  };
   /** The running and delayed tasks. */
   readonly #timed = new BTree<IndexedTask, undefined>(undefined, (a, b) => a.dueMs - b.dueMs || byOrder(a, b));
   readonly #counts = { waiting: 0, running: 0, reserved: 0, delayed: 0, aside: 0, expired: 0 };
@@ -148,9 +168,12 @@ export class QueueIndex {
     return { waiting, running: running + reserved, delayed, aside, oldestMs };
   }
 
-  /** Iterates over the set-aside tasks, starting at `order`. */
-  asideFrom(order: ClockReading): Iterable<Place> {
-    return this.#aside.keys({ order, id: '' });
+  /** Iterates over the tasks in one state, starting at `start`. */
+  from(state: ListedState, start?: Place): Iterable<Place> {
+    if (state !== 'waiting') return this.#listed[state].keys(start);
+    // These trees compare only the fields of a place.
+    const first = start as IndexedTask | undefined;
+    return merged(this.#waiting.keys(first), this.#suspects.keys(first));
   }
 
   /** Moves the tasks whose lease, delay or TTL has ended. */
@@ -191,6 +214,7 @@ export class QueueIndex {
     this.#counts[task.state]++;
     this.#dataBytes += task.dataBytes;
     this.#treeOf(task)?.set(task, undefined);
+    this.#listOf(task)?.set(task, undefined);
     if (task.state !== 'running') return;
     const twin = this.leases.get(task.leaseId);
     if (twin !== undefined) this.#displaced.add(twin);
@@ -204,15 +228,19 @@ export class QueueIndex {
     this.#counts[task.state]--;
     this.#dataBytes -= task.dataBytes;
     this.#treeOf(task)?.delete(task);
+    this.#listOf(task)?.delete(task);
     if (task.state !== 'running') return;
     this.#displaced.delete(task);
     if (this.leases.get(task.leaseId) === task) this.leases.delete(task.leaseId);
   }
 
+  #listOf({ state }: IndexedTask): BTree<Place, undefined> | undefined {
+    return state === 'running' || state === 'delayed' || state === 'aside' ? this.#listed[state] : undefined;
+  }
+
   #treeOf(task: IndexedTask): Pick<BTree<IndexedTask, undefined>, 'set' | 'delete'> | undefined {
     const { state } = task;
     if (state === 'running' || state === 'delayed') return this.#timed;
-    if (state === 'aside') return this.#aside;
     if (state !== 'waiting') return undefined;
     return isSuspect(task) ? this.#suspects : this.#waiting;
   }

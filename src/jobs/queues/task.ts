@@ -72,6 +72,11 @@ export function withoutLease(task: Task): Task {
   return task.leaseId === '' ? task : { ...task, leaseId: '', dueMs: 0, failure: 'worker_lost' };
 }
 
+/** Leaves the task at least `seconds` to be taken. */
+export function withTtl(task: Task, nowMs: number, seconds: number): Task {
+  return { ...task, expiresAtMs: Math.max(task.expiresAtMs, nowMs + seconds * 1000) };
+}
+
 export interface TaskName {
   readonly queue: string;
   readonly id: string;

@@ -211,7 +211,8 @@ describe('responses match the description for', () => {
     for (const status of [200, 409]) await call('postponeTask', status, both);
     await call('takeTask', 200, lease);
     await call('finishTask', 413, both, 'x'.repeat(70_000));
-    for (const id of ['listQueues', 'listSetAsideTasks']) await call(id, 200);
+    for (const id of ['listQueues', 'listSetAsideTasks', 'listTasks']) await call(id, 200);
+    await call('requeueTask', 200, { ...task, attempt_id: 'x'.repeat(11) });
     await call('getOverview', 200, { queue: 'jobs' });
     for (const id of ['getQueueTask', 'restoreTask']) await call(id, 200, task);
     await call('takeTask', 200, lease);

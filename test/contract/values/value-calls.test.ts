@@ -91,7 +91,7 @@ test.each(CALLS.flatMap(pathsOf))('%s needs its permission', async (_, { permiss
 test.each(Object.entries(JOB_CALLS))('%s needs its permission in a session', async (name, call) => {
   const send = bySession(call, call.code);
   expect(await send(undefined)).toBe(401);
-  expect((await send(TOKENS.read)) === 403).toBe(!['stats', 'aside', 'task', 'queues'].includes(name));
+  expect((await send(TOKENS.read)) === 403).toBe(!['stats', 'aside', 'task', 'tasks', 'queues'].includes(name));
   expect([401, 403, 500]).not.toContain(await send(TOKENS.write));
 });
 
