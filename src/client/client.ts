@@ -41,6 +41,7 @@ import { increment, MIN_INCREMENTS } from './jobs/increment.js';
 import { TaskQueue } from './jobs/queue.js';
 import { listQueues, listQueuesJson, type StatsJson } from './jobs/stats.js';
 import { MAX_POLLS } from './jobs/take.js';
+import { WorkerName } from './jobs/worker-name.js';
 import { PrefixMirror } from './mirror/mirror.js';
 import { IF_ABSENT } from './session-format.js';
 import { Slots } from './slots.js';
@@ -102,6 +103,7 @@ export class Client implements Repram {
   readonly #cipher: Cipher | undefined;
   readonly #warn: (message: string) => void;
   readonly #ttlWarnings: TtlWarnings;
+  readonly #worker: WorkerName;
   readonly #defaults: TtlOptions & QuorumOptions;
   /** Calls that may wait forever, and the calls on counters and queues. */
   readonly #waits = new Closers();
@@ -124,6 +126,7 @@ export class Client implements Repram {
     this.name = defaults.name;
     this.#defaults = defaults;
     this.#batches = new Batches(nodes);
+    this.#worker = new WorkerName(defaults.name);
     this.#ttlWarnings = new TtlWarnings(warn);
     this.#cipher = cipher;
     this.#warn = warn;
@@ -429,6 +432,7 @@ export class Client implements Repram {
       ...shared,
       batches: this.#batches,
       ttlWarnings: this.#ttlWarnings,
+      worker: this.#worker,
       calls: this.#waits,
       leases: this.#renewals,
     };

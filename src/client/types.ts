@@ -439,11 +439,26 @@ export interface Task extends TaskContent {
 /** If the worker gave no result, it is empty, and `json` returns `undefined`. */
 export type TaskResult = Pick<Entry, 'bytes' | 'text' | 'json'>;
 
-interface TaskInState<State> extends Pick<TaskContent, 'id' | 'attempts'> {
+export interface TaskProgress {
+  /** The name of the worker that has the task, or whose attempt failed last. */
+  readonly worker?: string | undefined;
+  /** Names a running task's attempt, for `requeue`. */
+  readonly attemptId?: string | undefined;
+  /** Seconds until a running task's lease ends. */
+  readonly leaseEndsIn?: number | undefined;
+  /** Seconds until a delayed task can be taken. */
+  readonly dueIn?: number | undefined;
+}
+
+interface TaskInState<State> extends Pick<TaskContent, 'id' | 'attempts'>, TaskProgress {
   readonly state: State;
   /** Why the last failed attempt failed. */
   readonly error: string | undefined;
   readonly result?: TaskResult;
+  /** The task itself. Only `get` returns it, and not for a task that is done or cancelled. */
+  readonly value?: Pick<Entry, 'bytes' | 'text' | 'json'>;
+  /** Seconds since the task was added. Comes with `value`. */
+  readonly age?: number;
 }
 
 export type EndedTask =
@@ -459,6 +474,25 @@ export interface SetAsideTask extends TaskContent {
   readonly age: number;
   /** Seconds until the task expires. */
   readonly expiresIn: number;
+}
+
+export interface ListedTask extends SetAsideTask, TaskProgress {
+  readonly state: 'running' | 'waiting' | 'delayed' | 'setAside';
+}
+
+export interface ListTasksOptions extends CallOptions {
+  /** Only tasks in this state. */
+  readonly state?: ListedTask['state'] | undefined;
+}
+
+export interface RequeueOptions extends CallOptions {
+  /** The attempt to end, from `get` or `listTasks`. Defaults to the attempt that is running now. */
+  readonly attemptId?: string | undefined;
+}
+
+export interface RestoreOptions extends CallOptions, TtlOptions {
+  /** The task can be taken for at least this long. Defaults to a day, within the node's limit. */
+  readonly ttl?: Duration | undefined;
 }
 
 export interface QueueStats {
@@ -503,10 +537,14 @@ export interface Queue {
    */
   work(fn: (task: Task) => unknown, options?: WorkOptions): Promise<void>;
   stats(options?: CallOptions): Promise<QueueStats>;
+  /** Lists running, waiting, delayed and then set-aside tasks, each in the order in which they are due. */
+  listTasks(options?: ListTasksOptions): Listing<ListedTask>;
+  /** Puts a running task back, and gives it the attempt back. Returns false if that attempt isn't running. */
+  requeue(id: string, options?: RequeueOptions): Promise<boolean>;
   /** Lists the tasks that have used all their attempts, oldest first. */
   listSetAside(options?: CallOptions): Listing<SetAsideTask>;
-  /** Puts a task back with fresh attempts. Returns false if it wasn't set aside. */
-  restore(id: string, options?: CallOptions): Promise<boolean>;
+  /** Puts a task back with fresh attempts and a new TTL. Returns false if it wasn't set aside. */
+  restore(id: string, options?: RestoreOptions): Promise<boolean>;
 }
 
 export interface MirrorOptions {

@@ -10,6 +10,7 @@ import { MAX_REQUEST_ID_CHARS } from '../wire/request-id.js';
 /** Maximum size of a task. Every take and renewal sends it to the voters again, in a message of at most 64 KiB. */
 export const MAX_TASK_BYTES: number = 60 * 1024;
 export const MAX_ERROR_BYTES = 1024;
+export const MAX_WORKER_BYTES = 64;
 export const MAX_ATTEMPTS = 1000;
 /** Maximum number of tasks or queues on a page. The tasks' data and errors may also take at most `MAX_TASK_BYTES`. */
 export const PAGE = 100;
@@ -58,9 +59,7 @@ export const isRandomId: Check<string> = matching(/^[\w-]{16,64}$/);
 export const isCursor: Check<string> = matching(/^\d{1,15}\.\d{1,10}$/);
 export const isTasksCursor: Check<string> = matching(/^\d{1,16}\.\d{1,10}\.[0-3]\.\d{1,16}\.[\w-]{1,400}$/);
 export const isAttemptId: Check<string> = matching(/^[\w-]{11}$/);
-export const MAX_WORKER_BYTES = 64;
-export const isWorkerName = (value: unknown): value is string =>
-  isName(value) && Buffer.byteLength(value) <= MAX_WORKER_BYTES;
+export const isWorkerName = (value: unknown): value is string => isName(value, MAX_WORKER_BYTES);
 export const isTaskId = (value: unknown): value is string => isName(value);
 
 const isInteger = (value: unknown): value is number => Number.isSafeInteger(value);

@@ -35,6 +35,23 @@ class Queues(unittest.TestCase):
             self.assertEqual((task.attempts, task.held, first.done()), (1, True, False))
         self.assertEqual((self.jobs.stats(), task.held, task.lost.is_set()), (EMPTY, False, False))
 
+    def test_finds_a_running_task_and_puts_it_back(self):
+        with connect(URLS, name="ada") as client:
+            self.jobs.add("x", id="a")
+            self.jobs.add("y", id="b", delay=600)
+            first = client.queue(self.jobs.name).take()
+            listed = [(task.id, task.state, task.worker, task.text()) for task in self.jobs.list_tasks()]
+            self.assertEqual(listed, [("a", "running", "ada", "x"), ("b", "delayed", None, "y")])
+            status = self.jobs.get("a")
+            self.assertEqual(status.task.text(), "x")
+            self.assertEqual([self.jobs.requeue("a") for _ in range(2)], [True, False])
+            with self.jobs.take() as second:
+                self.assertFalse(self.jobs.requeue("a", attempt_id=status.attempt_id))
+                self.assertEqual((second.attempts, first.done()), (1, False))
+                second.set_aside()
+            self.assertTrue(self.jobs.restore("a", ttl=600))
+            self.assertEqual([task.id for task in self.jobs.list_tasks(state="waiting")], ["a"])
+
     def test_settles_lost_responses(self):
         losses = itertools.cycle([True, False])
         with served(way_to_node(lambda method: method == "POST" and next(losses))) as url, connect(url) as client:

@@ -29,6 +29,26 @@ describe.each([1, 2, 3, 5, 9])('%i nodes', (size) => {
   });
 });
 
+test('a listing includes suspects in their place, and continues on the next coordinator', async () => {
+  const { site, world, voters, run } = await cluster(3);
+  for (const id of ['a', 'b', 'c']) await run(adding(id));
+  for (const delayMs of [50_000, 40_000]) await run(adding(`d${delayMs}`, { delayMs }));
+  const first = taking();
+  await run(first);
+  await run({ ...taking(), leaseSeconds: 1, worker: 'ada' });
+  await run({ kind: 'release', queue, leaseId: first.leaseId });
+  await site.run(2);
+  const { tasks, cursor } = await run({ kind: 'tasks', queue, size: 4 });
+  expect(tasks).toMatchObject([
+    { id: 'a' },
+    { id: 'b', failure: 'worker_lost', worker: 'ada' },
+    { id: 'c' },
+    { id: 'd40000' },
+  ]);
+  world.kill(voters[0]);
+  expect((await run({ kind: 'tasks', queue, cursor }, voters[2])).tasks).toMatchObject([{ id: 'd50000' }]);
+});
+
 describe.each([3, 5])('the order of tasks on %i nodes', (size) => {
   test.each(['kill', 'cutPower'])("survives the coordinator's %s", async (fault) => {
     const { world, voters, run, take } = await cluster(size);

@@ -58,15 +58,15 @@ from ._results import (
     Written,
 )
 from ._task_lists import TasksNotAdded
-from ._tasks import AsyncTask, SetAsideTask, Task
+from ._tasks import AsyncTask, ListedTask, SetAsideTask, Task
 
 __all__ = [
     "Added", "AsyncClaim", "AsyncQueue", "AsyncRepram", "AsyncTask", "BadUsage", "Busy", "Change", "Claim", "ClaimLost",
-    "ClientError", "Count", "Damaged", "Decided", "Duration", "Entry", "FailedAdd", "Full", "KeyInfo", "LockInfo",
-    "NewTask", "NoSuchTask", "NotEncrypted", "NotReachable", "NotReadable", "OutcomeUnknown", "Presence", "Queue",
-    "QueueInfo", "QueueStats", "Refused", "Repram", "SecretNeeded", "SetAsideTask", "Tag", "Task", "TaskResult",
-    "TaskStatus", "TasksNotAdded", "TooLarge", "Unconfirmed", "Updated", "Written", "WrongSecret", "connect",
-    "connect_async",
+    "ClientError", "Count", "Damaged", "Decided", "Duration", "Entry", "FailedAdd", "Full", "KeyInfo", "ListedTask",
+    "LockInfo", "NewTask", "NoSuchTask", "NotEncrypted", "NotReachable", "NotReadable", "OutcomeUnknown", "Presence",
+    "Queue", "QueueInfo", "QueueStats", "Refused", "Repram", "SecretNeeded", "SetAsideTask", "Tag", "Task",
+    "TaskResult", "TaskStatus", "TasksNotAdded", "TooLarge", "Unconfirmed", "Updated", "Written", "WrongSecret",
+    "connect", "connect_async",
 ]  # fmt: skip
 
 # Tracebacks and pickles name an error by its public path.

@@ -66,6 +66,33 @@ def error_in(queue: QueueCalls, item: Mapping[str, Any]) -> Optional[str]:
         return str(error) if isinstance(error, SecretNeeded) else plain.decode(errors="replace")
 
 
+class TaskContent:
+    """Decrypts on access, so that a program can still list, retry or remove a task that it can't read."""
+
+    def __init__(self, queue: QueueCalls, item: Mapping[str, Any]):
+        self.id: str = item["id"]
+        self.attempts: int = item["attempts"]
+        """How often the task has been taken."""
+        self._queue = queue
+        self._stored = bytes_in(item)
+        self._subject = queue.subject_of(self.id)
+
+    def __repr__(self) -> str:
+        return f"<{self._subject}, attempt {self.attempts}>"
+
+    @property
+    def value(self) -> bytes:
+        """Like `text` and `json`, raises `NotReadable` if the task can't be decrypted."""
+        cipher, key = self._queue.calls.cipher, self._queue.key_of(self.id)
+        return self._stored if cipher is None else cipher.decrypt(key, self._stored, self._subject)
+
+    def text(self) -> str:
+        return text_of(self._subject, self.value)
+
+    def json(self) -> Any:
+        return json_of(self._subject, self.value)
+
+
 class TaskResult:
     """What a worker returned. Reading it raises `NotReadable` if it can't be decrypted."""
 
@@ -89,10 +116,25 @@ class TaskResult:
         return json_of(self._subject, self.value or b"null")
 
 
-class TaskStatus:
+class TaskProgress:
+    """What both `get` and `list_tasks` say about a task that hasn't ended."""
+
+    def __init__(self, item: Mapping[str, Any]):
+        self.worker: Optional[str] = item.get("worker")
+        """The name of the worker that has the task, or whose attempt failed last."""
+        self.attempt_id: Optional[str] = item.get("attempt_id")
+        """Names a running task's attempt, for `requeue`."""
+        self.lease_ends_in: Optional[int] = item.get("lease_ends_in")
+        """Seconds until a running task's lease ends."""
+        self.due_in: Optional[int] = item.get("due_in")
+        """Seconds until a delayed task can be taken."""
+
+
+class TaskStatus(TaskProgress):
     """What `get` and `wait` know about a task."""
 
     def __init__(self, queue: QueueCalls, item: Mapping[str, Any]):
+        super().__init__(item)
         self.id: str = item["id"]
         self.state: Literal["waiting", "delayed", "running", "done", "set_aside", "cancelled", "expired"] = item[
             "state"
@@ -102,6 +144,10 @@ class TaskStatus:
         """Why the last failed attempt failed."""
         self.result = TaskResult(queue, item) if self.state == "done" else None
         """Set if the state is 'done'."""
+        self.age: Optional[int] = item.get("age")
+        """Seconds since the task was added. Comes with `task`."""
+        self.task = None if self.age is None else TaskContent(queue, item)
+        """The task itself. Only `get` returns it, and not for a task that is done or cancelled."""
 
     def __repr__(self) -> str:
         return f"TaskStatus(id={self.id!r}, state={self.state!r}, attempts={self.attempts}, error={self.error!r})"

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from typing import Any, Callable, Iterable, List, Optional, overload
+from typing import Any, AsyncIterator, Callable, Iterable, Iterator, List, Optional, overload
 
 from ._adds import Add, NewTask
 from ._arguments import Duration
 from ._halt import Event
-from ._io import run_blocking
+from ._io import iterate_blocking, run_blocking
 from ._outcomes import TaskStatus
-from ._queue_calls import QueueCalls
+from ._queue_calls import ListedState, QueueCalls
 from ._results import Added, QueueStats
 from ._task_lease import TaskLease
 from ._task_lists import add_many
-from ._tasks import AsyncTask, SetAsideTask, Task
+from ._tasks import AsyncTask, ListedTask, SetAsideTask, Task
 from ._work import Work
 
 
@@ -132,9 +132,20 @@ class Queue:
         """Returns the tasks that have used all their attempts, oldest first."""
         return [SetAsideTask(self._queue, item) for item in run_blocking(self._queue.set_aside())]
 
-    def restore(self, id: str) -> bool:
-        """Puts a task back with fresh attempts. Returns `False` if it wasn't set aside."""
-        return run_blocking(self._queue.restore(id))
+    def list_tasks(self, *, state: Optional[ListedState] = None) -> Iterator[ListedTask]:
+        """Yields running, waiting, delayed and then set-aside tasks, each in the order in which they are due."""
+        return (ListedTask(self._queue, item) for item in iterate_blocking(self._queue.tasks(state)))
+
+    def requeue(self, id: str, *, attempt_id: Optional[str] = None) -> bool:
+        """
+        Puts a running task back, and gives it the attempt back. Returns `False` if that attempt isn't running.
+        `attempt_id` comes from `get` or `list_tasks`, and defaults to the attempt that is running now.
+        """
+        return run_blocking(self._queue.requeue(id, attempt_id))
+
+    def restore(self, id: str, *, ttl: Optional[Duration] = None, exact_ttl: Optional[bool] = None) -> bool:
+        """Puts a task back with fresh attempts and at least `ttl` (a day). Returns `False` if it wasn't set aside."""
+        return run_blocking(self._queue.exactly(exact_ttl).restore(id, ttl))
 
 
 class AsyncQueue:
@@ -224,5 +235,12 @@ class AsyncQueue:
     async def list_set_aside(self) -> List[SetAsideTask]:
         return [SetAsideTask(self._queue, item) for item in await self._limited(self._queue.set_aside)]
 
-    async def restore(self, id: str) -> bool:
-        return await self._limited(self._queue.restore, id)
+    async def list_tasks(self, *, state: Optional[ListedState] = None) -> AsyncIterator[ListedTask]:
+        async for item in self._queue.tasks(state):
+            yield ListedTask(self._queue, item)
+
+    async def requeue(self, id: str, *, attempt_id: Optional[str] = None) -> bool:
+        return await self._limited(self._queue.requeue, id, attempt_id)
+
+    async def restore(self, id: str, *, ttl: Optional[Duration] = None, exact_ttl: Optional[bool] = None) -> bool:
+        return await self._limited(self._queue.exactly(exact_ttl).restore, id, ttl)

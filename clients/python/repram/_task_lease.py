@@ -151,7 +151,8 @@ class TaskLease(Lease):
 
     async def _start_with(self, done: Call) -> Optional[Answer]:
         """Sends another task's `done` together with this take. Returns `None` if `done` must be repeated alone."""
-        query = with_query("", next=self._lease_id, lease=self._calls.ttl_text(self._asked))
+        worker = self.queue.worker.current()
+        query = with_query("", next=self._lease_id, lease=self._calls.ttl_text(self._asked), worker=worker)
         call = replace(done, path=f"{done.path}&{query[1:]}", is_guarded=False)
         try:
             answer = await self._calls.nodes.ask(call)
@@ -189,7 +190,16 @@ class TaskLease(Lease):
             line.leave()
 
     async def _poll_for_task(self, waiting: Wait) -> Any:
-        call = self._call("take", waiting.limits, lease=self._calls.ttl_text(self._asked))
+        worker = self.queue.worker.current()
+        try:
+            return await self._poll_as(worker, waiting)
+        except ClientError as error:
+            if worker is None or not self.queue.worker.pause_if_rejected(error):
+                raise
+        return await self._poll_as(None, waiting)
+
+    async def _poll_as(self, worker: Optional[str], waiting: Wait) -> Any:
+        call = self._call("take", waiting.limits, lease=self._calls.ttl_text(self._asked), worker=worker)
         path, settles_until = call.path, max(now(), waiting.end) + self._calls.nodes.timeout
         call.path_for = lambda seconds: f"{path}&wait={milliseconds(seconds)}"
 

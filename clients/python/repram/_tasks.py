@@ -10,42 +10,13 @@ from typing import Any, Awaitable, Mapping, Optional
 from ._arguments import Duration, seconds_of
 from ._errors import ClaimLost, ClientError, with_code
 from ._io import Asyncio, in_thread, run_blocking
-from ._outcomes import Failure, error_body, error_in, result_body
+from ._outcomes import Failure, TaskContent, TaskProgress, error_body, error_in, result_body
 from ._process import is_shutdown
-from ._queue_calls import QueueCalls
-from ._results import json_of, text_of
+from ._queue_calls import ListedState, QueueCalls
 from ._task_lease import TaskLease, code_of_loss
-from ._values import bytes_in
 
 
-class _Content:
-    """Decrypts on access, so that a program can still list, retry or remove a task that it can't read."""
-
-    def __init__(self, queue: QueueCalls, item: Mapping[str, Any]):
-        self.id: str = item["id"]
-        self.attempts: int = item["attempts"]
-        """How often the task has been taken."""
-        self._queue = queue
-        self._stored = bytes_in(item)
-        self._subject = queue.subject_of(self.id)
-
-    def __repr__(self) -> str:
-        return f"<{self._subject}, attempt {self.attempts}>"
-
-    @property
-    def value(self) -> bytes:
-        """Like `text` and `json`, raises `NotReadable` if the task can't be decrypted."""
-        cipher, key = self._queue.calls.cipher, self._queue.key_of(self.id)
-        return self._stored if cipher is None else cipher.decrypt(key, self._stored, self._subject)
-
-    def text(self) -> str:
-        return text_of(self._subject, self.value)
-
-    def json(self) -> Any:
-        return json_of(self._subject, self.value)
-
-
-class SetAsideTask(_Content):
+class SetAsideTask(TaskContent):
     """A task that has used all its attempts, or that a worker has set aside."""
 
     def __init__(self, queue: QueueCalls, item: Mapping[str, Any]):
@@ -58,7 +29,16 @@ class SetAsideTask(_Content):
         """Why the last attempt failed."""
 
 
-class TakenTask(_Content):
+class ListedTask(SetAsideTask, TaskProgress):
+    """A task from `list_tasks`."""
+
+    def __init__(self, queue: QueueCalls, item: Mapping[str, Any]):
+        SetAsideTask.__init__(self, queue, item)
+        TaskProgress.__init__(self, item)
+        self.state: ListedState = item["state"]
+
+
+class TakenTask(TaskContent):
     """What `Task` and `AsyncTask` share."""
 
     def __init__(self, lease: TaskLease, item: Mapping[str, Any]):

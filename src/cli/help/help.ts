@@ -181,7 +181,8 @@ Examples:
   repram-node queue cancel images dog
   repram-node queue ls
   repram-node queue stats reports
-  repram-node queue set-aside reports --json
+  repram-node queue tasks reports --state running
+  repram-node queue requeue reports daily
   repram-node queue restore reports daily
 
 There is nothing to create. A task has at most 60 KiB. If its id is still queued, "add" adds nothing and

@@ -3,13 +3,19 @@ import type { ClientFlags } from '../client-options.js';
 import { addAccessOptions, addClientOptions, upTo } from '../client-options.js';
 import { CliOption } from '../help/help.js';
 import type { CliIo, Finish } from '../io.js';
-import type { AddFlags, IncrementFlags, ListFlags, WaitFlags } from './jobs.js';
+import type { AddFlags, IncrementFlags, ListFlags, RequeueFlags, RestoreFlags, TasksFlags, WaitFlags } from './jobs.js';
 import { ANY_NODE, addExactTtl, addName, seconds, waitingMs } from './value-options.js';
 import type { WorkFlags } from './work.js';
 
 const MAX_ATTEMPTS = 1000;
 const MAX_COMMANDS = 256;
 const MAX_EXIT_CODE = 255;
+const MAX_LISTED = 1_000_000;
+
+function oneOf(choices: readonly string[], text: string): string {
+  if (choices.includes(text)) return text;
+  throw new InvalidArgumentError(`Allowed choices are ${choices.join(', ')}.`);
+}
 
 function integer(text: string): number {
   if (/^-?\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
@@ -55,7 +61,7 @@ export function addQueue(program: Command, io: CliIo, finish: Finish): void {
 
   const onTask = (name: string, description: string): Command =>
     command(name, description).argument('<id>', 'Id of the task');
-  onTask('get', "Show a task's state, attempts and last error").action(
+  onTask('get', "Show a task's state, worker, value and last error").action(
     async (name: string, id: string, flags: ClientFlags) =>
       finish(await (await import('./jobs.js')).runGetTask(io, name, id, flags)),
   );
@@ -77,11 +83,28 @@ export function addQueue(program: Command, io: CliIo, finish: Finish): void {
   command('stats', 'Count the tasks in each state').action(async (name: string, flags: ClientFlags) =>
     finish(await (await import('./jobs.js')).runStats(io, name, flags)),
   );
+  const tasks = command('tasks', 'List the tasks, with their workers and errors');
+  const states = ['running', 'waiting', 'delayed', 'set-aside'];
+  const state = new CliOption('--state <state>', 'List only tasks in this state').completedWith(states).choices(states);
+  // Also accept the spelling that the output has.
+  tasks.addOption(state.argParser((text) => oneOf(states, text.replace(/[_ ]/, '-'))));
+  tasks.option('--limit <count>', 'List at most this many tasks (default: 100)', upTo(MAX_LISTED));
+  tasks.option('--cursor <cursor>', 'Continue an earlier listing');
+  tasks.action(async (name: string, flags: TasksFlags) =>
+    finish(await (await import('./jobs.js')).runTasks(io, name, flags)),
+  );
+  const requeue = onTask('requeue', 'Take a running task from its worker, and put it back');
+  requeue.option('--attempt-id <id>', 'End only this attempt, from "queue get" (default: the running attempt)');
+  requeue.action(async (name: string, id: string, flags: RequeueFlags) =>
+    finish(await (await import('./jobs.js')).runRequeue(io, name, id, flags)),
+  );
   command('set-aside', 'List the tasks that were set aside, with their errors').action(
     async (name: string, flags: ClientFlags) => finish(await (await import('./jobs.js')).runSetAside(io, name, flags)),
   );
   const restore = onTask('restore', 'Put back a task that was set aside');
-  restore.action(async (name: string, id: string, flags: ClientFlags) =>
+  restore.option('-t, --ttl <duration>', 'The task can be taken for at least this long (default: 1 day)', seconds);
+  addExactTtl(restore);
+  restore.action(async (name: string, id: string, flags: RestoreFlags) =>
     finish(await (await import('./jobs.js')).runRestore(io, name, id, flags)),
   );
   for (const each of queue.commands) addClientOptions(each, ANY_NODE);

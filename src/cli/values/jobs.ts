@@ -2,7 +2,16 @@ import { RepramError } from '../../basics/error.js';
 import { readableBytes } from '../../client/entry.js';
 import { hasCode, secretNeeded } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
-import type { Added, AddManyOptions, Entry, QueueStats, SetAsideTask, TaskStatus } from '../../client/types.js';
+import type {
+  Added,
+  AddManyOptions,
+  Entry,
+  ListedTask,
+  QueueStats,
+  SetAsideTask,
+  TaskProgress,
+  TaskStatus,
+} from '../../client/types.js';
 import { printable, quoted } from '../../runtime/text.js';
 import { type ClientFlags, print as printTable } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
@@ -13,6 +22,8 @@ import { readValue, sayLifetime } from './data-commands.js';
 
 /** How much of a task a table shows. */
 const PREVIEW_COLUMNS = 60;
+/** The most tasks that a node lists at once. */
+const PAGE = 100;
 const NEWLINE = 0x0a;
 
 function print(io: CliIo, flags: ClientFlags, json: object, text: string | Uint8Array): Promise<void> {
@@ -128,9 +139,82 @@ export async function runSetAside(io: CliIo, name: string, flags: ClientFlags): 
   return EXIT.ok;
 }
 
-/** `queue restore`: puts a task back with fresh attempts. */
-export async function runRestore(io: CliIo, name: string, id: string, flags: ClientFlags): Promise<number> {
-  const restored = await (await clusterClient(io, flags)).queue(name).restore(id);
+export interface TasksFlags extends ClientFlags {
+  readonly state?: 'running' | 'waiting' | 'delayed' | 'set-aside';
+  readonly limit?: number;
+  readonly cursor?: string;
+}
+
+function stateOf({ state }: Pick<TaskStatus, 'state'>): string {
+  return state === 'setAside' ? 'set_aside' : state;
+}
+
+function progressOf({ worker, attemptId, leaseEndsIn, dueIn }: TaskProgress): object {
+  return {
+    worker: worker ?? null,
+    attempt_id: attemptId ?? null,
+    lease_ends_in: leaseEndsIn ?? null,
+    due_in: dueIn ?? null,
+  };
+}
+
+function listedRowOf(task: ListedTask): readonly string[] {
+  const [lease, due] = [task.leaseEndsIn, task.dueIn].map((seconds) => (seconds === undefined ? '-' : `${seconds}s`));
+  const facts = [task.id, stateOf(task), `${task.age}s`, task.attempts, task.worker ?? '-', lease, due];
+  return [...facts.map(String), previewOf(task), errorLine(task)];
+}
+
+/** `queue tasks`: lists the first tasks, and says how to continue. With `--json`, each has its whole data as base64. */
+export async function runTasks(io: CliIo, name: string, flags: TasksFlags): Promise<number> {
+  const queue = (await clusterClient(io, flags)).queue(name);
+  const [state, { limit = PAGE }] = [flags.state === 'set-aside' ? ('setAside' as const) : flags.state, flags];
+  const tasks: ListedTask[] = [];
+  let { cursor } = flags;
+  do {
+    const page = await queue.pageOfTasks({ state, cursor, size: Math.min(PAGE, limit - tasks.length) });
+    tasks.push(...page.tasks);
+    cursor = page.cursor;
+  } while (cursor && tasks.length < limit);
+  const json = flags.json && tasks.map((task) => ({ ...jsonOf(task), state: stateOf(task), ...progressOf(task) }));
+  const header = [
+    'ID',
+    'STATE',
+    'AGE',
+    'ATTEMPTS',
+    ...['WORKER', 'LEASE ENDS IN', 'DUE IN'].map((column) => ({ name: column, usual: ['-'] })),
+    { name: 'TASK', wraps: true },
+    { name: 'ERROR', wraps: true, usual: ['-'] },
+  ] as const;
+  await printTable(io, flags, { tasks: json, next_cursor: cursor ?? null }, header, tasks.map(listedRowOf), 'no tasks');
+  if (cursor && !flags.json) await say(io, `there are more tasks; continue with --cursor ${cursor}`);
+  return EXIT.ok;
+}
+
+export interface RequeueFlags extends ClientFlags {
+  readonly attemptId?: string;
+}
+
+/** `queue requeue`: fails if the attempt isn't running. */
+export async function runRequeue(io: CliIo, name: string, id: string, flags: RequeueFlags): Promise<number> {
+  const { attemptId } = flags;
+  const requeued = await (await clusterClient(io, flags)).queue(name).requeue(id, { attemptId });
+  const which = attemptId === undefined ? '' : ' with that attempt id';
+  if (!requeued)
+    throw new RepramError('NOT_FOUND', `no task ${quoted(id)} is running in ${quoted(name)}${which}`, {
+      meta: { code: 'task_not_found' },
+    });
+  await print(io, flags, { id, requeued }, 'requeued\n');
+  return EXIT.ok;
+}
+
+export interface RestoreFlags extends ClientFlags {
+  /** In seconds. */
+  readonly ttl?: number;
+}
+
+/** `queue restore`: puts a task back with fresh attempts and a new TTL. */
+export async function runRestore(io: CliIo, name: string, id: string, flags: RestoreFlags): Promise<number> {
+  const restored = await (await clusterClient(io, flags)).queue(name).restore(id, { ttl: flags.ttl });
   if (!restored)
     throw new RepramError('NOT_FOUND', `no task ${quoted(id)} is set aside in ${quoted(name)}`, {
       meta: { code: 'not_set_aside' },
@@ -141,21 +225,26 @@ export async function runRestore(io: CliIo, name: string, id: string, flags: Cli
 
 /** Uses the HTTP API's name for the state. */
 function factsOf(task: TaskStatus): Readonly<Record<string, string | number | null>> {
-  const { id, state, attempts, error = null } = task;
-  return { id, state: state === 'setAside' ? 'set_aside' : state, attempts, error };
+  const { id, attempts, error = null } = task;
+  return { id, state: stateOf(task), attempts, error };
 }
 
 function outcomeOf(task: TaskStatus): object {
   return { ...factsOf(task), result: (task.result && dataOf(task.result, 'base64')) ?? null };
 }
 
-/** `queue get`: describes a task in any state. With `--json`, the result is complete, as base64. */
+/** `queue get`: describes a task in any state. With `--json`, its data and result are complete, as base64. */
 export async function runGetTask(io: CliIo, name: string, id: string, flags: ClientFlags): Promise<number> {
   const task = await (await clusterClient(io, flags)).queue(name).get(id);
   if (task === undefined) throw noTask(name, id);
   const facts = { ...factsOf(task), error: errorLine(task), result: task.result && previewOf(task.result) };
-  const rows = Object.entries(facts).map(([field, value]) => [field, String(value ?? '-')]);
-  await print(io, flags, outcomeOf(task), renderTable(io.stdout, undefined, rows));
+  const details = { age: task.age ?? null, ...progressOf(task) };
+  const known = Object.entries({ ...details, data: task.value && previewOf(task.value) }).filter(
+    ([, value]) => (value ?? null) !== null,
+  );
+  const rows = [...Object.entries(facts), ...known].map(([field, value]) => [field, String(value ?? '-')]);
+  const json = { ...outcomeOf(task), ...details, data: (task.value && dataOf(task.value, 'base64')) ?? null };
+  await print(io, flags, json, renderTable(io.stdout, undefined, rows));
   return EXIT.ok;
 }
 

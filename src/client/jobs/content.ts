@@ -5,7 +5,7 @@ import { Content } from '../entry.js';
 import { TooLarge } from '../errors.js';
 import { isEncrypted } from '../http-api.js';
 import { type InlineValue, inlineBytes } from '../json-answers.js';
-import type { TaskContent, TaskResult } from '../types.js';
+import type { TaskContent, TaskProgress, TaskResult } from '../types.js';
 import { messageOf, withCauses } from './error-text.js';
 
 /** The nodes' limits. The first also applies to results. */
@@ -23,6 +23,17 @@ export interface ErrorJson {
 export interface TaskJson extends InlineValue {
   readonly id: string;
   readonly attempts: number;
+}
+
+export interface ProgressJson {
+  readonly worker?: string;
+  readonly attempt_id?: string;
+  readonly lease_ends_in?: number;
+  readonly due_in?: number;
+}
+
+export function progressOf(task: ProgressJson): TaskProgress {
+  return { worker: task.worker, attemptId: task.attempt_id, leaseEndsIn: task.lease_ends_in, dueIn: task.due_in };
 }
 
 type Part = 'task' | 'result' | 'error';

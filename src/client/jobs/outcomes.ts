@@ -4,12 +4,21 @@ import { jsonIn } from '../json-answers.js';
 import { queryOf } from '../query.js';
 import type { EndedTask, TaskStatus } from '../types.js';
 import { Wait } from '../waiting.js';
-import { type ErrorJson, errorOf, resultOf } from './content.js';
+import {
+  contentOf,
+  type ErrorJson,
+  errorOf,
+  type ProgressJson,
+  progressOf,
+  resultOf,
+  type TaskJson,
+} from './content.js';
 import { type QueueContext, queueRequest } from './requests.js';
 
-interface StatusJson extends ErrorJson {
+interface StatusJson extends TaskJson, ErrorJson, ProgressJson {
   readonly state: Exclude<TaskStatus['state'], 'setAside'> | 'set_aside';
-  readonly attempts: number;
+  /** Comes with the value. */
+  readonly age?: number;
   readonly result?: string;
   readonly result_base64?: string;
 }
@@ -33,7 +42,12 @@ async function statusIn(
   const { task } = jsonIn<{ readonly task: StatusJson | null }>(answer, 'task');
   if (task === null) return undefined;
   const [{ state, attempts }, error] = [task, await errorOf(cipher, queue, task)];
-  if (state !== 'done') return { id, state: state === 'set_aside' ? 'setAside' : state, attempts, error };
+  if (state !== 'done') {
+    const status = { id, state: state === 'set_aside' ? 'setAside' : state, attempts, error } as const;
+    if (task.age === undefined) return status;
+    const { bytes, text, json } = await contentOf(cipher, queue, task);
+    return { ...status, age: task.age, ...progressOf(task), value: { bytes, text, json } };
+  }
   const result = await resultOf(cipher, queue, id, { value: task.result, value_base64: task.result_base64 });
   return { id, state, attempts, error, result };
 }

@@ -12,11 +12,15 @@ import type {
   AddOptions,
   CallOptions,
   EndedTask,
+  ListedTask,
   Listing,
+  ListTasksOptions,
   NewTask,
   Queue,
   QueueOptions,
   QueueStats,
+  RequeueOptions,
+  RestoreOptions,
   SetAsideTask,
   TakeOptions,
   Task,
@@ -26,8 +30,8 @@ import type {
 } from '../types.js';
 import { untilContact } from '../waiting.js';
 import { Adds, MAX_ATTEMPTS, TASK_OPTIONS } from './adds.js';
-import { contentOf, type ErrorJson, errorOf, type TaskJson } from './content.js';
 import { type Ending, type Finish, finishIn, type Loss, type Renewal, renewalIn, sendEnding } from './endings.js';
+import { type PageOptions, pageOfTasks, type TaskPage } from './listing.js';
 import { statusOf, waitForEnd } from './outcomes.js';
 import { type QueueContext, queueRequest } from './requests.js';
 import { type StatsJson, statsOf } from './stats.js';
@@ -36,11 +40,6 @@ import { HeldTask } from './task.js';
 import { Work } from './work.js';
 
 const ADD_OPTIONS = [...TASK_OPTIONS, 'id', 'signal'];
-
-interface SetAsidePage {
-  readonly tasks: readonly (TaskJson & ErrorJson & { readonly age: number; readonly expires_in: number })[];
-  readonly next_cursor?: string;
-}
 
 /** Implements the public `Queue` interface. It holds only a name and defaults, so it is cheap to create. */
 export class TaskQueue implements Queue {
@@ -127,9 +126,11 @@ export class TaskQueue implements Queue {
   }
 
   /** Like `take`, but nothing renews the lease. This, `renew` and `finish` are for the stateless MCP tools. */
-  async takeUnrenewed(options: TakeOptions): Promise<Taken | undefined> {
+  async takeUnrenewed(options: TakeOptions, agent?: string): Promise<Taken | undefined> {
     const terms = this.#termsOf(options);
-    return this.#context.calls.run(options.signal, (signal) => new Take(this.#context, { signal, ...terms }).run());
+    return this.#context.calls.run(options.signal, (signal) =>
+      new Take(this.#context, { signal, agent, ...terms }).run(),
+    );
   }
 
   /** Returns the seconds that the node granted. */
@@ -170,26 +171,52 @@ export class TaskQueue implements Queue {
 
   listSetAside(options: CallOptions = {}): Listing<SetAsideTask> {
     this.#checkCall('listSetAside', options, ['signal']);
-    return listing(() => this.#setAside(options.signal));
+    return listing(() => this.#list('ASIDE', options));
   }
 
-  async *#setAside(signal: AbortSignal | undefined): AsyncGenerator<SetAsideTask, void, undefined> {
-    const { nodes, cipher } = this.#context;
+  listTasks(options: ListTasksOptions = {}): Listing<ListedTask> {
+    this.#checkCall('listTasks', options, ['state', 'signal']);
+    return listing(() => this.#list('TASKS', options));
+  }
+
+  /** For the commands and the MCP tools, whose callers keep the cursor. */
+  pageOfTasks(options: PageOptions): Promise<TaskPage> {
+    return pageOfTasks(this.#context, this.name, 'TASKS', options);
+  }
+
+  async *#list(call: 'TASKS' | 'ASIDE', options: ListTasksOptions): AsyncGenerator<ListedTask, void, undefined> {
     let cursor: string | undefined;
     do {
-      const answer = await nodes.ask(queueRequest('ASIDE', this.name, queryOf({ cursor }), signal));
-      const page = jsonIn<SetAsidePage>(answer, 'tasks');
-      for (const task of page.tasks) {
-        const [content, error] = [await contentOf(cipher, this.name, task), await errorOf(cipher, this.name, task)];
-        yield { ...content, error, age: task.age, expiresIn: task.expires_in };
-      }
-      cursor = page.next_cursor;
+      const page = await pageOfTasks(this.#context, this.name, call, { ...options, cursor });
+      yield* page.tasks;
+      cursor = page.cursor;
     } while (cursor);
   }
 
-  async restore(id: string, options: CallOptions = {}): Promise<boolean> {
-    this.#checkCall('restore', options, ['signal']);
-    const request = queueRequest('RESTORE', this.name, queryOf({ id: taskId(id) }), options.signal);
+  async requeue(id: string, options: RequeueOptions = {}): Promise<boolean> {
+    this.#checkCall('requeue', options, ['attemptId', 'signal']);
+    const attemptId = options.attemptId ?? (await this.#runningAttempt(id, options.signal));
+    if (attemptId === undefined) return false;
+    const query = queryOf({ id: taskId(id), attempt_id: attemptId });
+    const answer = await this.#change(queueRequest('REQUEUE', this.name, query, options.signal));
+    const { requeued } = jsonIn<{ readonly requeued: boolean }>(answer, 'requeued');
+    if (!requeued && answer.doubt !== undefined) throw answer.doubt;
+    return requeued;
+  }
+
+  async #runningAttempt(id: string, signal: AbortSignal | undefined): Promise<string | undefined> {
+    const task = await this.get(id, { signal });
+    if (task?.state !== 'running' || task.attemptId !== undefined) return task?.attemptId;
+    // A coordinator of 0.9.0 doesn't name the attempt, but it leaves listings to the newer nodes.
+    for await (const each of this.#list('TASKS', { state: 'running', signal }))
+      if (each.id === id) return each.attemptId;
+    return undefined;
+  }
+
+  async restore(id: string, options: RestoreOptions = {}): Promise<boolean> {
+    this.#checkCall('restore', options, ['ttl', 'exactTtl', 'signal']);
+    const ttl = askedTtl('ttl', optionalLifetime('ttl', options.ttl), wantsExact(options, this.#exactTtl));
+    const request = queueRequest('RESTORE', this.name, queryOf({ id: taskId(id), ttl }), options.signal);
     const answer = await this.#change(request);
     if (answer.status !== 200 && answer.doubt !== undefined) throw answer.doubt;
     return answer.status === 200;

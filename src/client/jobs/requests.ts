@@ -8,6 +8,7 @@ import { OPERATIONS } from '../session-format.js';
 import type { Slots } from '../slots.js';
 import type { TtlWarnings } from '../ttls.js';
 import type { Grace } from './grace.js';
+import type { WorkerName } from './worker-name.js';
 
 export type ListOperation = 'ADD_MANY' | 'DONE_MANY';
 
@@ -42,6 +43,7 @@ export interface QueueContext {
   readonly adds: Slots;
   readonly batches: Lists;
   readonly ttlWarnings: TtlWarnings;
+  readonly worker: WorkerName;
   /** Set within `work`. */
   readonly grace?: Grace;
   warn(message: string): void;
@@ -58,10 +60,12 @@ const ROUTES = {
   RETRY: ['POST', '/retry', true],
   RELEASE: ['POST', '/release', true],
   RESTORE: ['POST', '/restore'],
+  REQUEUE: ['POST', '/requeue'],
   POSTPONE: ['POST', '/postpone', true],
   CANCEL: ['POST', '/cancel'],
   CLEAR: ['POST', '/clear'],
   TASK: ['GET', '/task'],
+  TASKS: ['GET', '/tasks'],
   STATS: ['GET', ''],
   ASIDE: ['GET', '/set-aside'],
 } as const;

@@ -60,6 +60,8 @@ export interface TakeTerms {
   readonly signal: AbortSignal;
   /** `work` names its process in the lease id. It also reports errors instead of waiting them out. */
   readonly isForWork?: boolean;
+  /** The name of the agent that the task is for. */
+  readonly agent?: string | undefined;
 }
 
 /** Created lazily, because Workers allow no random numbers while a module loads. */
@@ -102,7 +104,7 @@ export class Take {
     if (this.#isInDone || this.#terms.signal.aborted) return {};
     this.#isInDone = true;
     this.#sendingTo(url);
-    return { next: this.#leaseId, lease: this.#terms.lease };
+    return { next: this.#leaseId, lease: this.#terms.lease, worker: this.#context.worker.current() };
   }
 
   readDone(answer: ClientAnswer): void {
@@ -155,16 +157,21 @@ export class Take {
   }
 
   async #ask(untilMs: number | undefined): Promise<TakenJson | null> {
-    const { queue, lease, signal } = this.#terms;
+    const [{ nodes, worker }, { queue, lease, signal, agent }] = [this.#context, this.#terms];
     const query = (url: string, waitMs: number): string => {
       this.#sendingTo(url);
-      return queryOf({ wait: `${waitMs}ms`, lease, lease_id: this.#leaseId });
+      return queryOf({ wait: `${waitMs}ms`, lease, lease_id: this.#leaseId, worker: worker.current(agent) });
     };
     const request = { ...queueRequest('TAKE', queue, query, signal), untilMs };
-    const answer = await this.#context.nodes.ask(request).catch((error: unknown) => {
-      this.#isInDoubt ||= error instanceof OutcomeUnknown;
-      throw error;
-    });
+    const ask = (mayRepeat: boolean): Promise<ClientAnswer> =>
+      nodes.ask(request).catch((error: unknown) => {
+        this.#isInDoubt ||= error instanceof OutcomeUnknown;
+        // If an earlier attempt is in doubt, the rejection is only the cause.
+        if (mayRepeat && worker.pauseIfRejected(error instanceof OutcomeUnknown ? error.cause : error))
+          return ask(false);
+        throw error;
+      });
+    const answer = await ask(true);
     const { task, more = false } = jsonIn<TakeJson>(answer, 'task');
     this.#hasMore = more;
     return task;

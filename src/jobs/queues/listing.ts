@@ -13,23 +13,25 @@ export interface PageQuery {
 
 /** Lists this node's copy of a queue. The time doesn't depend on the queue's length. */
 export function pageOf(keys: TaskKeys, index: QueueIndex | undefined, query: PageQuery, nowMs: number): Page {
-  const { queue, cursor, size = PAGE } = query;
-  const start = cursor === undefined ? undefined : startOf(cursor);
-  const states = query.state ? [query.state] : LISTED_STATES.slice(start?.section);
   const tasks: ListedTask[] = [];
   let bytes = 0;
-  for (const state of states) {
-    const section = LISTED_STATES.indexOf(state);
-    for (const place of index?.from(state, section === start?.section ? start : undefined) ?? []) {
-      const task = listed(keys, { queue, id: place.id }, state, nowMs);
-      if (task === undefined) continue;
-      bytes += task.data.byteLength + (task.message?.byteLength ?? 0);
-      if (tasks.length === size || (tasks.length > 0 && bytes > MAX_TASK_BYTES))
-        return { tasks, cursor: cursorOf(section, place) };
-      tasks.push(task);
-    }
+  for (const [state, place] of index ? placesOf(index, query) : []) {
+    const task = listed(keys, { queue: query.queue, id: place.id }, state, nowMs);
+    if (task === undefined) continue;
+    bytes += task.data.byteLength + (task.message?.byteLength ?? 0);
+    if (tasks.length === (query.size ?? PAGE) || (tasks.length > 0 && bytes > MAX_TASK_BYTES))
+      return { tasks, cursor: cursorOf(LISTED_STATES.indexOf(state), place) };
+    tasks.push(task);
   }
   return { tasks, cursor: undefined };
+}
+
+function* placesOf(index: QueueIndex, { state: wanted, cursor }: PageQuery): Iterable<readonly [ListedState, Place]> {
+  const start = cursor === undefined ? undefined : startOf(cursor);
+  for (const state of wanted ? [wanted] : LISTED_STATES.slice(start?.section)) {
+    const first = start && LISTED_STATES[start.section] === state ? start : undefined;
+    for (const place of index.from(state, first)) yield [state, place];
+  }
 }
 
 export type Page = Pick<OutcomeOf<'tasks'>, 'tasks' | 'cursor'>;

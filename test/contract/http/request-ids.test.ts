@@ -182,6 +182,7 @@ test.each(Object.entries(JOB_CALLS).filter(([, { isChange }]) => isChange))(
     await post(`${queue}/add?id=task`);
     await post(`${queue}/take?lease_id=${args.lease_id}`);
     if (name === 'restore') await post(`${queue}/retry?id=task&lease_id=${args.lease_id}&set_aside=true`);
+    if (name === 'requeue') args.attempt_id = json(await ask(ports[0], 'GET', `${queue}/task?id=task`)).task.attempt_id;
     await post(`${queue}/add`);
     const query = needs.filter((each) => each in args).map((each) => `${each}=${args[each]}`);
     const task = name === 'done_many' ? { id: args.id, lease_id: args.lease_id } : {};

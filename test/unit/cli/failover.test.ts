@@ -13,7 +13,7 @@ const STATUS = { status: 'healthy', node_id: 'b', network: 'private', enclave: '
 const CHANGES = ['nodes rm n -y', 'migrate start n m -y', 'migrate cancel m'];
 const FAILING_OVER = [
   ...['get k', 'wait k', 'exists k', 'put k v', 'rm k', 'ls', 'claim k -- true', 'increment k', 'work q -- true'],
-  ...['queue add q v', 'queue stats q', 'queue set-aside q', 'queue restore q t'],
+  ...['queue add q v', 'queue stats q', 'queue set-aside q', 'queue restore q t', 'queue tasks q', 'queue requeue q t'],
   ...['queue get q t', 'queue wait q t', 'queue cancel q t', 'queue clear q', 'queue ls'],
   ...['du', 'locks', 'ls --long', 'rm --prefix p -y', 'export', 'import'],
   ...['status', 'peers', 'watch', 'omega show --url a,b', 'join-token', 'next'],

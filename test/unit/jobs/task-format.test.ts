@@ -1,23 +1,28 @@
 import { expect, test } from 'vitest';
-import { RESERVED_PREFIX } from '../../../src/basics/reserved-keys.js';
-import { markOf } from '../../../src/jobs/queues/receipts.js';
-import { nameOfTask } from '../../../src/jobs/queues/task.js';
+import { decodeTask, encodeTask } from '../../../src/jobs/queues/task.js';
 
-function fnv1a(text: string): bigint {
-  let hash = 0xcbf29ce484222325n;
-  for (const byte of Buffer.from(text)) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);
-  return hash;
-}
+const decoded = (bytes: Uint8Array) => decodeTask({ bytes, createdMs: 0 });
+const stored = (options: string) =>
+  Buffer.from(
+    `${`task1 1799000000000 0 1 5 10 86400000 30000 ${'r'.repeat(36)} ${'l'.repeat(54)}   ${options}`.padEnd(216)}\nx`,
+  );
 
-test('a mark is the 64-bit FNV-1a hash that 0.9.0 computes', () => {
-  const ids = Array.from({ length: 1000 }, (_, at) => `${at} é𝄞`.repeat(at % 20));
-  expect(ids.map((id) => Buffer.from(markOf(id), 'base64url').readBigUInt64BE())).toEqual(ids.map(fnv1a));
-});
+test.each(['', '60 10 9000'])(
+  "a task of 0.9.0 with the options '%s' opens, and a name never makes it larger",
+  (options) => {
+    const task = decoded(stored(options));
+    expect(task).toMatchObject({ attempts: 1, workerName: '', resultSeconds: options ? 60 : 0 });
+    const sizeOf = (each: object) => encodeTask({ ...task, ...each }, 0, 86_400).bytes.length;
+    for (const workerName of ['host:1', ' à b ', 'x'.repeat(64)]) {
+      const { bytes } = encodeTask({ ...task, workerName }, 0, 86_400);
+      expect(decoded(bytes)).toEqual({ ...task, workerName, limitMs: expect.any(Number) });
+      expect(bytes.length).toBe(sizeOf({}));
+    }
+  },
+);
 
-test("a task's id may contain slashes", () => {
-  expect(nameOfTask(`${RESERVED_PREFIX}jobs/a/b`)).toEqual({ queue: 'jobs', id: 'a/b' });
-});
-
-test.each(['jobs', 'jobs/', '/a', 'jobs!mark', '!line/a', 'jobs/a\n'])('the reserved key %j names no task', (rest) => {
-  expect(nameOfTask(RESERVED_PREFIX + rest)).toBeUndefined();
+test('a name is cut between characters if the padding is short', () => {
+  const task = { ...decoded(stored('')), requestId: 'r'.repeat(64), leaseId: 'l'.repeat(64) };
+  const { bytes } = encodeTask({ ...task, workerName: '€'.repeat(21) }, 0, 86_400);
+  expect([bytes.length, decoded(bytes).workerName]).toEqual([218, expect.stringMatching(/^€+…$/)]);
 });

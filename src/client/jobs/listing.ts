@@ -1,0 +1,50 @@
+import { BadUsage } from '../errors.js';
+import { jsonIn } from '../json-answers.js';
+import { queryOf } from '../query.js';
+import type { ListedTask, ListTasksOptions } from '../types.js';
+import { contentOf, type ErrorJson, errorOf, type ProgressJson, progressOf, type TaskJson } from './content.js';
+import { type QueueContext, queueRequest } from './requests.js';
+
+const STATES = { running: 'running', waiting: 'waiting', delayed: 'delayed', setAside: 'set_aside' } as const;
+
+interface ListedJson extends TaskJson, ErrorJson, ProgressJson {
+  /** The listing of set-aside tasks has no state. */
+  readonly state?: (typeof STATES)[keyof typeof STATES];
+  readonly age: number;
+  readonly expires_in: number;
+}
+
+export interface PageOptions extends ListTasksOptions {
+  readonly cursor?: string | undefined;
+  readonly size?: number | undefined;
+}
+
+export interface TaskPage {
+  readonly tasks: readonly ListedTask[];
+  readonly cursor: string | undefined;
+}
+
+/** @param call nodes of 0.9.0 know only `ASIDE`, which takes no state */
+export async function pageOfTasks(
+  { nodes, cipher }: QueueContext,
+  queue: string,
+  call: 'TASKS' | 'ASIDE',
+  { state, cursor, size, signal }: PageOptions,
+): Promise<TaskPage> {
+  if (state !== undefined && !Object.hasOwn(STATES, state))
+    throw new BadUsage(`option 'state' must be one of ${Object.keys(STATES).join(', ')}`);
+  const query = queryOf({ state: state && STATES[state], cursor, page_size: size });
+  const answer = await nodes.ask(queueRequest(call, queue, query, signal));
+  const page = jsonIn<{ readonly tasks: readonly ListedJson[]; readonly next_cursor?: string }>(answer, 'tasks');
+  const tasks = page.tasks.map(
+    async ({ state: given = 'set_aside', ...task }): Promise<ListedTask> => ({
+      ...(await contentOf(cipher, queue, task)),
+      state: given === 'set_aside' ? 'setAside' : given,
+      error: await errorOf(cipher, queue, task),
+      age: task.age,
+      expiresIn: task.expires_in,
+      ...progressOf(task),
+    }),
+  );
+  return { tasks: await Promise.all(tasks), cursor: page.next_cursor };
+}
