@@ -186,6 +186,9 @@ async function callsEverything(client: Repram, prefix: string): Promise<void> {
 
   const queue = client.queue(prefix.replaceAll('/', ':'));
   const { id } = await queue.add('task', { maxAttempts: 1 });
+  await queue.take();
+  expect(await queue.listTasks()).toMatchObject([{ id, state: 'running' }]);
+  expect(await queue.requeue(id)).toBe(true);
   await (await queue.take())?.retry();
   expect(await queue.listSetAside()).toMatchObject([{ id }]);
   expect(await queue.restore(id)).toBe(true);

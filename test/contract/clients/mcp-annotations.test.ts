@@ -14,6 +14,7 @@ test('only the tools that can overwrite or delete a value or task count as destr
   expect(namesOf(({ readOnlyHint, destructiveHint = true }) => !readOnlyHint && destructiveHint)).toEqual([
     'repram_store',
     'repram_delete',
+    'repram_requeue_task',
     'repram_cancel_task',
     'repram_clear_queue',
   ]);

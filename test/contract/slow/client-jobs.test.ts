@@ -98,7 +98,9 @@ describe.each([
     for (const id of 'abc') await jobs.add('x', { id });
     expect(await jobs.wait('a', { for: '10ms' })).toBeUndefined();
     await (await jobs.take())?.postpone({ delay: 60 });
-    expect(await jobs.get('a')).toEqual({ id: 'a', state: 'delayed', attempts: 0 });
+    const { value, ...status } = await jobs.get('a');
+    const [age, dueIn] = [expect.any(Number), expect.closeTo(60, -1)];
+    expect([value.text(), status]).toEqual(['x', { id: 'a', state: 'delayed', attempts: 0, age, dueIn }]);
     expect(await (await jobs.take())?.done(new Map())).toBe(true);
     const task = await jobs.take();
     expect(await repram.queues({ prefix: jobs.name })).toMatchObject([{ name: jobs.name, delayed: 1, running: 1 }]);

@@ -194,6 +194,7 @@ test.each(Object.entries(TOOLS))('the MCP tool %s is counted through its calls',
     queue: 'q',
     id: 'a',
     lease_id: 'x'.repeat(16),
+    attempt_id: 'x'.repeat(11),
     lock_id: waiterOf(undefined).id,
     timeout_seconds: 0,
   };
