@@ -192,7 +192,7 @@ export function unsendableKey(url: string): Refused {
 /** Builds the error for a call on a counter or a queue that a node answered with 404. */
 export function unknownCall(url: string): Refused {
   const help = pathHelp(url, 404) || ' (upstream nodes serve only plain values)';
-  return new Refused(`${url} has no counters or queues${help}`, 501, 'unknown_call');
+  return new Refused(`${url} has no counters or queues${help}, or is too old for this call`, 501, 'unknown_call');
 }
 
 /** The versions of our releases before 0.9.0. Upstream nodes send 1.0.0 or more. */

@@ -185,7 +185,7 @@ const OUTCOMES = {
   ok: { isSetAside: isFlag, state: optional(oneOf(...STATES)) },
   /**
    * `mark` tells tasks with the same id apart, and `data` is the result. Unless it changes, a task expires in `leftMs`.
-   * `value` is the task's own data. A wait doesn't get it, and 0.9.0 doesn't send it.
+   * `taskData` is the task itself. A wait doesn't get it, and 0.9.0 doesn't send it.
    */
   task: {
     ...ATTEMPTS,
@@ -194,7 +194,7 @@ const OUTCOMES = {
     data: optional(isData),
     leftMs: optional(isNatural),
     ageMs: optional(isNatural),
-    value: optional(isData),
+    taskData: optional(isData),
     ...PROGRESS,
   },
   cleared: { count: isNatural, cursor: optional(isCursor) },

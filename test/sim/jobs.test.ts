@@ -1,4 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
+import { MAX_TASK_BYTES } from '../../src/jobs/calls.js';
 import { HEAD_BYTES, keyOfTask, OUTCOME_S } from '../../src/jobs/queues/task.js';
 import { QueueIndex } from '../../src/jobs/queues/task-index.js';
 import { adding, cluster, counting, newId, queue, taking, taskIn, times } from './world/job-cluster.js';
@@ -47,6 +48,20 @@ test('a listing includes suspects in their place, and continues on the next coor
   ]);
   world.kill(voters[0]);
   expect((await run({ kind: 'tasks', queue, cursor }, voters[2])).tasks).toMatchObject([{ id: 'd50000' }]);
+});
+
+test('every member and an attached node read, list and requeue the largest task', async () => {
+  const { site, nodes, run } = await cluster(3);
+  const child = site.start('child', 4, { seeds: [1], config: { inbound: 'false' } });
+  await site.run(3);
+  await run(adding('a', { data: Buffer.alloc(MAX_TASK_BYTES, 255) }));
+  for (const node of [...nodes, child]) {
+    await run({ ...taking(), worker: node.id }, node);
+    const { taskData, worker, attemptId } = await run({ kind: 'get', queue, id: 'a' }, node);
+    expect([taskData.length, worker]).toEqual([MAX_TASK_BYTES, node.id]);
+    expect((await run({ kind: 'tasks', queue }, node)).tasks).toMatchObject([{ attempts: 1, attemptId }]);
+    expect((await run({ kind: 'requeue', queue, id: 'a', attemptId, ttlSeconds: 60 }, node)).kind).toBe('ok');
+  }
 });
 
 describe.each([3, 5])('the order of tasks on %i nodes', (size) => {

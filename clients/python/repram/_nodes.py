@@ -365,7 +365,8 @@ class Nodes:
         if answer.is_from_node and call.is_expected(answer):
             return answer
         if call.feature and answer.is_from_node and answer.status == 404:
-            message = f"{url} has no {call.feature} (upstream nodes serve only plain values)"
+            why = "(upstream nodes serve only plain values), or is too old for this call"
+            message = f"{url} has no {call.feature} {why}"
             raise with_code(Refused(message, 404), "unknown_call")
         raise refusal(url, answer)
 

@@ -133,7 +133,11 @@ function stateJson(state: OutcomeOf<'task'>['state']): TaskStatusJson['state'] {
 export function statusJson(id: string, task: OutcomeOf<'task'>): TaskStatusJson {
   const json = task.data?.byteLength ? valueJson(task.data) : undefined;
   const result = json && ('value' in json ? { result: json.value } : { result_base64: json.value_base64 });
-  const details = task.value && { age: secondsOf(task.ageMs ?? 0), ...progressJson(task), ...valueJson(task.value) };
+  const details = task.taskData && {
+    age: secondsOf(task.ageMs ?? 0),
+    ...progressJson(task),
+    ...valueJson(task.taskData),
+  };
   return { id, state: stateJson(task.state), attempts: task.attempts, ...errorJson(task), ...details, ...result };
 }
 
