@@ -58,9 +58,11 @@ export class ClusterOverview {
     const view = viewFor(scope, core, this.#survey);
     const { members, candidates, facts, assessment } = view;
     const { loss, rejected, expiring } = valuesOf(WARNINGS, { core, view });
+    const dead = this.#deadForParent();
     const others = [
       ...members.map((member) => this.#memberNode(member)),
-      ...candidates.map((candidate) => this.#candidateNode(candidate)),
+      ...candidates.filter(({ id }) => !dead.some((node) => node.id === id)).map((one) => this.#candidateNode(one)),
+      ...dead,
     ];
     return {
       node_id: self.id,
@@ -152,6 +154,14 @@ export class ClusterOverview {
       ...ownWord(answer),
       ...(isLive(member) && vitalsOf(answer, this.#survey.isSilent(id), cluster.latency.roundTripMs(member))),
     };
+  }
+
+  /** A transient learns of dead members only from its parent's report. */
+  #deadForParent(): readonly OverviewNode[] {
+    const { parent } = this.#parts.core.tree.transient.status;
+    const { dead = [] } = (parent && this.#survey.answerOf(parent.id)) ?? {};
+    const rest = { state: 'dead', failed_probes: 0, self: false } as const;
+    return dead.map(({ id, address, httpPort, enclave }) => ({ id, address, http_port: httpPort, enclave, ...rest }));
   }
 
   /** A transient sends no probes, so it shows a possible parent as alive unless that fails to answer its `Survey`. */
