@@ -17,6 +17,13 @@ export function html(tag: string, className = '', ...children: readonly (Node | 
   return element;
 }
 
+export function button(text: string, onClick: () => void): HTMLButtonElement {
+  const element = html('button', '', text) as HTMLButtonElement;
+  element.type = 'button';
+  element.addEventListener('click', onClick);
+  return element;
+}
+
 export function svg<K extends keyof SVGElementTagNameMap>(
   tag: K,
   attributes: Attributes = {},

@@ -50,6 +50,7 @@ export function findingsOf(overview: Overview, cluster: DisplayedCluster, recent
     { ...headline(overview.assessment, others), ...(state && { notice: state }) },
     // If the cluster is healthy, the missing nodes are volunteers.
     ...(isHealthy ? [] : deadFindings(cluster)),
+    ...deadMembers(overview, cluster),
     ...margin(overview),
     ...attached(cluster),
     ...(isHealthy ? [] : suspectFindings(cluster)),
@@ -166,6 +167,14 @@ function deadFindings({ substrates }: DisplayedCluster): readonly HealthFinding[
   // The headline already names the dead nodes, so only the time is news.
   if (first === undefined || dead.length > 1 || silentMs === undefined) return [];
   return [{ tone: 'warn', text: `${first.id} has not responded`, time: ` for ${duration(silentMs)}.` }];
+}
+
+/** An attached node's assessment covers only its own link, so it names no dead member. */
+function deadMembers({ role }: Overview, { substrates }: DisplayedCluster): readonly HealthFinding[] {
+  const dead = substrates.filter(({ state }) => state === 'dead');
+  if (role !== 'transient' || dead.length === 0) return [];
+  const text = `${idsOf(dead)} ${dead.length === 1 ? 'is' : 'are'} down. A member's page says what to do.`;
+  return [{ tone: 'warn', text }];
 }
 
 function suspectFindings({ substrates }: DisplayedCluster): readonly HealthFinding[] {

@@ -35,6 +35,10 @@ export function duration(ms: number): string {
   return durationText(1000 * Math.max(0, Math.round(ms / 1000)));
 }
 
+export function timeOfDay(ms: number): string {
+  return new Date(ms).toLocaleTimeString('en-GB');
+}
+
 function unbroken(text: string): string {
   return text.replaceAll(' ', '\u00a0');
 }
@@ -73,7 +77,7 @@ export function stateText({
     case 'suspect':
       return failed === 0 ? 'not responding' : `suspect, ${failed} failed ${failed === 1 ? 'probe' : 'probes'}`;
     case 'dead':
-      return `dead, silent for ${duration(silentMs ?? sinceMs)}`;
+      return silentMs || sinceMs ? `dead, silent for ${duration(silentMs ?? sinceMs)}` : 'dead';
     case 'left':
       return `left ${duration(sinceMs)} ago`;
     case 'removed':

@@ -26,8 +26,8 @@ export interface OverviewListener {
 }
 
 /**
- * Polls the node's overview and follows its event stream while the tab is visible, and passes both to the listener. It
- * keeps polling after errors, so the page recovers when the node comes back.
+ * Polls the node's overview, follows its event stream, and passes both to the listener. It keeps polling after errors,
+ * so the page recovers when the node comes back.
  */
 export class Live {
   readonly #listener: OverviewListener;
@@ -43,22 +43,21 @@ export class Live {
 
   start(): void {
     document.addEventListener('visibilitychange', () => this.#seenOrNot());
-    this.#seenOrNot();
+    this.askIn(0);
   }
 
   /** Schedules a poll in `ms`, unless one is already due sooner. */
   askIn(ms: number): void {
     const dueMs = performance.now() + ms;
-    if (document.hidden || this.#isAsking || (this.#timer !== undefined && this.#dueMs <= dueMs)) return;
+    if (this.#isAsking || (this.#timer !== undefined && this.#dueMs <= dueMs)) return;
     clearTimeout(this.#timer);
     this.#dueMs = dueMs;
     this.#timer = window.setTimeout(() => void this.#ask(), ms);
   }
 
+  /** A hidden tab polls for its title, but closes its stream: browsers allow only six connections to a node. */
   #seenOrNot(): void {
     if (!document.hidden) return this.askIn(0);
-    clearTimeout(this.#timer);
-    this.#timer = undefined;
     this.#events?.abort();
     this.#events = undefined;
   }

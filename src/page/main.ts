@@ -1,16 +1,17 @@
 import type { Overview } from '../api/status/overview-json.js';
 import { commandLine } from '../basics/notice.js';
-import { urlOf, useToken } from './call.js';
+import { forgetToken, hasToken, urlOf, useToken } from './call.js';
 import { clusterOf, type DisplayedCluster } from './cluster.js';
 import { byId, html, Keyed, set, setText } from './dom.js';
 import { Rates, UsagePanel } from './figures.js';
-import { findingsOf, type HealthFinding } from './findings.js';
-import { duration, factsText } from './format.js';
+import { findingsOf, type HealthFinding, type Topic } from './findings.js';
+import { duration, factsText, timeOfDay } from './format.js';
 import { Happenings } from './happenings.js';
-import { KeyForm } from './keys.js';
+import { KeysView } from './keys.js';
 import { Live } from './live.js';
 import { ShortNames } from './names.js';
 import { Picture } from './picture.js';
+import { refreshAll } from './poll.js';
 import { QueueTable } from './queues.js';
 import { NodeTable } from './table.js';
 
@@ -26,8 +27,11 @@ const tokenForm = byId('token-form');
 const findings = new Keyed(byId('findings'), newFinding);
 let latest: { readonly overview: Overview; readonly cluster: DisplayedCluster; readonly names: ShortNames } | undefined;
 let answeredMs = Date.now();
+let openAdvice: HTMLElement | undefined;
 
 function lock(text: string, asksForToken: boolean): void {
+  // A reload leaves none of the data behind.
+  if (latest !== undefined) location.reload();
   document.body.className = 'locked';
   setText(byId('pulse'), 'locked');
   tokenForm.hidden = !asksForToken;
@@ -50,11 +54,34 @@ function drawFinding(item: HTMLElement, { tone, text, time = '', advice, notice 
   const link = item.querySelector('a') as HTMLAnchorElement;
   link.hidden = advice === undefined;
   set(link, { href: `#${advice}` });
+  link.onclick = (event) => {
+    event.preventDefault();
+    showAdvice(advice);
+  };
+}
+
+function showAdvice(topic?: Topic): void {
+  openAdvice?.classList.remove('open');
+  openAdvice = topic && byId(topic);
+  openAdvice?.classList.add('open');
+  openAdvice?.scrollIntoView({ block: 'nearest' });
+}
+
+/** Shows the view that the URL names, or the cluster. */
+function showView(): void {
+  const links = [...document.querySelectorAll<HTMLAnchorElement>('nav a')];
+  const current = links.find(({ hash }) => hash === location.hash) ?? links[0];
+  for (const link of links) {
+    set(link, { 'aria-current': String(link === current) });
+    byId(`${link.hash.slice(2)}-view`).hidden = link !== current;
+  }
+  refreshAll();
 }
 
 /** The first finding is the headline. The screen reader text changes only when the findings do. */
 function say(all: readonly HealthFinding[]): void {
   findings.show(all, ({ text, notice }) => notice?.code ?? text, drawFinding);
+  if (!all.some(({ advice }) => advice === openAdvice?.id)) showAdvice();
   const spoken = all.map(({ text }) => text).join(' ');
   setText(byId('spoken'), spoken);
   const [first] = all;
@@ -102,6 +129,7 @@ const live = new Live({
     draw(overview);
     // Poll again soon: the first request makes the node fetch its peers' children, which takes a moment.
     if (isFirst) live.askIn(300);
+    if (isFirst) refreshAll();
   },
   onLocked(status) {
     const text =
@@ -112,7 +140,7 @@ const live = new Live({
   onNotAllowed: (why) => lock(`${why}.`, false),
   onSilence(why) {
     document.body.className = 'silent';
-    const at = new Date(answeredMs).toLocaleTimeString('en-GB');
+    const at = timeOfDay(answeredMs);
     setText(byId('pulse'), latest === undefined ? 'no response' : `no response since ${at}`);
     const who = latest?.overview.node_id ?? 'The node';
     const text = latest === undefined ? `${who} is not responding.` : `${who} has not responded since ${at}.`;
@@ -135,9 +163,26 @@ new ResizeObserver(() => {
 tokenForm.addEventListener('submit', (event) => {
   event.preventDefault();
   const field = byId<HTMLInputElement>('token');
-  useToken(field.value);
+  useToken(field.value.trim());
   field.value = '';
+  byId('forget').hidden = false;
   live.askIn(0);
 });
-new KeyForm();
+byId('forget').hidden = !hasToken();
+byId('forget').addEventListener('click', forgetToken);
+byId('close-advice').addEventListener('click', () => showAdvice());
+// The second click of a double click would repeat the action, or hit a button that has moved under the pointer.
+addEventListener(
+  'click',
+  (event) => {
+    if (event.detail !== 2 || !(event.target instanceof HTMLButtonElement)) return;
+    event.preventDefault();
+    event.stopPropagation();
+  },
+  { capture: true },
+);
+addEventListener('hashchange', showView);
+document.addEventListener('visibilitychange', refreshAll);
+new KeysView();
+showView();
 live.start();

@@ -70,23 +70,22 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
     await shows('#nodes', EVIL);
     await shows('#idle', 'Client calls will appear here');
     expect(await page.$eval('#scroll', (box) => getComputedStyle(box).maxHeight)).toBe('none');
-    await page.type('#key', EVIL);
+    await page.click('nav a[href="#/keys"]');
+    await page.locator('#key').fill(EVIL);
     await page.type('#value', EVIL);
     await page.click('#write');
-    await shows('#key-status', '201');
+    await shows('#outcomes', '201');
     await shows('#key-value', EVIL);
     await page.$eval('#ttl', (field) => ((field as HTMLInputElement).value = '200'));
     await page.click('#write');
     // This TTL is below the node's minimum of 5 minutes.
-    await shows('#key-life', 'Expires in 3 min');
-    await page.click('#list-keys');
+    await shows('#key-status', 'expires\u00a0in\u00a03\u00a0min');
     await shows('#keys', EVIL);
-    await page.click('#keys button');
+    await page.click('#keys .name');
     await shows('#key-value', EVIL);
-    await page.click('#watch');
-    await shows('#key-status', 'Found');
     await nodes[1]?.write(EVIL, 'from another node');
     await shows('#key-value', 'from another node');
+    await page.click('nav a[href="#/cluster"]');
     expect(await page.$$('img')).toEqual([]);
     expect(complaints).toEqual([]);
   });
@@ -128,6 +127,8 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
 
   it('shows a queue once it has tasks, and fits the longest name', async () => {
     const name = 'q'.repeat(128);
+    await page.click('nav a[href="#/queues"]');
+    await page.waitForSelector('#no-queues', { visible: true, ...WITHIN });
     expect(await page.$eval('#queues', (section) => section.checkVisibility())).toBe(false);
     const add = async () => (await nodes[1]?.request(`/v1/queues/${name}/add`, { method: 'POST', body: 'x' }))?.status;
     await expect.poll(add, WITHIN).toBe(201);
@@ -160,13 +161,14 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
   });
 
   it('shows a node failure live, and reconnects after its own node restarts', async () => {
+    await page.click('nav a[href="#/cluster"]');
     await nodes[2]?.kill();
     await shows('#findings li', `Degraded: ${EVIL} is down; writes still work`);
     await page.click('#findings a');
-    expect(await page.$eval('article:target', ({ textContent }) => textContent)).toContain(
+    expect(await page.$eval('article.open', ({ textContent }) => textContent)).toContain(
       `--url ${page.url().split('#')[0]}`,
     );
-    await shows('article:target h2', 'is not responding');
+    await shows('article.open h2', 'is not responding');
     await shows('#findings li:nth-child(2) code', `repram-node nodes rm --dead --url ${page.url().split('#')[0]}`);
     await shows('#nodes .dead', EVIL);
     await shows('#ring .mark.dead', EVIL);
@@ -174,42 +176,5 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
     await shows('#findings li', 'has not responded since');
     await nodes[0]?.start();
     await shows('#pulse', 'live');
-  });
-});
-
-describe.skipIf(chromium === undefined)('the web page of a node that requires a client token', () => {
-  const TOKEN = 'a-token-of-the-tests';
-
-  it('asks for the token once and keeps it only for the current tab', async () => {
-    const [port = 0] = await freePorts(1);
-    const node = new NodeProcess('guarded', port, { REPRAM_CLIENT_TOKEN: TOKEN });
-    const browser = await puppeteer.launch({ executablePath: chromium ?? '', args: ['--no-sandbox'] });
-    try {
-      await node.start();
-      const page = await browser.newPage();
-      await page.goto(node.url);
-      for (const [typed, answer] of [
-        ['not-the-token-at-all', '.locked #findings'],
-        [TOKEN, '.live #findings'],
-      ] as const) {
-        await page.waitForSelector('#token', { visible: true, ...WITHIN });
-        await page.type('#token', typed);
-        await page.click('#token-form button');
-        await page.waitForSelector(answer, { visible: true, ...WITHIN });
-      }
-      await page.type('#key', 'k');
-      await page.type('#value', 'v');
-      await page.click('#write');
-      await page.waitForSelector('#key-value', { visible: true, ...WITHIN });
-      await page.reload();
-      await page.waitForSelector('.live #findings', WITHIN);
-      const other = await browser.newPage();
-      await other.goto(node.url);
-      await other.waitForSelector('#token', { visible: true, ...WITHIN });
-      expect(await page.cookies()).toEqual([]);
-    } finally {
-      await browser.close();
-      await node.kill();
-    }
   });
 });

@@ -7,9 +7,9 @@ import { chartOf, idleText, Rates } from '../../src/page/figures.js';
 import { findingsOf } from '../../src/page/findings.js';
 import { stateText } from '../../src/page/format.js';
 import { textOf } from '../../src/page/happenings.js';
-import { shownValue } from '../../src/page/keys.js';
 import { CHARACTER, isLeft, LABEL_GAP, layoutOf, namedIn, namedTransientsIn } from '../../src/page/layout.js';
 import { labelsFor, ShortNames } from '../../src/page/names.js';
+import { shownValue } from '../../src/page/value.js';
 
 const CALM = { pending: 0, refused: 0 };
 

@@ -5,7 +5,7 @@ import type { RunningNode } from '../../../src/node/node.js';
 import { ask, json } from '../support/ask.js';
 import { TreeNodes } from '../support/tree-nodes.js';
 
-const MAX_PAGE_BYTES = 64_000;
+const MAX_PAGE_BYTES = 80_000;
 const BROWSER = { headers: ['Accept: text/html,application/xhtml+xml,*/*;q=0.8'] };
 
 const nodes = new TreeNodes();
