@@ -1,5 +1,5 @@
 import { type Action, actionButtons } from './actions.js';
-import { button, html, Keyed, setText } from './dom.js';
+import { button, html, Keyed, set, setText } from './dom.js';
 import { factsText } from './format.js';
 import { Poll } from './poll.js';
 
@@ -9,9 +9,12 @@ export interface Row {
   readonly name: string;
   readonly facts: readonly string[];
   readonly text?: string;
+  /** Replaces `text` while the row is expanded. */
+  readonly details?: string;
   readonly error?: string;
   readonly actions: readonly Action[];
-  open(): void;
+  /** Called for a click on the name. By default, the click expands the row. */
+  open?(): void;
 }
 
 export interface ListPage {
@@ -65,7 +68,7 @@ export class LiveList {
       (item, row) => this.#drawRow.get(item)?.(row),
     );
     this.#nextCursor = page?.next;
-    const empty = isFirst && page?.next === undefined ? page?.empty : 'This page is empty.';
+    const empty = isFirst && page?.next === undefined ? page?.empty : 'Nothing was found on this page of the list.';
     setText(this.#empty, page?.rows.length === 0 ? (empty ?? '') : '');
     this.#previous.disabled = isFirst;
     this.#next.disabled = this.#nextCursor === undefined;
@@ -77,14 +80,21 @@ export class LiveList {
     const [text, error] = [html('pre'), html('pre', 'error')];
     const item = html('li', '', name, facts, buttons, text, error);
     const showActions = actionButtons(buttons);
-    this.#drawRow.set(item, (row) => {
+    const draw = (row: Row): void => {
+      const isExpanded = item.classList.contains('expanded');
+      const toggle = () => {
+        item.classList.toggle('expanded');
+        draw(row);
+      };
       setText(name, row.name);
       setText(facts, factsText(row.facts));
-      setText(text, row.text ?? '');
+      setText(text, (isExpanded ? row.details : row.text) ?? '');
       setText(error, row.error ?? '');
       showActions(row.actions);
-      name.onclick = row.open;
-    });
+      if (!row.open) set(name, { 'aria-expanded': String(isExpanded) });
+      name.onclick = row.open ?? toggle;
+    };
+    this.#drawRow.set(item, draw);
     return item;
   }
 }

@@ -9,6 +9,7 @@ import { duration, factsText, timeOfDay } from './format.js';
 import { Happenings } from './happenings.js';
 import { KeysView } from './keys.js';
 import { Live } from './live.js';
+import { startLocksView } from './locks.js';
 import { ShortNames } from './names.js';
 import { Picture } from './picture.js';
 import { refreshAll } from './poll.js';
@@ -184,5 +185,6 @@ addEventListener(
 addEventListener('hashchange', showView);
 document.addEventListener('visibilitychange', refreshAll);
 new KeysView();
+startLocksView();
 showView();
 live.start();

@@ -41,7 +41,8 @@ export class Poll<T> {
   refresh(): void {
     this.#request?.abort();
     clearTimeout(this.#timer);
-    if (document.hidden || this.#content.closest('[hidden], .locked')) return this.#outdate('Loading…');
+    const isShown = !document.hidden && this.#content.isConnected && !this.#content.closest('[hidden], .locked');
+    if (!isShown) return this.#outdate('Loading…');
     this.#request = new AbortController();
     void this.#run(this.#request.signal);
   }

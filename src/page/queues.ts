@@ -10,10 +10,12 @@ const PANEL = '';
 /** Shows each queue's tasks by state, and a panel below the open queue. Hidden while there is no queue to show. */
 export class QueueTable {
   readonly #panelRow = byId('queue-panel');
+  /** Finds its elements before `#rows` takes them out of the document. */
+  readonly #panel = new QueuePanel();
   readonly #rows = new Keyed(byId('queue-rows'), (name) => (name === PANEL ? this.#panelRow : this.#newRow(name)));
   readonly #refresh: () => void;
   #overview: Partial<Overview> = {};
-  #panel: QueuePanel | undefined;
+  #open: string | undefined;
 
   constructor(refresh: () => void) {
     this.#refresh = refresh;
@@ -21,17 +23,17 @@ export class QueueTable {
 
   /** The query that adds the open queue to the overview. */
   get query(): string {
-    return this.#panel ? `?queue=${this.#panel.name}` : '';
+    return this.#open ? `?queue=${this.#open}` : '';
   }
 
   close(): void {
-    this.#panel = undefined;
+    this.#open = undefined;
   }
 
   show(overview: Overview): void {
     this.#overview = overview;
-    const stats = this.#draw(this.#panel?.name);
-    if (stats) this.#panel?.show(overview.queue, stats);
+    const stats = this.#draw(this.#open);
+    if (stats) this.#panel.show(overview.queue, stats);
   }
 
   /** Returns the open queue's counts. That queue stays in the table after its last task has ended. */
@@ -50,9 +52,12 @@ export class QueueTable {
   }
 
   #toggle(name: string): void {
-    const open = this.#panel?.name === name ? undefined : name;
-    this.#draw(open);
-    this.#panel = open ? new QueuePanel(open, this.#refresh) : undefined;
+    this.#open = this.#open === name ? undefined : name;
+    const stats = this.#draw(this.#open);
+    if (stats) {
+      this.#panel.open(name);
+      this.#panel.show(undefined, stats);
+    }
     this.#refresh();
   }
 

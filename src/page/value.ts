@@ -26,6 +26,12 @@ export function shownValue(value: Uint8Array): ShownValue {
   return { kind: `text, ${size}`, text: text.slice(0, most) };
 }
 
+/** The bytes of a value in JSON. The node uses base64 unless the value is plain text. */
+export function bytesIn(text: string | undefined, base64 = ''): Uint8Array {
+  if (text !== undefined) return new TextEncoder().encode(text);
+  return Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
+}
+
 function textIn(value: Uint8Array): string | undefined {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(value);

@@ -1,0 +1,75 @@
+import { ask, askJson, keyPath, pathOf, Refusal } from './call.js';
+import { byId } from './dom.js';
+import { duration } from './format.js';
+import { LiveList, PAGE_ROWS, type Row } from './list.js';
+import { bytesIn, shownValue } from './value.js';
+
+interface StoredLock {
+  readonly key: string;
+  readonly etag: string;
+  readonly lock?: true;
+  /** Both are absent if the value is too large for a listing. */
+  readonly value?: string;
+  readonly value_base64?: string;
+}
+
+interface LockJson extends StoredLock {
+  readonly remaining_ttl: number;
+  readonly holder?: string;
+  readonly claim_value?: string;
+  readonly held_since?: string;
+  readonly waiting: boolean;
+  readonly encrypted: boolean;
+}
+
+/** A release fails, and is retried, if the holder renews the lock between our read and our delete. */
+const RELEASE_TRIES = 3;
+
+export function startLocksView(): void {
+  const field = byId<HTMLInputElement>('lock-prefix');
+  const list = new LiveList(byId('locks'), async (cursor, signal) => {
+    const prefix = field.value;
+    const path = pathOf('v1/locks', { prefix, cursor, current: 'true', limit: PAGE_ROWS });
+    const { locks, next_cursor: next } = await askJson<{ locks: LockJson[]; next_cursor?: string }>(path, { signal });
+    const empty = prefix === '' ? 'No locks are held.' : 'No locks start with this prefix.';
+    return { rows: locks.map(lockRow), next, empty };
+  });
+  field.addEventListener('input', () => list.restart());
+}
+
+function lockRow(lock: LockJson): Row {
+  const { key, holder, held_since: since, claim_value: text = '', encrypted } = lock;
+  const facts = [
+    holder === undefined ? `holder ${encrypted ? 'encrypted' : 'unnamed'}` : `held by ${holder}`,
+    ...(since === undefined ? [] : [`since ${new Date(since).toLocaleString('en-GB')}`]),
+    `${duration(1000 * lock.remaining_ttl)} left unless renewed`,
+    ...(lock.waiting ? ['others are waiting'] : []),
+  ];
+  const isListed = (lock.value ?? lock.value_base64) !== undefined;
+  const details = isListed ? shownValue(bytesIn(lock.value, lock.value_base64)).text : '(too large to list)';
+  const warning = `If ${holder ?? 'its holder'} is still running, it keeps working until it notices, alongside the next holder.`;
+  const run = (signal: AbortSignal) => release(lock, signal);
+  return { name: key, facts, text, details, actions: [{ verb: 'Release', subject: `lock "${key}"`, warning, run }] };
+}
+
+/** Never releases the lock of a later holder, which may have taken it while the user was reading the question. */
+async function release(seen: LockJson, signal: AbortSignal): Promise<string> {
+  const { key } = seen;
+  for (let tries = 0; tries < RELEASE_TRIES; tries++) {
+    const read = { method: 'POST', body: JSON.stringify({ keys: [key] }), signal };
+    const [now] = (await askJson<{ keys: StoredLock[] }>('v1/read?current=true', read)).keys;
+    if (!now?.lock) return 'Nothing changed: the lock was already free.';
+    if (!isSameClaim(seen, now)) {
+      if (seen.value !== undefined) return 'Nothing changed: the lock has another holder now.';
+      throw new Refusal('The lock was renewed or has another holder. To break it anyway, use repram-node rm --force.');
+    }
+    const { ok } = await ask(keyPath(key), { method: 'DELETE', headers: { 'If-Match': now.etag }, signal }, 404, 412);
+    if (ok) return 'Released.';
+  }
+  throw new Refusal('The lock keeps changing. Try again.');
+}
+
+/** A renewal stores the same text, which has a random id of the holder. Its encrypted form differs each time. */
+function isSameClaim(seen: StoredLock, now: StoredLock): boolean {
+  return seen.etag === now.etag || (seen.value !== undefined && seen.value === now.value);
+}
