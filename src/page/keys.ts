@@ -45,7 +45,7 @@ export class KeysView {
     this.#prefix.addEventListener('input', () => list.restart());
     form.addEventListener('submit', async (event) => {
       event.preventDefault();
-      this.open(this.#key.value);
+      this.#open(this.#key.value);
       if (event.submitter !== write) return;
       write.disabled = true;
       await perform(this.#write(this.#key.value));
@@ -58,7 +58,8 @@ export class KeysView {
     });
   }
 
-  open(key: string): void {
+  #open(key: string): void {
+    this.#key.value = key;
     this.#openKey = key;
     setText(byId('key-name'), key);
     byId('opened').hidden = false;
@@ -74,7 +75,7 @@ export class KeysView {
       name: found.key,
       facts: factsOf(found, bytes(found.size)),
       actions: this.#actionsOn(found),
-      open: () => this.open(found.key),
+      open: () => this.#open(found.key),
     }));
     return { rows, next, empty: prefix === '' ? 'There are no keys.' : 'No keys start with this prefix.' };
   }

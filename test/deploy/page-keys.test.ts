@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
-import { chromium, startNode, useBrowser } from './support/tab.js';
+import { chromium, startNode, useBrowser, WITHIN } from './support/tab.js';
 
 describe.skipIf(chromium === undefined)("the page's view of keys", () => {
   const open = useBrowser();
@@ -45,12 +45,12 @@ describe.skipIf(chromium === undefined)("the page's view of keys", () => {
     await tab.shows('#key-status', 'Held lock');
     // A key that was written later, with a longer TTL, expires after the lock's first lease.
     await client.create('timer', '', { ttl: '4s' });
-    await tab.lists('#keys .name', ['lock', 'timer']);
+    await expect.poll(() => client.exists('timer'), WITHIN).toBe(false);
     await tab.lists('#keys .name', ['lock']);
     expect(await tab.texts('#key-status')).toEqual([expect.stringContaining('Held lock')]);
     await tab.press('#hand', 'Write');
     await tab.shows('#outcomes', 'Refused. This key is a held lock.');
-    expect((await client.get('lock'))?.text()).toContain('holder');
+    expect((await client.getEntry('lock'))?.text()).toContain('holder');
     expect(claim?.signal.aborted).toBe(false);
   });
 
@@ -72,6 +72,16 @@ describe.skipIf(chromium === undefined)("the page's view of keys", () => {
     await tab.shows('#keys', 'Outdated');
     await tab.press('#hand', 'Write');
     await tab.shows('#outcomes', 'It may or may not have taken effect.');
+
+    await node.start();
+    await expect.poll(() => node.put('k', 'two'), WITHIN).toBe(201);
+    await tab.shows('#key-value', 'two');
+    await tab.lists('.outdated', []);
+    await expect.poll(async () => (await node.read('none', 'DELETE')).status, WITHIN).toBe(404);
+    const sent = tab.page.waitForRequest((request) => request.method() === 'DELETE');
+    await tab.press('#opened', 'Delete');
+    expect((await sent).url()).toContain('unconfirmed=10m');
+    await tab.shows('#outcomes', 'Deleted.');
   });
 
   it('turns one page for a double click, and filters by prefix', async () => {

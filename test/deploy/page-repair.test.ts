@@ -86,6 +86,21 @@ describe.skipIf(chromium === undefined)("the page's views of locks and tasks", (
     await tab.shows('#tasks .facts', /^running · worker third/);
   });
 
+  it('shows locks and tasks on an attached node', async () => {
+    const { node, clientOf, post } = await start('cluster');
+    await post('add?id=a');
+    await post('take?lease=1h&worker=ann');
+    await clientOf({ name: 'ann' }).claim('report');
+    const child = await startNode('child', { REPRAM_PEERS: new URL(node.url).host, REPRAM_INBOUND: 'false' });
+    const tab = await open(`${child.url}/#/locks`);
+    await tab.shows('#locks', 'held by ann');
+    await tab.page.click('nav a[href="#/queues"]');
+    await tab.press('#queue-rows', 'mail');
+    await tab.shows('#tasks', 'worker ann');
+    await tab.press('#tasks', 'Requeue');
+    await tab.shows('#outcomes', 'Requeued.');
+  });
+
   it('filters tasks by state, and restores a task once for a double click', async () => {
     const { post, tab } = await start('queues');
     const lease = `lease_id=${'x'.repeat(16)}`;

@@ -161,7 +161,9 @@ export class ClusterOverview {
     const { parent } = this.#parts.core.tree.transient.status;
     const { dead = [] } = (parent && this.#survey.answerOf(parent.id)) ?? {};
     const rest = { state: 'dead', failed_probes: 0, self: false } as const;
-    return dead.map(({ id, address, httpPort, enclave }) => ({ id, address, http_port: httpPort, enclave, ...rest }));
+    return dead
+      .filter(({ id }) => id !== this.#parts.self.id)
+      .map(({ id, address, httpPort, enclave }) => ({ id, address, http_port: httpPort, enclave, ...rest }));
   }
 
   /** A transient sends no probes, so it shows a possible parent as alive unless that fails to answer its `Survey`. */

@@ -83,6 +83,8 @@ export async function startNode(id: string, env: Readonly<Record<string, string>
   const node = new NodeProcess(id, port, { REPRAM_PROFILE: 'local', ...env });
   onTestFinished(() => node.kill());
   await node.start();
+  // A new node returns 503 until it has chosen its voters.
+  await expect.poll(async () => (await node.read('none', 'DELETE')).status, WITHIN).not.toBe(503);
   return node;
 }
 
