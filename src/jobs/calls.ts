@@ -58,7 +58,7 @@ export const isQueueName: Check<string> = matching(/^\w[\w.:-]{0,127}$/);
 export const isRandomId: Check<string> = matching(/^[\w-]{16,64}$/);
 export const isCursor: Check<string> = matching(/^\d{1,15}\.\d{1,10}$/);
 export const isTasksCursor: Check<string> = matching(/^\d{1,16}\.\d{1,10}\.[0-3]\.\d{1,16}\.[\w-]{1,400}$/);
-export const isAttemptId: Check<string> = matching(/^[\w-]{11}$/);
+export const isAttemptId: Check<string> = matching(/^[\w-]{1,64}$/);
 export const isWorkerName = (value: unknown): value is string => isName(value, MAX_WORKER_BYTES);
 export const isTaskId = (value: unknown): value is string => isName(value);
 
@@ -185,7 +185,8 @@ const OUTCOMES = {
   ok: { isSetAside: isFlag, state: optional(oneOf(...STATES)) },
   /**
    * `mark` tells tasks with the same id apart, and `data` is the result. Unless it changes, a task expires in `leftMs`.
-   * `taskData` is the task itself. A wait doesn't get it, and 0.9.0 doesn't send it.
+   * `own` has the task's data, under a name that 0.9.0 passes on as bytes.
+   * A wait doesn't get it, and 0.9.0 doesn't send it.
    */
   task: {
     ...ATTEMPTS,
@@ -194,7 +195,7 @@ const OUTCOMES = {
     data: optional(isData),
     leftMs: optional(isNatural),
     ageMs: optional(isNatural),
-    taskData: optional(isData),
+    own: optional((value): value is { readonly data: Uint8Array } => fits({ data: isData }, value)),
     ...PROGRESS,
   },
   cleared: { count: isNatural, cursor: optional(isCursor) },

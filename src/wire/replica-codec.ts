@@ -66,17 +66,7 @@ export type ReplicaRequestResult =
 const BOUNDS = { maxBytes: MAX_REPLICA_BYTES, maxValues: MAX_REPLICA_VALUES };
 
 /** The fields that contain bytes. `branches` and `leaves` can also be lists of numbers. */
-const BYTE_FIELDS: readonly string[] = [
-  'data',
-  'taskData',
-  'message',
-  'more',
-  'blocked',
-  'root',
-  'branches',
-  'leaves',
-  'receipts',
-];
+const BYTE_FIELDS: readonly string[] = ['data', 'message', 'more', 'blocked', 'root', 'branches', 'leaves', 'receipts'];
 
 const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
   ...VOTE_CODECS,

@@ -57,8 +57,8 @@ test('every member and an attached node read, list and requeue the largest task'
   await run(adding('a', { data: Buffer.alloc(MAX_TASK_BYTES, 255) }));
   for (const node of [...nodes, child]) {
     await run({ ...taking(), worker: node.id }, node);
-    const { taskData, worker, attemptId } = await run({ kind: 'get', queue, id: 'a' }, node);
-    expect([taskData.length, worker]).toEqual([MAX_TASK_BYTES, node.id]);
+    const { own, worker, attemptId } = await run({ kind: 'get', queue, id: 'a' }, node);
+    expect([own.data.length, own.data[0], worker]).toEqual([MAX_TASK_BYTES, 255, node.id]);
     expect((await run({ kind: 'tasks', queue }, node)).tasks).toMatchObject([{ attempts: 1, attemptId }]);
     expect((await run({ kind: 'requeue', queue, id: 'a', attemptId, ttlSeconds: 60 }, node)).kind).toBe('ok');
   }

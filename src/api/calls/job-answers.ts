@@ -133,10 +133,10 @@ function stateJson(state: OutcomeOf<'task'>['state']): TaskStatusJson['state'] {
 export function statusJson(id: string, task: OutcomeOf<'task'>): TaskStatusJson {
   const json = task.data?.byteLength ? valueJson(task.data) : undefined;
   const result = json && ('value' in json ? { result: json.value } : { result_base64: json.value_base64 });
-  const details = task.taskData && {
+  const details = task.own && {
     age: secondsOf(task.ageMs ?? 0),
     ...progressJson(task),
-    ...valueJson(task.taskData),
+    ...valueJson(task.own.data),
   };
   return { id, state: stateJson(task.state), attempts: task.attempts, ...errorJson(task), ...details, ...result };
 }

@@ -29,7 +29,7 @@ export function sizeOfCall(call: JobCall): number {
 function sizeOfOutcome(outcome: JobOutcome): number {
   if (outcome.kind === 'aside' || outcome.kind === 'tasks' || outcome.kind === 'queues') return MAX_TASK_BYTES;
   const { entry } = outcome;
-  const more = outcome.kind === 'task' ? (outcome.message?.byteLength ?? 0) + (outcome.taskData?.byteLength ?? 0) : 0;
+  const more = outcome.kind === 'task' ? (outcome.message?.byteLength ?? 0) + (outcome.own?.data.byteLength ?? 0) : 0;
   return bytesOf(outcome) + more + (entry ? entry.key.length + entry.bytes.byteLength : 0);
 }
 

@@ -161,8 +161,8 @@ export class Queues {
     const progress = progressOf(task, nowMs);
     const leftMs = Math.max(task.expiresAtMs - nowMs, progress.leaseMs ?? 0);
     const [{ attempts, failure }, message] = [shown, await this.#keys.readMessage(call, shown)];
-    const [mark, taskData] = [markOf(task.requestId), call.isAwaited ? undefined : Buffer.from(task.data)];
-    return { kind: 'task', state, attempts, failure, message, mark, leftMs, taskData, ...progress };
+    const [mark, own] = [markOf(task.requestId), call.isAwaited ? undefined : { data: Buffer.from(task.data) }];
+    return { kind: 'task', state, attempts, failure, message, mark, leftMs, own, ...progress };
   }
 
   async #cancel(call: CallOf<'cancel'>): Promise<JobOutcome> {

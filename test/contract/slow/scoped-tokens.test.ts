@@ -201,6 +201,7 @@ describe('every call', () => {
       data: '1',
       id: ID,
       lease_id: ID,
+      attempt_id: ID,
       lock_id: waiterOf(undefined).id,
       timeout_seconds: 0,
     }).filter(([field]) => fields.includes(field));
