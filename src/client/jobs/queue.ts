@@ -126,7 +126,7 @@ export class TaskQueue implements Queue {
   }
 
   /** Like `take`, but nothing renews the lease. This, `renew` and `finish` are for the stateless MCP tools. */
-  async takeUnrenewed(options: TakeOptions, agent?: string): Promise<Taken | undefined> {
+  async takeUnrenewed({ agent, ...options }: TakeOptions & Pick<TakeTerms, 'agent'>): Promise<Taken | undefined> {
     const terms = this.#termsOf(options);
     return this.#context.calls.run(options.signal, (signal) =>
       new Take(this.#context, { signal, agent, ...terms }).run(),
