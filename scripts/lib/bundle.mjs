@@ -84,6 +84,8 @@ const CLIENT_FILES = [
   'index.d.ts',
   'node.js',
   'types.d.ts',
+  'claim-text.js',
+  'fitted-name.js',
   'errors.js',
   'errors.d.ts',
   'secrets.js',

@@ -1,5 +1,5 @@
 // The text that a claim stores under its key. It is described in docs/reference/wire.md.
-import { fittedName } from './own-name.js';
+import { fittedName } from './fitted-name.js';
 import type { Entry } from './types.js';
 
 /** How every client starts the text of a claim. */

@@ -1,21 +1,11 @@
 // The name that a client gives as the holder of a lock or the worker of a task.
 import { canShareWork } from './connection/platform.js';
 import { BadUsage } from './errors.js';
-
-export const MAX_NAME_BYTES = 64;
-
-const UNPRINTABLE = /[\p{Cc}\p{Cs}]/gu;
+import { fittedName, MAX_NAME_BYTES } from './fitted-name.js';
 
 interface Platform {
   readonly process?: { readonly pid?: number; getBuiltinModule?(name: string): { hostname(): string } };
   readonly Deno?: { readonly permissions: { querySync(asked: object): { readonly state: string } } };
-}
-
-/** Makes a valid name of any text, or returns `undefined` if nothing is left. */
-export function fittedName(text: unknown, maxBytes: number = MAX_NAME_BYTES): string | undefined {
-  if (typeof text !== 'string') return undefined;
-  const clean = text.replace(UNPRINTABLE, '');
-  return clean.slice(0, new TextEncoder().encodeInto(clean, new Uint8Array(maxBytes)).read) || undefined;
 }
 
 /** Checks the option `name`, and applies its default. */

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { toNodeHandler } from '@modelcontextprotocol/node';
 import { createMcpHandler } from '@modelcontextprotocol/server';
-import { fittedName } from '../client/own-name.js';
+import { fittedName } from '../client/fitted-name.js';
 import { onceHalfClosed } from '../network/http/connections.js';
 import type { Log } from '../ports/ports.js';
 import { reasonOf } from '../runtime/text.js';

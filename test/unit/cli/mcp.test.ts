@@ -206,7 +206,7 @@ describe('the tools', () => {
     const client = new Client({ name: 'test', version: '1' });
     await Promise.all([createMcpServer({ notes: {} as Repram }).connect(there), client.connect(here)]);
     const { tools } = await client.listTools();
-    expect(tools).toHaveLength(22);
+    expect(tools).toHaveLength(24);
     // The list must stay under 3,000 tokens. It has more than 4.2 characters per token.
     expect(JSON.stringify(tools).length).toBeLessThan(3000 * 4.2);
     expect(JSON.stringify(tools)).not.toMatch(/\$schema|exclusiveM|additionalProperties|"anyOf"|"type":\[/);
