@@ -391,7 +391,7 @@ const SINGLE_CALLS = {
     async run({ queue, id }, { run, untilMs, ttlSeconds }) {
       const outcome = await run({ kind: 'restore', queue, id, ttlSeconds, untilMs });
       if (outcome.kind === 'unmet') return refusal('not_set_aside', NOT_ASIDE);
-      return outcome.kind === 'ok' ? success({ restored: true }) : failure(outcome);
+      return outcome.kind === 'ok' ? success({ restored: true, ttl: ttlSeconds }) : failure(outcome);
     },
   }),
   requeue: route('POST', `${QUEUE}/requeue`, {

@@ -138,7 +138,10 @@ export const JOB_SCHEMAS = {
     state: state.optional(),
   }),
   QueueReleased: object({ released: z.boolean().describe('False if the take had no task.') }),
-  QueueRestored: object({ restored: z.literal(true) }),
+  QueueRestored: object({
+    restored: z.literal(true),
+    ttl: whole.describe('The task has at least this many seconds left.'),
+  }),
   QueueRequeued: object({ requeued: z.boolean().describe('False if that attempt is no longer running.') }),
   QueueTasks: object({ tasks: z.array(listedTask), next_cursor: z.string().optional() }),
   QueueTask: object({ task: taskStatus.nullable().describe("`null` if there is none, or its outcome isn't kept.") }),

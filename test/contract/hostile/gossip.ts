@@ -96,7 +96,7 @@ const BODIES: readonly HostileInput[] = [
   {
     name: 'a Content-Encoding that was not applied',
     bytes: requestBytes('POST', MESSAGE, JSON.stringify(PING), ['Content-Encoding: gzip']),
-    expect: 200,
+    expect: 415,
   },
   {
     name: 'two signatures when none is required',

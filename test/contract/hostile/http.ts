@@ -198,8 +198,13 @@ const FRAMING: readonly HostileInput[] = [
     expect: 413,
   },
   {
-    name: 'a body wrongly marked as gzip, which is stored unchanged',
+    name: 'a body wrongly marked as gzip',
     bytes: requestBytes('PUT', KEY, 'not gzip', ['Content-Encoding: gzip']),
+    expect: 415,
+  },
+  {
+    name: 'the encoding identity',
+    bytes: requestBytes('PUT', KEY, 'plain', ['Content-Encoding: identity']),
     expect: 201,
   },
   { name: 'GET with a body', bytes: requestBytes('GET', '/v1/health', 'body'), expect: 200 },

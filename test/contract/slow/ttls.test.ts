@@ -24,6 +24,7 @@ afterAll(() => node.stop());
 async function jobTarget({ path, needs, takes }: JobRoute): Promise<string> {
   const name = randomUUID();
   if (needs[0] === 'queue') await node.client.queue(name).add('x', { id: name });
+  if (path.endsWith('/restore')) await (await node.client.queue(name).take())?.setAside(new Error('x'));
   if (needs.includes('lease_id')) await ask(node.port, 'POST', `/v1/queues/${name}/take?lease=9&lease_id=${name}`);
   const next = takes.includes('next') ? `next=${randomUUID()}&` : '';
   if (next) await node.client.queue(name).add('y');
