@@ -35,7 +35,7 @@ export async function runClaim(
   let pass = (signal: StopSignal): void => waiting.abort(SIGNAL_EXIT[signal]);
   onEachSignal(io, (signal) => pass(signal));
   const answered = new AbortController();
-  if (io.stderr.isTty && (wait === undefined || wait > QUIET_MS)) void announceWait(io, client, name, answered.signal);
+  if (wait === undefined || wait > QUIET_MS) void announceWait(io, client, name, answered.signal);
   const value = flags.name === false ? undefined : ownName();
   const options = { ttl, value, wait: wait === undefined ? undefined : wait / 1000, signal: waiting.signal };
   const claim = await client

@@ -230,9 +230,9 @@ describe('claim', () => {
     await claim.release();
   });
 
-  test('names the holder while it waits, and itself once the lock is broken', async () => {
+  test('names the holder while it waits, even without a terminal, and itself once the lock is broken', async () => {
     const claim = await node.client.claim('stuck', { value: 'ada' });
-    const world = worldWith({ tty: true });
+    const world = worldWith({ tty: false });
     const ran = world.run('claim', 'stuck', '--', 'true');
     await expect
       .poll(() => String(world.stderr.bytes()))
