@@ -5,7 +5,8 @@ import type { ListedTask, ListTasksOptions } from '../types.js';
 import { contentOf, type ErrorJson, errorOf, type ProgressJson, progressOf, type TaskJson } from './content.js';
 import { type QueueContext, queueRequest } from './requests.js';
 
-const STATES = { running: 'running', waiting: 'waiting', delayed: 'delayed', setAside: 'set_aside' } as const;
+/** Each state's name in the HTTP API. */
+export const STATES = { running: 'running', waiting: 'waiting', delayed: 'delayed', setAside: 'set_aside' } as const;
 
 interface ListedJson extends TaskJson, ErrorJson, ProgressJson {
   /** The listing of set-aside tasks has no state. */

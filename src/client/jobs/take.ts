@@ -60,7 +60,7 @@ export interface TakeTerms {
   readonly signal: AbortSignal;
   /** `work` names its process in the lease id. It also reports errors instead of waiting them out. */
   readonly isForWork?: boolean;
-  /** The name of the agent that the task is for. */
+  /** The name of the agent that the task is for. Empty if the agent has none. */
   readonly agent?: string | undefined;
 }
 

@@ -12,9 +12,9 @@ export class WorkerName {
     this.#name = name;
   }
 
-  /** @param agent replaces the client's name */
+  /** @param agent replaces the client's name. If it is empty, the take has no name */
   current(agent?: string): string | undefined {
-    return performance.now() < this.#pausedUntilMs ? undefined : (agent ?? this.#name);
+    return performance.now() < this.#pausedUntilMs ? undefined : (agent ?? this.#name) || undefined;
   }
 
   /** Returns whether the take should be repeated. */

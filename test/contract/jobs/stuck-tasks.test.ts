@@ -128,3 +128,13 @@ test("an agent finds another agent's task and puts it back", async () => {
   for (const requeued of [true, false])
     expect(await call('requeue_task', { id: 'a', attempt_id: tasks[0].attempt_id })).toMatchObject({ requeued });
 });
+
+test("a nameless agent's task doesn't name the server as its worker, and states have the tools' spelling", async () => {
+  const [queue, context] = [randomUUID(), { notes: node.client, signal: new AbortController().signal }];
+  const call = (name: string, args = {}) => TOOLS[`repram_${name}`].run({ queue, ...args }, context);
+  await call('add_task', { data: 'x' });
+  await call('take_task');
+  expect((await call('list_tasks', { state: 'running' })).tasks).toMatchObject([{ worker: undefined }]);
+  expect((await call('list_tasks', { state: 'set_aside' })).tasks).toEqual([]);
+  await expect(call('list_tasks', { state: 'failed' })).rejects.toThrow('running, waiting, delayed or set_aside');
+});
