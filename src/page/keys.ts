@@ -2,7 +2,7 @@ import { DEFAULT_TTL_SECONDS, EXACT_PREFIX, originalTag, UNCONFIRMED_PARAMETER }
 import { type Action, actionButtons, perform } from './actions.js';
 import { ask, askJson, keyPath, pathOf, Refusal } from './call.js';
 import { byId, setText } from './dom.js';
-import { bytes, duration, factsText } from './format.js';
+import { bytes, duration, factsText, visible } from './format.js';
 import { type ListPage, LiveList, PAGE_ROWS } from './list.js';
 import { Poll } from './poll.js';
 import { type ShownValue, shownValue } from './value.js';
@@ -45,10 +45,12 @@ export class KeysView {
     this.#prefix.addEventListener('input', () => list.restart());
     form.addEventListener('submit', async (event) => {
       event.preventDefault();
-      this.#open(this.#key.value);
+      // The field can't hold a line break, so it shows the open key escaped.
+      const key = this.#key.value === visible(this.#openKey) ? this.#openKey : this.#key.value;
+      this.#open(key);
       if (event.submitter !== write) return;
       write.disabled = true;
-      await perform(this.#write(this.#key.value));
+      await perform(this.#write(key));
       write.disabled = false;
     });
     this.#ttl.addEventListener('keydown', (event) => {
@@ -59,9 +61,9 @@ export class KeysView {
   }
 
   #open(key: string): void {
-    this.#key.value = key;
+    this.#key.value = visible(key);
     this.#openKey = key;
-    setText(byId('key-name'), key);
+    setText(byId('key-name'), visible(key));
     byId('opened').hidden = false;
     this.#poll.restart();
     byId('opened').scrollIntoView({ block: 'nearest' });

@@ -25,6 +25,9 @@ interface LockJson extends StoredLock {
 /** A release fails, and is retried, if the holder renews the lock between our read and our delete. */
 const RELEASE_TRIES = 3;
 
+/** Spells out the month, because 05/01 means different days to different readers. */
+const DATE_AND_TIME = { dateStyle: 'medium', timeStyle: 'medium' } as const;
+
 export function startLocksView(): void {
   const field = byId<HTMLInputElement>('lock-prefix');
   const list = new LiveList(byId('locks'), async (cursor, signal) => {
@@ -41,7 +44,7 @@ function lockRow(lock: LockJson): Row {
   const { key, holder, held_since: since, claim_value: text = '', encrypted } = lock;
   const facts = [
     holder === undefined ? `holder ${encrypted ? 'encrypted' : 'unnamed'}` : `held by ${holder}`,
-    ...(since === undefined ? [] : [`since ${new Date(since).toLocaleString('en-GB')}`]),
+    ...(since === undefined ? [] : [`since ${new Date(since).toLocaleString('en-GB', DATE_AND_TIME)}`]),
     `${duration(1000 * lock.remaining_ttl)} left unless renewed`,
     ...(lock.waiting ? ['others are waiting'] : []),
   ];

@@ -23,7 +23,9 @@ export function shownValue(value: Uint8Array): ShownValue {
   const size = `${bytes(value.length)}${part}`;
   if (text === undefined)
     return { kind: `${isEncrypted(value) ? 'encrypted' : 'binary'}, ${size}`, text: dump(value.subarray(0, most)) };
-  return { kind: `text, ${size}`, text: text.slice(0, most) };
+  // As a stream, the decoder drops a character that is cut in half.
+  const start = part ? new TextDecoder().decode(value.subarray(0, most), { stream: true }) : text;
+  return { kind: `text, ${size}`, text: start };
 }
 
 /** The bytes of a value in JSON. The node uses base64 unless the value is plain text. */

@@ -37,6 +37,19 @@ describe.skipIf(chromium === undefined)("the page's view of keys", () => {
     await tab.shows('#outcomes', 'It was already gone.');
   });
 
+  it('writes to the open key although it has a line break, and cuts a long text where it says', async () => {
+    const { client, tab } = await start();
+    await client.put('a\nb', '€'.repeat(30_000));
+    await tab.lists('#keys .name', ['a\\u000ab']);
+    await tab.press('#keys', 'a');
+    await tab.shows('#key-status', 'showing the first 64 KiB');
+    expect(await tab.texts('#key-value')).toEqual(['€'.repeat(Math.floor(65_536 / 3))]);
+    await tab.fill({ value: 'new' });
+    await tab.press('#hand', 'Write');
+    await tab.shows('#outcomes', 'Write key "a\\u000ab": Stored');
+    expect([await client.keys(''), (await client.getEntry('a\nb'))?.text()]).toEqual([['a\nb'], 'new']);
+  });
+
   it('shows a renewed lock as held, and refuses to overwrite it', async () => {
     const { client, tab } = await start();
     const claim = await client.claim('lock', { ttl: '3s' });

@@ -38,6 +38,15 @@ describe.skipIf(chromium === undefined)("the page's views of locks and tasks", (
     expect(await tab.page.$$('img')).toEqual([]);
   });
 
+  it("doesn't let a name reverse the text after it", async () => {
+    const { clientOf, tab } = await start('locks');
+    await clientOf({ name: 'ann\u202e' }).claim('report\u202e');
+    await tab.shows('#locks .facts', /^held by ann\\u202e · since \d+ \w+ \d{4}/);
+    await tab.press('#locks', 'Release');
+    await tab.shows('#outcomes', 'Released.');
+    expect([...tab.questions, ...(await tab.texts('#outcomes'))].join()).not.toContain('\u202e');
+  });
+
   it.each([
     ['plain', {}, 'held by ann', 'Nothing changed: the lock has another holder now.'],
     [
