@@ -207,6 +207,8 @@ export interface ViewFrame extends ParentTerms {
    * of the replicas that it can't reach.
    */
   readonly cutOffFrom?: readonly Candidate[];
+  /** For the child's status page. Members of the child's enclave come first. At most `MAX_VIEW_MEMBERS`. */
+  readonly dead?: readonly Candidate[];
 }
 
 export const ASK_KINDS = ['replica', 'read'] as const;

@@ -261,7 +261,7 @@ describe('frames', () => {
     hello: { ...texts('nodeId enclave address'), httpPort: 1, inbound: true, extension },
     welcome: { ...texts('parentId'), topology: members, depth: 1, extension },
     goodbye: { reason: key, alternatives: members },
-    view: { replicas: 1, members, cutOffFrom: members, maxTtlSeconds: 1, weakness: 'write-timeout' },
+    view: { replicas: 1, members, cutOffFrom: members, dead: members, maxTtlSeconds: 1, weakness: 'write-timeout' },
     topology_sync: { message: { type: 'SYNC', ...envelope, nodeInfo: briefInfo(nodeInfo) } },
     pong: { message: { type: 'PONG', ...envelope, nodeInfo } },
     put: { message: put },

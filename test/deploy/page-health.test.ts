@@ -20,16 +20,32 @@ describe.skipIf(chromium === undefined)('the page while a member is dead', () =>
     await tab.lists('#advice article, #close-advice', []);
   });
 
-  it('shows that member on an attached node', async () => {
+  it.each([
+    ['an address', ''],
+    ['a URL', 'http://'],
+  ])('shows that member on an attached node whose seed is %s', async (_, scheme) => {
     const [first, , third] = await startThree();
     await third.kill();
     await (await open(first.url)).shows('#nodes .dead', 'n3');
-    const child = await startNode('child', { REPRAM_PEERS: new URL(first.url).host, REPRAM_INBOUND: 'false' });
+    const child = await startNode('child', { REPRAM_PEERS: scheme + new URL(first.url).host, REPRAM_INBOUND: 'false' });
     const tab = await open(child.url);
     await tab.shows('#nodes .dead', 'n3');
     await tab.shows('#findings li:first-child', 'n3 is down');
     await third.start();
     await tab.shows('#findings li:first-child', 'Healthy');
+    await tab.lists('#nodes .dead', []);
+  });
+
+  it('shows a voter that died before the parent started, until it is removed', async () => {
+    const [first, second, third] = await startThree();
+    const child = await startNode('child', { REPRAM_PEERS: second.url });
+    await Promise.all([child.kill(), second.kill(), third.kill()]);
+    await second.start();
+    await child.start();
+    const tab = await open(child.url);
+    await tab.shows('#nodes .dead', 'n3');
+    const remove = async () => (await first.request('/v1/cluster/nodes/n3?force=true', { method: 'DELETE' })).status;
+    await expect.poll(remove, WITHIN).toBeLessThan(300);
     await tab.lists('#nodes .dead', []);
   });
 });

@@ -73,6 +73,7 @@ const ownFrames: fc.Arbitrary<Frame> = fc.oneof(
       replicas: fc.nat(),
       members: fc.array(candidates, { maxLength: 8 }),
       cutOffFrom: fc.array(candidates, { maxLength: 5 }),
+      dead: fc.array(candidates, { maxLength: 8 }),
     },
     { requiredKeys: ['type', 'replicas', 'members'] },
   ),

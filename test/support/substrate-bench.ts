@@ -30,12 +30,16 @@ interface Proxied {
 /** The methods of one gossip component that the substrate calls. */
 type Calls<Part extends keyof Cluster, Names extends keyof Cluster[Part]> = Pick<Cluster[Part], Names>;
 
-function voterTableOf(cluster: Pick<FakeCluster, 'list'>): Calls<'voterTable', 'list' | 'decidesFor'> {
+function voterTableOf(
+  cluster: Pick<FakeCluster, 'list'>,
+): Calls<'voterTable', 'list' | 'decidesFor' | 'nodeOf' | 'isWrittenOff'> {
   return {
     get list() {
       return cluster.list;
     },
     decidesFor: (enclave) => enclave === SELF.enclave && cluster.list !== undefined,
+    nodeOf: () => undefined,
+    isWrittenOff: () => false,
   };
 }
 
@@ -43,6 +47,7 @@ function voterTableOf(cluster: Pick<FakeCluster, 'list'>): Calls<'voterTable', '
 export class FakeCluster {
   /** All members count as verified and alive. */
   members: NodeInfo[] = [];
+  dead: NodeInfo[] = [];
   /** The voter list of the substrate's enclave. */
   list: VoterList | undefined;
   /** The ids of rejected nodes from other clusters. */
@@ -60,11 +65,12 @@ export class FakeCluster {
     members: {
       get: (id) => this.#live().find((member) => member.id === id),
       live: () => this.#live(),
+      dead: () => this.#live(this.dead).map((member) => ({ ...member, state: 'dead' })),
       replicaCount: (enclave = SELF.enclave) =>
         Number(enclave === SELF.enclave) + this.members.filter((member) => member.enclave === enclave).length,
       roots: { isOpen: false },
       rootAddressOf: () => undefined,
-    } satisfies Calls<'members', 'get' | 'live' | 'replicaCount' | 'roots' | 'rootAddressOf'>,
+    } satisfies Calls<'members', 'get' | 'live' | 'dead' | 'replicaCount' | 'roots' | 'rootAddressOf'>,
     volunteers: {
       ofAttached: (request) => request,
       hasRoomFor: () => true,
@@ -101,8 +107,8 @@ export class FakeCluster {
     calls: { read: (key) => this.readOf(key) } satisfies Calls<'calls', 'read'>,
   } as unknown as Cluster;
 
-  #live(): Member[] {
-    return this.members.map(({ id, address: host, port: gossipPort, httpPort: port, enclave, extension }) => {
+  #live(infos = this.members): Member[] {
+    return infos.map(({ id, address: host, port: gossipPort, httpPort: port, enclave, extension }) => {
       const member = { id, address: { host, port }, gossipPort, enclave, extension, state: 'alive', verified: true };
       return member as Member;
     });

@@ -58,11 +58,10 @@ export class ClusterOverview {
     const view = viewFor(scope, core, this.#survey);
     const { members, candidates, facts, assessment } = view;
     const { loss, rejected, expiring } = valuesOf(WARNINGS, { core, view });
-    const dead = this.#deadForParent();
     const others = [
       ...members.map((member) => this.#memberNode(member)),
-      ...candidates.filter(({ id }) => !dead.some((node) => node.id === id)).map((one) => this.#candidateNode(one)),
-      ...dead,
+      ...candidates.map((candidate) => this.#candidateNode(candidate)),
+      ...(role === 'transient' ? transient.dead.map(deadNode) : []),
     ];
     return {
       node_id: self.id,
@@ -156,16 +155,6 @@ export class ClusterOverview {
     };
   }
 
-  /** A transient learns of dead members only from its parent's report. */
-  #deadForParent(): readonly OverviewNode[] {
-    const { parent } = this.#parts.core.tree.transient.status;
-    const { dead = [] } = (parent && this.#survey.answerOf(parent.id)) ?? {};
-    const rest = { state: 'dead', failed_probes: 0, self: false } as const;
-    return dead
-      .filter(({ id }) => id !== this.#parts.self.id)
-      .map(({ id, address, httpPort, enclave }) => ({ id, address, http_port: httpPort, enclave, ...rest }));
-  }
-
   /** A transient sends no probes, so it shows a possible parent as alive unless that fails to answer its `Survey`. */
   #candidateNode({ id, address, httpPort, enclave }: Candidate): OverviewNode {
     const state = this.#survey.isSilent(id) ? 'suspect' : 'alive';
@@ -173,6 +162,10 @@ export class ClusterOverview {
     const word = { ...ownWord(answer), ...vitalsOf(answer, this.#survey.isSilent(id)) };
     return { id, address, http_port: httpPort, enclave, state, failed_probes: 0, self: false, ...word };
   }
+}
+
+function deadNode({ id, address, httpPort, enclave }: Candidate): OverviewNode {
+  return { id, address, http_port: httpPort, enclave, state: 'dead', failed_probes: 0, self: false };
 }
 
 function withRoles(nodes: readonly OverviewNode[], facts: readonly NodeFacts[], roots: Roots): readonly OverviewNode[] {

@@ -322,26 +322,31 @@ function reasonOf(text: string): string {
 }
 
 function viewFields(view: ViewFrame): PayloadFields {
-  const members = view.members.slice(0, MAX_VIEW_MEMBERS).map((member) => candidateFields(member, 'plain'));
-  const lost = view.cutOffFrom?.slice(0, MAX_ALTERNATIVES).map((member) => candidateFields(member, 'plain'));
-  const x = { cut_off_from: lost, max_ttl: view.maxTtlSeconds, weak: view.weakness };
+  const listed = (members: readonly Candidate[] | undefined, most: number) =>
+    members?.slice(0, most).map((member) => candidateFields(member, 'plain'));
+  const x = {
+    cut_off_from: listed(view.cutOffFrom, MAX_ALTERNATIVES),
+    dead: listed(view.dead, MAX_VIEW_MEMBERS),
+    max_ttl: view.maxTtlSeconds,
+    weak: view.weakness,
+  };
+  const members = listed(view.members, MAX_VIEW_MEMBERS);
   return { basis: view.replicas, members, x: Object.values(x).some(Boolean) ? x : undefined };
 }
 
 function readView(payload: JsonObject): ViewFrame | undefined {
+  const listed = (fields: FieldReader, name: string, most: number) =>
+    readEntries(fields.list(name), most, (entry) => readCandidate(entry, 'plain'));
   return readFields(payload, (fields) => ({
     type: 'view',
     replicas: fields.count('basis', Number.MAX_SAFE_INTEGER),
-    members: readEntries(fields.list('members'), MAX_VIEW_MEMBERS, (entry) => readCandidate(entry, 'plain')),
-    ...fields.optional('x', (x) => ({ ...readCutOff(x), ...readTerms(x) })),
+    members: listed(fields, 'members', MAX_VIEW_MEMBERS),
+    ...fields.optional('x', (x) => ({
+      ...(x.has('cut_off_from') && { cutOffFrom: listed(x, 'cut_off_from', MAX_ALTERNATIVES) }),
+      ...(x.has('dead') && { dead: listed(x, 'dead', MAX_VIEW_MEMBERS) }),
+      ...readTerms(x),
+    })),
   }));
-}
-
-function readCutOff(x: FieldReader): Pick<ViewFrame, 'cutOffFrom'> {
-  if (!x.has('cut_off_from')) return {};
-  return {
-    cutOffFrom: readEntries(x.list('cut_off_from'), MAX_ALTERNATIVES, (entry) => readCandidate(entry, 'plain')),
-  };
 }
 
 /**

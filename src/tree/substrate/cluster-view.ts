@@ -1,3 +1,4 @@
+import { parseHostPort } from '../../basics/address.js';
 import type { Composer } from '../../gossip/peers/composer.js';
 import { type MemberEvent, type MemberEventKind, memberInfo } from '../../gossip/peers/member.js';
 import { type Self, selfInfo } from '../../gossip/peers/self.js';
@@ -34,7 +35,8 @@ const DEPARTURES: ReadonlySet<MemberEventKind> = new Set(['evicted', 'left', 're
 
 /**
  * Keeps children informed of the cluster's members. A repram-node child gets the whole list in a `view` frame, which
- * also says what this node can promise, and whether it is cut off. An older node gets one frame per new member.
+ * also says who is dead, what this node can promise, and whether it is cut off. An older node gets one frame per new
+ * member.
  */
 export class ClusterView {
   readonly #clock: Clock;
@@ -155,10 +157,12 @@ export class ClusterView {
   #viewOf(enclave: string): ViewFrame {
     const self = candidateOf(selfInfo(this.#self), this.#children.room);
     const members = chooseMembers(this.#rng, memberCandidates(this.#cluster), enclave);
+    const dead = deadFor(this.#cluster, this.#self, enclave);
     return {
       type: 'view',
       replicas: replicasFor(this.#cluster, this.#self, enclave),
       members: [self, ...members],
+      ...(dead.length > 0 && { dead }),
       ...this.terms,
       ...(this.#isCutOff(enclave) && { cutOffFrom: chooseUnreached(this.#rng, this.#cluster, enclave) }),
     };
@@ -179,6 +183,19 @@ function replicasFor(
     : members.replicaCount(enclave);
   const isAlone = known === 1 && enclave === self.enclave && members.otherReplicas === 0;
   return isAlone && !formation.mayBeAlone ? 2 : known;
+}
+
+/** Includes voters that this node hasn't met, because they died before it started. */
+function deadFor({ members, voterTable }: ClusterForParent, self: Self, enclave: string): readonly Candidate[] {
+  const unmet = (voterTable.list?.voters ?? []).flatMap((voter, _, voters) => {
+    const { id } = voter;
+    const isKnown = id === self.id || members.get(id) || voterTable.nodeOf(voter, voters);
+    const address = isKnown || voterTable.isWrittenOff(voter) ? undefined : parseHostPort(voter.address);
+    return address ? [{ id, address: address.host, httpPort: address.port, enclave: self.enclave }] : [];
+  });
+  return [...unmet, ...members.dead().map((member) => candidateOf(memberInfo(member)))]
+    .sort((a, b) => Number(b.enclave === enclave) - Number(a.enclave === enclave))
+    .slice(0, MAX_VIEW_MEMBERS);
 }
 
 /**

@@ -105,6 +105,7 @@ export class Attachment implements ParentListener, SearchListener {
   /** The only candidate in a `balance` search. */
   #suggested: ParentTarget | undefined;
   #isParentCutOff = false;
+  #dead: readonly Candidate[] = [];
   /** True if this node has warned that its current parent is cut off. */
   #hasWarned = false;
   /** Previous parents whose links are still closing, which takes at most a second. */
@@ -228,6 +229,10 @@ export class Attachment implements ParentListener, SearchListener {
     return this.#candidates.members;
   }
 
+  get dead(): readonly Candidate[] {
+    return this.#dead;
+  }
+
   /** The number of addresses that this node could attach to. */
   get candidates(): number {
     return this.#candidates.count;
@@ -290,6 +295,7 @@ export class Attachment implements ParentListener, SearchListener {
     this.#departure = undefined;
     this.#hasSaidGoodbye = false;
     this.#isParentCutOff = false;
+    this.#dead = [];
     this.#hasWarned = false;
     this.#failedSearches = 0;
     this.#candidates.attached();
@@ -334,7 +340,11 @@ export class Attachment implements ParentListener, SearchListener {
       if (parent === this.#parent && !this.#hasSaidGoodbye) this.#leave(parent, frame);
       return;
     }
-    if (frame.type === 'view' && parent.info.isOurs) this.#candidates.setMembers(frame.members);
+    if (frame.type === 'view' && parent.info.isOurs) {
+      this.#candidates.setMembers(frame.members);
+      // This node may have been a member under the same id.
+      this.#dead = frame.dead?.filter(({ id }) => id !== this.#self.id) ?? [];
+    }
     if (frame.type === 'topology_sync') this.#candidates.addMember(candidateOf(frame.message.nodeInfo));
     this.#listener.heard(parent, frame);
     if (frame.type === 'view' && parent.info.isOurs) this.#followMajority(frame);

@@ -179,6 +179,11 @@ export class Transient implements Uplink, AttachmentListener {
     return this.#attachment.members;
   }
 
+  /** The members that the latest parent has reported as dead. */
+  get dead(): readonly Candidate[] {
+    return this.#attachment.dead;
+  }
+
   /** `listener` is called synchronously after each change. */
   subscribe(listener: (change: TransientChange) => void): void {
     this.#listeners.push(listener);

@@ -140,6 +140,19 @@ describe('a view', () => {
     expect(bench.greet('child').of('view')[0]?.replicas).toBe(3);
   });
 
+  it("lists dead members up to a limit, starting with the child's enclave", () => {
+    const far = Array.from({ length: 100 }, (_, i) => infoOf(`far-${i}`, { enclave: 'other' }));
+    bench.cluster.dead = [...far, infoOf('near')];
+    const dead = bench.greet('child').of('view')[0]?.dead ?? [];
+    expect([dead.length, dead[0]?.id]).toEqual([MAX_VIEW_MEMBERS, 'near']);
+  });
+
+  it('lists a voter that the parent has not met as dead', () => {
+    bench.cluster.members = [infoOf('a')];
+    bench.cluster.list = listOf('self a b');
+    expect(bench.greet('child').of('view')[0]?.dead).toMatchObject([{ id: 'b', enclave: 'default' }]);
+  });
+
   it('is not sent to a child that is leaving', () => {
     const link = bench.greet('child');
     void bench.substrate.releaseChildren(60_000);
