@@ -45,3 +45,18 @@ export function compareKeys(a: string, b: string): number {
   while (at < a.length && a.charCodeAt(at) === b.charCodeAt(at)) at++;
   return (a.codePointAt(at) ?? -1) - (b.codePointAt(at) ?? -1);
 }
+
+// Control characters, characters that reorder text, line separators that JSON does not escape, and lone
+// surrogates.
+const UNPRINTABLE = /[\p{Cc}\p{Bidi_Control}\u2028\u2029\p{Cs}]/gu;
+
+/**
+ * Makes `text` a single line that is safe to show. Dangerous characters are escaped as `\xNN` or
+ * `\uNNNN`.
+ */
+export function printable(text: string): string {
+  return text.replace(UNPRINTABLE, (character) => {
+    const code = character.charCodeAt(0);
+    return code < 0x100 ? `\\x${code.toString(16).padStart(2, '0')}` : `\\u${code.toString(16).padStart(4, '0')}`;
+  });
+}

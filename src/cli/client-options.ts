@@ -1,5 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { RepramError } from '../basics/error.js';
+import { printable } from '../basics/text.js';
 import {
   type NodeUrl,
   parseDuration,
@@ -12,7 +13,7 @@ import { isNearMiss } from '../config/similar-names.js';
 import { bearerToken } from '../config/tokens.js';
 import { itemsOf, VARIABLE_PREFIX } from '../config/value-types.js';
 import { CA_FILE_VARIABLE, URL_VARIABLE, variableText } from '../config/variables.js';
-import { printable, quoted } from '../runtime/text.js';
+import { quoted } from '../runtime/text.js';
 import { EXIT } from './errors.js';
 import { CliOption } from './help/help.js';
 import { type CliIo, renderTable, say } from './io.js';

@@ -1,5 +1,6 @@
 import { callsOf, RepramError, type RepramErrorCode } from '../basics/error.js';
 import { urlHint } from '../basics/notice.js';
+import { printable } from '../basics/text.js';
 import { codeOfStatus, type ErrorCode, isErrorCode } from '../client/error-codes.js';
 import { BadUsage, ClientError, isLate, NotReadable, OutcomeUnknown, Refused } from '../client/errors.js';
 import { isUntrusted } from '../network/tls/certificate-faults.js';
@@ -7,7 +8,6 @@ import { isProxyError } from '../network/transport/proxy-error.js';
 import { faultText } from '../omega/ports.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { inSource } from '../runtime/stack.js';
-import { printable } from '../runtime/text.js';
 import { type CliIo, say } from './io.js';
 
 /** Exit codes. 65, 69, 75 and 78 come from sysexits.h (EX_DATAERR, EX_UNAVAILABLE, EX_TEMPFAIL, EX_CONFIG). */

@@ -1,11 +1,11 @@
 import { RepramError } from '../basics/error.js';
+import { printable } from '../basics/text.js';
 import type { Client } from '../client/client.js';
 import type { Exchange } from '../client/connection/exchange.js';
 import type { ConnectOptions, Repram } from '../client/types.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { Contact } from '../mcp/contact.js';
 import { BodyTooLong, type HttpRequest, type OpenHttpStream, readBody } from '../network/requests/http-call.js';
-import { printable } from '../runtime/text.js';
 import { fieldLines, type TableHeader, type TableRows, tableLines } from './table.js';
 
 /**

@@ -1,12 +1,13 @@
 import { hasUrl } from '../basics/address.js';
 import { USUAL_MAX_TTL_S } from '../basics/limits.js';
+import { printable } from '../basics/text.js';
 import { PROFILES } from '../gossip/membership/timing.js';
 import { sizeText } from '../operations/migration/progress.js';
 import { type MemoryLimit, memoryLimit } from '../runtime/memory-limit.js';
 import { defaultStorageCap, MIN_MEMORY_BYTES, PROGRAM_BYTES } from '../runtime/memory-plan.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { isAwaited, isTemporaryCode } from '../runtime/start-faults.js';
-import { printable, quoted, type ReadFile, refuse } from '../runtime/text.js';
+import { quoted, type ReadFile, refuse } from '../runtime/text.js';
 import { crossFieldProblems, likelyMistakes, missingSecretProblems } from './checks.js';
 import type { NodeConfig, Origin, Origins, ShownField } from './node-config.js';
 import { collectPublicKeys } from './omega-types.js';

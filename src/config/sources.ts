@@ -1,7 +1,8 @@
 import { parse, TomlError } from 'smol-toml';
+import { printable } from '../basics/text.js';
 import { SECRET_FILE_VARIABLE, SECRET_VARIABLE } from '../client/http-api.js';
 import type { MemoryLimit } from '../runtime/memory-limit.js';
-import { printable, quoted, type ReadFile, reasonOf } from '../runtime/text.js';
+import { quoted, type ReadFile, reasonOf } from '../runtime/text.js';
 import type { Origin } from './node-config.js';
 import { OPTIONS, SETTING_NAMES } from './options.js';
 import { didYouMean, isNearMiss } from './similar-names.js';

@@ -1,6 +1,6 @@
+import { printable } from '../basics/text.js';
 import { Refusal, reasonOf } from './call.js';
 import { button, byId, html, Keyed, set, setText } from './dom.js';
-import { visible } from './format.js';
 import { refreshAll } from './poll.js';
 
 const ANSWER_MS = 30_000;
@@ -20,8 +20,8 @@ const running = new Set<string>();
 
 /** Runs the action, unless it is already running. Each action gets its own line, so outcomes can't be mixed up. */
 export async function perform({ verb, subject, warning, run }: Action): Promise<void> {
-  const title = `${verb} ${visible(subject)}`;
-  if (running.has(title) || (warning !== undefined && !confirm(`${title}?\n\n${visible(warning)}`))) return;
+  const title = `${verb} ${printable(subject)}`;
+  if (running.has(title) || (warning !== undefined && !confirm(`${title}?\n\n${printable(warning)}`))) return;
   running.add(title);
   const text = html('span', '', `${title}: No answer yet…`);
   const line = html('li', 'pending', text);

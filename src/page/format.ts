@@ -1,5 +1,6 @@
 import type { Overview, OverviewNode } from '../api/status/overview-json.js';
 import { durationText } from '../basics/duration.js';
+import { printable } from '../basics/text.js';
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 
@@ -43,15 +44,9 @@ function unbroken(text: string): string {
   return text.replaceAll(' ', '\u00a0');
 }
 
-/** Escapes the characters of a user's name that are invisible, or that would reverse the text after it. */
-export function visible(text: string): string {
-  const escaped = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
-  return text.replace(/[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu, escaped);
-}
-
 /** No-break spaces keep each fact on one line. */
 export function factsText(facts: readonly string[]): string {
-  return visible(facts.map(unbroken).join('\u00a0· '));
+  return printable(facts.map(unbroken).join('\u00a0· '));
 }
 
 /** `a`, `a and b`, `a, b and c`, `a, b and 4 more`. */

@@ -1,8 +1,9 @@
+import { printable } from '../basics/text.js';
 import { DEFAULT_TTL_SECONDS, EXACT_PREFIX, originalTag, UNCONFIRMED_PARAMETER } from '../client/http-api.js';
 import { type Action, actionButtons, perform } from './actions.js';
 import { ask, askJson, keyPath, pathOf, Refusal } from './call.js';
 import { byId, setText } from './dom.js';
-import { bytes, duration, factsText, visible } from './format.js';
+import { bytes, duration, factsText } from './format.js';
 import { type ListPage, LiveList, PAGE_ROWS } from './list.js';
 import { Poll } from './poll.js';
 import { type ShownValue, shownValue } from './value.js';
@@ -46,7 +47,7 @@ export class KeysView {
     form.addEventListener('submit', async (event) => {
       event.preventDefault();
       // The field can't hold a line break, so it shows the open key escaped.
-      const key = this.#key.value === visible(this.#openKey) ? this.#openKey : this.#key.value;
+      const key = this.#key.value === printable(this.#openKey) ? this.#openKey : this.#key.value;
       this.#open(key);
       if (event.submitter !== write) return;
       write.disabled = true;
@@ -61,9 +62,9 @@ export class KeysView {
   }
 
   #open(key: string): void {
-    this.#key.value = visible(key);
+    this.#key.value = printable(key);
     this.#openKey = key;
-    setText(byId('key-name'), visible(key));
+    setText(byId('key-name'), printable(key));
     byId('opened').hidden = false;
     this.#poll.restart();
     byId('opened').scrollIntoView({ block: 'nearest' });

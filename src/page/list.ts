@@ -1,6 +1,7 @@
+import { printable } from '../basics/text.js';
 import { type Action, actionButtons } from './actions.js';
 import { button, html, Keyed, set, setText } from './dom.js';
-import { factsText, visible } from './format.js';
+import { factsText } from './format.js';
 import { Poll } from './poll.js';
 
 export const PAGE_ROWS = 50;
@@ -86,7 +87,7 @@ export class LiveList {
         item.classList.toggle('expanded');
         draw(row);
       };
-      setText(name, visible(row.name));
+      setText(name, printable(row.name));
       setText(facts, factsText(row.facts));
       setText(text, (isExpanded ? row.details : row.text) ?? '');
       setText(error, row.error ?? '');

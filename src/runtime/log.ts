@@ -1,11 +1,11 @@
 import { createRequire } from 'node:module';
 import { pino } from 'pino';
 import type pinoPretty from 'pino-pretty';
+import { printable } from '../basics/text.js';
 import { faultText } from '../omega/ports.js';
 import type { Log, Metrics } from '../ports/ports.js';
 import { inSource } from './stack.js';
 import { type LineEvents, standardError } from './standard-error.js';
-import { printable } from './text.js';
 
 export interface LogOptions {
   readonly level: 'debug' | 'info' | 'warn' | 'error';

@@ -3,6 +3,7 @@ import { createRequire } from 'node:module';
 import type * as whatwgEncoding from 'whatwg-encoding';
 import { errorText, RepramError } from '../basics/error.js';
 import { readSmallFile } from '../basics/small-file.js';
+import { printable } from '../basics/text.js';
 import { binaryKind } from './openssl.js';
 
 /** The result of parsing a text. `detail` says which part is invalid, unless that is obvious. */
@@ -18,21 +19,6 @@ export function refuse<T>(detail?: string): Parsed<T> {
 
 /** Reads a whole file as UTF-8. Throws the same errors as `node:fs`. */
 export type ReadFile = (path: string) => string;
-
-// Control characters, characters that reorder text on a terminal, line separators that JSON does not escape, and lone
-// surrogates.
-const UNPRINTABLE = /[\p{Cc}\p{Bidi_Control}\u2028\u2029\p{Cs}]/gu;
-
-/**
- * Makes `text` a single line that is safe to print in a terminal. Dangerous characters are escaped as `\xNN` or
- * `\uNNNN`.
- */
-export function printable(text: string): string {
-  return text.replace(UNPRINTABLE, (character) => {
-    const code = character.charCodeAt(0);
-    return code < 0x100 ? `\\x${code.toString(16).padStart(2, '0')}` : `\\u${code.toString(16).padStart(4, '0')}`;
-  });
-}
 
 /** Serializes `value` as one line. It also escapes the line breaks that JSON allows, because Python splits at them. */
 export function jsonLine(value: object): string {

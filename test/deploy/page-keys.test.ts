@@ -40,13 +40,13 @@ describe.skipIf(chromium === undefined)("the page's view of keys", () => {
   it('writes to the open key although it has a line break, and cuts a long text where it says', async () => {
     const { client, tab } = await start();
     await client.put('a\nb', '€'.repeat(30_000));
-    await tab.lists('#keys .name', ['a\\u000ab']);
+    await tab.lists('#keys .name', ['a\\x0ab']);
     await tab.press('#keys', 'a');
     await tab.shows('#key-status', 'showing the first 64 KiB');
     expect(await tab.texts('#key-value')).toEqual(['€'.repeat(Math.floor(65_536 / 3))]);
     await tab.fill({ value: 'new' });
     await tab.press('#hand', 'Write');
-    await tab.shows('#outcomes', 'Write key "a\\u000ab": Stored');
+    await tab.shows('#outcomes', 'Write key "a\\x0ab": Stored');
     expect([await client.keys(''), (await client.getEntry('a\nb'))?.text()]).toEqual([['a\nb'], 'new']);
   });
 

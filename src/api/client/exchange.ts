@@ -1,7 +1,7 @@
 import { durationText } from '../../basics/duration.js';
 import { RepramError } from '../../basics/error.js';
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_WIRE_TTL_S } from '../../basics/limits.js';
-import { isName } from '../../basics/text.js';
+import { isName, printable } from '../../basics/text.js';
 import { codeOfRefusal } from '../../client/error-codes.js';
 import {
   DATA_PREFIX,
@@ -21,7 +21,7 @@ import { pathSegment } from '../../network/envelope/paths.js';
 import type { HttpAnswer, HttpCall, HttpStream } from '../../network/requests/http-call.js';
 import { certificateFault, isTlsFault } from '../../network/tls/certificate-faults.js';
 import { platformCode } from '../../runtime/platform-code.js';
-import { printable, quoted } from '../../runtime/text.js';
+import { quoted } from '../../runtime/text.js';
 
 /** The status and headers of a response. Its body may still be unread. */
 type Head = Pick<HttpStream, 'status' | 'headers'>;

@@ -1,8 +1,9 @@
 import type { ClusterOperation } from '../../api/client/answers.js';
 import type { ApiClient } from '../../api/client/api-client.js';
 import { RepramError } from '../../basics/error.js';
+import { printable } from '../../basics/text.js';
 import { platformCode } from '../../runtime/platform-code.js';
-import { printable, quoted } from '../../runtime/text.js';
+import { quoted } from '../../runtime/text.js';
 import { askAny, type NodeClients } from '../api-clients.js';
 import type { ClientFlags } from '../client-options.js';
 import { EXIT, isTransient, messageOf } from '../errors.js';

@@ -1,7 +1,8 @@
 import type { ClusterGroup, PlannedStart } from '../../api/client/answers.js';
 import type { ApiClient } from '../../api/client/api-client.js';
 import { RepramError } from '../../basics/error.js';
-import { printable, quoted } from '../../runtime/text.js';
+import { printable } from '../../basics/text.js';
+import { quoted } from '../../runtime/text.js';
 import { askAny, askInTurn, reach } from '../api-clients.js';
 import { type ClientFlags, print } from '../client-options.js';
 import { EXIT } from '../errors.js';

@@ -1,7 +1,8 @@
 import type { ClusterNode } from '../../api/client/answers.js';
 import { RepramError } from '../../basics/error.js';
+import { printable } from '../../basics/text.js';
 import { isMissing } from '../../operations/assessment.js';
-import { counted, printable, quoted } from '../../runtime/text.js';
+import { counted, quoted } from '../../runtime/text.js';
 import { askAny, type NodeClients } from '../api-clients.js';
 import { type ClientFlags, MAX_TIMEOUT_MS, print } from '../client-options.js';
 import { AdminRefusal, EXIT, isTransient, reportError, statusOf } from '../errors.js';

@@ -1,5 +1,5 @@
 import type { ClusterOperation, ClusterOperationStep } from '../../api/client/answers.js';
-import { printable } from '../../runtime/text.js';
+import { printable } from '../../basics/text.js';
 import type { CliOutput } from '../io.js';
 import { colored, columnsOf, WORD_OR_COMMAND, wrapped } from '../terminal.js';
 import { abridged, widthOf } from '../text-width.js';

@@ -1,10 +1,11 @@
 import type { Command } from 'commander';
 import type { ApiClient } from '../../api/client/api-client.js';
 import { RepramError } from '../../basics/error.js';
+import { printable } from '../../basics/text.js';
 import { OPTIONS } from '../../config/options.js';
 import { resolveConfig } from '../../config/resolve.js';
 import { variableOf } from '../../config/value-types.js';
-import { printable, readTextFile } from '../../runtime/text.js';
+import { readTextFile } from '../../runtime/text.js';
 import { askInTurn, clientsOf, type NodeClients, reach } from '../api-clients.js';
 import { addClientOptions, type ClientFlags } from '../client-options.js';
 import { AdminRefusal, EXIT, messageOf, statusOf, wantsToken } from '../errors.js';

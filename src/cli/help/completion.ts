@@ -1,5 +1,5 @@
 import type { Command, Option } from 'commander';
-import { printable } from '../../runtime/text.js';
+import { printable } from '../../basics/text.js';
 import { askAny, clientsOf } from '../api-clients.js';
 import { EXIT } from '../errors.js';
 import type { CliIo } from '../io.js';

@@ -1,11 +1,12 @@
 import { createReadStream } from 'node:fs';
 import { RepramError } from '../../basics/error.js';
+import { printable } from '../../basics/text.js';
 import { ClientError, hasCode, OutcomeUnknown, Refused, TasksNotAdded, TooLarge } from '../../client/errors.js';
 import { MAX_TASKS_PER_REQUEST } from '../../client/http-api.js';
 import { MAX_TASK_BYTES } from '../../client/jobs/content.js';
 import { unlessAborted } from '../../client/time.js';
 import type { Added, FailedAdd, Queue } from '../../client/types.js';
-import { counted, printable } from '../../runtime/text.js';
+import { counted } from '../../runtime/text.js';
 import { clusterClient } from '../cluster-client.js';
 import { DASH_ADVICE, EXIT, reportError } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';

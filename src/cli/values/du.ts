@@ -1,8 +1,9 @@
+import { printable } from '../../basics/text.js';
 import type { Client } from '../../client/client.js';
 import { ClientError } from '../../client/errors.js';
 import { isQueueName } from '../../jobs/calls.js';
 import { sizeText } from '../../operations/migration/progress.js';
-import { counted, printable, quoted, reasonOf } from '../../runtime/text.js';
+import { counted, quoted, reasonOf } from '../../runtime/text.js';
 import { footprint } from '../../store/storage-use.js';
 import { clientsOf } from '../api-clients.js';
 import { type ClientFlags, print } from '../client-options.js';

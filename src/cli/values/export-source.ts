@@ -1,6 +1,7 @@
 import type { NodeStatus, Topology } from '../../api/client/answers.js';
 import type { ApiClient } from '../../api/client/api-client.js';
-import { printable, quoted, reasonOf } from '../../runtime/text.js';
+import { printable } from '../../basics/text.js';
+import { quoted, reasonOf } from '../../runtime/text.js';
 
 const CHECK_STATUS = 'check "repram-node status" before you stop the nodes';
 const USE_ANOTHER = 'export again when it is back, or pass the --url of a member that has a majority';

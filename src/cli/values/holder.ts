@@ -1,11 +1,12 @@
 import { hostname } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
+import { printable } from '../../basics/text.js';
 import { claimIn, holdingOf, isOfAgent, valueText } from '../../client/claim-text.js';
 import { NotEncrypted, NotReadable } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
 import { within } from '../../client/time.js';
 import type { Entry, Repram } from '../../client/types.js';
-import { printable, quoted } from '../../runtime/text.js';
+import { quoted } from '../../runtime/text.js';
 import { isJsonObject } from '../../wire/fields.js';
 import { abridged } from '../text-width.js';
 

@@ -1,4 +1,5 @@
 import { RepramError } from '../../basics/error.js';
+import { printable } from '../../basics/text.js';
 import { readableBytes } from '../../client/entry.js';
 import { hasCode, secretNeeded } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
@@ -12,7 +13,7 @@ import type {
   TaskProgress,
   TaskStatus,
 } from '../../client/types.js';
-import { printable, quoted } from '../../runtime/text.js';
+import { quoted } from '../../runtime/text.js';
 import { type ClientFlags, print as printTable } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';

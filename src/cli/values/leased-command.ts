@@ -3,9 +3,10 @@ import { once } from 'node:events';
 import { constants } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import spawn from 'cross-spawn';
+import { printable } from '../../basics/text.js';
 import { platformCode } from '../../runtime/platform-code.js';
 import { guardTree, HAS_SIGNALS, isTreeLeft, signalTree } from '../../runtime/process-tree.js';
-import { printable, quoted, reasonOf } from '../../runtime/text.js';
+import { quoted, reasonOf } from '../../runtime/text.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, say } from '../io.js';
 

@@ -26,7 +26,7 @@ function rowOf({ key, holder, value, heldSince, expiresIn, waiting, readable }: 
   const heldSeconds = heldSince && Math.max(0, Math.floor((Date.now() - heldSince.getTime()) / 1000));
   return [
     key,
-    readable ? (holder ?? '-') : "(can't decrypt)",
+    readable ? (holder ?? '-') : '(secret differs)',
     heldSeconds === undefined ? '-' : durationText(1000 * heldSeconds),
     durationText(1000 * expiresIn),
     waiting ? 'yes' : 'no',

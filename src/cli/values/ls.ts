@@ -1,8 +1,8 @@
 import { durationText } from '../../basics/duration.js';
+import { printable } from '../../basics/text.js';
 import type { Client } from '../../client/client.js';
 import type { KeyInfo } from '../../client/types.js';
 import { sizeText } from '../../operations/migration/progress.js';
-import { printable } from '../../runtime/text.js';
 import type { ClientFlags } from '../client-options.js';
 import { readingClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';

@@ -1,10 +1,11 @@
 import { once } from 'node:events';
 import type { EventMember } from '../../api/events/event-json.js';
 import { NODE_EVENT_KINDS, type NodeEventKind, type StreamEvent } from '../../api/events/node-event.js';
+import { printable } from '../../basics/text.js';
 import type { Change } from '../../client/types.js';
 import { backoffMs } from '../../ports/backoff.js';
 import { systemRng } from '../../runtime/system-clock.js';
-import { counted, jsonLine, printable } from '../../runtime/text.js';
+import { counted, jsonLine } from '../../runtime/text.js';
 import { clientsOf, reach } from '../api-clients.js';
 import type { ClientFlags } from '../client-options.js';
 import { addressOf } from '../cluster/status.js';

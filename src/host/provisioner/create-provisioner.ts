@@ -1,8 +1,8 @@
+import { printable } from '../../basics/text.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import { HEAL_TIMEOUT_MS, OPTIONS } from '../../config/options.js';
 import { type Option, type OptionValues, type SettingName, textOf, variableOf } from '../../config/value-types.js';
 import type { ManagerOrder, Provisioner } from '../../operations/healing/provisioner.js';
-import { printable } from '../../runtime/text.js';
 import { CommandProvisioner } from './command.js';
 import { HttpHook } from './http-hook.js';
 

@@ -1,4 +1,4 @@
-import { printable } from '../../runtime/text.js';
+import { printable } from '../../basics/text.js';
 
 const OTHER_CA =
   'the certificate was issued by another CA, or an intermediate certificate must be appended to the certificate file';

@@ -103,7 +103,7 @@ test('only a client with the secret sees the holder of an encrypted lock', async
     expect(await clientOf(options).locks('hidden')).toMatchObject([{ holder: undefined, readable: false }]);
   const [lock] = (await page('prefix=hidden')).locks;
   expect([lock.encrypted, lock.holder, lock.claim_value]).toEqual([true, undefined, undefined]);
-  expect((await cli('locks', 'hidden')).stdout).toContain("(can't decrypt)");
+  expect((await cli('locks', 'hidden')).stdout).toContain('(secret differs)');
 });
 
 test('a client reads a large lock by itself', async () => {
