@@ -19,8 +19,6 @@ export interface WaitLimit {
   readonly signal: AbortSignal | undefined;
   /** The caller reports each error, and starts a new wait. */
   readonly throwsAll?: boolean | undefined;
-  /** A node that is unavailable counts as having accepted the wait. */
-  readonly startsWithoutMajority?: boolean | undefined;
 }
 
 /** Asks once, and lets the node wait until `untilMs` if that is set. Returns `undefined` if nothing has come. */
@@ -31,7 +29,7 @@ export class Wait {
   readonly #nodes: Nodes;
   readonly #limit: WaitLimit;
   readonly #startMs = performance.now();
-  /** Whether a node has answered this wait. */
+  /** Whether a node has answered this wait, or has stalled during it. */
   #isAccepted = false;
 
   constructor(nodes: Nodes, limit: WaitLimit) {
@@ -77,7 +75,6 @@ export class Wait {
 
   /** Throws an error that ends the wait. Waits that failed together shouldn't all return together. */
   #roundAfter(error: unknown): number {
-    if (this.#limit.startsWithoutMajority && hasCode(error, 'unavailable')) this.accepted();
     if (!this.survives(error)) throw error;
     return ROUND_MS * (0.5 + Math.random() / 2);
   }
@@ -89,6 +86,7 @@ export class Wait {
     if (isUnsuitable(error) || hasCode(error, 'cluster_outdated')) return false;
     if (error instanceof Refused && DENIALS.includes(error.status)) return false;
     if (isBlock(error)) return !blocksUntil(error, endMs);
+    this.#isAccepted ||= this.#nodes.isStall(error);
     return this.#isAccepted || this.#mayStartAfter(error as ClientError);
   }
 

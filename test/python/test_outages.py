@@ -26,7 +26,54 @@ def refusing_at_first(client, count):
     return dials_of(client, side_effect=refusing)
 
 
+def stalling(client, is_over):
+    """Applies the client's requests, but reports them as unknown until `is_over()`."""
+    ask = client._calls.nodes.ask
+
+    async def stalled(call, *more):
+        answer = await ask(call, *more)
+        if not is_over():
+            raise repram.OutcomeUnknown("stalled")
+        return answer
+
+    return mock.patch.object(client._calls.nodes, "ask", stalled)
+
+
 class Outages(unittest.TestCase):
+    def test_calls_without_a_deadline_outlast_a_stall_at_their_start(self):
+        name = secrets.token_hex(8)
+        calls = {
+            "keep": lambda client: client.keep(name, 1).error is None,
+            "claim": lambda client: client.claim(f"claims/{name}", 600).held,
+            "wait": lambda client: client.wait(name),
+        }
+        for kind, call in calls.items():
+            began, answers = time.monotonic(), iter([False, False, False])
+            with self.subTest(kind), connect(URLS[0], timeout=1) as client:
+                with stalling(client, lambda answers=answers: next(answers, True)):
+                    self.assertTrue(call(client))
+                # A claim that waited in line behind itself would take a whole poll.
+                self.assertLess(time.monotonic() - began, 15)
+
+    def test_a_cancelled_claim_frees_the_lock_that_it_took_during_a_stall(self):
+        async def main(key):
+            paused = asyncio.Event()
+
+            async def pause(*_):
+                paused.set()
+                await asyncio.Event().wait()
+
+            async with connect_async(URLS[0]) as client:
+                with stalling(client, paused.is_set), mock.patch("repram._waiting.Wait.pause_until", pause):
+                    claiming = asyncio.ensure_future(client.claim(key, 600).__aenter__())
+                    await paused.wait()
+                    self.assertEqual([lock.key async for lock in client.locks(key)], [key])
+                    claiming.cancel()
+                    async with client.try_claim(key, wait=15) as held:
+                        self.assertTrue(held)
+
+        asyncio.run(main(secrets.token_hex(8)))
+
     def test_calls_keep_trying_before_the_first_contact_and_warn_once(self):
         name = secrets.token_hex(8)
         with connect(URLS[0]) as other:

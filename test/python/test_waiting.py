@@ -244,7 +244,9 @@ class Waits(unittest.TestCase):
     def test_the_last_error_is_raised_at_the_deadline(self):
         with served(stand_in(lambda *_: (504, {}, "no quorum"))) as url:
             self.assertRaisesRegex(repram.Refused, "no quorum", connect(url).queue("q").wait, "a", timeout=0.3)
-            self.assertRaisesRegex(repram.Refused, "no quorum", connect(url, timeout=3).wait, "never accepted")
+        # Unlike a 504, this is no stall, so a wait without a deadline ends too.
+        with served(stand_in(lambda *_: (500, {}, "broken"))) as url:
+            self.assertRaisesRegex(repram.Refused, "broken", connect(url, timeout=3).wait, "never accepted")
 
 
 class Sockets(unittest.TestCase):

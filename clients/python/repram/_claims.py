@@ -155,13 +155,20 @@ async def acquire(
     end, seconds = end_after("wait", wait), lifetime(ttl) or _DEFAULT_TTL
     path_of(lease.key)
     waiter = _Waiter(calls.using(exact_ttl=False) if ttl is None else calls, lease, seconds, end)
-    return await (waiter.try_first(in_line=False) if is_zero(wait) else waiter.take_in_order())
+    try:
+        return await (waiter.try_first(in_line=False) if is_zero(wait) else waiter.take_in_order())
+    except (Ended, asyncio.CancelledError, KeyboardInterrupt):
+        if waiter.is_in_doubt:
+            in_thread(lambda: run_blocking(_release_if_own(calls.under(Limits()), lease)), daemon=False, or_here=True)
+        raise
 
 
 class _Waiter:
     """One call that waits for a claim. It waits in the nodes' line, or watches the key if the line isn't available."""
 
     def __init__(self, calls: Calls, lease: ClaimLease, ttl: int, end: float):
+        # Whether the last attempt failed. It may have taken the claim, and the line would then wait for its expiry.
+        self.is_in_doubt = False
         self._calls = calls
         self._lease = lease
         self._ttl = ttl
@@ -237,7 +244,13 @@ class _Waiter:
 
     async def _try(self, in_line: bool) -> Optional[Claim]:
         # An attempt can last as long as a block, so it must not hold up other waits.
-        found = await self._waiting.briefly(lambda: _take(self._calls, self._lease, self._ttl, in_line), "attempts")
+        try:
+            found = await self._waiting.briefly(lambda: _take(self._calls, self._lease, self._ttl, in_line), "attempts")
+        except ClientError as error:
+            # A cancelled attempt cleans up after itself.
+            self.is_in_doubt = not isinstance(error, Ended)
+            raise
+        self.is_in_doubt = False
         if isinstance(found, Claim):
             return found
         self._learn(found)
@@ -250,7 +263,7 @@ class _Waiter:
         self._holder, self._try_at, self._waiting.is_accepted = holder, now() + patience, True
 
     async def _poll(self, seconds: float) -> Union[Claim, Next, None]:
-        if seconds == 0:
+        if seconds == 0 or self.is_in_doubt:
             return await self._try(in_line=True)
         return await (self._watch(seconds) if now() < self._watches_until else self._stand_in_line(seconds))
 
@@ -311,12 +324,17 @@ async def _take(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Uni
         return await _write_claim(calls, lease, ttl, in_line)
     except Ended:
         # The call was cancelled, but its write may have been applied.
-        limits = Limits(until=now() + _GRACE)
-        with suppress(ClientError):
-            there = await calls.using(quorum=True).read_stored(lease.key, limits)
-            if there is not None and calls.is_own_claim(there, lease.opening):
-                await calls.delete(lease.key, there.version, limits)
+        await _release_if_own(calls, lease)
         raise
+
+
+async def _release_if_own(calls: Calls, lease: ClaimLease) -> None:
+    """Frees a claim that a failed attempt may have taken."""
+    limits = Limits(until=now() + _GRACE)
+    with suppress(ClientError):
+        there = await calls.using(quorum=True).read_stored(lease.key, limits)
+        if there is not None and calls.is_own_claim(there, lease.opening):
+            await calls.delete(lease.key, there.version, limits)
 
 
 async def _take_in_thread(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:

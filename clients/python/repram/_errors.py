@@ -58,6 +58,7 @@ class NotReachable(ClientError):
     code = "not_reachable"
 
     _may_have_happened = False
+    _is_silence = False
 
 
 class OutcomeUnknown(ClientError):

@@ -8,7 +8,7 @@ import urllib.parse
 from math import inf
 from typing import Optional
 
-from ._errors import Busy, ClientError, Full, NotReachable, Refused, TooLarge, with_code
+from ._errors import Busy, ClientError, Full, NotReachable, Refused, TimeUp, TooLarge, with_code
 from ._proxies import proxy_for
 from ._request import Answer
 
@@ -41,6 +41,7 @@ def unreachable(url: str, error: BaseException, is_sent: bool) -> NotReachable:
         reason = f"connection refused; is {'a node' if route == url else 'the proxy'} running there?"
     fault = NotReachable(f"cannot reach {route}: {reason}")
     fault._may_have_happened = is_sent
+    fault._is_silence = isinstance(error, TimeUp)
     return fault
 
 

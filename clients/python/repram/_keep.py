@@ -6,15 +6,16 @@ import asyncio
 import logging
 from concurrent.futures import TimeoutError as FutureTimeout
 from contextlib import suppress
+from functools import partial
 from typing import Optional
 
 from ._arguments import Duration, body_of, lifetime, path_of
 from ._calls import Calls
 from ._clock import now
-from ._errors import ClientError, Ended, Unconfirmed
+from ._errors import ClientError, Ended, Unconfirmed, may_pass_soon
 from ._io import TICK, Asyncio, Limits, run_blocking
 from ._renewal import ATTEMPTS, RENEWALS, Handle, Renewal
-from ._waiting import until_contact
+from ._waiting import PAUSE, until_contact
 
 # The default TTL in seconds. It matches the default minimum TTL of a node.
 _DEFAULT_TTL = 300
@@ -38,12 +39,29 @@ class Keeper(Renewal):
 
     async def begin(self) -> Presence:
         """Writes the value and starts renewing it. After any exception, the caller must call `abandon`."""
-        body, limits = await self._body(), self._calls.open
-        await until_contact(self._calls.nodes, limits, lambda left: self._write(body, limits, left))
+        await self._write_first()
         presence = Presence(self)
         self.start(presence, now() + self._period)
         self._calls.open.check()
         return presence
+
+    async def _write_first(self) -> None:
+        """Like a wait without a deadline, this outlasts an outage that starts with a stall."""
+        nodes, limits, began, has_stalled = self._calls.nodes, self._calls.open, now(), False
+        while True:
+            body = await self._body()
+            try:
+                await until_contact(nodes, limits, partial(self._write, body, limits))
+            except ClientError as error:
+                has_stalled = has_stalled or nodes.is_stall(error)
+                if not (has_stalled and may_pass_soon(error)):
+                    raise
+                if now() >= began + nodes.timeout:
+                    self._report(error)
+                await limits.pause(PAUSE)
+            else:
+                self.error = None
+                return
 
     def renew(self) -> float:
         began = now()

@@ -137,6 +137,12 @@ class Nodes:
         self._search_failed = -inf
         self._warned_at = -inf
 
+    def is_stall(self, error: ClientError) -> bool:
+        """Whether the URLs have proved right, and the error only means that nodes are stalled or lack a majority."""
+        if error.code == "unconfirmed" or (isinstance(error, NotReachable) and error._is_silence):
+            return self.has_answered
+        return error.code in ("outcome_unknown", "unavailable")
+
     def awaits_contact(self, error: ClientError) -> bool:
         """Whether the error may only mean that the program started before its network or its nodes. Warns once."""
         is_from_proxy = isinstance(error, Refused) and not error.is_from_node and error.status >= 500

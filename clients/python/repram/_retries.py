@@ -342,7 +342,9 @@ class Retries:
         # Prefer a node's response to a connection error.
         said = [e for e in errors if not (isinstance(e, NotReachable) or is_unsuitable(e) or is_denial(e))]
         if not said:
-            return NotReachable("; ".join(map(str, errors)))
+            joined = NotReachable("; ".join(map(str, errors)))
+            joined._is_silence = any(isinstance(error, NotReachable) and error._is_silence for error in errors)
+            return joined
         if isinstance(said[0], Busy) and said[0].retry_after < inf:
             said[0].args = (f"{said[0]}; cannot retry within the {self._nodes.timeout:g} s timeout",)
         return said[0]

@@ -70,7 +70,7 @@ class Wait:
     def __init__(self, calls: Calls, end: float, limits: Optional[Limits] = None, fails_fast: bool = False):
         self.end = end
         self.limits = limits or calls.open
-        # Whether a node has answered this wait.
+        # Whether a node has answered this wait, or has stalled during it.
         self.is_accepted = False
         self._calls = calls
         self._fails_fast = fails_fast
@@ -118,6 +118,9 @@ class Wait:
             # A node that restarts ends a poll with 503, and then refuses connections for a while.
             self.is_accepted = self._calls.nodes.has_answered and now() >= self._began + PAUSE
             return self.is_accepted or may_have_happened(error)
+        if self._calls.nodes.is_stall(error):
+            self.is_accepted = True
+            return True
         # Without a deadline, a mistake would hang the program.
         if left == inf and now() + PAUSE >= self._began + self._calls.nodes.timeout:
             return False

@@ -113,7 +113,18 @@ function acquire(
   };
   const endMs = performance.now() + waitingMs('wait', wait);
   signal?.throwIfAborted();
-  return unlessAborted(turns.take(key, attempt, { endMs, signal, waitedMs }), signal);
+  const taking = turns.take(key, attempt, { endMs, signal, waitedMs }).catch(async (error: unknown) => {
+    if (text !== undefined && signal?.aborted) await releaseIfOwn({ repram, key, start }).catch(() => undefined);
+    throw error;
+  });
+  return unlessAborted(taking, signal);
+}
+
+/** Frees a claim that a failed attempt may have taken. */
+async function releaseIfOwn(claimant: Pick<Claimant, 'repram' | 'key' | 'start'>): Promise<void> {
+  const { repram, key } = claimant;
+  const own = ownOf(claimant, await repram.readHolder(key));
+  if (own !== undefined) await repram.delete(key, { etag: own });
 }
 
 function startOf(value: unknown, name: string | undefined): string {
@@ -171,7 +182,7 @@ function heldBy(entry: Entry | undefined): Turn<Acquired> {
   return { holder: entry && knownOf(entry) };
 }
 
-function ownOf({ start }: Claimant, entry: Entry | undefined): Entry | undefined {
+function ownOf({ start }: Pick<Claimant, 'start'>, entry: Entry | undefined): Entry | undefined {
   return entry && new TextDecoder().decode(entry.bytes()).startsWith(start) ? entry : undefined;
 }
 

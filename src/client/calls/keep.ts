@@ -2,10 +2,10 @@ import type { RequestBody } from '../arguments.js';
 import { type Closers, DISPOSE } from '../closing.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
-import { isPassing } from '../errors.js';
-import { laterOn, onAbort, stopwatch } from '../time.js';
+import { isPassing, mayPassSoon } from '../errors.js';
+import { laterOn, onAbort, pause, stopwatch } from '../time.js';
 import type { Presence } from '../types.js';
-import { untilContact } from '../waiting.js';
+import { ROUND_MS, untilContact } from '../waiting.js';
 
 /**
  * How many times a value is renewed per TTL, and how many attempts each renewal gets. This lets several attempts fail
@@ -52,8 +52,18 @@ class Keeper {
     this.#stopped.abort(reason);
   }
 
-  start(nodes: Nodes): Promise<void> {
-    return untilContact(nodes, this.#stopped.signal, (timeoutMs) => this.#write(timeoutMs));
+  /** Writes the first value. Like a wait without a deadline, it outlasts an outage that starts with a stall. */
+  async start(nodes: Nodes): Promise<void> {
+    const { signal } = this.#stopped;
+    for (let hasStalled = false; ; await pause(ROUND_MS, signal)) {
+      try {
+        return await untilContact(nodes, signal, (timeoutMs) => this.#write(timeoutMs));
+      } catch (error) {
+        hasStalled ||= nodes.isStall(error);
+        if (signal.aborted || !hasStalled || !mayPassSoon(error)) throw error;
+        if (this.#sinceWritten() >= nodes.timeoutMs) this.#report(error);
+      }
+    }
   }
 
   /** Writes the value and schedules the next renewal. */
@@ -88,7 +98,11 @@ class Keeper {
     this.#renewIn(this.#periodMs / ATTEMPTS);
     // A short outage does no harm, so it is reported only once the value has expired.
     const isHarmless = isPassing(error) && this.#sinceWritten() < this.ttl * 1000;
-    if (isHarmless || this.#hasReported || this.#stopped.signal.aborted) return;
+    if (!isHarmless) this.#report(error);
+  }
+
+  #report(error: unknown): void {
+    if (this.#hasReported || this.#stopped.signal.aborted) return;
     this.#hasReported = true;
     this.#kept.failed(error);
   }

@@ -112,6 +112,8 @@ class Waiter<T> {
   readonly #wait: Wait;
   readonly #sinceMs = performance.now();
   #turn: Turn<T> = {};
+  /** Whether the last attempt failed. It may have taken the claim, and the line would then wait for its expiry. */
+  #isInDoubt = false;
   #misses = 0;
   #watchesUntilMs = Number.NEGATIVE_INFINITY;
   #spreadTries = 0;
@@ -163,7 +165,9 @@ class Waiter<T> {
 
   async #try(isInLine: boolean): Promise<void> {
     this.#patience.signal?.throwIfAborted();
+    this.#isInDoubt = true;
     this.#learn(await this.#attempt(isInLine));
+    this.#isInDoubt = false;
   }
 
   #learn(turn: Turn<T>): void {
@@ -184,7 +188,7 @@ class Waiter<T> {
 
   async #poll(place: Place, untilMs: number | undefined): Promise<T | typeof AGAIN | undefined> {
     try {
-      if (untilMs === undefined) await this.#try(true);
+      if (untilMs === undefined || this.#isInDoubt) await this.#try(true);
       else if (!(await this.#standInLine(place, untilMs)) && !(await this.#watch(untilMs))) return undefined;
     } catch (error) {
       this.#callers.isAnswered = false;

@@ -20,19 +20,17 @@ interface ValueWait {
 export function waitFor(nodes: Nodes, wait: ValueWait, forMs: number): Promise<ClientAnswer | undefined> {
   const endMs = performance.now() + forMs;
   let last: number | undefined;
-  return new Wait(nodes, { endMs, signal: wait.signal, startsWithoutMajority: true }).run<ClientAnswer>(
-    async (untilMs) => {
-      // The value is often there already, and a plain read needs no session.
-      const isFirst = last === undefined;
-      // Drop the ETag once the value is deleted, or the node would return 404 immediately instead of waiting.
-      const asked = last === 404 ? { ...wait, after: undefined } : wait;
-      // Silence doesn't prove that the key is missing, so a read follows a poll that we ended.
-      const answer = (!isFirst && (await pollValue(nodes, asked, untilMs))) || (await nodes.ask(readOf(asked)));
-      last = answer.status;
-      if (answer.status === 200 && answer.facts.version !== wait.after) return answer;
-      return isFirst && performance.now() < endMs ? AGAIN : undefined;
-    },
-  );
+  return new Wait(nodes, { endMs, signal: wait.signal }).run<ClientAnswer>(async (untilMs) => {
+    // The value is often there already, and a plain read needs no session.
+    const isFirst = last === undefined;
+    // Drop the ETag once the value is deleted, or the node would return 404 immediately instead of waiting.
+    const asked = last === 404 ? { ...wait, after: undefined } : wait;
+    // Silence doesn't prove that the key is missing, so a read follows a poll that we ended.
+    const answer = (!isFirst && (await pollValue(nodes, asked, untilMs))) || (await nodes.ask(readOf(asked)));
+    last = answer.status;
+    if (answer.status === 200 && answer.facts.version !== wait.after) return answer;
+    return isFirst && performance.now() < endMs ? AGAIN : undefined;
+  });
 }
 
 /** Nodes wait only for whole seconds. If less time is left, this ends the long poll early and returns `undefined`. */

@@ -124,5 +124,7 @@ export function mostTelling(errors: readonly Error[], timeoutMs: number): Error 
     (error) => areAllUnsuitable || !(error instanceof NotReachable || isUnsuitable(error) || isDenial(error)),
   );
   if (said instanceof Busy) return stillBusy(said, timeoutMs);
-  return said ?? new NotReachable(errors.map(({ message }) => message).join('; '), { cause: errors[0]?.cause });
+  // A silent node may only be stalled, and waits go on for it.
+  const cause = (errors.find(({ cause }) => cause instanceof TimeUp) ?? errors[0])?.cause;
+  return said ?? new NotReachable(errors.map(({ message }) => message).join('; '), { cause });
 }

@@ -1,6 +1,7 @@
 import type { ClientAnswer } from '../entry.js';
 import { BadUsage, hasCode, isInterruption, isPassing, NotReachable, Refused } from '../errors.js';
 import { HEALTH_PATH, parseNodeUrl } from '../http-api.js';
+import { TimeUp } from '../time.js';
 import type { WebSocketClass } from '../types.js';
 import { Attempt } from './attempt.js';
 import { Call } from './call.js';
@@ -87,6 +88,13 @@ export class Nodes {
   /** Whether a node has ever answered a call, which shows that the URLs are right. */
   get hasAnswered(): boolean {
     return this.#hasAnswered;
+  }
+
+  /** Whether the URLs have proved right, and the error only means that nodes are stalled or lack a majority. */
+  isStall(error: unknown): boolean {
+    const isSilence = error instanceof NotReachable && error.cause instanceof TimeUp;
+    const isUnanswered = isSilence || hasCode(error, 'unconfirmed');
+    return isUnanswered ? this.#hasAnswered : hasCode(error, 'outcome_unknown', 'unavailable');
   }
 
   /** Whether the error may only mean that the program started before its network or its nodes. Warns the first time. */

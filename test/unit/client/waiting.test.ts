@@ -127,6 +127,86 @@ describe.each(
   });
 });
 
+const unconfirmed: Script = () => new Response('', { status: 202, headers: HEADERS });
+const noMajority: Script = () => new Response('No majority', { status: 504 });
+
+describe.each(
+  Object.entries<(client: Repram) => Promise<unknown>>({
+    keep: (client) => client.keep('k', 'x'),
+    claim: (client) => client.claim('lock'),
+    wait: (client) => client.wait('k'),
+    'a wait for an outcome': (client) => client.queue('q').wait('k'),
+  }),
+)('%s without a deadline', (_, call) => {
+  test.each(
+    Object.entries<Script>({
+      silence: hang,
+      'a 504': noMajority,
+      'a 503': () => new Response('Busy', { status: 503 }),
+    }),
+  )('outlasts %s at its start', async (_, stall) => {
+    const client = connect('a', { onWarning() {} });
+    onTestFinished(() => client.close());
+    answerWith(empty);
+    await client.get('k');
+    answerWith(stall);
+    const stateAfter = follow(call(client));
+    expect(await stateAfter(120_000)).toBe('waiting');
+    answerWith(ready);
+    expect(await stateAfter(60_000)).toBe('came');
+  });
+
+  test('fails if its only URL has always been silent', async () => {
+    answerWith(hang);
+    expect(await follow(call(connect('a', { onWarning() {} })))(45_000)).toMatch(/NotReachable|Unconfirmed/);
+  });
+});
+
+test('keep repeats an unconfirmed first write, warns once, and leaves nothing behind if it is aborted', async () => {
+  const [onWarning, abort] = [vi.fn(), new AbortController()];
+  answerWith(unconfirmed);
+  const stateAfter = follow(connect('a', { onWarning }).keep('k', 'x', { signal: abort.signal }));
+  expect([await stateAfter(20_000), onWarning.mock.calls.length]).toEqual(['waiting', 0]);
+  expect([await stateAfter(40_000), onWarning.mock.calls.length]).toEqual(['waiting', 1]);
+  abort.abort('enough');
+  const count = asked.length;
+  expect([await stateAfter(600_000), asked.length, vi.getTimerCount()]).toEqual(['enough', count, 0]);
+});
+
+describe('a claim that was taken during a stall', () => {
+  const taken: Script = (call) =>
+    call.method === 'PUT' ? new Response('', { status: 412, headers: HEADERS }) : empty(call);
+
+  /** The node rejects a repeat of the write, and can't say who holds the claim. Then it recovers. */
+  async function takeUnnoticed(signal?: AbortSignal) {
+    let text: FetchCall['body'];
+    answerWith((call) => {
+      if (call.method === 'PUT') text = call.body;
+      return call.path.endsWith('quorum') ? new Response('Busy', { status: 503 }) : taken(call);
+    });
+    const stateAfter = follow(connect('a').claim('lock', { signal }));
+    await stateAfter(100);
+    answerWith((call) => {
+      if (call.path.endsWith('quorum')) return new Response(text, { headers: HEADERS });
+      if (call.method === 'DELETE') return new Response(null, { status: 204 });
+      return call.headers['if-match'] ? ready(call) : taken(call);
+    });
+    return stateAfter;
+  }
+
+  test("doesn't wait in line behind itself", async () => {
+    const stateAfter = await takeUnnoticed();
+    expect(await stateAfter(1100)).toBe('came');
+  });
+
+  test('is released if the call is aborted', async () => {
+    const abort = new AbortController();
+    const stateAfter = await takeUnnoticed(abort.signal);
+    abort.abort('enough');
+    expect([await stateAfter(1100), asked.at(-1)?.method]).toEqual(['enough', 'DELETE']);
+  });
+});
+
 test('a claim is released when its node is back from a restart', async () => {
   answerWith(ready);
   const claim = await connect('a').claim('lock');
