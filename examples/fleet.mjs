@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { on, once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect, OutcomeUnknown } from 'repram-node/client';
+import { connect } from 'repram-node/client';
 import { start, startCluster } from './local-cluster.mjs';
 
 const DEVICES = ['a', 'b', 'c', 'd', 'e'].map((letter) => `device-${letter}`);
@@ -23,29 +23,18 @@ const inbox = (name) => repram.queue(`fleet.${name}`, { lease: ttl, ttl: '10m', 
 const roster = async () => (await repram.keys(ONLINE)).map((key) => key.slice(ONLINE.length));
 const leader = async () => (await repram.getJson(LEADER))?.value;
 
-/** Repeats an action if stalled nodes leave its outcome unknown. The action must be safe to repeat. */
-async function retry(action) {
-  for (;;) {
-    try {
-      return await action();
-    } catch (error) {
-      if (!(error instanceof OutcomeUnknown)) throw error;
-    }
-  }
-}
-
 // A device
 
 let version = 1;
 
 async function runDevice() {
-  await retry(() => repram.keep(ONLINE + self, () => ({ version }), { ttl }));
+  await repram.keep(ONLINE + self, () => ({ version }), { ttl });
   await Promise.all([lead(), inbox(self).work(obey)]);
 }
 
 async function lead() {
   for (;;) {
-    const { signal } = await retry(() => repram.claim(LEADER, { ttl, value: self }));
+    const { signal } = await repram.claim(LEADER, { ttl, value: self });
     // Start the leader's work here, and pass it the signal.
     await report('leading', true);
     if (!signal.aborted) await once(signal, 'abort');
@@ -76,7 +65,7 @@ async function update(target, signal) {
 async function takeSlot(signal) {
   for (;;) {
     for (const key of SLOTS) {
-      const slot = await retry(() => repram.claim(key, { ttl, value: self, wait: 0.5, signal }));
+      const slot = await repram.claim(key, { ttl, value: self, wait: 0.5, signal });
       if (slot) return slot;
     }
   }
@@ -95,7 +84,7 @@ async function report(activity, isActive) {
  * offline. An offline device gets the command when it returns. With an `id`, a repeat isn't queued beside the original.
  */
 async function ask(name, command, options) {
-  const { id } = await retry(() => inbox(name).add(command, options));
+  const { id } = await inbox(name).add(command, options);
   do {
     const ended = await inbox(name).wait(id, { for: '1s' });
     if (ended) return ended.result?.json();
