@@ -27,6 +27,7 @@ import { MIN_TOLERANT_VOTERS } from '../../wire/voter-list.js';
 import type { Backend } from './backend.js';
 import { Lookups, type LookupsParts, type Unsure } from './lookups.js';
 import { type OnWritten, PlainWrites } from './plain-writes.js';
+import { SharedReads } from './shared-reads.js';
 
 /** Maximum number of concurrent quorum reads. A page of a listing counts as one. */
 export const MAX_PENDING_READS = 10_000;
@@ -55,6 +56,7 @@ export class Calls {
   readonly #options: CallsOptions;
   readonly #parts: CallsParts;
   readonly #writes: PlainWrites;
+  readonly #sharedReads: SharedReads;
   readonly #changeBytes: PendingValues;
   readonly #readOutcomes;
   readonly #changeOutcomes;
@@ -69,6 +71,7 @@ export class Calls {
     this.#options = options;
     this.#parts = parts;
     this.#writes = new PlainWrites(ports, options, parts.formation, this);
+    this.#sharedReads = new SharedReads(ports.clock, (key) => this.backend.read(key));
     this.#changeBytes = new PendingValues(ports);
     this.#readOutcomes = countersBy(metrics, {
       name: 'repram_quorum_reads_total',
@@ -132,7 +135,7 @@ export class Calls {
     }
     this.#reads++;
     await this.#parts.formation.arrival(this.#options.writeTimeoutMs || SEND_TIMEOUT_MS);
-    const outcome = await this.backend.read(key);
+    const outcome = await this.#sharedReads.read(key);
     this.#reads--;
     this.#readOutcomes[outcome.kind].inc();
     return outcome;
