@@ -12,7 +12,7 @@ import type { ClusterPorts } from '../ports/cluster-ports.js';
 import { shuffled } from '../ports/ports.js';
 import { within } from '../ports/timers.js';
 import { LOWEST, type Told } from '../wire/votes.js';
-import { type Confirmation, confirmedCopy } from './confirmed-copy.js';
+import { CopyCheck, showsNoVoteBeyond } from './copy-check.js';
 import type { PageQuery } from './member-lookups.js';
 import { type ListOutcome, type OpenVotes, QuorumLister } from './quorum-lister.js';
 import type { Quorums } from './quorums.js';
@@ -112,7 +112,7 @@ export class QuorumReader {
 
   /** Never rejects. */
   async read(key: string): Promise<ReadOutcome> {
-    return (await this.#findVoters()) ?? (await this.#confirmOwn(key)) ?? this.#fetch(key);
+    return (await this.#findVoters()) ?? (await this.#readOwnFirst(key));
   }
 
   /** Returns `undefined` if reads don't go through the voters. Never rejects. */
@@ -134,19 +134,17 @@ export class QuorumReader {
 
   /**
    * Usually this node has the value already, and a majority only has to confirm its version. Those questions travel in
-   * the batches of votes. Returns `undefined` if the copies differ, or the voters can't tell.
+   * the batches of votes. The voters are asked for their values if the copies differ, or if they can't tell.
    */
-  async #confirmOwn(key: string): Promise<ReadOutcome | undefined> {
+  async #readOwnFirst(key: string): Promise<ReadOutcome> {
     const [{ clock }, { voterTable }] = [this.#ports, this.#peers];
     const deadlineMs = clock.monotonicMs() + this.#timeoutMs;
     for (let attempts = 0; this.#quorums.readsAskVoters && voterTable.hasVoters; attempts++) {
-      const askedMs = clock.nowMs();
       const needed = majorityOf(voterTable.list?.voters.length ?? 1);
-      const judge = (told: readonly Told[]): Confirmation => confirmedCopy(this.#ports, key, told, askedMs, needed);
-      const replies = await this.#voting.polls.look(key, (told) => judge(told) === 'too-few');
-      if (replies !== 'silent' && replies !== 'lacking') {
-        return replies && outcomeIfConfirmed(judge(replies));
-      }
+      const copy = new CopyCheck(this.#ports, key, needed);
+      const replies = await this.#voting.polls.look(key, copy.wantsMore);
+      if (replies !== 'silent' && replies !== 'lacking')
+        return (replies && copy.outcomeOf(replies)) ?? this.#fetch(key, replies);
       // The voters may only be overloaded, and a request for each read would make that worse.
       await clock.sleep(ceilingMs(attempts, AGAIN));
       if (clock.monotonicMs() < deadlineMs) continue;
@@ -157,13 +155,17 @@ export class QuorumReader {
         why: replies === 'lacking' ? LACKING_VOTERS : LEARNING,
       };
     }
-    return undefined;
+    return this.#fetch(key);
   }
 
-  /** Queries the voters as well as the replicas, because a decision may not have reached the replicas yet. */
-  async #fetch(key: string): Promise<ReadOutcome> {
+  /**
+   * Queries the voters as well as the replicas, because a decision may not have reached the replicas yet.
+   *
+   * @param looked what a majority has replied to a `look` of this read
+   */
+  async #fetch(key: string, looked?: readonly Told[]): Promise<ReadOutcome> {
     const { lapses } = this.#applier.purges;
-    const outcome = await (this.#quorums.readsAskVoters ? this.#askVoters(key) : this.#askBoth(key));
+    const outcome = await (this.#quorums.readsAskVoters ? this.#askVoters(key, looked) : this.#askBoth(key));
     // If this node has just learned that it is behind, the read has counted its old copy.
     return this.#applier.purges.lapses === lapses ? outcome : this.#fetch(key);
   }
@@ -172,7 +174,7 @@ export class QuorumReader {
     return combined(...(await Promise.all([this.#askReplicas(key), this.#voting.writer.recall(key)])));
   }
 
-  async #askVoters(key: string): Promise<ReadOutcome> {
+  async #askVoters(key: string, looked: readonly Told[] | undefined): Promise<ReadOutcome> {
     let held: Version | undefined;
     const survey = await this.#voters.ask<'read'>(() => {
       held = this.#ownVersion(key);
@@ -181,8 +183,10 @@ export class QuorumReader {
     if (survey.kind === 'unreached') return survey;
     const reading = new ReadTally(held, 0, false);
     for (const { member, answer } of survey.answers) reading.add(member, answer);
+    const stored = this.#conclude(key, reading);
+    const isNewest = stored.kind === 'found' && looked !== undefined && showsNoVoteBeyond(looked, stored.entry.version);
     // The recall comes second, because it needs no vote if this node has the newest value by then.
-    const outcome = combined(this.#conclude(key, reading), await this.#voting.writer.recall(key));
+    const outcome = isNewest ? stored : combined(stored, await this.#voting.writer.recall(key));
     const finding = this.#findingOf(key, outcome, reading);
     return (finding && (await this.#writeBack.spread(finding, survey))) ?? outcome;
   }
@@ -343,11 +347,6 @@ function combined(outcome: ReadOutcome, recalled: Recall): ReadOutcome {
   if (order > 0 || (order === 0 && outcome.kind === 'found')) return outcome;
   const { entry } = recalled;
   return entry === undefined ? { kind: 'absent', version: recalled.version } : { kind: 'found', entry };
-}
-
-function outcomeIfConfirmed(copy: Confirmation): ReadOutcome | undefined {
-  if (typeof copy !== 'object') return undefined;
-  return copy.entry ? outcomeOf(copy.entry) : { kind: 'absent', version: copy.version };
 }
 
 function stillAlive(entry: Entry | undefined, nowMs: number): Entry | undefined {

@@ -134,7 +134,8 @@ export class Calls {
       return { kind: 'overloaded' };
     }
     this.#reads++;
-    await this.#parts.formation.arrival(this.#options.writeTimeoutMs || SEND_TIMEOUT_MS);
+    const arrival = this.#arrival();
+    if (arrival !== undefined) await arrival;
     const outcome = await this.#sharedReads.read(key);
     this.#reads--;
     this.#readOutcomes[outcome.kind].inc();
@@ -145,11 +146,15 @@ export class Calls {
   async list(query: PageQuery): Promise<ListOutcome | Unsure> {
     if (this.#reads >= MAX_PENDING_READS) return { kind: 'overloaded' };
     this.#reads++;
-    await this.#parts.formation.arrival(this.#options.writeTimeoutMs || SEND_TIMEOUT_MS);
+    await this.#arrival();
     const outcome = (await this.backend.list(query)) ?? (await this.lookups.keys(query));
     this.#reads--;
     if (!('keys' in outcome)) return outcome;
     return { kind: 'listed', items: outcome.keys.map((key) => ({ key })), nextCursor: outcome.nextCursor };
+  }
+
+  #arrival(): Promise<unknown> | undefined {
+    return this.#parts.formation.arrival(this.#options.writeTimeoutMs || SEND_TIMEOUT_MS);
   }
 
   /** Returns this node's copy of a listed key, if it has the listed version. Otherwise, call `read`. */

@@ -5,15 +5,16 @@ import type { ReadOutcome } from '../../replication/read-outcome.js';
 /** The next round starts after this long even if the last one is still running, so that no read waits for two timeouts. */
 const MAX_WAIT_MS = 10;
 
+const NOW = Promise.resolve();
+
 interface Round {
+  hasStarted: boolean;
   readonly outcome: Promise<ReadOutcome>;
-  /** What the reads that have arrived during this round wait for. */
-  next: Promise<ReadOutcome> | undefined;
 }
 
 /**
- * Lets the reads of one key share a round of questions to the voters. A running round may have missed a write that has
- * been confirmed since, so a read that arrives during a round waits for the next.
+ * Lets the reads of one key share a round of questions to the voters. A round that has started may miss a write that is
+ * confirmed later, so a read that arrives during a round waits for the next.
  */
 export class SharedReads {
   readonly #clock: Clock;
@@ -28,16 +29,18 @@ export class SharedReads {
   }
 
   read(key: string): Promise<ReadOutcome> {
-    const round = this.#rounds.get(key);
-    if (round === undefined) return this.#start(key);
-    round.next ??= within(this.#clock, round.outcome, MAX_WAIT_MS).then(() => this.#start(key));
-    return round.next;
-  }
-
-  #start(key: string): Promise<ReadOutcome> {
-    const round: Round = { outcome: this.#ask(key), next: undefined };
+    const last = this.#rounds.get(key);
+    if (last?.hasStarted === false) return last.outcome;
+    const run = async (): Promise<ReadOutcome> => {
+      // Even a first round waits for a moment, so that it includes the other reads of the client's message.
+      await (last ? within(this.#clock, last.outcome, MAX_WAIT_MS) : NOW);
+      round.hasStarted = true;
+      const outcome = await this.#ask(key);
+      if (this.#rounds.get(key) === round) this.#rounds.delete(key);
+      return outcome;
+    };
+    const round: Round = { hasStarted: false, outcome: run() };
     this.#rounds.set(key, round);
-    void round.outcome.then(() => round.next === undefined && this.#rounds.delete(key));
     return round.outcome;
   }
 }

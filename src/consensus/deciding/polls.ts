@@ -48,7 +48,7 @@ interface PollRules {
   readonly isData?: boolean;
   /** If this returns true for the replies of a majority, the poll asks the other voters too. */
   readonly wantsMore?: ((told: readonly Told[]) => boolean) | undefined;
-  /** Like `wantsMore`, but the poll doesn't wait for silent voters. */
+  /** Like `wantsMore`, but the poll doesn't wait for silent voters. Both only see replies that include every value. */
   readonly prefersMore?: ((told: readonly Told[]) => boolean) | undefined;
 }
 

@@ -2,6 +2,7 @@
 
 import type { Entry } from '../../../src/basics/entry.js';
 import { Calls } from '../../../src/cluster/calls/calls.js';
+import { SharedReads } from '../../../src/cluster/calls/shared-reads.js';
 import { Formation } from '../../../src/gossip/formation/formation.js';
 import { SeedBook } from '../../../src/gossip/formation/seed-book.js';
 import { FailureDetector } from '../../../src/gossip/membership/failure-detector.js';
@@ -14,7 +15,9 @@ import { Joiner } from '../../../src/gossip/topology/joiner.js';
 import { ClusterKeys } from '../../../src/network/envelope/authentication.js';
 import { parseRootList, RootListVerifier, rootsOf } from '../../../src/omega/root-list.js';
 import { ClusterClock } from '../../../src/ports/cluster-clock.js';
+import { CopyCheck } from '../../../src/replication/copy-check.js';
 import { Quorums } from '../../../src/replication/quorums.js';
+import type { ReadOutcome } from '../../../src/replication/read-outcome.js';
 import { Dedup } from '../../../src/replication/receiving/dedup.js';
 import { Applier, Receiver } from '../../../src/replication/receiving/receiver.js';
 import { HandOver } from '../../../src/replication/repair/hand-over.js';
@@ -40,6 +43,8 @@ import { SLOWNESS } from './slowness.js';
 import { UNEQUAL } from './unequal.js';
 import { VOLUNTEERS } from './volunteers.js';
 import { VOTERS } from './voters.js';
+
+const ROUNDS = new WeakMap<SharedReads, Map<string, Promise<ReadOutcome>>>();
 
 const HOUR_MS = 3_600_000;
 
@@ -181,6 +186,24 @@ const WRITES: readonly Mutation[] = [
     caughtBy: INVARIANTS.registers,
     scenario: 'overlapping-reads',
     plant: method(WriteBack, 'spread', () => Promise.resolve(undefined)),
+  },
+  {
+    name: 'a-quorum-read-joins-a-running-round',
+    caughtBy: INVARIANTS.registers,
+    scenario: 'busy-key',
+    plant: method(SharedReads, 'read', (reads, read, key) => {
+      const rounds = ROUNDS.get(reads) ?? new Map<string, Promise<ReadOutcome>>();
+      const outcome = rounds.get(key) ?? read(key).finally(() => rounds.delete(key));
+      ROUNDS.set(reads, rounds.set(key, outcome));
+      return outcome;
+    }),
+  },
+  {
+    name: 'a-quorum-read-counts-its-own-copy-as-a-majority',
+    caughtBy: INVARIANTS.registers,
+    scenario: 'busy-key',
+    seed: 112,
+    plant: method(CopyCheck, 'outcomeOf', (_, outcomeOf, replies) => outcomeOf([...replies, ...replies, ...replies])),
   },
   {
     name: 'writes-go-to-all-enclaves',

@@ -28,6 +28,7 @@ import { removedForADay } from './removals.js';
 import { rootLists } from './root-lists.js';
 import type { Scenario } from './scenario.js';
 import { SLOW_NODES } from './slow/slow.js';
+import { busyKey } from './traps/busy-key.js';
 import { GOODBYES, loneSurvivor, removedAlive, SUCCESSORS, TALK } from './traps/departures.js';
 import { leaseAcrossRestart } from './traps/leases.js';
 import { deadMigrationSource } from './traps/migrations.js';
@@ -60,6 +61,7 @@ const TRAPS: readonly Scenario[] = [
   missedWrites,
   quorumReads,
   overlappingReads,
+  busyKey,
   loneSurvivor,
   busyPeer,
   ...FULL_QUEUES,
