@@ -261,7 +261,8 @@ installed. python needs redis-py (set PYTHON to pick the interpreter), and token
 sizes and warming run only if named, and have the same defaults as the targets.
 ${DELETES.map(({ id }) => id).join(', ')} also run only if named, and print MISS if any run misses a target. They are slow, so pass --runs 1.
 --only ${ALL_CONTENTION} selects ${CONTENTION.map(({ id }) => id).join(', ')}.
-These also use BullMQ and etcd. handover and flood take half of --runs. stall, freeze, kill and return take a third.
+These also use BullMQ and etcd. reads, queue3, clear and watch use all three servers in each run, and bulk uses the next one.
+handover and flood take half of --runs. stall, freeze, kill and return take a third.
 --only ${ALL_FAILOVER} selects ${FAILOVER.map(({ id }) => id).join(', ')}. They take a third of --runs, and print MISS if any run misses a target.
 
   --against REVISION      Build this git revision, and compare starts, idle nodes, reads, writes, locks, counters and queues.
@@ -300,6 +301,7 @@ Examples
   npm run bench -- --only ${ALL_CONTENTION} --runs 5 --json contention.json
   npm run bench -- --quick
   npm run bench -- --only put,get --runs 9 --json put-get.json
+  npm run bench -- --only reads,link-reads,queue3,bulk,clear,update,watch,library --runs 3 --warm-up 1
   npm run bench -- --only queue3 --against HEAD~1
   npm run bench -- --against ./repram
   npm run bench -- --against 'node old/dist/index.js' --only idle,eviction

@@ -42,6 +42,11 @@ export interface ContentionOrder {
     | 'quickTurns'
     | 'handover'
     | 'reads'
+    | 'attachedReads'
+    | 'bulk'
+    | 'clear'
+    | 'update'
+    | 'watch'
     | 'counters'
     | 'flood'
     | 'stall'
@@ -56,7 +61,7 @@ export type FailoverOrder = { readonly phase: 'start' } | { readonly phase: 'obs
 
 /** An order for `jobs/client.ts`. */
 export interface JobOrder {
-  /** The first three run on every system, and return calls per second. The others are methods of `OwnLoads`. */
+  /** The first three return calls per second. The others are methods of `OwnLoads`. */
   readonly load:
     | 'increment'
     | 'add'

@@ -65,7 +65,9 @@ const javascript: TargetMeasurement = {
   rivals: [nats],
   async run(systems, conditions, takeTurns) {
     const measure = (name: string, secure?: Credentials): Promise<MeasurementResult['rows']> => {
-      const named = JS_ROWS.map((row) => ({ ...row, title: `${name}: ${row.title}` }));
+      // `--only reads` has the current reads without TLS.
+      const rows = JS_ROWS.filter(({ call }) => secure !== undefined || call !== 'get');
+      const named = rows.map((row) => ({ ...row, title: `${name}: ${row.title}` }));
       return measureCalls(jsPrograms(systems, secure), named, conditions, takeTurns);
     };
     const rows = [...(await measure('open')), ...(await withCredentials((secure) => measure('secure', secure)))];
@@ -214,6 +216,30 @@ const https: TargetMeasurement = {
 
 /** A run is the median of this many starts. */
 const STARTS = 5;
+const EMPTY_PROGRAM = '/dev/null';
+
+/** Compares a Node.js process that has `args` with an empty program. */
+function compareStarts(
+  { id, title }: TargetMeasurement,
+  measured: Subject & { readonly args: readonly string[] },
+  target: string,
+  runs: number,
+  takeTurns: TakeTurns,
+): Promise<MeasurementResult> {
+  const subjects = [measured, { label: 'an empty Node.js program', template: 'node', args: [EMPTY_PROGRAM] }];
+  const figures = [{ id, title: 'median', unit: 'ms', better: 'lower', target }] as const;
+  const time = async ({ args }: typeof measured) => {
+    const timesMs: number[] = [];
+    while (timesMs.length < STARTS) {
+      const startMs = performance.now();
+      // A variable such as NODE_EXTRA_CA_CERTS would slow down both programs, and hide the difference.
+      await run(process.execPath, args, { env: {} });
+      timesMs.push(performance.now() - startMs);
+    }
+    return { [id]: median(timesMs) };
+  };
+  return takeTurns({ id, title, figures, run: time }, subjects, runs);
+}
 
 const command: TargetMeasurement = {
   id: 'command',
@@ -221,23 +247,19 @@ const command: TargetMeasurement = {
   rivals: [],
   run: (_, { runs }, takeTurns) =>
     withReader('', {}, ({ url }) => {
-      const subjects = [
-        { label: 'repram-node get', template: CLI, args: [CLI, 'get', KEY, '--url', url] },
-        { label: 'an empty Node.js program', template: 'node', args: ['/dev/null'] },
-      ];
-      const figures = [{ id: command.id, title: 'median', unit: 'ms', better: 'lower', target: '≤ 2×' }] as const;
-      const time = async ({ args }: (typeof subjects)[number]) => {
-        const timesMs: number[] = [];
-        while (timesMs.length < STARTS) {
-          const startMs = performance.now();
-          // A variable such as NODE_EXTRA_CA_CERTS would slow down both programs, and hide the difference.
-          await run(process.execPath, args, { env: {} });
-          timesMs.push(performance.now() - startMs);
-        }
-        return { [command.id]: median(timesMs) };
-      };
-      return takeTurns({ id: command.id, title: command.title, figures, run: time }, subjects, runs);
+      const get = { label: 'repram-node get', template: CLI, args: [CLI, 'get', KEY, '--url', url] };
+      return compareStarts(command, get, '≤ 2×', runs, takeTurns);
     }),
 };
 
-export const CLIENT_TARGETS: readonly TargetMeasurement[] = [javascript, python, token, scope, https, command];
+const library: TargetMeasurement = {
+  id: 'library',
+  title: 'A program that only loads the library, from start to exit',
+  rivals: [],
+  run(_, { runs }, takeTurns) {
+    const load = { label: "import 'repram-node'", template: 'node', args: ['--import', 'repram-node', EMPTY_PROGRAM] };
+    return compareStarts(library, load, '≤ 3×', runs, takeTurns);
+  },
+};
+
+export const CLIENT_TARGETS: readonly TargetMeasurement[] = [javascript, python, token, scope, https, command, library];

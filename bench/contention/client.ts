@@ -4,21 +4,24 @@ import type { Repram } from '../../src/client/types.js';
 import type { ClientSetup, ContentionOrder } from '../clients/orders.js';
 import { connectAll, connectRepram } from '../jobs/systems.js';
 import type { Sample } from '../measurement.js';
-import { etcdValues } from './etcd.js';
+import { bulkTimes, clearTurns } from './bulk.js';
 import { connectLocks, shareLock } from './locks.js';
-import { findLeader, jobPause, lockPause } from './pauses.js';
+import { jobPause, lockPause } from './pauses.js';
 import {
   AT_ONCE,
   allQueueRates,
+  type BatchQueue,
   bullQueue,
-  type MeasuredValues,
+  jetStreamQueue,
   natsQueue,
   onNewKeys,
   queueRates,
-  readRates,
   repramQueue,
   wakeUp,
 } from './rates.js';
+import { readTurns } from './reads.js';
+import { updateTurns } from './updates.js';
+import { watchDelay } from './watch-delay.js';
 
 /** `scale` is the value of `--seconds` or `--warm-up`. */
 type Turn = (scale: number) => Promise<Sample>;
@@ -35,23 +38,15 @@ function connectOurs(count: number): Promise<readonly Repram[]> {
   return Promise.all(Array.from({ length: count }, (_, at) => connectRepram(ports, at)));
 }
 
-/** Connects to each node that doesn't coordinate, or to the only node. */
-async function connectOthers(): Promise<readonly Repram[]> {
-  const others = ports.length === 1 ? ports : (await findLeader(setup)).otherPorts;
-  return Promise.all(others.map((port) => connectRepram([port], 0, {}, setup.library)));
-}
-
-/** Each turn uses the next client. By default every node has one, because the coordinator answers faster. */
-async function rotating(
-  turn: (client: Repram, scale: number) => Promise<Sample>,
-  connecting: Promise<readonly Repram[]> = connectOurs(ports.length),
-): Promise<Turn> {
-  const clients = await connecting;
+/** Each turn uses the next node, because the coordinator answers faster. */
+async function rotating(turn: (client: Repram, scale: number, port: number) => Promise<Sample>): Promise<Turn> {
+  const clients = await connectOurs(ports.length);
   let turns = 0;
   return async (scale) => {
-    const client = clients[turns++ % clients.length] as Repram;
+    const at = turns++ % clients.length;
+    const client = clients[at] as Repram;
     await wakeUp((key) => client.get(key));
-    return turn(client, scale);
+    return turn(client, scale, ports[at] as number);
   };
 }
 
@@ -61,25 +56,25 @@ function increments(clients: readonly Repram[], callers: number, seconds: number
   return onNewKeys(callers, seconds, (key) => next().increment(key, { initialTtl: TTL }));
 }
 
-function valuesOf(client: Repram): MeasuredValues {
-  return {
-    write: (key, value) => client.put(key, value, { ttl: TTL }),
-    read: (key) => client.get(key, { quorum: true }),
-  };
-}
-
 /** Each load connects once, and returns the function that runs a turn. */
 const LOADS: Readonly<Record<ContentionOrder['load'], () => Promise<Turn>>> = {
   async queue() {
-    const tasks = 3000;
-    if (system === 'repram')
-      return rotating((client, scale) => allQueueRates(repramQueue([client], AT_ONCE), tasks * scale), connectOthers());
-    const queue = await bullQueue(ports[0] as number);
-    return (scale) => allQueueRates(queue, tasks * scale);
+    if (system === 'repram') {
+      const clients = await Promise.all(ports.map((port) => connectRepram([port], 0, {}, setup.library)));
+      const queues = clients.map((client) => repramQueue([client]));
+      return async (scale) => {
+        await Promise.all(clients.map((client) => wakeUp((key) => client.get(key))));
+        return allQueueRates(queues, scale);
+      };
+    }
+    const queues: BatchQueue[] = [];
+    for (const port of ports)
+      queues.push(await (system === 'nats' ? jetStreamQueue(port, ports.length) : bullQueue(port)));
+    return (scale) => allQueueRates(queues, scale);
   },
   async workers() {
     const queue =
-      system === 'repram' ? repramQueue(await connectOurs(CLIENTS), 1) : natsQueue(await connectAll(setup, CLIENTS));
+      system === 'repram' ? repramQueue(await connectOurs(CLIENTS)) : natsQueue(await connectAll(setup, CLIENTS));
     return (scale) => queueRates(queue, 1000 * scale);
   },
   async turns() {
@@ -103,11 +98,20 @@ const LOADS: Readonly<Record<ContentionOrder['load'], () => Promise<Turn>>> = {
       return { few, many, ratio: many / few };
     };
   },
-  async reads() {
-    const clients =
-      system === 'repram' ? (await connectOurs(ports.length)).map(valuesOf) : await Promise.all(ports.map(etcdValues));
-    let turns = 0;
-    return (scale) => readRates(clients[turns++ % clients.length] as MeasuredValues, scale);
+  reads: () => readTurns(setup, ports.length),
+  attachedReads: () => readTurns(setup, 1),
+  bulk: () => rotating((client, scale, port) => bulkTimes(client, port, 5000 * scale)),
+  async clear() {
+    const turn = await clearTurns(setup);
+    return (scale) => turn(1000 * scale);
+  },
+  async update() {
+    const turn = await updateTurns(setup, CLIENTS);
+    return (scale) => turn(400 * scale);
+  },
+  async watch() {
+    const clients = await connectOurs(ports.length);
+    return (scale) => watchDelay(clients, 20 * scale);
   },
   counters: () =>
     rotating(async (client, scale) => {

@@ -1,15 +1,16 @@
-// Locks, counters and queues with many callers or a failing node, beside the tool that people pick for each job.
+// Reads, locks, counters and queues with many callers or a failing node, beside the tool that people pick for each job.
 import { fileURLToPath } from 'node:url';
 import { withFolder } from '../../scripts/lib/folder.js';
 import type { ClientSetup, ContentionOrder } from '../clients/orders.js';
 import { type Program, type RunningProgram, withRunning } from '../clients/programs.js';
-import { withNats, withOurNodes } from '../clients/servers.js';
+import { type UsePorts, withNats, withOurNodes } from '../clients/servers.js';
 import type { Figure, MeasurementResult, Sample, Subject } from '../measurement.js';
 import { type Build, withBuild } from '../release/builds.js';
 import { nats } from '../rivals/nats.js';
 import { redis, withRedis } from '../rivals/redis.js';
 import { SERVERS, versionOf } from '../rivals/system.js';
 import { type TakeTurns, type TargetConditions, type TargetMeasurement, warmUp } from '../rivals/targets.js';
+import { type Site, withNatsSite, withOurSite } from '../transients/sites.js';
 import { ETCD, withEtcd } from './etcd.js';
 import { idleData } from './idle-data.js';
 
@@ -23,8 +24,11 @@ function programOf(
   return { label, template, command: CLIENT, setup: { system }, withServers };
 }
 
+const withOneRedis: Program['withServers'] = (use) => withRedis(1, ({ ports }) => use(ports));
+
 const RIVALS = {
-  bull: programOf({ ...redis, label: 'BullMQ 5, Redis' }, 'redis', (use) => withRedis(1, ({ ports }) => use(ports))),
+  bull: programOf({ ...redis, label: 'BullMQ 5, Redis' }, 'redis', withOneRedis),
+  redis: programOf({ ...redis, label: 'one Redis' }, 'redis', withOneRedis),
   nats: programOf(nats, 'nats', (use) => withNats(undefined, use)),
   etcd: programOf({ label: ETCD, template: ETCD }, 'etcd', withEtcd),
 };
@@ -34,6 +38,8 @@ interface Part extends Pick<ContentionOrder, 'load'> {
   readonly title: string;
   readonly figures: readonly Figure[];
   readonly nodes?: number;
+  /** Starts our nodes. By default there are `nodes` members with data directories. */
+  readonly withServers?: Program['withServers'];
   readonly rivals?: readonly Program[];
   /** The uncounted turns. By default, the load itself runs once for each server. */
   readonly warmUps?: readonly ContentionOrder['load'][];
@@ -62,7 +68,11 @@ function measurementOf(part: Part): TargetMeasurement {
     takeTurns: TakeTurns,
   ): Promise<MeasurementResult> => {
     const programs = [
-      programOf(ours, 'repram', (use) => withFolder((folder) => withOurNodes(nodes, { folder }, use))),
+      programOf(
+        ours,
+        'repram',
+        part.withServers ?? ((use) => withFolder((folder) => withOurNodes(nodes, { folder }, use))),
+      ),
       ...rivals.flatMap((rival) => {
         const version = versionOf(rival.template);
         return version === undefined ? [] : [{ ...rival, label: `${rival.label} ${version}` }];
@@ -126,16 +136,35 @@ function pause(id: string, title: string, target: string): readonly Figure[] {
   ];
 }
 
-/** @param targets ratios to BullMQ */
-function queuePart(nodes: number, title: string, targets: { add: number; batch?: number; work: number }): Part {
-  const { add, batch, work } = targets;
+type QueueTargets = Partial<Record<'add' | 'batch' | 'work' | 'single' | 'singleWork', string>>;
+
+function queuePart(nodes: number, title: string, rivals: readonly Program[], targets: QueueTargets): Part {
   const figures = [
-    higher('add', 'add, 64 at a time', '/s', `≥ ${add}× BullMQ`),
-    higher('batch', 'add in batches of 64', '/s', batch === undefined ? undefined : `≥ ${batch}× BullMQ`),
-    higher('single', 'add, one at a time', '/s'),
-    higher('work', 'work with a concurrency of 64', '/s', `≥ ${work}× BullMQ`),
+    higher('add', 'add, 64 at a time', '/s', targets.add),
+    higher('batch', 'add in batches of 64', '/s', targets.batch),
+    higher('work', 'work, 64 at a time', '/s', targets.work),
+    higher('single', 'add, one at a time', '/s', targets.single),
+    higher('singleWork', 'work, one at a time', '/s', targets.singleWork),
   ];
-  return { id: `queue${nodes}`, load: 'queue', title, nodes, rivals: [RIVALS.bull], figures };
+  return { id: `queue${nodes}`, load: 'queue', title, nodes, rivals, warmUps: ['queue'], figures };
+}
+
+/** @param least the targets for old, recent and changing keys, and for one read at a time */
+function readFigures(least: readonly number[]): readonly Figure[] {
+  const [old, recent, changing, single] = least.map((ratio) => `≥ ${ratio}× NATS`);
+  return [
+    higher('old', 'old keys, 64 at a time', '/s', old),
+    higher('recent', 'keys that were just written, 64 at a time', '/s', recent),
+    higher('changing', 'one key that changes all the time, 64 at a time', '/s', changing),
+    higher('writes', '  its writes through another server', '/s'),
+    higher('single', 'old keys, one at a time', '/s', single),
+    lower('outdated', 'outdated answers in a turn', '', '0'),
+  ];
+}
+
+/** Passes the port of the attached node, and then the port of a member that isn't its parent. */
+function throughAttached<T>(use: UsePorts<T>): (site: Site) => Promise<T> {
+  return ({ members, transients }) => use([transients.port, members.ports.find((port) => port !== members.port) ?? 0]);
 }
 
 function lockPausePart(load: 'freeze' | 'kill', title: string): Part {
@@ -144,8 +173,14 @@ function lockPausePart(load: 'freeze' | 'kill', title: string): Part {
 }
 
 const QUEUE_PARTS: readonly Part[] = [
-  queuePart(1, 'A queue on one node', { add: 0.75, work: 0.75 }),
-  queuePart(SERVERS, 'A queue on three nodes, not through the coordinator', { add: 0.6, batch: 0.8, work: 0.4 }),
+  queuePart(1, 'A queue on one node', [RIVALS.bull], { add: '≥ 0.75× BullMQ', work: '≥ 0.75× BullMQ' }),
+  queuePart(SERVERS, 'A queue on three servers, through each in turn', [RIVALS.nats, RIVALS.bull], {
+    add: '≥ 1× NATS',
+    batch: '≥ 0.8× BullMQ',
+    work: '≥ 1× NATS',
+    single: '≥ 0.8× NATS',
+    singleWork: '≥ 0.8× NATS',
+  }),
 ];
 
 /** The measurements that can run beside an earlier revision. */
@@ -179,13 +214,52 @@ const PARTS: readonly Part[] = [
   },
   {
     load: 'reads',
-    title: 'Quorum reads of 1 KiB, 64 at a time',
-    rivals: [RIVALS.etcd],
+    title: 'Current reads of 1 KiB, through each server in turn',
+    rivals: [programOf(nats, 'nats', (use) => withNatsSite(0, ({ members }) => use(members.ports)))],
+    warmUps: ['reads'],
+    figures: readFigures([3, 2, 3, 0.8]),
+  },
+  {
+    id: 'link-reads',
+    load: 'attachedReads',
+    title: 'Current reads of 1 KiB through an attached node or a leaf node',
+    withServers: (use) => withOurSite(1, throughAttached(use)),
+    rivals: [programOf(nats, 'nats', (use) => withNatsSite(1, throughAttached(use)))],
+    figures: readFigures([2, 2, 2]),
+  },
+  {
+    load: 'bulk',
+    title: "5,000 values of 64 bytes for each of --seconds, without the commands' start-up",
+    warmUps: ['bulk'],
     figures: [
-      higher('writes', 'plain writes', '/s'),
-      higher('rate', 'quorum reads', '/s', '≥ 5× etcd'),
-      higher('ratio', '  ÷ plain writes', '', '≥ 1'),
-      ...failures(''),
+      lower('puts', 'puts, 64 at a time', 'ms'),
+      ...Object.entries({ rm: 'rm --prefix', import: 'import', addMany: 'addMany' }).flatMap(([id, title]) => [
+        lower(id, title, 'ms'),
+        lower(`${id}.ratio`, '  ÷ puts', '', '≤ 2'),
+      ]),
+    ],
+  },
+  {
+    load: 'clear',
+    title: 'Clearing a store with 1,000 entries for each of --seconds',
+    rivals: [RIVALS.redis],
+    warmUps: ['clear'],
+    figures: [lower('keyv', 'Keyv', 'ms'), lower('sessions', 'express-session', 'ms')],
+  },
+  {
+    load: 'update',
+    title: 'Eight clients update one key',
+    rivals: [RIVALS.redis],
+    figures: [lower('update', 'time per update; Redis uses WATCH and MULTI', 'ms')],
+  },
+  {
+    load: 'watch',
+    title: 'Single writes, with a watcher on another node',
+    warmUps: ['counters', 'counters', 'counters', 'watch'],
+    figures: [
+      lower('write', 'until the write is confirmed', 'ms'),
+      lower('heard', 'until the watcher hears of it', 'ms'),
+      lower('ratio', '  ÷ the write', '', '≤ 2'),
     ],
   },
   {

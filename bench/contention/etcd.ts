@@ -6,7 +6,6 @@ import { freePorts } from '../../scripts/lib/node-process.js';
 import { LOOPBACK } from '../../scripts/lib/raw-connection.js';
 import { allPass, type OpenRelay, type UsePorts } from '../clients/servers.js';
 import { SERVERS, withProcesses } from '../rivals/system.js';
-import type { MeasuredValues } from './rates.js';
 
 export const ETCD = 'etcd';
 
@@ -67,7 +66,12 @@ async function connectService(port: number, file: string, name: string, timeoutM
     });
 }
 
-export async function etcdValues(port: number): Promise<MeasuredValues> {
+interface EtcdValues {
+  write(key: string, value: string): Promise<unknown>;
+  read(key: string): Promise<unknown>;
+}
+
+export async function etcdValues(port: number): Promise<EtcdValues> {
   const call = await connectService(port, 'etcd-kv.proto', 'etcdserverpb.KV', 30_000);
   return {
     write: (key, value) => call('Put', { key: Buffer.from(key), value: Buffer.from(value) }),

@@ -1,20 +1,19 @@
-// The rates of queues, of quorum reads and of counters on new keys.
-import { concurrently } from '../../scripts/lib/concurrently.js';
+// The rates of queues and of counters on new keys.
+import { concurrently, Gate } from '../../scripts/lib/concurrently.js';
 import { eventually } from '../../scripts/lib/node-process.js';
 import { LOOPBACK } from '../../scripts/lib/raw-connection.js';
 import { OutcomeUnknown } from '../../src/client/errors.js';
 import type { Repram } from '../../src/client/types.js';
 import { msOf } from '../jobs/own-loads.js';
-import { type JobClient, NAME, TASK } from '../jobs/systems.js';
+import { createNatsQueue, type JobClient, NAME, TASK } from '../jobs/systems.js';
 import type { Sample } from '../measurement.js';
 
 export const AT_ONCE = 64;
-const VALUE = 'x'.repeat(1024);
 
 export interface MeasuredQueue {
   add(): Promise<unknown>;
-  /** Returns the milliseconds until the server has confirmed `count` tasks as done. */
-  work(count: number): Promise<number>;
+  /** Returns the milliseconds until the server has confirmed `count` tasks as done. `slots` is per worker. */
+  work(count: number, slots: number): Promise<number>;
 }
 
 export interface BatchQueue extends MeasuredQueue {
@@ -25,12 +24,23 @@ export interface BatchQueue extends MeasuredQueue {
 }
 
 /** Each client runs one worker. */
-export function repramQueue(clients: readonly Repram[], concurrency: number): BatchQueue {
+export function repramQueue(clients: readonly Repram[]): BatchQueue {
   const first = (clients[0] as Repram).queue(NAME);
   const batch = Array.from({ length: AT_ONCE }, () => ({ value: TASK }));
   const size = async (): Promise<number> => {
     const { waiting, running, delayed, setAside } = await first.stats();
     return waiting + running + delayed + setAside;
+  };
+  const work = async (count: number, slots: number): Promise<number> => {
+    const stop = new AbortController();
+    let left = count;
+    const handle = (): void => {
+      if (--left === 0) stop.abort();
+    };
+    const options = { concurrency: slots, signal: stop.signal };
+    const ms = await msOf(() => Promise.all(clients.map((client) => client.queue(NAME).work(handle, options))));
+    await eventually(async () => (await size()) === 0, 'the queue to be empty');
+    return ms;
   };
   return {
     add: () => first.add(TASK),
@@ -41,17 +51,7 @@ export function repramQueue(clients: readonly Repram[], concurrency: number): Ba
       return undefined;
     },
     size,
-    async work(count) {
-      const stop = new AbortController();
-      let left = count;
-      const handle = (): void => {
-        if (--left === 0) stop.abort();
-      };
-      const options = { concurrency, signal: stop.signal };
-      const ms = await msOf(() => Promise.all(clients.map((client) => client.queue(NAME).work(handle, options))));
-      await eventually(async () => (await size()) === 0, 'the queue to be empty');
-      return ms;
-    },
+    work,
   };
 }
 
@@ -65,8 +65,8 @@ export async function bullQueue(port: number): Promise<BatchQueue> {
     add: () => queue.add(NAME, TASK),
     addBatch: () => queue.addBulk(batch),
     size: () => queue.getJobCountByTypes('waiting', 'active', 'delayed', 'failed'),
-    async work(count) {
-      const worker = new Worker(NAME, async () => undefined, { connection, concurrency: AT_ONCE, autorun: false });
+    async work(count, concurrency) {
+      const worker = new Worker(NAME, async () => undefined, { connection, concurrency, autorun: false });
       await worker.waitUntilReady();
       let left = count;
       const run = (): Promise<void> =>
@@ -76,6 +76,38 @@ export async function bullQueue(port: number): Promise<BatchQueue> {
         });
       const ms = await msOf(run);
       await worker.close();
+      return ms;
+    },
+  };
+}
+
+/**
+ * A work-queue stream in memory. The worker uses `consume`, which fetches ahead, and a slot is free once its
+ * acknowledgement is confirmed.
+ */
+export async function jetStreamQueue(port: number, replicas: number): Promise<BatchQueue> {
+  const connection = await (await import('nats')).connect({ servers: `${LOOPBACK}:${port}` });
+  await createNatsQueue(connection, replicas);
+  const [stream, { streams }] = [connection.jetstream(), await connection.jetstreamManager()];
+  const consumer = await stream.consumers.get(NAME, NAME);
+  const add = (): Promise<unknown> => stream.publish(NAME, TASK);
+  const size = async (): Promise<number> => (await streams.info(NAME)).state.messages;
+  return {
+    add,
+    addBatch: () => Promise.all(Array.from({ length: AT_ONCE }, add)),
+    size,
+    async work(count, slots) {
+      const ms = await msOf(async () => {
+        const messages = await consumer.consume({ max_messages: slots });
+        const [incoming, fetching] = [messages[Symbol.asyncIterator](), new Gate(1)];
+        await concurrently(count, slots, async () => {
+          const { done, value } = await fetching.pass(() => incoming.next());
+          if (done || !(await value.ackAck())) throw new Error('the task was not finished');
+        });
+        messages.stop();
+        await incoming.return?.(undefined);
+      });
+      await eventually(async () => (await size()) === 0, 'the queue to be empty');
       return ms;
     },
   };
@@ -97,28 +129,55 @@ export function natsQueue(clients: readonly JobClient[]): MeasuredQueue {
 
 export async function queueRates(queue: MeasuredQueue, count: number): Promise<Sample> {
   const addMs = await msOf(() => concurrently(count, AT_ONCE, async () => void (await queue.add())));
-  return { add: (1000 * count) / addMs, work: (1000 * count) / (await queue.work(count)) };
+  return { add: (1000 * count) / addMs, work: (1000 * count) / (await queue.work(count, 1)) };
 }
 
-/** Adds about `count` tasks in batches, as many concurrently, and a sixth as many singly. Then it finishes them all. */
-export async function allQueueRates(queue: BatchQueue, count: number): Promise<Sample> {
-  let total = 0;
-  const expectSize = async (expected: number): Promise<void> => {
-    const size = await queue.size();
-    if (size !== expected) throw new Error(`the queue has ${size} tasks instead of ${expected}`);
+export function expectCount(what: string, found: number, expected: number): void {
+  if (found !== expected) throw new Error(`${what}: found ${found} instead of ${expected}`);
+}
+
+/** Measures through each server in turn, and adds up the results. A leader or coordinator answers faster than the rest. */
+export async function sumOver<Client, Id extends string>(
+  clients: readonly Client[],
+  measure: (client: Client) => Promise<Record<Id, number>>,
+): Promise<Record<Id, number>> {
+  const sums = {} as Record<Id, number>;
+  for (const client of clients) {
+    const results = await measure(client);
+    for (const id of Object.keys(results) as Id[]) sums[id] = (sums[id] ?? 0) + results[id];
+  }
+  return sums;
+}
+
+/** Uses each client of one queue for an equal share of the tasks. */
+export async function allQueueRates(queues: readonly BatchQueue[], scale: number): Promise<Sample> {
+  const batches = Math.ceil((48 * scale) / queues.length);
+  const [many, few] = [batches * AT_ONCE, batches * 10];
+  const ms = await sumOver(queues, async (queue) => {
+    const time = (calls: number, atOnce: number, call: () => Promise<unknown>): Promise<number> =>
+      msOf(() => concurrently(calls, atOnce, async () => void (await call())));
+    const finish = async (count: number, slots: number): Promise<number> => {
+      expectCount('added tasks', await queue.size(), count);
+      const workMs = await queue.work(count, slots);
+      expectCount('unfinished tasks', await queue.size(), 0);
+      return workMs;
+    };
+    return {
+      add: await time(many, AT_ONCE, queue.add),
+      batch: await time(batches, 1, queue.addBatch),
+      work: await finish(2 * many, AT_ONCE),
+      single: await time(few, 1, queue.add),
+      singleWork: await finish(few, 1),
+    };
+  });
+  const rate = (tasks: number, elapsedMs: number): number => (1000 * tasks * queues.length) / elapsedMs;
+  return {
+    add: rate(many, ms.add),
+    batch: rate(many, ms.batch),
+    work: rate(2 * many, ms.work),
+    single: rate(few, ms.single),
+    singleWork: rate(few, ms.singleWork),
   };
-  const rateOf = async (calls: number, atOnce: number, call: () => Promise<unknown>, tasksPerCall = 1) => {
-    const ms = await msOf(() => concurrently(calls, atOnce, async () => void (await call())));
-    total += calls * tasksPerCall;
-    await expectSize(total);
-    return (1000 * calls * tasksPerCall) / ms;
-  };
-  const add = await rateOf(count, AT_ONCE, queue.add);
-  const batch = await rateOf(Math.ceil(count / AT_ONCE), 1, queue.addBatch, AT_ONCE);
-  const single = await rateOf(Math.ceil(count / 6), 1, queue.add);
-  const work = (1000 * total) / (await queue.work(total));
-  await expectSize(0);
-  return { add, batch, single, work };
 }
 
 let keys = 0;
@@ -146,28 +205,4 @@ export async function onNewKeys(
 /** A client closes its idle connections between its turns. This opens them again, so that the first load doesn't. */
 export function wakeUp(read: (key: string) => Promise<unknown>): Promise<unknown> {
   return onNewKeys(1, 0.3, read);
-}
-
-export interface MeasuredValues {
-  write(key: string, value: string): Promise<unknown>;
-  /** Must see every confirmed write. */
-  read(key: string): Promise<unknown>;
-}
-
-/** Writes new keys for half of the time, and then reads them. */
-export async function readRates({ write, read }: MeasuredValues, seconds: number): Promise<Sample> {
-  const written: string[] = [];
-  await wakeUp(read);
-  const writes = await onNewKeys(AT_ONCE, seconds / 2, (key) => write(key, VALUE).then(() => written.push(key)));
-  let reads = 0;
-  const { rate, failed } = await onNewKeys(AT_ONCE, seconds / 2, async () => {
-    if ((await read(written[reads++ % written.length] as string)) !== VALUE) throw new Error('a value is missing');
-  });
-  return {
-    writes: writes.rate,
-    rate,
-    ratio: rate / writes.rate,
-    unknown: writes.unknown,
-    failed: failed + writes.failed,
-  };
 }

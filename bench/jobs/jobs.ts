@@ -68,8 +68,6 @@ function rates(run: Run): Promise<Rows> {
   const figures = [
     figure('oneCaller', 'one counter, one caller', '/s', '≥ 1× NATS'),
     figure('manyCallers', 'one counter, 64 callers in 8 clients', '/s', '≥ 0.5× Redis'),
-    figure('add', 'add 1,000 tasks, 64 at a time', '/s'),
-    figure('work', 'finish them with 8 workers', '/s', '≥ 1× NATS'),
   ];
   return withRunning(run.programs, 1, (running) =>
     rowsOf(run, figures, async (seconds, program) => {
@@ -78,8 +76,6 @@ function rates(run: Run): Promise<Rows> {
       return {
         oneCaller: await increment(1),
         manyCallers: program.setup.system === 'nats' ? undefined : await increment(64),
-        add: await measure({ load: 'add', size: THOUSAND, callers: 64 }),
-        work: await measure({ load: 'finishOne', size: THOUSAND, callers: 8 }),
       };
     }),
   );

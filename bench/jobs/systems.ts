@@ -47,21 +47,30 @@ async function repram(ports: readonly number[], client: number): Promise<JobClie
   };
 }
 
+/** Creates a work-queue stream and its consumer, unless they exist. */
+export async function createNatsQueue(connection: import('nats').NatsConnection, replicas: number): Promise<void> {
+  const { AckPolicy, RetentionPolicy, StorageType } = await import('nats');
+  const create = async (): Promise<boolean> => {
+    const { streams, consumers } = await connection.jetstreamManager();
+    const [retention, storage] = [RetentionPolicy.Workqueue, StorageType.Memory];
+    await streams.add({ name: NAME, subjects: [NAME], retention, storage, num_replicas: replicas });
+    await consumers.add(NAME, { durable_name: NAME, ack_policy: AckPolicy.Explicit });
+    return true;
+  };
+  await eventually(create, 'NATS to elect its leaders', 60_000, 500);
+}
+
 /** The counter is a read and a conditional write, so it suits only one caller. The queue is a work-queue stream. */
 async function nats(ports: readonly number[], client: number): Promise<JobClient> {
-  const { connect, AckPolicy, RetentionPolicy, StorageType } = await import('nats');
+  const { connect, StorageType } = await import('nats');
   const connection = await connect({ servers: [...addressesOf(ports, client)], noRandomize: true });
   const [stream, storage, replicas] = [connection.jetstream(), StorageType.Memory, ports.length];
   // Direct reads could return an old value from a follower.
   const openBucket = () => stream.views.kv(COUNTER, { storage, replicas, allow_direct: false });
-  const create = async (): Promise<boolean> => {
-    const { streams, consumers } = await connection.jetstreamManager();
-    const retention = RetentionPolicy.Workqueue;
-    await streams.add({ name: NAME, subjects: [NAME], retention, storage, num_replicas: replicas });
-    await consumers.add(NAME, { durable_name: NAME, ack_policy: AckPolicy.Explicit });
-    return (await (await openBucket()).put(COUNTER, '0')) > 0;
-  };
-  if (client === 0) await eventually(create, 'NATS to elect its leaders', 60_000, 500);
+  if (client === 0) {
+    await createNatsQueue(connection, replicas);
+    await eventually(async () => (await (await openBucket()).put(COUNTER, '0')) > 0, 'the bucket', 60_000, 500);
+  }
   const [bucket, consumer] = [await openBucket(), await stream.consumers.get(NAME, NAME)];
   return {
     async increment() {
@@ -75,18 +84,12 @@ async function nats(ports: readonly number[], client: number): Promise<JobClient
   };
 }
 
-/** The primary answers without waiting for its replicas. A running task is kept in a second list. */
+/** The primary answers without waiting for its replicas. Queues on Redis are measured with BullMQ instead. */
 async function redis([primary]: readonly number[]): Promise<JobClient> {
   const { createClient } = await import('@redis/client');
   const connection = await createClient({ url: `redis://127.0.0.1:${primary}` }).connect();
-  return {
-    increment: () => connection.incr(COUNTER),
-    add: () => connection.rPush(NAME, TASK),
-    async finishOne() {
-      const task = await connection.blMove(NAME, 'running', 'LEFT', 'RIGHT', WAIT_SECONDS);
-      return task !== null && (await connection.lRem('running', 1, task)) === 1;
-    },
-  };
+  const noQueue = (): Promise<never> => Promise.reject(new TypeError('this Redis client has no queue'));
+  return { increment: () => connection.incr(COUNTER), add: noQueue, finishOne: noQueue };
 }
 
 /** Connects one client after another, because the first creates what the others use. */

@@ -59,7 +59,7 @@ async function natsClient(port: number): Promise<Client> {
 /** Calls per second, and microseconds of CPU time per call. */
 type Cost = Readonly<Record<'rate' | 'members' | 'transients', number>>;
 /** `raw` is a write over plain sockets, with one connection for each call at a time. */
-type Load = (call: 'raw' | 'put' | 'get' | OwnCall, count: number, atOnce?: number) => Promise<Cost>;
+type Load = (call: 'raw' | 'put' | OwnCall, count: number, atOnce?: number) => Promise<Cost>;
 
 function loadOf({ members, transients }: Site, client: Client, protocol: Protocol): Load {
   let keys = 0;
@@ -198,17 +198,13 @@ const PARTS: readonly Part[] = [
     rivals: [nats],
     layout: THROUGH,
     figures: [
-      rate('reads', 'reads, 64 at a time'),
       DIRECT_CPU,
       ratio('members', "  members' CPU through the transient ÷ that", 1.25),
       ratio('transient', "  the transient's CPU ÷ that", 0.6),
     ],
     async turn({ direct, measured }, scale) {
       const [{ members }, many] = [await direct('put', scale * WRITES), await measured('put', scale * WRITES)];
-      return {
-        ...{ direct: members, members: many.members / members, transient: many.transients / members },
-        reads: (await measured('get', scale * WRITES)).rate,
-      };
+      return { direct: members, members: many.members / members, transient: many.transients / members };
     },
   },
   {

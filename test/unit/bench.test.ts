@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { PauseRecord } from '../../bench/contention/pauses.js';
+import { allQueueRates, type BatchQueue } from '../../bench/contention/rates.js';
+import { timeReads, type VersionedValues } from '../../bench/contention/reads.js';
 import { EXISTING_KEYS, MAX_NEW_KEYS, NewKeys, shareOf } from '../../bench/keys.js';
 import { renderTable, runInTurn } from '../../bench/measurement.js';
 import { hasAnyGrown, type Pair, renderCosts, verdictOn } from '../../bench/release/verdict.js';
@@ -33,6 +35,51 @@ describe('benchmark pauses', () => {
     expect(record.hasRecovered).toBe(false);
     record.add(1250, 1301);
     expect(record).toMatchObject({ pauseMs: 300, slowestMs: 100, unknown: 1, failed: 1, hasRecovered: true });
+  });
+});
+
+describe('benchmark reads', () => {
+  it.each([
+    ['no outdated answers if reads are current', 0, false],
+    ['outdated answers if reads miss the last write', 1, true],
+  ])('count %s', async (_, lag, isOutdated) => {
+    let changing = 0;
+    const values: VersionedValues = {
+      async write(key, version) {
+        if (key === 'changing') changing = version;
+      },
+      read: async (key) => (key === 'changing' ? changing - lag : 1),
+    };
+    const { outdated, writes } = await timeReads({ reader: values, writer: values }, 1);
+    expect(outdated > 0).toBe(isOutdated);
+    expect(writes).toBeGreaterThan(0);
+  });
+});
+
+describe('benchmark queues', () => {
+  function fakeQueue(batchSize: number): BatchQueue & { finished: number } {
+    let size = 0;
+    return {
+      finished: 0,
+      add: async () => size++,
+      addBatch: async () => (size += batchSize),
+      size: async () => size,
+      async work(count) {
+        size -= count;
+        this.finished += count;
+        return count;
+      },
+    };
+  }
+
+  it('give each server an equal share, and divide all tasks by the whole time', async () => {
+    const queues = [64, 64, 64].map(fakeQueue);
+    expect(await allQueueRates(queues, 1)).toMatchObject({ work: 1000, singleWork: 1000 });
+    expect(new Set(queues.map(({ finished }) => finished)).size).toBe(1);
+  });
+
+  it('fail if a task is lost', async () => {
+    await expect(allQueueRates([fakeQueue(63)], 1)).rejects.toThrow('added tasks');
   });
 });
 
