@@ -379,6 +379,14 @@ class ManyValues(unittest.IsolatedAsyncioTestCase):
             for entries in (client.get_many([*values, "many/none"]).values(), client.list("many/", values=True)):
                 self.assertEqual({entry.key: entry.value for entry in entries}, values)
 
+    def test_names_each_key_of_large_values_only_about_twice(self):
+        keys = [f"twice/{n}" for n in range(200)]
+        with connect(URLS[0]) as client, mock.patch("repram._values._items", wraps=repram._values._items) as spy:
+            for key in keys:
+                client.put(key, "x" * 32768)
+            self.assertEqual(list(client.get_many(keys)), keys)
+        self.assertLess(sum(len(call.args[1]) for call in spy.call_args_list), 2 * len(keys))
+
     def test_splits_large_requests_and_responses(self):
         keys = [f"full/{n}" for n in range(34)]
         missing = [*map("none/{}".format, range(1000)), *(f"{n}{'é' * 500}" for n in range(400))]

@@ -41,14 +41,17 @@ async def read_many(calls: Calls, keys: Iterable[str]) -> Dict[str, Entry]:
         path_of(key)
         found[key] = None
     for batch in _batches(list(found)):
+        size = len(batch)
         while batch:
-            items, batch = await _items(calls, batch), []
-            for place, item in enumerate(items):
+            asked, later = batch[:size], []
+            for place, item in enumerate(await _items(calls, asked)):
                 # The first key is never put off, so every round makes progress.
                 if place > 0 and item.get("value_omitted") == "response_full":
-                    batch.append(item["key"])
+                    later.append(item["key"])
                 else:
                     found[item["key"]] = entry_in(item) or await calls.read_stored(item["key"])
+            # The node reads every key that we name, so we name only about as many as fit into a response.
+            batch, size = later + batch[size:], len(asked) - len(later) + 1 if later else 2 * size
     return {key: calls.decrypted_or_unreadable(stored) for key, stored in found.items() if stored is not None}
 
 
