@@ -19,8 +19,9 @@ _KEYS_A_PAGE = 1000
 
 
 def with_query(path: str, **parameters: object) -> str:
-    encoded = {name: utf8(name, text_of(value)) for name, value in parameters.items() if value is not None}
-    return f"{path}?{urllib.parse.urlencode(encoded)}"
+    given = ((name, utf8(name, text_of(value))) for name, value in parameters.items() if value is not None)
+    # `urlencode` takes three times as long.
+    return f"{path}?" + "&".join([f"{name}={urllib.parse.quote_from_bytes(text, '')}" for name, text in given])
 
 
 async def list_keys(

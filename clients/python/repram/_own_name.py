@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import socket
+from functools import lru_cache
 from typing import Literal, Optional, Union
 
 from ._errors import BadUsage
@@ -29,5 +30,10 @@ def name_of(option: NameOption) -> Optional[str]:
     """Call this for each use, because a forked child has its own pid."""
     if option is not None:
         return option or None
-    pid = f":{os.getpid()}"
-    return fitted(socket.gethostname(), _MAX_BYTES - len(pid)) + pid
+    return _default_name(os.getpid())
+
+
+@lru_cache(maxsize=1)
+def _default_name(pid: int) -> str:
+    suffix = f":{pid}"
+    return fitted(socket.gethostname(), _MAX_BYTES - len(suffix)) + suffix
