@@ -136,7 +136,9 @@ class Interruptions(unittest.TestCase):
 
         def trace(frame, *_):
             module = frame.f_globals["__name__"]
-            if module.startswith(("repram", "contextlib")) and (calls or frame.f_code.co_name == "start"):
+            if module.startswith(("repram", "contextlib")) and (
+                calls or frame.f_code.co_name in ("start", "start_soon")
+            ):
                 calls.append(module)
                 if len(calls) == step:
                     raise TimeLimit
@@ -171,7 +173,7 @@ class Interruptions(unittest.TestCase):
 
         with connect(URLS[0]) as client:
             # Later steps are inside the request for `done`, when the renewals have stopped.
-            self.assertTrue(all(self.is_interrupted(take, step) for step in range(1, 16)))
+            self.assertTrue(all(self.is_interrupted(take, step) for step in range(1, 21)))
             for task in (claim, try_claim, keep):
                 self.assertGreater(next(step for step in itertools.count(1) if not self.is_interrupted(task, step)), 4)
             gc.collect()

@@ -1,7 +1,8 @@
-"""Tests of `add_many`, and of the mark on an add's first attempt."""
+"""Tests of `add_many`, of calls that share a request, and of the mark on an add's first attempt."""
 
 import asyncio
 import json
+import threading
 import time
 import unittest
 from contextlib import contextmanager
@@ -10,7 +11,7 @@ from urllib.parse import parse_qsl
 
 import repram
 from repram import NewTask, connect, connect_async
-from support import ODD, URLS, dead_node, patience, served, stand_in, way_to_node
+from support import EMPTY, ODD, URLS, dead_node, patience, served, stand_in, way_to_node
 
 
 def drained(queue):
@@ -69,6 +70,71 @@ class Lists(unittest.TestCase):
             results = client.queue(self.jobs.name).add_many(["a", NewTask("b", id="b")])
         self.assertEqual(([result.added for result in results], drained(self.jobs)), ([True, True], [b"a", b"b"]))
 
+    def work_together(self, count, loses=lambda path: False, **options):
+        """Adds and runs tasks with asyncio. Returns each run's value and attempt, the errors, and the calls' verbs."""
+        runs, errors, seen = [], [], []
+
+        async def main(url):
+            stop, full = asyncio.Event(), asyncio.Event()
+
+            async def run(task):
+                runs.append((task.json(), task.attempts))
+                if len(runs) == 8:
+                    full.set()
+                if len(runs) == count:
+                    stop.set()
+                await full.wait()
+                return -task.json()
+
+            async with connect_async(url) as client:
+                jobs = client.queue(self.jobs.name, **options)
+                await asyncio.gather(*(jobs.add(n, id=str(n)) for n in range(count)))
+                await jobs.work(run, concurrency=8, stop=stop, on_error=lambda error, _: errors.append(error))
+
+        own = threading.local()
+        way = way_to_node(lambda _: loses(own.path), lambda path: setattr(own, "path", path) or path, seen=seen)
+        with patience(), served(way) as url:
+            asyncio.run(main(url))
+        self.assertEqual((sorted(runs), errors, self.jobs.stats()), ([(n, 1) for n in range(count)], [], EMPTY))
+        return [path.partition("?")[0].rpartition("/")[2] for _, path, _ in seen]
+
+    def test_concurrent_calls_share_requests(self):
+        verbs = self.work_together(24, result_ttl=60)
+        self.assertEqual((verbs.count("add"), verbs.count("add-many")), (1, 1))
+        self.assertIn("done-many", verbs)
+        self.assertEqual([self.jobs.get(str(n)).result.json() for n in range(24)], [-n for n in range(24)])
+
+    def test_lost_answers_to_shared_requests_cost_no_attempt(self):
+        losses = {"add-many": iter([True]), "done-many": iter([True])}
+        self.work_together(24, lambda path: any(verb in path and next(left, False) for verb, left in losses.items()))
+        self.assertEqual([list(left) for left in losses.values()], [[], []])
+
+    def test_each_done_in_a_list_has_its_own_outcome(self):
+        async def main():
+            async with connect_async(URLS) as client:
+                jobs = client.queue(self.jobs.name)
+                tasks = [await jobs.take() for _ in await jobs.add_many(range(4))]
+                await jobs.cancel(tasks[2].id)
+                self.assertEqual(await asyncio.gather(*(task.done() for task in tasks)), [True, True, False, True])
+                self.assertRaisesRegex(repram.ClaimLost, "cancelled", tasks[2].check)
+
+        asyncio.run(main())
+
+    def test_a_short_task_gets_no_thread(self):
+        self.jobs.add_many(range(3))
+        spy = mock.Mock(wraps=repram._io.start_thread)
+        with patience(), mock.patch("repram._renewal.POLL", 4), connect(URLS[0]) as client:
+            with mock.patch("repram._renewal.Renewal.start", spy), mock.patch("repram._renewal.in_background", spy):
+                self.assertEqual(len(drained(client.queue(self.jobs.name, lease=600))), 3)
+                client.close()
+        spy.assert_not_called()
+
+    def test_a_task_goes_back_even_if_no_thread_can_start(self):
+        self.jobs.add("x")
+        with mock.patch("repram._renewal.in_background", return_value=False), connect(URLS) as client:
+            task = client.queue(self.jobs.name).take()
+        self.assertEqual((task.lost.is_set(), self.jobs.take().attempts), (True, 1))
+
 
 ADDED = {"added": True, "ttl": 3600}
 OK = 201, {}, json.dumps(ADDED)
@@ -103,6 +169,23 @@ def forms(requests):
     return [("list" if each["tasks"] else "add") + ("!" if "first" in each else "") for each in requests]
 
 
+def add_together(queue, count, meanwhile=None):
+    """Makes concurrent adds with asyncio, on the queue's nodes. All but the first share a list."""
+
+    async def main():
+        async with connect_async(queue._queue.calls.nodes.urls) as client:
+            adds = [asyncio.ensure_future(client.queue("q").add(n)) for n in range(count)]
+            if meanwhile:
+                await meanwhile(adds)
+            return await asyncio.gather(*adds, return_exceptions=True)
+
+    return asyncio.run(main())
+
+
+def for_lists(answer):
+    return lambda handler: (answer() if callable(answer) else answer) if "-many" in handler.path else OK
+
+
 def redirect(handler):
     return 307, {"Location": f"http://{handler.headers['Host']}{handler.path}"}, ""
 
@@ -126,6 +209,47 @@ class Attempts(unittest.TestCase):
                 self.assertEqual(forms(requests), ["list!", "add", "add"])
                 for sent in (requests[0]["tasks"], requests[1:]):
                     self.assertEqual([each["request_id"] for each in sent], [result.id for result in results])
+
+    def test_concurrent_adds_go_on_alone_after_their_list(self):
+        failures = [(504, {}, "Unknown"), (429, {"Retry-After": 0}, "Busy"), (404, {}, "No"), listing(504, 507)]
+        for failure in failures:
+            with self.subTest(failure), scripted(for_lists(failure)) as (queue, requests):
+                results = add_together(queue, 3)
+                self.assertCountEqual(forms(requests), ["add!", "list!", "add", "add"])
+                repeated = [each["request_id"] for each in requests if "first" not in each]
+                self.assertCountEqual(repeated, [result.id for result in results[1:]])
+
+    def test_cancelling_one_add_leaves_the_others_of_its_list(self):
+        arrived, cancelled = threading.Event(), threading.Event()
+
+        async def cancel(adds):
+            await asyncio.to_thread(arrived.wait, 20)
+            adds[1].cancel()
+            await asyncio.wait([adds[1]])
+            cancelled.set()
+
+        held = for_lists(lambda: arrived.set() or cancelled.wait(20) and listing(201, 201))
+        with scripted(held) as (queue, requests):
+            results = add_together(queue, 3, cancel)
+        self.assertIsInstance(results[1], asyncio.CancelledError)
+        self.assertEqual((results[2].added, sorted(forms(requests))), (True, ["add!", "list!"]))
+
+    def test_an_add_that_is_cancelled_before_its_list_leaves_is_never_sent(self):
+        for turns in (1, 3):
+
+            async def cancel(adds, turns=turns):
+                for _ in range(turns):
+                    await asyncio.sleep(0)
+                adds[1].cancel()
+
+            with self.subTest(turns), scripted(OK) as (queue, requests):
+                self.assertTrue(add_together(queue, 3, cancel)[2].added)
+                self.assertEqual(forms(requests), ["add!", "add!"])
+
+    def test_concurrent_adds_fail_if_no_node_is_reachable(self):
+        with dead_node() as dead, connect(dead) as client:
+            errors = add_together(client.queue("q"), 3)
+        self.assertEqual([type(error) for error in errors], [repram.NotReachable] * 3)
 
     def test_splits_by_count_and_passes_a_dead_node(self):
         with dead_node() as dead, scripted(listing(*[201] * 100), OK, before=[dead]) as (queue, requests):

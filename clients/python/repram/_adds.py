@@ -5,9 +5,11 @@ from __future__ import annotations
 import json
 import secrets
 from dataclasses import dataclass
-from typing import Any, Dict, Optional
+from functools import partial
+from typing import Dict, Optional
 
 from ._arguments import Duration, body_of, lifetime, milliseconds, seconds_of, text_of, utf8
+from ._batches import ask_together
 from ._errors import TooLarge
 from ._queue_calls import MAX_TASK_BYTES, QueueCalls, attempts
 from ._request import Answer, Call, EarlierAttempt
@@ -64,23 +66,22 @@ class Add:
         call = self._call()
         if call.has_generated_id:
             call.retry_path, call.path = call.path, f"{call.path}&first=true"
-        return self._result_in(await self._queue.settle(call, self.doubt_text))
+        first = partial(ask_together, self._queue, "add", self.parameters)
+        return self.result_in(await self._queue.settle(call, self.doubt_text, first=first))
 
     async def repeat(self, earlier: Optional[EarlierAttempt]) -> Added:
         """`earlier` is set if the request that has carried this task may have added it."""
         call = self._call()
         call.earlier, call.is_in_doubt = earlier, earlier is not None
-        return self._result_in(await self._queue.settle(call, self.doubt_text))
+        return self.result_in(await self._queue.settle(call, self.doubt_text))
 
     def _call(self) -> Call:
         call = self._queue.post("add", self._queue.calls.open, self.body, **self.parameters)
         call.has_generated_id = "id" not in self.parameters
         return call
 
-    def _result_in(self, answer: Answer) -> Added:
-        return self.result_of(json.loads(answer.body))
-
-    def result_of(self, result: Any) -> Added:
+    def result_in(self, answer: Answer) -> Added:
+        result = json.loads(answer.body)
         if result["added"]:
             check, name = self._queue.calls.ttl_warnings.check, f"{self._queue.name}/{self.id}"
             check("task", name, self._ttl, result["ttl"])

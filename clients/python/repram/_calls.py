@@ -28,7 +28,7 @@ from ._cipher import Cipher
 from ._clock import now
 from ._errors import BadUsage, NotReadable, OutcomeUnknown, Refused, Unconfirmed, timed_out, unconfirmed_if, with_code
 from ._io import Limits
-from ._lines import Claimants, Line, Turn
+from ._lines import Line, Turn
 from ._nodes import Nodes
 from ._own_name import NameOption, checked_name, name_of
 from ._pool import MAX_CALLS
@@ -53,7 +53,7 @@ class Calls:
         self.cipher = cipher
         # The lines that have calls in them, by owner, purpose and key.
         self._lines: MutableMapping[Tuple[Hashable, str, str], Line] = weakref.WeakValueDictionary()
-        self._claimants: MutableMapping[Tuple[Hashable, str], Claimants] = weakref.WeakValueDictionary()
+        self._shared: MutableMapping[Hashable, Any] = weakref.WeakValueDictionary()
         # Guards both tables. Each process has its own lock, because a fork could inherit one that is taken.
         self._locks: Dict[int, threading.RLock] = {}
         self.ttl_warnings = TtlWarnings()
@@ -113,9 +113,11 @@ class Calls:
         name = (self.open.io.owner(), purpose, key)
         return self._lines.get(name) or self._add(self._lines, name, Line(size))
 
-    def claimants(self, key: str) -> Claimants:
-        name = (self.open.io.owner(), key)
-        return self._claimants.get(name) or self._add(self._claimants, name, Claimants())
+    def shared(self, kind: Callable[[], _T], *names: str) -> _T:
+        """Returns the object that concurrent calls with these names share. It lasts while one of them holds it."""
+        name = (self.open.io.owner(), kind, names)
+        found: _T = self._shared.get(name) or self._add(self._shared, name, kind())
+        return found
 
     def _add(self, table: MutableMapping[Any, _T], name: Hashable, new: _T) -> _T:
         """A weak dictionary's `setdefault` isn't atomic, so two threads could get different lines."""

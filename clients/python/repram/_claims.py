@@ -19,6 +19,7 @@ from ._clock import now
 from ._errors import ClaimLost, ClientError, Ended, Refused
 from ._io import TICK, Asyncio, Limits, in_thread, run_blocking
 from ._lease import ClaimLease
+from ._lines import Claimants
 from ._listing import with_query
 from ._renewal import Handle
 from ._request import Call
@@ -173,7 +174,7 @@ class _Waiter:
         self._lease = lease
         self._ttl = ttl
         self._waiting = Wait(calls, end)
-        self._claimants = calls.claimants(lease.key)
+        self._claimants = calls.shared(Claimants, lease.key)
         self._holder: Optional[Entry] = None
         # When to try next while watching.
         self._try_at = 0.0

@@ -61,6 +61,9 @@ _DOUBT = 10
 # The statuses that a node returns for a path that it doesn't understand.
 _NOT_UNDERSTOOD = (400, 404, 405)
 
+# The seconds that a call gets after its list has failed. With less, it could turn a refusal into an unknown outcome.
+_LEAST_LEFT = 1
+
 _NO_CONTACT = ("not_reachable", "unconfirmed")
 
 
@@ -282,7 +285,7 @@ class Nodes:
 
     async def ask(self, call: Call, urls: Optional[Iterable[str]] = None) -> Answer:
         """Runs a call on the first node that can answer it. `Retries` decides which nodes get it, and how often."""
-        end = call.clock.now() + self.timeout
+        end = call.clock.now() + max(self.timeout - call.spent, min(self.timeout, _LEAST_LEFT))
         if not self.identities.is_chosen:
             await self.choose_cluster(call.limits)
         preferred = self.urls[0]

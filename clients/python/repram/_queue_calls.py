@@ -7,7 +7,7 @@ import json
 import logging
 import re
 import secrets
-from typing import Any, AsyncGenerator, List, Literal, Optional, Tuple, get_args
+from typing import Any, AsyncGenerator, Awaitable, Callable, List, Literal, Optional, Tuple, get_args
 
 from ._arguments import Duration, end_after, lifetime, milliseconds, text_of, utf8, whole_number
 from ._calls import Calls
@@ -34,6 +34,7 @@ _MAX_ATTEMPTS = 1000
 # Seconds for which takes go without a name after a node has rejected it.
 _NAME_PAUSE = 60
 
+Ask = Callable[[Call], Awaitable[Answer]]
 ListedState = Literal["running", "waiting", "delayed", "set_aside"]
 
 
@@ -128,16 +129,16 @@ class QueueCalls:
         call = Call("GET", f"/v1/queues/{self.name}{path}", self.calls.open, feature="queues")
         return json.loads((await self.calls.nodes.ask(call)).body)
 
-    async def settle(self, call: Call, doubt: str, insists_until: float = 0) -> Answer:
+    async def settle(self, call: Call, doubt: str, insists_until: float = 0, first: Optional[Ask] = None) -> Answer:
         """
         Raises `OutcomeUnknown` with the text `doubt` if the call may have been applied. Until `insists_until`, it
-        starts over if the call had no effect.
+        starts over if the call had no effect. `first` replaces `Nodes.ask` in the first round.
         """
         limits, end = call.limits, call.clock.now() + self.calls.nodes.timeout
         call.doubt_text = doubt
         while True:
             try:
-                return await self.calls.nodes.ask(call)
+                return await (first or self.calls.nodes.ask)(call)
             except Ended:
                 limits.check()
                 raise OutcomeUnknown(f"{doubt}: no node responded in time") from None
@@ -147,7 +148,7 @@ class QueueCalls:
                 if call.is_in_doubt or not (may_repeat and now() < insists_until):
                     raise
             await limits.pause(AGAIN)
-            call.limits = limits.before(end + call.clock.stalled)
+            call.limits, first = limits.before(end + call.clock.stalled), None
 
     def warn_of_wait(self) -> None:
         """Workers wait together, so one warning in 30 seconds is enough."""

@@ -123,6 +123,8 @@ class Call:
     is_once: bool = False
     """The call ends once it has been sent, because the caller has its own way to go on."""
     earlier: Optional[EarlierAttempt] = None
+    spent: float = 0
+    """The seconds of the timeout that a list has used for this call."""
     deadline: Optional[Deadline] = None
     """The deadline of the last request that was sent."""
     may_check: bool = True

@@ -131,7 +131,7 @@ class Retries:
     async def _wait_out_earlier(self) -> None:
         """The call's timeout starts afterwards."""
         call = self._call
-        if call.earlier and (deadline := call.earlier.deadline):
+        if call.earlier and (deadline := call.earlier.deadline) and not call.is_guarded:
             await call.limits.pause(deadline.end - now())
             self._nodes.deadlines.waited_out(deadline)
             self.end = call.clock.now() + self._nodes.timeout

@@ -7,10 +7,12 @@ import random
 import secrets
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from math import inf
-from typing import Any, Callable, Optional, Tuple, TypeVar
+from typing import Any, Callable, Mapping, Optional, Tuple, TypeVar
 
 from ._arguments import Duration, end_after, lifetime, milliseconds
+from ._batches import ask_together
 from ._clock import now
 from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, is_block, is_passing, with_code
 from ._failures import refusal
@@ -19,7 +21,7 @@ from ._io import Asyncio, Limits, in_thread, run_blocking
 from ._lease import Lease
 from ._listing import with_query
 from ._outcomes import Failure, error_body
-from ._queue_calls import QueueCalls
+from ._queue_calls import Ask, QueueCalls
 from ._request import Answer, Call
 from ._retry_policy import AGAIN
 from ._waiting import Next, Wait, until_contact
@@ -121,7 +123,7 @@ class TaskLease(Lease):
             if self.ttl < limit:
                 self._calls.ttl_warnings.check("lease", f"{self.queue.name}/{self._task_id}", self._asked, self.ttl)
             task = make(self, item)
-            self.start(task, min(self._end - self.ttl + self._period, self.limit_at))
+            self.start_soon(task, min(self._end - self.ttl + self._period, self.limit_at))
             limits.check()
             return task
         except BaseException as error:
@@ -149,13 +151,16 @@ class TaskLease(Lease):
         self._extend(item["lease"], min(now(), call.sent_at + item["waited_ms"] / 1000))
         return item
 
-    async def _start_with(self, done: Call) -> Optional[Answer]:
-        """Sends another task's `done` together with this take. Returns `None` if `done` must be repeated alone."""
-        worker = self.queue.worker.current()
-        query = with_query("", next=self._lease_id, lease=self._calls.ttl_text(self._asked), worker=worker)
-        call = replace(done, path=f"{done.path}&{query[1:]}", is_guarded=False)
+    async def _start_with(self, done: Call, ending: Mapping[str, object]) -> Optional[Answer]:
+        """
+        Sends another task's `done`, whose parameters are `ending`, together with this take. Returns `None` if `done`
+        must be repeated alone.
+        """
+        lease, worker = self._calls.ttl_text(self._asked), self.queue.worker.current()
+        taking = {"next": self._lease_id, "lease": lease, "worker": worker}
+        call = replace(done, path=f"{done.path}&{with_query('', **taking)[1:]}", is_guarded=False)
         try:
-            answer = await self._calls.nodes.ask(call)
+            answer = await ask_together(self.queue, "done", {**ending, **taking}, call)
         except ClientError:
             return None
         finally:
@@ -270,9 +275,13 @@ class TaskLease(Lease):
         self._is_stopping = True
         self._lose(_GIVEN_BACK)
 
+    @property
+    def needs_finish(self) -> bool:
+        return not self._is_ending and self.why_lost in ("", _GIVEN_BACK, OVER_LIMIT)
+
     def finish(self) -> None:
         """Gives back a task that the program didn't finish. The attempt counts, unless the program is stopping."""
-        if self._is_ending or self.why_lost not in ("", _GIVEN_BACK, OVER_LIMIT):
+        if not self.needs_finish:
             return
         self._mark_lost(self.why_lost or _GIVEN_BACK)
         if self.why_lost == OVER_LIMIT:
@@ -308,9 +317,9 @@ class TaskLease(Lease):
             self.next._overdue = self._overdue
         return replace(limits, stop=Halt(limits.stop, self._overdue), grace=_GRACE)
 
-    async def _settle(self, call: Call, doubt: str, insists_until: float = 0) -> Answer:
+    async def _settle(self, call: Call, doubt: str, insists_until: float = 0, first: Optional[Ask] = None) -> Answer:
         try:
-            return await self.queue.settle(call, doubt, insists_until)
+            return await self.queue.settle(call, doubt, insists_until, first)
         except Ended:
             self._calls.open.check()
             raise OutcomeUnknown(f"{doubt}: the worker is stopping, and no node responded in time") from None
@@ -359,8 +368,12 @@ class TaskLease(Lease):
         call = self._last_call(verb, self._report_limits(), body, delay)
         call.is_in_doubt, self._maybe_ended_by = self._maybe_ended_by == verb, verb
         doubt = f"{verb}() may or may not have worked on {self.queue.subject_of(self._task_id)}"
-        answer = await self.next._start_with(call) if self.next and verb == "done" else None
-        answer = answer or await self._settle(call, doubt, self._end)
+        ending, answer, first = {"id": self._task_id, "lease_id": self._lease_id}, None, None
+        if verb == "done" and self.next:
+            answer = await self.next._start_with(call, ending)
+        elif verb == "done":
+            first = partial(ask_together, self.queue, verb, ending)
+        answer = answer or await self._settle(call, doubt, self._end, first)
         if answer.code == _NO_ROOM:
             call, answer = await self._wait_for_room(call, refusal(call.sent_to, answer), doubt)
         if answer.status == 200:

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import base64
-import json
 from dataclasses import replace
-from typing import Any, Dict, Iterable, List, Mapping, Optional, Union, cast
+from typing import Dict, Iterable, List, Mapping, Optional, Union, cast
 
 from ._adds import Add, NewTask
+from ._batches import Outcome, TaskList, item_of
 from ._clock import now
-from ._error_codes import code_of_refusal
 from ._errors import (
     BadUsage,
     ClientError,
@@ -19,21 +17,13 @@ from ._errors import (
     is_denial,
     is_passing,
     is_unsuitable,
-    may_have_happened,
     with_code,
 )
-from ._queue_calls import MAX_TASK_BYTES, QueueCalls
-from ._request import EarlierAttempt
+from ._queue_calls import QueueCalls
+from ._request import Answer, EarlierAttempt
 from ._results import Added, FailedAdd
 
 Result = Union[Added, FailedAdd]
-
-# What a list did for a task: added it, may have added it, failed for good, or did nothing.
-_Outcome = Union[Added, EarlierAttempt, FailedAdd, None]
-
-# The nodes' limits for one request. The bytes leave room for the JSON around the tasks.
-_MAX_TASKS = 100
-_MAX_BYTES = MAX_TASK_BYTES - 16
 
 # What a proxy may answer if it doesn't know the path of a list.
 _PROXY_REFUSALS = (400, 403, 404, 405)
@@ -100,9 +90,12 @@ class _Batch:
         self.results: Dict[int, Result] = {}
         self._adds: Dict[int, Add] = {}
         self._items: List[str] = []
-        self._bytes = 0
+        self._list = self._new_list()
         # Set once a whole request has failed. The next one would only take as long to fail.
         self._outage: Optional[ClientError] = None
+
+    def _new_list(self) -> TaskList:
+        return TaskList(self._queue, "add", self._queue.calls.open)
 
     async def add(self, place: int, task: NewTask) -> None:
         if self._outage is not None:
@@ -113,61 +106,41 @@ class _Batch:
         except ClientError as error:
             self.results[place] = _failed(task.id, error)
             return
-        item = json.dumps(
-            {**add.parameters, "value_base64": base64.b64encode(add.body).decode()}, separators=(",", ":")
-        )
-        if len(self._items) == _MAX_TASKS or self._bytes + len(item) > _MAX_BYTES:
+        item = item_of(add.parameters, add.body)
+        while not self._list.reserve(item):
             await self.flush()
         self._adds[place] = add
         self._items.append(item)
-        self._bytes += len(item) + 1
 
     async def flush(self) -> None:
-        places, adds, items = list(self._adds), list(self._adds.values()), self._items
-        self._adds, self._items, self._bytes = {}, [], 0
+        places, adds = list(self._adds), list(self._adds.values())
         results: List[Result]
         if self._outage is not None:
             results = [_failed(add.parameters.get("id"), self._outage) for add in adds]
         elif len(adds) > 1:
-            results = await self._settle(adds, await self._send(adds, items), is_new=False)
+            results = await self._send(adds)
         else:
             results = await self._settle(adds, [None] * len(adds), is_new=True)
         self.results.update(zip(places, results))
+        self._adds, self._items, self._list = {}, [], self._new_list()
         if self._outage is None and results and results[0].error and all(map(_is_outage, results)):
             self._outage = _not_sent(results[0].error)
 
-    async def _send(self, adds: List[Add], items: List[str]) -> List[_Outcome]:
-        body = f'{{"tasks":[{",".join(items)}]}}'.encode()
-        call = self._queue.post("add-many", self._queue.calls.open, body, first="true")
-        call.is_once = True
-        age = self._nodes.deadlines.stopwatch()
-        try:
-            answer = await self._nodes.ask(call)
-        except Ended:
-            raise
-        except ClientError as error:
-            if isinstance(error, Refused) and not error.is_from_node and error.status in _PROXY_REFUSALS:
-                error.args = (f"{error}; a proxy must pass on POST {call.path.partition('?')[0]}",)
-                return [_failed(add.id, error) for add in adds]
-            return [EarlierAttempt(error, age, call.deadline) if call.is_in_doubt else None] * len(adds)
-        outcomes: List[_Outcome] = []
-        for add, result in zip(adds, _results_in(answer.body, len(adds))):
-            status, words = result["status"], result.get("error", "")
-            if status in (200, 201):
-                outcomes.append(add.result_of(result))
-                continue
-            refusal = with_code(Refused(words, status), code_of_refusal(status, result.get("code")))
-            outcomes.append(EarlierAttempt(refusal, age, call.deadline) if may_have_happened(refusal) else None)
-        return outcomes
+    async def _send(self, adds: List[Add]) -> List[Result]:
+        outcomes, error = await self._list.send(self._items), self._list.error
+        if isinstance(error, Refused) and not error.is_from_node and error.status in _PROXY_REFUSALS:
+            error.args = (f"{error}; a proxy must pass on POST {self._list.call.path.partition('?')[0]}",)
+            return [_failed(add.id, error) for add in adds]
+        return await self._settle(adds, outcomes, is_new=False)
 
-    async def _settle(self, adds: List[Add], outcomes: List[_Outcome], is_new: bool) -> List[Result]:
+    async def _settle(self, adds: List[Add], outcomes: List[Outcome], is_new: bool) -> List[Result]:
         """Sends the open tasks singly. They share one timeout, which restarts whenever the cluster takes a task."""
         results: List[Result] = []
         moved_at = now()
         given_up: Optional[ClientError] = None
         for add, outcome in zip(adds, outcomes):
-            if isinstance(outcome, (Added, FailedAdd)):
-                results.append(outcome)
+            if isinstance(outcome, Answer):
+                results.append(add.result_in(outcome))
             elif given_up is None:
                 results.append(result := await _alone(add, outcome, is_new))
                 if not _is_outage(result):
@@ -188,14 +161,3 @@ async def _alone(add: Add, earlier: Optional[EarlierAttempt], is_new: bool) -> R
         raise
     except ClientError as error:
         return _failed(add.id, error)
-
-
-def _results_in(body: bytes, count: int) -> List[Any]:
-    """If the answer is unreadable, every outcome is unknown."""
-    try:
-        results = list(json.loads(body)["results"])
-        if len(results) == count and all(isinstance(result["status"], int) for result in results):
-            return results
-    except (ValueError, LookupError, TypeError):
-        pass
-    return [{"status": 504, "error": "the node gave no result for it"}] * count
