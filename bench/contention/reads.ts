@@ -16,8 +16,10 @@ const OLD_KEYS = 2000;
 /** Time for the old keys to reach every copy. The warm-up adds to it. */
 const AGING_MS = 2000;
 /** Reads on each server with `--seconds 1`. */
-const READS = { old: 6000, recent: 2000, changing: 3000, single: 600 } as const;
+const READS = { old: 6000, recent: 2000, single: 600 } as const;
 const CHANGING = 'changing';
+/** The changing key is read for a fixed time, because its rate varies too much for a fixed count. */
+const CHANGING_MS = 400;
 
 /** Each value has 1 KiB and starts with its version. */
 export interface VersionedValues {
@@ -65,14 +67,12 @@ let [keys, versions] = [OLD_KEYS, 0];
 
 /** Returns the milliseconds of each load, and how many reads missed a write that was confirmed before they started. */
 export async function timeReads({ reader, writer }: ReadRoute, scale: number) {
-  let [outdated, writes, confirmed, isReading] = [0, 0, 0, true];
-  const time = (count: number, atOnce: number, keyAt: (index: number) => string, least = () => 1): Promise<number> => {
-    const read = async (index: number): Promise<void> => {
-      const expected = least();
-      if ((await reader.read(keyAt(index))) < expected) outdated++;
-    };
-    return msOf(() => concurrently(scale * count, atOnce, read));
+  let [outdated, writes, reads, confirmed] = [0, 0, 0, 0];
+  const read = async (key: string, expected: number): Promise<void> => {
+    if ((await reader.read(key)) < expected) outdated++;
   };
+  const time = (count: number, atOnce: number, keyAt: (index: number) => string): Promise<number> =>
+    msOf(() => concurrently(scale * count, atOnce, (index) => read(keyAt(index), 1)));
   const oldKey = (index: number): string => keyOf(index % OLD_KEYS);
   const old = await time(READS.old, AT_ONCE, oldKey);
   const single = await time(READS.single, 1, oldKey);
@@ -85,18 +85,16 @@ export async function timeReads({ reader, writer }: ReadRoute, scale: number) {
     await writer.write(CHANGING, ++versions);
     confirmed = versions;
   };
-  const keepChanging = async (): Promise<void> => {
-    for (; isReading; writes++) await change();
-  };
   await change();
-  const reading = time(
-    READS.changing,
-    AT_ONCE,
-    () => CHANGING,
-    () => confirmed,
-  ).finally(() => (isReading = false));
-  const [changing] = await Promise.all([reading, keepChanging()]);
-  return { old, single, recent, changing, writes, outdated };
+  const endMs = performance.now() + scale * CHANGING_MS;
+  const keepChanging = async (): Promise<void> => {
+    for (; performance.now() < endMs; writes++) await change();
+  };
+  const keepReading = async (): Promise<void> => {
+    for (; performance.now() < endMs; reads++) await read(CHANGING, confirmed);
+  };
+  const [changing] = await Promise.all([msOf(() => concurrently(AT_ONCE, AT_ONCE, keepReading)), keepChanging()]);
+  return { old, single, recent, changing, reads, writes, outdated };
 }
 
 /** Reads through each of the first `readers` ports. The changing key is written through the next port. */
@@ -112,10 +110,15 @@ export async function readTurns(
   return async (scale) => {
     await Promise.all(clients.map(({ read }) => wakeUp(read)));
     const sums = await sumOver(routes, (route) => timeReads(route, scale));
-    const { outdated, writes, changing } = sums;
+    const { outdated, reads, writes, changing } = sums;
     if (system === 'repram' && outdated > 0) throw new Error(`${outdated} reads were outdated`);
     const loads = Object.keys(READS) as (keyof typeof READS)[];
     const rates = loads.map((load) => [load, (1000 * scale * readers * READS[load]) / sums[load]]);
-    return { ...Object.fromEntries(rates), writes: (1000 * writes) / changing, outdated };
+    return {
+      ...Object.fromEntries(rates),
+      changing: (1000 * reads) / changing,
+      writes: (1000 * writes) / changing,
+      outdated,
+    };
   };
 }

@@ -50,7 +50,7 @@ describe('benchmark reads', () => {
       },
       read: async (key) => (key === 'changing' ? changing - lag : 1),
     };
-    const { outdated, writes } = await timeReads({ reader: values, writer: values }, 1);
+    const { outdated, writes } = await timeReads({ reader: values, writer: values }, 0.1);
     expect(outdated > 0).toBe(isOutdated);
     expect(writes).toBeGreaterThan(0);
   });
