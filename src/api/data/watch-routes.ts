@@ -25,8 +25,15 @@ import { EventStreams, MAX_BACKLOG_BYTES, positionOf, RETRY_MS, type StreamOptio
 import { KeyChanges } from './key-changes.js';
 import { CUT_OFF_NOTICE_MS } from './waits.js';
 
-/** Changes are batched for this long after the first change or the previous batch, in milliseconds. */
+/** The longest time that a change waits for its round of batches, in milliseconds. */
 const GATHER_MS = 10;
+
+/**
+ * A change is sent at once, unless rounds are expensive. Each batch of the previous round delays the next round by
+ * `BATCH_MS`. Every round also looks at all subscribers, so each of them delays it by `SUBSCRIBER_MS`.
+ */
+const BATCH_MS = 1;
+const SUBSCRIBER_MS = 1 / 32;
 
 /**
  * Maximum batch size, which one event may overshoot. A subscriber gets the next batch after reading the previous one.
@@ -78,6 +85,10 @@ export class WatchRoutes {
   /** Pending long polls. Bounded by `MAX_WATCHERS`. */
   readonly #polls = new Set<Poll>();
   #gathering: Timer | undefined;
+  /** The earliest time for the next round, on the monotonic clock. */
+  #nextRoundMs = 0;
+  /** Set while a stream is behind. */
+  #retry: Timer | undefined;
   #stopWatchingParent: (() => void) | undefined;
   /** The id of the last change at the previous round of batches. */
   #sentId = 0;
@@ -306,7 +317,17 @@ export class WatchRoutes {
   }
 
   #gather(): void {
-    this.#gathering ??= this.#clock.setTimer(GATHER_MS, () => this.#send());
+    if (this.#gathering !== undefined) return;
+    const restMs = this.#nextRoundMs - this.#clock.monotonicMs();
+    const ms = Math.max(restMs, (this.#streams.size + this.#polls.size) * SUBSCRIBER_MS);
+    this.#gathering = this.#clock.setTimer(Math.min(Math.round(ms), GATHER_MS), () => this.#send());
+  }
+
+  #gatherLater(): void {
+    this.#retry ??= this.#clock.setTimer(GATHER_MS, () => {
+      this.#retry = undefined;
+      this.#gather();
+    });
   }
 
   /** Sends each subscriber its next batch of changes. */
@@ -314,18 +335,25 @@ export class WatchRoutes {
     this.#gathering = undefined;
     const { lastId } = this.#changes;
     const skipUnconcerned = this.#skipper();
+    let batches = 0;
     this.#streams.broadcast((reader, isIdle) => {
       skipUnconcerned(reader);
       const piece = isIdle ? this.#pieceFor(reader) : undefined;
-      if (reader.since < lastId) this.#gather();
+      if (reader.since < lastId) this.#gatherLater();
+      if (piece !== undefined) batches++;
       return piece;
     });
     for (const poll of this.#polls) {
       skipUnconcerned(poll);
       const { hasGap, events } = this.#changes.after(poll.since);
-      if (hasGap || events.some(({ key }) => startsWithAny(key, poll.prefixes))) poll.end();
-      else poll.since = lastId;
+      if (hasGap || events.some(({ key }) => startsWithAny(key, poll.prefixes))) {
+        poll.end();
+        batches++;
+      } else {
+        poll.since = lastId;
+      }
     }
+    this.#nextRoundMs = this.#clock.monotonicMs() + Math.min(batches * BATCH_MS, GATHER_MS);
   }
 
   /**

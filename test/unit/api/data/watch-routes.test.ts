@@ -75,3 +75,27 @@ test('answers 1,000 polls of the same keys within the budget for sessions, and e
   seen.push(...idsIn(await poll(seen.at(-1))).slice(1));
   expect(seen).toEqual(Array.from({ length: 100 }, (_, at) => first + 1 + at));
 });
+
+/** Opens polls, stores a value, and returns how long the polls took to report it. */
+async function msUntilHeard({ virtual, store, poll }: ReturnType<typeof watching>, watchers: number): Promise<number> {
+  const since = Number(/id: (\d+)/.exec(String(await poll()))?.[1]);
+  const startMs = virtual.nowMs();
+  let answers: unknown[] | undefined;
+  void Promise.all(Array.from({ length: watchers }, () => poll(since))).then((all) => (answers = all));
+  store.put(entry(startMs, { key: `k${since}` }));
+  await virtual.run(0);
+  while (answers === undefined) await virtual.run(1);
+  for (const answer of answers) expect(String(answer)).toContain('event: written');
+  return virtual.nowMs() - startMs;
+}
+
+test.each([
+  { watchers: 1, delays: [0, 1, 1] },
+  { watchers: 12, delays: [0, 10, 10] },
+  { watchers: 1000, delays: [10, 10, 10] },
+])('reports a run of writes to $watchers watchers after $delays ms', async ({ watchers, delays }) => {
+  const node = watching();
+  for (const ms of delays) expect(await msUntilHeard(node, watchers)).toBe(ms);
+  await node.virtual.run(10);
+  expect(await msUntilHeard(node, watchers)).toBe(delays[0]);
+});
