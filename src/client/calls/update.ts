@@ -43,6 +43,8 @@ interface UpdateCall<T> {
 /**
  * Runs the `update` calls of one client. If an update writes nothing, the updates that were already waiting reuse its
  * read. So a rate limiter that is over its limit needs one round trip for its whole line.
+ *
+ * An update that follows a write reads again. That read is the only gap in which another client can win the key.
  */
 export class Updates {
   readonly #calls: UpdateCalls;
