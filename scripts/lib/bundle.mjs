@@ -1,7 +1,5 @@
-// Bundles the CLI and its imports into a few files, because loading hundreds of files makes startup four times slower.
-// If Node.js imports the library, it gets one file per module, and the dependencies come from node_modules. `require`
-// and other programs' bundlers get the library from this bundle.
-import { mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+// Bundles each entry point into a few files, because loading hundreds of files makes startup four times slower.
+import { mkdirSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { rolldown } from 'rolldown';
 import { CLI, ROOT } from './prepare.mjs';
@@ -14,23 +12,31 @@ const { version: VERSION } = JSON.parse(readFileSync(join(ROOT, 'package.json'),
  */
 const PACKAGES = realpathSync(join(ROOT, 'node_modules')) + sep;
 
+const DIST = join(ROOT, 'dist');
+/** The CommonJS build. Node.js 20 and Jest can't `require` ES modules. */
+const CJS = join(DIST, 'cjs');
+const FORMATS = [
+  ['esm', DIST],
+  ['cjs', CJS],
+];
+
+const ADAPTERS = ['keyv', 'express-rate-limit', 'express-session'];
+
 /**
- * Replaces the compiled CLI in dist/cli with a bundle in dist/node/cli, the path that installations rely on. Adds the
- * licences of the bundled packages.
+ * Bundles the CLI and the library into dist/node/cli, the path that installations rely on. Adds the licences of the
+ * bundled packages.
  */
-export async function bundleCli() {
+export async function bundleNode() {
   const folder = dirname(CLI);
   const source = (...names) => join(ROOT, 'src', ...names);
   const bundle = await rolldown({
     input: {
       main: source('cli', 'main.ts'),
-      // These two entry points are imported by `failing-node.mjs`.
+      library: source('node', 'index.ts'),
+      // These three entry points are imported by `failing-node.mjs`.
       program: source('cli', 'program.ts'),
       'process-io': source('cli', 'process-io.ts'),
-      // For programs that bundle the library or load it with `require`.
-      library: source('node', 'index.ts'),
-      // The library loads its MCP server from this entry.
-      mcp: source('mcp', 'http-handler.ts'),
+      node: source('node', 'node.ts'),
       // Loaded on demand by `cli/text-width.ts`.
       'string-width': 'string-width',
     },
@@ -40,7 +46,6 @@ export async function bundleCli() {
     resolve: { extensionAlias: { '.js': ['.ts', '.js'] } },
     plugins: [selfContained(VERSION)],
   });
-  rmSync(join(ROOT, 'dist', 'cli'), { recursive: true });
   const { output } = await bundle.write({
     dir: folder,
     // Node.js 20 loads CommonJS faster than ES modules.
@@ -61,113 +66,58 @@ export async function bundleCli() {
   await bundle.close();
   const packages = packagesOf(output.flatMap(({ moduleIds = [] }) => moduleIds));
   writeFileSync(join(folder, 'LICENSES.txt'), packages.map(licenceOf).join(`\n${'-'.repeat(80)}\n\n`));
-  writeFileSync(join(ROOT, 'dist', 'bundled.cdx.json'), sbomOf(packages));
-  writeFileSync(join(folder, 'package.json'), '{ "type": "commonjs" }\n');
-  // The package exports this file unless the `node-addons` condition is set. Node.js sets it, and bundlers don't.
+  writeFileSync(join(DIST, 'bundled.cdx.json'), sbomOf(packages));
+  for (const each of [folder, CJS]) write(join(each, 'package.json'), '{ "type": "commonjs" }\n');
   const { exports } = output.find(({ fileName }) => fileName === 'library.js');
-  writeFileSync(
-    join(ROOT, 'dist', 'node', 'bundled.js'),
-    `export { ${exports.join(', ')} } from './cli/library.js';\n`,
-  );
-  // The library uses the bundled MCP server, so the MCP packages needn't be installed.
-  const mcp = join(ROOT, 'dist', 'mcp');
-  for (const name of readdirSync(mcp)) if (!name.startsWith('contact.')) rmSync(join(mcp, name));
-  writeFileSync(join(mcp, 'http-handler.js'), "export { createMcpHttp } from '../node/cli/mcp.js';\n");
+  write(join(DIST, 'node', 'index.js'), `export { ${exports.join(', ')} } from './cli/library.js';\n`);
+  write(join(CJS, 'node', 'index.js'), "module.exports = require('../../node/cli/library.js');\n");
 }
 
 /**
- * The files to keep in dist/client: the portable client module, its types, its entry point for Node.js, and the modules
- * it shares with the library.
+ * Bundles the client into one import-free file that browsers, Deno and Bun can load directly. The client's entry point
+ * for Node.js and the adapters import that file. Nothing is minified, because Node.js prints the source line of an
+ * uncaught error.
+ *
+ * @param {string} compiled the compiler's output folder
  */
-const CLIENT_FILES = [
-  'index.js',
-  'index.d.ts',
-  'node.js',
-  'types.d.ts',
-  'claim-text.js',
-  'fitted-name.js',
-  'errors.js',
-  'errors.d.ts',
-  'secrets.js',
-  'secrets.d.ts',
-  'error-codes.js',
-  'error-codes.d.ts',
-  'http-api.js',
-  'http-api.d.ts',
-  'key-paths.js',
-  'key-paths.d.ts',
-  'masking.js',
-  'masking.d.ts',
-  'server-identity.js',
-  'server-identity.d.ts',
-  'session-format.js',
-  'session-format.d.ts',
-  'tab.js',
-  'time.js',
-  'time.d.ts',
-];
-
-/**
- * Replaces the compiled client in dist with one import-free file that browsers, Deno and Bun can load directly. The
- * file isn't minified, because Node.js prints the source line of an uncaught error.
- */
-export async function bundleClient() {
-  const folder = join(ROOT, 'dist', 'client');
-  const file = join(folder, 'index.js');
-  const bundle = await rolldown({ input: file, platform: 'neutral' });
-  const { output } = await bundle.generate({ format: 'esm', comments: false });
-  await bundle.write({ file: join(CJS, 'client', 'index.js'), format: 'cjs', comments: false });
-  await bundle.close();
-  const forNode = await rolldown({ input: join(folder, 'node.js'), platform: 'node', external: ['./index.js'] });
-  await forNode.write({ file: join(CJS, 'client', 'node.js'), format: 'cjs', comments: false });
-  await forNode.close();
-  const [{ code, imports }] = output;
+export async function bundleClient(compiled) {
+  const output = await bundleInto('client', { input: join(compiled, 'client', 'index.js'), platform: 'neutral' });
+  const [{ imports }] = output;
   if (output.length > 1 || imports.length > 0)
     throw new Error(`the client bundle must have no imports, but imports ${imports.join(', ')}`);
-  for (const name of readdirSync(folder))
-    if (!CLIENT_FILES.includes(name)) rmSync(join(folder, name), { recursive: true });
-  writeFileSync(file, code);
-}
-
-/** The CommonJS build. Node.js 20 and Jest can't `require` ES modules. */
-const CJS = join(ROOT, 'dist', 'cjs');
-
-const ADAPTERS = ['keyv', 'express-rate-limit', 'express-session'];
-
-/** Converts the compiled adapters to CommonJS. */
-export async function bundleAdapters() {
-  const bundle = await rolldown({
-    input: ADAPTERS.map((name) => join(ROOT, 'dist', 'adapters', `${name}.js`)),
-    platform: 'node',
+  await bundleInto('client', { input: join(compiled, 'client', 'node.js'), external: ['./index.js'] });
+  await bundleInto('adapters', {
+    input: ADAPTERS.map((name) => join(compiled, 'adapters', `${name}.js`)),
     external: ['../client/index.js', 'express-session'],
-    makeAbsoluteExternalsRelative: false,
   });
-  const dir = join(CJS, 'adapters');
-  await bundle.write({ dir, format: 'cjs', exports: 'named', chunkFileNames: '[name].js', comments: false });
-  await bundle.close();
 }
 
-/**
- * Finishes the CommonJS build: re-exports the library from the CLI bundle and copies the types so that they resolve as
- * CommonJS.
- */
-export function completeCommonJs() {
-  mkdirSync(join(CJS, 'node'), { recursive: true });
-  writeFileSync(join(CJS, 'package.json'), '{ "type": "commonjs" }\n');
-  writeFileSync(join(CJS, 'node', 'index.js'), "module.exports = require('../../node/cli/library.js');\n");
-  const copied = new Set();
-  const copyTypes = (file) => {
-    if (copied.has(file)) return;
-    copied.add(file);
-    const text = readFileSync(join(ROOT, 'dist', file), 'utf8');
-    mkdirSync(join(CJS, dirname(file)), { recursive: true });
-    writeFileSync(join(CJS, file), text);
+/** Writes a bundle in both formats, and returns its chunks. */
+async function bundleInto(folder, options) {
+  const bundle = await rolldown({ platform: 'node', makeAbsoluteExternalsRelative: false, ...options });
+  const settings = { exports: 'named', chunkFileNames: '[name].js', comments: false };
+  let output;
+  for (const [format, root] of FORMATS)
+    ({ output } = await bundle.write({ ...settings, format, dir: join(root, folder) }));
+  await bundle.close();
+  return output;
+}
+
+/** Copies the entry points' types, and all types that they import. Each format needs its own copy. */
+export function copyTypes(compiled) {
+  const modules = ['client/index', 'node/index', ...ADAPTERS.map((name) => `adapters/${name}`)];
+  const files = new Set(modules.map((name) => join(`${name}.d.ts`)));
+  for (const file of files) {
+    const text = readFileSync(join(compiled, file), 'utf8').replace(/\/\/# sourceMappingURL=\S+\s*$/, '');
+    for (const [, root] of FORMATS) write(join(root, file), text);
     for (const [, path] of text.matchAll(/['"](\.{1,2}\/[^'"]*)\.js['"]/g))
-      copyTypes(join(dirname(file), `${path}.d.ts`));
-  };
-  copyTypes(join('client', 'index.d.ts'));
-  copyTypes(join('node', 'index.d.ts'));
-  for (const name of ADAPTERS) copyTypes(join('adapters', `${name}.d.ts`));
+      files.add(join(dirname(file), `${path}.d.ts`));
+  }
+}
+
+function write(file, text) {
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, text);
 }
 
 function packagesOf(modules) {

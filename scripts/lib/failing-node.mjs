@@ -3,9 +3,9 @@
 // FAILPOINT is a file written by failpoint.ts, with the name of the point on the first line and the pid to kill on the second.
 // The file is deleted before the kill, so each failpoint fires once. Without the file, the node runs normally.
 import { readFileSync, rmSync } from 'node:fs';
+import { startNodeWith } from '../../dist/node/cli/node.js';
 import { processIo } from '../../dist/node/cli/process-io.js';
 import { runCli } from '../../dist/node/cli/program.js';
-import { startNodeWith } from '../../dist/node/node.js';
 
 const [failpoint, ...args] = process.argv.slice(2);
 

@@ -138,8 +138,7 @@ export class Busy extends Refused {
   }
 }
 
-// A program that uses `require` or a bundler has two copies of these classes: its own, and an embedded node's. Let
-// `instanceof` accept both.
+// A program that embeds a node has two copies of these classes: its own, and the node's. Let `instanceof` accept both.
 for (const [name, Class] of Object.entries({
   ...{ ClientError, BadUsage, NotReachable, OutcomeUnknown, ClaimLost, Refused, TooLarge, Full, Busy },
   ...{ NotReadable, SecretNeeded, WrongSecret, NotEncrypted, Damaged, Unconfirmed, TasksNotAdded },

@@ -56,4 +56,5 @@ export type {
 export type { Log, LogFields } from '../ports/ports.js';
 export type { KeyPage } from '../ports/store.js';
 export { VERSION } from '../runtime/version.js';
-export { type RunningNode, type StartOptions, startNode, startTestNode } from './node.js';
+export type { RunningNode, StartOptions } from './node.js';
+export { startNode, startTestNode } from './start.js';

@@ -137,13 +137,6 @@ export interface StartOptions {
   readonly env?: Environment | undefined;
 }
 
-/**
- * Starts a node: binds its port, then joins through the seeds in the background.
- *
- * @throws RepramError `CANNOT_BIND` if the port or address can't be bound, or another process is using the data
- * directory
- * @throws RepramError `BAD_CONFIG` if an option is invalid, options conflict, or a file or directory is unusable
- */
 export async function startNode(options: NodeOptions = {}, { log, env }: StartOptions = {}): Promise<RunningNode> {
   const { config, warnings } = resolveOptions(options, env ?? impliedVariables(options, process.env));
   const valueSecrets = valueSecretsOf(env ?? process.env);
@@ -158,10 +151,6 @@ const TEST_DEFAULTS = {
   logLevel: 'error',
 } as const;
 
-/**
- * Starts a private node on a free loopback port, and resolves when it is ready. It logs only errors, and has no default
- * data directory.
- */
 export async function startTestNode(options: NodeOptions = {}, { log, env }: StartOptions = {}): Promise<RunningNode> {
   const { config, warnings } = resolveOptions(options, env, TEST_DEFAULTS);
   // The quiet log would hide a misspelled option.

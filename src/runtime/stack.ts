@@ -8,7 +8,7 @@ const CALL = /^(\s+at (?:[^(/\\]*\()?)(?:file:\/\/)?(.+):(\d+):(\d+)/gm;
 const maps = new Map<string, SourceMap | undefined>();
 
 /**
- * Maps the frames of a stack trace from the bundled CLI back to the source. Source maps are loaded on the first error,
+ * Maps the frames of a stack trace from the bundle back to the source. Source maps are loaded on the first error,
  * whereas Node's built-in support would load them at every start.
  */
 export function inSource(calls: string): string {

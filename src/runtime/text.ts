@@ -32,7 +32,7 @@ export function quoted(text: string, limit = 100): string {
 }
 
 /** Returns the encoding that a byte order mark names. The package loads on demand, since most commands read no file. */
-export function markedEncoding(bytes: Uint8Array): whatwgEncoding.BOMEncoding | undefined {
+export function markedEncoding(bytes: Uint8Array): string | undefined {
   const { getBOMEncoding } = createRequire(import.meta.url)('whatwg-encoding') as typeof whatwgEncoding;
   return getBOMEncoding(bytes) ?? undefined;
 }
