@@ -1,6 +1,7 @@
 // The node's code is most of the library, so it loads only when the first node starts.
 
-// This module must load now, before a test can install fake timers.
+// These modules save the real timers, so they must load now, before a test can install fake ones.
+import '../client/time.js';
 import '../runtime/real-time.js';
 import type { NodeOptions } from '../config/node-options.js';
 import type { RunningNode, StartOptions } from './node.js';

@@ -1,7 +1,7 @@
 import { writeSync, write as writeWithCallback } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { platformCode } from './platform-code.js';
+import { sleep } from './real-time.js';
 
 const write = promisify(writeWithCallback);
 

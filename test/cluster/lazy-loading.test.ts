@@ -26,9 +26,10 @@ const withNode = (body: string) => `
   ${body}
   await node.stop();`;
 
-test('importing the library does not load the node', async () => {
+test('importing the library saves the real timers, but does not load the node', async () => {
   const sources = await sourcesLoadedBy('');
-  expect(sources).toContain('src/node/start.ts');
+  expect(sources).toContain('src/runtime/real-time.ts');
+  expect(sources).toContain('src/client/time.ts');
   expect(sources).not.toContain('src/node/node.ts');
 });
 

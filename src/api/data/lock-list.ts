@@ -1,11 +1,11 @@
 // The body of `GET /v1/locks`.
-import { setImmediate } from 'node:timers/promises';
 import type { Entry } from '../../basics/entry.js';
 import { isLock } from '../../basics/version.js';
 import { claimIn, holdingOf, valueText } from '../../client/claim-text.js';
 import { isEncrypted } from '../../client/http-api.js';
 import type { KeyQuery, Store } from '../../ports/store.js';
 import { ownKeys } from '../../replication/member-lookups.js';
+import { endOfTurn } from '../../runtime/real-time.js';
 import { inlineEntry, MAX_INLINE_BYTES } from '../calls/inline-values.js';
 import type { Core } from '../parts/core.js';
 import { entriesOf, type KeySource, pagesOf } from './key-sources.js';
@@ -69,7 +69,7 @@ function ownSource(store: Store): KeySource {
   return {
     list: async (query) => {
       // Lets other requests run between two pages.
-      await setImmediate();
+      await endOfTurn();
       const { keys, nextCursor } = ownKeys(store, query);
       return { kind: 'listed', items: keys.map((key) => ({ key, version: store.lastVersion(key) })), nextCursor };
     },
