@@ -65,7 +65,8 @@ function callOf(task: unknown, signature: Signature, shared: Partial<Arguments>)
   }
   const [args, data] = [parseFields(signature, fields), dataOf(task)];
   if (!args.ok) return args;
-  return data.ok ? accept({ args: { ...shared, ...args.value }, data: data.value }) : data;
+  // Two spreads in one object take several times as long.
+  return data.ok ? accept({ args: Object.assign({}, shared, args.value), data: data.value }) : data;
 }
 
 function dataOf({ value, value_base64: base64 }: JsonObject): Parsed<Uint8Array> {

@@ -329,7 +329,7 @@ export class Polls {
     if (list === undefined || !this.takesOffers) return undefined;
     // A sole voter's own promise is the whole first round. A `prepare` would also find out if its disk has failed.
     if (list.voters.length === 1)
-      return acceptor.isSaved(step) && acceptor.vouch(step) ? this.ask({ ...step, kind: 'accept' }) : undefined;
+      return acceptor.isSaved(step) && acceptor.vouch(step) ? this.ask(acceptOf(step)) : undefined;
     const links = this.#askingOrder(list);
     const [others, needed] = [links.filter((link) => this.#isAvailable(link)), majorityOf(links.length)];
     if (others.length < needed - 1 || !acceptor.vouch(step)) return undefined;
@@ -337,8 +337,8 @@ export class Polls {
       new Promise((resolve) => {
         this.#poll(step, others, { needed: needed - 1 }, (outcome, { holders, haveAllDeclined }) => {
           if (holders.length === 0) return resolve(haveAllDeclined ? { kind: 'void' } : outcome);
-          const order = [...new Set([...holders, ...links])];
-          this.#poll({ ...step, kind: 'accept' }, order, { needed, accepted: holders.length }, resolve);
+          const order = holders.concat(links.filter((link) => !holders.includes(link)));
+          this.#poll(acceptOf(step), order, { needed, accepted: holders.length }, resolve);
         });
       });
     return acceptor.testDisk(step, LATE_MS)?.then((works) => (works ? send() : { kind: 'void' })) ?? send();
@@ -432,6 +432,10 @@ export class Polls {
 }
 
 const NO_BYTES = new Uint8Array(0);
+
+function acceptOf({ key, ballot, decided, keepsExpiry }: VoteStep): VoteStep {
+  return { kind: 'accept', key, ballot, decided, keepsExpiry };
+}
 
 /**
  * This node goes first, because it needs no round trip. The others follow in list order. With three voters, each asks
