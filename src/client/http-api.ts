@@ -88,6 +88,9 @@ export const MAX_WAIT_SECONDS = 300;
 
 export const DATA_PREFIX = '/v1/data/';
 
+/** Creates and deletes many keys. */
+export const CHANGE_PATH = '/v1/change';
+
 /** Returns 200 if the node is ready for clients. It needs no token and isn't rate limited. */
 export const READY_PATH = '/readyz';
 

@@ -1,5 +1,5 @@
 import type { ServerResponse } from 'node:http';
-import { DATA_PREFIX } from '../../client/http-api.js';
+import { CHANGE_PATH, DATA_PREFIX } from '../../client/http-api.js';
 import type { Counter, Histogram, Metrics } from '../../ports/ports.js';
 import type { PrometheusMetrics } from '../../runtime/metrics.js';
 import { awakeMs } from '../../runtime/real-time.js';
@@ -72,6 +72,7 @@ const HTTP_CALLS = {
   keys: { kind: 'read' },
   locks: { kind: 'read' },
   read: { kind: 'read' },
+  change: { kind: 'change', each: true },
   mcp: { kind: 'mcp' },
 } as const;
 
@@ -85,6 +86,7 @@ const CALL_BY_PATH: ReadonlyMap<string, CountedCall> = new Map<string, CountedCa
   [KEYS_PATH, HTTP_CALLS.keys],
   [LOCKS_PATH, HTTP_CALLS.locks],
   [READ_PATH, HTTP_CALLS.read],
+  [CHANGE_PATH, HTTP_CALLS.change],
   [WATCH_PATH, VALUE_CALLS.watch],
 ]);
 
@@ -159,7 +161,7 @@ function groupOf(call: CountedCall): Group {
 /** Sums up the calls for the status page. */
 export function callTotals(metrics: PrometheusMetrics): Record<Group | 'failed' | 'full', number> {
   const totals = { reads: 0, writes: 0, counters: 0, queues: 0, failed: 0, full: 0 };
-  // A tool's calls and a list's tasks are counted under their own names.
+  // A tool's calls and a list's tasks and keys are counted under their own names.
   for (const [name, call] of CALLS.filter(([, each]) => each.kind !== 'mcp' && !('each' in each))) {
     for (const outcome of OUTCOME_NAMES) {
       const count = metrics.valueOf(METRIC, { call: name, outcome });

@@ -1,4 +1,4 @@
-import { DATA_PREFIX, READY_PATH } from '../../client/http-api.js';
+import { CHANGE_PATH, DATA_PREFIX, READY_PATH } from '../../client/http-api.js';
 
 export const LIVE_PATH = '/livez';
 export const METRICS_PATH = '/v1/metrics';
@@ -40,6 +40,6 @@ export function isSharedPath(path: string): boolean {
   return (
     path.startsWith(DATA_PREFIX) ||
     isJobPath(path) ||
-    [KEYS_PATH, LOCKS_PATH, READ_PATH, EVENTS_PATH, WATCH_PATH, MCP_PATH].includes(path)
+    [KEYS_PATH, LOCKS_PATH, READ_PATH, CHANGE_PATH, EVENTS_PATH, WATCH_PATH, MCP_PATH].includes(path)
   );
 }

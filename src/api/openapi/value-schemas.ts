@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { time, whole } from '../../runtime/schema-parts.js';
 import { entryFacts, keyEvent } from '../../store/key-json.js';
 import { OMISSIONS } from '../calls/inline-values.js';
+import { MAX_LIST_CHANGES } from '../calls/value-lists.js';
 import { MAX_READ_KEYS } from '../data/read-routes.js';
 
 const max_value_size = whole.describe('Values of up to this many bytes are included. Upstream nodes omit this field.');
@@ -17,7 +18,34 @@ const keyValue = entryFacts.extend({
   value_omitted: z.enum(OMISSIONS).optional().describe('Why the value is not included.'),
 });
 
+const hold = z.boolean().optional().describe('As for a single key.');
+
+const change = z.union([
+  z.strictObject({
+    create: z.string().min(1).describe('The key, which must have no value.'),
+    value: z.string().optional().describe('The value as text. Give either this or `value_base64`.'),
+    value_base64: z.string().optional(),
+    ttl: z.union([z.string(), z.number()]).optional().describe('As for a conditional write.'),
+    hold,
+  }),
+  z.strictObject({
+    delete: z.string().min(1).describe('The key.'),
+    if_match: z.string().optional().describe('Like `If-Match`. Without it, a lock is kept, and gets 409.'),
+    hold,
+  }),
+]);
+
+const changeResult = entryFacts.partial().extend({
+  status: whole.describe('The status that a single `PUT` or `DELETE` would get. A 201 also describes the new value.'),
+  code: z.string().optional(),
+  error: z.string().optional(),
+  created_at: time.optional(),
+  fence: whole.optional(),
+});
+
 export const VALUE_SCHEMAS = {
+  ChangeRequest: z.strictObject({ changes: z.array(change).max(MAX_LIST_CHANGES) }),
+  ChangeResult: z.object({ results: z.array(changeResult) }),
   KeyEvent: z.union([
     ...keyEvent.options,
     z.object({

@@ -1,5 +1,6 @@
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../basics/limits.js';
 import {
+  CHANGE_PATH,
   CREATED_AT_HEADER,
   CURRENT_PARAMETER,
   CUT_OFF_HEADER,
@@ -62,6 +63,13 @@ const BYTES: Json = { schema: { type: 'string', format: 'binary' } };
 
 const VALUE_HEADERS = ['ETag', CREATED_AT_HEADER, ORIGINAL_TTL_HEADER, REMAINING_TTL_HEADER] as const;
 
+const ATTEMPT = [
+  DEADLINE,
+  optional('query', 'deadline', 'Alternative to the deadline header.'),
+  ...REQUEST_IDS,
+  optional('query', 'request', 'Alternative to the request id header.'),
+];
+
 const CONDITIONS = [
   optional(
     'header',
@@ -74,10 +82,7 @@ const CONDITIONS = [
     default: true,
   }),
   optional('query', 'force', 'Change the key even if it is a lock.', FLAG),
-  DEADLINE,
-  optional('query', 'deadline', 'Alternative to the deadline header.'),
-  ...REQUEST_IDS,
-  optional('query', 'request', 'Alternative to the request id header.'),
+  ...ATTEMPT,
 ];
 
 const UNCONFIRMED = optional(
@@ -231,6 +236,28 @@ const READ_VALUES: ApiOperation = {
   },
 };
 
+const CHANGE_VALUES: ApiOperation = {
+  operationId: 'changeValues',
+  summary: 'Create and delete many keys',
+  description: 'Each key succeeds or fails by itself, and counts against the rate limit.',
+  parameters: ATTEMPT,
+  requestBody: {
+    required: true,
+    content: {
+      'application/json': {
+        schema: refTo('schemas', 'ChangeRequest'),
+        example: { changes: [{ create: 'notes/3', value: 'hello', ttl: '10m' }, { delete: 'notes/2' }] },
+      },
+    },
+  },
+  responses: {
+    200: json('One result for each change, in order.', 'ChangeResult'),
+    400: text('Invalid body or change. Nothing was changed.'),
+    408: text('The call missed its deadline, or its body arrived too slowly.'),
+    413: text('The request body is too large.'),
+  },
+};
+
 const PAGING = [
   optional('query', 'prefix', 'Only list keys that start with this prefix.'),
   optional('query', 'cursor', 'The `next_cursor` from the previous response.'),
@@ -334,6 +361,7 @@ export function valuePaths(config: NodeConfig): Paths {
       },
     },
     [READ_PATH]: { post: READ_VALUES },
+    [CHANGE_PATH]: { post: CHANGE_VALUES },
     [WATCH_PATH]: {
       get: {
         operationId: 'watchKeys',

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { DATA_PREFIX, READY_PATH } from '../../client/http-api.js';
+import { CHANGE_PATH, DATA_PREFIX, READY_PATH } from '../../client/http-api.js';
 import type { Repram } from '../../client/index.js';
 import { SESSION_PATH } from '../../client/session-format.js';
 import type { NodeConfig } from '../../config/node-config.js';
@@ -63,6 +63,7 @@ import {
   WATCH_PATH,
 } from '../calls/paths.js';
 import { CALL_BY_METHOD } from '../calls/value-calls.js';
+import { ChangeListRoutes } from '../data/change-list-routes.js';
 import { DataRoutes, PlainRoutes } from '../data/data-routes.js';
 import { JobRoutes } from '../data/job-routes.js';
 import { KeyRoutes } from '../data/key-routes.js';
@@ -202,6 +203,7 @@ export class Router {
       [KEYS_PATH, keys],
       [LOCKS_PATH, keys],
       [READ_PATH, reads],
+      [CHANGE_PATH, new ChangeListRoutes(ports.metrics, { core, bodies: this.#bodies, data, admission, counts })],
       [WATCH_PATH, watch],
       [EVENTS_PATH, { names: 'none', handle: (req, res, { query }) => stream.handle(req, res, query) }],
     ]);

@@ -22,7 +22,7 @@ const UPGRADE = ['Connection: Upgrade', 'Upgrade: websocket', 'Sec-WebSocket-Ver
 const WAYS_IN = [
   ...['GET', 'HEAD', 'PUT', 'DELETE'].map((method) => [method, '/v1/data/k']),
   ...['keys', 'watch', 'events', 'overview', 'status', 'metrics', 'queues'].map((name) => ['GET', `/v1/${name}`]),
-  ...['/mcp', '/v1/read', '/v1/increment', '/v1/cluster/drain'].map((path) => ['POST', path]),
+  ...['/mcp', '/v1/read', '/v1/change', '/v1/increment', '/v1/cluster/drain'].map((path) => ['POST', path]),
   ['GET', '/v1/session', ...UPGRADE],
 ];
 

@@ -89,6 +89,7 @@ test('clients need a token, but peers and supervisors do not', async () => {
   for (const path of ['/livez', '/readyz', '/', '/v1/health', '/v1/metrics', '/metrics']) {
     expect([path, await statusOf('GET', path)]).toEqual([path, 200]);
   }
+  expect(await statusOf('POST', '/v1/change', { ...bearer(READER), body: '{"changes":[]}' })).toBe(403);
   expect(await statusOf('POST', '/v1/read', { body: '{"keys":[]}' })).toBe(401);
   expect(await statusOf('POST', '/v1/read', { ...bearer(READER), body: '{"keys":[]}' })).toBe(200);
   for (const path of ['/v1/increment?key=k', '/v1/queues/jobs/add', '/v1/queues/jobs/take'])

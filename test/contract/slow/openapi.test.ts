@@ -113,6 +113,8 @@ describe('responses match the description for', () => {
     await api.call(port, 'putValue', 413, { body: LARGE });
     await api.call(port, 'readValues', 413, { body: LARGE });
     await api.call(port, 'readValues', 400, { body: '{}' });
+    await api.call(port, 'changeValues', 413, { body: LARGE });
+    await api.call(port, 'changeValues', 400, { body: '{}' });
     await api.call(port, 'listKeys', 400, { with: { details: 'x' } });
     for (const id of ['watchKeys', 'watchEvents']) await api.call(port, id, 400, { with: { since: 'x' } });
     await api.call(port, 'createJoinToken', 400, { with: { once: 'x' } });
@@ -176,6 +178,7 @@ describe('responses match the description for', () => {
         'finishTask',
         'retryTask',
         'readValues',
+        'changeValues',
         'joinCluster',
         'beginMigration',
       ])
@@ -265,6 +268,7 @@ describe('responses match the description for', () => {
     await api.call(port, 'listKeys', 200, { with: { ...parts, cursor: KEY, details: 'true' } });
     await api.call(port, 'listKeys', 200, { with: { ...parts, values: 'true' } });
     await api.call(port, 'readValues', 200);
+    await api.call(port, 'changeValues', 200);
   });
 
   test('event streams', async () => {

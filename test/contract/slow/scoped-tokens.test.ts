@@ -187,6 +187,9 @@ describe('every call', () => {
 
   test('on several keys', async () => {
     await walk('keys', (holder, name) => http(holder, 'POST', '/v1/read', JSON.stringify({ keys: ['ours:1', name] })));
+    await walk('keys', (holder, name) =>
+      http(holder, 'POST', '/v1/change', JSON.stringify({ changes: [{ delete: 'ours:none' }, { delete: name }] })),
+    );
     await walk('keys', (holder, name) => http(holder, 'GET', `/v1/keys?prefix=${name}`));
     await walk('keys', (holder, name) => http(holder, 'GET', `/v1/locks?prefix=${name}`));
     expect((await http('team', 'GET', '/v1/watch?prefix=rivalteam')).status).toBe(403);

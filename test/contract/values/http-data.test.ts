@@ -82,7 +82,7 @@ describe('a value', () => {
 });
 
 describe('a body with a Content-Encoding', () => {
-  test.each(['/v1/read', '/v1/queues/q/add', '/v1/queues/q/add-many', '/v1/cluster/join', '/mcp'])(
+  test.each(['/v1/read', '/v1/change', '/v1/queues/q/add', '/v1/queues/q/add-many', '/v1/cluster/join', '/mcp'])(
     'gets 415 from %s',
     async (path) => {
       const answer = await ask(node.port, 'POST', path, {

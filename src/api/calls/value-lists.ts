@@ -1,0 +1,79 @@
+// Parses the body of `POST /v1/change`.
+import { ifMatching } from '../../network/http/conditions.js';
+import type { TtlRange } from '../../replication/ttl-limits.js';
+import { accept, refuse } from '../../runtime/text.js';
+import { type Condition, IF_ABSENT } from '../../wire/conditional-change.js';
+import { isClientKey, isJsonObject, type JsonObject } from '../../wire/fields.js';
+import { type Checked, readTtl, TTL_RULES } from './ttls.js';
+import { type ChangeRequest, VALUE_CALLS } from './value-calls.js';
+import { NO_VALUE } from './value-changes.js';
+import { INVALID_KEY } from './value-checks.js';
+
+export const MAX_LIST_CHANGES = 1000;
+export const MAX_LIST_BYTES: number = 1024 * 1024;
+
+const INVALID_BODY: string = `Invalid body: expected JSON such as {"changes":[{"create":"a","value":"text"},{"delete":"b"}]}, with at most ${MAX_LIST_CHANGES} changes`;
+
+/** Other fields are errors, because a misspelled `if_match` would make a delete unconditional. */
+const FIELDS = { create: ['create', 'value', 'value_base64', 'ttl', 'hold'], delete: ['delete', 'if_match', 'hold'] };
+
+const UTF8 = new TextDecoder('utf-8', { fatal: true });
+
+export type ListedChange = Pick<ChangeRequest, 'call' | 'key' | 'value' | 'ttl' | 'condition'>;
+
+export function changesIn(body: Uint8Array, range: TtlRange): Checked<readonly ListedChange[]> {
+  const items = itemsIn(body);
+  if (items === undefined || items.length > MAX_LIST_CHANGES) return refuse(INVALID_BODY);
+  const changes = new Map<string, ListedChange>();
+  for (const [at, item] of items.entries()) {
+    const change = changeIn(isJsonObject(item) ? item : {}, range);
+    if (!change.ok) return { ...change, detail: `${change.detail}; see changes[${at}]` };
+    if (changes.has(change.value.key)) return refuse(`Invalid key: must be given only once; see changes[${at}]`);
+    changes.set(change.value.key, change.value);
+  }
+  return accept([...changes.values()]);
+}
+
+function itemsIn(body: Uint8Array): readonly unknown[] | undefined {
+  try {
+    const { changes, ...others } = JSON.parse(UTF8.decode(body)) as JsonObject;
+    return Array.isArray(changes) && Object.keys(others).length === 0 ? changes : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function changeIn(item: JsonObject, range: TtlRange): Checked<ListedChange> {
+  const kind = 'create' in item ? 'create' : 'delete';
+  const { [kind]: key, hold = true } = item;
+  if (!(kind in item) || Object.keys(item).some((name) => !FIELDS[kind].includes(name)))
+    return refuse(`Invalid change: expected either ${FIELDS.create.join(', ')} or ${FIELDS.delete.join(', ')}`);
+  if (!isClientKey(key)) return refuse(INVALID_KEY);
+  if (typeof hold !== 'boolean') return refuse('Invalid hold: expected true or false');
+  const marks: Condition = hold ? {} : { isData: true };
+  return kind === 'create' ? createIn(key, item, marks, range) : deleteIn(key, item, marks);
+}
+
+function deleteIn(key: string, { if_match: tags }: JsonObject, marks: Condition): Checked<ListedChange> {
+  const match = tags === undefined ? accept({}) : ifMatching(typeof tags === 'string' ? tags : '');
+  if (!match.ok) return match;
+  return accept({ call: VALUE_CALLS.delete, key, value: NO_VALUE, ttl: 0, condition: { ...match.value, ...marks } });
+}
+
+function createIn(key: string, item: JsonObject, marks: Condition, range: TtlRange): Checked<ListedChange> {
+  const { ttl = '' } = item;
+  const value = bytesIn(item);
+  if (value === undefined) return refuse('Invalid value: expected either text in value, or padded value_base64');
+  if (typeof ttl !== 'string' && typeof ttl !== 'number') return refuse('Invalid ttl: expected a string or a number');
+  const seconds = readTtl(TTL_RULES.conditional, range, String(ttl), '');
+  if (!seconds.ok) return seconds;
+  return accept({ call: VALUE_CALLS.put, key, value, ttl: seconds.value, condition: { ...IF_ABSENT, ...marks } });
+}
+
+function bytesIn({ value, value_base64: base64 }: JsonObject): Uint8Array | undefined {
+  if (base64 === undefined) return typeof value === 'string' && value.isWellFormed() ? Buffer.from(value) : undefined;
+  if (value !== undefined || typeof base64 !== 'string') return undefined;
+  // `Buffer.from` skips invalid characters.
+  const bytes = Buffer.from(base64, 'base64');
+  return bytes.toString('base64') === base64 ? bytes : undefined;
+}
