@@ -121,7 +121,12 @@ export class RepramStore {
   }
 
   get deleteMany(): ForMany<string> {
-    return this.#forKeyv6((keys) => inBatches(keys, (key) => this.delete(key)));
+    return this.#forKeyv6((keys) =>
+      deleteKeys(
+        this.#client,
+        keys.map((key) => keyFor(this.#scope, key)),
+      ),
+    );
   }
 
   /**

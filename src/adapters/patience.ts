@@ -39,6 +39,15 @@ export class Patience {
     return this.#run(call, SILENCE_MS, OutcomeUnknown);
   }
 
+  /** Runs such a write for each item, with one signal. Each result counts as an answer. */
+  changeEach<Item, T>(items: readonly Item[], call: (item: Item, signal: AbortSignal) => Promise<T>): Promise<T[]> {
+    const counted = (result: T): T => {
+      this.#answers++;
+      return result;
+    };
+    return this.change((signal) => Promise.all(items.map((item) => call(item, signal).then(counted))));
+  }
+
   async #run<T>(
     call: Call<T>,
     silenceMs: number,

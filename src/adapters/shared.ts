@@ -7,6 +7,10 @@ import { patienceOf } from './patience.js';
 export const DEFAULT_TTL = '1d';
 
 const CHANGES_AT_ONCE = 64;
+const DELETES_AT_ONCE = 256;
+
+/** Every client has this method, but it isn't public. */
+type ListClient = Repram & { readonly deleteInList: Repram['delete'] };
 
 export function checkArguments(client: Repram, options: { readonly prefix?: unknown }, known: readonly string[]): void {
   if (typeof client?.increment !== 'function')
@@ -46,8 +50,14 @@ export async function deleteAll(client: Repram, prefix: string): Promise<void> {
   await deleteKeys(client, await client.keys(prefix));
 }
 
-export async function deleteKeys(client: Repram, keys: readonly string[]): Promise<void> {
-  await inBatches(keys, (key) => deleteKey(client, key));
+/** Returns whether each key had a value. */
+export async function deleteKeys(client: Repram, keys: readonly string[]): Promise<boolean[]> {
+  const results: boolean[] = [];
+  const remove = (key: string, signal: AbortSignal) =>
+    (client as ListClient).deleteInList(key, { hold: false, signal });
+  for (let at = 0; at < keys.length; at += DELETES_AT_ONCE)
+    results.push(...(await patienceOf(client).changeEach(keys.slice(at, at + DELETES_AT_ONCE), remove)));
+  return results;
 }
 
 export async function inBatches<Item, Result>(

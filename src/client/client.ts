@@ -9,6 +9,7 @@ import {
   tagOf,
   waitingMs,
 } from './arguments.js';
+import { ChangeLists } from './calls/change-lists.js';
 import {
   type Caller,
   type ClaimCalls,
@@ -17,7 +18,7 @@ import {
   OTHERS_WAIT,
   type UnrenewedClaim,
 } from './calls/claims.js';
-import { type ChangeMarks, change, decided, marksOf } from './calls/conditional.js';
+import { type ChangeCall, type ChangeMarks, change, decided, marksOf } from './calls/conditional.js';
 import { type Kept, keep } from './calls/keep.js';
 import { askInfo, headInfo, type KeyListPage, keyPage, listing, listKeys } from './calls/keys.js';
 import { listLocks } from './calls/locks.js';
@@ -96,6 +97,7 @@ export class Client implements Repram {
   readonly #nodes: Nodes;
   readonly #values: Values;
   readonly #puts: Puts;
+  readonly #lists: ChangeLists;
   readonly #turns: Turns;
   readonly #order: WriteOrder;
   readonly #updates: Updates;
@@ -133,6 +135,7 @@ export class Client implements Repram {
     this.#nodes = nodes;
     this.#values = new Values(nodes, cipher);
     this.#puts = new Puts(nodes);
+    this.#lists = new ChangeLists(nodes);
     this.#turns = new Turns(nodes);
     this.#order = new WriteOrder(nodes.timeoutMs);
     this.#updates = new Updates(this.#updateCalls, this.#order);
@@ -244,12 +247,21 @@ export class Client implements Repram {
     return { key, ttl: optionalLifetime('ttl', options.ttl), exactTtl, quorum: this.#quorumOf(options) };
   }
 
-  async create(key: string, value: unknown, options: CreateOptions = {}): Promise<Decided | undefined> {
+  create(key: string, value: unknown, options: CreateOptions = {}): Promise<Decided | undefined> {
+    return this.#create(key, value, options, false);
+  }
+
+  /** Like `create`, but the calls of one tick share requests. For `import`. */
+  createInList(key: string, value: unknown, options: CreateOptions): Promise<Decided | undefined> {
+    return this.#create(key, value, options, true);
+  }
+
+  async #create(key: string, value: unknown, options: CreateOptions, isListed: boolean): Promise<Decided | undefined> {
     this.#checkCall('create', options, ['ttl', 'exactTtl', 'hold', 'signal']);
     const asked = askedTtl('ttl', options.ttl, this.#wantsExact(options));
     const { signal } = options;
     return this.#inOrder(key, value, signal, (body) =>
-      this.#change(key, body, asked, IF_ABSENT, signal, marksOf(options)),
+      this.#change(key, body, asked, IF_ABSENT, signal, { ...marksOf(options), isListed }),
     );
   }
 
@@ -301,7 +313,11 @@ export class Client implements Repram {
     signal: AbortSignal | undefined,
     marks?: ChangeMarks,
   ): Promise<ClientAnswer> {
-    return change(this.#nodes, { method: 'PUT', key, path: dataPath(key), condition, ttl, body, signal, ...marks });
+    return this.#send({ method: 'PUT', key, path: dataPath(key), condition, ttl, body, signal, ...marks });
+  }
+
+  #send(call: ChangeCall): Promise<ClientAnswer> {
+    return change(call.isListed && !call.isForced ? this.#lists : this.#nodes, call);
   }
 
   /** Reads the answer to a conditional write, and warns if the node has adjusted its TTL. */
@@ -311,12 +327,23 @@ export class Client implements Repram {
     return written;
   }
 
-  async delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
+  delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
+    return this.#deleteInOrder(key, options, false);
+  }
+
+  /** Like `delete`, but the calls of one tick share requests if they share their signal. For `rm` and the stores. */
+  deleteInList(key: string, options: DeleteOptions): Promise<boolean> {
+    return this.#deleteInOrder(key, options, true);
+  }
+
+  async #deleteInOrder(key: string, options: DeleteOptions, isListed: boolean): Promise<boolean> {
     this.#checkCall('delete', options, ['etag', 'hold', 'force', 'signal']);
     // `{ etag: undefined }` is an error, so that a missing version can't turn into an unconditional delete.
     const condition = 'etag' in options ? tagOf(options.etag) : '';
     const { signal } = options;
-    return this.#order.run('delete', key, signal, () => this.#delete(key, condition, signal, marksOf(options)));
+    return this.#order.run('delete', key, signal, () =>
+      this.#delete(key, condition, signal, { ...marksOf(options), isListed }),
+    );
   }
 
   async #delete(
@@ -326,7 +353,7 @@ export class Client implements Repram {
     marks?: ChangeMarks,
   ): Promise<boolean> {
     const unconfirmedSeconds = this.#nodes.unconfirmed.secondsLeft(key);
-    const { status } = await change(this.#nodes, {
+    const { status } = await this.#send({
       method: 'DELETE',
       key,
       path: dataPath(key),

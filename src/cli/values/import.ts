@@ -1,10 +1,11 @@
+import { isUtf8 } from 'node:buffer';
 import { createReadStream } from 'node:fs';
 import type { ApiClient } from '../../api/client/api-client.js';
 import { RepramError } from '../../basics/error.js';
 import { commandLine, urlHint } from '../../basics/notice.js';
 import { printable } from '../../basics/text.js';
 import type { Client } from '../../client/client.js';
-import { Full, OutcomeUnknown } from '../../client/errors.js';
+import { Full, hasCode, OutcomeUnknown } from '../../client/errors.js';
 import { type Blocked, beginAdvice, blockedText } from '../../consensus/memory/blocks.js';
 import { platformCode } from '../../runtime/platform-code.js';
 import { counted, quoted, reasonOf } from '../../runtime/text.js';
@@ -14,15 +15,15 @@ import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, say } from '../io.js';
 import { type ExportHeader, type NumberedValue, readExport } from './export-format.js';
+import { forEachList } from './paced.js';
 import { ProgressLine } from './progress-line.js';
 
 export interface ImportFlags extends ClientFlags {
   readonly file?: string;
 }
 
-/** A batch is written concurrently. It is small, because a conditional write must reach the voters within 1 s. */
-const BATCH_VALUES = 256;
-const BATCH_BYTES = 1024 * 1024;
+/** Large values count several times, because a conditional write must reach the voters within 1 s. */
+const PACE = { minSize: 128, sizeOf: ({ bytes }: NumberedValue) => Math.max(1, bytes.length / 2048) };
 
 /** `import`: creates the exported values that haven't expired and whose keys don't exist. */
 export async function runImport(io: CliIo, { file, ...flags }: ImportFlags): Promise<number> {
@@ -85,28 +86,15 @@ async function* chunksOf(file: string): AsyncGenerator<Uint8Array> {
   }
 }
 
-/** Yields the values before a damaged line too, and throws afterwards. */
-async function* batchesOf(values: AsyncIterable<NumberedValue>): AsyncGenerator<readonly NumberedValue[]> {
-  const batch: NumberedValue[] = [];
-  let bytes = 0;
-  try {
-    for await (const value of values) {
-      bytes += value.bytes.length;
-      if (batch.push(value) < BATCH_VALUES && bytes < BATCH_BYTES) continue;
-      bytes = 0;
-      yield batch.splice(0);
-    }
-  } finally {
-    if (batch.length > 0) yield batch;
-  }
-}
-
 class Importer {
   /** `shortened` is a part of `imported`. */
   readonly counts = { imported: 0, existing: 0, expired: 0, shortened: 0 };
   readonly #io: CliIo;
   readonly #client: Client;
   readonly #progress: ProgressLine;
+  /** Reading first makes a repeated import cheap, but a first import slow. So it lasts only while keys exist. */
+  #readsFirst = true;
+  #hasFailed = false;
 
   constructor(io: CliIo, client: Client) {
     this.#io = io;
@@ -121,10 +109,7 @@ class Importer {
 
   async run(values: AsyncIterable<NumberedValue>): Promise<void> {
     try {
-      for await (const batch of batchesOf(values)) {
-        await this.#createAll(await this.#missingIn(batch));
-        this.#progress.show(this.summary);
-      }
+      await forEachList(values, (batch) => this.#import(batch), PACE);
     } catch (error) {
       if (Object.values(this.counts).some((count) => count > 0))
         await this.#say(`${this.summary} before the error; it is safe to repeat the import`);
@@ -137,7 +122,15 @@ class Importer {
     }
   }
 
-  /** Reading first makes a repeated import cheap: existing keys need no vote, and no room on the nodes. */
+  async #import(batch: readonly NumberedValue[]): Promise<void> {
+    const { counts } = this;
+    const [existing, live] = [counts.existing, batch.filter(({ expiresAtMs }) => expiresAtMs > Date.now())];
+    counts.expired += batch.length - live.length;
+    await this.#createAll(this.#readsFirst ? await this.#missingIn(live) : live);
+    this.#readsFirst = counts.existing > existing;
+    this.#progress.show(this.summary);
+  }
+
   async #missingIn(batch: readonly NumberedValue[]): Promise<readonly NumberedValue[]> {
     const keys = batch.map(({ key }) => key);
     const existing = new Set<string>();
@@ -153,7 +146,9 @@ class Importer {
       values.map((value) => this.#create(value).catch((error: unknown) => ({ value, error }))),
     );
     const failure = results.find((result) => result !== undefined);
-    if (failure === undefined) return;
+    // Another batch may have failed first, and its error is the one that we report.
+    if (failure === undefined || this.#hasFailed) return;
+    this.#hasFailed = true;
     const { value, error } = failure;
     const which = `key ${quoted(value.key)} from line ${value.line}`;
     await this.#say(
@@ -171,8 +166,15 @@ class Importer {
       this.counts.expired++;
       return;
     }
+    // Text is cheaper to send in a list than bytes.
+    const value = isUtf8(bytes) ? Buffer.from(bytes).toString() : bytes;
     // Without a hold, the write doesn't wait for the locks from before a restart.
-    const written = await this.#client.create(key, bytes, { ttl, hold: false });
+    const written = await this.#client.createInList(key, value, { ttl, hold: false }).catch(async (error: unknown) => {
+      // A node checks its room and the TTL before the condition, but an existing key needs neither.
+      const mayExist = error instanceof Full || hasCode(error, 'ttl_too_long');
+      if (mayExist && (await this.#client.exists(key))) return undefined;
+      throw error;
+    });
     this.counts[written === undefined ? 'existing' : 'imported']++;
     if (written !== undefined && written.ttl < ttl) this.counts.shortened++;
   }

@@ -1,40 +1,56 @@
-/** Bounds for the calls in flight. The minimum keeps a distant cluster busy, whose calls are always slow. */
-const MIN_WIDTH = 64;
-const MAX_WIDTH = 512;
+/** One list travels while the other is being decided. */
+const LISTS_AT_ONCE = 2;
+const MAX_SIZE = 256;
 
 /** Well below the second in which a vote must finish, because other clients' votes queue behind ours. */
 const SLOW_MS = 200;
 
+interface Pace<T> {
+  /** Keeps a distant cluster busy, whose calls are always slow. */
+  readonly minSize?: number;
+  /** How much of a list an item takes. */
+  readonly sizeOf?: (item: T) => number;
+}
+
 /**
- * Calls `work` for each item, with more calls in flight while they are fast, and fewer while they are slow. Stops at the
- * first error, and throws it once all calls have ended.
+ * Passes the items to `work` in lists, which grow while they are fast and shrink while they are slow. Stops at the first
+ * error, and throws it once all lists have ended. If `items` throws, the items before that are still passed on.
  */
-export async function forEachPaced<T>(items: AsyncIterable<T>, work: (item: T) => Promise<void>): Promise<void> {
-  let [width, running] = [MIN_WIDTH, 0];
-  let wake = (): void => {};
-  const errors: unknown[] = [];
-  const nextEnd = () =>
-    new Promise<void>((resolve) => {
-      wake = resolve;
-    });
-  const run = async (item: T): Promise<void> => {
+export async function forEachList<T>(
+  items: AsyncIterable<T>,
+  work: (list: readonly T[]) => Promise<void>,
+  { minSize = 32, sizeOf = () => 1 }: Pace<T> = {},
+): Promise<void> {
+  const [list, errors, running] = [[] as T[], [] as unknown[], new Set<Promise<void>>()];
+  let [size, maxSize] = [0, minSize];
+  const start = async (): Promise<void> => {
+    if (running.size === LISTS_AT_ONCE) await Promise.race(running);
+    if (errors.length > 0) return;
     const startMs = performance.now();
-    running++;
-    await work(item).catch((error: unknown) => errors.push(error));
-    running--;
-    // In each round trip, the width halves or grows by an eighth.
-    const step = performance.now() - startMs > SLOW_MS ? -1 / 2 : 1 / 8;
-    width = Math.min(MAX_WIDTH, Math.max(MIN_WIDTH, width + step));
-    wake();
+    const ended: Promise<void> = work(list.splice(0))
+      .catch((error: unknown) => void errors.push(error))
+      .then(() => {
+        running.delete(ended);
+        const factor = performance.now() - startMs > SLOW_MS ? 0.7 : 1.25;
+        maxSize = Math.min(MAX_SIZE, Math.max(minSize, factor * maxSize));
+      });
+    running.add(ended);
+    // A huge item must not share the line with the next one.
+    if (size > LISTS_AT_ONCE * MAX_SIZE) await ended;
+    size = 0;
   };
+  const inputErrors: unknown[] = [];
   try {
     for await (const item of items) {
-      while (running >= width) await nextEnd();
+      list.push(item);
+      size += sizeOf(item);
+      if (size >= maxSize) await start();
       if (errors.length > 0) break;
-      void run(item);
     }
-  } finally {
-    while (running > 0) await nextEnd();
+  } catch (error) {
+    inputErrors.push(error);
   }
-  if (errors.length > 0) throw errors[0];
+  if (list.length > 0) await start();
+  await Promise.all(running);
+  for (const error of [...errors, ...inputErrors]) throw error;
 }

@@ -1,9 +1,10 @@
 import type { Cipher } from '../../client/cipher.js';
 import { claimIn } from '../../client/claim-text.js';
+import type { Client } from '../../client/client.js';
 import { Content, ReadEntry, readableBytes } from '../../client/entry.js';
 import { Busy, hasCode, OutcomeUnknown, Refused } from '../../client/errors.js';
-import type { Entry, HoldOptions, Repram } from '../../client/types.js';
-import { forEachPaced } from './paced.js';
+import type { Entry, HoldOptions } from '../../client/types.js';
+import { forEachList } from './paced.js';
 
 /** Attempts to delete a key that keeps changing, or whose vote times out. */
 const MAX_ATTEMPTS = 5;
@@ -49,21 +50,24 @@ export class Sweep {
   readonly unreadable: KeptKeys = new KeptKeys();
   readonly changing: KeptKeys = new KeptKeys();
   readonly blocked: KeptKeys = new KeptKeys();
-  readonly #client: Repram;
+  readonly #client: Client;
   readonly #options: SweepOptions;
   #blockedError: Refused | undefined;
 
   /** @param client has no secret, because a prefix may have both plain and encrypted values */
-  constructor(client: Repram, options: SweepOptions) {
+  constructor(client: Client, options: SweepOptions) {
     this.#client = client;
     this.#options = options;
   }
 
   /** Waits for all deletes in flight, so that the counts are right even if it throws. */
   async run(prefix: string): Promise<void> {
-    await forEachPaced(this.#targets(prefix), (target) =>
-      this.#delete(target).catch((error: unknown) => this.#skipIfKept(target, error)),
-    );
+    await forEachList(this.#targets(prefix), async (targets) => {
+      const results = await Promise.allSettled(
+        targets.map((target) => this.#delete(target).catch((error: unknown) => this.#skipIfKept(target, error))),
+      );
+      for (const result of results) if (result.status === 'rejected') throw result.reason;
+    });
     if (this.#blockedError !== undefined) throw this.#blockedError;
   }
 
@@ -129,13 +133,13 @@ export class Sweep {
   async #remove(key: string, etag: string | undefined): Promise<boolean> {
     const [client, { hold, includesLocks }] = [this.#client, this.#options];
     if (etag === undefined) {
-      // We force a delete only after a refusal, because a forced call can't use a session.
-      return client.delete(key, { hold }).catch((error: unknown) => {
+      // We force a delete only after a refusal, because a forced call needs a request of its own.
+      return client.deleteInList(key, { hold }).catch((error: unknown) => {
         if (includesLocks && hasCode(error, 'key_is_lock')) return client.delete(key, { hold, force: true });
         throw error;
       });
     }
-    return client.delete(key, { hold, etag });
+    return client.deleteInList(key, { hold, etag });
   }
 
   /** A lock, or a key that waits for an old claim, must not keep the keys after it from being deleted. */

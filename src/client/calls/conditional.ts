@@ -23,18 +23,23 @@ export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal' | 'isRen
   readonly isData?: boolean | undefined;
   readonly isLock?: boolean | undefined;
   readonly isForced?: boolean | undefined;
+  /** May share a request with other calls. */
+  readonly isListed?: boolean | undefined;
   /** For a delete: see `UNCONFIRMED_PARAMETER`. */
   readonly unconfirmedSeconds?: number | undefined;
 }
 
-export type ChangeMarks = Pick<ChangeCall, 'isRenewal' | 'isData' | 'isLock' | 'isForced' | 'isInLine' | 'settleMs'>;
+export type ChangeMarks = Pick<
+  ChangeCall,
+  'isRenewal' | 'isData' | 'isLock' | 'isForced' | 'isInLine' | 'isListed' | 'settleMs'
+>;
 
 export function marksOf({ hold = true, force }: HoldOptions & ForceOptions): ChangeMarks {
   return { isData: !flag('hold', hold), isForced: flag('force', force) };
 }
 
 /** Performs a conditional write or a delete at most once. */
-export async function change(nodes: Nodes, call: ChangeCall): Promise<ClientAnswer> {
+export async function change(nodes: Pick<Nodes, 'ask'>, call: ChangeCall): Promise<ClientAnswer> {
   const answer = await nodes.ask(requestOf(call));
   // Our own first attempt may have made the condition fail. Only a claim can find that out, from its value.
   if (answer.doubt !== undefined && answer.status >= 400 && call.settleMs === undefined) throw answer.doubt;

@@ -41,6 +41,7 @@ export class Attempt {
     if (call.hasGeneratedId) this.addAge ??= deadlines.stopwatch();
     const limitMs = this.addAge ? Math.min(this.leftMs, REPEAT_ADD_MS - this.addAge()) : this.leftMs;
     this.deadline = deadlines.next(call.body?.length ?? 0, limitMs, this.requestId !== undefined);
+    if (call.list) call.list.deadline = this.deadline;
     return this.deadline.text;
   }
 }

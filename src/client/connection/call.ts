@@ -79,7 +79,7 @@ export class Call {
   /** Whether an attempt of this plain write may be stored without a quorum. */
   #isUnconfirmed = false;
   /** The first attempt that failed but may have taken effect. */
-  #first: { readonly deadline?: Deadline; readonly error: OutcomeUnknown } | undefined;
+  #first: { readonly deadline: Deadline | undefined; readonly error: OutcomeUnknown } | undefined;
   /** That attempt's `addAge`. */
   #addAge: Stopwatch | undefined;
 
@@ -129,9 +129,9 @@ export class Call {
   }
 
   /** Continues a call whose first attempt was part of another request. */
-  async #takeOver({ cause, age, waitOut }: EarlierAttempt): Promise<void> {
+  async #takeOver({ cause, age, deadline, waitOut }: EarlierAttempt): Promise<void> {
     const { hasGeneratedId, isGuarded, signal } = this.#request;
-    this.#first = { error: outcomeUnknown(this.#request, cause) };
+    this.#first = { deadline, error: outcomeUnknown(this.#request, cause) };
     if (hasGeneratedId) this.#addAge = age;
     if (!isGuarded) await waitOut?.(signal);
     this.endMs = performance.now() + this.#nodes.timeoutMs;
@@ -250,9 +250,11 @@ export class Call {
   }
 
   #idText(): string {
-    const [{ ids }, { value, job }] = [this.#nodes, this.#request];
+    const [{ ids }, { value, job, requestId }] = [this.#nodes, this.#request];
+    const sinceMs = this.#first?.deadline?.fromMs;
+    if (requestId !== undefined) return sinceMs === undefined ? requestId : `${requestId}.0.0.${sinceMs}`;
     this.#id ??= ids.open(value?.key ?? job?.subject ?? '', this.endMs);
-    return ids.textOf(this.#id, this.#first?.deadline?.fromMs);
+    return ids.textOf(this.#id, sinceMs);
   }
 
   #answered({ url }: Turn, attempt: Attempt, answer: ClientAnswer): ClientAnswer {

@@ -3,6 +3,7 @@ import { CURRENT_PARAMETER } from '../http-api.js';
 import { OPERATIONS } from '../session-format.js';
 import type { Stopwatch } from '../time.js';
 import type { AskedTtl } from '../ttls.js';
+import type { Deadline } from './deadlines.js';
 import { canBeInDoubt, type Kind } from './retry-policy.js';
 
 /** Long-poll duration. Proxies may close connections that stay idle for longer. */
@@ -30,6 +31,9 @@ export interface NodeRequest {
   /** The same call in the form that a session needs. Set only for calls that read or write a value. */
   readonly value?: ValueCall;
   readonly job?: JobCall;
+  readonly list?: ListCall;
+  /** Replaces the client's own numbering, so that a list and its keys can share one id. */
+  readonly requestId?: string;
   /** Makes a read see every confirmed change. See `CURRENT_PARAMETER`. */
   readonly isCurrent?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -55,8 +59,16 @@ export interface NodeRequest {
   readonly earlier?: EarlierAttempt | undefined;
 }
 
+/** A list of creates and deletes. */
+export interface ListCall {
+  /** Set when an attempt is sent. */
+  deadline?: Deadline;
+}
+
 export interface EarlierAttempt {
   readonly cause: Error;
+  /** Set if it had the same request id. */
+  readonly deadline?: Deadline | undefined;
   /** Runs from before it was sent. */
   readonly age: Stopwatch;
   /** Waits for its deadline, if that may not have passed yet. */
@@ -94,7 +106,8 @@ export interface JobCall {
   query(url: string, waitMs: number): string;
 }
 
-export function kindOf({ method, value, job, isGuarded, settleMs }: NodeRequest): Kind {
+export function kindOf({ method, value, job, list, isGuarded, settleMs }: NodeRequest): Kind {
+  if (list !== undefined) return 'change';
   if (job !== undefined) {
     if (method !== 'POST' || job.operation === OPERATIONS.TURN) return 'read';
     return job.operation === OPERATIONS.INCREMENT ? 'change' : 'queue';

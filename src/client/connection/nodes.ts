@@ -246,8 +246,8 @@ export class Nodes {
  * Whether another node may give a better answer than one that is cut off. An answer that a quorum gave is final. A long
  * poll isn't repeated here, because only its caller knows how much longer to wait.
  */
-function isWorthRepeating({ value, job, untilMs }: NodeRequest, { status }: ClientAnswer): boolean {
-  if (job !== undefined) return false;
+function isWorthRepeating({ value, job, list, untilMs }: NodeRequest, { status }: ClientAnswer): boolean {
+  if (job !== undefined || list !== undefined) return false;
   return status !== 201 && value?.condition === undefined && !value?.isQuorum && untilMs === undefined;
 }
 

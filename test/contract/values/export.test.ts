@@ -97,8 +97,20 @@ test('pipes several pages of one prefix, and shows progress on a terminal', asyn
   const { stdout: stdin } = await run(world, 'export', 'a/');
   const { stdout, stderr } = await run({ ...world, stdin, tty: true }, 'import', '--json');
   expect(JSON.parse(stdout)).toEqual({ imported: 0, existing: 1001, expired: 0, shortened: 0 });
-  expect(stderr).toContain('skipped 256 existing');
+  expect(stderr).toContain('skipped 128 existing');
   expect((await run({ ...world, closesStdout: true }, 'export')).code).toBe(1);
+});
+
+test('skips an existing key that it has not read, even if the node would refuse its value', async () => {
+  const { client, world } = await start({ maxStorageBytes: 1024 * 1024 });
+  await Promise.all(['large', 'lasting', 'plain'].map((key) => client.put(key, 'own')));
+  const lineOf = (key: string, size = 1, ms = 600_000) =>
+    valueLine({ key, bytes: new Uint8Array(size), expiresAtMs: Date.now() + ms });
+  const lines = Array.from({ length: 700 }, (_, at) => lineOf(`new/${at}`));
+  lines.push(lineOf('plain'), lineOf('lasting', 1, 1e11), lineOf('large', 1024 * 1024));
+  const { stdout, calls } = await run({ ...world, stdin: headerLine(0) + lines.join('') + endLine(703) }, 'import');
+  expect(stdout).toBe('imported 700 values, skipped 3 existing and 0 expired\n');
+  expect(calls.filter(({ path, body }) => path.startsWith('/v1/read') && String(body).includes('plain'))).toEqual([]);
 });
 
 test('imports the values of a cut file, without waiting for old locks', async () => {
@@ -111,7 +123,7 @@ test('imports the values of a cut file, without waiting for old locks', async ()
   expect(code).toBe(2);
   expect(stderr).toMatch(/1 expired.*4 values will expire early.*--max-ttl.*stdin, line 7/s);
   expect(await client.keys()).toEqual(['binary', 'empty', 'greeting', 'é b/text']);
-  expect(calls.filter(({ path }) => path.includes('hold=false'))).toHaveLength(4);
+  expect(String(calls.find(({ path }) => path.startsWith('/v1/change'))?.body).match(/"hold":false/g)).toHaveLength(4);
 });
 
 test('shortens no value unless it is told to', async () => {

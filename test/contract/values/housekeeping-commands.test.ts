@@ -14,6 +14,9 @@ let secret: string;
 const worldWith = (world: World) =>
   new FakeWorld({ answer: request, ...world, env: { REPRAM_URL: `127.0.0.1:${node.port}`, ...world.env } });
 const cli = (line: string, world: World = {}) => worldWith(world).run(...line.split(' '));
+/** Like a node of 0.9.0, so that each key gets a request of its own. */
+const withoutLists = (call: HttpCall) =>
+  call.path.startsWith('/v1/change') ? answer(404, 'Not found') : request(call);
 const fill = (prefix: string, count: number, size = 1) =>
   Promise.all(Array.from({ length: count }, (_, i) => node.client.put(prefix + i, 'x'.repeat(size), { ttl: 600 })));
 
@@ -164,7 +167,7 @@ describe('rm --prefix', () => {
     await fill('held/', 100);
     const blocked = answer(503, 'blocked for 60 min', { 'x-repram-error': 'blocked', 'retry-after': '3600' });
     const { code, stderr } = await cli('rm -p held/ -y', {
-      answer: (call) => (call.method === 'DELETE' && call.path.includes('held/0') ? blocked : request(call)),
+      answer: (call) => (call.method === 'DELETE' && call.path.includes('held/0') ? blocked : withoutLists(call)),
     });
     expect(code).not.toBe(0);
     expect(stderr).toMatch(/deleted 99 values.*kept the blocked key "held\/0".*blocked for 60 min/s);
@@ -177,7 +180,7 @@ describe('rm --prefix', () => {
       answer: (call: HttpCall) =>
         call.method === 'DELETE' && call.path.includes('full/1') && refusals-- > 0
           ? answer(507, 'full')
-          : request(call),
+          : withoutLists(call),
     };
     expect(await cli('rm -p full/ -y', world)).toMatchObject({
       code: 1,
@@ -190,7 +193,7 @@ describe('rm --prefix', () => {
     await fill('cut/', 100);
     const world = worldWith({
       answer: (call) => {
-        if (call.method === 'DELETE' && call.path.includes('cut/0')) world.signal('SIGINT');
+        if (String(call.body).includes('"cut/0"')) world.signal('SIGINT');
         return request(call);
       },
     });

@@ -1,25 +1,37 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { forEachPaced } from '../../../../src/cli/values/paced.js';
+import { forEachList } from '../../../../src/cli/values/paced.js';
 import { Sweep } from '../../../../src/cli/values/sweep.js';
+import type { Client } from '../../../../src/client/client.js';
 import { Busy, OutcomeUnknown } from '../../../../src/client/errors.js';
-import type { Repram } from '../../../../src/client/types.js';
 
 async function* numbers(count: number): AsyncGenerator<string> {
   for (let at = 0; at < count; at++) yield String(at);
 }
 
-test('runs more calls at once while they are fast, and fewer once they are slow', async () => {
+test('lists grow while they are fast, and shrink once they are slow', async () => {
   let [nowMs, running] = [0, 0];
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
   onTestFinished(() => clock.mockRestore());
   const widths: number[] = [];
-  await forEachPaced(numbers(7000), async () => {
-    if (widths.push(++running) > 5000) nowMs += 1000;
+  await forEachList(numbers(9000), async ({ length }) => {
+    running += length;
+    if (widths.push(running) > 25) nowMs += 1000;
     await nextTurn();
-    running--;
+    running -= length;
   });
-  expect([Math.max(...widths), widths.at(-1), running]).toEqual([512, 64, 0]);
+  expect([Math.max(...widths), widths.at(-2), running]).toEqual([512, 64, 0]);
+});
+
+test('a huge item runs by itself', async () => {
+  const events: string[] = [];
+  const work = async (list: readonly string[]) => {
+    events.push(`start ${list}`);
+    await nextTurn();
+    events.push(`end ${list}`);
+  };
+  await forEachList(numbers(2), work, { sizeOf: () => 5000 });
+  expect(events).toEqual(['start 0', 'end 0', 'start 1', 'end 1']);
 });
 
 test.each([new Busy('busy', 503, 1000), new OutcomeUnknown('unknown')])(
@@ -33,9 +45,9 @@ test.each([new Busy('busy', 503, 1000), new OutcomeUnknown('unknown')])(
         if (calls++ === 0) throw error;
         return error instanceof Busy;
       };
-      const client = { keys: () => numbers(count), delete: remove, getEntry: async () => undefined };
+      const client = { keys: () => numbers(count), deleteInList: remove, getEntry: async () => undefined };
       const options = { cipher: undefined, includesLocks: true, signal: new AbortController().signal };
-      const sweep = new Sweep(client as unknown as Repram, options);
+      const sweep = new Sweep(client as unknown as Client, options);
       await sweep.run('p');
       return sweep.deleted;
     };

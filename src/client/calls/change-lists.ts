@@ -1,0 +1,135 @@
+import { sizeOf } from '../arguments.js';
+import type { EarlierAttempt, ListCall, NodeRequest } from '../connection/node-request.js';
+import type { Nodes } from '../connection/nodes.js';
+import { canShareWork } from '../connection/platform.js';
+import type { ValueMetadata } from '../connection/stream.js';
+import type { ClientAnswer } from '../entry.js';
+import { isInterruption, OutcomeUnknown } from '../errors.js';
+import { CHANGE_PATH } from '../http-api.js';
+import { inlineJson, jsonIn } from '../json-answers.js';
+import { randomHex } from '../secrets.js';
+import { infoOf } from './keys.js';
+
+/** A larger body gets a longer deadline. A repeat waits for its end, and must still find the receipts. */
+const MAX_BYTES = 64 * 1024;
+const MAX_CHANGES = 512;
+
+/** The statuses that are final for a key. */
+const ANSWERED: readonly number[] = [200, 201, 404, 412];
+const UNKNOWN = 504;
+
+interface Result extends ValueMetadata {
+  readonly status: number;
+  readonly code?: string;
+  readonly error?: string;
+  readonly fence?: number;
+}
+
+interface Waiting {
+  readonly request: NodeRequest;
+  readonly json: string;
+  readonly settle: (answer: ClientAnswer | Promise<ClientAnswer>) => void;
+}
+
+/** Continues the call at a position in a list. */
+type Continuation = (request: NodeRequest, at: number) => ClientAnswer | Promise<ClientAnswer>;
+
+/**
+ * Sends the creates and deletes of one tick in lists. A key that its list doesn't settle goes on alone, so it gets its
+ * own retries and error. It keeps the list's request id, so it takes effect once and gets its first result.
+ */
+export class ChangeLists {
+  readonly #nodes: Nodes;
+  /** The list that is being filled for each signal. Emptied at the end of the tick. */
+  readonly #open = new Map<AbortSignal | undefined, { readonly calls: Waiting[]; bytes: number }>();
+
+  constructor(nodes: Nodes) {
+    this.#nodes = nodes;
+  }
+
+  /** @param request a create or delete that isn't forced, and whose key has no other change in progress */
+  ask(request: NodeRequest): Promise<ClientAnswer> {
+    const json = canShareWork() ? jsonOf(request) : undefined;
+    if (json === undefined) return this.#nodes.ask(request);
+    const [{ signal }, bytes] = [request, sizeOf(json, 0) + 1];
+    let list = this.#open.get(signal);
+    if (list === undefined || list.bytes + bytes > MAX_BYTES || list.calls.length === MAX_CHANGES) {
+      const calls: Waiting[] = [];
+      list = { calls, bytes: 0 };
+      this.#open.set(signal, list);
+      void Promise.resolve().then(() => this.#flush(calls, signal));
+    }
+    list.bytes += bytes;
+    return new Promise((settle) => list.calls.push({ request, json, settle }));
+  }
+
+  async #flush(calls: readonly Waiting[], signal: AbortSignal | undefined): Promise<void> {
+    if (this.#open.get(signal)?.calls === calls) this.#open.delete(signal);
+    const goOn: Continuation = calls.length > 1 ? await this.#send(calls, signal) : (only) => this.#nodes.ask(only);
+    for (const [at, { request, settle }] of calls.entries()) settle(goOn(request, at));
+  }
+
+  /** Never rejects. */
+  async #send(calls: readonly Waiting[], signal: AbortSignal | undefined): Promise<Continuation> {
+    const nodes = this.#nodes;
+    const [requestId, age, endMs] = [randomHex(8), nodes.deadlines.stopwatch(), performance.now() + nodes.timeoutMs];
+    const list: ListCall = {};
+    const body = `{"changes":[${calls.map(({ json }) => json).join()}]}`;
+    const alone: Continuation = (request) =>
+      nodes.ask({ ...request, requestId, timeoutMs: Math.max(1, endMs - performance.now()) });
+    const inDoubt = (request: NodeRequest, cause: Error, waitOut?: EarlierAttempt['waitOut']) =>
+      nodes.ask({ ...request, requestId, earlier: { cause, age, waitOut, deadline: list.deadline } });
+    let answer: ClientAnswer;
+    try {
+      answer = await nodes.ask({ method: 'POST', path: CHANGE_PATH, body, list, requestId, signal, isOnce: true });
+    } catch (error) {
+      if (error instanceof OutcomeUnknown) return (request) => inDoubt(request, error.cause as Error);
+      // Nodes of 0.9.0 and some proxies refuse the path.
+      if (performance.now() < endMs && !signal?.aborted && !isInterruption(error)) return alone;
+      return (request) => {
+        this.#tellMirrors(request, undefined);
+        return Promise.reject(error);
+      };
+    }
+    const results = resultsIn(answer);
+    return (request, at) => {
+      const result = results[at];
+      if (!result || result.status === UNKNOWN)
+        return inDoubt(request, new Error(result?.error ?? 'the node gave no result for it'), answer.waitOut);
+      if (!ANSWERED.includes(result.status)) return alone(request, at);
+      const own = answerOf(result, answer);
+      this.#tellMirrors(request, own);
+      return own;
+    };
+  }
+
+  #tellMirrors(request: NodeRequest, answer: ClientAnswer | undefined): void {
+    for (const observe of this.#nodes.observers) observe(request, answer);
+  }
+}
+
+/** Returns `undefined` if the change must go alone. */
+function jsonOf({ value: call, body }: NodeRequest): string | undefined {
+  if (call === undefined || call.unconfirmedSeconds !== undefined) return undefined;
+  const { key, condition, ttl, isData } = call;
+  const hold = isData ? false : undefined;
+  if (body === undefined) return JSON.stringify({ delete: key, if_match: condition || undefined, hold });
+  if (body.length > MAX_BYTES / 8) return undefined;
+  return `{${inlineJson(body)},${JSON.stringify({ create: key, ttl, hold }).slice(1)}`;
+}
+
+/** A success without results doesn't say what became of the keys. */
+function resultsIn(answer: ClientAnswer): readonly (Result | undefined)[] {
+  try {
+    return [...jsonIn<{ readonly results: readonly Result[] }>(answer, 'results').results];
+  } catch {
+    return [];
+  }
+}
+
+function answerOf(result: Result, { isCutOff, facts, bytes }: ClientAnswer): ClientAnswer {
+  const { status, code, fence } = result;
+  const own =
+    fence === undefined ? facts : { ...infoOf(result), createdMs: Date.parse(result.created_at ?? ''), fence };
+  return { status, code, isCutOff, facts: own, bytes };
+}

@@ -1,0 +1,180 @@
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { RepramStore } from '../../../src/adapters/keyv.js';
+import type { Client } from '../../../src/client/client.js';
+import { type ConnectOptions, connect, createSecret } from '../../../src/client/index.js';
+import type { RunningNode } from '../../../src/node/node.js';
+import { startTestNode } from '../support/test-node.js';
+import { TreeNodes } from '../support/tree-nodes.js';
+
+const nodes = new TreeNodes();
+let node: RunningNode;
+
+const post = (changes: unknown, { url } = node, headers = {}) =>
+  fetch(`${url}/v1/change`, { method: 'POST', headers, body: JSON.stringify({ changes }) });
+const resultsOf = async (...call: Parameters<typeof post>) =>
+  ((await (await post(...call)).json()) as { results: { status: number }[] }).results;
+const statusesOf = async (...call: Parameters<typeof post>) => (await resultsOf(...call)).map(({ status }) => status);
+
+beforeAll(async () => {
+  node = await nodes.start({ nodeId: 'first', inbound: 'true' });
+  await vi.waitUntil(async () => (await fetch(`${node.url}/readyz`)).ok, { timeout: 60_000 });
+});
+afterAll(() => nodes.stop());
+
+describe('the route', () => {
+  test('gives each key the result of a single call, and spares locks', async () => {
+    const [{ version }] = await Promise.all(
+      ['r/same', 'r/other', 'r/any', 'r/taken'].map((k) => node.client.put(k, 'x')),
+    );
+    await using _ = await node.client.claim('r/held');
+    const results = await resultsOf([
+      { create: 'r/text', value: 'für', ttl: '10s' },
+      { create: 'r/bytes', value_base64: '/w==', hold: false },
+      { create: 'r/taken', value: '' },
+      { delete: 'r/same', if_match: version },
+      { delete: 'r/other', if_match: version },
+      { delete: 'r/any' },
+      { delete: 'r/none' },
+      { delete: 'r/held' },
+    ]);
+    expect(results.map(({ status }) => status)).toEqual([201, 201, 412, 200, 412, 200, 404, 409]);
+    const text = await node.client.getEntry('r/text');
+    expect([results[0], results[7]]).toMatchObject([
+      { original_ttl: 10, etag: text?.version },
+      { code: 'key_is_lock' },
+    ]);
+    expect([text?.text(), await node.client.getBytes('r/bytes')]).toEqual(['für', Uint8Array.of(255)]);
+    expect(await node.client.keys('r/')).toEqual(['r/bytes', 'r/held', 'r/other', 'r/taken', 'r/text']);
+    expect(await resultsOf([])).toEqual([]);
+  });
+
+  test.each([
+    null,
+    { delete: '' },
+    { delete: 'first' },
+    { delete: 'k', etag: '"1"' },
+    { delete: 'k', if_match: null },
+    { delete: 'k', hold: 'no' },
+    { delete: 'k', create: 'k', value: '' },
+    { create: 'k' },
+    { create: 'k', value: '\ud800' },
+    { create: 'k', value_base64: '!' },
+    { create: 'k', value: '', ttl: 'exact:999d' },
+    { create: 'k', value: '', ttl: {} },
+  ])('changes nothing if a list has %j', async (change) => {
+    const response = await post([{ create: 'first', value: '' }, change]);
+    expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('changes[1]')]);
+    expect(await node.client.exists('first')).toBe(false);
+  });
+
+  test('refuses a list that is too long or too late', async () => {
+    expect((await post(Array.from({ length: 1001 }, (_, at) => ({ delete: `k${at}` })))).status).toBe(400);
+    const late = await post([{ delete: 'k' }], node, { 'x-repram-deadline': '1-2' });
+    expect([late.status, late.headers.has('x-repram-time')]).toEqual([408, true]);
+  });
+
+  test('limits and counts each key', async () => {
+    const limited = await startTestNode({ rateLimit: 5 });
+    onTestFinished(() => limited.stop());
+    await limited.ready;
+    const changes = Array.from({ length: 100 }, (_, at) => ({ delete: `k${at}` }));
+    const statuses = await statusesOf(changes, limited);
+    const refused = statuses.filter((status) => status === 429).length;
+    expect([statuses[0], refused > 80]).toEqual([404, true]);
+    const metrics = await (await fetch(`${limited.url}/v1/metrics`)).text();
+    expect(metrics).toContain(`repram_calls_total{call="delete",outcome="limited"} ${refused}\n`);
+    expect(metrics).toContain('repram_calls_total{call="change",outcome="ok"} 1\n');
+  });
+});
+
+describe('the client', () => {
+  type Send = () => Promise<Response>;
+
+  /** Returns a client whose lists go through `onList`, and the methods of its other changes. */
+  function clientWith(onList: (send: Send) => Promise<Response>, options: ConnectOptions = {}) {
+    const alone: string[] = [];
+    const send: typeof fetch = (url, init) => {
+      if (String(url).includes('/v1/change')) return onList(() => fetch(url, { ...init, signal: null }));
+      if (init?.method === 'PUT' || init?.method === 'DELETE') alone.push(init.method);
+      return fetch(url, init);
+    };
+    const client = connect(node.url, { ...options, fetch: send }) as Client;
+    onTestFinished(() => client.close());
+    return { client, alone };
+  }
+
+  async function changeUnder(client: Client, prefix: string): Promise<void> {
+    await Promise.all(['old', 'taken'].map((name) => node.client.put(prefix + name, 'x')));
+    const results = await Promise.all([
+      client.createInList(`${prefix}new`, 'x', { ttl: 60 }),
+      client.createInList(`${prefix}taken`, 'y', {}),
+    ]);
+    expect(results).toMatchObject([
+      { ttl: 60, version: (await node.client.getInfo(`${prefix}new`))?.version },
+      undefined,
+    ]);
+    const deleted = ['old', 'none'].map((name) => client.deleteInList(prefix + name, {}));
+    expect(await Promise.all(deleted)).toEqual([true, false]);
+  }
+
+  const answering = (results: unknown) => async (send: Send) =>
+    new Response(JSON.stringify({ results }), {
+      headers: { 'x-repram-node': (await send()).headers.get('x-repram-node') ?? '' },
+    });
+
+  test.each<[string, (send: Send) => Promise<Response>]>([
+    ['is lost', (send) => send().then(() => Promise.reject(new Error('connection reset')))],
+    ['says 504 for each key', answering([{ status: 504 }, { status: 504 }])],
+    ['has no results', answering(null)],
+    ['comes from a second copy', (send) => send().then(send)],
+    ['is 404', async () => new Response('Not found', { status: 404, headers: { 'x-repram-node': '0.9.0' } })],
+    ['is a proxy’s 403', async () => new Response('Forbidden', { status: 403 })],
+  ])('each key gets its true result if the answer %s', async (name, onList) => {
+    await using client = connect(node.url, {
+      fetch: (url, init) => (String(url).includes('/v1/change') ? onList(() => fetch(url, init)) : fetch(url, init)),
+    });
+    await changeUnder(client as Client, `${name}/`);
+  });
+
+  test('a late copy of a list changes nothing', async () => {
+    const copies: Send[] = [];
+    const { client, alone } = clientWith((send) => {
+      copies.push(send);
+      return send();
+    });
+    await changeUnder(client, 'late/');
+    await Promise.all([node.client.delete('late/new'), node.client.put('late/old', 'again')]);
+    for (const send of copies) await send();
+    expect([copies.length >= 2, alone, await node.client.keys('late/')]).toEqual([
+      true,
+      [],
+      ['late/old', 'late/taken'],
+    ]);
+  });
+
+  test('encrypts, splits long lists, and sends large values alone', async () => {
+    const { client, alone } = clientWith((send) => send(), { secret: createSecret() });
+    const values = [...Array.from({ length: 200 }, () => 'x'.repeat(6000)), 'x'.repeat(20_000)];
+    await Promise.all(values.map((value, at) => client.createInList(`many/${at}`, value, {})));
+    expect(alone).toContain('PUT');
+    expect([await client.get('many/7'), (await node.client.getEntry('many/7'))?.encrypted]).toEqual([values[7], true]);
+  });
+
+  test('a store deletes in lists, in the order of its calls, and its mirror knows at once', async () => {
+    const { client, alone } = clientWith((send) => send());
+    const store = new RepramStore(client, { prefix: 'store/' });
+    await Promise.all(['a', 'b', 'c', 'd'].map((key) => store.set(key, 1)));
+    await using mirror = client.mirror('store/');
+    await mirror.ready();
+    const [, deleted] = await Promise.all([store.set('e', 1), store.deleteMany(['a', 'a', 'b', 'e'])]);
+    expect(deleted).toEqual([true, false, true, true]);
+    alone.length = 0;
+    await store.clear();
+    expect([alone, await mirror.keys()]).toEqual([[], []]);
+  });
+
+  test('works through an attached node', async () => {
+    const attached = await nodes.child('second', [node]);
+    await changeUnder(attached.client as Client, 'attached/');
+  });
+});
