@@ -217,16 +217,10 @@ export class DataRoutes {
   }
 
   async #readWithQuery(req: IncomingMessage, res: ServerResponse, key: string, target: RequestTarget): Promise<void> {
-    const search = new URLSearchParams(target.query);
-    const consistency = parameterIn(search, 'consistency') ?? CONSISTENCIES[0];
-    if (!CONSISTENCIES.some((known) => known === consistency)) {
-      const allowed = CONSISTENCIES.join(' or ');
-      return this.#refuse(req, res, `Invalid consistency ${quoted(consistency)}: must be ${allowed}`);
-    }
-    const current = flagIn(target.query, CURRENT_PARAMETER);
-    if (!current.ok) return this.#refuse(req, res, current.detail ?? 'Invalid current');
-    const isQuorum = current.value ? this.#core.cluster.calls.weakness === undefined : consistency === 'quorum';
-    const wait = parameterIn(search, 'wait');
+    const read = parseRead(target.query);
+    if (!read.ok) return this.#refuse(req, res, read.detail ?? 'Invalid query');
+    const { isCurrent, wait } = read.value;
+    const isQuorum = needsQuorum(read.value, this.#core);
     if (wait === undefined)
       return isQuorum
         ? this.#answerWith(req, res, await this.#core.cluster.calls.read(key))
@@ -235,7 +229,7 @@ export class DataRoutes {
     if (seconds > MAX_WAIT_SECONDS)
       return this.#refuse(req, res, `Invalid wait ${quoted(wait)}: expected ${WAIT_FORM}`);
     if (!isQuorum) return this.#readLater(req, res, key, seconds, target);
-    if (current.value) return this.#waitCurrent(req, res, key, seconds, target);
+    if (isCurrent) return this.#waitCurrent(req, res, key, seconds, target);
     return this.#refuse(req, res, 'Invalid wait: cannot be combined with consistency=quorum; use current=true');
   }
 
@@ -418,6 +412,27 @@ export function replyToBadBody(req: IncomingMessage, res: ServerResponse, reason
   if (reason === 'slow') replyText(req, res, 408, 'Request body arrived too slowly', CLOSE);
 }
 
+interface ParsedRead {
+  readonly isCurrent: boolean;
+  readonly asksQuorum: boolean;
+  readonly wait: string | undefined;
+}
+
+/** Parses the options of a read, for both the router and the fast lane. */
+function parseRead(query: string): Parsed<ParsedRead> {
+  const search = new URLSearchParams(query);
+  const consistency = parameterIn(search, 'consistency') ?? CONSISTENCIES[0];
+  if (!CONSISTENCIES.some((known) => known === consistency))
+    return refuse(`Invalid consistency ${quoted(consistency)}: must be ${CONSISTENCIES.join(' or ')}`);
+  const current = flagIn(query, CURRENT_PARAMETER);
+  if (!current.ok) return current;
+  return accept({ isCurrent: current.value, asksQuorum: consistency === 'quorum', wait: parameterIn(search, 'wait') });
+}
+
+function needsQuorum({ isCurrent, asksQuorum }: ParsedRead, { cluster }: Pick<Core, 'cluster'>): boolean {
+  return isCurrent ? cluster.calls.weakness === undefined : asksQuorum;
+}
+
 interface ParsedChange {
   readonly call: ChangeCall;
   readonly ttl: Ttl;
@@ -524,11 +539,12 @@ function ttlIn(
  */
 const MAX_COPIED_BYTES = 16 * 1024;
 
-/** The queries of our clients' default reads. */
-const CURRENT_QUERIES: readonly string[] = [
-  `consistency=quorum&${CURRENT_PARAMETER}=true`,
-  `${CURRENT_PARAMETER}=true`,
-];
+/** The queries of our clients' reads, parsed in advance. */
+const USUAL_READS: ReadonlyMap<string, Parsed<ParsedRead>> = new Map(
+  ['', 'consistency=quorum', `${CURRENT_PARAMETER}=true`, `consistency=quorum&${CURRENT_PARAMETER}=true`].map(
+    (query) => [query, parseRead(query)],
+  ),
+);
 
 interface PlainRouteParts {
   readonly log: Log;
@@ -566,12 +582,8 @@ export class PlainRoutes implements PlainHandler {
     if (!isClientKey(key) || !access.allows(socket, request.token, call, key)) return false;
     if (call.kind === 'change')
       return call.takesValue && this.#write(call, key, target.query, request, body, socket, onAnswer);
-    if (!call.sendsValue || body.length > 0 || fields.condition !== undefined) return false;
-    if (target.query === '') return this.#read(call, key, socket, onAnswer);
-    if (!CURRENT_QUERIES.includes(target.query)) return false;
-    return core.cluster.calls.weakness === undefined
-      ? this.#readCurrent(call, ownedText(key), request, socket, onAnswer)
-      : this.#read(call, key, socket, onAnswer);
+    const isPlain = call.sendsValue && body.length === 0 && fields.condition === undefined;
+    return isPlain && this.#read(call, key, target.query, request, socket, onAnswer);
   }
 
   failed(request: PlainRequest, error: unknown): HttpReply {
@@ -588,7 +600,22 @@ export class PlainRoutes implements PlainHandler {
     this.#parts.unread.followWritten(socket);
   }
 
-  #read(call: ReadCall, key: string, socket: Socket, onAnswer: OnAnswer): boolean {
+  #read(
+    call: ReadCall,
+    key: string,
+    query: string,
+    request: PlainRequest,
+    socket: Socket,
+    onAnswer: OnAnswer,
+  ): boolean {
+    const read = USUAL_READS.get(query) ?? parseRead(query);
+    if (!read.ok || read.value.wait !== undefined) return false;
+    return needsQuorum(read.value, this.#parts.core)
+      ? this.#readCurrent(call, ownedText(key), request, socket, onAnswer)
+      : this.#readOwn(call, key, socket, onAnswer);
+  }
+
+  #readOwn(call: ReadCall, key: string, socket: Socket, onAnswer: OnAnswer): boolean {
     const { core, admission, data, counts } = this.#parts;
     const startedMs = awakeMs();
     const entry = core.store.get(key);

@@ -71,6 +71,9 @@ describe('a node responds the same with and without the fast lane', () => {
   const target = fc.constantFrom(
     ...[value, value, `${value}?ttl=400`, `${value}?ttl=x`, `${value}?ttl=1&ttl=2`, `${value}?consistency=quorum`],
     ...[`${value}%C3%A4%2F`, '/v1/data/%zz', '/v1/data/', '/livez', '/v1/nowhere', '/a#b', '*', '/"<>', '/ü'],
+    ...['current=true', 'current=false', 'current=x', 'current=true&consistency=all', 'current=true&wait=0'].map(
+      (query) => `${value}?${query}`,
+    ),
     `http://x${value}`,
   );
   const method = fc.constantFrom('GET', 'PUT', 'HEAD', 'OPTIONS', 'POST', 'DELETE', 'get', 'PRI', '');

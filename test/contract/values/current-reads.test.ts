@@ -206,15 +206,47 @@ describe('without a majority', () => {
   });
 });
 
-test('the fast lane serves and counts the default read of a small value', async () => {
+const LANE_QUERIES = [CURRENT, '?current=true', '?consistency=quorum', '?current=true&consistency=one'];
+
+test.each(LANE_QUERIES)('the fast lane serves and counts a read of a small value with %s', async (query) => {
   await put(writer, 'small', 'x');
   const counted = () => metric(writer.port, 'repram_calls_total{call="get",outcome="ok"}');
   const before = await counted();
   const lane = vi.spyOn(PlainRoutes.prototype, 'answer');
   onTestFinished(() => lane.mockRestore());
-  expect(textOf(await get(writer, 'small', CURRENT))).toBe('x');
+  expect(textOf(await get(writer, 'small', query))).toBe('x');
   expect(lane).toHaveReturnedWith(true);
   expect(await counted()).toBe(before + 1);
+});
+
+test.each([
+  ['a value', 'small', undefined],
+  ['a missing key', 'missing', undefined],
+  ['no majority', 'small', UNREACHED],
+  ['an overload', 'small', { kind: 'overloaded' } as const],
+])('the fast lane and the router give the same answer for %s', async (_name, key, failure) => {
+  await put(writer, 'small', 'x');
+  const [lane, read] = [vi.spyOn(PlainRoutes.prototype, 'answer'), vi.spyOn(Calls.prototype, 'read')];
+  for (const spy of [lane, read]) onTestFinished(() => spy.mockRestore());
+  if (failure) read.mockResolvedValue(failure);
+  const answerTo = async (query: string, headers: string[]) => {
+    const answer = await ask(writer.port, 'GET', `/v1/data/${key}${query}`, { headers });
+    expect(lane).toHaveLastReturnedWith(headers.length === 0);
+    return [answer.status, textOf(answer), { ...answer.headers, date: '', 'x-remaining-ttl': '' }];
+  };
+  for (const query of LANE_QUERIES) expect(await answerTo(query, [])).toEqual(await answerTo(query, ['X-Odd: 1']));
+});
+
+test('an attached node reads small and large values at once, whether or not it has them', async () => {
+  const sizes = [1, 3_000_000, 20_000, 3_000_000, 0, 3_000_000];
+  const values = sizes.map((size, at) => String(at).repeat(size));
+  const readAll = () => Promise.all(values.map((_, at) => get(readers.child, `mixed:${at}`, CURRENT)));
+  const thaw = await freeze(readers.child);
+  for (const [at, value] of values.entries()) await put(writer, `mixed:${at}`, value);
+  const lacking = await readAll();
+  thaw();
+  for (const answers of [lacking, await readAll(), await readAll()])
+    expect(answers.map((answer, at) => answer.status === 200 && textOf(answer) === values[at])).not.toContain(false);
 });
 
 test('a listing with values needs no read for a key that the node has', async () => {
