@@ -1,3 +1,5 @@
+import type { Entry } from '../basics/entry.js';
+import type { Version } from '../basics/version.js';
 import type { Weakness, WriteEnd } from '../ports/uplink.js';
 import type { LossWarning } from '../wire/loss-warnings.js';
 import type {
@@ -10,6 +12,7 @@ import type {
   SyncMessage,
 } from '../wire/message.js';
 import type { PurgeStamp } from '../wire/purge-stamp.js';
+import type { Sent } from '../wire/requests.js';
 
 /** Maximum number of alternatives in a goodbye. Older nodes ignore any beyond this. */
 export const MAX_ALTERNATIVES = 5;
@@ -18,9 +21,18 @@ export const MAX_VIEW_MEMBERS = 64;
 /** A child stops sending writes while more than this is buffered for its parent, in bytes. */
 export const MAX_QUEUED_UP_BYTES: number = 1024 * 1024;
 
-/** What one child may send per second: frames, and batched writes as counted by `costOf`. */
+/** What one child may send per second: frames as counted by `framesIn`, and batched writes as counted by `costOf`. */
 export const FRAMES_PER_SECOND = 10_000;
 export const BATCHED_BYTES_PER_SECOND: number = 256 * 1024 * 1024;
+const READS_PER_FRAME = 16;
+
+/** How much of the frame rate a frame uses. */
+export function framesIn(frame: DecodedFrame): number {
+  return frame.type === 'reads' ? Math.max(1, frame.reads.length / READS_PER_FRAME) : 1;
+}
+
+/** Maximum number of requests in flight per child. Each read of a `reads` frame is one request. */
+export const MAX_QUESTIONS = 64;
 
 /**
  * The goodbye reason that redirects a child to a less loaded substrate, which is the only alternative listed. Children
@@ -233,6 +245,38 @@ export interface AnswerFrame {
   readonly body: Uint8Array;
 }
 
+export interface KeyRead {
+  /** Shares its numbering with the `ask` frames. */
+  readonly id: number;
+  readonly key: string;
+  /** The version whose bytes the child has. */
+  readonly held?: Version | undefined;
+}
+
+/** The quorum reads from one turn of the child's event loop. It needs protocol 19. */
+export interface ReadsFrame {
+  readonly type: 'reads';
+  readonly reads: readonly KeyRead[];
+}
+
+export interface ReadResult {
+  readonly id: number;
+  readonly status: AnswerStatus;
+  /** The key's last version, even if that has expired or is a deletion. */
+  readonly version?: Version | undefined;
+  /** Has no `bytes` if the child holds this version. */
+  readonly value?:
+    | (Pick<Entry, 'ttlSeconds' | 'expiresAtMs' | 'keptUntilMs'> & { readonly bytes?: Uint8Array | undefined })
+    | undefined;
+}
+
+/** The results of reads that ended together. They may come from different `reads` frames. */
+export interface ResultsFrame extends Sent {
+  readonly type: 'results';
+  readonly purges?: PurgeStamp | undefined;
+  readonly results: readonly ReadResult[];
+}
+
 /** Frames of unknown types are ignored. */
 export interface UnknownFrame {
   readonly type: 'unknown';
@@ -251,7 +295,9 @@ export type Frame =
   | TopologySyncFrame
   | ViewFrame
   | AskFrame
-  | AnswerFrame;
+  | AnswerFrame
+  | ReadsFrame
+  | ResultsFrame;
 
 export type FrameType = Frame['type'];
 

@@ -105,6 +105,8 @@ const node = { id: 'b', address: '10.0.0.2', port: 9090, httpPort: 8080, enclave
 const stamp = { from: 'a', timestampS: 1_795_215_357, messageId: 'm-1' };
 const extension = { incarnation: 1_795_215_357_970, instance: 'ab', sentMs: 1_795_215_357_980, protocol: 18 };
 const candidate = { id: 'c', address: '10.0.0.3', httpPort: 8081, enclave: 'e', room: 7 };
+const version = { ms: 1_795_215_357_970, logical: 3, origin: 'é' };
+const times = { ttlSeconds: 60, expiresAtMs: 61_000 };
 
 /** Fully populated samples of every frame type. */
 export const SAMPLES: readonly Frame[] = [
@@ -140,6 +142,25 @@ export const SAMPLES: readonly Frame[] = [
   { type: 'outcome', outcome: 'quorum', messageIds: ['m1'], lossWarning: { isOvertaken: true, clusterMs: 7 } },
   { type: 'ask', id: 7, kind: 'replica', body: Buffer.from([1, 2, 3]) },
   { type: 'answer', id: 7, status: 'ok', body: Buffer.from([4, 5]) },
+  {
+    type: 'reads',
+    reads: [
+      { id: 7, key: 'é'.repeat(512), held: version },
+      { id: 8, key: 'k', held: undefined },
+    ],
+  },
+  {
+    type: 'results',
+    sentMs: 1_795_215_357_980,
+    clusterMs: 1_795_215_357_990,
+    purges: { era: undefined, ms: 3, valuesMs: 2, checkedMs: 1 },
+    results: [
+      { id: 7, status: 'ok', version, value: { ...times, keptUntilMs: undefined, bytes: undefined } },
+      { id: 8, status: 'ok', version, value: { ...times, keptUntilMs: 99_000, bytes: Buffer.alloc(0) } },
+      { id: 9, status: 'ok', version, value: undefined },
+      { id: 10, status: 'overloaded', version: undefined, value: undefined },
+    ],
+  },
 ];
 
 /** Normalises a value for comparison: byte buffers of any class become number arrays, and -0 becomes 0. */

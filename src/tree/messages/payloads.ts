@@ -31,10 +31,13 @@ import {
   type OutcomeFrame,
   type ParentTerms,
   type PutsFrame,
+  type ReadsFrame,
+  type ResultsFrame,
   type UnknownFrame,
   type ViewFrame,
   type WelcomeFrame,
 } from '../frame.js';
+import { decodeReads, decodeResults, encodeReads, encodeResults } from './read-rows.js';
 
 /** Maximum size of a frame, in bytes. Fits the largest write and the largest replica response, even as JSON. */
 export const MAX_FRAME_BYTES: number = 24 * 1024 * 1024;
@@ -91,6 +94,10 @@ export function payloadFields(frame: MapFrame): PayloadFields {
       return askFields(frame);
     case 'answer':
       return answerFields(frame);
+    case 'reads':
+      return { body: encodeReads(frame.reads) };
+    case 'results':
+      return resultsFields(frame);
     default:
       return messageFields(frame.message);
   }
@@ -128,6 +135,8 @@ const READERS: { readonly [Type in MapFrame['type']]: (payload: JsonObject) => D
   outcome: readOutcome,
   ask: readAsk,
   answer: readAnswer,
+  reads: readReads,
+  results: readResults,
 };
 
 function isKnown(type: string): type is MapFrame['type'] {
@@ -415,6 +424,23 @@ function readAnswer(payload: JsonObject): AnswerFrame | undefined {
   return readFields(payload, (fields) => {
     const status = readWord(fields, 'status', ANSWER_STATUSES);
     return status && { type: 'answer', id: readId(fields), status, body: readBody(fields) };
+  });
+}
+
+function readReads(payload: JsonObject): ReadsFrame | undefined {
+  const reads = readFields(payload, (fields) => decodeReads(readBody(fields)));
+  return reads && { type: 'reads', reads };
+}
+
+function resultsFields({ sentMs, clusterMs, purges, results }: ResultsFrame): PayloadFields {
+  return { at: sentMs, time: clusterMs, purges: purges && stampRow(purges), body: encodeResults(results) };
+}
+
+function readResults(payload: JsonObject): ResultsFrame | undefined {
+  return readFields(payload, (fields) => {
+    const [sentMs, clusterMs] = [fields.count('at', MAX_TIMESTAMP_MS), fields.count('time', MAX_TIMESTAMP_MS)];
+    const results = decodeResults(readBody(fields));
+    return results && { type: 'results', sentMs, clusterMs, purges: fields.parsed('purges', readStamp), results };
   });
 }
 

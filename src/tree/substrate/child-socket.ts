@@ -8,6 +8,7 @@ import {
   type DecodedFrame,
   FRAMES_PER_SECOND,
   type Frame,
+  framesIn,
   type HelloFrame,
 } from '../frame.js';
 import { heartbeatOf } from '../heartbeat.js';
@@ -254,6 +255,10 @@ export class ChildSocket {
           this.#clock.monotonicMs(),
           costOfAll(frame.message.puts),
         );
+        return this.feed(fits ? 'work' : 'flooded', { frame });
+      }
+      case 'reads': {
+        const fits = takeToken(this.#frameBucket, FRAME_LIMIT, this.#clock.monotonicMs(), framesIn(frame) - 1);
         return this.feed(fits ? 'work' : 'flooded', { frame });
       }
       case 'put':

@@ -1,3 +1,5 @@
+import type { Entry } from '../../basics/entry.js';
+import { compareVersions } from '../../basics/version.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { counters, countersBy } from '../../ports/ports.js';
@@ -7,15 +9,21 @@ import type { ReadOutcome } from '../../replication/read-outcome.js';
 import type { ConditionalChange } from '../../wire/conditional-change.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../wire/replica-codec.js';
 import type { QuestionOf, ReplicaReply, ReplicaRequest } from '../../wire/requests.js';
-import { ANSWER_STATUSES, type AnswerStatus, type AskFrame } from '../frame.js';
+import {
+  ANSWER_STATUSES,
+  type AnswerStatus,
+  type AskFrame,
+  type Frame,
+  type KeyRead,
+  MAX_QUESTIONS,
+  type ReadResult,
+} from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
 import { childAge } from './child-admission.js';
 import { type ChildSocket, MAX_QUEUED_BYTES } from './child-socket.js';
 import type { Children } from './children.js';
 import type { ClusterForParent } from './cluster-for-parent.js';
-
-/** Maximum number of requests in flight per child. */
-export const MAX_QUESTIONS_UNDER_WAY = 64;
+import { ReadResults } from './read-results.js';
 
 /** Maximum bytes of all children's requests that wait for their turn. Further requests are answered at once. */
 export const MAX_WAITING_QUESTION_BYTES: number = 4 * 1024 * 1024;
@@ -32,6 +40,8 @@ interface QuestionAnswer {
   readonly status: AnswerStatus;
   readonly body: Uint8Array;
 }
+
+type OnRead = (read: KeyRead, outcome: ReadOutcome) => void;
 
 const EMPTY = new Uint8Array();
 const REFUSED: QuestionAnswer = { status: 'refused', body: EMPTY };
@@ -50,6 +60,7 @@ export class QuestionHandler {
   readonly #turns: Turns;
   /** Each child's last delayed read. They run in order, and count as requests in flight. */
   readonly #delayedReads = new WeakMap<ChildSocket, Promise<void>>();
+  readonly #results = new WeakMap<ChildSocket, ReadResults>();
   readonly #answered;
   readonly #counters;
   #waitingBytes = 0;
@@ -78,27 +89,39 @@ export class QuestionHandler {
   }
 
   receive(child: ChildSocket, ask: AskFrame): void {
-    if (child.questionsUnderWay >= MAX_QUESTIONS_UNDER_WAY) {
-      this.#counters.repram_tree_questions_excessive_total.inc();
-      return this.#reply(child, ask.id, REFUSED);
-    }
-    const asked = this.#requestIn(child, ask);
+    const asked = this.#admits(child) ? this.#requestIn(child, ask) : undefined;
     const request = asked && this.#cluster.volunteers.ofAttached(asked, child.clientAddress);
     if (request === undefined) return this.#reply(child, ask.id, REFUSED);
     // A repeated call must get a later version than its earlier attempts, whose deadlines are on the child's clock.
     if (request.op === 'change' || request.op === 'job') this.#clock.follow({ ms: request.clusterMs, logical: 0 });
     if (ask.kind === 'replica') this.#answerInTurn(child, ask.id, request, ask.body.byteLength);
     else if (request.op === 'read' && request.lineage) void this.#lineage(child, ask.id, request.key);
-    else if (request.op === 'read') void this.#read(child, ask.id, request);
+    else if (request.op === 'read') void this.#readAlone(child, ask.id, request.key);
     else if (request.op === 'keys') void this.#keys(child, ask.id, request);
     else if (request.op === 'change') void this.#change(child, ask.id, request);
     else if (request.op === 'job') void this.#job(child, ask.id, request);
     else this.#reply(child, ask.id, REFUSED);
   }
 
-  /** A child may only send requests under its own id and for its own enclave. Older nodes never send requests. */
+  receiveReads(child: ChildSocket, reads: readonly KeyRead[]): void {
+    const results = this.#results.get(child) ?? new ReadResults((ended) => this.#sendResults(child, ended));
+    this.#results.set(child, results);
+    const respond: OnRead = (read, outcome) => results.add(resultOf(read, outcome));
+    for (const read of reads) {
+      if (this.#admits(child)) void this.#read(child, read, respond);
+      else results.add({ id: read.id, status: 'refused' });
+    }
+  }
+
+  /** Older nodes never send requests. */
+  #admits(child: ChildSocket): boolean {
+    if (child.questionsUnderWay < MAX_QUESTIONS) return child.isOurs && child.enclave === this.#self.enclave;
+    this.#counters.repram_tree_questions_excessive_total.inc();
+    return false;
+  }
+
+  /** A child may only send requests under its own id and for its own enclave. */
   #requestIn(child: ChildSocket, { body }: AskFrame): ReplicaRequest | undefined {
-    if (!child.isOurs || child.enclave !== this.#self.enclave) return undefined;
     const result = decodeReplicaRequest(body, this.#clock);
     if (!result.ok) return undefined;
     const { request } = result;
@@ -136,12 +159,12 @@ export class QuestionHandler {
     this.#reply(child, id, fits ? { status: 'ok', body } : OVERLOADED);
   }
 
-  async #read(child: ChildSocket, id: number, read: QuestionOf<'read'>): Promise<void> {
+  async #read(child: ChildSocket, read: KeyRead, respond: OnRead): Promise<void> {
     const untilMs = this.#clock.monotonicMs() + MAX_READ_DELAY_MS;
     child.questionsUnderWay++;
-    if (!(await this.#tryRead(child, id, read))) {
+    if (!(await this.#tryRead(child, read, respond))) {
       const earlier = this.#delayedReads.get(child) ?? Promise.resolve();
-      const answered = earlier.then(() => this.#readWhenDrained(child, id, read, untilMs));
+      const answered = earlier.then(() => this.#readWhenDrained(child, read, respond, untilMs));
       this.#delayedReads.set(child, answered);
       await answered;
     }
@@ -149,21 +172,26 @@ export class QuestionHandler {
   }
 
   /** Reads the key again, so that no value has to stay in memory during the wait. */
-  async #readWhenDrained(child: ChildSocket, id: number, read: QuestionOf<'read'>, untilMs: number): Promise<void> {
+  async #readWhenDrained(child: ChildSocket, read: KeyRead, respond: OnRead, untilMs: number): Promise<void> {
     while (child.state !== 'closed' && this.#clock.monotonicMs() < untilMs) {
-      if (child.bytesQueued <= BUSY_BYTES && (await this.#tryRead(child, id, read))) return;
+      if (child.bytesQueued <= BUSY_BYTES && (await this.#tryRead(child, read, respond))) return;
       await this.#clock.sleep(DRAIN_CHECK_MS);
     }
-    this.#reply(child, id, OVERLOADED);
+    respond(read, { kind: 'overloaded' });
   }
 
   /** Returns false, without responding, if the value has to wait for the child's send buffer. */
-  async #tryRead(child: ChildSocket, id: number, { key }: QuestionOf<'read'>): Promise<boolean> {
-    const outcome = await this.#cluster.calls.read(key);
-    const isLarge = outcome.kind === 'found' && outcome.entry.bytes.byteLength > SMALL_VALUE_BYTES;
-    if (isLarge && child.bytesQueued > BUSY_BYTES) return false;
-    this.#reply(child, id, this.#readAnswer(outcome));
+  async #tryRead(child: ChildSocket, read: KeyRead, respond: OnRead): Promise<boolean> {
+    const outcome = await this.#cluster.calls.read(read.key);
+    const bytes = outcome.kind === 'found' ? bytesFor(read, outcome.entry) : undefined;
+    if (bytes !== undefined && bytes.byteLength > SMALL_VALUE_BYTES && child.bytesQueued > BUSY_BYTES) return false;
+    respond(read, outcome);
     return true;
+  }
+
+  /** Responds with an `answer` frame, which always has the value. */
+  #readAlone(child: ChildSocket, id: number, key: string): Promise<void> {
+    return this.#read(child, { id, key }, (_, outcome) => this.#reply(child, id, this.#readAnswer(outcome)));
   }
 
   #readAnswer(outcome: ReadOutcome): QuestionAnswer {
@@ -218,10 +246,33 @@ export class QuestionHandler {
 
   #reply(child: ChildSocket, id: number, { status, body }: QuestionAnswer): void {
     this.#answered[status].inc();
-    child.send({ type: 'answer', id, status, body });
+    this.#send(child, { type: 'answer', id, status, body });
+  }
+
+  #sendResults(child: ChildSocket, results: readonly ReadResult[]): void {
+    for (const { status } of results) this.#answered[status].inc();
+    this.#send(child, { type: 'results', ...this.#clock.sent(), purges: this.#cluster.purges.stamp, results });
+  }
+
+  #send(child: ChildSocket, frame: Frame): void {
+    child.send(frame);
     // Scanning all children costs more than the response itself. Skip the scan if this child is keeping up.
     if (child.bytesQueued > 0) this.#children.dropSlowest();
   }
+}
+
+/** Returns `undefined` if the child has the bytes already. */
+function bytesFor({ held }: KeyRead, { version, bytes }: Entry): Uint8Array | undefined {
+  return held !== undefined && compareVersions(held, version) === 0 ? undefined : bytes;
+}
+
+function resultOf(read: KeyRead, outcome: ReadOutcome): ReadResult {
+  const { id } = read;
+  if (outcome.kind === 'absent') return { id, status: 'ok', version: outcome.version };
+  if (outcome.kind !== 'found') return { id, status: outcome.kind };
+  const { version, ttlSeconds, expiresAtMs, keptUntilMs } = outcome.entry;
+  const value = { ttlSeconds, expiresAtMs, keptUntilMs, bytes: bytesFor(read, outcome.entry) };
+  return { id, status: 'ok', version, value };
 }
 
 /** Sends the versions only if all are known. */

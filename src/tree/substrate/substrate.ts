@@ -202,6 +202,7 @@ export class Substrate implements ChildListener {
     if (frame.type === 'put') this.#writes.receive(socket, [frame.message]);
     else if (frame.type === 'puts') this.#writes.receive(socket, frame.message.puts);
     else if (frame.type === 'ask') this.#questions.receive(socket, frame);
+    else if (frame.type === 'reads') this.#questions.receiveReads(socket, frame.reads);
     else if (frame.type === 'ping') socket.send({ type: 'pong', message: this.#composer.pong(socket.id) });
   }
 

@@ -1,10 +1,12 @@
 import type { HostPort } from '../../basics/address.js';
+import type { Version } from '../../basics/version.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { Clock, Ports } from '../../ports/ports.js';
 import type { Silence } from '../../ports/questions.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import { Bandwidth } from '../../replication/repair/bandwidth.js';
 import type { PingMessage } from '../../wire/message.js';
+import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
 import {
   type AskKind,
   BATCHED_BYTES_PER_SECOND,
@@ -52,6 +54,8 @@ export interface ParentListener {
 export class Parent {
   readonly info: ParentInfo;
   readonly takesBatches: boolean;
+  /** Whether the parent understands `reads` frames. */
+  readonly takesReads: boolean;
   /** Resolves when the link has closed. */
   readonly closed: Promise<void>;
   /** When the last frame arrived, in local time. */
@@ -79,6 +83,7 @@ export class Parent {
   ) {
     this.info = infoOf(link.target, welcome);
     this.takesBatches = this.info.isOurs && link.codec === 'cbor';
+    this.takesReads = this.takesBatches && (welcome.extension?.protocol ?? 0) > PREVIOUS_PROTOCOL;
     this.heardMs = ports.clock.nowMs();
     this.#clock = ports.clock;
     this.#self = self;
@@ -147,6 +152,11 @@ export class Parent {
     return this.#requests.ask(kind, body, timeoutMs);
   }
 
+  /** See `ParentRequests.read`. Requires `takesReads`. */
+  read(key: string, held: Version | undefined, timeoutMs: number): Promise<ParentAnswer> {
+    return this.#requests.read(key, held, timeoutMs);
+  }
+
   /** Sends a goodbye and closes the link. Frames in flight are still delivered in both directions. */
   leave(): void {
     if (this.#isLeft) return;
@@ -164,7 +174,7 @@ export class Parent {
 
   #heard(frame: Frame): void {
     this.heardMs = this.#clock.nowMs();
-    if (frame.type === 'answer') this.#requests.settle(frame.id, { status: frame.status, body: frame.body });
+    if (frame.type === 'answer' || frame.type === 'results') this.#requests.settle(frame);
     else if (frame.type === 'put' || frame.type === 'puts' || frame.type === 'ack') this.#listener.heard(this, frame);
     else if (this.#isLeft) return;
     else if (frame.type === 'ping') this.#pong(frame.message);

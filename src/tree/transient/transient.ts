@@ -1,6 +1,6 @@
 import type { HostPort } from '../../basics/address.js';
 import type { Entry } from '../../basics/entry.js';
-import type { Version } from '../../basics/version.js';
+import { isShareable, type Version } from '../../basics/version.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { SEND_TIMEOUT_MS } from '../../gossip/peers/sender.js';
 import { addressOf } from '../../gossip/peers/transitions.js';
@@ -13,7 +13,7 @@ import type { ChangeOutcome, ConditionalChange } from '../../wire/conditional-ch
 import type { ClusterIdentity, PutMessage } from '../../wire/message.js';
 import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../wire/replica-codec.js';
-import type { QuestionOf, ReplicaAnswer } from '../../wire/requests.js';
+import type { QuestionOf, ReplicaAnswer, ReplicaQuestion } from '../../wire/requests.js';
 import type { Candidate, Frame, OutcomeFrame, ViewFrame, WelcomeFrame } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
 import { AckCounter } from './ack-counter.js';
@@ -25,6 +25,7 @@ import { Outbox, type OutboxOptions } from './outbox.js';
 import { OutboxSender } from './outbox-sender.js';
 import { isAskable, type LossCause, type Parent, type ParentInfo } from './parent.js';
 import type { ParentAnswer } from './parent-requests.js';
+import { replyIn } from './read-reply.js';
 import { SLOWEST_BYTES_PER_MS } from './upstream-link.js';
 import { UpstreamRepair, type UpstreamRepairOptions } from './upstream-repair.js';
 
@@ -278,9 +279,18 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   async read(key: string): Promise<UplinkRead> {
-    const held = this.#ports.store.lastVersion(key);
-    const answer = await this.#askToRead({ op: 'read', key, ...(held && { held }) });
-    return answer === undefined ? UNREACHED : this.#readResult(key, answer);
+    const { store, clock } = this.#ports;
+    // The store may replace or evict this copy before the parent confirms it.
+    const own = store.get(key);
+    const held = own && !isShareable(own.version) ? own.version : undefined;
+    const answer = await this.#askToRead(held ? { op: 'read', key, held } : { op: 'read', key });
+    if (answer?.status === 'overloaded') return { kind: 'overloaded' };
+    const reply = answer?.status === 'ok' ? replyIn(answer, key, own, clock) : undefined;
+    if (reply === undefined) return UNREACHED;
+    const { entry, version = entry?.version, purges } = reply;
+    this.#cluster.purges.hear(purges);
+    if (entry === undefined || clock.nowMs() >= entry.expiresAtMs) return { kind: 'absent', version };
+    return entry.key === key ? { kind: 'found', entry } : UNREACHED;
   }
 
   async keys(query: Omit<QuestionOf<'keys'>, 'op'>): Promise<KeyPage | undefined> {
@@ -309,9 +319,9 @@ export class Transient implements Uplink, AttachmentListener {
     if (this.#attachment.handover) await this.#attachment.handover;
     const parent = this.#attachment.parent;
     if (parent === undefined || this.#attachment.isOffline || !this.#isAskable(parent.info)) return undefined;
-    const { id: from, enclave } = this.#self;
-    const body = encodeReplicaRequest({ ...question, from, enclave, ...this.#ports.clock.sent() });
-    const answer = await this.#ask(parent, body, this.#timeoutMs);
+    const answer = await (parent.takesReads && question.op === 'read' && !question.lineage
+      ? this.#watched(parent.read(question.key, question.held, this.#timeoutMs))
+      : this.#ask(parent, question, this.#timeoutMs));
     const isInterrupted = answer.status !== 'ok' && parent !== this.#attachment.parent;
     return isInterrupted && mayRepeat ? this.#askToRead(question, false) : answer;
   }
@@ -320,8 +330,13 @@ export class Transient implements Uplink, AttachmentListener {
     return this.#options.writeTimeoutMs || SEND_TIMEOUT_MS;
   }
 
-  #ask(parent: Parent, request: Uint8Array, timeoutMs: number): Promise<ParentAnswer> {
-    const answer = parent.ask('read', request, timeoutMs);
+  #ask(parent: Parent, question: ReplicaQuestion, timeoutMs: number): Promise<ParentAnswer> {
+    const { id: from, enclave } = this.#self;
+    const request = encodeReplicaRequest({ ...question, from, enclave, ...this.#ports.clock.sent() });
+    return this.#watched(parent.ask('read', request, timeoutMs));
+  }
+
+  #watched(answer: Promise<ParentAnswer>): Promise<ParentAnswer> {
     void answer.then(this.watchParent());
     return answer;
   }
@@ -358,9 +373,7 @@ export class Transient implements Uplink, AttachmentListener {
     if (parent === undefined || !this.#isAskable(parent.info)) {
       return { kind: 'undecided', why: 'this node has no parent that supports conditional writes' };
     }
-    const { id: from, enclave } = this.#self;
-    const request = encodeReplicaRequest({ op: 'change', ...change, from, enclave, ...this.#ports.clock.sent() });
-    const answer = await this.#ask(parent, request, 2 * this.#timeoutMs);
+    const answer = await this.#ask(parent, { op: 'change', ...change }, 2 * this.#timeoutMs);
     if (answer.status === 'overloaded') return { kind: 'overloaded' };
     if (answer.status === 'refused')
       return { kind: 'undecided', why: "this node's parent refused to forward the conditional write" };
@@ -372,9 +385,7 @@ export class Transient implements Uplink, AttachmentListener {
     const parent = this.#attachment.parent;
     if (parent === undefined || this.#attachment.isOffline) return 'detached';
     if (!this.#isAskable(parent.info)) return 'unsupported';
-    const { id: from, enclave } = this.#self;
-    const request = encodeReplicaRequest({ ...question, from, enclave, ...this.#ports.clock.sent() });
-    const { status, body } = await this.#ask(parent, request, 2 * this.#timeoutMs);
+    const { status, body } = await this.#ask(parent, question, 2 * this.#timeoutMs);
     if (status === 'overloaded') return status;
     return status === 'refused' ? 'unsupported' : (this.#decode(body, 'job') ?? 'unknown');
   }
@@ -384,16 +395,6 @@ export class Transient implements Uplink, AttachmentListener {
     const answer = decodeReplicaAnswer(body, op, this.#ports.clock);
     this.#ports.clock.follow({ ms: answer?.clusterMs ?? 0, logical: 0 });
     return answer;
-  }
-
-  #readResult(key: string, { status, body }: ParentAnswer): UplinkRead {
-    if (status === 'overloaded') return { kind: 'overloaded' };
-    const answer = status === 'ok' ? decodeReplicaAnswer(body, 'read', this.#ports.clock) : undefined;
-    if (answer === undefined) return UNREACHED;
-    const { entry, version = entry?.version, purges } = answer;
-    this.#cluster.purges.hear(purges);
-    if (entry === undefined || this.#ports.clock.nowMs() >= entry.expiresAtMs) return { kind: 'absent', version };
-    return entry.key === key ? { kind: 'found', entry } : UNREACHED;
   }
 
   attached(parent: Parent, welcome: WelcomeFrame, cause: DetachCause, durationMs: number): void {

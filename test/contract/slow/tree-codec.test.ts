@@ -148,6 +148,8 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
     ['answer', { id: 1 }],
     ['answer', { id: 1, status: 'maybe' }],
     ['answer', { status: 'ok' }],
+    ['reads', {}],
+    ['results', { at: 1, time: 1 }],
     ['put', { ...put, key: '' }],
     ['put', { ...put, data: 7 }],
     ['put', { ...put, data: [1] }],

@@ -70,12 +70,17 @@ import { MAX_PROXIED_WRITES } from '../../../src/replication/writes/proxy-writer
 import { MAX_PENDING_WRITES } from '../../../src/replication/writes/writer.js';
 import { LEAST_BUDGETS } from '../../../src/runtime/memory-plan.js';
 import { MAX_EXPIRED_TEXT_BYTES, MAX_EXPIRED_VERSIONS } from '../../../src/store/expiry.js';
-import { BATCHED_BYTES_PER_SECOND, FRAMES_PER_SECOND, MAX_VIEW_MEMBERS } from '../../../src/tree/frame.js';
+import {
+  BATCHED_BYTES_PER_SECOND,
+  FRAMES_PER_SECOND,
+  MAX_QUESTIONS,
+  MAX_VIEW_MEMBERS,
+} from '../../../src/tree/frame.js';
 import { MAX_BATCH_FRAME_BYTES } from '../../../src/tree/messages/batches.js';
 import { MAX_FRAME_BYTES } from '../../../src/tree/messages/payloads.js';
 import { FRAME_BURST, HELLO_TIMEOUT_MS, MAX_QUEUED_BYTES } from '../../../src/tree/substrate/child-socket.js';
 import { MAX_QUEUED_BYTES_OF_ALL } from '../../../src/tree/substrate/children.js';
-import { MAX_QUESTIONS_UNDER_WAY, MAX_WAITING_QUESTION_BYTES } from '../../../src/tree/substrate/question-handler.js';
+import { MAX_WAITING_QUESTION_BYTES } from '../../../src/tree/substrate/question-handler.js';
 import { MAX_WAITING_SOCKETS } from '../../../src/tree/substrate/substrate.js';
 import { MAX_WAITING_BYTES, MAX_WAITING_WRITES } from '../../../src/tree/substrate/write-rounds.js';
 import { MAX_OUTBOX_WRITES } from '../../../src/tree/transient/outbox.js';
@@ -169,7 +174,7 @@ const BETWEEN_NODES: readonly Row[] = [
   ['Batched writes per attached node', mib(BATCHED_BYTES_PER_SECOND), MAX_BATCH_FRAME_BYTES / 1024],
   ['Queue to attached nodes', mib(MAX_QUEUED_BYTES), mib(MAX_QUEUED_BYTES_OF_ALL), budget('children')],
   ['Writes batched for attached nodes', MAX_WAITING_WRITES, mib(MAX_WAITING_BYTES)],
-  ['Pending requests per attached node', MAX_QUESTIONS_UNDER_WAY, MAX_UNSENT_QUESTIONS],
+  ['Pending requests per attached node', MAX_QUESTIONS, MAX_UNSENT_QUESTIONS],
   ['Queued repair requests of all attached nodes', mib(MAX_WAITING_QUESTION_BYTES)],
   ["An attached node's unconfirmed writes", MAX_OUTBOX_WRITES, budget('outbox')],
   ['Parent candidates', MAX_VIEW_MEMBERS, MAX_DIALS],

@@ -251,4 +251,11 @@ export const FRAMES: Readonly<Record<FrameType, FrameLie>> = {
     return { type: 'ask', id: lie.serial, kind: lie.one('replica', 'read'), body };
   },
   answer: (lie) => ({ type: 'answer', id: lie.serial, status: 'refused', body: new Uint8Array() }),
+  reads: (lie) => ({ type: 'reads', reads: [{ id: lie.serial, key: lie.put().key }] }),
+  results: (lie) => ({
+    type: 'results',
+    sentMs: lie.time(),
+    clusterMs: lie.time(),
+    results: [{ id: lie.serial, status: 'refused' }],
+  }),
 };

@@ -192,6 +192,16 @@ describe('a flood of frames', () => {
     expect([link.code, bench.ids]).toEqual([1008, []]);
   });
 
+  it('counts 16 batched reads as one frame', () => {
+    const link = bench.greet('child');
+    const reads = Array.from({ length: 64 }, (_, id) => ({ id, key: 'k' }));
+    for (let i = 1; i < FRAME_BURST - 7; i++) link.receive(unknown);
+    link.receive({ type: 'reads', reads });
+    expect(link.ending).toBeUndefined();
+    link.receive({ type: 'reads', reads });
+    expect(link.of('goodbye').map(({ reason }) => reason)).toEqual(['too many frames']);
+  });
+
   it('is tolerated at the allowed rate', () => {
     const link = bench.greet('child');
     for (let second = 0; second < 5; second++) {

@@ -1,8 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { ClusterClock } from '../../../../src/ports/cluster-clock.js';
 import type { ReadOutcome } from '../../../../src/replication/read-outcome.js';
-import type { AskKind } from '../../../../src/tree/frame.js';
-import { MAX_QUESTIONS_UNDER_WAY } from '../../../../src/tree/substrate/question-handler.js';
+import { type AskKind, type KeyRead, MAX_QUESTIONS } from '../../../../src/tree/frame.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../../../src/wire/replica-codec.js';
 import type { ReplicaRequest } from '../../../../src/wire/requests.js';
 import { entry } from '../../../support/entries.js';
@@ -190,13 +189,13 @@ describe('a quorum read', () => {
     const waiting: ((outcome: ReadOutcome) => void)[] = [];
     bench.cluster.readOf = () => new Promise((resolve) => waiting.push(resolve));
     const [link, other] = [bench.greet('child'), bench.greet('other')];
-    for (let id = 0; id < MAX_QUESTIONS_UNDER_WAY; id++) ask(link, 'read', READ, id);
+    for (let id = 0; id < MAX_QUESTIONS; id++) ask(link, 'read', READ, id);
     expect(answers(link)).toEqual([]);
     ask(link, 'read', READ, 999);
     expect(answers(link)).toEqual([[999, 'refused']]);
     expect(bench.metrics.value('repram_tree_questions_excessive_total')).toBe(1);
     ask(other, 'read', { ...READ, from: 'other' });
-    expect(waiting).toHaveLength(MAX_QUESTIONS_UNDER_WAY + 1);
+    expect(waiting).toHaveLength(MAX_QUESTIONS + 1);
     waiting[0]?.({ kind: 'absent' });
     await settle();
     ask(link, 'read', READ, 1000);
@@ -204,7 +203,83 @@ describe('a quorum read', () => {
       [999, 'refused'],
       [0, 'ok'],
     ]);
-    expect(waiting).toHaveLength(MAX_QUESTIONS_UNDER_WAY + 2);
+    expect(waiting).toHaveLength(MAX_QUESTIONS + 2);
+  });
+});
+
+describe('a batch of reads', () => {
+  const readsOf = (...keys: string[]): KeyRead[] => keys.map((key, id) => ({ id, key }));
+  const frames = (link: FakeLink) =>
+    link.of('results').map(({ results }) => results.map(({ id, status }) => `${id} ${status}`).join());
+  const found = (key: string, size: number) =>
+    ({ kind: 'found', entry: entry(ORIGIN.sentMs, { key, bytes: new Uint8Array(size) }) }) as const;
+
+  async function send(link: FakeLink, reads: readonly KeyRead[]): Promise<void> {
+    link.receive({ type: 'reads', reads });
+    await settle();
+  }
+
+  it('is answered in one frame, except for a slow key', async () => {
+    const slow: ((outcome: ReadOutcome) => void)[] = [];
+    bench.cluster.readOf = (key) =>
+      key === 'slow'
+        ? new Promise((resolve) => slow.push(resolve))
+        : Promise.resolve(key === 'busy' ? { kind: 'overloaded' } : found(key, 5));
+    const link = bench.greet('child');
+    await send(link, readsOf('slow', 'k', 'busy'));
+    expect(frames(link)).toEqual(['1 ok,2 overloaded']);
+    slow[0]?.({ kind: 'unreached', answered: 1, needed: 2 });
+    await settle();
+    expect(frames(link)).toEqual(['1 ok,2 overloaded', '0 unreached']);
+    expect(bench.metrics.value('repram_tree_questions_total', { status: 'ok' })).toBe(1);
+  });
+
+  it('gets bytes only for the versions that the child lacks', async () => {
+    const outcome = found('k', 5);
+    const { version, bytes, ttlSeconds, expiresAtMs } = outcome.entry;
+    bench.cluster.readOf = async () => outcome;
+    const link = bench.greet('child');
+    const held = [version, { ...version, ms: version.ms - 1 }, { ...version, ms: version.ms + 1 }, undefined];
+    await send(
+      link,
+      held.map((held, id) => ({ id, key: 'k', held })),
+    );
+    expect(link.of('results')[0]?.results.map(({ value }) => value)).toEqual(
+      [undefined, bytes, bytes, bytes].map((bytes) => ({ ttlSeconds, expiresAtMs, bytes })),
+    );
+  });
+
+  it('gets each large value in its own frame', async () => {
+    bench.cluster.readOf = async (key) => found(key, key === 'large' ? MIB : 5);
+    const link = bench.greet('child');
+    await send(link, readsOf('a', 'b', 'large', 'large', 'c'));
+    expect(frames(link)).toEqual(['0 ok,1 ok', '2 ok', '3 ok', '4 ok']);
+  });
+
+  it('waits for the send buffer only with large values that the child lacks', async () => {
+    bench.cluster.readOf = async (key) => found(key, key === 'large' ? 20_000 : 5);
+    const link = bench.greet('child');
+    link.bytesQueued = 10 * MIB;
+    await send(link, [...readsOf('large', 'small'), { id: 2, key: 'large', held: found('large', 0).entry.version }]);
+    expect(frames(link)).toEqual(['1 ok,2 ok']);
+    link.bytesQueued = 0;
+    await bench.clock.run(20);
+    expect(frames(link)).toEqual(['1 ok,2 ok', '0 ok']);
+  });
+
+  it("counts each read towards the child's requests in flight", async () => {
+    bench.cluster.readOf = () => new Promise(() => undefined);
+    const link = bench.greet('child');
+    await send(link, readsOf(...Array(MAX_QUESTIONS - 1).fill('k')));
+    await send(link, readsOf('last', 'excessive'));
+    ask(link, 'read', READ, 999);
+    expect([frames(link), answers(link)]).toEqual([['1 refused'], [[999, 'refused']]]);
+  });
+
+  it.each([{ enclave: 'other' }, { foreign: true }])('is refused for a child with %j', async (hello) => {
+    const link = bench.greet('child', hello);
+    await send(link, readsOf('k'));
+    expect(frames(link)).toEqual(['0 refused']);
   });
 });
 

@@ -1,6 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { FRAMES_PER_SECOND } from '../../../../src/tree/frame.js';
-import { MAX_QUESTIONS } from '../../../../src/tree/transient/parent-requests.js';
+import { FRAMES_PER_SECOND, MAX_QUESTIONS } from '../../../../src/tree/frame.js';
 import { encodeReplicaAnswer } from '../../../../src/wire/replica-codec.js';
 import { candidate, type FakeSubstrate, TransientBench } from '../../../support/transient-bench.js';
 import { settle } from '../../../support/virtual-clock.js';

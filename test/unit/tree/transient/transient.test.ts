@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ClusterClock } from '../../../../src/ports/cluster-clock.js';
 import type { UplinkRead } from '../../../../src/ports/uplink.js';
-import type { AnswerStatus } from '../../../../src/tree/frame.js';
+import { type AnswerStatus, MAX_QUESTIONS } from '../../../../src/tree/frame.js';
 import { CLOSE } from '../../../../src/tree/ports.js';
-import { MAX_QUESTIONS, MAX_UNSENT_QUESTIONS } from '../../../../src/tree/transient/parent-requests.js';
+import { MAX_UNSENT_QUESTIONS } from '../../../../src/tree/transient/parent-requests.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../../../src/wire/replica-codec.js';
 import type { ReplicaReply } from '../../../../src/wire/requests.js';
 import { entry } from '../../../support/entries.js';
