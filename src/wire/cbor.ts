@@ -1,13 +1,13 @@
 import { Encoder } from 'cbor-x/index-no-eval';
-import { HEAD_BYTES } from './cbor-stream.js';
+import { CborInput, HEAD_BYTES, ILL_FORMED } from './cbor-stream.js';
 import { isJsonObject, type JsonObject, textOf } from './fields.js';
 
 /**
  * The subset of CBOR (RFC 8949) that nodes exchange: maps with ASCII keys, arrays, byte strings, numbers and booleans,
- * all of definite length. Arbitrary text is sent as bytes, because the library accepts invalid UTF-8 and strips byte
+ * all of definite length. Integers fit in 32 bits. Arbitrary text is sent as bytes, because the library accepts invalid UTF-8 and strips byte
  * order marks.
  *
- * Writes between nodes use `CborOutput` instead.
+ * The library handles the frames of tree links. Writes and replica requests use `CborOutput` and `CborInput`.
  */
 export type CborValue =
   | number
@@ -68,94 +68,14 @@ function maxSizeOf(value: CborValue): number {
  * strings are copied. Never throws.
  */
 export function decodeCbor(bytes: Uint8Array, { maxBytes, maxValues }: CborBounds): unknown {
-  if (bytes.byteLength > maxBytes || !new Scan(bytes, maxValues).isPlain()) return undefined;
+  if (bytes.byteLength > maxBytes) return undefined;
+  const input = new CborInput(bytes, maxValues);
+  input.skipValue();
+  if (!input.isWhole) return undefined;
   try {
     return library.decode(bytes);
   } catch {
     return undefined;
-  }
-}
-
-/** Major types of CBOR (RFC 8949 section 3.1). */
-const COUNT = 0;
-const NEGATIVE = 1;
-const BYTES = 2;
-const TEXT = 3;
-const ARRAY = 4;
-const MAP = 5;
-const SIMPLE = 7;
-
-/** The full one-byte headers of CBOR major type 7 (booleans and floats). */
-const FALSE = 0xf4;
-const TRUE = 0xf5;
-const DOUBLE = 0xfb;
-
-/** Maximum nesting depth. The version of an entry in a list is at depth 4. */
-export const MAX_DEPTH = 8;
-/** Maximum number of keys in a received map. */
-const MAX_NAMES = 64;
-
-/**
- * Validates a CBOR item by scanning its header and those of all nested items. The contents of byte strings are skipped,
- * so their size doesn't affect the cost. Never throws.
- */
-class Scan {
-  readonly #bytes: Uint8Array;
-  #valuesLeft: number;
-  #at = 0;
-
-  constructor(bytes: Uint8Array, maxValues: number) {
-    this.#bytes = bytes;
-    this.#valuesLeft = maxValues;
-  }
-
-  /** Returns true if the input is exactly one `CborValue` whose integers fit in 32 bits. */
-  isPlain(): boolean {
-    return this.#isPlainItem(1) && this.#at === this.#bytes.byteLength;
-  }
-
-  #isPlainItem(depth: number): boolean {
-    if (this.#at >= this.#bytes.byteLength || this.#valuesLeft-- <= 0 || depth > MAX_DEPTH) return false;
-    const initial = this.#byte();
-    const major = initial >> 5;
-    if (major === SIMPLE) return initial === DOUBLE ? this.#skip(8) : initial === FALSE || initial === TRUE;
-    const argument = this.#argument(initial & 0x1f);
-    if (major === COUNT || major === NEGATIVE) return argument >= 0;
-    if (major === BYTES) return this.#skip(argument);
-    if (major === TEXT) return this.#skip(argument) && this.#isAscii(argument);
-    if (major === ARRAY) return this.#arePlainItems(argument, depth + 1);
-    return major === MAP && argument <= MAX_NAMES && this.#arePlainItems(2 * argument, depth + 1);
-  }
-
-  #arePlainItems(count: number, depth: number): boolean {
-    for (let left = count; left > 0; left--) if (!this.#isPlainItem(depth)) return false;
-    return count >= 0;
-  }
-
-  /**
-   * Reads the length or value from a CBOR item header. Returns `NaN` for an unsupported header, such as an indefinite
-   * length, so that the caller's range checks fail.
-   */
-  #argument(info: number): number {
-    if (info < 24) return info;
-    if (info > 26) return Number.NaN;
-    let argument = 0;
-    for (let left = 1 << (info - 24); left > 0; left--) argument = argument * 0x100 + this.#byte();
-    return argument;
-  }
-
-  #byte(): number {
-    return this.#bytes[this.#at++] ?? Number.NaN;
-  }
-
-  #skip(count: number): boolean {
-    this.#at += count;
-    return this.#at <= this.#bytes.byteLength;
-  }
-
-  #isAscii(length: number): boolean {
-    for (let at = this.#at - length; at < this.#at; at++) if ((this.#bytes[at] ?? 0x80) >= 0x80) return false;
-    return true;
   }
 }
 
@@ -177,12 +97,6 @@ function cborValue(value: unknown): CborValue | undefined {
   if (Array.isArray(value)) return value.map(cborValue).filter((item) => item !== undefined);
   return typeof value === 'object' && value !== null ? cborFields(value as CborFields) : undefined;
 }
-
-/**
- * Stands in for invalid UTF-8, and for text in a field that should contain bytes. Field readers reject it instead of
- * treating it as absent.
- */
-const ILL_FORMED = Number.NaN;
 
 /**
  * Reverses `cborFields`, so that a `FieldReader` can read the result.

@@ -9,8 +9,9 @@ import {
   MAX_WIRE_TTL_S,
 } from '../basics/limits.js';
 import { MAX_LOGICAL, type Version } from '../basics/version.js';
-import { CborInput, CborOutput, HEAD_BYTES, MAX_UNIT_BYTES, maxTextBytes } from './cbor-stream.js';
-import { isCount } from './fields.js';
+import { CborInput, CborOutput } from './cbor-stream.js';
+import type { Shift } from './field-table.js';
+import { shiftedEntry } from './replica-fields.js';
 import type { HeldKey, KeyVersion } from './requests.js';
 
 // The compact form of repair's replies. A map for each entry would cost more time than storing the entry.
@@ -23,8 +24,7 @@ import type { HeldKey, KeyVersion } from './requests.js';
 const FIELDS = { rows: 2, entry: 8, listed: 7, key: 4 } as const;
 
 export function encodeEntryRows(entries: readonly Entry[]): Uint8Array {
-  const valueBytes = entries.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
-  return encodeRows(entries, FIELDS.entry, valueBytes, (out, { ttlSeconds, expiresAtMs, keptUntilMs = 0, bytes }) => {
+  return encodeRows(entries, FIELDS.entry, (out, { ttlSeconds, expiresAtMs, keptUntilMs = 0, bytes }) => {
     out.count(ttlSeconds);
     out.count(expiresAtMs);
     out.count(keptUntilMs);
@@ -33,20 +33,20 @@ export function encodeEntryRows(entries: readonly Entry[]): Uint8Array {
 }
 
 /** Returns `undefined` if the rows are malformed. The values share memory with `rows`. */
-export function decodeEntryRows(rows: unknown): readonly Entry[] | undefined {
+export function decodeEntryRows(rows: unknown, { entryMs }: Shift): readonly Entry[] | undefined {
   return decodeRows(rows, FIELDS.entry, (input, key, version): Entry => {
     const ttlSeconds = input.count(MAX_WIRE_TTL_S);
     const expiresAtMs = input.count(MAX_EXPIRY_MS);
     const keptUntilMs = input.count(MAX_EXPIRY_MS);
-    const createdMs = expiresAtMs - ttlSeconds * 1000;
-    if (ttlSeconds === 0 || !isCount(createdMs, MAX_TIMESTAMP_MS)) input.fault();
-    const entry = { key, bytes: input.bytes(MAX_VALUE_BYTES), createdMs, ttlSeconds, expiresAtMs, version };
-    return keptUntilMs === 0 ? entry : Object.assign(entry, { keptUntilMs });
+    const bytes = input.bytes(MAX_VALUE_BYTES);
+    const entry = shiftedEntry(key, bytes, version, ttlSeconds, expiresAtMs, keptUntilMs || undefined, entryMs);
+    if (entry === undefined) input.fault();
+    return entry as Entry;
   });
 }
 
 export function encodeListedRows(items: readonly HeldKey[]): Uint8Array {
-  return encodeRows(items, FIELDS.listed, 0, (out, { bytes, gone, keptMs = 0 }) => {
+  return encodeRows(items, FIELDS.listed, (out, { bytes, gone, keptMs = 0 }) => {
     out.count(bytes);
     out.count(gone ? 1 : 0);
     out.count(keptMs);
@@ -65,7 +65,7 @@ export function decodeListedRows(rows: unknown): readonly HeldKey[] | undefined 
 
 export function encodeKeyRows(keys: readonly string[], versions: readonly Version[]): Uint8Array {
   const rows = keys.map((key, at) => ({ key, version: versions[at] as Version }));
-  return encodeRows(rows, FIELDS.key, 0, () => undefined);
+  return encodeRows(rows, FIELDS.key, () => undefined);
 }
 
 /** Returns `undefined` if the rows are malformed. */
@@ -79,16 +79,11 @@ export function decodeKeyRows(
 function encodeRows<Row extends KeyVersion>(
   rows: readonly Row[],
   fields: number,
-  valueBytes: number,
   writeRest: (out: CborOutput, row: Row) => void,
 ): Uint8Array {
   const origins = new Map<string, number>();
-  let size = 3 * HEAD_BYTES + valueBytes;
-  for (const { key, version } of rows) {
-    if (!origins.has(version.origin)) origins.set(version.origin, origins.size);
-    size += (1 + fields) * HEAD_BYTES + key.length * MAX_UNIT_BYTES;
-  }
-  const out = new CborOutput(size + maxTextBytes(...origins.keys()));
+  for (const { version } of rows) if (!origins.has(version.origin)) origins.set(version.origin, origins.size);
+  const out = new CborOutput();
   out.list(FIELDS.rows);
   out.list(origins.size);
   for (const origin of origins.keys()) out.text(origin);

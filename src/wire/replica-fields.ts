@@ -1,26 +1,17 @@
 import type { Entry } from '../basics/entry.js';
-import { MAX_EXPIRY_MS, MAX_TIMESTAMP_MS, MAX_WIRE_TTL_S } from '../basics/limits.js';
-import { isName } from '../basics/text.js';
+import { MAX_EXPIRY_MS, MAX_TIMESTAMP_MS, MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../basics/limits.js';
+import { fitsUtf8, isName } from '../basics/text.js';
 import { MAX_LOGICAL, type Version } from '../basics/version.js';
-import type { CborFields } from './cbor.js';
-import { FieldReader, isCount, isJsonObject } from './fields.js';
+import type { Shift, Table } from './field-table.js';
+import { isCount, isJsonObject, isKey, type JsonObject } from './fields.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply } from './requests.js';
 
-/** Encodes and decodes the request and response of one replica operation. Absent fields are omitted. */
-export interface OpCodec<Op extends ReplicaOp> {
-  readonly question: (question: QuestionOf<Op>) => CborFields;
-  readonly readQuestion: (fields: FieldReader) => QuestionOf<Op>;
-  readonly reply: (reply: ReplicaReply<Op>) => CborFields;
-  readonly readReply: (fields: FieldReader) => ReplicaReply<Op>;
-}
+// Parsers for the values in replica messages. Each returns `undefined` if its value is invalid.
 
-type Present<T> = { readonly [Field in keyof T]?: Exclude<T[Field], undefined> };
-
-/** Drops the fields that are `undefined`. */
-export function present<T extends object>(fields: T): Present<T> {
-  const kept: Partial<T> = {};
-  for (const name in fields) if (fields[name] !== undefined) kept[name] = fields[name];
-  return kept as Present<T>;
+/** The fields of an operation's request and response, besides those that all operations have. */
+export interface OpTables<Op extends ReplicaOp> {
+  readonly question: Table<Omit<QuestionOf<Op>, 'op' | 'purges'>>;
+  readonly reply: Table<Omit<ReplicaReply<Op>, 'op' | 'purges'>>;
 }
 
 /** Returns a parser for an integer from 0 to `max`. */
@@ -28,19 +19,34 @@ export function upTo(max: number): (value: unknown) => number | undefined {
   return (value) => (isCount(value, max) ? value : undefined);
 }
 
-/**
- * Returns a parser for a list of at most `max` items. The whole list is invalid if `read` returns `undefined` for any
- * item.
- */
-export function listOf<T>(
+export const readCount: (value: unknown) => number | undefined = upTo(Number.MAX_SAFE_INTEGER);
+
+export function textUpTo(maxBytes: number): (value: unknown) => string | undefined {
+  return (value) => (typeof value === 'string' && fitsUtf8(value, maxBytes) ? value : undefined);
+}
+
+export function nameUpTo(maxBytes: number): (value: unknown) => string | undefined {
+  return (value) => (isName(value, maxBytes) ? value : undefined);
+}
+
+export function readKey(value: unknown): string | undefined {
+  return isKey(value) ? value : undefined;
+}
+
+export function readValue(value: unknown): Uint8Array | undefined {
+  return value instanceof Uint8Array && value.byteLength <= MAX_VALUE_BYTES ? value : undefined;
+}
+
+/** Returns a parser for a list of at most `max` items. One invalid item makes the whole list invalid. */
+export function listOf<T, Context = void>(
   max: number,
-  read: (item: unknown) => T | undefined,
-): (value: unknown) => readonly T[] | undefined {
-  return (value) => {
+  read: (item: unknown, context: Context) => T | undefined,
+): (value: unknown, context: Context) => readonly T[] | undefined {
+  return (value, context) => {
     if (!Array.isArray(value) || value.length > max) return undefined;
     const items: T[] = [];
     for (const each of value) {
-      const item = read(each);
+      const item = read(each, context);
       if (item === undefined) return undefined;
       items.push(item);
     }
@@ -52,45 +58,46 @@ export function versionFields(version: Version | undefined): readonly unknown[] 
   return version && [version.ms, version.logical, version.origin];
 }
 
-export function certainVersion(fields: FieldReader): Version {
-  return fields.certain('version', readVersion) ?? { ms: 0, logical: 0, origin: '' };
-}
-
 export function readVersion(value: unknown): Version | undefined {
   const [ms, logical, origin] = Array.isArray(value) && value.length === 3 ? value : [];
   const isWhole = isCount(ms, MAX_TIMESTAMP_MS) && isCount(logical, MAX_LOGICAL) && isName(origin);
   return isWhole ? { ms, logical, origin } : undefined;
 }
 
-/** Reads a map with `read`. Returns `undefined` if the value is not a map or has an invalid field. */
-export function readMap<T>(value: unknown, read: (fields: FieldReader) => T): T | undefined {
-  if (!isJsonObject(value)) return undefined;
-  const fields = new FieldReader(value);
-  const result = read(fields);
-  return fields.wrongField === undefined ? result : undefined;
+export function entryFields({ key, bytes, ttlSeconds, expiresAtMs, version, keptUntilMs }: Entry): JsonObject {
+  return {
+    key,
+    data: bytes,
+    ttl: ttlSeconds,
+    expires: expiresAtMs,
+    version: versionFields(version),
+    until: keptUntilMs,
+  };
 }
 
-export function entryFields({ key, bytes, ttlSeconds, expiresAtMs, version, keptUntilMs }: Entry): CborFields {
-  const fields = { key, data: bytes, ttl: ttlSeconds, expires: expiresAtMs, version: versionFields(version) };
-  return keptUntilMs === undefined ? fields : { ...fields, until: keptUntilMs };
+export const NO_BYTES: Uint8Array = new Uint8Array(0);
+
+export function readEntry(value: unknown, { entryMs }: Pick<Shift, 'entryMs'>): Entry | undefined {
+  const { key, data = NO_BYTES, ttl, expires, version: row, until } = isJsonObject(value) ? value : ({} as JsonObject);
+  const [bytes, version] = [readValue(data), readVersion(row)];
+  if (!isKey(key) || !bytes || !version || !isCount(ttl, MAX_WIRE_TTL_S) || !isCount(expires, MAX_EXPIRY_MS))
+    return undefined;
+  if (until !== undefined && !isCount(until, MAX_EXPIRY_MS)) return undefined;
+  return shiftedEntry(key, bytes, version, ttl, expires, until, entryMs);
 }
 
-/** The creation time is not sent, because it follows from the TTL and the expiry time. */
-export function readEntry(value: unknown): Entry | undefined {
-  const entry = readMap(value, (fields) => {
-    const ttlSeconds = fields.count('ttl', MAX_WIRE_TTL_S);
-    const expiresAtMs = fields.count('expires', MAX_EXPIRY_MS);
-    const createdMs = expiresAtMs - ttlSeconds * 1000;
-    const version = certainVersion(fields);
-    const read = { key: fields.key('key'), bytes: fields.value('data'), createdMs, ttlSeconds, expiresAtMs, version };
-    return fields.has('until') ? { ...read, keptUntilMs: fields.count('until', MAX_EXPIRY_MS) } : read;
-  });
-  return entry && entry.ttlSeconds > 0 && isCount(entry.createdMs, MAX_TIMESTAMP_MS) ? entry : undefined;
-}
-
-/** Returns a copy of the entry with all its times shifted by `byMs`. */
-export function movedEntry(entry: Entry, byMs: number): Entry {
-  const { key, bytes, createdMs, ttlSeconds, expiresAtMs, version, keptUntilMs } = entry;
-  const moved = { key, bytes, createdMs: createdMs + byMs, ttlSeconds, expiresAtMs: expiresAtMs + byMs, version };
-  return keptUntilMs === undefined ? moved : { ...moved, keptUntilMs: keptUntilMs + byMs };
+/** Builds a received entry, and adds `byMs` to its times. The creation time isn't sent, but must be valid too. */
+export function shiftedEntry(
+  key: string,
+  bytes: Uint8Array,
+  version: Version,
+  ttlSeconds: number,
+  expiresAtMs: number,
+  keptUntilMs: number | undefined,
+  byMs: number,
+): Entry | undefined {
+  const createdMs = expiresAtMs - ttlSeconds * 1000;
+  if (ttlSeconds === 0 || !isCount(createdMs, MAX_TIMESTAMP_MS)) return undefined;
+  const entry = { key, bytes, createdMs: createdMs + byMs, ttlSeconds, expiresAtMs: expiresAtMs + byMs, version };
+  return keptUntilMs === undefined ? entry : Object.assign(entry, { keptUntilMs: keptUntilMs + byMs });
 }

@@ -86,7 +86,7 @@ import { MAX_WAITING_BYTES, MAX_WAITING_WRITES } from '../../../src/tree/substra
 import { MAX_OUTBOX_WRITES } from '../../../src/tree/transient/outbox.js';
 import { MAX_UNSENT_QUESTIONS } from '../../../src/tree/transient/parent-requests.js';
 import { MAX_DIALS } from '../../../src/tree/transient/parent-search.js';
-import { MAX_DEPTH } from '../../../src/wire/cbor.js';
+import { MAX_DEPTH } from '../../../src/wire/cbor-stream.js';
 import { MAX_DIGEST_BUCKETS } from '../../../src/wire/node-info.js';
 
 const MIB = 1024 * 1024;
