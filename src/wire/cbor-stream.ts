@@ -123,7 +123,7 @@ export class CborOutput {
 
   #number(value: number): void {
     if (value >>> 0 === value) return this.#head(COUNT, value);
-    if (value >> 0 === value) return this.#head(NEGATIVE, ~value);
+    if ((-1 - value) >>> 0 === -1 - value) return this.#head(NEGATIVE, -1 - value);
     this.#initial(DOUBLE);
     this.#at = this.#buffer.writeDoubleBE(value, this.#at);
   }

@@ -144,6 +144,39 @@ describe('replica codec', () => {
     expect(decodeReplicaAnswer(encodeCbor({ ...answer, ...fields }), op, timeOf(NOW_MS)) !== undefined).toBe(isValid);
   });
 
+  test('starts the lifetime of a decision on arrival, but counts the time in transit against an entry', () => {
+    const clock = { nowMs: () => NOW_MS + 5000, sinceMs: () => 200 };
+    const received = (reply) => decodeReplicaAnswer(encodeReplicaAnswer({ ...AUTHOR, ...reply }), reply.op, clock);
+    const sent = entry(NOW_MS);
+    const { version, ttlSeconds, expiresAtMs } = sent;
+    const decided = { version, former: [], ttlSeconds, expiresAtMs, untilMs: expiresAtMs };
+    const [afterTransit, onArrival] = [{ expiresAtMs: expiresAtMs + 4800 }, { expiresAtMs: expiresAtMs + 5000 }];
+    const present = { ...sent, tag: '"a"' };
+    for (const [reply, expected] of [
+      [
+        { op: 'read', entry: sent, expiredMs: NOW_MS },
+        { entry: afterTransit, expiredMs: NOW_MS + 4800 },
+      ],
+      [{ op: 'pull', entries: [sent, sent] }, { entries: [afterTransit, afterTransit] }],
+      [{ op: 'give', taken: 0, expired: [sent] }, { expired: [afterTransit] }],
+      [
+        { op: 'vote', results: [{ kind: 'told', decided, held: decided }] },
+        { results: [{ decided: onArrival, held: onArrival }] },
+      ],
+      [{ op: 'change', outcome: { kind: 'deleted', entry: sent } }, { outcome: { entry: onArrival } }],
+      [{ op: 'change', outcome: { kind: 'unmet', present } }, { outcome: { present: onArrival } }],
+    ] as const) {
+      expect(received(reply)).toMatchObject(expected);
+    }
+  });
+
+  test('rejects an operation that is sent as bytes', () => {
+    const answer = decodeCbor(encodeReplicaAnswer({ op: 'vote', ...AUTHOR }), BOUNDS) as object;
+    expect(
+      decodeReplicaAnswer(encodeCbor({ ...answer, op: Buffer.from('vote') }), 'vote', timeOf(NOW_MS)),
+    ).toBeUndefined();
+  });
+
   test('rejects an answer that does not identify its sender', () => {
     expect(decodeReplicaAnswer(encodeCbor({ op: 'give', taken: 1 }), 'give', timeOf(NOW_MS))).toBeUndefined();
   });
