@@ -2,7 +2,6 @@ import type { Entry } from '../../basics/entry.js';
 import { compareVersions } from '../../basics/version.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { decodeReplicaAnswer } from '../../wire/replica-codec.js';
-import { movedEntry } from '../../wire/replica-fields.js';
 import type { ReplicaReply } from '../../wire/requests.js';
 import type { ParentAnswer } from './parent-requests.js';
 
@@ -25,15 +24,8 @@ export function replyIn(
   if (version === undefined || value === undefined) return { version, purges };
   const bytes = value.bytes ?? (own && compareVersions(own.version, version) === 0 ? own.bytes : undefined);
   if (bytes === undefined) return undefined;
-  const { ttlSeconds, expiresAtMs, keptUntilMs } = value;
-  const entry = {
-    key,
-    bytes,
-    createdMs: expiresAtMs - ttlSeconds * 1000,
-    ttlSeconds,
-    expiresAtMs,
-    version,
-    keptUntilMs,
-  };
-  return { entry: movedEntry(entry, clock.nowMs() - clock.sinceMs(clusterMs) - sentMs), purges };
+  const [{ ttlSeconds }, shiftMs] = [value, clock.nowMs() - clock.sinceMs(clusterMs) - sentMs];
+  const [expiresAtMs, keptUntilMs] = [value.expiresAtMs + shiftMs, value.keptUntilMs && value.keptUntilMs + shiftMs];
+  const createdMs = expiresAtMs - ttlSeconds * 1000;
+  return { entry: { key, bytes, createdMs, ttlSeconds, expiresAtMs, version, keptUntilMs }, purges };
 }
