@@ -75,9 +75,11 @@ export class Values {
   }
 
   async *#itemsOf(keys: readonly string[], limits: Limits): AsyncGenerator<Item, void, undefined> {
-    for (let from = 0; from < keys.length; ) {
-      const items = await this.#ask(keys.slice(from, from + MAX_KEYS), limits);
+    for (let from = 0, count = MAX_KEYS; from < keys.length; ) {
+      const items = await this.#ask(keys.slice(from, from + count), limits);
       from += items.length;
+      // The node reads every key that we name, even if its value won't fit into the response.
+      count = Math.min(2 * items.length, MAX_KEYS);
       yield* items;
     }
   }

@@ -152,6 +152,18 @@ test('getMany splits its keys only if the request or the response would be too l
   expect(send.mock.calls.filter(([url]) => !String(url).endsWith('/health'))).toHaveLength(4);
 });
 
+test('getMany names fewer keys after a full response, and more again once the values are small', async () => {
+  const keys = Array.from({ length: 1000 }, (_, index) => `paged/${index}`);
+  const stored = keys.slice(0, 100);
+  await Promise.all(stored.map((key) => node.client.put(key, 'x'.repeat(32_768))));
+  const send = vi.fn(fetch);
+  const repram = connect(node.url, { fetch: send });
+  onTestFinished(() => repram.close());
+  expect([...(await repram.getMany(keys)).keys()]).toEqual(stored);
+  const named = send.mock.calls.flatMap(([, init]) => (init?.body ? JSON.parse(init.body as string).keys.length : []));
+  expect(named).toEqual([1000, 64, 64, 64, 128, 256, 456]);
+});
+
 test("a value that can't be decrypted doesn't end a listing", async () => {
   const encrypting = node.encryptedClient(createSecret());
   await Promise.all([node.client.put('mixed/1', 'plain'), encrypting.put('mixed/2', 'hidden')]);
