@@ -1,3 +1,5 @@
+import { isUtf8 } from 'node:buffer';
+
 /** Maximum size of the value or the keys in a tool result, as JSON. The model reads all of it: about 8000 tokens. */
 export const PART_BYTES: number = 32 * 1024;
 
@@ -44,13 +46,4 @@ function startOfCharacter(bytes: Uint8Array, at: number): number {
   let start = at;
   while (start < bytes.length && start > 0 && ((bytes[start] as number) & 0xc0) === 0x80) start--;
   return start;
-}
-
-function isUtf8(bytes: Uint8Array): boolean {
-  try {
-    UTF8.decode(bytes);
-    return true;
-  } catch {
-    return false;
-  }
 }

@@ -111,6 +111,26 @@ test('an agent reads many notes, even if it cannot decrypt one', async () => {
   });
 });
 
+test("an agent's read of many notes doesn't download every large value", async () => {
+  const send = vi.fn(fetch);
+  const repram = connect(node.url, { fetch: send });
+  onTestFinished(() => repram.close());
+  const large = Array.from({ length: 20 }, (_, index) => `huge/${index}`);
+  await Promise.all(large.map((key) => node.client.put(key, 'x'.repeat(40_000))));
+  const omitted = large.map((key) => ({ key, data_omitted: 'too_large', size: 40_000, version: expect.any(String) }));
+  expect(await call('repram_retrieve_many', { keys: ['a/1', ...large, 'none', 'a/2'] }, repram)).toMatchObject({
+    entries: [
+      { key: 'a/1', data: '' },
+      ...omitted,
+      { key: 'none', exists: false },
+      { key: 'a/2', data_base64: '/w==' },
+    ],
+  });
+  const downloads = send.mock.calls.filter(([url, init]) => init?.method === 'GET' && String(url).includes('huge'));
+  // The client reads four keys at a time, and the first of them is small.
+  expect(downloads).toHaveLength(3);
+});
+
 test('an agent pages through values', async () => {
   const entries = Array.from({ length: 9 }, (_, index) => ({ key: `p/${index}`, data: 'x'.repeat(4096) }));
   for (const { key, data } of entries) await node.client.put(key, data);
