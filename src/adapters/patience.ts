@@ -39,13 +39,17 @@ export class Patience {
     return this.#run(call, SILENCE_MS, OutcomeUnknown);
   }
 
-  /** Runs such a write for each item, with one signal. Each result counts as an answer. */
+  /** Runs such a write for each item, with one signal. It throws only after all have ended, so that none comes later. */
   changeEach<Item, T>(items: readonly Item[], call: (item: Item, signal: AbortSignal) => Promise<T>): Promise<T[]> {
     const counted = (result: T): T => {
       this.#answers++;
       return result;
     };
-    return this.change((signal) => Promise.all(items.map((item) => call(item, signal).then(counted))));
+    return this.change(async (signal) => {
+      const calls = items.map((item) => call(item, signal).then(counted));
+      await Promise.allSettled(calls);
+      return Promise.all(calls);
+    });
   }
 
   async #run<T>(

@@ -32,7 +32,9 @@ export function inlineBytes({ value, value_base64: base64 }: InlineValue): Bytes
   if (value !== undefined) return encoder.encode(value);
   if (base64 === undefined) return undefined;
   const binary = atob(base64);
-  return new Uint8Array(binary.length).map((_, at) => binary.charCodeAt(at));
+  const bytes = new Uint8Array(binary.length);
+  for (let at = 0; at < bytes.length; at++) bytes[at] = binary.charCodeAt(at);
+  return bytes;
 }
 
 /** Returns a value as a field of a JSON object. */
