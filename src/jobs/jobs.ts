@@ -81,6 +81,7 @@ export class Jobs {
   readonly #clock: ClusterClock;
   readonly #store: JobsPorts['store'];
   readonly #thaw: JobsPorts['thaw'];
+  readonly #state: ClusterForJobs['state'];
   readonly #coordinator: Coordinator;
   readonly #forwarding: Forwarding;
   readonly #drafts: Drafts;
@@ -99,6 +100,7 @@ export class Jobs {
     this.#clock = ports.clock;
     this.#store = ports.store;
     this.#thaw = ports.thaw;
+    this.#state = cluster.state;
     this.index = new TaskIndex(ports, () => cluster.state.now.isCache);
     const keys = new TaskKeys(ports, cluster.conditional, cluster.ttl);
     this.#drafts = new Drafts(ports, self, cluster);
@@ -189,7 +191,8 @@ export class Jobs {
       outcomes[at] = await this.#tickets.once(instance, { to, serial, oldest }, () => this.#coordinate(each, source));
     });
     await within(this.#clock, Promise.all(running), REPLY_MS);
-    return encodeOutcomes(outcomes);
+    // The sender may be cut off too. It only finds that out when it asks the other voters.
+    return encodeOutcomes(this.#state.now.isCutOff ? outcomes.map((outcome) => outcome ?? UNKNOWN) : outcomes);
   }
 
   #receiveShared({ key }: JsonObject): ReplicaReply<'job'> {

@@ -12,14 +12,17 @@ const FROZEN_MS = 6000;
 /** These calls fail once if the old parent had them. */
 const NEVER_REPEATED = ['create: OutcomeUnknown', 'increment: OutcomeUnknown'];
 
-/** Attaches a transient to the coordinator. `client` knows only the transient, and `other` only the last member. */
-async function attached(seed: number, size: number) {
+/**
+ * Attaches a transient to a voter, by default the coordinator. `client` knows only the transient, and `other` only the
+ * last member.
+ */
+async function attached(seed: number, size: number, parent = 0) {
   const world = new World(seed);
   const cluster = await running(new SimCluster(world), size);
   await recovered(cluster);
   const { voters = [] } = cluster.members[0]?.core.cluster.listChanger.list ?? {};
   const seats = voters.map(({ id }) => cluster.seats.find((seat) => seat.id === id)) as [Seat, ...Seat[]];
-  const [seat] = cluster.addTransients(1, 'default', {}, [seats[0].address]) as [Seat];
+  const [seat] = cluster.addTransients(1, 'default', {}, [(seats[parent] as Seat).address]) as [Seat];
   cluster.start(seat);
   await world.run(20_000 + world.fork('phase').next() * 1000);
   const program = new Program(cluster, 'program');
@@ -108,6 +111,21 @@ describe.each([
     await world.run(GOES_ON_MS);
     expect(await result).toBeDefined();
   });
+});
+
+// Only the one call can show the parent that it is cut off. Its neighbour, the coordinator, still answers it.
+it.each([
+  ['write', (client: Repram) => client.put('k', 'x')],
+  ['call on a queue', (client: Repram) => client.queue('q').get('a')],
+])('a single %s goes on if the parent is cut off together with the coordinator', async (_, call) => {
+  const { world, members, client, moves } = await attached(1, 5, 1);
+  for (const { machine: one } of members.slice(0, 2))
+    for (const { machine: other } of members.slice(2)) {
+      world.network.setLink(one, other, { path: 'silent' });
+      world.network.setLink(other, one, { path: 'silent' });
+    }
+  await finish(world, call(client));
+  expect(moves()).toBe(1);
 });
 
 describe('a transient keeps its parent', () => {

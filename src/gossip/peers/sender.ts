@@ -170,8 +170,12 @@ export class Sender {
   }
 
   async #sendFirst(member: Member, message: Message, { ms, onLate }: FirstAttemptTimeout): Promise<SendOutcome> {
+    const { clock } = this.#ports;
+    const sentMs = clock.monotonicMs();
     const outcome = await this.once(member, message, ms);
     if (outcome.kind !== 'ok') onLate();
+    // The second attempt may wait for the whole deadline. That is too late to tell the clients of a partition.
+    if (outcome.kind === 'timeout') clock.setTimer(ms, () => this.#silent.record(member, outcome, sentMs, 2 * ms));
     return outcome;
   }
 
