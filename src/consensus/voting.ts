@@ -1,6 +1,5 @@
 import type { Entry } from '../basics/entry.js';
 import { isReservedKey } from '../basics/reserved-keys.js';
-import { isDeletion } from '../basics/version.js';
 import type { Formation } from '../gossip/formation/formation.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
@@ -16,7 +15,9 @@ import type { Source } from './learning/decision-copier.js';
 import { ListAdopter } from './list/list-adopter.js';
 import { ListChanger } from './list/list-changer.js';
 import type { KeyHash } from './memory/blocks.js';
-import { type ClaimsFile, ClaimsMemory } from './memory/claims-memory.js';
+import { ClaimsMemory } from './memory/claims-memory.js';
+import type { ClaimsFile } from './memory/claims-record.js';
+import { deletesValue } from './memory/register-table.js';
 import { Registers } from './memory/registers.js';
 
 /** The memory that a running recall takes besides its value. */
@@ -98,7 +99,7 @@ export class Voting {
   /** Repair brings a deletion that another voter has stored. A vote would leave its ballot behind for the key's TTL. */
   async #finishVote(key: string): Promise<void> {
     const { version } = this.registers.table.get(key)?.decided ?? {};
-    const mayBeStored = version !== undefined && isDeletion(version) && !isReservedKey(key);
+    const mayBeStored = version !== undefined && deletesValue(key, version);
     if (!(mayBeStored && (await this.decider.isStored({ key, version })))) await this.decider.decide(key, OWN_RECALL);
   }
 

@@ -6,7 +6,7 @@ import { USUAL_MAX_TTL_S } from '../basics/limits.js';
 import { buildCluster } from '../cluster/build.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { HEAL_AFTER_MS, HEAL_TIMEOUT_MS, OPTIONS } from '../config/options.js';
-import type { ClaimsFile } from '../consensus/memory/claims-memory.js';
+import type { ClaimsFile } from '../consensus/memory/claims-record.js';
 import type { ClusterFile } from '../gossip/formation/memory.js';
 import { PROFILES, tuned } from '../gossip/membership/timing.js';
 import { Roots } from '../gossip/peers/roots.js';

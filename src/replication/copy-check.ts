@@ -65,7 +65,8 @@ export class CopyCheck {
     if (newest === undefined || order !== 0)
       return order < 0 && entry !== undefined && this.#ports.clock.sinceMs(version.ms) < IN_FLIGHT_MS;
     // Only a vote can end a value that still has its register.
-    return entry !== undefined || isDeletion(version) || (newest === told.held && !isLive(newest, this.#askedMs));
+    const hasEnded = isDeletion(version) || (newest === told.held && !isLive(newest, this.#askedMs));
+    return entry !== undefined || hasEnded;
   }
 
   /** A voter that has stored a later plain write counts too, because it keeps later reads from going back. */

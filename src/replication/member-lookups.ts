@@ -75,7 +75,8 @@ export class MemberLookups {
       if (answer.newer !== undefined && compareVersions(answer.newer, newer ?? LOWEST) > 0) newer = answer.newer;
       if (version !== undefined && (newest === undefined || compareVersions(version, newest) > 0))
         [newest, found] = [version, entry?.key === key ? entry : undefined];
-      return !isBehind() && ((found !== undefined && !isDeletion(found.version)) || lacksNothing(answer));
+      const hasValue = found !== undefined && !isDeletion(found.version);
+      return !isBehind() && (hasValue || lacksNothing(answer));
     });
     // An answer has revealed a purge, so `held` may be a deleted value.
     if (purges.lapses !== lapses) return this.find(key, missed);

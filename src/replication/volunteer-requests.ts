@@ -87,9 +87,8 @@ export class VolunteerRequests {
   mayForward(put: PutMessage, from: string, isAttached = false): boolean {
     const version = writeIdOf(put)?.version;
     if (version === undefined || !this.#runsEnclave) return true;
-    return (
-      !this.isBehind && (isDeletion(version) || (writerOf(version) === from && !(isAttached && this.#isMember(from))))
-    );
+    const isOwn = writerOf(version) === from && !(isAttached && this.#isMember(from));
+    return !this.isBehind && (isDeletion(version) || isOwn);
   }
 
   /** A volunteer that has left or died may return as an attached node. */

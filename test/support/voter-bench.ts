@@ -1,4 +1,4 @@
-import type { ClaimsFile, ClaimsRecord } from '../../src/consensus/memory/claims-memory.js';
+import type { ClaimsFile, ClaimsRecord } from '../../src/consensus/memory/claims-record.js';
 import type { JournalWrite } from '../../src/consensus/memory/saved-keys.js';
 import type { Member } from '../../src/gossip/peers/member.js';
 import { Peers } from '../../src/gossip/peers/peers.js';

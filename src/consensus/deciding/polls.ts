@@ -9,7 +9,8 @@ import { type Cover, electorsOf, haveAllValues, isIn, type Voter, type VoterList
 import type { Ballot, Decided, StepResult, Told, VoteStep } from '../../wire/votes.js';
 import { lookAt, withBytes } from '../../wire/votes.js';
 import { lacksBytes, stateOf } from './key-state.js';
-import { type Asking, OwnLink, RemoteLink, type VoterLink, type VotersView } from './voter-links.js';
+import { OwnLink } from './own-link.js';
+import { type Asking, RemoteLink, type VoterLink, type VotersView } from './voter-links.js';
 
 /** If a poll has no majority after this long, it asks all remaining voters too. */
 const LATE_MS = 50;
@@ -369,9 +370,8 @@ export class Polls {
     };
     this.#adopter.acceptor.commit(whole);
     const isSmall = bytes.byteLength <= LARGE_VALUE_BYTES;
-    const told = this.#links.filter(
-      (link) => this.#isAvailable(link) && (holders.includes(link) || (isSmall && !link.isStillSilent)),
-    );
+    const isCheapToTell = (link: VoterLink): boolean => holders.includes(link) || (isSmall && !link.isStillSilent);
+    const told = this.#links.filter((link) => this.#isAvailable(link) && isCheapToTell(link));
     for (const link of told) link.ask({ step: holders.includes(link) ? short : whole, isOver: false, add });
     return told.map(({ voter }) => voter.id);
   }

@@ -222,8 +222,8 @@ export class ProposalState {
   /** Returns the last decision if no voter has its bytes, as after a jump of the clock or a crash of most voters. */
   #lostIn(state: KeyState): Decided | undefined {
     const [{ clock, registers }, { decided, newest }] = [this.#ports, state];
-    if (!this.#needsValue || this.#proposal.isConcluding || this.isOpen || !decided || decided !== newest)
-      return undefined;
+    const mayGiveUp = this.#needsValue && !this.#proposal.isConcluding && !this.isOpen;
+    if (!mayGiveUp || !decided || decided !== newest) return undefined;
     return lacksBytes(state, clock.nowMs()) && !registers.withValue(this.#key, decided).bytes ? decided : undefined;
   }
 
@@ -399,8 +399,8 @@ export class ProposalState {
     if (needsValue && !this.#needsValue) return this.#askForValue();
     const votes = await this.#accept(ballot, whole);
     if (votes.kind !== 'majority') return votes.kind;
-    if (whole !== undefined && own === undefined && (whole.bytes !== undefined || isDeletion(whole.version)))
-      this.finished = entryOf(this.#key, whole);
+    const isStorable = whole !== undefined && (whole.bytes !== undefined || isDeletion(whole.version));
+    if (isStorable && own === undefined) this.finished = entryOf(this.#key, whole);
     return undefined;
   }
 

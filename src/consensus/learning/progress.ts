@@ -9,7 +9,7 @@ import {
 } from '../../wire/voter-list.js';
 import type { Scope } from '../../wire/votes.js';
 import { Blocks } from '../memory/blocks.js';
-import type { Scopes } from '../memory/claims-memory.js';
+import type { Scopes } from '../memory/claims-record.js';
 import { type Gaps, isAwaited, withList, withVotesOf } from './gaps.js';
 
 // What a node knows about the time before its list, as a pure state machine. `RightToVote` runs it.
@@ -192,7 +192,8 @@ function keptFrom(
 }
 
 function gapsAfter({ list, gaps, scope, blocks, isLearning }: Term, now: Situation): Gaps | undefined {
-  const isKept = gaps && isAwaited(gaps, now.hasExited) && (scope !== 'all' || blocks.endMs > now.monotonicMs);
+  const mayLackDecisions = scope !== 'all' || blocks.endMs > now.monotonicMs;
+  const isKept = gaps && mayLackDecisions && isAwaited(gaps, now.hasExited);
   if (!isKept && scope !== 'all') return undefined;
   const earlier = isKept
     ? { ...gaps, isPassedOn: gaps.isPassedOn || !isLearning }
@@ -244,9 +245,8 @@ const BEST_FIRST: readonly Cover[] = ['whole', 'share', 'lacking'];
 
 /** Combines the node's terms under the list before `list` and under later lists. */
 export function knownBefore({ terms }: Progress, list: VoterList): Known | undefined {
-  const isRecent = ({ list: other, scope }: Term): boolean =>
-    follows(other, list) ||
-    (compareEras(other.era, list.era) === 0 && other.number >= list.number && scope !== 'votes');
+  const isSince = (other: VoterList): boolean => compareEras(other.era, list.era) === 0 && other.number >= list.number;
+  const isRecent = (term: Term): boolean => follows(term.list, list) || (isSince(term.list) && term.scope !== 'votes');
   const recent = terms.filter(isRecent);
   const [newest, oldest] = [recent[0], recent.at(-1)];
   if (newest === undefined || oldest === undefined) return undefined;

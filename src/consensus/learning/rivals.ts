@@ -67,7 +67,8 @@ export class Rivals {
       if (voter.instance === this.#peers.self.instance) continue;
       const name = `${voter.instance} ${rival.era.by} ${rival.era.losses}`;
       const known = this.#merges.get(name);
-      if (known && (known.hasLearned || known.hasReported || voter.instance !== reporter)) continue;
+      const isFirstOwnReport = voter.instance === reporter && !known?.hasReported;
+      if (known && (known.hasLearned || !isFirstOwnReport)) continue;
       const merge = known ?? { hasLearned: false, hasReported: false };
       merge.hasReported = voter.instance === reporter;
       dropOldest(this.#merges.set(name, merge), MAX_MERGES, this.#overflows);

@@ -105,7 +105,7 @@ export class CandidatePicker {
    * would then take those keys for absent.
    */
   async #losesValues({ voters }: Electors, { away, staying }: Roll, list: VoterList): Promise<boolean> {
-    if (away.every((voter) => isIn(voters, voter) || this.#adopter.isGoneForGood(voter))) return false;
+    if (away.every((voter) => isIn(voters, voter) || this.#adopter.news.isGoneForGood(voter))) return false;
     const replies = await Promise.all(staying.map((voter) => this.#askCandidate(voter, list)));
     const covers = replies.map((reply) => reply?.cover);
     return covers.includes('lacking') && !covers.includes('whole');
@@ -117,7 +117,7 @@ export class CandidatePicker {
     const own = voterOf(self, self);
     if (table.isMixed) return [table.marked(own)];
     const isOther = ({ instance }: Voter): boolean => instance !== self.instance;
-    const chosen = [own, ...voters.filter((voter) => isOther(voter) && this.#adopter.isRunning(voter))];
+    const chosen = [own, ...voters.filter((voter) => isOther(voter) && this.#adopter.news.isRunning(voter))];
     return [...chosen, ...this.#candidates(voters, chosen)].slice(0, MAX_VOTERS).map((voter) => table.marked(voter));
   }
 
@@ -142,7 +142,7 @@ export class CandidatePicker {
   rankIn(list: VoterList): number | undefined {
     const [{ voterTable, latency }, electors] = [this.#peers, electorsOf(list)];
     const isLast = (voter: Voter): boolean =>
-      !this.#adopter.isRunning(voter) || latency.isSlow(voterTable.nodeOf(voter, electors));
+      !this.#adopter.news.isRunning(voter) || latency.isSlow(voterTable.nodeOf(voter, electors));
     const order = electors.toSorted((a, b) => Number(isLast(a)) - Number(isLast(b)));
     const rank = voterTable.nodesOf(order).filter(isAlive).indexOf('self');
     return rank < 0 ? undefined : rank;
@@ -156,8 +156,8 @@ export class CandidatePicker {
       return voter.instance === self.instance ? 'stays' : 'away';
     }
     if (this.#isOut(voter, node, list)) return 'out';
-    if (node === undefined || !isLive(node) || this.#adopter.isGoneForGood(voter) || node.id !== voter.id)
-      return 'away';
+    const isThere = node?.id === voter.id && isLive(node);
+    if (!isThere || this.#adopter.news.isGoneForGood(voter)) return 'away';
     if (!this.#adopter.isLeaving) return 'stays';
     // Ask the voter first. It may be stopping too or have just died, and the smaller list must not depend on it.
     const outcome = await this.exchange(node, READY_MS);
@@ -238,15 +238,17 @@ export class CandidatePicker {
   #candidates(voters: readonly Voter[], chosen: readonly Voter[], isFull = false): readonly Voter[] {
     const { self, members } = this.#peers;
     const placed = voters.map((voter) => this.#idAt(voter, voters));
-    const isFit = (member: Member): boolean =>
-      isAvailable(member) && countsForQuorum(member) && (!member.extension?.seeking || placed.includes(member.id));
+    const belongs = (member: Member): boolean => !member.extension?.seeking || placed.includes(member.id);
+    const isFit = (member: Member): boolean => isAvailable(member) && countsForQuorum(member) && belongs(member);
     const others = members.enclavePeers().filter(isFit);
     const able = others.flatMap((member) => (member.extension ? [voterOf(member, member.extension)] : []));
     const hasLostId = voters.some(({ instance }) => hasYieldedTo(self, instance));
     if (!this.#adopter.isLeaving && !hasLostId && members.ownCopies > 0) able.push(voterOf(self, self));
     // The list may name a later process of a node than the member table does.
     const isListed = ({ id, instance }: Voter): boolean =>
-      voters.some((voter) => voter.instance === instance || (voter.id === id && !this.#adopter.isGoneForGood(voter)));
+      voters.some(
+        (voter) => voter.instance === instance || (voter.id === id && !this.#adopter.news.isGoneForGood(voter)),
+      );
     const free = able
       .filter((voter) => !isListed(voter) && !isIn(chosen, voter))
       .sort((a, b) => a.incarnation - b.incarnation);

@@ -98,15 +98,8 @@ export class FirstList {
    * operator guarantees that all claims have ended and all absent voters have stopped. Returns whether it did.
    */
   beginNow(): boolean {
-    const { list, memory, hasFormerVoters, isLost, isAnyWaiting, isSettled } = this.#adopter;
-    const { voterTable, members, self } = this.#peers;
-    const isStuck =
-      list === undefined
-        ? memory.leftMs > 0 ||
-          !hasFormerVoters ||
-          voterTable.whyUnfounded !== undefined ||
-          (isSettled && !voterTable.isUnlisted && members.dead().length > 0)
-        : isAnyWaiting || !voterTable.hasVoters || isLost || this.#adopter.rightToVote.awaited.length > 0;
+    const [{ list, memory }, { members, self }] = [this.#adopter, this.#peers];
+    const isStuck = list === undefined ? this.#waitsToBegin : this.#waitsToGrant;
     if (!isStuck || members.isNonVoting) return false;
     memory.forget();
     const era = { losses: (list?.era.losses ?? 0) + 1, sinceMs: this.#ports.clock.clusterMs(), by: self.instance };
@@ -114,5 +107,19 @@ export class FirstList {
     const limits = { longestSeconds, leaseSeconds: list?.leaseSeconds };
     this.#search.announce({ era, number: 1, voters: this.#picker.first(list?.voters), former: [], ...limits });
     return true;
+  }
+
+  get #waitsToBegin(): boolean {
+    const [{ memory, hasFormerVoters, isSettled }, { voterTable, members }] = [this.#adopter, this.#peers];
+    const waitsForPast = memory.leftMs > 0 || !hasFormerVoters;
+    const waitsForDead = isSettled && !voterTable.isUnlisted && members.dead().length > 0;
+    return waitsForPast || waitsForDead || voterTable.whyUnfounded !== undefined;
+  }
+
+  get #waitsToGrant(): boolean {
+    const { news, rightToVote } = this.#adopter;
+    const waitsForClaims = rightToVote.blocked !== undefined || news.isAnyWaiting;
+    const waitsForVoters = !this.#peers.voterTable.hasVoters || news.isLost || rightToVote.awaited.length > 0;
+    return waitsForClaims || waitsForVoters;
   }
 }

@@ -111,9 +111,8 @@ export class Leaving {
       if (electors === undefined) return isLate || !(isLater || isLearning);
       if (isEarly && !keepsMajorities(list, electors)) return false;
       await this.#proposer.change(list, electors, true);
-      return (
-        this.#adopter.list === list && (isLate || (this.#adopter.memory.disk.isFailing && list.voters.length <= 2))
-      );
+      const cannotElect = this.#adopter.memory.disk.isFailing && list.voters.length <= 2;
+      return this.#adopter.list === list && (isLate || cannotElect);
     });
   }
 

@@ -1,15 +1,11 @@
 import { formatHostPort } from '../../basics/address.js';
-import { dropOldest } from '../../basics/bounded.js';
 import { holdsForMajority } from '../../basics/majority.js';
 import type { Version } from '../../basics/version.js';
 import type { Formation } from '../../gossip/formation/formation.js';
-import { isGone, isLive } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
-import { type Counted, isUp } from '../../gossip/peers/voter-table.js';
 import { isSettled } from '../../gossip/state/formation-states.js';
 import { mayVote, whyNoFirstCopy } from '../../gossip/state/node-state.js';
 import { assertionsOf } from '../../ports/assertions.js';
-import { ceilingMs } from '../../ports/backoff.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import type { ReplicaClient } from '../../replication/replica-client.js';
 import type { QuestionOf, ReplicaAnswer, ReplicaReply, ReplicaRequest } from '../../wire/requests.js';
@@ -17,16 +13,12 @@ import {
   type Cover,
   compareEras,
   compareLists,
-  electorsOf,
-  haveNodeInCommon,
   isIn,
   isNamed,
   MAX_VOTERS,
-  type Origin,
   type Testimony,
   type Voter,
   type VoterList,
-  voterOf,
 } from '../../wire/voter-list.js';
 import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import { Acceptor } from '../deciding/acceptor.js';
@@ -37,12 +29,13 @@ import type { Known } from '../learning/progress.js';
 import { RightToVote } from '../learning/right-to-vote.js';
 import { TWO_LISTS_WARNING } from '../learning/rivals.js';
 import type { Blocked, KeyHash } from '../memory/blocks.js';
-import type { ClaimsMemory, FormerVoter } from '../memory/claims-memory.js';
+import type { ClaimsMemory } from '../memory/claims-memory.js';
+import type { FormerVoter } from '../memory/claims-record.js';
 import type { Registers } from '../memory/registers.js';
+import { type AdoptionEffect, EFFECTS, type Verdict, verdictOn } from './adoption.js';
+import { HandOvers } from './hand-overs.js';
 import { type ElectorView, Succession } from './succession.js';
-
-/** Delay before telling the voters about a rival list again. */
-const AGAIN = { baseMs: 50, capMs: 1000 } as const;
+import { VoterNews } from './voter-news.js';
 
 /**
  * A node that has lost its vote waits this long before it takes another node's. In a partial partition, the voters
@@ -58,7 +51,7 @@ const DROPPED_MS = 10_000;
  * 3. A voter is a process. A new voter learns past decisions and values before it votes (`RightToVote`).
  * 4. If two lists meet, the voters of the winning list learn from the other list's voters.
  *
- * `ListChanger` initiates the changes, and `VoterTable` holds the current list.
+ * `adoption.ts` says which list wins. `ListChanger` initiates the changes, and `VoterTable` holds the current list.
  */
 export class ListAdopter implements VotersView, ElectorView {
   /** Set when this node is about to stop, so that it doesn't become a voter. */
@@ -73,6 +66,8 @@ export class ListAdopter implements VotersView, ElectorView {
   readonly succession: Succession;
   readonly rightToVote: RightToVote;
   readonly memory: ClaimsMemory;
+  readonly news: VoterNews;
+  readonly handOvers: HandOvers;
   readonly #ports: ClusterPorts;
   readonly #peers: Peers;
   readonly #client: ReplicaClient;
@@ -81,24 +76,8 @@ export class ListAdopter implements VotersView, ElectorView {
   readonly #formation: Pick<Formation, 'isSameAsBefore'>;
   /** Monotonic time at which this process last gave up a list that it was on. */
   #listedMs = Number.NEGATIVE_INFINITY;
-  /** Instances that other nodes report as permanently gone. Holds only current and previous voters. */
-  readonly #gone = new Set<string>();
-  /** The instances of the current voters that are stopping. */
-  readonly #stopping = new Set<string>();
-  /**
-   * Monotonic time until which each voter is waiting for old claims to expire, by instance. Holds only current voters.
-   */
-  readonly #waits = new Map<string, number>();
-  /** Number of lists that this node has given up, and that the current voters haven't been told about yet. */
-  #rivals = 0;
   /** See `Testimony.hasMerged`. */
   #hasMerged = false;
-  /** Counts the unproven lists that this process has adopted. */
-  #unprovenLists = 0;
-  /** The voters of the list that this node gave up last. */
-  #rivalVoters: readonly Voter[] = [];
-  /** The voters that have left this node's list for a later era, by instance, oldest first. Bounded by `MAX_VOTERS`. */
-  readonly #laterEras = new Map<string, VoterList['era']>();
 
   constructor(
     ports: ClusterPorts,
@@ -117,9 +96,11 @@ export class ListAdopter implements VotersView, ElectorView {
     this.#registers = registers;
     this.#purges = repair.purges;
     this.memory = memory;
+    this.news = new VoterNews(ports.clock, peers);
+    this.handOvers = new HandOvers(ports.clock, peers, this);
     this.succession = new Succession(ports, peers, client, memory, this);
     const copier = new DecisionCopier(ports, peers, client, registers, memory, repair);
-    this.rightToVote = new RightToVote(ports, peers, copier, memory, (voter) => this.isGoneForGood(voter), hashOf);
+    this.rightToVote = new RightToVote(ports, peers, copier, memory, (voter) => this.news.isGoneForGood(voter), hashOf);
     this.ttlLimit = new TtlLimit(ports.clock, peers.voterTable, registers.table, this.rightToVote);
     this.rightToVote.rivals.onClaims = (blockedSeconds) => this.ttlLimit.coverRival(blockedSeconds);
     this.acceptor = new Acceptor(ports.clock, peers, registers, memory, this);
@@ -151,7 +132,7 @@ export class ListAdopter implements VotersView, ElectorView {
    * list's decisions.
    */
   get mayUseList(): boolean {
-    return this.#rivals === 0;
+    return this.handOvers.areDone;
   }
 
   /** `undefined` until this node has saved its era, and has reported its previous list. */
@@ -160,18 +141,12 @@ export class ListAdopter implements VotersView, ElectorView {
     return testimony && this.mayUseList ? { ...testimony, hasMerged: this.#hasMerged } : undefined;
   }
 
-  /** Like `!mayUseList`, but also true if most voters of the old list are missing. They may still use that list. */
-  get hasRival(): boolean {
-    const isMissing = (node: Counted): boolean => typeof node === 'object' && !isLive(node) && !isGone(node);
-    return !this.mayUseList || holdsForMajority(this.#peers.voterTable.nodesOf(this.#rivalVoters), isMissing);
-  }
-
   /**
    * Whether this node has a list that can decide. If most voters of a mixed enclave have exited, its quorum reads
    * don't wait for the next list, because they ask the replicas.
    */
   get areThere(): boolean {
-    return this.list !== undefined && !(this.#peers.voterTable.isMixed && this.isLost);
+    return this.list !== undefined && !(this.#peers.voterTable.isMixed && this.news.isLost);
   }
 
   /** Whether this node has found its cluster. Until then, it proposes no list. */
@@ -218,45 +193,6 @@ export class ListAdopter implements VotersView, ElectorView {
     return isUnlisted && whyUnfounded === undefined && this.memory.leftMs === 0 && this.hasFormerVoters;
   }
 
-  /** Whether so many voters' processes have exited that the others aren't a majority. */
-  get isLost(): boolean {
-    const { list } = this;
-    return list !== undefined && !holdsForMajority(list.voters, (voter) => !this.isGoneForGood(voter));
-  }
-
-  /** Whether the voter's process has exited, left the cluster or was written off. */
-  isGoneForGood({ id, instance, incarnation, address }: Voter): boolean {
-    const { self, members } = this.#peers;
-    if (instance === self.instance) return false;
-    const member = members.get(id);
-    const known = member?.extension;
-    // A voter has exited if this node has its id. The same goes for its address, unless this node has met the voter,
-    // which has then moved. Don't compare incarnations, because the old one may be higher if the clock was ahead.
-    if (id === self.id || (address === this.#address && known?.instance !== instance)) return true;
-    if (this.#peers.voterTable.isWrittenOff({ id, instance, incarnation })) return true;
-    const isReplaced = known !== undefined && known.instance !== instance;
-    if (isReplaced) return known.incarnation > incarnation || this.#gone.has(instance);
-    return member !== undefined && (isLive(member) || isGone(member)) ? isGone(member) : this.#gone.has(instance);
-  }
-
-  /**
-   * Current and previous voters that are permanently gone. This is sent to other nodes, because nodes that started
-   * later never knew them.
-   */
-  get gone(): readonly string[] {
-    const { voters = [], former = [] } = this.list ?? {};
-    return [...voters, ...former].filter((voter) => this.isGoneForGood(voter)).map(({ instance }) => instance);
-  }
-
-  #heardGone(instances: readonly string[]): void {
-    const { voters = [], former = [] } = this.list ?? {};
-    const news = instances.filter(
-      (instance) => !this.#gone.has(instance) && isIn([...voters, ...former], { instance }),
-    );
-    for (const instance of news) this.#gone.add(instance);
-    if (news.length > 0) this.doubted();
-  }
-
   /**
    * Whether this node can see a majority of the voters that it knew before it restarted. If so, the missing voters are
    * too few to decide anything on their own.
@@ -276,7 +212,7 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /** Saves exactly which keys may still be held, so that the others are free at once after a restart. Never rejects. */
   saveForRestart(): Promise<void> {
-    return this.memory.keepOnly(this.#registers.table.current(), [...this.gone, ...this.#stopping]);
+    return this.memory.keepOnly(this.#registers.table.current(), [...this.news.gone, ...this.news.stopping]);
   }
 
   /** Whether a conditional write could get a higher version than this plain write without having seen it. */
@@ -290,61 +226,50 @@ export class ListAdopter implements VotersView, ElectorView {
     if (this.memory.hasFormerList && this.#peers.identity.id === '') return;
     this.#restore();
     const before = this.list;
-    if (before !== undefined && !this.#supersedes(list, before)) return;
-    const isOtherEra = before !== undefined && compareEras(before.era, list.era) !== 0;
-    if (!this.#setList(list)) return;
-    // If the era was started to replace this node's list, its voters already wait as long as they have to.
-    const isReplacement = isOtherEra && list.era.losses > before.era.losses && haveNodeInCommon(list, before);
-    const isBegun = isReplacement && list.former.length === 0;
-    if (isBegun) this.memory.forget();
-    if (isOtherEra) this.#hasMerged = !isReplacement && !this.isLearning;
-    this.rightToVote.follow(list, isOtherEra && !isReplacement);
-    if (!isOtherEra) return;
-    if (!isBegun && this.#strengthOf(before, () => true) === 2 && this.#registers.table.size > 0)
+    const verdict = verdictOn(list, before, this.news);
+    const effects: Record<AdoptionEffect, () => unknown> = {
+      doubt: () => this.doubted(),
+      adopt: () => this.#adopt(list, verdict),
+      forget: () => this.memory.forget(),
+      follow: () => this.rightToVote.follow(list, false),
+      merge: () => this.rightToVote.follow(list, true),
+      warn: () => before && this.#warnIfActive(before),
+      'hand-over': () => before && this.handOvers.run(before, list),
+    };
+    if (EFFECTS[verdict].includes('adopt') && !this.#goesForward(list)) return;
+    for (const effect of EFFECTS[verdict]) effects[effect]();
+  }
+
+  #goesForward({ era, number }: VoterList): boolean {
+    const own = this.list;
+    const isLater = own === undefined || compareEras(own.era, era) !== 0 || number > own.number;
+    return assertionsOf(this.#ports).holds(isLater, 'the voter list never goes back within an era');
+  }
+
+  #warnIfActive({ voters }: VoterList): void {
+    if (this.#registers.table.size > 0 && holdsForMajority(voters, (voter) => this.news.isRunning(voter)))
       this.#ports.log.warn(TWO_LISTS_WARNING);
-    void this.#handOver({ ...before, unproven: this.#doubtAbout(before, list) });
   }
 
-  /**
-   * Wiped nodes that start first elect a list of their own. If this node gives up its earlier list for that one, it must
-   * pass on that the missing voters may have granted locks.
-   */
-  #doubtAbout(before: VoterList, list: VoterList): Origin | undefined {
-    const [table, electors] = [this.#peers.voterTable, electorsOf(before)];
-    const isNewer = list.era.losses === 0 && compareLists(list, before) < 0;
-    if (!isNewer || !this.memory.hasFile || this.#peers.members.isNonVoting || !table.haveDirectories(electors))
-      return undefined;
-    // These voters pass on their locks and blocks when the lists merge.
-    const remembers = (voter: Voter): boolean => this.isRunning(voter) || this.memory.isOwn(voter);
-    if (before.unproven === undefined && holdsForMajority(before.voters, remembers)) return undefined;
-    return { era: before.era, number: before.number, hasReplaced: true };
-  }
-
-  #setList(list: VoterList): boolean {
-    const { era, number = 0, voters: before = [] } = this.list ?? {};
-    const isLater = era === undefined || compareEras(era, list.era) !== 0 || list.number > number;
-    if (!assertionsOf(this.#ports).holds(isLater, 'the voter list never goes back within an era')) return false;
+  #adopt(list: VoterList, verdict: Verdict): void {
+    const before = this.list?.voters ?? [];
     if (isIn(before, this.#peers.self)) this.#listedMs = this.#ports.clock.monotonicMs();
     this.#peers.voterTable.set(list);
     this.#peers.voterTable.listedMs = this.#ports.clock.version('').ms;
     // The message that brought the list also advanced the clock to the old list's last ballots. Advance it once more,
     // so that the new list's ballots are higher.
     this.#ports.clock.version('', { ms: this.#ports.clock.clusterMs() + 1, logical: 0 });
-    if (list.unproven !== undefined) this.#unprovenLists++;
+    this.handOvers.adopted(list);
     this.#registers.listChanged(list.longestSeconds);
     this.ttlLimit.listChanged();
-    this.#waits.clear();
-    this.#stopping.clear();
-    for (const instance of this.#gone) {
-      if (!isIn([...list.voters, ...list.former], { instance })) this.#gone.delete(instance);
-    }
+    this.news.listChanged();
+    if (verdict !== 'next') this.#hasMerged = verdict === 'rival' && !this.isLearning;
     logList(this.#ports.log, before, list);
-    return true;
   }
 
   /** What this node tells another node about the list. */
   get announcement(): QuestionOf<'voters'> {
-    const { list, gone } = this;
+    const [{ list }, { gone }] = [this, this.news];
     return { op: 'voters', gone, ...(list && { list }), ...this.#ownState };
   }
 
@@ -352,27 +277,13 @@ export class ListAdopter implements VotersView, ElectorView {
   heardFrom(news: Omit<QuestionOf<'voters'>, 'op'> & { readonly instance?: string; readonly isLeaving?: true }): void {
     const { list, gone, waitMs = 0, instance = '', isLeaving, cover } = news;
     if (list !== undefined) {
-      this.#noteEra(instance, list);
+      this.news.heardEra(instance, list.era);
       this.heard(list);
     }
-    this.#heardGone(gone);
+    this.news.heardGone(gone);
     if (!isIn(this.list?.voters ?? [], { instance })) return;
-    this.#waits.set(instance, this.#ports.clock.monotonicMs() + waitMs);
-    if (isLeaving) this.#stopping.add(instance);
+    this.news.heardReport(instance, waitMs, isLeaving === true);
     if (cover === 'lacking') this.rightToVote.standBy();
-  }
-
-  #noteEra(instance: string, { era }: VoterList): void {
-    const own = this.list;
-    const hasLeft = own !== undefined && isIn(own.voters, { instance }) && compareEras(era, own.era) > 0;
-    if (this.#laterEras.delete(instance) || hasLeft) this.#laterEras.set(instance, era);
-    dropOldest(this.#laterEras, MAX_VOTERS);
-  }
-
-  /** Whether a voter is waiting for old claims to expire. */
-  get isAnyWaiting(): boolean {
-    const nowMs = this.#ports.clock.monotonicMs();
-    return this.rightToVote.blocked !== undefined || [...this.#waits.values()].some((untilMs) => untilMs > nowMs);
   }
 
   doubted(): void {
@@ -410,11 +321,11 @@ export class ListAdopter implements VotersView, ElectorView {
       op: 'voters',
       ...(testimony && { testimony }),
       isReady: known === undefined ? this.hasAsked : (list === undefined || isKnown) && this.#isReady(known),
-      gone: this.gone,
+      gone: this.news.gone,
       ...(!isKnown && { list: known }),
       ...(this.isLeaving && { isLeaving: true }),
       ...((this.changes > 0 || this.succession.isClosed) && { isChanging: true }),
-      ...(this.hasRival && { hasRival: true }),
+      ...(this.handOvers.hasRival && { hasRival: true }),
       ...this.#ownState,
     };
   }
@@ -459,20 +370,9 @@ export class ListAdopter implements VotersView, ElectorView {
     timeoutMs: number = VOTE_TIMEOUT_MS,
   ): Promise<ReplicaAnswer<Op> | undefined> {
     const member = this.#peers.members.get(voter.id);
-    if (member === undefined || !this.isRunning(voter)) return undefined;
+    if (member === undefined || !this.news.isRunning(voter)) return undefined;
     const outcome = await this.#client.ask<Op>(member, question, timeoutMs);
     return outcome.kind === 'ok' && outcome.answer.instance === voter.instance ? outcome.answer : undefined;
-  }
-
-  /** Whether the voter's own process is this one, or a live member. */
-  isRunning({ id, instance }: Voter): boolean {
-    const member = this.#peers.members.get(id);
-    return instance === this.#peers.self.instance || (member?.extension?.instance === instance && isLive(member));
-  }
-
-  /** This node's address, in the format of `Voter.address`. */
-  get #address(): string {
-    return formatHostPort(this.#peers.self.address);
   }
 
   get #ownState(): { readonly waitMs?: number; readonly cover?: Cover } {
@@ -496,7 +396,8 @@ export class ListAdopter implements VotersView, ElectorView {
       return hasValues && hasRested && this.memory.checkDisk();
     }
     // At another address, a node that is still starting may turn out to be a second node with the voter's id.
-    return hasValues || (own !== undefined && (this.isSettled || own.address === this.#address));
+    const isInPlace = this.isSettled || own?.address === formatHostPort(this.#peers.self.address);
+    return hasValues || (own !== undefined && isInPlace);
   }
 
   /** Whether this node can't reach most of the voters that still count. It then couldn't use a vote. */
@@ -515,83 +416,8 @@ export class ListAdopter implements VotersView, ElectorView {
     if (list === undefined) return;
     this.#peers.voterTable.set(list);
     this.#peers.voterTable.listedMs = this.#ports.clock.version('').ms;
-    this.#heardGone(gone);
+    this.news.heardGone(gone);
     this.rightToVote.restore(list);
-  }
-
-  /**
-   * Normally the later list wins. But lists that have no node in common may come from two clusters, and one of them may
-   * have no majority here. That list must not take over, unless most voters have left the other one. No two lists may
-   * supersede each other, or this node would switch between them forever.
-   */
-  #supersedes(list: VoterList, own: VoterList): boolean {
-    const isLater = compareLists(list, own) > 0;
-    const isRelated = haveNodeInCommon(list, own) || haveNodeInCommon(own, list);
-    // A non-voting volunteer follows the roots, also if they have all forgotten its list and started anew.
-    const isContinued = isRelated && !this.#peers.members.isNonVoting;
-    if (isContinued || compareEras(list.era, own.era) === 0) return isLater;
-    if (isLater && holdsForMajority(own.voters, (voter) => !this.#mayKeep(voter, own))) return true;
-    // A voter that has given up a list for a later one doesn't count towards its majority. That includes this node.
-    const isSelf = (voter: Voter): boolean => this.#peers.voterTable.nodeOf(voter, list.voters) === 'self';
-    const strength = this.#strengthOf(list, (voter) => this.#mayKeep(voter, list) && (isLater || !isSelf(voter)));
-    const ownStrength = this.#strengthOf(own, (voter) => this.#mayKeep(voter, own));
-    if (strength > ownStrength || (strength === ownStrength && strength > 0 && isLater)) return true;
-    // This node may simply not have met those voters yet.
-    if (isLater) this.doubted();
-    return false;
-  }
-
-  #mayKeep({ instance }: Voter, { era }: VoterList): boolean {
-    return compareEras(this.#laterEras.get(instance) ?? era, era) <= 0;
-  }
-
-  /** Returns 2 if most of a list's voters are running, 1 if they are up again after a restart, and otherwise 0. */
-  #strengthOf({ voters }: VoterList, counts: (voter: Voter) => boolean): number {
-    if (holdsForMajority(voters, (voter) => counts(voter) && this.isRunning(voter))) return 2;
-    return holdsForMajority(voters, (voter) => counts(voter) && isUp(this.#peers.voterTable.nodeOf(voter, voters)))
-      ? 1
-      : 0;
-  }
-
-  /**
-   * Tells a majority of the current voters to learn from the running voters of the list that this node has given up.
-   */
-  async #handOver(before: VoterList): Promise<void> {
-    this.#rivals++;
-    this.#rivalVoters = before.voters;
-    const unprovenLists = this.#unprovenLists;
-    for (let attempts = 0; !this.isStopped; attempts++) {
-      const voters = this.#runningIn(before);
-      const isTold = voters.length === 0 || (await this.#tellOfRival({ ...before, voters, former: [] }));
-      // A voter that restarts forgets a doubt, unless its list has it.
-      if (isTold && (this.#unprovenLists > unprovenLists || !this.rightToVote.mustMark(before.unproven))) break;
-      await this.#ports.clock.sleep(ceilingMs(attempts, AGAIN));
-    }
-    this.#rivals--;
-  }
-
-  /** Returns the processes that now run in the places of a list's current and previous voters. */
-  #runningIn({ voters, former, unproven }: VoterList): readonly Voter[] {
-    const { self, voterTable: table } = this.#peers;
-    // A doubt must be reported even if none of them runs.
-    const own: readonly Counted[] = unproven ? ['self'] : [];
-    return [...new Set([...table.nodesOf(voters), ...table.nodesOf(former), ...own])].flatMap((node) => {
-      if (node === 'self') return [voterOf(self, self)];
-      return node?.extension !== undefined && isLive(node) ? [voterOf(node, node.extension)] : [];
-    });
-  }
-
-  async #tellOfRival(rival: VoterList): Promise<boolean> {
-    const { list } = this;
-    if (list === undefined) return true;
-    const question = { ...this.announcement, rival };
-    const tell = async (voter: Voter): Promise<boolean> => {
-      const isSelf = voter.instance === this.#peers.self.instance;
-      const reply = isSelf ? this.receiveList(question) : await this.ask(voter, question);
-      if (reply?.list !== undefined) this.heard(reply.list);
-      return reply !== undefined && compareLists(reply.list ?? list, list) === 0;
-    };
-    return holdsForMajority(await Promise.all(list.voters.map(tell)), (isTold) => isTold);
   }
 }
 

@@ -87,7 +87,8 @@ export class ListProposer {
     const hasLimits = limits.longestSeconds === list.longestSeconds && limits.leaseSeconds === leaseLimitOf(list);
     const proofMs = this.#proofs.review(list);
     const mark = (proofMs === 0 || rightToVote.doubt !== undefined) && { unproven: rightToVote.doubt };
-    if (electors !== undefined || !hasLimits || table.hasOldRows || isUnfinished || mark)
+    const isOutdated = !hasLimits || table.hasOldRows || isUnfinished;
+    if (electors !== undefined || isOutdated || mark)
       return { kind: 'change', rank, electionMs, before: list, change: { ...limits, ...electors, ...mark } };
     return isLater ? { kind: 'retry' } : { kind: 'later', ms: Math.min(proofMs, mayLower ? UNUSED_MS / 2 : dueMs) };
   }

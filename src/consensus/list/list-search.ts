@@ -58,7 +58,7 @@ export class ListSearch {
       const { list } = this.#adopter;
       const members = this.#peers.members.votingPeers().filter(isOurs);
       const haveAgreed = (await this.#askAt(members)).every(agrees);
-      if (haveAgreed && this.#adopter.list === list && !this.#adopter.hasRival) return true;
+      if (haveAgreed && this.#adopter.list === list && !this.#adopter.handOvers.hasRival) return true;
       await this.#ports.clock.sleep(AGAIN_MS, signal);
     }
     return false;
@@ -82,7 +82,8 @@ export class ListSearch {
   }
 
   async askOnce(member: Member): Promise<void> {
-    if (this.#adopter.isStopped || this.#asking.has(member.id) || !isLive(member) || isOlder(member)) return;
+    const canAnswer = isLive(member) && !isOlder(member);
+    if (this.#adopter.isStopped || this.#asking.has(member.id) || !canAnswer) return;
     this.#asking.add(member.id);
     await this.#picker.exchange(member, VOTE_TIMEOUT_MS);
     this.#asking.delete(member.id);
@@ -106,7 +107,7 @@ export class ListSearch {
     // A member that has just joined may not have heard of the list yet.
     const isStillAsking = (member: Member, at: number): boolean => {
       const outcome = outcomes[at];
-      return isOurs(member) && !member.extension.seeking && outcome?.kind === 'ok' && !outcome.answer.isReady;
+      return hasFoundCluster(member) && outcome?.kind === 'ok' && !outcome.answer.isReady;
     };
     const isSure = hasAsked && !oldest.some(isStillAsking);
     if (!isSure) return false;
@@ -119,7 +120,7 @@ export class ListSearch {
   get likelyVoters(): readonly Member[] {
     const { self, members } = this.#peers;
     const mayVote = (member: Member): boolean =>
-      member.enclave === self.enclave && isOurs(member) && !member.extension.seeking && !member.isNonVoting;
+      member.enclave === self.enclave && hasFoundCluster(member) && !member.isNonVoting;
     return oldestOf([...members.all()].filter(mayVote), MAX_VOTERS);
   }
 
@@ -145,4 +146,8 @@ function oldestOf(members: readonly Member[], count: number): readonly Member[] 
 
 function isAnswer(outcome: ReplicaOutcome<'voters'>): boolean {
   return outcome.kind === 'ok';
+}
+
+function hasFoundCluster(member: Member): boolean {
+  return isOurs(member) && !member.extension.seeking;
 }

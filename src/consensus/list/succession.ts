@@ -20,7 +20,8 @@ import {
 import type { Ballot } from '../../wire/votes.js';
 import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import type { TtlLimit } from '../deciding/ttl-limit.js';
-import { type ClaimsMemory, type Promised, provenProposalOf } from '../memory/claims-memory.js';
+import type { ClaimsMemory } from '../memory/claims-memory.js';
+import { type Promised, provenProposalOf } from '../memory/claims-record.js';
 import { type Allowed, judgeRestart, type WayBack } from './restart-rule.js';
 
 type Question = QuestionOf<'succeed'>;
@@ -210,8 +211,8 @@ export class Succession {
         ? this.#startingEra(before, own, promises, writtenOff)
         : (latestAccepted(promises.replies) ?? own);
     const votes = await this.#ask(before, { op: 'succeed', after, ballot, next: chosen });
-    const isDecided = votes.isMajority || (isShort && before && this.#mayStart(before, chosen, votes, writtenOff));
-    const list = votes.known ?? (isDecided ? chosen : undefined);
+    const startsEra = (): boolean => isShort && !!before && this.#mayStart(before, chosen, votes, writtenOff);
+    const list = votes.known ?? (votes.isMajority || startsEra() ? chosen : undefined);
     return list === undefined ? FAILED : { kind: 'decided', list };
   }
 

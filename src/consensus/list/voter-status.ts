@@ -72,7 +72,7 @@ export class VoterStatus {
     const { list, mayGrant } = this.#adopter;
     if (list === undefined || !this.#adopter.areThere) return { list: '', seats: 0, running: [], canVote: false };
     const { era, number, voters } = list;
-    const running = voters.filter((voter) => this.#adopter.isRunning(voter)).map(({ id }) => id);
+    const running = voters.filter((voter) => this.#adopter.news.isRunning(voter)).map(({ id }) => id);
     return { list: `${era.by}-${era.losses}-${number}`, seats: voters.length, running, canVote: mayGrant };
   }
 }

@@ -186,10 +186,7 @@ export class RegisterTable {
   /** Whether the store has had no room for the deletions of values that this voter accepted long ago. */
   hasUnstoredDeletions(ageMs: number): boolean {
     const isOld = ({ key, decided }: Register): boolean =>
-      !!decided &&
-      isDeletion(decided.version) &&
-      this.#clock.sinceMs(decided.version.ms) > ageMs &&
-      !isReservedKey(key);
+      !!decided && deletesValue(key, decided.version) && this.#clock.sinceMs(decided.version.ms) > ageMs;
     return this.#unshared.some((register) => isOld(register) && this.#isOpen(register));
   }
 
@@ -396,4 +393,9 @@ export function sizeOf(decided: Decided | undefined): number {
 
 export function withoutValue(decided: Decided): Decided {
   return withBytes(decided, undefined);
+}
+
+/** Whether the version deletes a client's value, and not a task. */
+export function deletesValue(key: string, version: Version): boolean {
+  return isDeletion(version) && !isReservedKey(key);
 }

@@ -215,7 +215,8 @@ export class Registers {
     const { key, decided, replacesValue, isFromStore } = step;
     if (decided === undefined || !this.table.canStore(step, decided)) return false;
     const own = register?.decided;
-    if (own !== undefined && (!continuesHistory(decided, own) || (isFromStore && own.receipts !== ''))) return false;
+    const losesReceipts = isFromStore && own !== undefined && own.receipts !== '';
+    if (losesReceipts || (own !== undefined && !continuesHistory(decided, own))) return false;
     const { held } = this.#tell({ key }, register);
     const newest = own === undefined || (held && compareVersions(held.version, own.version) > 0) ? held : own;
     if (newest === undefined) return true;

@@ -13,7 +13,7 @@ export interface JournalWrite {
 
 /**
  * Tracks the journal of keys with long-lived conditional values. After a restart, only these keys have to wait until
- * their values have expired. `ClaimsMemory` writes it. All times are monotonic.
+ * their values have expired. `SavedTimes` writes it. All times are monotonic.
  */
 export class SavedKeys {
   /** What is on disk and will stay there, by the key's hash. Every entry belongs to a register. */

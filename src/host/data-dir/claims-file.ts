@@ -1,6 +1,6 @@
 import { MAX_TIMESTAMP_MS } from '../../basics/limits.js';
 import { isName } from '../../basics/text.js';
-import { type ClaimsRecord, type Clocks, leftSince, type Promised } from '../../consensus/memory/claims-memory.js';
+import { type ClaimsRecord, type Clocks, leftSince, type Promised } from '../../consensus/memory/claims-record.js';
 import { isCount, isJsonObject, parseJsonText } from '../../wire/fields.js';
 import { readVersion, versionFields } from '../../wire/replica-fields.js';
 import {

@@ -5,7 +5,7 @@ import { uptime } from 'node:os';
 import { dirname, join, resolve, sep } from 'node:path';
 import { RepramError } from '../../basics/error.js';
 import { OPTIONS } from '../../config/options.js';
-import type { ClaimsFile, ClaimsRecord, Clocks } from '../../consensus/memory/claims-memory.js';
+import type { ClaimsFile, ClaimsRecord, Clocks } from '../../consensus/memory/claims-record.js';
 import type { ClusterFile, ClusterRecord } from '../../gossip/formation/memory.js';
 import { type FileRead, faultText, unwritable } from '../../omega/ports.js';
 import {

@@ -240,7 +240,8 @@ export class PurgeLeader {
   }
 
   #members(): readonly Member[] {
-    return this.#enclave().filter((each) => !each.isNonVoting && !isGone(each) && (each.verified || isLive(each)));
+    const mayReturn = (each: Member): boolean => !isGone(each) && (each.verified || isLive(each));
+    return this.#enclave().filter((each) => !each.isNonVoting && mayReturn(each));
   }
 
   #enclave(): readonly Member[] {

@@ -123,7 +123,8 @@ export class Purger {
     if (needsAll) for (const { member } of voters) if (member) void this.#ask(member, [[]]);
     const wantsValues = needsAll || this.#isAskedForValues;
     [this.#period, this.#isAskedForValues] = [period, false];
-    return { isDue: wantsValues || this.#needsRoom || (isRoutine && store.forgettableBytes.tasks > 0), wantsValues };
+    const wantsTasks = isRoutine && store.forgettableBytes.tasks > 0;
+    return { isDue: wantsValues || wantsTasks || this.#needsRoom, wantsValues };
   }
 
   /** The deletions of values stay while there is room, because a purge can cost absent nodes their unconfirmed writes. */

@@ -74,7 +74,8 @@ export class Purges {
   /** Whether this node is behind, and may drop the copies that the sender of this reply lacks. */
   mayCatchUpWith({ purges = NO_PURGES, isCatchingUp, mayLack }: ReplicaReply<'digest'>): boolean {
     const own = this.#stamp;
-    if (!isBehind(own) || !isSameEra(own, purges) || isBehind(purges, own) || isCatchingUp) return false;
+    const isSenderCurrent = isSameEra(own, purges) && !isBehind(purges, own) && !isCatchingUp;
+    if (!isBehind(own) || !isSenderCurrent) return false;
     return !mayLack || this.#clock.monotonicMs() - this.#behindMs >= CHOOSY_MS;
   }
 

@@ -53,7 +53,8 @@ export function takesStep(
   { step, ms, from }: PurgeName & Pick<QuestionOf<'purge'>, 'step'>,
 ): boolean {
   if (isBehind(own)) return false;
-  return (ms === joined?.ms && from === joined.from) || (step === 'apply' && ms > Math.max(own.ms, joined?.ms ?? 0));
+  const hasJoined = ms === joined?.ms && from === joined.from;
+  return hasJoined || (step === 'apply' && ms > Math.max(own.ms, joined?.ms ?? 0));
 }
 
 /** A write of this node that got no quorum. */

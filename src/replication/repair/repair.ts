@@ -185,9 +185,8 @@ export class Repair {
   /** Returns true if this node and a member's process both have all the older values that either had. Never rejects. */
   async shareWith(member: Member, instance: string, signal: AbortSignal): Promise<boolean> {
     const session = this.#sessionWith(member, instance, { signal });
-    return (
-      (await session.run()) !== 'failed' && session.unshared === 0 && session.unheld === 0 && !session.partnerMayLack
-    );
+    if ((await session.run()) === 'failed') return false;
+    return session.unshared === 0 && session.unheld === 0 && !session.partnerMayLack;
   }
 
   #sessionWith(member: Member, instance: string, options: SessionOptions): AntiEntropySession {
@@ -423,9 +422,8 @@ class MemberPartners implements Partners {
     // A member that returns as a new process copies its data by itself. But if that process has run for a while behind
     // a partition, it may have accepted writes, so its first session isn't delayed.
     const hasJustStarted = isAnotherProcess(event) && this.#uptimeMs(member) < YOUNG_MS;
-    if (!isYoung && (kind === 'joined' || kind === 'restarted' || hasJustStarted)) {
-      this.#newcomers.set(member.id, this.#clock.monotonicMs() + this.#leftAloneMs(member));
-    }
+    const isNewcomer = kind === 'joined' || kind === 'restarted' || hasJustStarted;
+    if (!isYoung && isNewcomer) this.#newcomers.set(member.id, this.#clock.monotonicMs() + this.#leftAloneMs(member));
     if (kind !== 'evicted' && !isGone(member)) return;
     this.#newcomers.delete(member.id);
     this.#unheld.delete(member.id);

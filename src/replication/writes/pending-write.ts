@@ -150,7 +150,8 @@ export class PendingWrite implements AckWaiter {
   settled(member: Member, isTaken: boolean, lossWarning?: LossWarning, witness?: Witness): void {
     if (!this.isWaiting) {
       const { onLateCopy } = this.#terms;
-      if (onLateCopy && isTaken && this.isReached && this.#addHolder(member, witness)) onLateCopy(member.id);
+      const isSpareCopy = isTaken && this.isReached;
+      if (onLateCopy && isSpareCopy && this.#addHolder(member, witness)) onLateCopy(member.id);
       return;
     }
     this.#lossWarning = bothWarnings(this.#lossWarning, lossWarning);
@@ -187,8 +188,9 @@ export class PendingWrite implements AckWaiter {
     const isBack = kind === 'restarted' || kind === 'moved' || kind === 'returned';
     const at = isBack && isAnotherProcess(event) ? this.#holders.findIndex(({ id }) => id === member.id) : -1;
     if (at >= 0) this.#holders.splice(at, 1);
+    const isOut = kind === 'evicted' || kind === 'left' || kind === 'removed';
     if (this.isReached) this.settle(true);
-    else if (at >= 0 || kind === 'evicted' || kind === 'left' || kind === 'removed') this.#lose(member.id);
+    else if (at >= 0 || isOut) this.#lose(member.id);
   }
 
   /** Finishes the write, with or without a quorum. Only the first call has an effect. */

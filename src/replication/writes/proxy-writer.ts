@@ -79,7 +79,8 @@ export class ProxyWriter {
   write(put: PutMessage, source: WriteSource, isVouched = false): ProxyOutcome {
     const message = this.#asOwn(put, source.enclave);
     const isOurs = source.enclave === this.#parts.peers.self.enclave;
-    if (isOurs && isVouched && this.#applier.isTooLate(message) && !this.#storeLate(message, source)) return 'dropped';
+    const isLate = isOurs && isVouched && this.#applier.isTooLate(message);
+    if (isLate && !this.#storeLate(message, source)) return 'dropped';
     const outcome = isOurs ? (this.#askFirst(message, source) ?? this.#store(message)) : 'passed';
     if (outcome === 'held' || outcome === 'passed') this.#send(message, source, outcome === 'held', isOurs);
     if (outcome !== 'dropped') this.#counters.repram_relayed_writes_total.inc();

@@ -10,7 +10,7 @@ import {
   type ClaimsRecord,
   type Clocks,
   leftSince,
-} from '../../../src/consensus/memory/claims-memory.js';
+} from '../../../src/consensus/memory/claims-record.js';
 import type { ClusterFile, ClusterRecord } from '../../../src/gossip/formation/memory.js';
 import { memberInfo } from '../../../src/gossip/peers/member.js';
 import type { Self } from '../../../src/gossip/peers/self.js';

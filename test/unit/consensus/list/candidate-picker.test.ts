@@ -45,8 +45,7 @@ function choosing(peers, { isLeaving = false } = {}) {
   const latency = { isSlow: (node) => node?.isSlow === true };
   const voters = {
     isLeaving,
-    isRunning: (voter) => !isGoneForGood(voter),
-    isGoneForGood,
+    news: { isRunning: (voter) => !isGoneForGood(voter), isGoneForGood },
     heardFrom: () => undefined,
     receiveList: () => ({ isReady: true }),
   };

@@ -1,6 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { Succession } from '../../../../src/consensus/list/succession.js';
-import { ClaimsMemory, type ClaimsRecord } from '../../../../src/consensus/memory/claims-memory.js';
+import { ClaimsMemory } from '../../../../src/consensus/memory/claims-memory.js';
+import type { ClaimsRecord } from '../../../../src/consensus/memory/claims-record.js';
 import { claimsFileText, readClaimsFile } from '../../../../src/host/data-dir/claims-file.js';
 import { ClusterBench } from '../../../support/cluster-bench.js';
 import { evict } from '../../../support/formation.js';

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { Blocks } from '../../../../src/consensus/memory/blocks.js';
-import { ClaimsMemory, leftSince } from '../../../../src/consensus/memory/claims-memory.js';
+import { ClaimsMemory } from '../../../../src/consensus/memory/claims-memory.js';
+import { leftSince } from '../../../../src/consensus/memory/claims-record.js';
 import { ClusterClock } from '../../../../src/ports/cluster-clock.js';
 import { RecordingLog } from '../../../support/ports.js';
 import { settle, VirtualClock } from '../../../support/virtual-clock.js';

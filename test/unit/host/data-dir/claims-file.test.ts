@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { MAX_ID_BYTES, MAX_INSTANCE_BYTES } from '../../../../src/basics/limits.js';
-import type { ClaimsRecord } from '../../../../src/consensus/memory/claims-memory.js';
+import type { ClaimsRecord } from '../../../../src/consensus/memory/claims-record.js';
 import { claimsFileText, MAX_CLAIMS_BYTES, readClaimsFile } from '../../../../src/host/data-dir/claims-file.js';
 import { MAX_VOTERS } from '../../../../src/wire/voter-list.js';
 import { ERA, listOf } from '../../../support/voter-bench.js';

@@ -1,0 +1,80 @@
+// What a node does when it hears of a voter list. `ListAdopter` runs the effects.
+
+import { holdsForMajority } from '../../basics/majority.js';
+import { compareEras, compareLists, haveNodeInCommon, type Voter, type VoterList } from '../../wire/voter-list.js';
+
+/**
+ * How a list relates to this node's own.
+ *
+ * - `outdated`: it doesn't supersede the own list.
+ * - `unmet`: it is later, but this node can't see a majority of its voters. It may simply not have met them yet.
+ * - `next`: it is this node's first list, or a later one of the same era.
+ * - `replacement`: its era was started to replace the own list, so its voters already wait as long as they have to.
+ * - `begun`: a replacement for which an operator has declared that no earlier claims are still held.
+ * - `rival`: it comes from another era, which may have decided things at the same time.
+ */
+export type Verdict = 'outdated' | 'unmet' | 'next' | 'replacement' | 'begun' | 'rival';
+
+/**
+ * - `doubt`: ask the other nodes again.
+ * - `adopt`: use the list from now on.
+ * - `forget`: drop the previous process's blocks.
+ * - `follow`, `merge`: earn the right to vote under it. To merge is to learn from the rival's voters too.
+ * - `warn`: tell the operator if both lists could decide.
+ * - `hand-over`: tell the new voters of the list that this node has given up.
+ */
+export type AdoptionEffect = 'doubt' | 'adopt' | 'forget' | 'follow' | 'merge' | 'warn' | 'hand-over';
+
+export const EFFECTS: Readonly<Record<Verdict, readonly AdoptionEffect[]>> = {
+  outdated: [],
+  unmet: ['doubt'],
+  next: ['adopt', 'follow'],
+  replacement: ['adopt', 'follow', 'warn', 'hand-over'],
+  begun: ['adopt', 'forget', 'follow', 'hand-over'],
+  rival: ['adopt', 'merge', 'warn', 'hand-over'],
+};
+
+/** What this node knows about the voters of any list. */
+export interface Sight {
+  readonly isNonVoting: boolean;
+  /** Whether the voter's own process runs, and whether any process runs in its place. */
+  isRunning(voter: Voter): boolean;
+  isUp(voter: Voter, list: VoterList): boolean;
+  /** Whether this node runs in the voter's place. */
+  isSelf(voter: Voter, list: VoterList): boolean;
+  /** Whether the voter has left the list for a later era. */
+  hasLeft(voter: Voter, list: VoterList): boolean;
+}
+
+export function verdictOn(list: VoterList, own: VoterList | undefined, sight: Sight): Verdict {
+  if (own === undefined) return 'next';
+  const isLater = compareLists(list, own) > 0;
+  if (compareEras(list.era, own.era) === 0) return isLater ? 'next' : 'outdated';
+  const isRelated = haveNodeInCommon(list, own) || haveNodeInCommon(own, list);
+  // A non-voting volunteer follows the roots, also if they have all forgotten its list and started anew.
+  const wins = isRelated && !sight.isNonVoting ? isLater : isStronger(list, own, sight);
+  if (!wins) return isLater ? 'unmet' : 'outdated';
+  if (list.era.losses <= own.era.losses || !haveNodeInCommon(list, own)) return 'rival';
+  return list.former.length === 0 ? 'begun' : 'replacement';
+}
+
+/**
+ * Lists that have no node in common may come from two clusters, and one of them may have no majority here. That list
+ * must not take over, unless most voters have left the other one. No two lists may be stronger than each other, or this
+ * node would switch between them forever.
+ */
+function isStronger(list: VoterList, own: VoterList, sight: Sight): boolean {
+  const isLater = compareLists(list, own) > 0;
+  if (isLater && holdsForMajority(own.voters, (voter) => sight.hasLeft(voter, own))) return true;
+  // A voter that has given up a list for a later one doesn't count towards its majority. That includes this node.
+  const hasLeft = (voter: Voter): boolean => sight.hasLeft(voter, list) || (!isLater && sight.isSelf(voter, list));
+  const strength = strengthOf(list, sight, hasLeft);
+  const ownStrength = strengthOf(own, sight, (voter) => sight.hasLeft(voter, own));
+  return strength === ownStrength ? strength > 0 && isLater : strength > ownStrength;
+}
+
+/** Returns 2 if most of a list's voters are running, 1 if they are up again after a restart, and otherwise 0. */
+function strengthOf(list: VoterList, sight: Sight, hasLeft: (voter: Voter) => boolean): number {
+  if (holdsForMajority(list.voters, (voter) => !hasLeft(voter) && sight.isRunning(voter))) return 2;
+  return holdsForMajority(list.voters, (voter) => !hasLeft(voter) && sight.isUp(voter, list)) ? 1 : 0;
+}
