@@ -156,11 +156,12 @@ export class PurgeLeader {
   async #check(purge: Purge): Promise<string | undefined> {
     const hasAllVoters = purge.list.voters.every(({ instance }) => this.#takesPart(purge, instance));
     // Sharing costs more than the pause, but is quicker. After a failure, the members may not stay for long.
-    const unshared = hasAllVoters && this.#failed === undefined ? 'not tried' : await this.#share(purge);
+    const shares = !hasAllVoters || this.#failed !== undefined;
+    const unshared = shares ? await this.#share(purge) : undefined;
     const why = (hasAllVoters ? undefined : unshared) ?? (await this.#askAll(purge, 'check'));
     if (why !== undefined) return why;
     // After `#share`, no confirmed value is still on its way.
-    if (unshared !== undefined) await this.#ports.clock.sleep(GAP_MS);
+    if (!shares || unshared !== undefined) await this.#ports.clock.sleep(GAP_MS);
     // A member that has returned meanwhile would miss this purge, and lose the offline writes that it is handing over.
     const returned = this.#party().find((member) => !purge.members.has(member));
     return returned ? `${returned.id} has just returned` : this.#take(purge, this.#questionOf(purge, 'check', []));
