@@ -1,4 +1,4 @@
-/** Limits on what a peer may send. The decoders enforce all of them, and `docs/reference/wire.md` lists them. */
+/** Limits on what a peer may send. The decoders enforce all of them. See "Limits between members" in `src/wire`. */
 
 /** Maximum size of a value, in bytes. Applies to every API and protocol. */
 export const MAX_VALUE_BYTES: number = 10 * 1024 * 1024;

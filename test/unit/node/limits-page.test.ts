@@ -136,16 +136,12 @@ const LIMITS: readonly Row[] = [
   ["All sessions' unread replies", budget('sessions')],
 ];
 
-const BETWEEN_NODES: readonly Row[] = [
-  ['Node id, enclave name', bytes(MAX_ID_BYTES)],
+const BETWEEN_MEMBERS: readonly Row[] = [
   ['Message id', bytes(MAX_MESSAGE_ID_BYTES)],
   ['Gossip message', mib(MAX_MESSAGE_BYTES)],
   ['Items in a gossip message', MAX_MESSAGE_VALUES, MAX_PUTS_VALUES, MAX_PUTS],
-  ['Gossip per address', PEER_LIMIT.perSecond, PEER_LIMIT.burst],
   ['Replica request or reply', mib(MAX_REPLICA_BYTES), MAX_REPLICA_ITEMS, MAX_REPLICA_VALUES, MAX_DEPTH],
   ['Join request', kib(MAX_BOOTSTRAP_REQUEST_BYTES)],
-  ['Join token', bytes(MAX_JOIN_TOKEN_BYTES), MAX_TOKEN_SEEDS, `${MAX_TOKEN_TTL_MS / 86_400_000} days`],
-  ['Node list', MAX_BOOTSTRAP_PEERS, mib(MAX_BOOTSTRAP_ANSWER_BYTES)],
   ['Topology sync', kib(MAX_DIFFERENCE_BYTES), MAX_UPDATES],
   ['Topology digest', MAX_DIGEST_BUCKETS],
   ['Membership updates received', MAX_UPDATES, kib(MAX_UPDATE_BYTES)],
@@ -165,6 +161,13 @@ const BETWEEN_NODES: readonly Row[] = [
     seconds(IDLE_TIMEOUT_MS),
   ],
   ['Repair', minutes(MAX_SESSION_MS), kib(MAX_PAGE_BYTES)],
+];
+
+const BETWEEN_NODES: readonly Row[] = [
+  ['Node id, enclave name', bytes(MAX_ID_BYTES)],
+  ['Gossip per address', PEER_LIMIT.perSecond, PEER_LIMIT.burst],
+  ['Join token', bytes(MAX_JOIN_TOKEN_BYTES), MAX_TOKEN_SEEDS, `${MAX_TOKEN_TTL_MS / 86_400_000} days`],
+  ['Node list', MAX_BOOTSTRAP_PEERS, mib(MAX_BOOTSTRAP_ANSWER_BYTES)],
   ['Root list', bytes(MAX_LINE_BYTES), MAX_NODES],
   ['Root list source', bytes(MAX_DOCUMENT_BYTES), MAX_CANDIDATES, seconds(SOURCE_TIMEOUT_MS)],
   ["Sockets that haven't sent `hello`", MAX_WAITING_SOCKETS, seconds(HELLO_TIMEOUT_MS)],
@@ -211,6 +214,7 @@ function patternOf(figures: readonly (number | string)[]): RegExp {
 describe.each([
   ['docs/reference/limits.md', LIMITS],
   ['docs/reference/wire.md', BETWEEN_NODES],
+  ['src/wire/README.md', BETWEEN_MEMBERS],
   ['ARCHITECTURE.md', REMEMBERED],
 ])('%s', (page, rows) => {
   const lines = readFileSync(page, 'utf8').split('\n');
