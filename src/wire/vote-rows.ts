@@ -193,10 +193,14 @@ function rowsOut<Row>(rows: readonly Row[], write: (out: CborOutput, row: Row) =
 }
 
 /** Returns `undefined` unless the input is exactly a list of valid rows. Never throws. */
-function rowsIn<Row>(bytes: unknown, read: (input: CborInput) => Row): readonly Row[] | undefined {
+export function rowsIn<Row>(
+  bytes: unknown,
+  read: (input: CborInput) => Row,
+  most: number = MAX_REPLICA_ITEMS,
+): readonly Row[] | undefined {
   if (!(bytes instanceof Uint8Array)) return undefined;
   const input = new CborInput(bytes);
-  const rows = input.items(MAX_REPLICA_ITEMS, read);
+  const rows = input.items(most, read);
   return input.isWhole ? rows : undefined;
 }
 
@@ -209,7 +213,7 @@ function readOptional<T>(input: CborInput, read: (input: CborInput) => T): T | u
   return input.list(1) === 1 ? read(input) : undefined;
 }
 
-function writeVersion(out: CborOutput, { ms, logical, origin }: Version): void {
+export function writeVersion(out: CborOutput, { ms, logical, origin }: Version): void {
   out.count(ms);
   out.count(logical);
   out.text(origin);
@@ -220,7 +224,7 @@ function writeVersions(out: CborOutput, versions: readonly Version[]): void {
   for (const each of versions) writeVersion(out, each);
 }
 
-function readVersion(input: CborInput): Version {
+export function readVersion(input: CborInput): Version {
   return { ms: input.count(MAX_TIMESTAMP_MS), logical: input.count(MAX_LOGICAL), origin: input.word(MAX_ID_BYTES) };
 }
 

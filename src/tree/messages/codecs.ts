@@ -2,6 +2,7 @@ import { cborFields, decodeCbor, encodeCbor, textFields } from '../../wire/cbor.
 import { EncodedOnce } from '../../wire/encoded-once.js';
 import { countsAtMost, encodeBase64, isJsonObject, type JsonObject, parseJsonText, textOf } from '../../wire/fields.js';
 import { encodeMessage } from '../../wire/message-codec.js';
+import { NO_BYTES } from '../../wire/replica-fields.js';
 import type { Frame } from '../frame.js';
 import type { LinkCodec, Signer } from '../ports.js';
 import { decodeBatch, encodeBatch } from './batches.js';
@@ -19,29 +20,32 @@ export function createFrameCodec(kind: LinkCodec, signer: Signer): FrameCodec {
   return kind === 'cbor' ? new CborCodec(signer) : new JsonCodec(signer);
 }
 
-const NO_BYTES = new Uint8Array(0);
+/** Encodes each frame, and each array of frames, only once. */
+abstract class CachingCodec<Data extends string | Uint8Array> {
+  protected readonly signer: Signer;
+  readonly #encoded = new EncodedOnce((frame: Frame) => this.write(frame));
+  readonly #allEncoded = new EncodedOnce((frames: readonly Frame[]) => frames.map((frame) => this.encode(frame)));
+
+  constructor(signer: Signer) {
+    this.signer = signer;
+  }
+
+  encode(frame: Frame): Data {
+    return this.#encoded.of(frame);
+  }
+
+  encodeAll(frames: readonly Frame[]): readonly Data[] {
+    return this.#allEncoded.of(frames);
+  }
+
+  protected abstract write(frame: Frame): Data;
+}
 
 /**
  * Encodes frames in the format of older nodes: `{"type":…,"payload":…,"signature":…}`. The signature covers the payload
  * text.
  */
-export class JsonCodec implements FrameCodec {
-  readonly #signer: Signer;
-  readonly #encoded = new EncodedOnce((frame: Frame) => this.#encode(frame));
-  readonly #allEncoded = new EncodedOnce((frames: readonly Frame[]) => frames.map((frame) => this.encode(frame)));
-
-  constructor(signer: Signer) {
-    this.#signer = signer;
-  }
-
-  encode(frame: Frame): string {
-    return this.#encoded.of(frame);
-  }
-
-  encodeAll(frames: readonly Frame[]): readonly string[] {
-    return this.#allEncoded.of(frames);
-  }
-
+export class JsonCodec extends CachingCodec<string> implements FrameCodec {
   decode(data: string | Uint8Array): FrameResult {
     if (Buffer.byteLength(data) > MAX_FRAME_BYTES) return faultOf('malformed');
     const text = typeof data === 'string' ? data : textOf(data);
@@ -49,13 +53,13 @@ export class JsonCodec implements FrameCodec {
     if (text === undefined || frame === undefined) return faultOf('malformed');
     const { type, payload, signature } = frame;
     if (!countsAtMost(text, maxValuesOf(type))) return faultOf('malformed');
-    if (this.#signer.areGiven && !this.#isSigned(text, payload, signature)) return faultOf('unsigned');
+    if (this.signer.areGiven && !this.#isSigned(text, payload, signature)) return faultOf('unsigned');
     return frameOf(type, payload);
   }
 
-  #encode(frame: Frame): string {
+  protected write(frame: Frame): string {
     const payload = payloadBytes(frame);
-    const signature = this.#signer.sign(payload);
+    const signature = this.signer.sign(payload);
     const tail = signature === undefined ? '}' : `,"signature":"${signature}"}`;
     return `{"type":"${frame.type}","payload":${payload.toString()}${tail}`;
   }
@@ -65,13 +69,13 @@ export class JsonCodec implements FrameCodec {
    * verified after a proxy has re-serialised the frame.
    */
   #isSigned(text: string, payload: unknown, signature: unknown): boolean {
-    if (signature === undefined) return this.#signer.verify(NO_BYTES, undefined) === 'ok';
+    if (signature === undefined) return this.signer.verify(NO_BYTES, undefined) === 'ok';
     if (typeof signature !== 'string') return false;
     const sent = memberText(text, 'payload');
     if (sent === undefined) return false;
-    if (this.#signer.verify(Buffer.from(sent), signature) === 'ok') return true;
+    if (this.signer.verify(Buffer.from(sent), signature) === 'ok') return true;
     const again = reserialised(payload);
-    return again !== undefined && again !== sent && this.#signer.verify(Buffer.from(again), signature) === 'ok';
+    return again !== undefined && again !== sent && this.signer.verify(Buffer.from(again), signature) === 'ok';
   }
 }
 
@@ -98,10 +102,7 @@ function reserialised(payload: unknown): string | undefined {
 
 const BACKSLASH = 0x5c;
 
-/** The start or end of a string, an object or an array. */
-const STRUCTURE = /["{}[\]]/g;
-const SPACE = /[^ \t\n\r]/g;
-const AFTER_SCALAR = /[,}\]\s]/g;
+const PUNCTUATION = /["{}[\],]/g;
 
 /**
  * Returns the raw text of a property's value in a JSON object, or `undefined` if the property is missing. If a name
@@ -109,17 +110,28 @@ const AFTER_SCALAR = /[,}\]\s]/g;
  */
 export function memberText(text: string, name: string): string | undefined {
   let found: string | undefined;
-  let at = 0;
   // After each value, the next quotation mark is the start of the next property name.
-  for (let key = text.indexOf('"'); key !== -1; key = text.indexOf('"', at)) {
+  for (let key = text.indexOf('"'); key !== -1; ) {
     const keyEnd = endOfString(text, key);
-    const colon = text.indexOf(':', keyEnd);
-    if (colon === -1) return found;
-    const from = indexOf(SPACE, text, colon + 1);
-    at = endOfValue(text, from);
-    if (isName(text.slice(key, keyEnd), name)) found = text.slice(from, at);
+    const end = endOfValue(text, keyEnd);
+    if (isName(text.slice(key, keyEnd), name)) found = text.slice(text.indexOf(':', keyEnd) + 1, end).trim();
+    key = text.indexOf('"', end);
   }
   return found;
+}
+
+/** Returns the index of the comma or brace that ends the current property. */
+function endOfValue(text: string, from: number): number {
+  let depth = 0;
+  for (PUNCTUATION.lastIndex = from; PUNCTUATION.test(text); ) {
+    const at = PUNCTUATION.lastIndex - 1;
+    const mark = text[at];
+    if (mark === '"') PUNCTUATION.lastIndex = endOfString(text, at);
+    else if (mark === '{' || mark === '[') depth++;
+    else if (depth === 0) return at;
+    else if (mark !== ',') depth--;
+  }
+  return text.length;
 }
 
 /** Compares a JSON string literal, which may contain escapes, with `name`. */
@@ -130,29 +142,6 @@ function isName(literal: string, name: string): boolean {
   } catch {
     return false;
   }
-}
-
-function endOfValue(text: string, from: number): number {
-  const first = text[from];
-  if (first === '"') return endOfString(text, from);
-  if (first === '{' || first === '[') return endOfStructure(text, from);
-  return indexOf(AFTER_SCALAR, text, from);
-}
-
-function endOfStructure(text: string, from: number): number {
-  let depth = 0;
-  let at = from;
-  do {
-    at = indexOf(STRUCTURE, text, at);
-    const character = text[at];
-    if (character === '"') {
-      at = endOfString(text, at);
-      continue;
-    }
-    depth += character === '{' || character === '[' ? 1 : -1;
-    at++;
-  } while (depth > 0 && at < text.length);
-  return Math.min(at, text.length);
 }
 
 /**
@@ -166,12 +155,6 @@ function endOfString(text: string, from: number): number {
     if ((end - before) % 2 === 1) return end + 1;
   }
   return text.length;
-}
-
-/** Returns the index of the next match, or the length of the text if there is none. */
-function indexOf(pattern: RegExp, text: string, from: number): number {
-  pattern.lastIndex = from;
-  return pattern.test(text) ? pattern.lastIndex - 1 : text.length;
 }
 
 const SIGNATURE_BYTES = 32;
@@ -189,37 +172,21 @@ const FRAME_BOUNDS = { maxBytes: MAX_FRAME_BYTES, maxValues: 32 };
  * Encodes frames between two repram-node processes as `{ t, p, s? }`: the type, the payload bytes, and the HMAC of the
  * payload.
  */
-export class CborCodec implements FrameCodec {
-  readonly #signer: Signer;
-  readonly #encoded = new EncodedOnce((frame: Frame) => this.#encode(frame));
-  readonly #allEncoded = new EncodedOnce((frames: readonly Frame[]) => frames.map((frame) => this.encode(frame)));
-
-  constructor(signer: Signer) {
-    this.#signer = signer;
-  }
-
-  encode(frame: Frame): Uint8Array {
-    return this.#encoded.of(frame);
-  }
-
-  encodeAll(frames: readonly Frame[]): readonly Uint8Array[] {
-    return this.#allEncoded.of(frames);
-  }
-
+export class CborCodec extends CachingCodec<Uint8Array> implements FrameCodec {
   decode(data: string | Uint8Array): FrameResult {
     const frame = typeof data === 'string' ? undefined : decodeCbor(data, FRAME_BOUNDS);
     if (!isJsonObject(frame)) return faultOf('malformed');
     const { t: type, p: payload, s: signature } = frame;
     if (!(payload instanceof Uint8Array)) return faultOf('malformed');
-    if (this.#signer.areGiven && !this.#isSigned(payload, signature)) return faultOf('unsigned');
+    if (this.signer.areGiven && !this.#isSigned(payload, signature)) return faultOf('unsigned');
     if (type !== 'puts') return frameOf(type, payloadOf(type, payload));
     const batch = decodeBatch(payload);
     return batch === undefined ? faultOf('malformed') : { ok: true, frame: batch };
   }
 
-  #encode(frame: Frame): Uint8Array {
+  protected write(frame: Frame): Uint8Array {
     const p = frame.type === 'puts' ? encodeBatch(frame) : encodeCbor(cborFields(payloadFields(frame)));
-    const signature = this.#signer.sign(p);
+    const signature = this.signer.sign(p);
     return encodeCbor({
       t: frame.type,
       p,
@@ -228,9 +195,9 @@ export class CborCodec implements FrameCodec {
   }
 
   #isSigned(payload: Uint8Array, signature: unknown): boolean {
-    if (signature === undefined) return this.#signer.verify(payload, undefined) === 'ok';
+    if (signature === undefined) return this.signer.verify(payload, undefined) === 'ok';
     if (!(signature instanceof Uint8Array) || signature.byteLength !== SIGNATURE_BYTES) return false;
-    return this.#signer.verify(payload, Buffer.from(signature).toString('hex')) === 'ok';
+    return this.signer.verify(payload, Buffer.from(signature).toString('hex')) === 'ok';
   }
 }
 

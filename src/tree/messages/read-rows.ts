@@ -1,14 +1,15 @@
 import {
   MAX_EXPIRY_MS,
-  MAX_ID_BYTES,
   MAX_KEY_BYTES,
   MAX_TIMESTAMP_MS,
   MAX_VALUE_BYTES,
   MAX_WIRE_TTL_S,
 } from '../../basics/limits.js';
-import { MAX_LOGICAL, type Version } from '../../basics/version.js';
-import { CborInput, CborOutput, HEAD_BYTES, MAX_UNIT_BYTES } from '../../wire/cbor-stream.js';
+import { isName } from '../../basics/text.js';
+import type { Version } from '../../basics/version.js';
+import { type CborInput, CborOutput, HEAD_BYTES, MAX_UNIT_BYTES } from '../../wire/cbor-stream.js';
 import { isCount } from '../../wire/fields.js';
+import { readVersion, rowsIn, writeVersion } from '../../wire/vote-rows.js';
 import { ANSWER_STATUSES, type KeyRead, MAX_QUESTIONS, type ReadResult } from '../frame.js';
 
 // The bodies of `reads` and `results` frames are lists of these rows:
@@ -32,20 +33,22 @@ export function encodeReads(reads: readonly KeyRead[]): Uint8Array {
     out.list(FIELDS.read);
     out.count(id);
     out.text(key);
-    writeVersion(out, held);
+    writeOptionalVersion(out, held);
   }
   return out.take();
 }
 
 /** Returns `undefined` if the rows are malformed. */
 export function decodeReads(body: Uint8Array): readonly KeyRead[] | undefined {
-  return decodeRows(body, (input) => {
-    input.row(FIELDS.read);
-    const id = input.count(Number.MAX_SAFE_INTEGER);
-    const key = input.text(MAX_KEY_BYTES);
-    if (key === '') input.fault();
-    return { id, key, held: readVersion(input) };
-  });
+  return rowsIn(body, readRead, MAX_QUESTIONS);
+}
+
+function readRead(input: CborInput): KeyRead {
+  input.row(FIELDS.read);
+  const id = input.count(Number.MAX_SAFE_INTEGER);
+  const key = input.text(MAX_KEY_BYTES);
+  if (key === '') input.fault();
+  return { id, key, held: readOptionalVersion(input) };
 }
 
 export function encodeResults(results: readonly ReadResult[]): Uint8Array {
@@ -58,7 +61,7 @@ export function encodeResults(results: readonly ReadResult[]): Uint8Array {
     out.list(FIELDS.result);
     out.count(id);
     out.count(ANSWER_STATUSES.indexOf(status));
-    writeVersion(out, version);
+    writeOptionalVersion(out, version);
     writeValue(out, value);
   }
   return out.take();
@@ -66,35 +69,28 @@ export function encodeResults(results: readonly ReadResult[]): Uint8Array {
 
 /** Returns `undefined` if the rows are malformed. The values share memory with `body`. */
 export function decodeResults(body: Uint8Array): readonly ReadResult[] | undefined {
-  return decodeRows(body, (input) => {
-    input.row(FIELDS.result);
-    const id = input.count(Number.MAX_SAFE_INTEGER);
-    const status = ANSWER_STATUSES[input.count(ANSWER_STATUSES.length - 1)] ?? 'refused';
-    const [version, value] = [readVersion(input), readValue(input)];
-    if (value !== undefined && version === undefined) input.fault();
-    return { id, status, version, value };
-  });
+  return rowsIn(body, readResult, MAX_QUESTIONS);
 }
 
-function decodeRows<Row>(body: Uint8Array, read: (input: CborInput) => Row): readonly Row[] | undefined {
-  const input = new CborInput(body);
-  const rows = input.items(MAX_QUESTIONS, read);
-  return input.isWhole ? rows : undefined;
+function readResult(input: CborInput): ReadResult {
+  input.row(FIELDS.result);
+  const id = input.count(Number.MAX_SAFE_INTEGER);
+  const status = ANSWER_STATUSES[input.count(ANSWER_STATUSES.length - 1)] ?? 'refused';
+  const [version, value] = [readOptionalVersion(input), readValue(input)];
+  if (value !== undefined && version === undefined) input.fault();
+  return { id, status, version, value };
 }
 
-function writeVersion(out: CborOutput, version: Version | undefined): void {
-  if (version === undefined) return out.list(0);
-  out.list(FIELDS.version);
-  out.count(version.ms);
-  out.count(version.logical);
-  out.text(version.origin);
+function writeOptionalVersion(out: CborOutput, version: Version | undefined): void {
+  out.list(version ? FIELDS.version : 0);
+  if (version) writeVersion(out, version);
 }
 
-function readVersion(input: CborInput): Version | undefined {
+function readOptionalVersion(input: CborInput): Version | undefined {
   const fields = input.list(FIELDS.version);
-  if (fields === 0) return undefined;
-  if (fields !== FIELDS.version) input.fault();
-  return { ms: input.count(MAX_TIMESTAMP_MS), logical: input.count(MAX_LOGICAL), origin: input.name(MAX_ID_BYTES) };
+  const version = fields === 0 ? undefined : readVersion(input);
+  if (version && (fields !== FIELDS.version || !isName(version.origin))) input.fault();
+  return version;
 }
 
 function writeValue(out: CborOutput, value: ReadResult['value']): void {
