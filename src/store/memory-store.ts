@@ -35,41 +35,6 @@ const PERIOD_MS = 1000;
 /** Entries removed before yielding to the event loop. About a millisecond of work. */
 const SWEEP_SLICE = 500;
 
-/**
- * Frees expired entries once a second. It works in small batches and yields to the event loop between them, so even a
- * million expiries in one second don't delay requests. Sweeping only reclaims memory, since reads already skip expired
- * entries.
- */
-class Sweeper {
-  readonly #clock: Clock;
-  readonly #sweep: (limit: number) => number;
-  readonly #ticker: Ticker;
-  #next: Timer | undefined;
-
-  /** @param sweep removes at most `limit` expired entries and returns how many it removed */
-  constructor(ports: Pick<Ports, 'clock'>, sweep: (limit: number) => number) {
-    this.#clock = ports.clock;
-    this.#sweep = sweep;
-    this.#ticker = new Ticker(ports.clock, PERIOD_MS, () => this.#work());
-  }
-
-  /** Does nothing if the sweeper is running. */
-  start(): void {
-    this.#ticker.start();
-  }
-
-  stop(): void {
-    this.#ticker.stop();
-    this.#next?.cancel();
-  }
-
-  #work(): void {
-    this.#next?.cancel();
-    const isMore = this.#sweep(SWEEP_SLICE) === SWEEP_SLICE;
-    this.#next = isMore ? this.#clock.setTimer(0, () => this.#work()) : undefined;
-  }
-}
-
 /** Maximum number of expired entries freed before digests are read. About ten milliseconds of work. */
 const FREED_FOR_DIGESTS = 5000;
 
@@ -91,7 +56,8 @@ export class MemoryStore implements Store {
   readonly #evictionOrder = new EvictionOrder(this.#slots);
   readonly #ranges: RangeIndex;
   readonly #expiredVersions: ExpiredVersions;
-  readonly #sweeper: Sweeper;
+  readonly #sweeper: Ticker;
+  #nextSlice: Timer | undefined;
   readonly #shares: FairShare;
   readonly #hasFairShare: StorageCaps['hasFairShare'];
   readonly #counters;
@@ -116,7 +82,7 @@ export class MemoryStore implements Store {
     this.#hasFairShare = caps.hasFairShare;
     this.#expiredVersions = new ExpiredVersions(ports, maxTtlSeconds);
     this.#ranges = new RangeIndex(ports, this.#slots, () => this.#sweep(FREED_FOR_DIGESTS));
-    this.#sweeper = new Sweeper({ clock }, (limit) => this.#sweep(limit));
+    this.#sweeper = new Ticker(clock, PERIOD_MS, () => this.#sweepInSlices());
     metrics.gauge(
       'repram_store_entries',
       'Stored entries, including deletions, markers and expired entries not yet swept.',
@@ -160,6 +126,7 @@ export class MemoryStore implements Store {
 
   stop(): void {
     this.#sweeper.stop();
+    this.#nextSlice?.cancel();
   }
 
   /**
@@ -589,6 +556,16 @@ export class MemoryStore implements Store {
     const owner = this.#shares.ownerOf(slot);
     this.#remove(slot);
     this.#remember(entry.key, entry, endOf(entry), owner);
+  }
+
+  /**
+   * Yields to the event loop between slices, so even a million expiries in one second don't delay requests. Sweeping only
+   * reclaims memory, since reads already skip expired entries.
+   */
+  #sweepInSlices(): void {
+    this.#nextSlice?.cancel();
+    const isMore = this.#sweep(SWEEP_SLICE) === SWEEP_SLICE;
+    this.#nextSlice = isMore ? this.#clock.setTimer(0, () => this.#sweepInSlices()) : undefined;
   }
 
   #sweep(limit: number): number {

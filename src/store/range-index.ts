@@ -162,9 +162,7 @@ export class RangeIndex implements Inventory {
   }
 
   #sorted(leaf: number): readonly KeyedSlot[] {
-    const slots: KeyedSlot[] = [];
-    for (let slot = this.#heads[leaf] ?? NONE; slot !== NONE; slot = this.#lists.after(slot))
-      slots.push([this.#slots.keyOf(slot), slot]);
+    const slots = Array.from(this.#list(leaf), (slot): KeyedSlot => [this.#slots.keyOf(slot), slot]);
     return slots.sort((a, b) => compareUnits(a[0], b[0]));
   }
 
