@@ -2,7 +2,7 @@ import type { Self } from '../gossip/peers/self.js';
 import { SEND_TIMEOUT_MS } from '../gossip/peers/sender.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { Ports } from '../ports/ports.js';
-import type { StoreObserver } from '../ports/store.js';
+import type { Store, StoreObserver } from '../ports/store.js';
 import { within } from '../ports/timers.js';
 import { PendingValues } from '../replication/writes/pending-values.js';
 import type { JsonObject } from '../wire/fields.js';
@@ -36,7 +36,7 @@ import { Queues } from './queues/queues.js';
 import { QueueRoom } from './queues/room.js';
 import { type IndexedStore, TaskIndex } from './queues/task-index.js';
 import { TaskKeys } from './queues/task-keys.js';
-import { ClaimTurns, type TurnPorts } from './waiting/claim-turns.js';
+import { ClaimTurns } from './waiting/claim-turns.js';
 import { Lines } from './waiting/lines.js';
 import { Outcomes } from './waiting/outcomes.js';
 import { Places } from './waiting/places.js';
@@ -60,9 +60,7 @@ interface JobsOptions {
 
 export interface JobsPorts extends Ports {
   readonly clock: ClusterClock;
-  readonly store: TurnPorts['store'] &
-    IndexedStore &
-    AdmittingStore & { observeReserved(observer: StoreObserver): void };
+  readonly store: Store & IndexedStore & AdmittingStore & { observeReserved(observer: StoreObserver): void };
   readonly thaw?: { readonly isActive: boolean };
 }
 
@@ -97,13 +95,14 @@ export class Jobs {
   constructor(ports: JobsPorts, self: Self, cluster: ClusterForJobs, options: JobsOptions) {
     const { writeTimeoutMs, pingTimeoutMs, hasChildren } = options;
     const timeoutMs = writeTimeoutMs || SEND_TIMEOUT_MS;
+    const parts = { ...ports, self, cluster };
     this.#clock = ports.clock;
     this.#store = ports.store;
     this.#thaw = ports.thaw;
     this.#state = cluster.state;
     this.index = new TaskIndex(ports, () => cluster.state.now.isCache);
     const keys = new TaskKeys(ports, cluster.conditional, cluster.ttl);
-    this.#drafts = new Drafts(ports, self, cluster);
+    this.#drafts = new Drafts(parts);
     this.expired = new ExpiredTasks(ports, {
       writer: cluster.conditional,
       ttl: cluster.ttl,
@@ -113,15 +112,15 @@ export class Jobs {
     this.index.onExpiry = (queue, endMs) => this.expired.add(queue, endMs);
     const queues = new Queues(ports.clock, keys, this.index, new QueueRoom(ports.store), this.#drafts, this.expired);
     this.queues = queues;
-    this.#coordinator = new Coordinator(ports, self, cluster, this.index, queues);
-    this.#forwarding = new Forwarding(ports, self, cluster, this.#coordinator, timeoutMs);
+    this.#coordinator = new Coordinator(parts, this.index, queues);
+    this.#forwarding = new Forwarding(parts, this.#coordinator, timeoutMs);
     this.#increments = new Batches(ports.clock, (call) => this.#send(call));
     this.#tickets = new Tickets(ports, self.instance);
     this.#values = new PendingValues(ports);
     this.#gates = Object.fromEntries(
       Object.entries(GATED).map(([kind, most]) => [kind, new Gate(ports.clock, timeoutMs, most)]),
     );
-    this.#places = new Places(ports, self, cluster, hasChildren);
+    this.#places = new Places(parts, hasChildren);
     this.#lines = new Lines({
       clock: ports.clock,
       places: this.#places,
@@ -129,7 +128,7 @@ export class Jobs {
       leastPatienceMs: pingTimeoutMs / 10,
       patienceMs: (id) => cluster.latency.patienceMs(cluster.members.get(id), 2),
     });
-    this.turns = new ClaimTurns(ports, this.#places, this.#lines, cluster.latency, cluster.calls.lookups);
+    this.turns = new ClaimTurns(parts, this.#places, this.#lines);
     this.takes = new Takes(ports.clock, this.index, this.#lines, (call) => this.run(call));
     this.outcomes = new Outcomes(ports.clock, this.index, (call) => this.run(call));
     for (const observer of [this.index, this.outcomes, this.#places, this.expired])

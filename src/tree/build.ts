@@ -13,7 +13,7 @@ export function buildTree(
 ): TreeManager {
   const codecs = { json: createFrameCodec('json', ports.signer), cbor: createFrameCodec('cbor', ports.signer) };
   const tree = new TreeManager({ ...ports, codecs }, self, options, cluster, seeds);
-  seeds.subscribe(() => tree.seedsChanged());
+  seeds.subscribe(() => tree.transient.seedsChanged());
   cluster.formation.actions.subscribe((action) => {
     if (action === 'attach') tree.becomeTransient();
     if (action === 'rejoin') tree.becomeSubstrate();

@@ -1,5 +1,7 @@
 import type { Entry } from '../basics/entry.js';
 import type { Version } from '../basics/version.js';
+import type { Self } from '../gossip/peers/self.js';
+import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { Weakness, WriteEnd } from '../ports/uplink.js';
 import type { LossWarning } from '../wire/loss-warnings.js';
 import type {
@@ -95,6 +97,11 @@ export interface FrameExtension extends ParentTerms {
   readonly room?: number;
 }
 
+/** Returns the fields that every hello and welcome has. */
+export function extensionOf({ incarnation, instance, protocol }: Self, clock: ClusterClock): FrameExtension {
+  return { incarnation, instance, protocol, sentMs: clock.clusterMs(), clockMs: clock.wallMs() };
+}
+
 /** A potential parent. */
 export interface Candidate {
   readonly id: string;
@@ -149,10 +156,13 @@ export interface GoodbyeFrame {
   readonly alternatives: readonly Candidate[];
 }
 
-export interface PutFrame {
-  readonly type: 'put';
-  readonly message: PutMessage;
+/** A frame that carries one gossip message. */
+interface MessageFrame<Type, Message> {
+  readonly type: Type;
+  readonly message: Message;
 }
+
+export type PutFrame = MessageFrame<'put', PutMessage>;
 
 /** The memory overhead of a write on top of its key, id and value, in bytes. */
 const WRITE_OVERHEAD_BYTES = 512;
@@ -167,16 +177,8 @@ export function costOfAll(puts: readonly PutMessage[]): number {
   return puts.reduce((sum, put) => sum + costOf(put), 0);
 }
 
-export interface AckFrame {
-  readonly type: 'ack';
-  readonly message: AckMessage;
-}
-
 /** Many writes, in the format that members use among themselves. It needs a CBOR link. */
-export interface PutsFrame {
-  readonly type: 'puts';
-  readonly message: PutsMessage;
-}
+export type PutsFrame = MessageFrame<'puts', PutsMessage>;
 
 /** Maximum number of writes in a batch or its answer. Each counts as over 320 bytes towards `MAX_BATCH_BYTES`. */
 export const MAX_BATCH_WRITES = 256;
@@ -192,20 +194,7 @@ export interface OutcomeFrame {
   readonly lossWarning?: LossWarning | undefined;
 }
 
-export interface PingFrame {
-  readonly type: 'ping';
-  readonly message: PingMessage;
-}
-
-export interface PongFrame {
-  readonly type: 'pong';
-  readonly message: PongMessage;
-}
-
-export interface TopologySyncFrame {
-  readonly type: 'topology_sync';
-  readonly message: SyncMessage;
-}
+export type TopologySyncFrame = MessageFrame<'topology_sync', SyncMessage>;
 
 /** The parent's view of the cluster. */
 export interface ViewFrame extends ParentTerms {
@@ -277,21 +266,16 @@ export interface ResultsFrame extends Sent {
   readonly results: readonly ReadResult[];
 }
 
-/** Frames of unknown types are ignored. */
-export interface UnknownFrame {
-  readonly type: 'unknown';
-}
-
 export type Frame =
   | HelloFrame
   | WelcomeFrame
   | GoodbyeFrame
   | PutFrame
   | OutcomeFrame
-  | AckFrame
+  | MessageFrame<'ack', AckMessage>
   | PutsFrame
-  | PingFrame
-  | PongFrame
+  | MessageFrame<'ping', PingMessage>
+  | MessageFrame<'pong', PongMessage>
   | TopologySyncFrame
   | ViewFrame
   | AskFrame
@@ -301,4 +285,5 @@ export type Frame =
 
 export type FrameType = Frame['type'];
 
-export type DecodedFrame = Frame | UnknownFrame;
+/** Frames of unknown types are ignored. */
+export type DecodedFrame = Frame | { readonly type: 'unknown' };

@@ -91,10 +91,6 @@ export class TreeManager {
     void this.#releaseChildren(MOVE_MS);
   }
 
-  seedsChanged(): void {
-    this.transient.seedsChanged();
-  }
-
   /** Resolves when this node first attaches to a parent. */
   get attached(): Promise<void> {
     return new Promise((resolve) => this.transient.subscribe(({ kind }) => kind === 'attached' && resolve()));
@@ -106,7 +102,8 @@ export class TreeManager {
    */
   get mayAccept(): boolean {
     const { formation, volunteers } = this.#cluster;
-    return this.role === 'substrate' && !formation.isHolding && !volunteers.isCatchingUp && this.substrate.mayAccept;
+    const isSettled = !formation.isHolding && !volunteers.isCatchingUp;
+    return this.role === 'substrate' && isSettled && this.substrate.mayAccept;
   }
 
   /** Takes ownership of an inbound link. */

@@ -3,14 +3,12 @@ import { isLock, type Version } from '../../basics/version.js';
 import type { Update } from '../../consensus/conditional-writer.js';
 import type { Receipts } from '../../consensus/deciding/receipts.js';
 import { isAvailable } from '../../gossip/peers/member.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
-import type { Store } from '../../ports/store.js';
 import { KEEP_TTL, type NewValue } from '../../wire/conditional-change.js';
 import { textOf } from '../../wire/fields.js';
 import { isRepeat, type RequestId, readRequestId } from '../../wire/request-id.js';
 import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import { type CallOf, type Count, type Increment, type JobOutcome, REFUSALS, SHARED_COUNTER } from '../calls.js';
-import type { ClusterForJobs } from '../cluster-for-jobs.js';
+import type { JobParts } from '../cluster-for-jobs.js';
 
 /** A longer value is no number, so it isn't decoded. */
 const MAX_NUMBER_BYTES = 32;
@@ -77,31 +75,22 @@ function tallyOf(
 
 /** Decides a batch of increments with one conditional write. */
 export class Counters {
-  readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
-  readonly #cluster: ClusterForJobs;
-  readonly #id: string;
+  readonly #parts: JobParts;
   readonly #isCoordinator: () => boolean;
   /** The counters for which this node has just raced with another. Bounded by `MAX_RACED`. */
   readonly #raced = new Set<string>();
 
-  constructor(
-    ports: { readonly clock: ClusterClock; readonly store: Store },
-    cluster: ClusterForJobs,
-    id: string,
-    isCoordinator: () => boolean,
-  ) {
+  constructor(parts: JobParts, isCoordinator: () => boolean) {
+    this.#parts = parts;
     this.#isCoordinator = isCoordinator;
-    this.#ports = ports;
-    this.#cluster = cluster;
-    this.#id = id;
   }
 
   /** A voter needs no coordinator for a counter that nobody else is using. */
   isShared({ key, steps }: CallOf<'increment'>, voters: number): boolean {
-    const version = this.#ports.store.lastVersion(key);
+    const version = this.#parts.store.lastVersion(key);
     // If each winner of a race went on alone, the race would never end.
     if (this.#raced.delete(key)) return true;
-    if (version?.origin === this.#id) return false;
+    if (version?.origin === this.#parts.self.id) return false;
     // A burst often reaches all nodes at once, and a race among many voters costs more than the hop.
     return this.#isOthers(version) || (steps.length > 1 && voters > 3);
   }
@@ -113,16 +102,16 @@ export class Counters {
   }
 
   #isOthers(version: Version | undefined): version is Version {
-    if (version === undefined || version.origin === this.#id) return false;
-    const { latency, members } = this.#cluster;
-    return this.#ports.clock.sinceMs(version.ms) < SHARED_MS + latency.patienceMs(members.get(version.origin), 2);
+    if (version === undefined || version.origin === this.#parts.self.id) return false;
+    const { latency, members } = this.#parts.cluster;
+    return this.#parts.clock.sinceMs(version.ms) < SHARED_MS + latency.patienceMs(members.get(version.origin), 2);
   }
 
   /** A distant node may never win a race, so it hands its increments back to be sent to the coordinator. */
   #lost(key: string, untilMs: number | undefined, isOpen: boolean, haveIds: boolean): 'give-up' | 'retry' {
     this.markShared(key);
     this.#tellWinner(key);
-    const isPast = this.#ports.clock.isPast(untilMs);
+    const isPast = this.#parts.clock.isPast(untilMs);
     // Only a repeat can settle an open attempt elsewhere, and a repeat needs ids and time.
     const givesUp = isOpen ? !this.#isCoordinator() && haveIds && !isPast : !this.#isCoordinator() || isPast;
     return givesUp ? 'give-up' : 'retry';
@@ -130,7 +119,7 @@ export class Counters {
 
   /** A node that wins every race sees only its own writes, so the loser must tell it that the counter is shared. */
   #tellWinner(key: string): void {
-    const [{ members, replicaClient }, version] = [this.#cluster, this.#ports.store.lastVersion(key)];
+    const [{ members, replicaClient }, version] = [this.#parts.cluster, this.#parts.store.lastVersion(key)];
     const winner = this.#isOthers(version) ? members.get(version.origin) : undefined;
     if (winner && isAvailable(winner))
       void replicaClient.ask(winner, { op: 'job', call: { kind: SHARED_COUNTER, key } }, VOTE_TIMEOUT_MS);
@@ -145,7 +134,7 @@ export class Counters {
       attempts.set(receipts, tally.counts);
       return tally.plan;
     };
-    const likely = tallyOf(this.#ports.store.get(key), steps).plan;
+    const likely = tallyOf(this.#parts.store.get(key), steps).plan;
     const ttlSeconds = likely === 'keep' || likely.ttlSeconds === KEEP_TTL ? undefined : likely.ttlSeconds;
     const update = {
       plan,
@@ -157,14 +146,14 @@ export class Counters {
       onRefused: (isOpen: boolean) => this.#lost(key, untilMs, isOpen, ids.every(Boolean)),
       untilMs,
     };
-    const outcome = await this.#cluster.conditional.update(key, update);
+    const outcome = await this.#parts.cluster.conditional.update(key, update);
     if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return outcome;
 
     const [former, entry] = outcome.kind === 'changed' ? [outcome.former, outcome.entry] : [outcome.present];
     if (this.#isOthers(former?.version)) this.markShared(key);
     const counts = attempts.get(outcome.receipts) ?? [];
     const { expiresAtMs = 0, ttlSeconds: mostSeconds = 0 } = entry ?? former ?? {};
-    const leftMs = Math.max(0, Math.min(expiresAtMs - this.#ports.clock.nowMs(), mostSeconds * 1000));
+    const leftMs = Math.max(0, Math.min(expiresAtMs - this.#parts.clock.nowMs(), mostSeconds * 1000));
     return { kind: 'counted', counts, leftMs, entry };
   }
 }

@@ -1,15 +1,12 @@
 import { majorityOf } from '../../basics/majority.js';
 import { isReservedKey } from '../../basics/reserved-keys.js';
 import type { RunningVoter } from '../../gossip/peers/latency.js';
-import type { Self } from '../../gossip/peers/self.js';
 import { FOUNDING_ADVICE } from '../../gossip/peers/voter-table.js';
 import { whyBehind, whyNotServing } from '../../gossip/state/node-state.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
-import type { Store } from '../../ports/store.js';
 import { within } from '../../ports/timers.js';
 import type { HeldKey } from '../../wire/requests.js';
 import { type CallOf, FINISH_VOTES, type JobCall, type JobOutcome, type QueueCall } from '../calls.js';
-import type { ClusterForJobs } from '../cluster-for-jobs.js';
+import type { JobParts } from '../cluster-for-jobs.js';
 import { Batches } from '../counters/batches.js';
 import { Counters } from '../counters/counters.js';
 import type { Queues } from '../queues/queues.js';
@@ -41,9 +38,7 @@ const UNSURVEYED: JobOutcome = { kind: 'unsure', why: 'too few voters have repor
  */
 export class Coordinator {
   readonly counters: Pick<Counters, 'isShared' | 'markShared'>;
-  readonly #clock: ClusterClock;
-  readonly #self: Self;
-  readonly #cluster: ClusterForJobs;
+  readonly #parts: JobParts;
   readonly #increments: Batches;
   readonly #index: TaskIndex;
   readonly #queues: Queues;
@@ -57,26 +52,18 @@ export class Coordinator {
   /** The monotonic time of the last call that read the index. */
   #readMs = 0;
 
-  constructor(
-    ports: { readonly clock: ClusterClock; readonly store: Store },
-    self: Self,
-    cluster: ClusterForJobs,
-    index: TaskIndex,
-    queues: Queues,
-  ) {
-    this.#clock = ports.clock;
-    this.#self = self;
-    this.#cluster = cluster;
+  constructor(parts: JobParts, index: TaskIndex, queues: Queues) {
+    this.#parts = parts;
     this.#index = index;
-    const counters = new Counters(ports, cluster, self.id, () => this.isSelf);
+    const counters = new Counters(parts, () => this.isSelf);
     this.counters = counters;
-    this.#increments = new Batches(ports.clock, (call) => counters.increment(call));
+    this.#increments = new Batches(parts.clock, (call) => counters.increment(call));
     this.#queues = queues;
   }
 
   /** Whether this node is the first that its own calls go to. */
   get isSelf(): boolean {
-    return this.#cluster.latency.votersInOrder[0]?.member === undefined;
+    return this.#parts.cluster.latency.votersInOrder[0]?.member === undefined;
   }
 
   /** Never rejects. */
@@ -103,13 +90,13 @@ export class Coordinator {
   }
 
   finishVotes(): Promise<void> {
-    return this.#cluster.conditional.finishVotes(isReservedKey);
+    return this.#parts.cluster.conditional.finishVotes(isReservedKey);
   }
 
   #objectionTo({ kind }: JobCall): string | undefined {
-    const state = this.#cluster.state.now;
+    const state = this.#parts.cluster.state.now;
     if (whyNotServing(state) !== undefined) return 'the node is leaving the cluster';
-    const { whyUnfounded } = this.#cluster.voterTable;
+    const { whyUnfounded } = this.#parts.cluster.voterTable;
     if (whyUnfounded !== undefined) return `${whyUnfounded}; ${FOUNDING_ADVICE}`;
     const why = whyBehind(state);
     if (why === 'no-majority') return 'no majority of the voters is answering';
@@ -121,11 +108,11 @@ export class Coordinator {
    * or it has been suspected. A task that it has missed would otherwise be overtaken by later ones.
    */
   #takeOver(): Promise<void> {
-    const place = this.#cluster.latency.votersInOrder.findIndex(({ member }) => member === undefined);
-    const situation = `${this.#cluster.voterTable.list?.number} ${place} ${this.#self.incarnation}`;
+    const place = this.#parts.cluster.latency.votersInOrder.findIndex(({ member }) => member === undefined);
+    const situation = `${this.#parts.cluster.voterTable.list?.number} ${place} ${this.#parts.self.incarnation}`;
     // Calls reach a later voter only while their node avoids the first.
-    const isReturning = place !== 0 && this.#clock.monotonicMs() - this.#readMs > RECHECK_MS;
-    this.#readMs = this.#clock.monotonicMs();
+    const isReturning = place !== 0 && this.#parts.clock.monotonicMs() - this.#readMs > RECHECK_MS;
+    this.#readMs = this.#parts.clock.monotonicMs();
     if (isReturning || this.#takeover?.situation !== situation)
       this.#takeover = { situation, finished: this.#catchUp() };
     return this.#takeover.finished;
@@ -135,7 +122,7 @@ export class Coordinator {
   async #catchUp(): Promise<void> {
     const votes = this.finishVotes();
     const copied = this.#untilMajority((onCopied) => this.#compare('copy-all', onCopied));
-    await within(this.#clock, Promise.all([votes, copied]), TAKEOVER_MS);
+    await within(this.#parts.clock, Promise.all([votes, copied]), TAKEOVER_MS);
   }
 
   /**
@@ -143,7 +130,7 @@ export class Coordinator {
    * can't tell that others have avoided it, and a voter may have a task only as a vote.
    */
   async #survey({ cursor }: CallOf<'clear'>): Promise<boolean> {
-    const { replicaClient, repair } = this.#cluster;
+    const { replicaClient, repair } = this.#parts.cluster;
     if (cursor !== undefined && cursor === this.#surveyedCursor) return true;
     const stop = new AbortController();
     const copy = async ({ member, instance }: RunningVoter): Promise<boolean> => {
@@ -152,23 +139,23 @@ export class Coordinator {
       return kind === 'ok' && (await repair.takeFrom(member, instance, stop.signal)) !== 'failed';
     };
     const copied = this.#untilMajority((onCopied) =>
-      Promise.all(this.#cluster.latency.votersInOrder.map(async (each) => (await copy(each)) && onCopied())),
+      Promise.all(this.#parts.cluster.latency.votersInOrder.map(async (each) => (await copy(each)) && onCopied())),
     );
-    const isComplete = await within(this.#clock, copied, SURVEY_MS);
+    const isComplete = await within(this.#parts.clock, copied, SURVEY_MS);
     stop.abort();
     return isComplete === true;
   }
 
   /** Resolves with true once a majority of the voters has been copied, or with false if `copyAll` ends before that. */
   #untilMajority(copyAll: (onCopied: () => void) => Promise<unknown>): Promise<boolean> {
-    let needed = majorityOf(this.#cluster.voterTable.list?.voters.length ?? 1);
+    let needed = majorityOf(this.#parts.cluster.voterTable.list?.voters.length ?? 1);
     return new Promise((resolve) => void copyAll(() => --needed === 0 && resolve(true)).then(() => resolve(false)));
   }
 
   /** Whether this node has every task. A full node often does: it may be alone, or the others may be just as full. */
   async #hasAllTasks(): Promise<boolean> {
     if (!this.#index.isPartial) return true;
-    if (this.#clock.monotonicMs() < this.#nextCheckMs) return false;
+    if (this.#parts.clock.monotonicMs() < this.#nextCheckMs) return false;
     this.#check ??= this.#compare('stop-if-lacking').finally(() => {
       this.#check = undefined;
     });
@@ -183,18 +170,18 @@ export class Coordinator {
       lacksTasks ||= isReservedKey(key) && bytes > HEAD_BYTES;
       if (lacksTasks && mode === 'stop-if-lacking') stop.abort();
     };
-    const copies = this.#cluster.latency.votersInOrder.map(async ({ member, instance }) => {
+    const copies = this.#parts.cluster.latency.votersInOrder.map(async ({ member, instance }) => {
       const isCopied =
-        !member || (await this.#cluster.repair.takeFrom(member, instance, stop.signal, onUnheld)) !== 'failed';
+        !member || (await this.#parts.cluster.repair.takeFrom(member, instance, stop.signal, onUnheld)) !== 'failed';
       this.#index.lacksTasks ||= lacksTasks;
       if (isCopied) onCopied?.();
       return isCopied;
     });
-    const isFinished = (await within(this.#clock, Promise.all(copies), TAKEOVER_MS))?.every(Boolean) ?? false;
+    const isFinished = (await within(this.#parts.clock, Promise.all(copies), TAKEOVER_MS))?.every(Boolean) ?? false;
     stop.abort();
     if (isFinished || lacksTasks) this.#index.lacksTasks = lacksTasks;
     const hasAll = isFinished && !lacksTasks;
-    this.#nextCheckMs = hasAll ? 0 : this.#clock.monotonicMs() + RECHECK_MS;
+    this.#nextCheckMs = hasAll ? 0 : this.#parts.clock.monotonicMs() + RECHECK_MS;
     return hasAll;
   }
 }

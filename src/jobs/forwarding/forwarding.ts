@@ -1,12 +1,9 @@
 import type { Member } from '../../gossip/peers/member.js';
-import type { Self } from '../../gossip/peers/self.js';
 import { backoffMs } from '../../ports/backoff.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
-import type { Ports } from '../../ports/ports.js';
 import { within } from '../../ports/timers.js';
 import type { Uplink } from '../../ports/uplink.js';
 import { type CallOf, isTimed, type JobCall, type JobOutcome, OVERLOADED, probeOf, UNKNOWN } from '../calls.js';
-import type { ClusterForJobs } from '../cluster-for-jobs.js';
+import type { JobParts } from '../cluster-for-jobs.js';
 import { nameOfTask } from '../queues/task.js';
 import { decodeOutcome } from './call-batch.js';
 import type { Coordinator } from './coordinator.js';
@@ -43,8 +40,6 @@ const WITHOUT_REPLY = {
   unknown: UNKNOWN,
 } as const;
 
-type ForwardingPorts = Pick<Ports, 'rng'> & { readonly clock: ClusterClock };
-
 /** One call on its way through the coordinators. */
 interface Journey {
   call: JobCall;
@@ -63,39 +58,24 @@ interface Journey {
  * before the call is repeated.
  */
 export class Forwarding {
-  readonly #ports: ForwardingPorts;
-  readonly #cluster: ClusterForJobs;
+  readonly #parts: JobParts;
   readonly #coordinator: Coordinator;
-  readonly #parts: LinkParts;
+  readonly #linkParts: LinkParts;
   readonly #ids: IncrementIds;
   readonly #links = new WeakMap<Member, CoordinatorLink>();
 
-  constructor(
-    ports: ForwardingPorts,
-    self: Self,
-    cluster: ClusterForJobs,
-    coordinator: Coordinator,
-    timeoutMs: number,
-  ) {
-    this.#ports = ports;
-    this.#cluster = cluster;
+  constructor(parts: JobParts, coordinator: Coordinator, timeoutMs: number) {
+    this.#parts = parts;
     this.#coordinator = coordinator;
+    const [{ clock, self }, { replicaClient: client, latency }] = [parts, parts.cluster];
     this.#ids = new IncrementIds(self.instance);
-    const probe = probeOf(self.instance);
-    this.#parts = {
-      clock: ports.clock,
-      client: cluster.replicaClient,
-      latency: cluster.latency,
-      timeoutMs,
-      probe,
-      serials: 0,
-    };
+    this.#linkParts = { clock, client, latency, timeoutMs, probe: probeOf(self.instance), serials: 0 };
   }
 
   /** Never rejects. */
   async send(call: JobCall): Promise<JobOutcome> {
-    const { clock, rng } = this.#ports;
-    const deadlineMs = clock.monotonicMs() + this.#parts.timeoutMs;
+    const { clock, rng } = this.#parts;
+    const deadlineMs = clock.monotonicMs() + this.#linkParts.timeoutMs;
     // `clear` compares the voters' data first.
     const windowMs = call.kind === 'clear' ? LONG_WINDOW_MS : 0;
     const journey: Journey = {
@@ -120,7 +100,7 @@ export class Forwarding {
   }
 
   #attempt(journey: Journey): Promise<JobOutcome> {
-    const { parent } = this.#cluster.calls.backend;
+    const { parent } = this.#parts.cluster.calls.backend;
     if (parent === undefined) return this.#askVoters(journey);
     return this.#withDeadline(journey, LONG_WINDOW_MS, (call) => this.#askParent(parent, call));
   }
@@ -137,7 +117,7 @@ export class Forwarding {
     windowMs: number,
     ask: (call: JobCall) => Promise<JobOutcome>,
   ): Promise<JobOutcome> {
-    const [{ call }, { clock }] = [journey, this.#ports];
+    const [{ call }, { clock }] = [journey, this.#parts];
     if (!isTimed(call)) return ask(call);
     const startMs = clock.monotonicMs();
     const ownMs = clock.clusterMs() + Math.ceil(Math.max(windowMs, journey.windowMs));
@@ -151,7 +131,7 @@ export class Forwarding {
 
   /** A coordinator that was only slow may have done what the next one found nothing to do for. */
   async #abandonedOutcome({ abandoned }: Journey): Promise<JobOutcome> {
-    const outcome = abandoned && (await within(this.#ports.clock, abandoned, REPLY_MS));
+    const outcome = abandoned && (await within(this.#parts.clock, abandoned, REPLY_MS));
     return outcome?.kind === 'ok' ? outcome : UNKNOWN;
   }
 
@@ -163,7 +143,7 @@ export class Forwarding {
   /** If no voter can coordinate, this node does. */
   async #askVoters(journey: Journey): Promise<JobOutcome> {
     const { call } = journey;
-    const candidates = this.#cluster.latency.votersInOrder;
+    const candidates = this.#parts.cluster.latency.votersInOrder;
     const own =
       call.kind === 'increment' &&
       !this.#coordinator.counters.isShared(call, candidates.length) &&
@@ -197,21 +177,22 @@ export class Forwarding {
   /** Returns a task that arrived too late for its take. The fence protects a lease that a repeated take has picked up. */
   #giveBack({ leaseId }: CallOf<'take'>, outcome: JobOutcome): void {
     const { entry } = outcome;
-    const name = outcome.kind === 'leased' && outcome.isNew && entry && nameOfTask(entry.key);
+    const hasStartedLease = outcome.kind === 'leased' && outcome.isNew;
+    const name = hasStartedLease && entry && nameOfTask(entry.key);
     if (name) void this.send({ kind: 'postpone', ...name, leaseId, delayMs: 0, fence: entry.version.ms });
   }
 
   #linkTo(member: Member, instance: string): CoordinatorLink {
     const known = this.#links.get(member);
     if (known?.instance === instance) return known;
-    const link = new CoordinatorLink(this.#parts, member, instance);
+    const link = new CoordinatorLink(this.#linkParts, member, instance);
     this.#links.set(member, link);
     return link;
   }
 
   /** Stores what the call wrote, so that the client's next read on this node sees it. */
   #kept(outcome: JobOutcome): JobOutcome {
-    if (outcome.entry !== undefined) this.#cluster.writer.keep(outcome.entry);
+    if (outcome.entry !== undefined) this.#parts.cluster.writer.keep(outcome.entry);
     return outcome;
   }
 }

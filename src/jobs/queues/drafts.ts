@@ -7,12 +7,9 @@
 // `test/model/drafts.pml` checks these steps in every order.
 
 import type { Entry } from '../../basics/entry.js';
-import type { Self } from '../../gossip/peers/self.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
-import type { Store } from '../../ports/store.js';
 import { readWitness, witnessRow } from '../../wire/voter-list-codec.js';
 import { type CallOf, type JobOutcome, type OutcomeOf, UNKNOWN } from '../calls.js';
-import type { ClusterForJobs } from '../cluster-for-jobs.js';
+import type { JobParts } from '../cluster-for-jobs.js';
 import { type EncodedTask, keyOfTask } from './task.js';
 
 /** A draft counts only for this long after its date. A purge assumes that no write is on its way for over 5 s. */
@@ -23,33 +20,27 @@ const VOTE_WITHIN_MS = 15_000;
 const ADDED: JobOutcome = { kind: 'added', isNew: true };
 
 export class Drafts {
-  readonly #clock: ClusterClock;
-  readonly #store: Pick<Store, 'lastVersion'>;
-  readonly #self: Self;
-  readonly #cluster: ClusterForJobs;
+  readonly #parts: JobParts;
 
-  constructor(ports: { readonly clock: ClusterClock; readonly store: Store }, self: Self, cluster: ClusterForJobs) {
-    this.#clock = ports.clock;
-    this.#store = ports.store;
-    this.#self = self;
-    this.#cluster = cluster;
+  constructor(parts: JobParts) {
+    this.#parts = parts;
   }
 
   /** Runs on the coordinator. Returns `undefined`, and stores nothing, if the task needs a vote. */
   write(call: CallOf<'add'>, encode: (nowMs: number) => EncodedTask): JobOutcome | undefined {
-    const [{ quorums, voterTable, writer }, { draftMs }] = [this.#cluster, call];
+    const [{ quorums, voterTable, writer }, { draftMs }] = [this.#parts.cluster, call];
     if (draftMs === undefined || call.id !== call.requestId || !this.#isFresh(draftMs)) return undefined;
     if (!quorums.readsAskVoters || !voterTable.hasVoters) return undefined;
-    const [key, nowMs] = [keyOfTask(call), this.#clock.nowMs()];
-    if (this.#store.lastVersion(key) !== undefined || this.#clock.isPast(call.untilMs)) return undefined;
+    const [key, nowMs] = [keyOfTask(call), this.#parts.clock.nowMs()];
+    if (this.#parts.store.lastVersion(key) !== undefined || this.#parts.clock.isPast(call.untilMs)) return undefined;
     const { bytes, ttlSeconds } = encode(nowMs);
     // Every copy of the call gets the same time, so a late one loses to any `take`. With 0, it could be shareable.
-    const version = { ms: draftMs, logical: 1, origin: this.#self.id };
+    const version = { ms: draftMs, logical: 1, origin: this.#parts.self.id };
     // The current millisecond may be almost over, and a delay must not end early.
     const createdMs = nowMs + 1;
     const entry: Entry = { key, bytes, ttlSeconds, createdMs, expiresAtMs: createdMs + 1000 * ttlSeconds, version };
     writer.keep(entry);
-    if (this.#store.lastVersion(key) === undefined) return undefined;
+    if (this.#parts.store.lastVersion(key) === undefined) return undefined;
     return { kind: 'drafted', witness: witnessRow(voterTable.witness), entry };
   }
 
@@ -59,7 +50,7 @@ export class Drafts {
     isCoordinator: boolean,
     send: (call: CallOf<'add'>) => Promise<JobOutcome>,
   ): Promise<JobOutcome> {
-    const { polls } = this.#cluster;
+    const { polls } = this.#parts.cluster;
     // Its draft would need a message of its own. An offer is as quick, and shares a message with the other votes.
     if (isCoordinator && polls.takesOffers && polls.list?.voters.length !== 1)
       return send({ ...call, draftMs: undefined });
@@ -74,7 +65,7 @@ export class Drafts {
 
   /** Resolves with true if a majority of the voters has the draft. */
   #confirm({ entry, witness: row }: OutcomeOf<'drafted'>): Promise<boolean> | false {
-    const { quorums, voterTable, members, writer } = this.#cluster;
+    const { quorums, voterTable, members, writer } = this.#parts.cluster;
     const witness = readWitness(row);
     if (entry === undefined || witness === undefined || !quorums.readsAskVoters) return false;
     const voter = voterTable.list?.voters.find(({ instance }) => instance === witness.instance);
@@ -83,7 +74,7 @@ export class Drafts {
   }
 
   #isFresh(draftMs: number): boolean {
-    const ageMs = this.#clock.clusterMs() - draftMs;
+    const ageMs = this.#parts.clock.clusterMs() - draftMs;
     return ageMs >= 0 && ageMs < FRESH_MS;
   }
 }

@@ -351,8 +351,8 @@ export class TaskIndex implements StoreObserver {
     }
     const { order, attempts, maxAttempts, addedMs, expiresAtMs, dueMs, leaseId, failure, resultSeconds } = task;
     const state = stateOf(task, this.#clock.nowMs());
-    if (former && former.state !== 'expired' && (isSuccessor || state === 'expired'))
-      this.#reportExpiry(name, isSuccessor ? former : task);
+    const isUnreported = former !== undefined && former.state !== 'expired';
+    if (isUnreported && (isSuccessor || state === 'expired')) this.#reportExpiry(name, isSuccessor ? former : task);
     queue.set({
       id,
       dataBytes: 'data' in task ? task.data.byteLength : task.dataBytes,

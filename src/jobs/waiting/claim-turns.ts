@@ -1,10 +1,8 @@
 import type { Entry } from '../../basics/entry.js';
-import type { Lookups } from '../../cluster/calls/lookups.js';
-import type { Latency } from '../../gossip/peers/latency.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Timer } from '../../ports/ports.js';
-import type { Store, StoreObserver } from '../../ports/store.js';
+import type { StoreObserver } from '../../ports/store.js';
 import type { ChangeOutcome } from '../../wire/conditional-change.js';
+import type { JobParts } from '../cluster-for-jobs.js';
 import type { Lines, Supply } from './lines.js';
 import type { Waiting } from './outcomes.js';
 import { CLAIM_LINE, type Places } from './places.js';
@@ -12,11 +10,6 @@ import { RemoteClaims } from './remote-claims.js';
 
 /** How long a client has to use its turn, besides the vote. That is all that a vanished waiter costs. */
 const TURN_MS = 500;
-
-export interface TurnPorts {
-  readonly clock: ClusterClock;
-  readonly store: Store;
-}
 
 interface Turn {
   readonly end: () => void;
@@ -27,10 +20,9 @@ interface Turn {
 
 /** Tells the clients that wait for a claim when to try, one at a time. It never writes a claim itself. */
 export class ClaimTurns implements StoreObserver {
-  readonly #ports: TurnPorts;
+  readonly #parts: JobParts;
   readonly #places: Places;
   readonly #lines: Lines;
-  readonly #latency: Latency;
   readonly #remote: RemoteClaims;
   /** What ends each wait, by request id and key. Bounded by the number of waits, which the callers limit. */
   readonly #waits = new Map<string, () => void>();
@@ -38,10 +30,11 @@ export class ClaimTurns implements StoreObserver {
   readonly #turns = new Map<string, Turn>();
   #stopObserving: (() => void) | undefined;
 
-  constructor(ports: TurnPorts, places: Places, lines: Lines, latency: Latency, lookups: Lookups) {
-    this.#remote = new RemoteClaims(ports.clock, lookups, (key) => lines.get(lineOf(key))?.changed());
-    this.#latency = latency;
-    this.#ports = ports;
+  constructor(parts: JobParts, places: Places, lines: Lines) {
+    this.#parts = parts;
+    this.#remote = new RemoteClaims(parts.clock, parts.cluster.calls.lookups, (key) =>
+      lines.get(lineOf(key))?.changed(),
+    );
     this.#places = places;
     this.#lines = lines;
   }
@@ -54,13 +47,13 @@ export class ClaimTurns implements StoreObserver {
   /** Whether a new claim must join the line. One that holds the key already has only been sent twice. */
   mustWait(key: string, claim: Uint8Array): boolean {
     if (!this.hasWaiters(key)) return false;
-    const held = this.#ports.store.get(key);
+    const held = this.#parts.store.get(key);
     return held === undefined || Buffer.compare(held.bytes, claim) !== 0;
   }
 
   /** The result is true if the caller has its turn. The wait replaces an earlier one with the same request id. */
   begin(key: string, requestId: string, waitedMs: number): Waiting<boolean> {
-    const [{ clock, store }, id] = [this.#ports, `${requestId} ${key}`];
+    const [{ clock, store }, id] = [this.#parts, `${requestId} ${key}`];
     this.leave(key, requestId);
     let [turn, resolve]: [Turn | undefined, (hasTurn: boolean) => void] = [undefined, () => undefined];
     const end = (): void => {
@@ -130,11 +123,11 @@ export class ClaimTurns implements StoreObserver {
   }
 
   #endLater(end: () => void): Timer {
-    return this.#ports.clock.setTimer(TURN_MS + this.#latency.patienceMs('self', 2), end);
+    return this.#parts.clock.setTimer(TURN_MS + this.#parts.cluster.latency.patienceMs('self', 2), end);
   }
 
   #supplyOf(key: string): Supply {
-    const claim = this.#ports.store.get(key);
+    const claim = this.#parts.store.get(key);
     return { count: claim === undefined ? 1 : 0, nextMs: claim?.expiresAtMs };
   }
 }

@@ -2,13 +2,11 @@ import type { Entry } from '../../basics/entry.js';
 import { PLACE_PREFIX } from '../../basics/reserved-keys.js';
 import { isShareable } from '../../basics/version.js';
 import { forwards } from '../../gossip/peers/quorum.js';
-import type { Self } from '../../gossip/peers/self.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
-import type { Store, StoreObserver } from '../../ports/store.js';
+import type { StoreObserver } from '../../ports/store.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import { textOf } from '../../wire/fields.js';
 import type { Place } from '../calls.js';
-import type { ClusterForJobs } from '../cluster-for-jobs.js';
+import type { JobParts } from '../cluster-for-jobs.js';
 import { markOf } from '../queues/receipts.js';
 
 /** As long as the longest wait. Only a dead node leaves its place behind. */
@@ -25,24 +23,15 @@ const VALUE = /^place1 (\d{1,16}) (.+)$/s;
 export class Places implements StoreObserver {
   /** Called during a write to the store. `origin` is the member that has published the place. */
   onPlace: ((place: Place, origin: string) => void) | undefined;
-  readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
-  readonly #self: Self;
-  readonly #cluster: ClusterForJobs;
+  readonly #parts: JobParts;
   readonly #hasChildren: () => boolean;
   /** The other nodes' places, by key. Bounded by the waits that each node allows. */
   readonly #known = new Map<string, Place & { readonly origin: string }>();
   /** How many of those places each member has published. */
   readonly #origins = new Map<string, number>();
 
-  constructor(
-    ports: { readonly clock: ClusterClock; readonly store: Store },
-    self: Self,
-    cluster: ClusterForJobs,
-    hasChildren: () => boolean,
-  ) {
-    this.#ports = ports;
-    this.#self = self;
-    this.#cluster = cluster;
+  constructor(parts: JobParts, hasChildren: () => boolean) {
+    this.#parts = parts;
     this.#hasChildren = hasChildren;
   }
 
@@ -52,19 +41,19 @@ export class Places implements StoreObserver {
    * @param source the attached node's address, if `Store.admitsFrom` applies to it
    */
   publish({ line, by, sinceMs }: Place, source?: string): void {
-    const { calls, members } = this.#cluster;
+    const { calls, members } = this.#parts.cluster;
     const { parent } = calls.backend;
     if (parent) return void parent.job({ op: 'job', call: { kind: 'place', line, by, sinceMs } });
     if (members.enclavePeers().length === 0 && !this.#hasChildren()) return;
-    const { clock, store } = this.#ports;
+    const { clock, store } = this.#parts;
     const key = `${PLACE_PREFIX}${by}/${markOf(line)}`;
     const [text, ttlSeconds] = sinceMs === undefined ? ['', 1] : [`place1 ${sinceMs} ${line}`, PLACE_TTL_S];
     if (source !== undefined && !store.admitsFrom(source, key, Buffer.byteLength(text))) return;
-    const [version, createdMs] = [clock.version(this.#self.id, store.lastVersion(key)), clock.nowMs()];
+    const [version, createdMs] = [clock.version(this.#parts.self.id, store.lastVersion(key)), clock.nowMs()];
     // A node must not learn that it is next before it learns that the claim is taken. So the claim takes the same routes.
     const claim = line.startsWith(CLAIM_LINE) ? store.get(line.slice(CLAIM_LINE.length)) : undefined;
     if (claim && !isShareable(claim.version) && claim.bytes.byteLength <= LARGE_VALUE_BYTES)
-      this.#cluster.writer.rush(claim, (id) => this.#origins.has(id), forwards(members.enclavePeers().length));
+      this.#parts.cluster.writer.rush(claim, (id) => this.#origins.has(id), forwards(members.enclavePeers().length));
     const entry = {
       key,
       bytes: Buffer.from(text),
@@ -73,17 +62,17 @@ export class Places implements StoreObserver {
       expiresAtMs: createdMs + ttlSeconds * 1000,
       version,
     };
-    this.#cluster.writer.rush(entry, (id) => this.#origins.has(id), true);
+    this.#parts.cluster.writer.rush(entry, (id) => this.#origins.has(id), true);
   }
 
   /** Sends the commit of the decision that is being stored, because another node has a waiter for it. */
   hurry(): void {
-    void Promise.resolve().then(() => this.#cluster.polls.hurryCommits());
+    void Promise.resolve().then(() => this.#parts.cluster.polls.hurryCommits());
   }
 
   /** Brings a claim's deletion at once to the members that have waiters. Voters get it with its commit. */
   rush(entry: Entry): void {
-    const { polls, writer, voterTable } = this.#cluster;
+    const { polls, writer, voterTable } = this.#parts.cluster;
     polls.hurryCommits();
     const isVoter = (id: string): boolean => voterTable.list?.voters.some((voter) => voter.id === id) ?? false;
     writer.rush(entry, (id) => this.#origins.has(id) && !isVoter(id), false);
@@ -96,7 +85,7 @@ export class Places implements StoreObserver {
       VALUE.exec(textOf(bytes) ?? '') ?? [],
     ];
     this.removed(key);
-    if (line === undefined || by === this.#self.instance) return;
+    if (line === undefined || by === this.#parts.self.instance) return;
     const place = { line, by, sinceMs: Number(since), origin };
     this.#origins.set(origin, (this.#origins.get(origin) ?? 0) + 1);
     this.#known.set(key, place);

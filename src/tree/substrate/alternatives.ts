@@ -23,9 +23,8 @@ export function chooseUnreached(
   { members, silent }: ClusterForParent,
   enclave: string,
 ): readonly Candidate[] {
-  const unreached = [...members.all()].filter(
-    (member) => member.enclave === enclave && member.verified && (member.state !== 'alive' || silent.has(member)),
-  );
+  const isUnreached = (member: Member): boolean => member.state !== 'alive' || silent.has(member);
+  const unreached = [...members.all()].filter((each) => each.enclave === enclave && each.verified && isUnreached(each));
   return sample(rng, unreached, MAX_ALTERNATIVES).map((member) => candidateOf(memberInfo(member)));
 }
 

@@ -1,14 +1,14 @@
 import { formatHostPort } from '../../basics/address.js';
-import { isForeign, type Self } from '../../gossip/peers/self.js';
-import type { Clock, Rng, Timer } from '../../ports/ports.js';
+import { isForeign } from '../../gossip/peers/self.js';
+import type { Clock, Timer } from '../../ports/ports.js';
 import { isTooOld } from '../../wire/protocol.js';
 import type { Candidate, HelloFrame } from '../frame.js';
-import type { FrameAge, TreePorts } from '../ports.js';
+import type { FrameAge } from '../ports.js';
 import { chooseAlternatives, chooseUnreached, LoadBalancer, majorityFor, memberCandidates } from './alternatives.js';
 import type { ChildSocket } from './child-socket.js';
 import type { AdmissionResult } from './child-state.js';
 import type { Children } from './children.js';
-import type { ClusterForParent } from './cluster-for-parent.js';
+import type { ClusterForParent, ParentParts } from './cluster-for-parent.js';
 
 /** How long a child's existing socket has to answer a ping when a new socket claims the same id, in milliseconds. */
 const CONTEST_MS = 2000;
@@ -103,28 +103,14 @@ export interface Decision {
 
 /** Decides which nodes may attach to this one. */
 export class ChildAdmission {
-  readonly #rng: Rng;
-  readonly #age: FrameAge;
-  readonly #self: Self;
-  readonly #cluster: ClusterForParent;
-  readonly #children: Children;
+  readonly #parts: ParentParts;
   readonly #contests: IdContests;
   readonly #balancer: LoadBalancer;
 
-  constructor(
-    { rng, age }: Pick<TreePorts, 'rng' | 'age'>,
-    self: Self,
-    cluster: ClusterForParent,
-    children: Children,
-    contests: IdContests,
-  ) {
-    this.#rng = rng;
-    this.#age = age;
-    this.#self = self;
-    this.#cluster = cluster;
-    this.#children = children;
+  constructor(parts: ParentParts, contests: IdContests) {
+    this.#parts = parts;
     this.#contests = contests;
-    this.#balancer = new LoadBalancer(cluster);
+    this.#balancer = new LoadBalancer(parts.cluster);
   }
 
   judge(hello: HelloFrame): Decision {
@@ -133,37 +119,37 @@ export class ChildAdmission {
     if (verdict === 'at-capacity' || verdict === 'draining') {
       return { verdict, alternatives: this.alternatives({ id, enclave }) };
     }
-    if (verdict === 'no-majority') return { verdict, alternatives: chooseUnreached(this.#rng, this.#cluster, enclave) };
+    if (verdict === 'no-majority')
+      return { verdict, alternatives: chooseUnreached(this.#parts.rng, this.#parts.cluster, enclave) };
     const chosen = verdict === 'elsewhere' ? this.#balancer.choose(enclave) : undefined;
     return { verdict, alternatives: chosen === undefined ? [] : [chosen] };
   }
 
   /** Returns other parents for a child to try when this node is full or draining. */
   alternatives(child: { readonly id: string; readonly enclave: string }): readonly Candidate[] {
-    return chooseAlternatives(this.#rng, memberCandidates(this.#cluster), child);
+    return chooseAlternatives(this.#parts.rng, memberCandidates(this.#parts.cluster), child);
   }
 
   #verdictOn({ nodeId: id, address, httpPort, enclave, extension }: HelloFrame): AdmissionResult {
-    if (isForeign(this.#self, extension)) {
-      this.#cluster.otherClusters.keptOut({ id, address, httpPort, ...(extension && { extension }) });
+    if (isForeign(this.#parts.self, extension)) {
+      this.#parts.cluster.otherClusters.keptOut({ id, address, httpPort, ...(extension && { extension }) });
       return 'foreign';
     }
-    const [{ tooOld }, where] = [this.#cluster.members, formatHostPort({ host: address, port: httpPort })];
+    const [{ tooOld }, where] = [this.#parts.cluster.members, formatHostPort({ host: address, port: httpPort })];
     if (extension !== undefined && isTooOld(extension.protocol)) {
       tooOld.note(id, where);
       return 'too-old';
     }
     tooOld.forget(id, where);
-    if (extension !== undefined && !childAge(this.#age, this.#cluster).admitsFrom(id, extension.sentMs))
-      return 'outdated';
-    this.#age.met(id, extension?.clockMs);
-    const isRoots = this.#cluster.members.rootAddressOf(id) !== undefined;
-    if (id === this.#self.id || isRoots) return 'id-taken';
-    if (isAliveMember(this.#cluster, id)) {
-      const instance = this.#cluster.members.get(id)?.extension?.instance;
+    if (extension !== undefined && !childAge(this.#parts).admitsFrom(id, extension.sentMs)) return 'outdated';
+    this.#parts.age.met(id, extension?.clockMs);
+    const isRoots = this.#parts.cluster.members.rootAddressOf(id) !== undefined;
+    if (id === this.#parts.self.id || isRoots) return 'id-taken';
+    if (isAliveMember(this.#parts.cluster, id)) {
+      const instance = this.#parts.cluster.members.get(id)?.extension?.instance;
       return instance !== undefined && instance === extension?.instance ? 'still-member' : 'id-taken';
     }
-    if (this.#children.isClosed) return 'draining';
+    if (this.#parts.children.isClosed) return 'draining';
     if (extension?.majority && !this.#provesMajority(enclave, extension.cutOffMs)) return 'no-majority';
     return this.#placeFor(id, enclave, extension);
   }
@@ -173,12 +159,12 @@ export class ChildAdmission {
    * another enclave, or children would move back and forth between this node and their own enclave.
    */
   isInMajority(enclave: string): boolean {
-    return enclave === this.#self.enclave && majorityFor(this.#cluster, enclave) === 'held';
+    return enclave === this.#parts.self.enclave && majorityFor(this.#parts.cluster, enclave) === 'held';
   }
 
   /** The partition that cut the child's parent off may have cut this node off too, so only later answers count. */
   #provesMajority(enclave: string, cutOffMs: number | undefined): boolean {
-    return this.isInMajority(enclave) && (cutOffMs === undefined || this.#cluster.silent.checkMajority(cutOffMs));
+    return this.isInMajority(enclave) && (cutOffMs === undefined || this.#parts.cluster.silent.checkMajority(cutOffMs));
   }
 
   /**
@@ -186,7 +172,7 @@ export class ChildAdmission {
    * balance load. Older nodes are never redirected, because they treat a goodbye as final.
    */
   #placeFor(id: string, enclave: string, extension: HelloFrame['extension']): AdmissionResult {
-    const children = this.#children;
+    const children = this.#parts.children;
     if (children.get(id) !== undefined) return this.#contests.isFree(id) ? 'contested' : 'id-taken';
     if (children.room === 0) return 'at-capacity';
     const mayBeRedirected = extension !== undefined && extension.isRedirected === undefined;
@@ -195,7 +181,7 @@ export class ChildAdmission {
 }
 
 /** Returns the age check for a child's frames. On an open network, a child can't move the cluster time. */
-export function childAge(age: FrameAge, { members }: ClusterForParent): FrameAge {
+export function childAge({ age, cluster: { members } }: ParentParts): FrameAge {
   return members.roots.isOpen ? age.ofVolunteers : age;
 }
 

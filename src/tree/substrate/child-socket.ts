@@ -29,6 +29,8 @@ export const FRAME_BURST: number = BURST_SECONDS * FRAMES_PER_SECOND;
 const FRAME_LIMIT = { perSecond: FRAMES_PER_SECOND, burst: FRAME_BURST } as const;
 const BATCH_LIMIT = { perSecond: BATCHED_BYTES_PER_SECOND, burst: BURST_SECONDS * BATCHED_BYTES_PER_SECOND } as const;
 
+const WORK: ReadonlySet<DecodedFrame['type']> = new Set(['put', 'puts', 'ask', 'reads']);
+
 /** How long a new socket has to send its hello, in milliseconds. */
 export const HELLO_TIMEOUT_MS = 5000;
 
@@ -238,35 +240,22 @@ export class ChildSocket {
   #receive(data: string | Uint8Array, arrivingMs: number): void {
     if (this.#state === 'closed') return;
     this.#arrivingMs = arrivingMs;
-    if (!takeToken(this.#frameBucket, FRAME_LIMIT, this.#clock.monotonicMs())) return this.feed('flooded');
+    const nowMs = this.#clock.monotonicMs();
+    if (!takeToken(this.#frameBucket, FRAME_LIMIT, nowMs)) return this.feed('flooded');
     if (this.#state === 'waiting' && data.length > MAX_HELLO_LENGTH) return this.feed('unreadable');
     const result = this.#codec.decode(data);
     if (!result.ok) return this.feed('unreadable');
     const { frame } = result;
-    switch (frame.type) {
-      case 'hello':
-        return this.#greeted(frame);
-      case 'goodbye':
-        return this.feed('goodbye');
-      case 'puts': {
-        const fits = takeToken(
-          this.#batchBucket,
-          BATCH_LIMIT,
-          this.#clock.monotonicMs(),
-          costOfAll(frame.message.puts),
-        );
-        return this.feed(fits ? 'work' : 'flooded', { frame });
-      }
-      case 'reads': {
-        const fits = takeToken(this.#frameBucket, FRAME_LIMIT, this.#clock.monotonicMs(), framesIn(frame) - 1);
-        return this.feed(fits ? 'work' : 'flooded', { frame });
-      }
-      case 'put':
-      case 'ask':
-        return this.feed('work', { frame });
-      default:
-        return this.feed('talk', { frame });
-    }
+    if (frame.type === 'hello') return this.#greeted(frame);
+    if (frame.type === 'goodbye') return this.feed('goodbye');
+    if (!this.#isWithinRates(frame, nowMs)) return this.feed('flooded');
+    this.feed(WORK.has(frame.type) ? 'work' : 'talk', { frame });
+  }
+
+  /** A batch costs more than the one token that every frame takes. */
+  #isWithinRates(frame: DecodedFrame, nowMs: number): boolean {
+    if (frame.type === 'puts') return takeToken(this.#batchBucket, BATCH_LIMIT, nowMs, costOfAll(frame.message.puts));
+    return frame.type !== 'reads' || takeToken(this.#frameBucket, FRAME_LIMIT, nowMs, framesIn(frame) - 1);
   }
 
   #ponged(): void {

@@ -1,19 +1,15 @@
 import { ownedBytes } from '../../basics/entry.js';
 import { versionOf } from '../../basics/version.js';
-import type { Composer } from '../../gossip/peers/composer.js';
-import type { Self } from '../../gossip/peers/self.js';
-import { type Clock, type Counter, countersBy, type Metrics } from '../../ports/ports.js';
+import { type Counter, countersBy } from '../../ports/ports.js';
 import { forwarded } from '../../replication/outgoing-write.js';
 import { Dedup } from '../../replication/receiving/dedup.js';
 import type { WriteSource } from '../../replication/writes/proxy-writer.js';
 import { latestInPuts } from '../../wire/latest-time.js';
 import type { PutMessage } from '../../wire/message.js';
 import { MAX_QUEUED_UP_BYTES } from '../frame.js';
-import type { FrameAge, TreePorts } from '../ports.js';
 import { childAge } from './child-admission.js';
 import type { ChildSocket } from './child-socket.js';
-import type { Children } from './children.js';
-import type { ClusterForParent } from './cluster-for-parent.js';
+import type { ParentParts } from './cluster-for-parent.js';
 import { CountingChild } from './counting-child.js';
 import { WriteOutcomes } from './write-outcomes.js';
 import { WriteRounds } from './write-rounds.js';
@@ -28,14 +24,9 @@ type ChildWriteResult = 'held' | 'passed' | 'dropped' | 'misplaced';
 
 /** Forwards children's writes to the cluster, and the cluster's writes to the children. */
 export class ChildWrites {
-  readonly #clock: Clock;
+  readonly #parts: ParentParts;
   /** A child resends its writes on every new link, so the answers go to the link that a write came from. */
   readonly #sources = new WeakMap<ChildSocket, WriteSource>();
-  readonly #self: Self;
-  readonly #age: FrameAge;
-  readonly #cluster: ClusterForParent;
-  readonly #children: Children;
-  readonly #composer: Composer;
   /**
    * Prevents duplicates. A child that reconnects resends its unacknowledged writes, which its siblings may already
    * have.
@@ -44,30 +35,22 @@ export class ChildWrites {
   readonly #rounds: WriteRounds;
   readonly #outcomes: Readonly<Record<ChildWriteResult, Counter>>;
 
-  constructor(
-    ports: Pick<TreePorts, 'clock' | 'metrics' | 'age'>,
-    self: Self,
-    cluster: ClusterForParent,
-    children: Children,
-    composer: Composer,
-  ) {
-    this.#clock = ports.clock;
-    this.#self = self;
-    this.#age = ports.age;
-    this.#cluster = cluster;
-    this.#children = children;
-    this.#composer = composer;
-    this.#sent = new Dedup(ports, 'repram_tree_sent_down', 'Ids of writes sent down to attached nodes');
-    this.#rounds = new WriteRounds(ports, cluster, children, composer);
-    this.#outcomes = outcomeCounters(ports.metrics);
+  constructor(parts: ParentParts) {
+    this.#parts = parts;
+    this.#sent = new Dedup(parts, 'repram_tree_sent_down', 'Ids of writes sent down to attached nodes');
+    this.#rounds = new WriteRounds(parts);
+    this.#outcomes = countersBy(parts.metrics, {
+      name: 'repram_tree_child_writes_total',
+      help: 'Writes received from attached nodes, by outcome.',
+      label: 'outcome',
+      values: ['held', 'passed', 'dropped', 'misplaced'],
+    });
   }
 
   receive(child: ChildSocket, puts: readonly PutMessage[]): void {
     const source =
       this.#sources.get(child) ??
-      (child.isOurs
-        ? new WriteOutcomes(this.#clock, child)
-        : new CountingChild(this.#self.id, this.#cluster.receiver, this.#composer, child));
+      (child.isOurs ? new WriteOutcomes(this.#parts.clock, child) : new CountingChild(this.#parts, child));
     this.#sources.set(child, source);
     for (const put of puts) this.#outcomes[this.#proxy(child, put, source)].inc();
   }
@@ -78,11 +61,11 @@ export class ChildWrites {
    * were asked to leave still get the write, because they have no other source until they find a new parent.
    */
   sendDown(put: PutMessage, origin?: string): void {
-    const others = this.#children.size - (origin !== undefined && this.#children.get(origin) ? 1 : 0);
+    const others = this.#parts.children.size - (origin !== undefined && this.#parts.children.get(origin) ? 1 : 0);
     // New tasks can share a version, and so a message id.
     if (others === 0 || !this.#sent.add(`${put.messageId} ${put.key}`)) return;
-    this.#cluster.purges.unconfirmed.exposeAll();
-    const { enclave = this.#self.enclave } = put;
+    this.#parts.cluster.purges.unconfirmed.exposeAll();
+    const { enclave = this.#parts.self.enclave } = put;
     const holders = [origin, versionOf(put).version.origin];
     // On a WebSocket, an ACK is always a separate frame.
     this.#rounds.add({ frame: { type: 'put', message: put.wantsReply ? forwarded(put) : put }, enclave, holders });
@@ -100,43 +83,33 @@ export class ChildWrites {
     const { id, enclave } = child;
     if (put.enclave !== undefined && put.enclave !== enclave) return 'misplaced';
     const bytes = MAX_QUEUED_UP_BYTES + put.data.byteLength;
-    if (
-      put.sentMs !== undefined &&
-      !childAge(this.#age, this.#cluster).admitsData(id, put.sentMs, bytes, child.arrivingMs)
-    ) {
+    const isTooOld =
+      put.sentMs !== undefined && !childAge(this.#parts).admitsData(id, put.sentMs, bytes, child.arrivingMs);
+    if (isTooOld) {
       // The pong carries the cluster time, so the child can correct its clock before it resends the write.
-      child.send({ type: 'pong', message: this.#composer.pong(id) });
+      child.send({ type: 'pong', message: this.#parts.composer.pong(id) });
       return 'dropped';
     }
     if (!this.#isAllowed(child, put, source)) return 'dropped';
-    const proxied = forwarded(put, this.#self.id, enclave);
+    const proxied = forwarded(put, this.#parts.self.id, enclave);
     // The limits on pending writes count only the value, so it must not keep its whole batch in memory.
     proxied.data = ownedBytes(put.data);
     // An older node can't vouch for its writes, and would lose all that it wrote offline.
     const isVouched = put.isNew === true || !child.isOurs;
-    const outcome = this.#cluster.proxyWriter.write(proxied, source, isVouched);
+    const outcome = this.#parts.cluster.proxyWriter.write(proxied, source, isVouched);
     if (outcome === 'asked') return 'passed';
-    if (outcome !== 'dropped' && !this.#cluster.proxyWriter.isOutdated(proxied)) this.sendDown(proxied, id);
+    if (outcome !== 'dropped' && !this.#parts.cluster.proxyWriter.isOutdated(proxied)) this.sendDown(proxied, id);
     return outcome;
   }
 
   /** This node forwards the write under its own name, so nobody else can check it. */
   #isAllowed({ enclave, clientAddress, id }: ChildSocket, put: PutMessage, source: WriteSource): boolean {
-    const { members, filter, volunteers } = this.#cluster;
+    const { members, filter, volunteers } = this.#parts.cluster;
     if (members.roots.isOpen && !filter.admitsTime(latestInPuts([put]))) return false;
-    if (enclave !== this.#self.enclave) return true;
+    if (enclave !== this.#parts.self.enclave) return true;
     if (!volunteers.mayForward(put, id, true)) return false;
     const hasRoom = volunteers.takesPut(clientAddress, put, id);
     if (!hasRoom) source.ended(put, 'full');
     return hasRoom;
   }
-}
-
-function outcomeCounters(metrics: Metrics): Readonly<Record<ChildWriteResult, Counter>> {
-  return countersBy(metrics, {
-    name: 'repram_tree_child_writes_total',
-    help: 'Writes received from attached nodes, by outcome.',
-    label: 'outcome',
-    values: ['held', 'passed', 'dropped', 'misplaced'],
-  });
 }

@@ -1,8 +1,7 @@
 import { parseHostPort } from '../../basics/address.js';
-import type { Composer } from '../../gossip/peers/composer.js';
 import { type MemberEvent, type MemberEventKind, memberInfo } from '../../gossip/peers/member.js';
-import { type Self, selfInfo } from '../../gossip/peers/self.js';
-import { type Clock, type Ports, type Rng, shuffled, type Timer } from '../../ports/ports.js';
+import { selfInfo } from '../../gossip/peers/self.js';
+import { type Rng, shuffled, type Timer } from '../../ports/ports.js';
 import { Ticker, Turns } from '../../ports/timers.js';
 import type { NodeInfo } from '../../wire/message.js';
 import {
@@ -16,8 +15,7 @@ import {
 } from '../frame.js';
 import { chooseUnreached, majorityFor, memberCandidates } from './alternatives.js';
 import type { ChildSocket } from './child-socket.js';
-import type { Children } from './children.js';
-import type { ClusterForParent } from './cluster-for-parent.js';
+import type { ParentParts } from './cluster-for-parent.js';
 
 /** How long membership updates are collected before they are sent, in milliseconds. */
 const BATCH_MS = 200;
@@ -39,12 +37,7 @@ const DEPARTURES: ReadonlySet<MemberEventKind> = new Set(['evicted', 'left', 're
  * member.
  */
 export class ClusterView {
-  readonly #clock: Clock;
-  readonly #rng: Rng;
-  readonly #self: Self;
-  readonly #cluster: ClusterForParent;
-  readonly #children: Children;
-  readonly #composer: Composer;
+  readonly #parts: ParentParts;
   readonly #ticker: Ticker;
   readonly #turns: Turns;
   /** New members that haven't been announced to the children yet, by id. Bounded by the number of members. */
@@ -53,25 +46,14 @@ export class ClusterView {
   readonly #told = new WeakMap<ChildSocket, ViewFrame>();
   #timer: Timer | undefined;
 
-  constructor(
-    { clock, rng }: Pick<Ports, 'clock' | 'rng'>,
-    self: Self,
-    cluster: ClusterForParent,
-    children: Children,
-    composer: Composer,
-  ) {
-    this.#clock = clock;
-    this.#rng = rng;
-    this.#self = self;
-    this.#cluster = cluster;
-    this.#children = children;
-    this.#composer = composer;
-    this.#ticker = new Ticker(clock, VIEW_PERIOD_MS, () => this.#sendViews());
-    this.#turns = new Turns({ clock });
+  constructor(parts: ParentParts) {
+    this.#parts = parts;
+    this.#ticker = new Ticker(parts.clock, VIEW_PERIOD_MS, () => this.#sendViews());
+    this.#turns = new Turns(parts);
   }
 
   get terms(): ParentTerms {
-    const { ttl, calls } = this.#cluster;
+    const { ttl, calls } = this.#parts.cluster;
     const { weakness } = calls;
     return { maxTtlSeconds: ttl.maxSeconds, ...(weakness && { weakness }) };
   }
@@ -92,7 +74,7 @@ export class ClusterView {
   }
 
   memberChanged({ kind, member }: MemberEvent): void {
-    if (this.#children.size === 0) return;
+    if (this.#parts.children.size === 0) return;
     if (ARRIVALS.has(kind)) this.#arrived.set(member.id, memberInfo(member));
     else if (DEPARTURES.has(kind)) this.#arrived.delete(member.id);
     else return this.checkMajority();
@@ -108,15 +90,15 @@ export class ClusterView {
       const hasNewTerms = told.maxTtlSeconds !== maxTtlSeconds || told.weakness !== weakness;
       return hasNewTerms || this.#isCutOff(child.enclave) !== (told.cutOffFrom !== undefined);
     };
-    if (this.#timer === undefined && this.#children.attached().some(isOutdated)) this.#sendSoon();
+    if (this.#timer === undefined && this.#parts.children.attached().some(isOutdated)) this.#sendSoon();
   }
 
   #isCutOff(enclave: string): boolean {
-    return majorityFor(this.#cluster, enclave) === 'lost';
+    return majorityFor(this.#parts.cluster, enclave) === 'lost';
   }
 
   #sendSoon(): void {
-    this.#timer ??= this.#clock.setTimer(BATCH_MS, () => this.#sendUpdates());
+    this.#timer ??= this.#parts.clock.setTimer(BATCH_MS, () => this.#sendUpdates());
   }
 
   #sendUpdates(): void {
@@ -124,16 +106,16 @@ export class ClusterView {
     const arrived = [...this.#arrived.values()];
     this.#arrived.clear();
     this.#sendViews();
-    const foreign = this.#children.attached().filter((child) => !child.isOurs);
+    const foreign = this.#parts.children.attached().filter((child) => !child.isOurs);
     if (foreign.length === 0) return;
     for (const info of arrived) {
-      const frame: TopologySyncFrame = { type: 'topology_sync', message: this.#composer.sync(briefInfo(info)) };
+      const frame: TopologySyncFrame = { type: 'topology_sync', message: this.#parts.composer.sync(briefInfo(info)) };
       for (const child of foreign) child.send(frame);
     }
   }
 
   #sendViews(): void {
-    const children = this.#children.attached().filter((child) => child.isOurs);
+    const children = this.#parts.children.attached().filter((child) => child.isOurs);
     for (let at = 0; at < children.length; at += CHILDREN_A_TURN) {
       this.#turns.take(() => this.#sendViewsTo(children.slice(at, at + CHILDREN_A_TURN)));
     }
@@ -155,16 +137,16 @@ export class ClusterView {
   }
 
   #viewOf(enclave: string): ViewFrame {
-    const self = candidateOf(selfInfo(this.#self), this.#children.room);
-    const members = chooseMembers(this.#rng, memberCandidates(this.#cluster), enclave);
-    const dead = deadFor(this.#cluster, this.#self, enclave);
+    const self = candidateOf(selfInfo(this.#parts.self), this.#parts.children.room);
+    const members = chooseMembers(this.#parts.rng, memberCandidates(this.#parts.cluster), enclave);
+    const dead = deadFor(this.#parts, enclave);
     return {
       type: 'view',
-      replicas: replicasFor(this.#cluster, this.#self, enclave),
+      replicas: replicasFor(this.#parts, enclave),
       members: [self, ...members],
       ...(dead.length > 0 && { dead }),
       ...this.terms,
-      ...(this.#isCutOff(enclave) && { cutOffFrom: chooseUnreached(this.#rng, this.#cluster, enclave) }),
+      ...(this.#isCutOff(enclave) && { cutOffFrom: chooseUnreached(this.#parts.rng, this.#parts.cluster, enclave) }),
     };
   }
 }
@@ -173,11 +155,8 @@ export class ClusterView {
  * Includes voters that this node hasn't met, and one unknown replica unless this node may be alone. A child of 0.9.0
  * compares this count with the ACKs that an older parent gave it, and must not take a single ACK for a quorum.
  */
-function replicasFor(
-  { members, voterTable, quorums, formation }: ClusterForParent,
-  self: Self,
-  enclave: string,
-): number {
+function replicasFor({ cluster, self }: ParentParts, enclave: string): number {
+  const { members, voterTable, quorums, formation } = cluster;
   const known = voterTable.decidesFor(enclave)
     ? Math.max(quorums.replicas, voterTable.list?.voters.length ?? 0)
     : members.replicaCount(enclave);
@@ -186,7 +165,7 @@ function replicasFor(
 }
 
 /** Includes voters that this node hasn't met, because they died before it started. */
-function deadFor({ members, voterTable }: ClusterForParent, self: Self, enclave: string): readonly Candidate[] {
+function deadFor({ cluster: { members, voterTable }, self }: ParentParts, enclave: string): readonly Candidate[] {
   const unmet = (voterTable.list?.voters ?? []).flatMap((voter, _, voters) => {
     const { id } = voter;
     const isKnown = id === self.id || members.get(id) || voterTable.nodeOf(voter, voters);

@@ -1,11 +1,10 @@
-import type { Composer } from '../../gossip/peers/composer.js';
 import type { WriteEnd } from '../../ports/uplink.js';
 import type { PendingWrite } from '../../replication/writes/pending-write.js';
 import type { WriteSource } from '../../replication/writes/proxy-writer.js';
 import { type LossWarning, withLossWarning } from '../../wire/loss-warnings.js';
 import type { PutMessage } from '../../wire/message.js';
 import type { ChildSocket } from './child-socket.js';
-import type { ClusterForParent } from './cluster-for-parent.js';
+import type { ParentParts } from './cluster-for-parent.js';
 
 /** The same in all implementations. */
 const DEFAULT_REPLICATION = 3;
@@ -15,30 +14,26 @@ const DEFAULT_REPLICATION = 3;
  * write has its quorum.
  */
 export class CountingChild implements WriteSource {
+  readonly #parts: ParentParts;
   readonly enclave: string;
   readonly replication: number = DEFAULT_REPLICATION;
   readonly takesRefusals = false;
-  readonly #ownId: string;
-  readonly #receiver: ClusterForParent['receiver'];
-  readonly #composer: Composer;
   readonly #child: ChildSocket;
 
-  constructor(ownId: string, receiver: ClusterForParent['receiver'], composer: Composer, child: ChildSocket) {
-    this.#ownId = ownId;
-    this.#receiver = receiver;
-    this.#composer = composer;
+  constructor(parts: ParentParts, child: ChildSocket) {
+    this.#parts = parts;
     this.#child = child;
     this.enclave = child.enclave;
   }
 
   held(put: PutMessage): void {
-    this.#acknowledge(put, this.#ownId, this.#receiver.lossWarningFor(put));
+    this.#acknowledge(put, this.#parts.self.id, this.#parts.cluster.receiver.lossWarningFor(put));
   }
 
   ended(put: PutMessage, outcome: WriteEnd, lossWarning?: LossWarning, acks?: Pick<PendingWrite, 'holders'>): void {
     if (outcome !== 'quorum' || acks === undefined) return;
     // The child would count this node's ACK twice.
-    for (const id of acks.holders) if (id !== this.#ownId) this.#acknowledge(put, id, lossWarning);
+    for (const id of acks.holders) if (id !== this.#parts.self.id) this.#acknowledge(put, id, lossWarning);
   }
 
   /** The child doesn't name its replication factor, and may wait for more copies than this node does. */
@@ -48,7 +43,7 @@ export class CountingChild implements WriteSource {
   }
 
   #acknowledge(put: PutMessage, from: string, lossWarning: LossWarning | undefined): void {
-    const message = withLossWarning({ ...this.#composer.ack(put), from, to: this.#child.id }, lossWarning);
+    const message = withLossWarning({ ...this.#parts.composer.ack(put), from, to: this.#child.id }, lossWarning);
     this.#child.send({ type: 'ack', message });
   }
 }

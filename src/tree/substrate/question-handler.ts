@@ -1,7 +1,5 @@
 import type { Entry } from '../../basics/entry.js';
 import { compareVersions } from '../../basics/version.js';
-import type { Self } from '../../gossip/peers/self.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { counters, countersBy } from '../../ports/ports.js';
 import { Turns } from '../../ports/timers.js';
 import type { ListedKey } from '../../ports/uplink.js';
@@ -18,11 +16,9 @@ import {
   MAX_QUESTIONS,
   type ReadResult,
 } from '../frame.js';
-import type { FrameAge, TreePorts } from '../ports.js';
 import { childAge } from './child-admission.js';
 import { type ChildSocket, MAX_QUEUED_BYTES } from './child-socket.js';
-import type { Children } from './children.js';
-import type { ClusterForParent } from './cluster-for-parent.js';
+import type { ParentParts } from './cluster-for-parent.js';
 import { ReadResults } from './read-results.js';
 
 /** Maximum bytes of all children's requests that wait for their turn. Further requests are answered at once. */
@@ -52,11 +48,7 @@ const OVERLOADED: QuestionAnswer = { status: 'overloaded', body: EMPTY };
  * gets exactly one response.
  */
 export class QuestionHandler {
-  readonly #clock: ClusterClock;
-  readonly #age: FrameAge;
-  readonly #self: Self;
-  readonly #cluster: ClusterForParent;
-  readonly #children: Children;
+  readonly #parts: ParentParts;
   readonly #turns: Turns;
   /** Each child's last delayed read. They run in order, and count as requests in flight. */
   readonly #delayedReads = new WeakMap<ChildSocket, Promise<void>>();
@@ -65,35 +57,27 @@ export class QuestionHandler {
   readonly #counters;
   #waitingBytes = 0;
 
-  constructor(
-    ports: Pick<TreePorts, 'clock' | 'metrics' | 'age'>,
-    self: Self,
-    cluster: ClusterForParent,
-    children: Children,
-  ) {
-    this.#clock = ports.clock;
-    this.#age = ports.age;
-    this.#self = self;
-    this.#cluster = cluster;
-    this.#children = children;
-    this.#turns = new Turns(ports);
-    this.#answered = countersBy(ports.metrics, {
+  constructor(parts: ParentParts) {
+    this.#parts = parts;
+    this.#turns = new Turns(parts);
+    this.#answered = countersBy(parts.metrics, {
       name: 'repram_tree_questions_total',
       help: 'Requests from attached nodes, by response status.',
       label: 'status',
       values: ANSWER_STATUSES,
     });
-    this.#counters = counters(ports.metrics, {
+    this.#counters = counters(parts.metrics, {
       repram_tree_questions_excessive_total: 'Requests rejected because an attached node had too many in flight.',
     });
   }
 
   receive(child: ChildSocket, ask: AskFrame): void {
     const asked = this.#admits(child) ? this.#requestIn(child, ask) : undefined;
-    const request = asked && this.#cluster.volunteers.ofAttached(asked, child.clientAddress);
+    const request = asked && this.#parts.cluster.volunteers.ofAttached(asked, child.clientAddress);
     if (request === undefined) return this.#reply(child, ask.id, REFUSED);
     // A repeated call must get a later version than its earlier attempts, whose deadlines are on the child's clock.
-    if (request.op === 'change' || request.op === 'job') this.#clock.follow({ ms: request.clusterMs, logical: 0 });
+    if (request.op === 'change' || request.op === 'job')
+      this.#parts.clock.follow({ ms: request.clusterMs, logical: 0 });
     if (ask.kind === 'replica') this.#answerInTurn(child, ask.id, request, ask.body.byteLength);
     else if (request.op === 'read' && request.lineage) void this.#lineage(child, ask.id, request.key);
     else if (request.op === 'read') void this.#readAlone(child, ask.id, request.key);
@@ -115,14 +99,14 @@ export class QuestionHandler {
 
   /** Older nodes never send requests. */
   #admits(child: ChildSocket): boolean {
-    if (child.questionsUnderWay < MAX_QUESTIONS) return child.isOurs && child.enclave === this.#self.enclave;
+    if (child.questionsUnderWay < MAX_QUESTIONS) return child.isOurs && child.enclave === this.#parts.self.enclave;
     this.#counters.repram_tree_questions_excessive_total.inc();
     return false;
   }
 
   /** A child may only send requests under its own id and for its own enclave. */
   #requestIn(child: ChildSocket, { body }: AskFrame): ReplicaRequest | undefined {
-    const result = decodeReplicaRequest(body, this.#clock);
+    const result = decodeReplicaRequest(body, this.#parts.clock);
     if (!result.ok) return undefined;
     const { request } = result;
     const isItsOwn = request.from === child.id && request.enclave === child.enclave;
@@ -135,7 +119,7 @@ export class QuestionHandler {
    * clock.
    */
   #isRecent({ op, from, clusterMs }: ReplicaRequest, body: Uint8Array, arrivingMs: number): boolean {
-    return op !== 'give' || childAge(this.#age, this.#cluster).admitsData(from, clusterMs, body.byteLength, arrivingMs);
+    return op !== 'give' || childAge(this.#parts).admitsData(from, clusterMs, body.byteLength, arrivingMs);
   }
 
   /** A response can take several milliseconds to compute, so each gets its own turn of the event loop. */
@@ -151,7 +135,7 @@ export class QuestionHandler {
   }
 
   #answer(child: ChildSocket, id: number, request: ReplicaRequest): void {
-    const receipt = this.#cluster.replica.receiveOfAttached(request);
+    const receipt = this.#parts.cluster.replica.receiveOfAttached(request);
     if (receipt.kind !== 'ok') return this.#reply(child, id, REFUSED);
     const body = encodeReplicaAnswer(receipt.answer);
     // An overfull send buffer would get the child dropped. Its next repair session asks again.
@@ -160,7 +144,7 @@ export class QuestionHandler {
   }
 
   async #read(child: ChildSocket, read: KeyRead, respond: OnRead): Promise<void> {
-    const untilMs = this.#clock.monotonicMs() + MAX_READ_DELAY_MS;
+    const untilMs = this.#parts.clock.monotonicMs() + MAX_READ_DELAY_MS;
     child.questionsUnderWay++;
     if (!(await this.#tryRead(child, read, respond))) {
       const earlier = this.#delayedReads.get(child) ?? Promise.resolve();
@@ -173,16 +157,16 @@ export class QuestionHandler {
 
   /** Reads the key again, so that no value has to stay in memory during the wait. */
   async #readWhenDrained(child: ChildSocket, read: KeyRead, respond: OnRead, untilMs: number): Promise<void> {
-    while (child.state !== 'closed' && this.#clock.monotonicMs() < untilMs) {
+    while (child.state !== 'closed' && this.#parts.clock.monotonicMs() < untilMs) {
       if (child.bytesQueued <= BUSY_BYTES && (await this.#tryRead(child, read, respond))) return;
-      await this.#clock.sleep(DRAIN_CHECK_MS);
+      await this.#parts.clock.sleep(DRAIN_CHECK_MS);
     }
     respond(read, { kind: 'overloaded' });
   }
 
   /** Returns false, without responding, if the value has to wait for the child's send buffer. */
   async #tryRead(child: ChildSocket, read: KeyRead, respond: OnRead): Promise<boolean> {
-    const outcome = await this.#cluster.calls.read(read.key);
+    const outcome = await this.#parts.cluster.calls.read(read.key);
     const bytes = outcome.kind === 'found' ? bytesFor(read, outcome.entry) : undefined;
     if (bytes !== undefined && bytes.byteLength > SMALL_VALUE_BYTES && child.bytesQueued > BUSY_BYTES) return false;
     respond(read, outcome);
@@ -200,11 +184,11 @@ export class QuestionHandler {
       outcome.kind === 'found'
         ? { op: 'read', entry: outcome.entry }
         : { op: 'read', ...(outcome.version && { version: outcome.version }) };
-    return { status: 'ok', body: this.#encoded<'read'>({ ...reply, purges: this.#cluster.purges.stamp }) };
+    return { status: 'ok', body: this.#encoded<'read'>({ ...reply, purges: this.#parts.cluster.purges.stamp }) };
   }
 
   async #keys(child: ChildSocket, id: number, { prefix, cursor, limit, isCurrent }: QuestionOf<'keys'>): Promise<void> {
-    const [{ calls }, query] = [this.#cluster, { prefix, limit, ...(cursor !== undefined && { cursor }) }];
+    const [{ calls }, query] = [this.#parts.cluster, { prefix, limit, ...(cursor !== undefined && { cursor }) }];
     child.questionsUnderWay++;
     const page = await (isCurrent ? calls.list(query) : calls.lookups.keys(query));
     child.questionsUnderWay--;
@@ -216,14 +200,14 @@ export class QuestionHandler {
 
   async #lineage(child: ChildSocket, id: number, key: string): Promise<void> {
     child.questionsUnderWay++;
-    const lineage = await this.#cluster.calls.backend.lineage(key);
+    const lineage = await this.#parts.cluster.calls.backend.lineage(key);
     child.questionsUnderWay--;
     this.#reply(child, id, { status: 'ok', body: this.#encoded<'read'>({ op: 'read', ...(lineage && { lineage }) }) });
   }
 
   async #change(child: ChildSocket, id: number, change: ConditionalChange): Promise<void> {
     child.questionsUnderWay++;
-    const { calls, volunteers } = this.#cluster;
+    const { calls, volunteers } = this.#parts.cluster;
     const fits =
       change.value === undefined || volunteers.hasRoomFor(child.clientAddress, change.key, change.value.bytes);
     const admitsDeletion = (): boolean => volunteers.hasRoomFor(child.clientAddress, change.key, EMPTY);
@@ -234,14 +218,14 @@ export class QuestionHandler {
 
   async #job(child: ChildSocket, id: number, request: ReplicaRequest<'job'>): Promise<void> {
     child.questionsUnderWay++;
-    const reply = await this.#cluster.replica.onJob?.(request, true);
+    const reply = await this.#parts.cluster.replica.onJob?.(request, true);
     child.questionsUnderWay--;
     this.#reply(child, id, reply ? { status: 'ok', body: this.#encoded<'job'>(reply) } : REFUSED);
   }
 
   #encoded<Op extends 'read' | 'keys' | 'change' | 'job'>(reply: ReplicaReply<Op>): Uint8Array {
-    const { id: from, instance } = this.#self;
-    return encodeReplicaAnswer<Op>({ ...reply, from, instance, ...this.#clock.sent() });
+    const { id: from, instance } = this.#parts.self;
+    return encodeReplicaAnswer<Op>({ ...reply, from, instance, ...this.#parts.clock.sent() });
   }
 
   #reply(child: ChildSocket, id: number, { status, body }: QuestionAnswer): void {
@@ -251,13 +235,18 @@ export class QuestionHandler {
 
   #sendResults(child: ChildSocket, results: readonly ReadResult[]): void {
     for (const { status } of results) this.#answered[status].inc();
-    this.#send(child, { type: 'results', ...this.#clock.sent(), purges: this.#cluster.purges.stamp, results });
+    this.#send(child, {
+      type: 'results',
+      ...this.#parts.clock.sent(),
+      purges: this.#parts.cluster.purges.stamp,
+      results,
+    });
   }
 
   #send(child: ChildSocket, frame: Frame): void {
     child.send(frame);
     // Scanning all children costs more than the response itself. Skip the scan if this child is keeping up.
-    if (child.bytesQueued > 0) this.#children.dropSlowest();
+    if (child.bytesQueued > 0) this.#parts.children.dropSlowest();
   }
 }
 

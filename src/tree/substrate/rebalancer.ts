@@ -1,10 +1,8 @@
 import { type Member, memberInfo } from '../../gossip/peers/member.js';
-import type { Self } from '../../gossip/peers/self.js';
-import { type Ports, sample, type Timer } from '../../ports/ports.js';
+import { sample, type Timer } from '../../ports/ports.js';
 import { candidateOf, MORE_ROOM_ELSEWHERE } from '../frame.js';
 import type { ChildSocket } from './child-socket.js';
-import type { Children } from './children.js';
-import type { ClusterForParent } from './cluster-for-parent.js';
+import type { ParentParts } from './cluster-for-parent.js';
 
 /** A parent may have this many more children than another member, or this share of its children if that is more. */
 const MIN_SLACK = 2;
@@ -38,28 +36,22 @@ export function isWorthMoving(from: Load, to: Load): boolean {
  * a goodbye that suggests another member. The child remains attached, and stays if it can't move there.
  */
 export class Rebalancer {
-  readonly #ports: Pick<Ports, 'clock' | 'rng'>;
-  readonly #self: Self;
-  readonly #cluster: ClusterForParent;
-  readonly #children: Children;
+  readonly #parts: ParentParts;
   readonly #suggestions = new WeakMap<ChildSocket, { readonly count: number; readonly atMs: number }>();
   /** The most room that each live member's process has announced. It stands in for the limit, which isn't announced. */
   #limits = new Map<string | undefined, number>();
   #timer: Timer | undefined;
 
-  constructor(ports: Pick<Ports, 'clock' | 'rng'>, self: Self, cluster: ClusterForParent, children: Children) {
-    this.#ports = ports;
-    this.#self = self;
-    this.#cluster = cluster;
-    this.#children = children;
+  constructor(parts: ParentParts) {
+    this.#parts = parts;
   }
 
   /** Call this when a child has attached. No timer runs while there are too few children to move one. */
   wake(): void {
-    if (this.#timer !== undefined || this.#children.size <= MIN_SLACK) return;
-    if (!this.#children.attached().some((child) => this.#dueMs(child) < Number.POSITIVE_INFINITY)) return;
-    const { clock, rng } = this.#ports;
-    const pauseMs = (this.#cluster.members.live().length + 1) * PAUSE_PER_MEMBER_MS * (0.75 + rng.next() / 2);
+    if (this.#timer !== undefined || this.#parts.children.size <= MIN_SLACK) return;
+    if (!this.#parts.children.attached().some((child) => this.#dueMs(child) < Number.POSITIVE_INFINITY)) return;
+    const { clock, rng } = this.#parts;
+    const pauseMs = (this.#parts.cluster.members.live().length + 1) * PAUSE_PER_MEMBER_MS * (0.75 + rng.next() / 2);
     this.#timer = clock.setTimer(Math.round(pauseMs), () => {
       this.#timer = undefined;
       this.#suggestMove();
@@ -73,15 +65,15 @@ export class Rebalancer {
   }
 
   #suggestMove(): void {
-    const { clock, rng } = this.#ports;
+    const { clock, rng } = this.#parts;
     const atMs = clock.monotonicMs();
     // After a member's crash, the others have new children too, and may not have announced that yet.
-    const recent = this.#children.attached().filter(({ info }) => atMs - info.sinceMs < SETTLED_MS).length;
-    const own = { size: this.#children.size - recent, room: this.#children.room + recent };
+    const recent = this.#parts.children.attached().filter(({ info }) => atMs - info.sinceMs < SETTLED_MS).length;
+    const own = { size: this.#parts.children.size - recent, room: this.#parts.children.room + recent };
     const lighter = this.#measure().filter((load) => this.#isFit(load.member) && isWorthMoving(own, load));
     const [target] = sample(rng, lighter, 1);
     if (target === undefined) return;
-    const rested = this.#children.attached().filter((child) => this.#dueMs(child) <= atMs);
+    const rested = this.#parts.children.attached().filter((child) => this.#dueMs(child) <= atMs);
     const [child] = sample(rng, rested, 1);
     if (child === undefined) return;
     this.#suggestions.set(child, { count: (this.#suggestions.get(child)?.count ?? 0) + 1, atMs });
@@ -91,7 +83,7 @@ export class Rebalancer {
 
   /** Estimates the other members' loads, and updates their limits. */
   #measure(): readonly (Load & { readonly member: Member })[] {
-    const { members, rooms } = this.#cluster;
+    const { members, rooms } = this.#parts.cluster;
     const loads = members.live().map((member) => {
       const room = rooms.of(member.id) ?? 0;
       return { member, room, size: Math.max(0, (this.#limits.get(member.extension?.instance) ?? 0) - room) };
@@ -102,13 +94,14 @@ export class Rebalancer {
 
   /** A volunteer could attract children by lying about its room. */
   #isFit({ enclave, state, verified, address, extension }: Member): boolean {
-    if (enclave !== this.#self.enclave || state !== 'alive' || !verified || extension?.stalls) return false;
-    return (extension?.protocol ?? 0) >= this.#self.protocol && this.#cluster.members.roots.trusts(address);
+    const isHealthy = state === 'alive' && verified && !extension?.stalls;
+    if (enclave !== this.#parts.self.enclave || !isHealthy) return false;
+    return (extension?.protocol ?? 0) >= this.#parts.self.protocol && this.#parts.cluster.members.roots.trusts(address);
   }
 
   /** When the child may get its next suggestion. Infinite if it gets no more. */
   #dueMs(child: ChildSocket): number {
-    if (!child.rebalances || child.enclave !== this.#self.enclave) return Number.POSITIVE_INFINITY;
+    if (!child.rebalances || child.enclave !== this.#parts.self.enclave) return Number.POSITIVE_INFINITY;
     const { count, atMs } = this.#suggestions.get(child) ?? { count: 0, atMs: child.info.sinceMs };
     return atMs + (RESTS_MS[count] ?? Number.POSITIVE_INFINITY);
   }

@@ -3,17 +3,23 @@ import { type MemberEvent, memberInfo } from '../../gossip/peers/member.js';
 import { type Self, selfInfo } from '../../gossip/peers/self.js';
 import { whyNotReady } from '../../gossip/state/node-state.js';
 import { budgetsOf } from '../../ports/budgets.js';
-import type { Counter, Log, Metrics } from '../../ports/ports.js';
+import type { Counter, Metrics } from '../../ports/ports.js';
 import type { PutMessage } from '../../wire/message.js';
-import type { DecodedFrame, HelloFrame, WelcomeFrame } from '../frame.js';
-import { briefInfo } from '../frame.js';
+import {
+  briefInfo,
+  type DecodedFrame,
+  extensionOf,
+  type FrameExtension,
+  type HelloFrame,
+  type WelcomeFrame,
+} from '../frame.js';
 import { type ChildLink, CLOSE, type TreePorts } from '../ports.js';
 import { ChildAdmission, IdContests, isAliveMember } from './child-admission.js';
 import { type ChildInfo, type ChildListener, ChildSocket } from './child-socket.js';
 import { CHILD_EVENTS, type ChildEvent, type ChildState, childTransition } from './child-state.js';
 import { ChildWrites } from './child-writes.js';
 import { Children, ChildrenRelease } from './children.js';
-import type { ClusterForParent } from './cluster-for-parent.js';
+import type { ClusterForParent, ParentParts } from './cluster-for-parent.js';
 import { ClusterView } from './cluster-view.js';
 import { QuestionHandler } from './question-handler.js';
 import { Rebalancer } from './rebalancer.js';
@@ -41,17 +47,13 @@ export type SubstratePorts = Omit<TreePorts, 'store' | 'dialer'>;
  * and `ClusterView` for membership.
  */
 export class Substrate implements ChildListener {
-  readonly #ports: SubstratePorts;
-  readonly #log: Log;
-  readonly #self: Self;
-  readonly #cluster: ClusterForParent;
+  readonly #parts: ParentParts;
   /** All sockets that are still connected. Bounded by the number of children plus `MAX_WAITING_SOCKETS`. */
   readonly #sockets = new Set<ChildSocket>();
   readonly #children: Children;
   readonly #contests: IdContests;
   readonly #admission: ChildAdmission;
   #release: ChildrenRelease;
-  readonly #composer: Composer;
   readonly #view: ClusterView;
   readonly #writes: ChildWrites;
   readonly #questions: QuestionHandler;
@@ -64,19 +66,16 @@ export class Substrate implements ChildListener {
   constructor(ports: SubstratePorts, self: Self, options: SubstrateOptions, cluster: ClusterForParent) {
     const { clock, metrics } = ports;
     const children = new Children(metrics, options.maxChildren, budgetsOf(ports).children);
-    this.#ports = ports;
-    this.#log = ports.log;
-    this.#self = self;
-    this.#cluster = cluster;
+    const parts = { ...ports, self, cluster, children, composer: new Composer(clock, self) };
+    this.#parts = parts;
     this.#children = children;
     this.#contests = new IdContests(clock, children);
-    this.#admission = new ChildAdmission(ports, self, cluster, children, this.#contests);
+    this.#admission = new ChildAdmission(parts, this.#contests);
     this.#release = new ChildrenRelease(clock, children);
-    this.#composer = new Composer(clock, self);
-    this.#view = new ClusterView(ports, self, cluster, children, this.#composer);
-    this.#writes = new ChildWrites(ports, self, cluster, children, this.#composer);
-    this.#questions = new QuestionHandler(ports, self, cluster, children);
-    this.#rebalancer = new Rebalancer(ports, self, cluster, children);
+    this.#view = new ClusterView(parts);
+    this.#writes = new ChildWrites(parts);
+    this.#questions = new QuestionHandler(parts);
+    this.#rebalancer = new Rebalancer(parts);
     this.#counters = countersOf(metrics);
     metrics.gauge(
       'repram_tree_sockets_waiting',
@@ -111,7 +110,7 @@ export class Substrate implements ChildListener {
       this.#counters.crowded.inc();
       return link.close(CLOSE.tryAgainLater, '');
     }
-    const { clock, codecs } = this.#ports;
+    const { clock, codecs } = this.#parts;
     this.#sockets.add(new ChildSocket(clock, link, codecs[link.codec], this));
   }
 
@@ -124,12 +123,8 @@ export class Substrate implements ChildListener {
     this.#view.memberChanged(event);
     // A child may take the id of a suspect, which is usually its own previous process. This suspect has recovered.
     const { id } = event.member;
-    const child = this.#children.get(id);
-    if (
-      child &&
-      isAliveMember(this.#cluster, id) &&
-      this.#cluster.members.get(id)?.extension?.instance !== child.instance
-    )
+    const [child, { cluster }] = [this.#children.get(id), this.#parts];
+    if (child && isAliveMember(cluster, id) && cluster.members.get(id)?.extension?.instance !== child.instance)
       child.feed('id-taken');
   }
 
@@ -156,7 +151,7 @@ export class Substrate implements ChildListener {
   /** Undoes `releaseChildren`. */
   acceptChildren(): void {
     this.#release.stop();
-    this.#release = new ChildrenRelease(this.#ports.clock, this.#children);
+    this.#release = new ChildrenRelease(this.#parts.clock, this.#children);
     this.#children.open();
   }
 
@@ -203,7 +198,7 @@ export class Substrate implements ChildListener {
     else if (frame.type === 'puts') this.#writes.receive(socket, frame.message.puts);
     else if (frame.type === 'ask') this.#questions.receive(socket, frame);
     else if (frame.type === 'reads') this.#questions.receiveReads(socket, frame.reads);
-    else if (frame.type === 'ping') socket.send({ type: 'pong', message: this.#composer.pong(socket.id) });
+    else if (frame.type === 'ping') socket.send({ type: 'pong', message: this.#parts.composer.pong(socket.id) });
   }
 
   detached(socket: ChildSocket, cause: ChildEvent): void {
@@ -218,7 +213,7 @@ export class Substrate implements ChildListener {
   turnedAway(socket: ChildSocket, cause: ChildEvent): void {
     this.#counters.turnedAway.get(cause)?.inc();
     const { id, remote } = socket.info;
-    this.#log.debug('child rejected', { child: id, remote, cause });
+    this.#parts.log.debug('child rejected', { child: id, remote, cause });
   }
 
   ended(socket: ChildSocket): void {
@@ -230,30 +225,25 @@ export class Substrate implements ChildListener {
   }
 
   #welcome({ isOurs, enclave, rebalances }: ChildSocket): WelcomeFrame {
-    const { id: parentId, incarnation, instance } = this.#self;
-    const { clock } = this.#ports;
-    const topology = [selfInfo(this.#self), ...this.#cluster.members.live().map(memberInfo)].map(briefInfo);
-    const welcome = { type: 'welcome', parentId, topology, depth: 1 } as const;
+    const { clock, self, cluster } = this.#parts;
+    const topology = [selfInfo(self), ...cluster.members.live().map(memberInfo)].map(briefInfo);
+    const welcome = { type: 'welcome', parentId: self.id, topology, depth: 1 } as const;
     if (!isOurs) return welcome;
-    const extension = { incarnation, instance, sentMs: clock.clusterMs(), clockMs: clock.wallMs() };
-    return {
-      ...welcome,
-      extension: {
-        ...extension,
-        protocol: this.#self.protocol,
-        purges: this.#cluster.purges.stamp,
-        ...(this.#self.access && { asksForTokens: this.#self.access === 'tokens' }),
-        ...(this.#cluster.members.roots.isOpen && { isTimeBinding: true }),
-        ...this.#view.terms,
-        ...(this.#admission.isInMajority(enclave) && { majority: true }),
-        ...(rebalances && whyNotReady(this.#cluster.state.now).length === 0 && { room: this.room }),
-      },
+    const extension: FrameExtension = {
+      ...extensionOf(self, clock),
+      purges: cluster.purges.stamp,
+      ...(self.access && { asksForTokens: self.access === 'tokens' }),
+      ...(cluster.members.roots.isOpen && { isTimeBinding: true }),
+      ...this.#view.terms,
+      ...(this.#admission.isInMajority(enclave) && { majority: true }),
+      ...(rebalances && whyNotReady(cluster.state.now).length === 0 && { room: this.room }),
     };
+    return { ...welcome, extension };
   }
 
   #emit(kind: SubstrateEvent['kind'], socket: ChildSocket, cause: ChildEvent): void {
     const child = socket.info;
-    this.#log.info(`child ${kind}`, { child: child.id, remote: child.remote, codec: child.codec, cause });
+    this.#parts.log.info(`child ${kind}`, { child: child.id, remote: child.remote, codec: child.codec, cause });
     for (const listener of this.#listeners) listener({ kind, child, cause });
   }
 }

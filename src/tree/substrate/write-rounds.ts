@@ -1,11 +1,10 @@
 import type { Composer } from '../../gossip/peers/composer.js';
-import { type Clock, counters, type Ports, type Timer } from '../../ports/ports.js';
+import { counters, type Timer } from '../../ports/ports.js';
 import { costOf, type Frame, type PutFrame } from '../frame.js';
 import { inBatches } from '../messages/batches.js';
 import { isAliveMember } from './child-admission.js';
 import type { ChildSocket } from './child-socket.js';
-import type { Children } from './children.js';
-import type { ClusterForParent } from './cluster-for-parent.js';
+import type { ParentParts } from './cluster-for-parent.js';
 
 /** Sending runs for `TURN_MS`, then yields to other work for at least `PAUSE_MS`. */
 const TURN_MS = 1;
@@ -32,10 +31,7 @@ interface WriteDown {
  * first write after a pause is sent at once.
  */
 export class WriteRounds {
-  readonly #clock: Clock;
-  readonly #composer: Composer;
-  readonly #cluster: ClusterForParent;
-  readonly #children: Children;
+  readonly #parts: ParentParts;
   readonly #counters;
   /**
    * The writes for the next batch. The queue can exceed its limits, but only by the writes that arrive in one turn of
@@ -46,17 +42,9 @@ export class WriteRounds {
   #sending: Iterator<void> | undefined;
   #timer: Timer | undefined;
 
-  constructor(
-    { clock, metrics }: Pick<Ports, 'clock' | 'metrics'>,
-    cluster: ClusterForParent,
-    children: Children,
-    composer: Composer,
-  ) {
-    this.#composer = composer;
-    this.#clock = clock;
-    this.#cluster = cluster;
-    this.#children = children;
-    this.#counters = counters(metrics, {
+  constructor(parts: ParentParts) {
+    this.#parts = parts;
+    this.#counters = counters(parts.metrics, {
       repram_tree_writes_down_total: 'Copies of writes sent to attached nodes.',
     });
   }
@@ -64,7 +52,7 @@ export class WriteRounds {
   add(write: WriteDown): void {
     this.#waiting.push(write);
     this.#waitingBytes += costOf(write.frame.message);
-    this.#timer ??= this.#clock.setTimer(0, this.#takeTurn);
+    this.#timer ??= this.#parts.clock.setTimer(0, this.#takeTurn);
   }
 
   stop(): void {
@@ -77,28 +65,28 @@ export class WriteRounds {
     this.#timer = undefined;
     if (this.#sending === undefined && this.#waiting.length === 0) return;
     const isTooMuch = this.#waiting.length > MAX_WAITING_WRITES || this.#waitingBytes > MAX_WAITING_BYTES;
-    const endMs = isTooMuch ? Number.POSITIVE_INFINITY : this.#clock.monotonicMs() + TURN_MS;
+    const endMs = isTooMuch ? Number.POSITIVE_INFINITY : this.#parts.clock.monotonicMs() + TURN_MS;
     this.#sending ??= this.#rounds();
     let isDone = this.#sending.next().done;
-    while (!isDone && this.#clock.monotonicMs() < endMs) isDone = this.#sending.next().done;
+    while (!isDone && this.#parts.clock.monotonicMs() < endMs) isDone = this.#sending.next().done;
     if (isDone) this.#sending = undefined;
-    this.#timer = this.#clock.setTimer(PAUSE_MS, this.#takeTurn);
+    this.#timer = this.#parts.clock.setTimer(PAUSE_MS, this.#takeTurn);
   };
 
   /** Runs rounds until the queue is empty, yielding after each child. */
   *#rounds(): Generator<void, void, undefined> {
     while (this.#waiting.length > 0) {
-      const round = new FanOutRound(this.#composer, this.#waiting);
+      const round = new FanOutRound(this.#parts.composer, this.#waiting);
       this.#waiting = [];
       this.#waitingBytes = 0;
-      for (const child of this.#children.all()) {
-        if (isAliveMember(this.#cluster, child.id)) continue;
+      for (const child of this.#parts.children.all()) {
+        if (isAliveMember(this.#parts.cluster, child.id)) continue;
         const { frames, writes } = round.shareOf(child, child.takesBatches);
         if (writes > 0) child.sendAll(frames);
         this.#counters.repram_tree_writes_down_total.inc(writes);
         yield;
       }
-      this.#children.dropSlowest();
+      this.#parts.children.dropSlowest();
     }
   }
 }

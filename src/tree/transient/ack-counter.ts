@@ -1,21 +1,19 @@
 import { majorityOf } from '../../basics/majority.js';
 import { quorumSize } from '../../gossip/peers/quorum.js';
-import type { Self } from '../../gossip/peers/self.js';
 import { counters } from '../../ports/ports.js';
 import { lossWarningIn, OVERTAKEN } from '../../wire/loss-warnings.js';
 import type { AckMessage } from '../../wire/message.js';
 import { MAX_WELCOME_MEMBERS, type WelcomeFrame } from '../frame.js';
-import type { TreePorts } from '../ports.js';
+import type { ChildParts } from './cluster-for-child.js';
 import type { Outbox } from './outbox.js';
 import type { ParentInfo } from './parent.js';
 
 /** The adapter for older parents, which relay ACKs instead of reporting outcomes. */
 export class AckCounter {
+  readonly #parts: ChildParts;
   readonly #outbox: Outbox;
-  readonly #replication: number;
   /** The members that have acknowledged each write in the outbox. */
   readonly #acked = new Map<string, Set<string>>();
-  readonly #self: Self;
   /**
    * The nodes whose ACKs count, set only if the parent is an older node. These are the nodes in our enclave that the
    * parent has reported, including the parent itself. Holds at most `MAX_WELCOME_MEMBERS` plus the parent.
@@ -23,12 +21,11 @@ export class AckCounter {
   #named: Set<string> | undefined;
   readonly #counters;
 
-  constructor(ports: Pick<TreePorts, 'metrics'>, self: Self, outbox: Outbox, replication: number) {
+  constructor(parts: ChildParts, outbox: Outbox) {
+    this.#parts = parts;
     this.#outbox = outbox;
-    this.#replication = replication;
     outbox.onRemoved = (id) => this.#acked.delete(id);
-    this.#self = self;
-    this.#counters = counters(ports.metrics, {
+    this.#counters = counters(parts.metrics, {
       repram_tree_acks_ignored_total: 'ACKs ignored because their sender does not count towards a quorum.',
       repram_tree_members_uncounted_total:
         'Nodes that an upstream parent reported beyond the limit, and that do not count towards a quorum.',
@@ -45,7 +42,7 @@ export class AckCounter {
     if (parent.isOurs) return;
     // Count an older parent unless it reports another enclave. It stores its children's writes, and often reports no
     // enclave at all.
-    const isOwn = parent.enclave === undefined || parent.enclave === this.#self.enclave;
+    const isOwn = parent.enclave === undefined || parent.enclave === this.#parts.self.enclave;
     this.#named = new Set(isOwn ? [parent.id] : []);
     for (const info of welcome.topology) this.named(info);
     this.#recount();
@@ -59,7 +56,7 @@ export class AckCounter {
   }
 
   named({ id, enclave }: { readonly id: string; readonly enclave: string }): void {
-    if (this.#named === undefined || id === this.#self.id || enclave !== this.#self.enclave) return;
+    if (this.#named === undefined || id === this.#parts.self.id || enclave !== this.#parts.self.enclave) return;
     if (this.#named.size <= MAX_WELCOME_MEMBERS) this.#named.add(id);
     else if (!this.#named.has(id)) this.#counters.repram_tree_members_uncounted_total.inc();
   }
@@ -67,7 +64,7 @@ export class AckCounter {
   /** The parent forwards all ACKs, even those that don't count. */
   acked(ack: AckMessage, isFromFormerParent: boolean): void {
     const { messageId, from } = ack;
-    if (isFromFormerParent || from === this.#self.id || !this.#named?.has(from))
+    if (isFromFormerParent || from === this.#parts.self.id || !this.#named?.has(from))
       this.#counters.repram_tree_acks_ignored_total.inc();
     else if (this.#outbox.copied(messageId, lossWarningIn(ack))) this.#add(messageId, from);
   }
@@ -75,7 +72,7 @@ export class AckCounter {
   /** Keeps one ACK more than the largest quorum, because the parent's may be discarded. */
   #add(messageId: string, from: string): void {
     const acked = this.#acked.get(messageId) ?? new Set();
-    if (acked.size <= majorityOf(this.#replication)) acked.add(from);
+    if (acked.size <= majorityOf(this.#parts.replication)) acked.add(from);
     this.#acked.set(messageId, acked);
     if (this.#isQuorum(acked)) this.#outbox.ended(messageId, 'quorum');
   }
@@ -88,6 +85,6 @@ export class AckCounter {
 
   #isQuorum({ size }: ReadonlySet<string>): boolean {
     const { replicas = 0 } = this;
-    return replicas > 0 && size >= quorumSize(replicas, this.#replication);
+    return replicas > 0 && size >= quorumSize(replicas, this.#parts.replication);
   }
 }

@@ -1,6 +1,4 @@
 import type { RosterEntry } from '../../gossip/formation/roster.js';
-import type { Self } from '../../gossip/peers/self.js';
-import type { TooOldNodes } from '../../gossip/peers/too-old-nodes.js';
 import { fullJitterMs } from '../../ports/backoff.js';
 import type { Timer } from '../../ports/ports.js';
 import {
@@ -12,8 +10,8 @@ import {
   type ViewFrame,
   type WelcomeFrame,
 } from '../frame.js';
-import type { SeedList, TreePorts } from '../ports.js';
 import { Candidates, type Scope } from './candidates.js';
+import type { ChildParts } from './cluster-for-child.js';
 import { infoOf, isAskable, type LossCause, Parent, type ParentInfo, type ParentListener } from './parent.js';
 import { ParentSearch, type SearchListener } from './parent-search.js';
 import { ParentWatch } from './parent-watch.js';
@@ -68,10 +66,8 @@ function reportedAs(cause: SearchCause): DetachCause {
   return cause === 'quiet' ? 'silent' : cause;
 }
 
-/** Whether the node can keep its parent if it finds no better one. */
-function isOptional(cause: SearchCause): boolean {
-  return cause === 'homeward' || cause === 'minority' || cause === 'quiet' || cause === 'balance';
-}
+/** With these causes, the node can keep its parent if it finds no better one. */
+const OPTIONAL: ReadonlySet<SearchCause> = new Set(['homeward', 'minority', 'quiet', 'balance']);
 
 /** Receives attachment events synchronously. */
 export interface AttachmentListener {
@@ -92,9 +88,7 @@ export type TransientState = 'detached' | 'dialling' | 'greeting' | 'attached' |
  * one, and backs off between failed searches. The old parent is kept until a new one accepts the node.
  */
 export class Attachment implements ParentListener, SearchListener {
-  readonly #ports: TreePorts;
-  readonly #self: Self;
-  readonly #seeds: SeedList;
+  readonly #parts: ChildParts;
   readonly #listener: AttachmentListener;
   readonly #candidates: Candidates;
   readonly #search: ParentSearch;
@@ -125,21 +119,12 @@ export class Attachment implements ParentListener, SearchListener {
   #offlineTimer: Timer | undefined;
   #isStopped = false;
 
-  constructor(
-    ports: TreePorts,
-    self: Self,
-    replication: number,
-    seeds: SeedList,
-    tooOld: TooOldNodes,
-    listener: AttachmentListener,
-  ) {
-    this.#ports = ports;
-    this.#self = self;
-    this.#seeds = seeds;
+  constructor(parts: ChildParts, listener: AttachmentListener) {
+    this.#parts = parts;
     this.#listener = listener;
-    this.#candidates = new Candidates(ports, self, seeds);
-    this.#search = new ParentSearch(ports, self, replication, this.#candidates, tooOld, this);
-    this.#watch = new ParentWatch(ports.clock, (isQuiet) => {
+    this.#candidates = new Candidates(parts, parts.self, parts.seeds);
+    this.#search = new ParentSearch(parts, this.#candidates, this);
+    this.#watch = new ParentWatch(parts.clock, (isQuiet) => {
       if (isQuiet) this.#wentQuiet();
       else this.#respondsAgain();
       if (this.isStranded) this.#listener.cutOffChanged();
@@ -153,9 +138,8 @@ export class Attachment implements ParentListener, SearchListener {
     return state === 'idle' ? 'detached' : state;
   }
 
-  /** The most recent reason why a candidate rejected this node. Cleared on attachment. */
-  get objection(): string | undefined {
-    return this.#search.objection;
+  get objections(): Readonly<Pick<ParentSearch['objections'], 'latest' | 'isRefused'>> {
+    return this.#search.objections;
   }
 
   get parent(): Parent | undefined {
@@ -182,11 +166,6 @@ export class Attachment implements ParentListener, SearchListener {
     return this.#handover?.over;
   }
 
-  /** See `ParentSearch.isRefused`. */
-  get isRefused(): boolean {
-    return this.#search.isRefused;
-  }
-
   /** See `ParentWatch.hold`. */
   watchParent(): () => void {
     return this.#watch.hold();
@@ -199,17 +178,21 @@ export class Attachment implements ParentListener, SearchListener {
   }
 
   get mayStay(): boolean {
-    return this.#departure !== undefined && isOptional(this.#departure.cause);
+    return this.#departure !== undefined && OPTIONAL.has(this.#departure.cause);
+  }
+
+  get #mustLeave(): boolean {
+    return this.#departure !== undefined && !this.mayStay;
   }
 
   get cutOffMs(): number | undefined {
     if (this.#departure?.cause !== 'minority') return undefined;
-    return Math.floor(this.#ports.clock.monotonicMs() - this.#departure.sinceMs);
+    return Math.floor(this.#parts.clock.monotonicMs() - this.#departure.sinceMs);
   }
 
   /** A move to a node without a majority gains nothing, unless it leads back to this node's enclave. */
   settlesFor({ enclave }: ParentTarget): boolean {
-    return !this.mayStay || (this.#isAbroad && enclave === this.#self.enclave);
+    return !this.mayStay || (this.#isAbroad && enclave === this.#parts.self.enclave);
   }
 
   /**
@@ -224,18 +207,12 @@ export class Attachment implements ParentListener, SearchListener {
     return extension?.majority === true || this.#candidates.isUnreached(parentId) || this.settlesFor(target);
   }
 
-  /** The members that the parent has reported. */
-  get members(): readonly Candidate[] {
-    return this.#candidates.members;
+  get known(): Pick<Candidates, 'members' | 'count'> {
+    return this.#candidates;
   }
 
   get dead(): readonly Candidate[] {
     return this.#dead;
-  }
-
-  /** The number of addresses that this node could attach to. */
-  get candidates(): number {
-    return this.#candidates.count;
   }
 
   /** @param remembered the members recorded in the data directory */
@@ -279,13 +256,13 @@ export class Attachment implements ParentListener, SearchListener {
   /** Switches to the parent that the search found. The previous parent is kept until this point. */
   found(link: UpstreamLink, welcome: WelcomeFrame): void {
     const former = this.#parent;
-    const nowMs = this.#ports.clock.monotonicMs();
+    const nowMs = this.#parts.clock.monotonicMs();
     const { cause: reason, sinceMs } = this.#departure ?? { cause: 'start', sinceMs: nowMs };
     const cause = reportedAs(reason);
     // The duration of the search shows how slow the line is.
     const wasFutile = reason === 'quiet' && sinceMs - this.#attachedMs < QUIET_FROM_START_MS + 2 * (nowMs - sinceMs);
     this.#futileMoves = wasFutile ? this.#futileMoves + 1 : 0;
-    const parent = new Parent(this.#ports, this.#self, link, welcome, this);
+    const parent = new Parent(this.#parts, this.#parts.self, link, welcome, this);
     this.#parent = parent;
     if (this.#watch.isQuiet) former?.abandon();
     this.#watch.follow(link);
@@ -309,13 +286,13 @@ export class Attachment implements ParentListener, SearchListener {
   /** Schedules the next search after a failed one. */
   exhausted(isPromising: boolean): void {
     if (this.#departure?.cause === 'balance') return this.#stay();
-    const { clock, rng, log } = this.#ports;
+    const { clock, rng, log } = this.#parts;
     const isStuck = this.#departure?.cause === 'minority';
     this.#handover?.end();
     if (this.#parent === undefined || this.#departure?.cause === 'quiet') this.#goOffline();
     if (isStuck) this.#warnOnce();
     else if (this.#failedSearches === 0 && !this.#watch.isQuiet) log.info('no node to attach to yet; retrying');
-    this.#seeds.refresh();
+    this.#parts.seeds.refresh();
     if (isPromising) this.#failedSearches = 0;
     const capMs = Math.max(longestPauseMs(this.#candidates.count), isStuck ? MINORITY_CAP_MS : 0);
     const pauseMs = Math.round(fullJitterMs(rng, this.#failedSearches++, { ...BACKOFF, capMs }));
@@ -343,7 +320,7 @@ export class Attachment implements ParentListener, SearchListener {
     if (frame.type === 'view' && parent.info.isOurs) {
       this.#candidates.setMembers(frame.members);
       // This node may have been a member under the same id.
-      this.#dead = frame.dead?.filter(({ id }) => id !== this.#self.id) ?? [];
+      this.#dead = frame.dead?.filter(({ id }) => id !== this.#parts.self.id) ?? [];
     }
     if (frame.type === 'topology_sync') this.#candidates.addMember(candidateOf(frame.message.nodeInfo));
     this.#listener.heard(parent, frame);
@@ -358,7 +335,7 @@ export class Attachment implements ParentListener, SearchListener {
     if (isCutOff === this.#isParentCutOff) return;
     this.#isParentCutOff = isCutOff;
     this.#listener.cutOffChanged();
-    if (this.#departure !== undefined && !this.mayStay) return;
+    if (this.#mustLeave) return;
     if (isCutOff) this.#leaveMinority();
     else this.#stay();
   }
@@ -366,13 +343,13 @@ export class Attachment implements ParentListener, SearchListener {
   #leaveMinority(): void {
     this.#depart('minority');
     this.#failedSearches = 0;
-    this.#startSearch(Math.round(this.#ports.rng.next() * SPREAD_MS));
+    this.#startSearch(Math.round(this.#parts.rng.next() * SPREAD_MS));
   }
 
   /** If one parent after another is quiet from the start, this node's own line is at fault, and moving won't help. */
   #wentQuiet(): void {
-    if (this.#departure !== undefined && !this.mayStay) return;
-    const nowMs = this.#ports.clock.monotonicMs();
+    if (this.#mustLeave) return;
+    const nowMs = this.#parts.clock.monotonicMs();
     if (nowMs - this.#lastQuietMs >= STEADY_MS) this.#futileMoves = 0;
     this.#lastQuietMs = nowMs;
     if (this.#futileMoves > MAX_BRIEF) return;
@@ -398,11 +375,11 @@ export class Attachment implements ParentListener, SearchListener {
     const current = this.#parent?.info;
     // A parent that welcomes this node again has closed the old link.
     if (current === undefined || next.id === current.id) return true;
-    return this.#watch.isQuiet && (isAskable(next, this.#self) || !isAskable(current, this.#self));
+    return this.#watch.isQuiet && (isAskable(next, this.#parts.self) || !isAskable(current, this.#parts.self));
   }
 
   #goOffline(): void {
-    const { clock } = this.#ports;
+    const { clock } = this.#parts;
     const leftMs = (this.#departure?.sinceMs ?? 0) + OFFLINE_MS - clock.monotonicMs();
     this.#offlineTimer ??= clock.setTimer(Math.max(0, Math.ceil(leftMs)), () => {
       this.#isOffline = true;
@@ -428,13 +405,13 @@ export class Attachment implements ParentListener, SearchListener {
       if (this.isStranded) this.#listener.cutOffChanged();
       resolve();
     };
-    const timer = this.#ports.clock.setTimer(HANDOVER_MS, end);
+    const timer = this.#parts.clock.setTimer(HANDOVER_MS, end);
     this.#handover = { over, end };
   }
 
   /** Ends the search because the parent responds again or has regained its majority, or its suggestion has failed. */
   #stay(): void {
-    if (this.#hasWarned) this.#ports.log.info('the parent reaches a majority again', { parent: this.#parent?.info.id });
+    if (this.#hasWarned) this.#parts.log.info('the parent reaches a majority again', { parent: this.#parent?.info.id });
     this.#hasWarned = false;
     this.#departure = undefined;
     this.#failedSearches = 0;
@@ -446,7 +423,7 @@ export class Attachment implements ParentListener, SearchListener {
   #warnOnce(): void {
     if (this.#hasWarned || (this.cutOffMs ?? 0) < WARN_AFTER_MS) return;
     this.#hasWarned = true;
-    this.#ports.log.warn(
+    this.#parts.log.warn(
       'the parent is cut off from the majority, and no node with a majority accepts this node; staying and retrying, so values may be out of date',
       { parent: this.#parent?.info.id },
     );
@@ -479,7 +456,8 @@ export class Attachment implements ParentListener, SearchListener {
   /** A search for a majority has passed over nodes that will do once the parent is gone, so it can't be continued. */
   get #isSearchingForAny(): boolean {
     const cause = this.#departure?.cause;
-    return this.#search.state !== 'idle' && cause !== 'minority' && cause !== 'quiet' && cause !== 'balance';
+    const isPicky = cause === 'minority' || cause === 'quiet' || cause === 'balance';
+    return this.#search.state !== 'idle' && !isPicky;
   }
 
   /** Leaves a parent in another enclave as soon as a node in this node's enclave is known. */
@@ -492,14 +470,14 @@ export class Attachment implements ParentListener, SearchListener {
 
   get #isAbroad(): boolean {
     const enclave = this.#parent?.info.enclave;
-    return enclave !== undefined && enclave !== this.#self.enclave;
+    return enclave !== undefined && enclave !== this.#parts.self.enclave;
   }
 
   /** Searches immediately, or after a backoff if several parents in a row were lost soon after attaching. */
   #searchAnew(): void {
     this.#failedSearches = 0;
     const excess = this.#briefAttachments - MAX_BRIEF;
-    this.#startSearch(excess <= 0 ? 0 : Math.round(fullJitterMs(this.#ports.rng, excess - 1, BACKOFF)));
+    this.#startSearch(excess <= 0 ? 0 : Math.round(fullJitterMs(this.#parts.rng, excess - 1, BACKOFF)));
   }
 
   #startSearch(delayMs = 0): void {
@@ -516,10 +494,10 @@ export class Attachment implements ParentListener, SearchListener {
    * optional causes, which any other cause overrides.
    */
   #depart(cause: SearchCause): void {
-    const { clock } = this.#ports;
-    if (this.#departure !== undefined && !this.mayStay) return;
+    const { clock } = this.#parts;
+    if (this.#mustLeave) return;
     this.#departure = { cause, sinceMs: clock.monotonicMs() };
-    if (isOptional(cause)) return;
+    if (OPTIONAL.has(cause)) return;
     this.#briefAttachments = clock.monotonicMs() - this.#attachedMs < BRIEF_MS ? this.#briefAttachments + 1 : 0;
   }
 

@@ -1,6 +1,5 @@
 import { isReservedKey } from '../../basics/reserved-keys.js';
 import { compareVersions, formatMessageId, type Version } from '../../basics/version.js';
-import type { Self } from '../../gossip/peers/self.js';
 import { ceilingMs } from '../../ports/backoff.js';
 import { counters } from '../../ports/ports.js';
 import type { EvictionPolicy } from '../../ports/store.js';
@@ -10,8 +9,7 @@ import type { AskReplica } from '../../replication/repair/anti-entropy-session.j
 import { settleOwnWrites } from '../../replication/repair/missed-purges.js';
 import { LEAVES } from '../../wire/key-space.js';
 import type { KeyVersion, ReplicaReply } from '../../wire/requests.js';
-import type { TreePorts } from '../ports.js';
-import type { ClusterForChild } from './cluster-for-child.js';
+import type { ChildParts } from './cluster-for-child.js';
 import type { Outbox } from './outbox.js';
 
 /** The data fits again below this share of the cap. The margin keeps a node at its limit from switching all the time. */
@@ -26,9 +24,7 @@ const RETRY = { baseMs: 2000, capMs: 3_600_000 } as const;
  * more. It stops being a cache if it has dropped nothing during that comparison.
  */
 export class Cache implements EvictionPolicy {
-  readonly #ports: TreePorts;
-  readonly #self: Self;
-  readonly #cluster: ClusterForChild;
+  readonly #parts: ChildParts;
   readonly #outbox: Pick<Outbox, 'has' | 'expiredWrites'>;
   readonly #counters;
   /** Whether the last parent could answer reads and listings. */
@@ -46,22 +42,20 @@ export class Cache implements EvictionPolicy {
   #droppedMs = 0;
   #triedMs = 0;
 
-  constructor(ports: TreePorts, self: Self, cluster: ClusterForChild, outbox: Pick<Outbox, 'has' | 'expiredWrites'>) {
-    this.#ports = ports;
-    this.#self = self;
-    this.#cluster = cluster;
+  constructor(parts: ChildParts, outbox: Pick<Outbox, 'has' | 'expiredWrites'>) {
+    this.#parts = parts;
     this.#outbox = outbox;
-    this.#counters = counters(ports.metrics, {
+    this.#counters = counters(parts.metrics, {
       repram_tree_cache_evictions_total: 'Copies that this attached node dropped to make room.',
     });
-    ports.metrics.gauge('repram_tree_cache', 'Whether this attached node is smaller than the data: 0 or 1.', () =>
+    parts.metrics.gauge('repram_tree_cache', 'Whether this attached node is smaller than the data: 0 or 1.', () =>
       Number(this.isOn),
     );
-    cluster.applier.missedWrites.refusals.subscribe((entry) => this.#refused(entry));
+    parts.cluster.applier.missedWrites.refusals.subscribe((entry) => this.#refused(entry));
   }
 
   get isOn(): boolean {
-    return this.#cluster.state.now.isCache;
+    return this.#parts.cluster.state.now.isCache;
   }
 
   /** Whether anti-entropy should run. */
@@ -71,7 +65,7 @@ export class Cache implements EvictionPolicy {
 
   /** Fair share counts what each address has stored, so it needs the entries to stay. */
   get mayEvict(): boolean {
-    return this.#isPossible && !this.#ports.store.hasFairShare;
+    return this.#isPossible && !this.#parts.store.hasFairShare;
   }
 
   get #isPossible(): boolean {
@@ -79,14 +73,14 @@ export class Cache implements EvictionPolicy {
   }
 
   start(): void {
-    const { store } = this.#ports;
+    const { store } = this.#parts;
     this.#hasUnsharedValues = store.entryBytes > 0;
     store.eviction = this;
   }
 
   /** Called when the node becomes a member. It must not spread tasks that may have been finished. */
   stop(): void {
-    const { store } = this.#ports;
+    const { store } = this.#parts;
     for (let leaf = 0; this.isOn && leaf < LEAVES; leaf++)
       for (const { key } of store.inventory.entries(leaf)) if (isReservedKey(key)) store.forget(key);
     this.setSource(false);
@@ -95,16 +89,16 @@ export class Cache implements EvictionPolicy {
   /** Called when the node attaches to a parent. */
   setSource(hasSource: boolean): void {
     this.#hasSource = hasSource;
-    this.#hasOldCopies = this.#ports.store.size > 0;
+    this.#hasOldCopies = this.#parts.store.size > 0;
     if (!hasSource) return this.#end();
     if (!this.isOn) return;
     this.dropCopies();
-    this.#cluster.purges.leaveEra();
+    this.#parts.cluster.purges.leaveEra();
   }
 
   /** Called if this node may have missed changes. It can't compare, and would serve deleted values once it is offline. */
   dropCopies(): void {
-    const { store, clock } = this.#ports;
+    const { store, clock } = this.#parts;
     this.#hasOldCopies = false;
     this.#droppedMs = clock.monotonicMs();
     const spared: KeyVersion[] = [];
@@ -117,7 +111,7 @@ export class Cache implements EvictionPolicy {
 
   /** A write that has left the outbox may have lost to a change that this node has missed. */
   #dropSpared(): void {
-    const { store } = this.#ports;
+    const { store } = this.#parts;
     for (const { key, version } of this.#spared)
       if (!this.isUnconfirmed(version) && compareVersions(store.lastVersion(key) ?? version, version) === 0)
         store.evict(key);
@@ -125,11 +119,11 @@ export class Cache implements EvictionPolicy {
   }
 
   isOwn({ origin }: Version): boolean {
-    return origin === this.#self.id;
+    return origin === this.#parts.self.id;
   }
 
   isUnconfirmed(version: Version): boolean {
-    return this.#outbox.has(formatMessageId(version, this.#self.instance));
+    return this.#outbox.has(formatMessageId(version, this.#parts.self.instance));
   }
 
   evicted(): void {
@@ -139,7 +133,7 @@ export class Cache implements EvictionPolicy {
 
   /** Called with each reply to the `ChangePoller`. */
   polled(reply: ReplicaReply<'digest'>, ask: AskReplica): void {
-    const [{ clock, store }, { bytes, isCatchingUp }] = [this.#ports, reply];
+    const [{ clock, store }, { bytes, isCatchingUp }] = [this.#parts, reply];
     if (this.#hasOldCopies) this.dropCopies();
     this.#dropSpared();
     void this.#settleWrites(reply, ask);
@@ -151,9 +145,9 @@ export class Cache implements EvictionPolicy {
 
   /** A node with all the data does this at the start of a comparison. */
   async #settleWrites(reply: ReplicaReply<'digest'>, ask: AskReplica): Promise<void> {
-    if (this.#isSettling || !this.#cluster.purges.mayCatchUpWith(reply)) return;
+    if (this.#isSettling || !this.#parts.cluster.purges.mayCatchUpWith(reply)) return;
     this.#isSettling = true;
-    await settleOwnWrites(this.#cluster.purges, ask<'list'>);
+    await settleOwnWrites(this.#parts.cluster.purges, ask<'list'>);
     this.#isSettling = false;
   }
 
@@ -161,7 +155,7 @@ export class Cache implements EvictionPolicy {
   async #sendExpired(ask: AskReplica): Promise<void> {
     const { expiredWrites } = this.#outbox;
     const [expired] = batches(expiredWrites.values(), ({ key }) => entryCost(key, 0));
-    const { stamp } = this.#cluster.purges;
+    const { stamp } = this.#parts.cluster.purges;
     // They have no values, so they can bring nothing back.
     const purges = { ...stamp, checkedMs: stamp.ms };
     if (expired === undefined || (await ask({ op: 'give', entries: [], expired, purges })) === undefined) return;
@@ -175,43 +169,43 @@ export class Cache implements EvictionPolicy {
     if (unheld > 0) this.#dropped();
     if (!this.#isCatchingUp) return;
     if (copiedUpToMs > this.#droppedMs) {
-      this.#ports.log.info("the enclave's data fits again; this node reads from its own memory");
+      this.#parts.log.info("the enclave's data fits again; this node reads from its own memory");
       return this.#end();
     }
     this.#failedTries++;
-    this.#triedMs = this.#ports.clock.monotonicMs();
+    this.#triedMs = this.#parts.clock.monotonicMs();
     this.#setCatchingUp(false);
   }
 
   /** Offline, a read would return the older copy. */
   #refused({ key, version }: KeyVersion): void {
-    const { store } = this.#ports;
+    const { store } = this.#parts;
     this.#dropped();
     if (this.isOn && compareVersions(store.lastVersion(key) ?? version, version) < 0) store.evict(key);
   }
 
   #dropped(): void {
     if (!this.#isPossible) return;
-    this.#droppedMs = this.#ports.clock.monotonicMs();
-    this.#cluster.applier.missedWrites.open();
+    this.#droppedMs = this.#parts.clock.monotonicMs();
+    this.#parts.cluster.applier.missedWrites.open();
     if (this.isOn) return;
     this.#triedMs = this.#droppedMs;
-    this.#cluster.state.apply({ kind: 'cache', isCache: true });
-    this.#ports.log.info(
+    this.#parts.cluster.state.apply({ kind: 'cache', isCache: true });
+    this.#parts.log.info(
       "the enclave's data exceeds --max-storage-mb; this node is a cache, and reads from its parent",
     );
   }
 
   #end(): void {
     // The changes since the last poll will never be reported.
-    if (this.isOn) this.#cluster.applier.missedWrites.gaps.add();
+    if (this.isOn) this.#parts.cluster.applier.missedWrites.gaps.add();
     this.#isCatchingUp = false;
     this.#failedTries = 0;
-    this.#cluster.state.apply({ kind: 'cache', isCache: false });
+    this.#parts.cluster.state.apply({ kind: 'cache', isCache: false });
   }
 
   #setCatchingUp(isCatchingUp: boolean): void {
     this.#isCatchingUp = isCatchingUp;
-    this.#cluster.state.reconcilers.wake();
+    this.#parts.cluster.state.reconcilers.wake();
   }
 }

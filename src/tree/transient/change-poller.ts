@@ -2,8 +2,7 @@ import { compareVersions } from '../../basics/version.js';
 import type { AskReplica } from '../../replication/repair/anti-entropy-session.js';
 import { NO_PURGES } from '../../wire/purge-stamp.js';
 import type { ReplicaReply } from '../../wire/requests.js';
-import type { TreePorts } from '../ports.js';
-import type { ClusterForChild } from './cluster-for-child.js';
+import type { ChildParts } from './cluster-for-child.js';
 
 const PERIOD_MS = 1000;
 
@@ -12,18 +11,16 @@ const PERIOD_MS = 1000;
  * what has changed, it reports a gap.
  */
 export class ChangePoller {
-  readonly #ports: Pick<TreePorts, 'clock' | 'store'>;
-  readonly #applier: ClusterForChild['applier'];
+  readonly #parts: ChildParts;
   readonly #onMissed: () => void;
   #stopping: AbortController | undefined;
   /** The position in the current parent's last reply. Without one, the next reply reports a gap. */
   #position: number | undefined;
 
   /** @param onMissed called if the parent has dropped changes that this node hasn't read */
-  constructor(ports: Pick<TreePorts, 'clock' | 'store'>, applier: ClusterForChild['applier'], onMissed: () => void) {
+  constructor(parts: ChildParts, onMissed: () => void) {
+    this.#parts = parts;
     this.#onMissed = onMissed;
-    this.#ports = ports;
-    this.#applier = applier;
   }
 
   /** Does nothing if it is running. The first reply always reports a gap. */
@@ -40,7 +37,7 @@ export class ChangePoller {
   }
 
   async #poll(ask: AskReplica, onReply: (reply: ReplicaReply<'digest'>) => void, signal: AbortSignal): Promise<void> {
-    const { clock, store } = this.#ports;
+    const { clock, store } = this.#parts;
     while (!signal.aborted) {
       const since = this.#position ?? 0;
       const reply = await ask({ op: 'digest', root: store.inventory.root(), since });
@@ -55,11 +52,12 @@ export class ChangePoller {
   }
 
   #apply({ entries, expired = [], purges = NO_PURGES }: ReplicaReply<'digest'>): void {
-    const { gaps, expiries, refusals } = this.#applier.missedWrites;
+    const { gaps, expiries, refusals } = this.#parts.cluster.applier.missedWrites;
     if (entries === undefined) gaps.add();
     if (entries === undefined && this.#position !== undefined) this.#onMissed();
-    for (const entry of entries ?? []) if (this.#applier.merge(entry, purges) === 'full') refusals.add(entry);
+    for (const entry of entries ?? [])
+      if (this.#parts.cluster.applier.merge(entry, purges) === 'full') refusals.add(entry);
     for (const { key, version } of expired)
-      if (compareVersions(this.#ports.store.lastVersion(key) ?? version, version) <= 0) expiries.add(key);
+      if (compareVersions(this.#parts.store.lastVersion(key) ?? version, version) <= 0) expiries.add(key);
   }
 }

@@ -40,10 +40,8 @@ export class ClusterCheck {
   /** @param mayFallBack false if this node can keep its current parent, and so needs no last resort */
   accepts(target: ParentTarget, welcome: WelcomeFrame, mayFallBack = true): boolean {
     const theirs = identityOf(welcome)?.id;
-    const isAccepted =
-      theirs === undefined ||
-      this.#isOwn(theirs, welcome) ||
-      (mayFallBack && this.#isFallback(theirs, target, welcome));
+    const isOwn = theirs === undefined || this.#isOwn(theirs, welcome);
+    const isAccepted = isOwn || (mayFallBack && this.#isFallback(theirs, target, welcome));
     if (isAccepted) {
       this.#formerSeeds = this.#candidates.seeds;
       this.#passed.clear();
@@ -81,9 +79,10 @@ export class ClusterCheck {
     if (!this.#passedBefore.has(theirs)) return false;
     const { seeds } = this.#candidates;
     const isAmong = (places: readonly Seed[]): boolean => places.some((place) => seedIsAt(place, address));
-    const hadLeft =
-      isIp(address.host) && !hasUrl(address) && isAmong(this.#formerSeeds) && !isAmong(this.#memberAddresses);
-    return id === parentId || (isAmong(seeds) && (!hadLeft || seeds.length === 1 || holdsMost(topology, seeds)));
+    const isOneMachine = isIp(address.host) && !hasUrl(address);
+    const hadLeft = isOneMachine && isAmong(this.#formerSeeds) && !isAmong(this.#memberAddresses);
+    const speaksForSeeds = !hadLeft || seeds.length === 1 || holdsMost(topology, seeds);
+    return id === parentId || (isAmong(seeds) && speaksForSeeds);
   }
 }
 

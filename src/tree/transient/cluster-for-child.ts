@@ -1,7 +1,17 @@
 import type { Cluster } from '../../cluster/cluster.js';
+import type { Self } from '../../gossip/peers/self.js';
+import type { SeedList, TreePorts } from '../ports.js';
 
 /** All that an attached node may use of the `Cluster`. */
 export type ClusterForChild = Pick<Cluster, 'applier' | 'formation' | 'purges' | 'receive' | 'repair' | 'state'> & {
   readonly members: Pick<Cluster['members'], 'tooOld'>;
   readonly ttl: Pick<Cluster['ttl'], 'parentSeconds'>;
 };
+
+/** What the classes of an attached node share. */
+export interface ChildParts extends TreePorts {
+  readonly self: Self;
+  readonly cluster: ClusterForChild;
+  readonly seeds: SeedList;
+  readonly replication: number;
+}

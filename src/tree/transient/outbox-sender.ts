@@ -51,7 +51,8 @@ export class OutboxSender {
     const sinceMs = this.#clock.monotonicMs();
     const isOverdue = (): boolean =>
       this.#outbox.oldestUnacknowledgedMs >= RESEND.baseMs + (this.#clock.monotonicMs() - sinceMs);
-    if (parent === undefined || this.#timer !== undefined || sinceMs < this.#resendMs || !isOverdue()) return;
+    const isPausing = this.#timer !== undefined || sinceMs < this.#resendMs;
+    if (parent === undefined || isPausing || !isOverdue()) return;
     this.#resendMs = Number.POSITIVE_INFINITY;
     parent.roundTrip(() => {
       if (parent !== this.#parent) return;

@@ -1,9 +1,9 @@
 import { formatHostPort, formatSeed, type HostPort, hasUrl, sameHostPort } from '../../basics/address.js';
-import { type Self, UNIQUE_IDS } from '../../gossip/peers/self.js';
-import type { TooOldNodes } from '../../gossip/peers/too-old-nodes.js';
+import { UNIQUE_IDS } from '../../gossip/peers/self.js';
 import { counters, type Log, type Timer } from '../../ports/ports.js';
 import { isTooOld, tooOldText } from '../../wire/protocol.js';
 import {
+  extensionOf,
   type Frame,
   type GoodbyeFrame,
   type HelloFrame,
@@ -11,9 +11,10 @@ import {
   NO_MAJORITY,
   type WelcomeFrame,
 } from '../frame.js';
-import { CLOSE, type DialOutcome, type TreePorts } from '../ports.js';
+import { CLOSE, type DialOutcome } from '../ports.js';
 import { type Candidates, leadsTo, type Scope } from './candidates.js';
 import { ClusterCheck } from './cluster-check.js';
+import type { ChildParts } from './cluster-for-child.js';
 import { type ParentTarget, UpstreamLink } from './upstream-link.js';
 
 /**
@@ -66,8 +67,6 @@ const OBJECTIONS = {
   },
 } as const;
 
-type Objection = keyof typeof OBJECTIONS;
-
 const MAX_LOGGED = 32;
 
 /**
@@ -75,28 +74,25 @@ const MAX_LOGGED = 32;
  * attaches.
  */
 class Objections {
-  /** See `ParentSearch.isRefused`. */
+  /** Whether any candidate has rejected the handshake, or a URL is closed to nodes. Cleared on attachment. */
   isRefused = false;
+  /** The most recent reason why a candidate rejected this node. Cleared on attachment. */
+  latest: string | undefined;
   readonly #log: Log;
   /** The reasons that have already been logged. Bounded by `MAX_LOGGED`. */
   readonly #logged = new Set<string>();
-  #latest: string | undefined;
 
   constructor(log: Log) {
     this.#log = log;
   }
 
-  get latest(): string | undefined {
-    return this.#latest;
-  }
-
   /** @param reason arbitrary text if it comes from a goodbye. Unknown reasons are ignored. */
   add(reason: string, { address }: ParentTarget, detail?: string): void {
-    if (!isObjection(reason)) return;
+    if (!Object.hasOwn(OBJECTIONS, reason)) return;
     this.isRefused ||= reason === 'hello refused' || reason === 'not allowed';
-    const { level, means } = OBJECTIONS[reason];
-    this.#latest = detail === undefined ? means : `${means}: ${detail}`;
-    const line = reason === 'proxy' ? means : this.#latest;
+    const { level, means } = OBJECTIONS[reason as keyof typeof OBJECTIONS];
+    this.latest = detail === undefined ? means : `${means}: ${detail}`;
+    const line = reason === 'proxy' ? means : this.latest;
     if (this.#logged.has(line) || this.#logged.size >= MAX_LOGGED) return;
     this.#logged.add(line);
     this.#log[level](line, { host: address.host, port: address.port });
@@ -116,12 +112,8 @@ class Objections {
   clear(): void {
     this.#logged.clear();
     this.isRefused = false;
-    this.#latest = undefined;
+    this.latest = undefined;
   }
-}
-
-function isObjection(reason: string): reason is Objection {
-  return Object.hasOwn(OBJECTIONS, reason);
 }
 
 /** If a dial takes longer than this many milliseconds, the next candidate is dialled in parallel. */
@@ -203,13 +195,10 @@ export interface SearchListener {
  * The hello asks for a parent with a majority. A candidate without one refuses, and may be tried again last.
  */
 export class ParentSearch {
-  readonly #ports: TreePorts;
-  readonly #self: Self;
-  readonly #replication: number;
+  readonly objections: Objections;
+  readonly #parts: ChildParts;
   readonly #candidates: Candidates;
-  readonly #tooOld: TooOldNodes;
   readonly #listener: SearchListener;
-  readonly #objections: Objections;
   readonly #clusters: ClusterCheck;
   readonly #counters;
   #round: SearchRound | undefined;
@@ -222,23 +211,13 @@ export class ParentSearch {
   #nextTimer: Timer | undefined;
   #welcomeTimer: Timer | undefined;
 
-  constructor(
-    ports: TreePorts,
-    self: Self,
-    replication: number,
-    candidates: Candidates,
-    tooOld: TooOldNodes,
-    listener: SearchListener,
-  ) {
-    this.#replication = replication;
-    this.#ports = ports;
-    this.#self = self;
+  constructor(parts: ChildParts, candidates: Candidates, listener: SearchListener) {
+    this.#parts = parts;
     this.#candidates = candidates;
-    this.#tooOld = tooOld;
     this.#listener = listener;
-    this.#objections = new Objections(ports.log);
-    this.#clusters = new ClusterCheck(self, candidates);
-    this.#counters = counters(ports.metrics, {
+    this.objections = new Objections(parts.log);
+    this.#clusters = new ClusterCheck(parts.self, candidates);
+    this.#counters = counters(parts.metrics, {
       repram_tree_rounds_cut_total: 'Parent searches cut short because they reached the dial limit.',
     });
   }
@@ -247,16 +226,6 @@ export class ParentSearch {
   get state(): 'idle' | 'dialling' | 'greeting' {
     if (this.#round === undefined) return 'idle';
     return this.#greeted === undefined ? 'dialling' : 'greeting';
-  }
-
-  /** The most recent reason why a candidate rejected this node. Cleared on attachment. */
-  get objection(): string | undefined {
-    return this.#objections.latest;
-  }
-
-  /** Whether any candidate has rejected the handshake, or a URL is closed to nodes. Cleared on attachment. */
-  get isRefused(): boolean {
-    return this.#objections.isRefused;
   }
 
   /**
@@ -280,7 +249,7 @@ export class ParentSearch {
       dialling: 0,
       isDelayed: delayMs > 0,
     };
-    if (delayMs > 0) this.#nextTimer = this.#ports.clock.setTimer(delayMs, () => this.#dialNext());
+    if (delayMs > 0) this.#nextTimer = this.#parts.clock.setTimer(delayMs, () => this.#dialNext());
     else this.#dialNext();
   }
 
@@ -307,7 +276,7 @@ export class ParentSearch {
   reset(): void {
     this.stop();
     this.#isRedirected = false;
-    this.#objections.clear();
+    this.objections.clear();
   }
 
   /**
@@ -326,8 +295,8 @@ export class ParentSearch {
       return this.#listener.exhausted(this.#clusters.roundFailed());
     }
     round.dialling++;
-    this.#nextTimer = this.#ports.clock.setTimer(NEXT_CANDIDATE_MS, () => this.#dialNext());
-    const dialled = this.#ports.dialer.dial(target.address, DIAL_TIMEOUT_MS, round.abort.signal);
+    this.#nextTimer = this.#parts.clock.setTimer(NEXT_CANDIDATE_MS, () => this.#dialNext());
+    const dialled = this.#parts.dialer.dial(target.address, DIAL_TIMEOUT_MS, round.abort.signal);
     void dialled.then((outcome) => this.#dialled(round, target, outcome));
   }
 
@@ -354,17 +323,17 @@ export class ParentSearch {
       return;
     }
     if (outcome.kind !== 'open') {
-      this.#objections.addFailedDial(target, outcome);
+      this.objections.addFailedDial(target, outcome);
       return this.#dialNext();
     }
-    const link = new UpstreamLink(this.#ports.clock, outcome.link, this.#ports.codecs[outcome.link.codec], target);
+    const link = new UpstreamLink(this.#parts.clock, outcome.link, this.#parts.codecs[outcome.link.codec], target);
     if (this.#greeted === undefined) this.#greet(link);
     else this.#reserve(round, link);
   }
 
   #greet(link: UpstreamLink): void {
     this.#greeted = link;
-    this.#welcomeTimer = this.#ports.clock.setTimer(WELCOME_TIMEOUT_MS, () => this.#failed(link));
+    this.#welcomeTimer = this.#parts.clock.setTimer(WELCOME_TIMEOUT_MS, () => this.#failed(link));
     link.listen({
       frame: (frame) => this.#heard(link, frame),
       fault: (fault) => this.#failed(link, fault === 'unsigned'),
@@ -391,18 +360,19 @@ export class ParentSearch {
 
   #welcomed(link: UpstreamLink, welcome: WelcomeFrame): void {
     const { parentId, extension } = welcome;
-    if (parentId === this.#self.id || extension?.instance === this.#self.instance) return this.#selfDialled(link);
+    if (parentId === this.#parts.self.id || extension?.instance === this.#parts.self.instance)
+      return this.#selfDialled(link);
     const where = formatHostPort(link.target.address);
     if (extension !== undefined && isTooOld(extension.protocol)) {
-      this.#tooOld.note(parentId, where);
-      this.#objections.add('too old', link.target, tooOldText(parentId));
+      this.#parts.cluster.members.tooOld.note(parentId, where);
+      this.objections.add('too old', link.target, tooOldText(parentId));
       return this.#failed(link);
     }
-    this.#tooOld.forget(parentId, where);
-    const { age } = this.#ports;
+    this.#parts.cluster.members.tooOld.forget(parentId, where);
+    const { age } = this.#parts;
     if (extension !== undefined && !age.admitsFrom(parentId, extension.sentMs)) return this.#failed(link);
     if (!this.#clusters.accepts(link.target, welcome, !this.#listener.mayStay)) {
-      this.#objections.add('another identity', link.target);
+      this.objections.add('another identity', link.target);
       return this.#failed(link);
     }
     if (!this.#listener.wants(link.target, welcome)) return this.#failed(link);
@@ -420,7 +390,7 @@ export class ParentSearch {
     const { target } = link;
     this.#endGreeting();
     link.drop(CLOSE.normal, '');
-    this.#objections.add(reason, target);
+    this.objections.add(reason, target);
     const round = this.#round;
     if (round === undefined) return;
     const named = this.#candidates.setAlternatives(alternatives, round.scope);
@@ -455,18 +425,16 @@ export class ParentSearch {
 
   #selfDialled(link: UpstreamLink): void {
     const { address } = link.target;
-    this.#endGreeting();
-    link.drop(CLOSE.normal, '');
-    this.#ports.log.info('skipping a candidate parent that is this node itself', {
+    this.#parts.log.info('skipping a candidate parent that is this node itself', {
       host: address.host,
       port: address.port,
     });
     this.#candidates.exclude(address);
-    this.#proceed();
+    this.#failed(link);
   }
 
   #failed(link: UpstreamLink, isRefused = false): void {
-    if (isRefused) this.#objections.add('hello refused', link.target);
+    if (isRefused) this.objections.add('hello refused', link.target);
     this.#endGreeting();
     link.drop(CLOSE.normal, '');
     this.#proceed();
@@ -493,8 +461,8 @@ export class ParentSearch {
   }
 
   #hello(target: ParentTarget): HelloFrame {
-    const { id, enclave, cluster, address, incarnation, instance, protocol } = this.#self;
-    const { clock } = this.#ports;
+    const { self, clock, replication } = this.#parts;
+    const { id, enclave, cluster, address, access } = self;
     return {
       type: 'hello',
       nodeId: id,
@@ -503,18 +471,14 @@ export class ParentSearch {
       httpPort: address.port,
       inbound: false,
       extension: {
-        incarnation,
-        instance,
-        protocol,
-        replication: this.#replication,
-        sentMs: clock.clusterMs(),
-        clockMs: clock.wallMs(),
+        ...extensionOf(self, clock),
+        replication,
         ...(cluster !== undefined && { cluster }),
         // A node that dials only its seeds couldn't follow a redirect.
         ...((this.#isRedirected || this.#candidates.areSeedsOnly) && { isRedirected: true }),
         ...(!this.#isLastResort(target) && { majority: true }),
         ...(!this.#candidates.areSeedsOnly && { rebalances: true }),
-        ...(this.#self.access && { asksForTokens: this.#self.access !== 'open' }),
+        ...(access && { asksForTokens: access !== 'open' }),
         ...(this.#listener.cutOffMs !== undefined && { cutOffMs: this.#listener.cutOffMs }),
       },
     };

@@ -1,5 +1,4 @@
 import type { HostPort } from '../../basics/address.js';
-import type { Version } from '../../basics/version.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { Clock, Ports } from '../../ports/ports.js';
 import type { Silence } from '../../ports/questions.js';
@@ -8,7 +7,6 @@ import { Bandwidth } from '../../replication/repair/bandwidth.js';
 import type { PingMessage } from '../../wire/message.js';
 import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
 import {
-  type AskKind,
   BATCHED_BYTES_PER_SECOND,
   costOfAll,
   FRAMES_PER_SECOND,
@@ -18,7 +16,7 @@ import {
 } from '../frame.js';
 import { heartbeatOf } from '../heartbeat.js';
 import { CLOSE } from '../ports.js';
-import { type ParentAnswer, ParentRequests } from './parent-requests.js';
+import { ParentRequests } from './parent-requests.js';
 import type { ParentTarget, UpstreamLink } from './upstream-link.js';
 
 /** A child uses this share of its parent's rate limits. */
@@ -53,8 +51,9 @@ export interface ParentListener {
  */
 export class Parent {
   readonly info: ParentInfo;
+  readonly requests: ParentRequests;
   readonly takesBatches: boolean;
-  /** Whether the parent understands `reads` frames. */
+  /** Whether the parent understands the frames of `requests.read`. */
   readonly takesReads: boolean;
   /** Resolves when the link has closed. */
   readonly closed: Promise<void>;
@@ -65,7 +64,6 @@ export class Parent {
   readonly #link: UpstreamLink;
   readonly #listener: ParentListener;
   readonly #heartbeat: Silence;
-  readonly #requests: ParentRequests;
   readonly #frameRate: Bandwidth;
   readonly #byteRate: Bandwidth;
   #resolveClosed: () => void = () => undefined;
@@ -92,7 +90,7 @@ export class Parent {
     this.#heartbeat = heartbeatOf(ports.clock, link, () => this.#end('silent'));
     this.#frameRate = new Bandwidth(ports.clock, RATE_SHARE * FRAMES_PER_SECOND);
     this.#byteRate = new Bandwidth(ports.clock, RATE_SHARE * BATCHED_BYTES_PER_SECOND);
-    this.#requests = new ParentRequests(ports, link, this.#frameRate);
+    this.requests = new ParentRequests(ports, link, this.#frameRate);
     this.closed = new Promise((resolve) => {
       this.#resolveClosed = resolve;
     });
@@ -124,7 +122,7 @@ export class Parent {
 
   /** Whether leaving now would interrupt no request and no upload. */
   get isIdle(): boolean {
-    return this.#requests.isIdle && this.#uploads === 0;
+    return this.requests.isIdle && this.#uploads === 0;
   }
 
   /** True if the link ended without `leave`. */
@@ -147,22 +145,12 @@ export class Parent {
     this.#link.ping();
   }
 
-  /** See `ParentRequests.ask`. */
-  ask(kind: AskKind, body: Uint8Array, timeoutMs: number): Promise<ParentAnswer> {
-    return this.#requests.ask(kind, body, timeoutMs);
-  }
-
-  /** See `ParentRequests.read`. Requires `takesReads`. */
-  read(key: string, held: Version | undefined, timeoutMs: number): Promise<ParentAnswer> {
-    return this.#requests.read(key, held, timeoutMs);
-  }
-
   /** Sends a goodbye and closes the link. Frames in flight are still delivered in both directions. */
   leave(): void {
     if (this.#isLeft) return;
     this.#isLeft = true;
     this.#heartbeat.stop();
-    this.#requests.stopSending();
+    this.requests.stopSending();
     this.#link.send({ type: 'goodbye', reason: 'leaving', alternatives: [] });
     this.#link.close(CLOSE.normal, '');
   }
@@ -174,7 +162,7 @@ export class Parent {
 
   #heard(frame: Frame): void {
     this.heardMs = this.#clock.nowMs();
-    if (frame.type === 'answer' || frame.type === 'results') this.#requests.settle(frame);
+    if (frame.type === 'answer' || frame.type === 'results') this.requests.settle(frame);
     else if (frame.type === 'put' || frame.type === 'puts' || frame.type === 'ack') this.#listener.heard(this, frame);
     else if (this.#isLeft) return;
     else if (frame.type === 'ping') this.#pong(frame.message);
@@ -185,7 +173,7 @@ export class Parent {
   #end(cause: LossCause): void {
     if (this.#isLeft && cause === 'unreadable') return;
     this.#heartbeat.stop();
-    this.#requests.end();
+    this.requests.end();
     this.#resolveClosed();
     if (this.#isLeft) return;
     this.#isLeft = true;

@@ -20,7 +20,7 @@ import { AckCounter } from './ack-counter.js';
 import { Attachment, type AttachmentListener, type DetachCause, type TransientState } from './attachment.js';
 import { Cache } from './cache.js';
 import { identityOf } from './cluster-check.js';
-import type { ClusterForChild } from './cluster-for-child.js';
+import type { ChildParts, ClusterForChild } from './cluster-for-child.js';
 import { Outbox, type OutboxOptions } from './outbox.js';
 import { OutboxSender } from './outbox-sender.js';
 import { isAskable, type LossCause, type Parent, type ParentInfo } from './parent.js';
@@ -81,10 +81,8 @@ export class Transient implements Uplink, AttachmentListener {
   weakness: Weakness | undefined;
   /** The members in the last welcome that run repram-node, and so can check addresses. Bounded by that frame. */
   checkers: readonly HostPort[] = [];
-  readonly #ports: TreePorts;
-  readonly #self: Self;
-  readonly #options: TransientOptions;
-  readonly #cluster: ClusterForChild;
+  readonly #parts: ChildParts;
+  readonly #timeoutMs: number;
   readonly #attachment: Attachment;
   readonly #acks: AckCounter;
   readonly #outbox: Outbox;
@@ -105,22 +103,21 @@ export class Transient implements Uplink, AttachmentListener {
   #leftBehind: number | undefined;
 
   constructor(ports: TreePorts, self: Self, options: TransientOptions, cluster: ClusterForChild, seeds: SeedList) {
-    this.#ports = ports;
-    this.#self = self;
-    this.#options = options;
-    this.#cluster = cluster;
+    const parts = { ...ports, self, cluster, seeds, replication: options.replication };
+    this.#parts = parts;
+    this.#timeoutMs = options.writeTimeoutMs || SEND_TIMEOUT_MS;
     this.#outbox = new Outbox(ports, options, cluster.purges.unconfirmed);
-    this.#acks = new AckCounter(ports, self, this.#outbox, options.replication);
+    this.#acks = new AckCounter(parts, this.#outbox);
     this.#sender = new OutboxSender(ports.clock, self, this.#outbox, () => this.#attachment.isOffline);
-    this.#cache = new Cache(ports, self, cluster, this.#outbox);
-    this.#repair = new UpstreamRepair(ports, self, options, cluster, this.#cache);
+    this.#cache = new Cache(parts, this.#outbox);
+    this.#repair = new UpstreamRepair(parts, options, this.#cache);
     this.#reattachments = new Reattachments(ports);
     this.#sweeper = new Ticker(ports.clock, SWEEP_PERIOD_MS, () => {
       this.#outbox.sweep();
       this.#sender.resend();
       this.#sender.send();
     });
-    this.#attachment = new Attachment(ports, self, options.replication, seeds, cluster.members.tooOld, this);
+    this.#attachment = new Attachment(parts, this);
     cluster.state.reconcilers.add(() => this.#report());
     cluster.purges.unconfirmed.onSettled = () => {
       this.#outbox.reopen();
@@ -141,9 +138,9 @@ export class Transient implements Uplink, AttachmentListener {
     return this.#isUsed;
   }
 
-  /** See `ParentSearch.isRefused`. */
+  /** See `Objections.isRefused`. */
   get isRefused(): boolean {
-    return this.#attachment.isRefused;
+    return this.#attachment.objections.isRefused;
   }
 
   get hasCapacity(): boolean {
@@ -151,7 +148,7 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   get status(): TransientStatus {
-    const { objection, isOffline } = this.#attachment;
+    const [{ isOffline }, objection] = [this.#attachment, this.#attachment.objections.latest];
     const sinceMs = this.#cutOffSinceMs;
     const info = this.#attachment.parent?.info;
     const parent = info && { id: info.id, address: info.address.host, httpPort: info.address.port, ours: info.isOurs };
@@ -162,7 +159,7 @@ export class Transient implements Uplink, AttachmentListener {
       ...(sinceMs !== undefined && { cutOffSinceMs: sinceMs }),
       ...(sinceMs !== undefined && isOffline && { offline: { sinceMs, why: objection ?? 'no member responds' } }),
       ...(objection !== undefined && { objection }),
-      candidates: this.#attachment.candidates,
+      candidates: this.#attachment.known.count,
       reattachments: this.#reattachments.status,
       outbox: { writes: this.#outbox.size, bytes: this.#outbox.bytes },
       repair: this.#repair.status,
@@ -170,14 +167,14 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   get #cutOffSinceMs(): number | undefined {
-    const { clock } = this.#ports;
+    const { clock } = this.#parts;
     const localMs = this.#cutOffMs ?? (this.#attachment.isStranded ? this.#attachment.parent?.heardMs : undefined);
     return localMs === undefined || !this.#isUsed ? undefined : Math.round(clock.wallMs() - (clock.nowMs() - localMs));
   }
 
   /** The members that the parent has reported. */
   get members(): readonly Candidate[] {
-    return this.#attachment.members;
+    return this.#attachment.known.members;
   }
 
   /** The members that the latest parent has reported as dead. */
@@ -202,11 +199,11 @@ export class Transient implements Uplink, AttachmentListener {
   start(): void {
     if (this.#isUsed) return;
     this.#isUsed = true;
-    this.#cutOffMs = this.#ports.clock.nowMs();
+    this.#cutOffMs = this.#parts.clock.nowMs();
     this.#sweeper.start();
     this.#cache.start();
     this.#repair.start();
-    this.#attachment.start(this.#cluster.formation.acquaintances);
+    this.#attachment.start(this.#parts.cluster.formation.acquaintances);
   }
 
   seedsChanged(): void {
@@ -215,7 +212,7 @@ export class Transient implements Uplink, AttachmentListener {
 
   /** Resolves when every write has been acknowledged by another node, or after `withinMs`. */
   async settled(withinMs: number): Promise<void> {
-    const { clock } = this.#ports;
+    const { clock } = this.#parts;
     const deadlineMs = clock.monotonicMs() + withinMs;
     while (this.#outbox.unacknowledged > 0 && clock.monotonicMs() < deadlineMs) await clock.sleep(CHECK_PERIOD_MS);
   }
@@ -242,7 +239,7 @@ export class Transient implements Uplink, AttachmentListener {
   /** Like `stop`, for a node that becomes a member. `start` may follow. */
   pause(): void {
     this.#isUsed = false;
-    this.#cluster.ttl.parentSeconds = undefined;
+    this.#parts.cluster.ttl.parentSeconds = undefined;
     this.#sweeper.stop();
     this.#sender.flush();
     this.#outbox.clear();
@@ -258,7 +255,7 @@ export class Transient implements Uplink, AttachmentListener {
 
   get parentShare(): number | undefined {
     const { bytes, maxBytes = Number.POSITIVE_INFINITY } = this.#repair.parentStorage;
-    return bytes !== undefined && maxBytes > this.#ports.store.maxBytes ? bytes / maxBytes : undefined;
+    return bytes !== undefined && maxBytes > this.#parts.store.maxBytes ? bytes / maxBytes : undefined;
   }
 
   get mayRefuse(): boolean {
@@ -279,7 +276,7 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   async read(key: string): Promise<UplinkRead> {
-    const { store, clock } = this.#ports;
+    const { store, clock } = this.#parts;
     // The store may replace or evict this copy before the parent confirms it.
     const own = store.get(key);
     const held = own && !isShareable(own.version) ? own.version : undefined;
@@ -288,7 +285,7 @@ export class Transient implements Uplink, AttachmentListener {
     const reply = answer?.status === 'ok' ? replyIn(answer, key, own, clock) : undefined;
     if (reply === undefined) return UNREACHED;
     const { entry, version = entry?.version, purges } = reply;
-    this.#cluster.purges.hear(purges);
+    this.#parts.cluster.purges.hear(purges);
     if (entry === undefined || clock.nowMs() >= entry.expiresAtMs) return { kind: 'absent', version };
     return entry.key === key ? { kind: 'found', entry } : UNREACHED;
   }
@@ -306,12 +303,12 @@ export class Transient implements Uplink, AttachmentListener {
 
   async #askForKeys(query: Omit<QuestionOf<'keys'>, 'op'>): Promise<ReplicaAnswer<'keys'> | undefined> {
     const answer = await this.#askToRead({ op: 'keys', ...query });
-    return answer?.status === 'ok' ? decodeReplicaAnswer(answer.body, 'keys', this.#ports.clock) : undefined;
+    return answer?.status === 'ok' ? decodeReplicaAnswer(answer.body, 'keys', this.#parts.clock) : undefined;
   }
 
   async lineage(key: string): Promise<readonly Version[] | undefined> {
     const answer = await this.#askToRead({ op: 'read', key, lineage: true });
-    return answer?.status === 'ok' ? decodeReplicaAnswer(answer.body, 'read', this.#ports.clock)?.lineage : undefined;
+    return answer?.status === 'ok' ? decodeReplicaAnswer(answer.body, 'read', this.#parts.clock)?.lineage : undefined;
   }
 
   /** Returns `undefined` if there is no parent that can answer requests. Asks once more if the parent is lost. */
@@ -320,20 +317,16 @@ export class Transient implements Uplink, AttachmentListener {
     const parent = this.#attachment.parent;
     if (parent === undefined || this.#attachment.isOffline || !this.#isAskable(parent.info)) return undefined;
     const answer = await (parent.takesReads && question.op === 'read' && !question.lineage
-      ? this.#watched(parent.read(question.key, question.held, this.#timeoutMs))
+      ? this.#watched(parent.requests.read(question.key, question.held, this.#timeoutMs))
       : this.#ask(parent, question, this.#timeoutMs));
     const isInterrupted = answer.status !== 'ok' && parent !== this.#attachment.parent;
     return isInterrupted && mayRepeat ? this.#askToRead(question, false) : answer;
   }
 
-  get #timeoutMs(): number {
-    return this.#options.writeTimeoutMs || SEND_TIMEOUT_MS;
-  }
-
   #ask(parent: Parent, question: ReplicaQuestion, timeoutMs: number): Promise<ParentAnswer> {
-    const { id: from, enclave } = this.#self;
-    const request = encodeReplicaRequest({ ...question, from, enclave, ...this.#ports.clock.sent() });
-    return this.#watched(parent.ask('read', request, timeoutMs));
+    const { id: from, enclave } = this.#parts.self;
+    const request = encodeReplicaRequest({ ...question, from, enclave, ...this.#parts.clock.sent() });
+    return this.#watched(parent.requests.ask('read', request, timeoutMs));
   }
 
   #watched(answer: Promise<ParentAnswer>): Promise<ParentAnswer> {
@@ -358,7 +351,7 @@ export class Transient implements Uplink, AttachmentListener {
    * ends with the request's timeout, because nobody would get a later response.
    */
   async #forwardWithin(change: ConditionalChange, windowMs: number): Promise<ChangeOutcome> {
-    const { clock } = this.#ports;
+    const { clock } = this.#parts;
     const uploadMs = Math.ceil((change.value?.bytes.byteLength ?? 0) / SLOWEST_BYTES_PER_MS);
     const untilMs = clock.clusterMs() + Math.max(windowMs, Math.min(windowMs + uploadMs, 2 * this.#timeoutMs));
     const outcome = await this.#forward({ ...change, untilMs });
@@ -392,8 +385,8 @@ export class Transient implements Uplink, AttachmentListener {
 
   /** Also follows the parent's clock. A node that is behind would set deadlines that have already passed. */
   #decode<Op extends 'change' | 'job'>(body: Uint8Array, op: Op): ReplicaAnswer<Op> | undefined {
-    const answer = decodeReplicaAnswer(body, op, this.#ports.clock);
-    this.#ports.clock.follow({ ms: answer?.clusterMs ?? 0, logical: 0 });
+    const answer = decodeReplicaAnswer(body, op, this.#parts.clock);
+    this.#parts.clock.follow({ ms: answer?.clusterMs ?? 0, logical: 0 });
     return answer;
   }
 
@@ -401,12 +394,12 @@ export class Transient implements Uplink, AttachmentListener {
     const { info } = parent;
     if (welcome.extension?.isTimeBinding) this.#setClockBack(welcome.extension.sentMs);
     // An older parent sends no binding time but may forward our writes to the roots, so we must not restamp them later.
-    else this.#ports.clock.metRoots();
+    else this.#parts.clock.metRoots();
     this.#acks.attached(info, welcome);
     this.checkers = welcome.topology.filter(({ extension }) => extension !== undefined).map(addressOf);
     this.#takeTerms(info, welcome);
     this.#reattachments.add(cause, durationMs);
-    this.#ports.log.info('attached to a parent', {
+    this.#parts.log.info('attached to a parent', {
       parent: info.id,
       host: info.address.host,
       port: info.address.port,
@@ -415,7 +408,7 @@ export class Transient implements Uplink, AttachmentListener {
     });
     this.#remember(identityOf(welcome));
     this.#cache.setSource(this.#isAskable(info));
-    if (this.#isAskable(info)) this.#cluster.purges.hear(welcome.extension?.purges);
+    if (this.#isAskable(info)) this.#parts.cluster.purges.hear(welcome.extension?.purges);
     this.#sender.setParent(parent);
     this.#repair.setParent(this.#isAskable(info) ? parent : undefined);
     this.#report();
@@ -425,9 +418,9 @@ export class Transient implements Uplink, AttachmentListener {
   #takeTerms(parent: ParentInfo, { topology, extension }: WelcomeFrame): void {
     // A parent in another enclave doesn't store this node's values.
     const terms = this.#isAskable(parent) ? extension : undefined;
-    this.#cluster.ttl.parentSeconds = terms?.maxTtlSeconds || undefined;
+    this.#parts.cluster.ttl.parentSeconds = terms?.maxTtlSeconds || undefined;
     const upstream = topology.filter(
-      ({ id, enclave, extension }) => id !== parent.id && enclave === this.#self.enclave && !extension,
+      ({ id, enclave, extension }) => id !== parent.id && enclave === this.#parts.self.enclave && !extension,
     );
     this.#upstream = new Set(upstream.map(({ id }) => id));
     if (terms === undefined) this.weakness = parent.isOurs ? 'enclave' : 'upstream';
@@ -438,7 +431,7 @@ export class Transient implements Uplink, AttachmentListener {
   /** A view of 0.9.0 has no terms, and doesn't say which members are upstream nodes. */
   #followTerms({ maxTtlSeconds, weakness, members }: ViewFrame): void {
     if (maxTtlSeconds) {
-      this.#cluster.ttl.parentSeconds = maxTtlSeconds;
+      this.#parts.cluster.ttl.parentSeconds = maxTtlSeconds;
       this.weakness = weakness;
     } else this.weakness = members.some(({ id }) => this.#upstream.has(id)) ? 'upstream' : undefined;
   }
@@ -450,7 +443,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#repair.setParent(undefined);
     this.#acks.detached(info);
     this.#replicas = undefined;
-    this.#ports.log.info('detached from the parent', { parent: info.id, cause });
+    this.#parts.log.info('detached from the parent', { parent: info.id, cause });
     this.#report();
     this.#emit({ kind: 'detached', parent: info, cause });
   }
@@ -458,14 +451,14 @@ export class Transient implements Uplink, AttachmentListener {
   heard(parent: Parent, frame: Frame): void {
     // If this node's cluster clock is behind, the parent rejects its writes and sends the current time in a pong.
     if (frame.type === 'pong' && parent.info.isOurs)
-      this.#ports.clock.follow({ ms: frame.message.timestampS * 1000, logical: 0 });
+      this.#parts.clock.follow({ ms: frame.message.timestampS * 1000, logical: 0 });
     const isFormer = parent !== this.#attachment.parent;
     switch (frame.type) {
       case 'put':
-        this.#cluster.receive(frame.message);
+        this.#parts.cluster.receive(frame.message);
         break;
       case 'puts':
-        for (const put of frame.message.puts) this.#cluster.receive(put);
+        for (const put of frame.message.puts) this.#parts.cluster.receive(put);
         break;
       case 'outcome':
         if (!isFormer) this.#ended(frame);
@@ -499,7 +492,7 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   #report(): void {
-    const { state } = this.#cluster;
+    const { state } = this.#parts.cluster;
     const { parent, isParentCutOff, isOffline, isStranded } = this.#attachment;
     const majority = parent === undefined || isParentCutOff || isOffline ? 'lost' : 'held';
     this.#cutOffMs = majority === 'held' ? undefined : (this.#cutOffMs ?? parent?.heardMs);
@@ -513,14 +506,14 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   #setClockBack(ms: number): void {
-    const restamp = this.#ports.clock.setBack(ms, this.#self);
+    const restamp = this.#parts.clock.setBack(ms, this.#parts.self);
     if (restamp === undefined) return;
-    this.#ports.store.restamp(restamp);
+    this.#parts.store.restamp(restamp);
     this.#outbox.restamp(restamp);
   }
 
   #remember(identity?: ClusterIdentity): void {
-    this.#cluster.formation.attached(identity, () =>
+    this.#parts.cluster.formation.attached(identity, () =>
       this.members.map(({ id, address, httpPort, enclave }) => ({
         id,
         address: { host: address, port: httpPort },
@@ -530,7 +523,7 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   #isAskable(parent: ParentInfo): boolean {
-    return isAskable(parent, this.#self);
+    return isAskable(parent, this.#parts.self);
   }
 
   #emit(change: TransientChange): void {
@@ -545,6 +538,10 @@ const UNREACHED: UplinkRead = { kind: 'unreached', answered: 0, needed: 1 };
 export type ReattachmentCause = LossCause | 'goodbye' | 'homeward' | 'minority';
 
 const CAUSES: readonly ReattachmentCause[] = ['closed', 'silent', 'unreadable', 'goodbye', 'homeward', 'minority'];
+
+function byCause<T>(make: (cause: ReattachmentCause) => T): Record<ReattachmentCause, T> {
+  return Object.fromEntries(CAUSES.map((cause) => [cause, make(cause)])) as Record<ReattachmentCause, T>;
+}
 
 const BUCKETS_S: readonly number[] = [0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
 
@@ -562,33 +559,15 @@ export interface ReattachmentStatus {
 class Reattachments {
   readonly #clock: Clock;
   readonly #seconds: Readonly<Record<ReattachmentCause, Histogram>>;
-  readonly #counts: Record<ReattachmentCause, number> = {
-    closed: 0,
-    silent: 0,
-    unreadable: 0,
-    goodbye: 0,
-    homeward: 0,
-    minority: 0,
-  };
+  readonly #counts = byCause(() => 0);
   #last: ReattachmentStatus['last'];
 
   constructor(ports: Pick<Ports, 'clock' | 'metrics'>) {
-    const seconds = (cause: ReattachmentCause): Histogram =>
-      ports.metrics.histogram(
-        'repram_tree_reattach_seconds',
-        'Time from losing a parent to attaching to the next one.',
-        BUCKETS_S,
-        { cause },
-      );
+    const help = 'Time from losing a parent to attaching to the next one.';
     this.#clock = ports.clock;
-    this.#seconds = {
-      closed: seconds('closed'),
-      silent: seconds('silent'),
-      unreadable: seconds('unreadable'),
-      goodbye: seconds('goodbye'),
-      homeward: seconds('homeward'),
-      minority: seconds('minority'),
-    };
+    this.#seconds = byCause((cause) =>
+      ports.metrics.histogram('repram_tree_reattach_seconds', help, BUCKETS_S, { cause }),
+    );
   }
 
   get status(): ReattachmentStatus {

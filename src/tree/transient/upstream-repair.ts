@@ -1,8 +1,3 @@
-import type { Self } from '../../gossip/peers/self.js';
-import type { Stalls } from '../../gossip/peers/stalls.js';
-import type { OwnState } from '../../gossip/state/own-state.js';
-import type { Clock } from '../../ports/ports.js';
-import type { MissedWrites } from '../../replication/receiving/missed-writes.js';
 import {
   AntiEntropy,
   type Comparison,
@@ -16,10 +11,9 @@ import { CatchUp } from '../../replication/repair/catch-up.js';
 import { LocalReplica, type LocalReplicaOptions } from '../../replication/repair/local-replica.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../wire/replica-codec.js';
 import type { ParentStorage, QuestionOf, ReplicaOp, ReplicaReply } from '../../wire/requests.js';
-import type { TreePorts } from '../ports.js';
 import type { Cache } from './cache.js';
 import { ChangePoller } from './change-poller.js';
-import type { ClusterForChild } from './cluster-for-child.js';
+import type { ChildParts } from './cluster-for-child.js';
 import type { Parent } from './parent.js';
 
 /**
@@ -37,41 +31,40 @@ export interface UpstreamRepairOptions extends LocalReplicaOptions {
 }
 
 /** Keeps this node's data in sync with its parent by running anti-entropy over the tree link. A cache polls instead. */
-export class UpstreamRepair {
+export class UpstreamRepair implements Partners {
+  readonly #parts: ChildParts;
   /** From the last digest. */
   parentStorage: ParentStorage = {};
   readonly #poller: ChangePoller;
-  readonly #ports: TreePorts;
-  readonly #self: Self;
   readonly #answerTimeoutMs: number;
-  readonly #cluster: ClusterForChild;
-  readonly #partner: ParentPartner;
   readonly #antiEntropy: AntiEntropy;
   readonly #catchUp: CatchUp;
   readonly #cache: Cache;
   #parent: Partner | undefined;
+  /** The only partner for anti-entropy: the parent, unless this node is a cache that only polls. */
+  #partner: Partner | undefined;
+  #attachedMs = Number.NEGATIVE_INFINITY;
+  #hasCompared = false;
+  #isAhead = false;
 
-  constructor(ports: TreePorts, self: Self, options: UpstreamRepairOptions, cluster: ClusterForChild, cache: Cache) {
-    this.#ports = ports;
-    this.#self = self;
+  constructor(parts: ChildParts, options: UpstreamRepairOptions, cache: Cache) {
+    this.#parts = parts;
     this.#answerTimeoutMs = options.answerTimeoutMs;
-    this.#cluster = cluster;
     this.#cache = cache;
-    this.#poller = new ChangePoller(ports, cluster.applier, () => cache.dropCopies());
-    this.#partner = new ParentPartner(ports.clock, cluster, cache);
-    this.#catchUp = new CatchUp(ports, cluster.state, this.#partner);
+    this.#poller = new ChangePoller(parts, () => cache.dropCopies());
+    this.#catchUp = new CatchUp(parts, parts.cluster.state, this);
     this.#antiEntropy = new AntiEntropy(
-      ports,
-      new LocalReplica(ports, cluster.applier, options),
-      this.#partner,
+      parts,
+      new LocalReplica(parts, parts.cluster.applier, options),
+      this,
       this.#catchUp,
     );
-    cluster.state.reconcilers.add(() => this.#reconcile());
+    parts.cluster.state.reconcilers.add(() => this.#reconcile());
   }
 
   /** True from each attachment until this node has copied what the parent had at that time. */
   get isBehind(): boolean {
-    return this.#partner.isAhead && !this.#cache.isOn;
+    return this.#isAhead && !this.#cache.isOn;
   }
 
   get status(): RepairStatus {
@@ -102,15 +95,17 @@ export class UpstreamRepair {
   #reconcile(): void {
     const parent = this.#parent;
     const partner = this.#cache.compares ? parent : undefined;
-    if (partner !== this.#partner.parent) {
+    if (partner !== this.#partner) {
       void this.#antiEntropy.stop();
-      this.#partner.set(partner);
+      this.#partner = partner;
+      this.#isAhead = partner !== undefined;
+      this.#attachedMs = this.#parts.clock.monotonicMs();
       if (partner !== undefined) this.#antiEntropy.start();
     }
-    if (this.#cluster.state.now.isBehind) this.#antiEntropy.compareWithin(CATCH_UP.periodMs);
+    if (this.#parts.cluster.state.now.isBehind) this.#antiEntropy.compareWithin(CATCH_UP.periodMs);
     if (parent === undefined || !this.#cache.isOn) return this.#poller.stop();
     this.#poller.start(parent.ask, (reply) => this.#cache.polled(reply, parent.ask));
-    this.#cluster.state.apply({ kind: 'caught-up' });
+    this.#parts.cluster.state.apply({ kind: 'caught-up' });
   }
 
   /** Resolves when the current session has finished. */
@@ -121,68 +116,8 @@ export class UpstreamRepair {
     return this.#antiEntropy.stop();
   }
 
-  async #ask<Op extends ReplicaOp>(
-    parent: Parent,
-    question: QuestionOf<Op>,
-    tellWhy: (reason: string) => void = () => undefined,
-  ): Promise<ReplicaReply<Op> | undefined> {
-    const { id: from, enclave } = this.#self;
-    const request = { purges: this.#cluster.purges.stamp, ...question, from, enclave, ...this.#ports.clock.sent() };
-    const { status, body } = await parent.ask('replica', encodeReplicaRequest<Op>(request), this.#answerTimeoutMs);
-    if (status !== 'ok') {
-      // A lost packet blocks the link until a heartbeat closes it. The small handshake then succeeds again.
-      if (parent.isLost) this.#cluster.repair.stalls.failed(ANY_PARENT);
-      tellWhy(`the request to the parent failed: ${status}`);
-      return undefined;
-    }
-    const answer = decodeReplicaAnswer<Op>(body, question.op, this.#ports.clock);
-    if (answer === undefined || answer.from !== parent.info.id) return undefined;
-    // A long catch-up may lose its link several times. Large values arriving in between show that the path works.
-    if ('entries' in answer && body.byteLength > LARGE_VALUE_BYTES) this.#cluster.repair.stalls.succeeded(ANY_PARENT);
-    this.#ports.clock.follow({ ms: answer.clusterMs, logical: 0 });
-    this.#cluster.purges.hear(answer.purges);
-    if ('expired' in answer) for (const expired of answer.expired ?? []) this.#cluster.applier.mergeExpired(expired);
-    if ('bytes' in answer) this.parentStorage = answer;
-    return answer;
-  }
-}
-
-/** Offers the parent as the only partner for anti-entropy. */
-class ParentPartner implements Partners {
-  readonly #clock: Clock;
-  readonly #stalls: Stalls;
-  readonly #missedWrites: MissedWrites;
-  readonly #state: OwnState;
-  readonly #cache: Cache;
-  #parent: Partner | undefined;
-  #attachedMs = Number.NEGATIVE_INFINITY;
-  #hasCompared = false;
-  #isAhead = false;
-
-  constructor(clock: Clock, { repair: { stalls, missedWrites }, state }: ClusterForChild, cache: Cache) {
-    this.#cache = cache;
-    this.#state = state;
-    this.#missedWrites = missedWrites;
-    this.#clock = clock;
-    this.#stalls = stalls;
-  }
-
-  get parent(): Partner | undefined {
-    return this.#parent;
-  }
-
   get exist(): boolean {
-    return this.#parent !== undefined;
-  }
-
-  get isAhead(): boolean {
-    return this.#isAhead;
-  }
-
-  set(parent: Partner | undefined): void {
-    this.#isAhead = parent !== undefined;
-    this.#parent = parent;
-    this.#attachedMs = this.#clock.monotonicMs();
+    return this.#partner !== undefined;
   }
 
   /** Catch-up times out only without a parent, so that a node that is offline can serve its own data. */
@@ -192,25 +127,63 @@ class ParentPartner implements Partners {
 
   /** Until the first session completes, this node waits for a parent, even if it doesn't have one yet. */
   awaited(): readonly string[] {
-    return this.#hasCompared ? [] : [this.#parent?.id ?? 'no parent'];
+    return this.#hasCompared ? [] : [this.#partner?.id ?? 'no parent'];
   }
 
   choose(): Partner | undefined {
-    const isNew = this.#clock.monotonicMs() - this.#attachedMs < CATCHING_UP_MS;
-    return this.#parent && { ...this.#parent, ...(isNew && { rush: CATCH_UP }) };
+    const isNew = this.#parts.clock.monotonicMs() - this.#attachedMs < CATCHING_UP_MS;
+    return this.#partner && { ...this.#partner, ...(isNew && { rush: CATCH_UP }) };
   }
 
   compared(_parent: Partner, outcome: SessionOutcome, session: Comparison): void {
     if (outcome === 'failed') return;
     const { partnerMayLack, copiedUpToMs } = session;
+    const { missedWrites } = this.#parts.cluster.repair;
     this.#cache.compared(session);
-    if (partnerMayLack) this.#missedWrites.open();
-    else this.#missedWrites.hasAllUpTo(copiedUpToMs);
+    if (partnerMayLack) missedWrites.open();
+    else missedWrites.hasAllUpTo(copiedUpToMs);
     if (this.#isAhead && copiedUpToMs >= this.#attachedMs) {
       this.#isAhead = false;
-      this.#state.reconcilers.wake();
+      this.#parts.cluster.state.reconcilers.wake();
     }
     this.#hasCompared = true;
-    this.#stalls.succeeded(ANY_PARENT);
+    this.#parts.cluster.repair.stalls.succeeded(ANY_PARENT);
+  }
+
+  async #ask<Op extends ReplicaOp>(
+    parent: Parent,
+    question: QuestionOf<Op>,
+    tellWhy: (reason: string) => void = () => undefined,
+  ): Promise<ReplicaReply<Op> | undefined> {
+    const { id: from, enclave } = this.#parts.self;
+    const request = {
+      purges: this.#parts.cluster.purges.stamp,
+      ...question,
+      from,
+      enclave,
+      ...this.#parts.clock.sent(),
+    };
+    const { status, body } = await parent.requests.ask(
+      'replica',
+      encodeReplicaRequest<Op>(request),
+      this.#answerTimeoutMs,
+    );
+    if (status !== 'ok') {
+      // A lost packet blocks the link until a heartbeat closes it. The small handshake then succeeds again.
+      if (parent.isLost) this.#parts.cluster.repair.stalls.failed(ANY_PARENT);
+      tellWhy(`the request to the parent failed: ${status}`);
+      return undefined;
+    }
+    const answer = decodeReplicaAnswer<Op>(body, question.op, this.#parts.clock);
+    if (answer === undefined || answer.from !== parent.info.id) return undefined;
+    // A long catch-up may lose its link several times. Large values arriving in between show that the path works.
+    if ('entries' in answer && body.byteLength > LARGE_VALUE_BYTES)
+      this.#parts.cluster.repair.stalls.succeeded(ANY_PARENT);
+    this.#parts.clock.follow({ ms: answer.clusterMs, logical: 0 });
+    this.#parts.cluster.purges.hear(answer.purges);
+    if ('expired' in answer)
+      for (const expired of answer.expired ?? []) this.#parts.cluster.applier.mergeExpired(expired);
+    if ('bytes' in answer) this.parentStorage = answer;
+    return answer;
   }
 }
