@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { IF_ABSENT } from '../../src/wire/conditional-change.js';
 import { cluster } from './world/job-cluster.js';
 
 const VALUE = Buffer.alloc(10_000);
@@ -75,4 +76,15 @@ test('overwrites that are under way take no room from new keys', async () => {
   await site.result(write(child, 'k'));
   const writes = [...Array.from({ length: 100 }, () => write(child, 'k')), write(child, 'new')];
   expect(new Set(await site.result(Promise.all(writes)))).toEqual(new Set(['quorum']));
+});
+
+test("a distant child's copy of a conditional write expires with its parent's", async () => {
+  const { site, world, nodes } = await cluster(1);
+  const child = site.start('child', 2, { seeds: [1], config: { inbound: 'false' } });
+  await site.run(3);
+  world.network.setLink(nodes[0].machine, child.machine, { delay: { kind: 'uniform', minMs: 200, maxMs: 200 } });
+  await site.result(child.core.cluster.calls.writeIf('key', Buffer.from('x'), 30, IF_ABSENT));
+  await site.run(1);
+  const leftMs = ({ core }) => core.store.get('key').expiresAtMs - core.clock.nowMs();
+  expect(Math.abs(leftMs(child) - leftMs(nodes[0]))).toBeLessThanOrEqual(5);
 });
