@@ -153,3 +153,13 @@ test('a repeated cancel leaves the next task alone, and clear empties only its q
   expect(await run({ kind: 'clear', queue })).toMatchObject({ count: 121 });
   expect(await run({ kind: 'queues', prefix: '' })).toMatchObject({ queues: [{ name: 'other', waiting: 1 }] });
 });
+
+test.each(['restore', 'renew'])("a task's error lasts as long as the task after a %s", async (kind) => {
+  const { site, run, take } = await cluster(3);
+  await run(adding('a', { ttlSeconds: 5, maxAttempts: kind === 'restore' ? 1 : 2 }));
+  await run(ending('retry', await take(), 'broken'));
+  if (kind === 'restore') await run({ kind, queue, id: 'a', ttlSeconds: 60 });
+  else await run({ ...ending(kind, await take()), leaseSeconds: 60 });
+  await site.run(50);
+  expect(textOf((await run(getting('a'))).message ?? '')).toBe('broken');
+});

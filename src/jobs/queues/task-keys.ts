@@ -11,6 +11,9 @@ import { decodeTask, type EncodedTask, encodeTask, keyOfTask, type Task, type Ta
 /** Returns a task's next state, its receipt, or `keep`. */
 export type Step = (task: Task, nowMs: number, present: Entry) => Task | NewValue | 'keep';
 
+/** TTLs are whole seconds, so two keys that were written for the same end can expire this far apart. */
+const ROUNDING_MS = 2000;
+
 const READ: Update = { plan: () => 'keep', isLikelyKept: true };
 
 /**
@@ -47,20 +50,28 @@ export class TaskKeys {
 
   /** @param kind `fenced` if the new version becomes a fencing number, `rare` if the step usually keeps the task */
   async change(name: TaskName & Pick<Update, 'untilMs'>, step: Step, kind?: 'fenced' | 'rare'): Promise<UpdateOutcome> {
-    let ended: Task | undefined;
+    let former: Task | undefined;
+    let next: ReturnType<Step> = 'keep';
     const plan: Update['plan'] = (present, _wasUsed, heldMs) => {
-      const [task, nowMs] = [decodeTask(present), this.#clock.nowMs()];
-      const next = task && present ? step(task, nowMs, present) : 'keep';
-      ended = undefined;
-      if (typeof next === 'object' && 'order' in next) return this.encode(next, nowMs, heldMs);
-      if (next !== 'keep') ended = task;
-      return next;
+      const nowMs = this.#clock.nowMs();
+      former = decodeTask(present);
+      next = former && present ? step(former, nowMs, present) : 'keep';
+      return isTask(next) ? this.encode(next, nowMs, heldMs) : next;
     };
     const update = { plan, isUnfenced: kind !== 'fenced', isLikelyKept: kind === 'rare', untilMs: name.untilMs };
     const outcome = await this.writer.update(keyOfTask(name), update);
-    if (outcome.kind === 'changed' && ended?.failure !== undefined)
-      await this.writer.update(keyOfMessage(name, ended), { plan: () => 'nothing', isUnfenced: true });
+    if (outcome.kind !== 'changed' || former?.failure === undefined) return outcome;
+    if (isTask(next)) await this.#extendMessage(keyOfMessage(name, former), outcome.entry);
+    else await this.writer.update(keyOfMessage(name, former), { plan: () => 'nothing', isUnfenced: true });
     return outcome;
+  }
+
+  /** A task's key lives longer after a restore, or after a lease beyond its TTL. Its message must last as long. */
+  async #extendMessage(key: string, { expiresAtMs, ttlSeconds }: Entry): Promise<void> {
+    const message = this.#store.get(key);
+    if (message === undefined || message.expiresAtMs + ROUNDING_MS >= expiresAtMs) return;
+    const plan: Update['plan'] = (present) => (present ? { bytes: present.bytes, ttlSeconds, holdSeconds: 0 } : 'keep');
+    await this.writer.update(key, { plan, isUnfenced: true });
   }
 
   /** Returns false if the message may not have been saved. */
@@ -78,6 +89,10 @@ export class TaskKeys {
     if (task.failure !== 'error') return undefined;
     return entryIn(await this.writer.update(keyOfMessage(name, task), READ))?.bytes ?? this.storedMessage(name, task);
   }
+}
+
+function isTask(next: ReturnType<Step>): next is Task {
+  return typeof next === 'object' && 'order' in next;
 }
 
 /** Returns the key's value or deletion after an update, if the outcome is known. */
