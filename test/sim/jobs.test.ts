@@ -2,7 +2,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { MAX_TASK_BYTES } from '../../src/jobs/calls.js';
 import { HEAD_BYTES, keyOfTask, OUTCOME_S } from '../../src/jobs/queues/task.js';
 import { QueueIndex } from '../../src/jobs/queues/task-index.js';
-import { adding, cluster, counting, newId, queue, taking, taskIn, times } from './world/job-cluster.js';
+import { adding, cluster, counting, drafting, newId, queue, taking, taskIn, times } from './world/job-cluster.js';
 
 describe.each([1, 2, 3, 5, 9])('%i nodes', (size) => {
   test('decide increments from all nodes together, and stop at the limit', async () => {
@@ -89,6 +89,15 @@ describe.each([3, 5])('the order of tasks on %i nodes', (size) => {
     await run(adding('second', { ttlSeconds: 60 }), voters[0]);
     expect((await take(voters[0])).id).toBe('first');
   });
+});
+
+test.each(['generated', 'chosen'])('a list with %s ids keeps its order if the coordinator is frozen', async (ids) => {
+  const { site, world, voters, run } = await cluster(3);
+  const calls = times(50, (at) => (ids === 'chosen' ? adding(`t${at}`) : drafting(voters[1])));
+  world.stall(voters[0], 400);
+  await site.result(Promise.all(calls.map((call) => voters[1].core.jobs.run(call))));
+  await site.run(3);
+  expect((await run({ kind: 'tasks', queue })).tasks.map(({ id }) => id)).toEqual(calls.map(({ id }) => id));
 });
 
 test('a counter keeps its expiry, and a busy one does not push cluster time ahead', async () => {

@@ -1,5 +1,5 @@
 import type { Member } from '../../gossip/peers/member.js';
-import { backoffMs } from '../../ports/backoff.js';
+import { backoffMs, ceilingMs } from '../../ports/backoff.js';
 import { within } from '../../ports/timers.js';
 import type { Uplink } from '../../ports/uplink.js';
 import { type CallOf, isTimed, type JobCall, type JobOutcome, OVERLOADED, probeOf, UNKNOWN } from '../calls.js';
@@ -95,7 +95,8 @@ export class Forwarding {
         journey.mayHaveRun = call.kind !== 'get';
         journey.call = asRepeat(journey.call, journey.sinceMs);
       }
-      await clock.sleep(backoffMs(rng, attempt, PAUSE));
+      // Adds don't compete for a key, and jitter would shuffle the tasks of a list.
+      await clock.sleep(call.kind === 'add' ? ceilingMs(attempt, PAUSE) : backoffMs(rng, attempt, PAUSE));
     }
   }
 
