@@ -65,6 +65,16 @@ test('tasks that were done, cancelled or set aside do not count, but a task that
   expect(await expired()).toBe(1);
 });
 
+test('a task that awaits a retry counts only if it expires before that retry starts', async () => {
+  const { site, run, take, expired } = await setUp();
+  await run(adding('a', { ttlSeconds: 30 }));
+  await run({ kind: 'retry', ...(await take()), data: undefined, delayMs: 20_000 });
+  await site.run(25);
+  expect(await expired()).toBe(0);
+  await site.run(10);
+  expect(await expired()).toBe(1);
+});
+
 test('a task counts once if it is read after its end, or if a new task takes its id', async () => {
   const { site, run, addShort, expired } = await setUp();
   await addShort(2);
