@@ -74,6 +74,7 @@ export class Jobs {
   readonly takes: Takes;
   readonly outcomes: Outcomes;
   readonly turns: ClaimTurns;
+  readonly places: Places;
   readonly queues: Pick<Queues, 'page' | 'stats'>;
   readonly expired: ExpiredTasks;
   readonly #clock: ClusterClock;
@@ -84,7 +85,6 @@ export class Jobs {
   readonly #forwarding: Forwarding;
   readonly #drafts: Drafts;
   readonly #increments: Batches;
-  readonly #places: Places;
   readonly #lines: Lines;
   readonly #tickets: Tickets;
   readonly #values: PendingValues;
@@ -120,18 +120,18 @@ export class Jobs {
     this.#gates = Object.fromEntries(
       Object.entries(GATED).map(([kind, most]) => [kind, new Gate(ports.clock, timeoutMs, most)]),
     );
-    this.#places = new Places(parts, hasChildren);
+    this.places = new Places(parts, hasChildren);
     this.#lines = new Lines({
       clock: ports.clock,
-      places: this.#places,
+      places: this.places,
       instance: self.instance,
       leastPatienceMs: pingTimeoutMs / 10,
       patienceMs: (id) => cluster.latency.patienceMs(cluster.members.get(id), 2),
     });
-    this.turns = new ClaimTurns(parts, this.#places, this.#lines);
+    this.turns = new ClaimTurns(parts, this.places, this.#lines);
     this.takes = new Takes(ports.clock, this.index, this.#lines, (call) => this.run(call));
     this.outcomes = new Outcomes(ports.clock, this.index, (call) => this.run(call));
-    for (const observer of [this.index, this.outcomes, this.#places, this.expired])
+    for (const observer of [this.index, this.outcomes, this.places, this.expired])
       ports.store.observeReserved(observer);
     cluster.repair.missedWrites.gaps.subscribe(() => this.outcomes.wakeAll());
     cluster.replica.onJob = (request, isAttached) => this.#receive(request, isAttached);
@@ -204,7 +204,7 @@ export class Jobs {
   async #receiveOfAttached(call: JsonObject, source: string | undefined): Promise<ReplicaReply<'job'>> {
     if (isJobCall(call)) return replyOf(await this.run(call, source));
     if (!isPlace(call)) return replyOf(UNSUPPORTED);
-    this.#places.publish(call, source);
+    this.places.publish(call, source);
     return { op: 'job' };
   }
 

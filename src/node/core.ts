@@ -157,6 +157,14 @@ function buildDataPlane(
     cluster,
     parentSeeds,
   );
+  const jobs = new Jobs({ ...ports, store }, self, cluster, {
+    writeTimeoutMs: config.writeTimeoutMs,
+    pingTimeoutMs: timing.timeoutMs,
+    hasChildren: () => tree.substrate.children.length > 0,
+  });
+  tree.substrate.subscribe(({ kind, child }) => {
+    if (kind === 'detached' && child.instance !== undefined) jobs.places.withdrawChild(child.instance);
+  });
 
   return {
     self,
@@ -168,11 +176,7 @@ function buildDataPlane(
     ttl: cluster.ttl,
     transport,
     cluster,
-    jobs: new Jobs({ ...ports, store }, self, cluster, {
-      writeTimeoutMs: config.writeTimeoutMs,
-      pingTimeoutMs: timing.timeoutMs,
-      hasChildren: () => tree.substrate.children.length > 0,
-    }),
+    jobs,
     state: cluster.state,
     search,
     seeds,

@@ -69,6 +69,58 @@ test.each([
   expect(world.elapsedMs - sinceMs).toBeLessThan(mostMs);
 });
 
+describe("a node's waiters", () => {
+  /** The first node holds the lock. The second member and the last child are there to fail. */
+  async function waitingOn(at) {
+    const parts = await withChild(3);
+    const { site, all } = parts;
+    all.push(site.start('other', 5, { seeds: [3], config: { inbound: 'false' } }));
+    await site.run(3);
+    await site.result(claim(all[0], 200));
+    await site.run(1);
+    void turnOn(all[at]);
+    await site.run(1);
+    const listedBy = (nodes) => nodes.map(({ core }) => core.jobs.turns.hasWaiters('lock'));
+    expect(listedBy(all)).not.toContain(false);
+    return { ...parts, listedBy, others: all.toSpliced(at, 1) };
+  }
+
+  test.each([
+    ['member', 1],
+    ['attached node', 4],
+  ])('are gone once the %s is known to be dead', async (_, at) => {
+    const { site, world, all, others, listedBy } = await waitingOn(at);
+    world.cutPower(all[at]);
+    await site.run(20);
+    expect(listedBy(others)).not.toContain(true);
+  });
+
+  test('are gone after its restart', async () => {
+    const { site, world, all, others, listedBy, restart } = await waitingOn(1);
+    world.kill(all[1]);
+    others.push(restart(all[1]));
+    await site.run(5);
+    expect(listedBy(others)).not.toContain(true);
+  });
+
+  test.each([1, 4])('are back after a partition has cut off node %i', async (at) => {
+    const { site, all, listedBy } = await waitingOn(at);
+    site.cut([at + 1]);
+    await site.run(20);
+    site.heal();
+    await site.run(20);
+    expect(listedBy(all)).not.toContain(false);
+  });
+
+  test('stay when its parent dies', async () => {
+    const { site, world, all, listedBy } = await waitingOn(4);
+    const parent = all.find(({ id }) => id === all[4].core.tree.transient.status.parent.id);
+    world.kill(parent);
+    await site.run(20);
+    expect(listedBy(all.filter((node) => node !== parent))).not.toContain(false);
+  });
+});
+
 test('a waiter gets its turn when a claim expires', async () => {
   const { site, world, nodes } = await cluster(3);
   await site.result(claim(nodes[0], 2));

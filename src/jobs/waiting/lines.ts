@@ -65,6 +65,7 @@ export class Lines {
   constructor(parts: LineParts) {
     this.#parts = parts;
     parts.places.onPlace = ({ line, by, sinceMs }, origin) => this.#lineOf(line).heard(by, sinceMs, origin);
+    parts.places.onLost = (line) => this.#lines.get(line)?.publishAgain();
   }
 
   get(name: string): Pick<Line, 'changed' | 'supplied' | 'hasWaiters' | 'hasOtherNodes'> | undefined {
@@ -136,6 +137,11 @@ class Line {
   heard(by: string, sinceMs: number | undefined, origin: string): void {
     if (sinceMs === undefined) this.#others.delete(by);
     else this.#others.set(by, { by, sinceMs, origin, awaitedMs: undefined });
+    this.changed();
+  }
+
+  publishAgain(): void {
+    this.#place = undefined;
     this.changed();
   }
 

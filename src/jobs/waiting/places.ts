@@ -1,6 +1,7 @@
 import type { Entry } from '../../basics/entry.js';
 import { PLACE_PREFIX } from '../../basics/reserved-keys.js';
-import { isShareable } from '../../basics/version.js';
+import { isShareable, readingAfter, type Version } from '../../basics/version.js';
+import { isAnotherProcess, type MemberEventKind } from '../../gossip/peers/member.js';
 import { forwards } from '../../gossip/peers/quorum.js';
 import type { StoreObserver } from '../../ports/store.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
@@ -9,11 +10,12 @@ import type { Place } from '../calls.js';
 import type { JobParts } from '../cluster-for-jobs.js';
 import { markOf } from '../queues/receipts.js';
 
-/** As long as the longest wait. Only a dead node leaves its place behind. */
+/** As long as the longest wait. */
 export const PLACE_TTL_S = 300;
 /** A line's name is one of these, followed by the claim's key or the queue's name. */
 export const CLAIM_LINE = 'k';
 export const QUEUE_LINE = 'q';
+const DEPARTURES: ReadonlySet<MemberEventKind> = new Set(['evicted', 'left', 'removed']);
 const VALUE = /^place1 (\d{1,16}) (.+)$/s;
 
 /**
@@ -23,16 +25,25 @@ const VALUE = /^place1 (\d{1,16}) (.+)$/s;
 export class Places implements StoreObserver {
   /** Called during a write to the store. `origin` is the member that has published the place. */
   onPlace: ((place: Place, origin: string) => void) | undefined;
+  /** Called if this node's place has been withdrawn or has expired, although it still has a waiter. */
+  onLost: ((line: string) => void) | undefined;
   readonly #parts: JobParts;
   readonly #hasChildren: () => boolean;
   /** The other nodes' places, by key. Bounded by the waits that each node allows. */
-  readonly #known = new Map<string, Place & { readonly origin: string }>();
+  readonly #known = new Map<string, Place & { readonly version: Version }>();
+  /** The lines in which this node has a place, by key. */
+  readonly #own = new Map<string, string>();
   /** How many of those places each member has published. */
   readonly #origins = new Map<string, number>();
 
   constructor(parts: JobParts, hasChildren: () => boolean) {
     this.#parts = parts;
     this.#hasChildren = hasChildren;
+    // Every member sees the event, so each tells only its own children.
+    parts.cluster.members.subscribe((event) => {
+      if (!DEPARTURES.has(event.kind) && !isAnotherProcess(event)) return;
+      for (const entry of this.#withdrawals(event.member.id)) parts.cluster.writer.keep(entry);
+    });
   }
 
   /**
@@ -43,18 +54,38 @@ export class Places implements StoreObserver {
   publish({ line, by, sinceMs }: Place, source?: string): void {
     const { calls, members } = this.#parts.cluster;
     const { parent } = calls.backend;
+    const key = `${PLACE_PREFIX}${by}/${markOf(line)}`;
+    if (sinceMs === undefined) this.#own.delete(key);
+    else if (by === this.#parts.self.instance) this.#own.set(key, line);
     if (parent) return void parent.job({ op: 'job', call: { kind: 'place', line, by, sinceMs } });
     if (members.enclavePeers().length === 0 && !this.#hasChildren()) return;
     const { clock, store } = this.#parts;
-    const key = `${PLACE_PREFIX}${by}/${markOf(line)}`;
-    const [text, ttlSeconds] = sinceMs === undefined ? ['', 1] : [`place1 ${sinceMs} ${line}`, PLACE_TTL_S];
+    const text = sinceMs === undefined ? '' : `place1 ${sinceMs} ${line}`;
     if (source !== undefined && !store.admitsFrom(source, key, Buffer.byteLength(text))) return;
-    const [version, createdMs] = [clock.version(this.#parts.self.id, store.lastVersion(key)), clock.nowMs()];
+    const version = clock.version(this.#parts.self.id, store.lastVersion(key));
     // A node must not learn that it is next before it learns that the claim is taken. So the claim takes the same routes.
     const claim = line.startsWith(CLAIM_LINE) ? store.get(line.slice(CLAIM_LINE.length)) : undefined;
     if (claim && !isShareable(claim.version) && claim.bytes.byteLength <= LARGE_VALUE_BYTES)
       this.#parts.cluster.writer.rush(claim, (id) => this.#origins.has(id), forwards(members.enclavePeers().length));
-    const entry = {
+    this.#spread(this.#entryOf(key, text, version));
+  }
+
+  /** Withdraws the places of a child that has left this node. */
+  withdrawChild(instance: string): void {
+    for (const entry of this.#withdrawals(this.#parts.self.id, instance)) this.#spread(entry);
+  }
+
+  /** Each withdrawal has the lowest version that beats its place. So it loses if the place has been published again. */
+  #withdrawals(origin: string, by?: string): readonly Entry[] {
+    if (!this.#origins.has(origin)) return [];
+    return [...this.#known]
+      .filter(([, place]) => place.version.origin === origin && (by === undefined || place.by === by))
+      .map(([key, { version }]) => this.#entryOf(key, '', { ...readingAfter(version), origin: this.#parts.self.id }));
+  }
+
+  #entryOf(key: string, text: string, version: Version): Entry {
+    const [createdMs, ttlSeconds] = [this.#parts.clock.nowMs(), text === '' ? 1 : PLACE_TTL_S];
+    return {
       key,
       bytes: Buffer.from(text),
       createdMs,
@@ -62,6 +93,9 @@ export class Places implements StoreObserver {
       expiresAtMs: createdMs + ttlSeconds * 1000,
       version,
     };
+  }
+
+  #spread(entry: Entry): void {
     this.#parts.cluster.writer.rush(entry, (id) => this.#origins.has(id), true);
   }
 
@@ -78,27 +112,28 @@ export class Places implements StoreObserver {
     writer.rush(entry, (id) => this.#origins.has(id) && !isVoter(id), false);
   }
 
-  stored({ key, bytes, version: { origin } }: Entry): void {
+  stored({ key, bytes, version }: Entry): void {
     if (!key.startsWith(PLACE_PREFIX)) return;
-    const [by, [, since, line]] = [
-      key.slice(PLACE_PREFIX.length, key.lastIndexOf('/')),
-      VALUE.exec(textOf(bytes) ?? '') ?? [],
-    ];
-    this.removed(key);
+    const by = key.slice(PLACE_PREFIX.length, key.lastIndexOf('/'));
+    const [, since, line] = VALUE.exec(textOf(bytes) ?? '') ?? [];
+    this.removed(key, line === undefined ? 'expired' : 'deleted');
     if (line === undefined || by === this.#parts.self.instance) return;
-    const place = { line, by, sinceMs: Number(since), origin };
+    const [place, { origin }] = [{ line, by, sinceMs: Number(since), version }, version];
     this.#origins.set(origin, (this.#origins.get(origin) ?? 0) + 1);
     this.#known.set(key, place);
     this.onPlace?.(place, origin);
   }
 
-  removed(key: string): void {
-    const place = this.#known.get(key);
+  /** @param why `deleted` if the place was only replaced, or if a cache has evicted its copy */
+  removed(key: string, why: 'expired' | 'deleted'): void {
+    const [ownLine, place] = [this.#own.get(key), this.#known.get(key)];
+    if (ownLine !== undefined && why === 'expired') this.onLost?.(ownLine);
     if (place === undefined) return;
     this.#known.delete(key);
-    const left = (this.#origins.get(place.origin) ?? 0) - 1;
-    if (left > 0) this.#origins.set(place.origin, left);
-    else this.#origins.delete(place.origin);
-    this.onPlace?.({ line: place.line, by: place.by }, place.origin);
+    const { origin } = place.version;
+    const left = (this.#origins.get(origin) ?? 0) - 1;
+    if (left > 0) this.#origins.set(origin, left);
+    else this.#origins.delete(origin);
+    this.onPlace?.({ line: place.line, by: place.by }, origin);
   }
 }

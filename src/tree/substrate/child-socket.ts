@@ -49,6 +49,8 @@ export const MAX_QUEUED_BYTES: number = 16 * 1024 * 1024;
 /** A description of a child for code outside the tree. */
 export interface ChildInfo {
   readonly id: string;
+  /** Identifies the child's process. Older nodes have no instance. */
+  readonly instance: string | undefined;
   readonly enclave: string;
   readonly codec: LinkCodec;
   /** True for repram-node, false for an older node. */
@@ -166,10 +168,10 @@ export class ChildSocket {
   }
 
   get info(): ChildInfo {
-    const { id, enclave, isOurs: ours } = this;
+    const { id, instance, enclave, isOurs: ours } = this;
     const { codec, remote } = this.#link;
     const isOpen = this.#hello?.extension?.asksForTokens === false;
-    return { id, enclave, codec, ours, sinceMs: this.#sinceMs, remote, ...(isOpen && { isOpen }) };
+    return { id, instance, enclave, codec, ours, sinceMs: this.#sinceMs, remote, ...(isOpen && { isOpen }) };
   }
 
   /** An upper bound for the part of `bytesQueued` that isn't shared with other children. */

@@ -58,7 +58,15 @@ describe('hello', () => {
     ]);
     expect(bench.story).toEqual(['attached child admitted']);
     expect(bench.substrate.children).toEqual([
-      { id: 'child', enclave: 'default', codec: 'json', ours: true, sinceMs: 0, remote: '192.0.2.1' },
+      {
+        id: 'child',
+        instance: expect.stringMatching(/^child-/),
+        enclave: 'default',
+        codec: 'json',
+        ours: true,
+        sinceMs: 0,
+        remote: '192.0.2.1',
+      },
     ]);
   });
 
