@@ -3,6 +3,7 @@ import type { ClusterFile, ClusterRecord } from '../../src/gossip/formation/memo
 import type { RosterEntry } from '../../src/gossip/formation/roster.js';
 import type { ConfiguredSeeds, SeedFinding, SeedRefusal } from '../../src/gossip/formation/seed-book.js';
 import type { MemberTable } from '../../src/gossip/peers/member-table.js';
+import type { FormationState } from '../../src/gossip/state/formation-states.js';
 import type { NodeInfo, OtherCluster } from '../../src/wire/message.js';
 
 /** The address that `infoOf` gives to the node with this id. */
@@ -76,3 +77,13 @@ export async function meet(members: MemberTable, ...infos: readonly NodeInfo[]):
 export async function evict(members: MemberTable, ...ids: readonly string[]): Promise<void> {
   for (const id of ids) for (let probe = 0; probe < 3; probe++) members.probeFailed(id, true);
 }
+
+export const FORMATION_STATES: readonly FormationState[] = [
+  'seeking',
+  'returning',
+  'provisional',
+  'member',
+  'minority',
+  'unattached',
+  'transient',
+];

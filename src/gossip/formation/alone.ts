@@ -1,4 +1,5 @@
 import { formatSeed, type HostPort, seedIsAt } from '../../basics/address.js';
+import type { Log } from '../../ports/ports.js';
 import type { MemberTable } from '../peers/member-table.js';
 import type { Self } from '../peers/self.js';
 import type { ConfiguredSeeds, SeedBook, SeedRefusal } from './seed-book.js';
@@ -63,6 +64,19 @@ export function whyAlone(facts: AloneFacts): AloneReport | undefined {
   const lost = members.otherReplicas;
   if (lost > 0) return { cause: 'lost', detail: `no other node in its enclave is answering (${lost} known)` };
   return live.length > 0 ? { cause: 'enclave', detail: strangersText(self.enclave, live) } : silenceOf(facts);
+}
+
+/** The joiner and the failure detector log the other causes. */
+const LOGGED_CAUSES: ReadonlySet<AloneCause> = new Set(['enclave', 'itself', 'bad-answer']);
+
+/** Returns a function that logs a cause once, when two reports in a row agree on it. */
+export function aloneLogger(log: Log): (report: AloneReport | undefined) => void {
+  let last: { readonly cause: AloneCause | undefined; checks: number } = { cause: undefined, checks: 0 };
+  return (report) => {
+    if (report?.cause !== last.cause) last = { cause: report?.cause, checks: 0 };
+    if (++last.checks !== 2 || report === undefined || !LOGGED_CAUSES.has(report.cause)) return;
+    log.warn(`this node is alone: ${report.detail}`, { cause: report.cause });
+  };
 }
 
 function rejectionOf({ seeds, book }: AloneFacts): AloneReport | undefined {

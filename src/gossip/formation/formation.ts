@@ -9,23 +9,40 @@ import {
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { EventQueue } from '../../ports/event-queue.js';
 import type { OwnAddresses } from '../../ports/own-addresses.js';
-import { counters } from '../../ports/ports.js';
+import type { Counter } from '../../ports/ports.js';
 import { Ticker, within } from '../../ports/timers.js';
-import type { ClusterIdentity, JoinerLinks, NodeExtension, NodeInfo, OtherCluster } from '../../wire/message.js';
+import type { ClusterIdentity, JoinerLinks, NodeExtension, NodeInfo } from '../../wire/message.js';
 import { isAvailable, isGone, isQuiet, type Member, type MemberEvent } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { quorumSize } from '../peers/quorum.js';
 import { addressOf } from '../peers/transitions.js';
-import { type FormationEvent, type FormationState, formationTransition, isSettled } from '../state/formation-states.js';
+import {
+  FIRST_BELONGING,
+  type FormationAction,
+  type FormationEvent,
+  type FormationState,
+  isSettled,
+  isStarting,
+  nextBelonging,
+  wasProvisional,
+} from '../state/formation-states.js';
 import { AddressCheck } from './address-check.js';
-import { type AloneCause, type AloneReport, type Attachment, whyAlone } from './alone.js';
+import { type AloneReport, type Attachment, aloneLogger, whyAlone } from './alone.js';
+import { Latch } from './latch.js';
 import { type ClusterFile, ClusterMemory, type ClusterRecord } from './memory.js';
-import { describeCluster, isConfigured, joinsCaller, joinsCluster, linksTo, type MergeFacts } from './merge-rule.js';
+import { joinsCaller, type MergeFacts } from './merge-rule.js';
 import { Reachability } from './reachability.js';
 import { Roster, type RosterEntry } from './roster.js';
 import { type ConfiguredSeeds, SeedBook } from './seed-book.js';
 import { type ClusterSighting, Sightings } from './sightings.js';
-import { judgeStart, missingSeeds, type StartFacts, type StartVerdict, seedAgainstId } from './start-rule.js';
+import {
+  areMostSeedsHere,
+  judgeStart,
+  missingSeeds,
+  type StartFacts,
+  type StartVerdict,
+  seedAgainstId,
+} from './start-rule.js';
 
 /**
  * How long a node that finds no cluster waits to be contacted. A running cluster retries its missing seeds every
@@ -41,12 +58,10 @@ const ASK_MS = 500;
 const MAX_HOLD_MS = 1000;
 /** How long to keep looking for a member that shut down gracefully. */
 export const RETURN_MS: number = 60 * 1000;
-/** How often to check whether the node is alone. The reason is logged only if two checks in a row agree on it. */
+/** How often to check whether the node is alone. */
 export const CHECK_MS = 5000;
 /** Maximum number of former members to contact in addition to the seeds. */
 const MAX_FORMER = 16;
-/** The reasons for being alone that this class logs. The joiner and the failure detector log the other reasons. */
-const LOGGED_CAUSES: ReadonlySet<AloneCause> = new Set(['enclave', 'itself', 'bad-answer']);
 
 /** The settings that a starting node needs to find its cluster. */
 export interface FormationStart {
@@ -68,10 +83,6 @@ export interface FormationStart {
   readonly loopbackTrap?: StartFacts['loopbackTrap'];
 }
 
-interface FormationOptions {
-  readonly replication: number;
-}
-
 const NO_SEEDS: ConfiguredSeeds = {
   current: () => [],
   bySource: () => [],
@@ -87,7 +98,7 @@ const NO_SEEDS: ConfiguredSeeds = {
  * It collects evidence from the seeds' answers (`SeedBook`), the members (`Roster`), the data directory
  * (`ClusterMemory`) and dial-backs (`Reachability`). Two rules evaluate that evidence: `judgeStart` decides whether a
  * starting node has found its cluster or may start a new one, and `joinsCluster` decides whether to join a different
- * cluster. Their results drive the state machine in `formation-states.ts`.
+ * cluster. Their results are the events of the state machine in `formation-states.ts`, whose actions this class runs.
  */
 export class Formation {
   /**
@@ -98,88 +109,67 @@ export class Formation {
   readonly book: SeedBook;
   readonly reachability: Reachability;
   readonly addressCheck: AddressCheck;
+  readonly isFirstRun: boolean;
   /** Reports whether this node has a parent. The attachment tree sets this callback. */
   attachment: () => Attachment | undefined = () => undefined;
   readonly #ports: ClusterPorts;
   readonly #peers: Peers;
-  readonly #seeds: ConfiguredSeeds;
-  readonly #countedSeeds: FormationStart['countedSeeds'];
+  readonly #start: FormationStart;
   readonly #memory: ClusterMemory;
   readonly #roster: Roster;
   readonly #sightings: Sightings;
   readonly #quorum: number;
   readonly #startedMs: number;
   readonly #ticker: Ticker;
-  readonly #counters;
+  readonly #merges: Counter;
   readonly #hadSeeds: boolean;
-  readonly #hasChosenId: boolean;
-  readonly isFirstRun: boolean;
-  readonly #loopbackTrap: StartFacts['loopbackTrap'];
-  readonly #metEnclave: Promise<void>;
+  readonly #metEnclave = new Latch();
+  #now = FIRST_BELONGING;
   /**
    * Members removed while this node had no majority. They may still be running as a cluster. Bounded by `MAX_FORMER`.
    */
   #cutOff: readonly RosterEntry[] = [];
   /** An address at which to look for the cluster for a while, after this node has moved or has left its parent. */
   #lead: { readonly address: HostPort; readonly untilMs: number } | undefined;
-  #settled: Promise<void>;
-  #released: Promise<void>;
-  #isHolding: boolean;
-  #hasMetCluster = false;
-  #hasJustSwitched = false;
-  #wasProvisional = false;
-  #cameFirst = false;
-  #hasMetEnclave = false;
-  #hasMetMostSeeds = false;
+  #settled = new Latch();
+  /** Set while requests are held back. */
+  #hold: Promise<void> | undefined;
+  /** When this node was last contacted by a cluster that it may join. */
   #calledMs = Number.NEGATIVE_INFINITY;
-  #aloneCause: { readonly cause: AloneCause | undefined; checks: number } = { cause: undefined, checks: 0 };
-  #onSettled: () => void = () => undefined;
-  #onMetEnclave: () => void = () => undefined;
 
   /** @param start if omitted, the node starts in the `member` state */
-  constructor(ports: ClusterPorts, peers: Peers, options: FormationOptions, start?: FormationStart) {
+  constructor(ports: ClusterPorts, peers: Peers, options: { readonly replication: number }, start?: FormationStart) {
     const { clock, log, metrics } = ports;
     const { self, members, identity } = peers;
     this.#ports = ports;
     this.#peers = peers;
-    this.#seeds = start?.seeds ?? NO_SEEDS;
-    this.#countedSeeds = start?.countedSeeds;
+    this.#start = start ?? { seeds: NO_SEEDS };
+    const { seeds, network = '', file, addresses } = this.#start;
     this.isFirstRun = start?.isFirstRun === true;
-    this.#hasChosenId = start?.hasChosenId === true;
     this.#quorum = quorumSize(options.replication, options.replication);
     this.#startedMs = clock.monotonicMs();
-    this.#memory = new ClusterMemory(log, self, start?.file, {
-      network: start?.network ?? '',
-      seeds: this.#seeds.options,
-    });
+    this.#memory = new ClusterMemory(log, self, file, { network, seeds: seeds.options });
     this.#roster = new Roster(peers);
     this.#sightings = new Sightings(ports, this.#roster);
-    this.#ticker = new Ticker(clock, CHECK_MS, () => this.#checkAlone());
-    this.#counters = counters(metrics, {
-      repram_cluster_merges_total: 'Times this node has joined another cluster.',
-    });
+    const logIfAlone = aloneLogger(log);
+    this.#ticker = new Ticker(clock, CHECK_MS, () => logIfAlone(this.alone));
+    this.#merges = metrics.counter('repram_cluster_merges_total', 'Times this node has joined another cluster.');
     this.actions = new EventQueue(log, 'formation');
     this.book = new SeedBook(clock, self, members, (id) => this.#cutOff.some((entry) => entry.id === id));
     this.reachability = new Reachability(ports, peers, {
       isChecked: start?.checksReachability === true,
-      isElsewhere: (host) => start?.addresses?.isElsewhere(host) === true,
+      isElsewhere: (host) => addresses?.isElsewhere(host) === true,
       onUndialable: () => this.undialable(),
     });
-    this.addressCheck = new AddressCheck(ports, peers, this.reachability, start?.addresses);
-    this.#loopbackTrap = start?.loopbackTrap;
-    this.#settled = this.#untilSettled();
-    this.#metEnclave = new Promise((resolve) => {
-      this.#onMetEnclave = resolve;
-    });
-    if (start === undefined) peers.state.apply({ kind: 'formation', event: 'arrived' });
-    if (start === undefined) this.#onSettled();
+    this.addressCheck = new AddressCheck(ports, peers, this.reachability, addresses);
+    if (start === undefined) this.#step('arrived');
+    if (start === undefined) this.#settled.open();
     else self.seeking = true;
     this.#hadSeeds = this.hasSeeds;
     // All-new seeds take precedence over the saved cluster, because the operator may be moving this machine to another
     // cluster.
-    if (this.#memory.hasKnownSeed || !this.#seeds.areConfigured) this.#recall();
-    this.#isHolding = this.#hadSeeds;
-    this.#released = this.#hold();
+    if (this.#memory.hasKnownSeed || !seeds.areConfigured) this.#recall();
+    this.#holdRequests();
     // If two nodes have swapped their addresses, the other one is now at this node's old address.
     this.addressCheck.moves.subscribe((previous) => this.#follow(previous));
     members.subscribe((event) => this.#memberChanged(event));
@@ -201,27 +191,23 @@ export class Formation {
 
   /** Resolves when this node has found or started its cluster. */
   get settled(): Promise<void> {
-    return this.#settled;
+    return this.#settled.opened;
   }
 
   /** Whether a running cluster has admitted this node, or the node has started one. It then starts no other. */
   get hasMetCluster(): boolean {
-    return this.#hasMetCluster;
+    return this.#now.hasMetCluster;
   }
 
   /** Whether a cluster has admitted this node, but no member has answered at its own address yet. */
   get isOnTrial(): boolean {
-    return this.#isStarting ? this.#hasMetCluster : this.#hasJustSwitched;
+    return isStarting(this.#now) ? this.#now.hasMetCluster : this.#now.history.hasJustSwitched;
   }
 
   /** Whether there are seeds or remembered members to contact. */
   get hasSeeds(): boolean {
-    return (
-      this.#seeds.areConfigured ||
-      (!this.isSettled && (this.#memory.former?.members.length ?? 0) > 0) ||
-      this.#unmetVoters.length > 0 ||
-      this.#leads.length > 0
-    );
+    const hasFormerMembers = !this.isSettled && (this.#memory.former?.members.length ?? 0) > 0;
+    return this.#start.seeds.areConfigured || hasFormerMembers || this.#clues.length > 0;
   }
 
   /** The members saved in the data directory. Empty once this node has settled. */
@@ -234,7 +220,7 @@ export class Formation {
    * provisional cluster, because it then belongs where its seeds are.
    */
   get acquaintances(): readonly RosterEntry[] {
-    const entries = this.#wasProvisional ? [] : this.#roster.entries;
+    const entries = wasProvisional(this.#now) ? [] : this.#roster.entries;
     return entries.length > 0 ? entries : this.remembered;
   }
 
@@ -249,7 +235,7 @@ export class Formation {
 
   /** The addresses at which this node looks for its cluster: the seeds and former members. */
   get places(): readonly Seed[] {
-    const seeds = this.#seeds.current();
+    const seeds = this.#start.seeds.current();
     const { roots } = this.#peers.members;
     // Send join requests to a lost member only if another cluster answered at its address. The failure detector already
     // probes the other lost members.
@@ -257,28 +243,25 @@ export class Formation {
     const lost = absent.filter(({ address }) => this.#sightings.isAt(address));
     const former = [...this.remembered, ...this.#cutOff, ...lost].slice(0, MAX_FORMER);
     const known = [...former, ...this.#recentlyLeft].map(({ address }) => address);
-    const addresses = [...known, ...this.#unmetVoters, ...this.#leads];
-    return distinctHostPorts([
-      ...seeds,
-      ...addresses.filter((address) => roots.trusts(address) && !seeds.some((seed) => seedIsAt(seed, address))),
-    ]);
+    const isWorthAsking = (at: HostPort): boolean => roots.trusts(at) && !seeds.some((seed) => seedIsAt(seed, at));
+    return distinctHostPorts([...seeds, ...[...known, ...this.#clues].filter(isWorthAsking)]);
   }
 
   /** Explains why this node is still looking for its cluster, and what the operator can do about it. */
   get doubt(): string | undefined {
-    const verdict = this.#isStarting ? this.#judgeStart() : undefined;
+    const verdict = this.#judgeStart();
     return verdict?.kind === 'wait' ? verdict.reason : undefined;
   }
 
   /** The command that `doubt` advises. */
   get doubtCommand(): string | undefined {
-    const verdict = this.#isStarting ? this.#judgeStart() : undefined;
+    const verdict = this.#judgeStart();
     return verdict?.kind === 'wait' ? verdict.command : undefined;
   }
 
   get alone(): AloneReport | undefined {
     const { self, members } = this.#peers;
-    return whyAlone({ self, members, seeds: this.#seeds, book: this.book, attachment: this.attachment() });
+    return whyAlone({ self, members, seeds: this.#start.seeds, book: this.book, attachment: this.attachment() });
   }
 
   /** Resolves when the data directory is up to date. */
@@ -292,12 +275,12 @@ export class Formation {
 
   /** Whether this starting node is still holding back writes, quorum reads and attach requests. */
   get isHolding(): boolean {
-    return this.#isHolding;
+    return this.#hold !== undefined;
   }
 
   /** Resolves when `isHolding` turns false. */
   get released(): Promise<void> {
-    return this.#released;
+    return this.#hold ?? Promise.resolve();
   }
 
   /** Whether this node's own copy may count as a quorum. */
@@ -312,14 +295,14 @@ export class Formation {
    * @param patienceMs how long to wait for the first enclave member to answer, if any member is known
    */
   arrival(patienceMs: number): Promise<unknown> | undefined {
-    if (!this.#isHolding && !this.#isMeeting) return undefined;
-    const met = (): Promise<void> => Promise.race([this.#metEnclave, this.settled]);
-    return this.#released.then(() => (this.#isMeeting ? within(this.#ports.clock, met(), patienceMs) : undefined));
+    if (this.#hold === undefined && !this.#isMeeting) return undefined;
+    const met = (): Promise<void> => Promise.race([this.#metEnclave.opened, this.settled]);
+    return this.released.then(() => (this.#isMeeting ? within(this.#ports.clock, met(), patienceMs) : undefined));
   }
 
   /** Re-evaluates the state. Called after each round of requests to the seeds. */
   look(): void {
-    if (this.#isStarting) this.#reviewStart();
+    if (isStarting(this.#now)) this.#reviewStart();
     this.#reviewMembers();
     if (this.#state === 'member' || this.#state === 'minority') this.#roster.prune();
     const { tombstones } = this.#peers.members;
@@ -330,14 +313,14 @@ export class Formation {
 
   /** Starts a new cluster or enclave at the operator's request. Returns false if this node has settled or can't vote. */
   begin(): boolean {
-    if (!this.#isStarting || this.#peers.members.isNonVoting) return false;
+    if (!isStarting(this.#now) || this.#peers.members.isNonVoting) return false;
     const isInCluster = this.#peers.members.live().some((member) => member.verified && !member.extension?.seeking);
     this.#startOwn(isInCluster ? 'an enclave' : 'a cluster');
     return true;
   }
 
   metCluster(): void {
-    this.#hasMetCluster = true;
+    this.#handle('admitted');
   }
 
   undialable(): void {
@@ -346,13 +329,8 @@ export class Formation {
 
   /** Called when a node that has attached can be a member. It then looks for its cluster, as it did at its start. */
   dialable(parent: HostPort | undefined): void {
-    if (this.isSettled) this.#settled = this.#untilSettled();
-    this.#peers.self.seeking = true;
-    this.#cameFirst = false;
+    if (this.isSettled) this.#settled = new Latch();
     this.#follow(parent);
-    this.reachability.recover();
-    this.#isHolding = this.#hadSeeds;
-    this.#released = this.#hold();
     this.#handle('dialable');
     if (this.#peers.identity.id !== '') this.#handle('recalled');
   }
@@ -370,20 +348,18 @@ export class Formation {
     this.#memory.save(members);
   }
 
-  linksTo(seed: Seed): JoinerLinks {
-    return linksTo(this.#mergeFacts, seed);
-  }
-
-  describeTo(joiner: NodeInfo, links: JoinerLinks): OtherCluster {
-    return describeCluster(this.#mergeFacts, joiner, links);
-  }
-
-  isSeed(seed: Seed): boolean {
-    return isConfigured(this.#mergeFacts, seed);
-  }
-
-  joinsCluster(seed: Seed, other: OtherCluster, members: readonly NodeInfo[]): boolean {
-    return joinsCluster(this.#mergeFacts, seed, other, members);
+  /** The input for the rules in `merge-rule.ts`. */
+  get mergeFacts(): MergeFacts {
+    const { self, members } = this.#peers;
+    return {
+      ...{ state: this.#state, self, members, seeds: this.#start.seeds, book: this.book },
+      remembered: this.#record?.members,
+      hasAsked: this.#ageMs >= ASK_MS,
+      hasListened: this.#ageMs >= LISTEN_MS,
+      hasChosenId: this.#start.hasChosenId === true,
+      isSeparate: (id) => this.#sightings.isSeparate(id),
+      holdsValues: () => this.#ports.store.inventory.root().some((byte) => byte !== 0),
+    };
   }
 
   /**
@@ -396,7 +372,7 @@ export class Formation {
     const theirs = caller.extension?.identity;
     if (theirs === undefined || theirs.id === '') return undefined;
     if (!this.#peers.members.roots.decides({ address: addressOf(caller), enclave: caller.enclave })) return undefined;
-    const answer = joinsCaller(this.#mergeFacts, links);
+    const answer = joinsCaller(this.mergeFacts, links);
     if (answer === 'yes') return this.#peers.identity.open(theirs);
     if (answer === 'later') this.#calledMs = this.#ports.clock.monotonicMs();
     this.sawOther(theirs, addressOf(caller));
@@ -415,32 +391,42 @@ export class Formation {
   }
 
   #handle(event: FormationEvent): void {
-    const { to, action } = formationTransition(this.#state, event);
-    if (to !== this.#state) this.#ports.log.debug(`formation: ${to}`, { event });
-    if (to !== this.#state) this.#wasProvisional = this.#state === 'provisional' && event === 'undialable';
-    this.#peers.state.apply({ kind: 'formation', event });
+    const from = this.#state;
+    const action = this.#step(event);
+    if (this.#state !== from) this.#ports.log.debug(`formation: ${this.#state}`, { event });
     if (action === 'settle') this.#settle();
-    else if (action === 'attach' || action === 'rejoin') this.actions.add(action);
+    if (action === 'rejoin') this.#rejoin();
+    if (action === 'attach' || action === 'rejoin') this.actions.add(action);
+  }
+
+  /** Also updates `NodeState`, which runs the action `catch-up`. */
+  #step(event: FormationEvent): FormationAction | undefined {
+    const { to, action } = nextBelonging(this.#now, event);
+    if (to.name !== this.#state || action !== undefined) this.#peers.state.apply({ kind: 'formation', event });
+    this.#now = to;
+    return action;
   }
 
   get #state(): FormationState {
-    return this.#peers.state.now.cluster;
-  }
-
-  #untilSettled(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#onSettled = resolve;
-    });
+    return this.#now.name;
   }
 
   #follow(address: HostPort | undefined): void {
     this.#lead = address && { address, untilMs: this.#ports.clock.monotonicMs() + RETURN_MS };
   }
 
-  /** Empty unless this node is missing its cluster. */
-  get #leads(): readonly HostPort[] {
-    const isMissing = this.#hasMetCluster && (this.#isStarting || this.#state === 'minority');
-    return isMissing && this.#lead && this.#ports.clock.monotonicMs() < this.#lead.untilMs ? [this.#lead.address] : [];
+  /**
+   * Addresses that neither the seeds nor the members may lead to. The voter list can name nodes that this node hasn't met
+   * since it started. The lead counts only while this node is missing its cluster.
+   */
+  get #clues(): readonly HostPort[] {
+    const { voterTable } = this.#peers;
+    const listed = voterTable.list?.voters ?? [];
+    const unmet = listed.filter((voter) => voterTable.nodeOf(voter, listed) === undefined);
+    const isMissing = this.#state === 'minority' || (isStarting(this.#now) && this.#now.hasMetCluster);
+    const lead =
+      isMissing && this.#lead && this.#ports.clock.monotonicMs() < this.#lead.untilMs ? [this.#lead.address] : [];
+    return [...unmet.flatMap(({ address }) => parseHostPort(address) ?? []), ...lead];
   }
 
   /** Adopts the identity saved in the data directory and starts looking for the saved members. */
@@ -460,11 +446,9 @@ export class Formation {
   }
 
   get #seedsLeadNowhere(): boolean {
-    const states = this.#seeds.current().map((seed) => this.book.stateOf(seed));
-    return (
-      !states.includes('other') &&
-      (this.#ageMs >= LISTEN_MS || (this.#seeds.areComplete && !states.includes(undefined)))
-    );
+    const states = this.#start.seeds.current().map((seed) => this.book.stateOf(seed));
+    const haveAllAnswered = this.#start.seeds.areComplete && !states.includes(undefined);
+    return !states.includes('other') && (haveAllAnswered || this.#ageMs >= LISTEN_MS);
   }
 
   /**
@@ -472,23 +456,23 @@ export class Formation {
    * to reject this node.
    */
   #reviewStart(): void {
-    this.#peers.self.isIdTaken = seedAgainstId({ seeds: this.#seeds, book: this.book }) !== undefined;
+    this.#peers.self.isIdTaken = seedAgainstId({ seeds: this.#start.seeds, book: this.book }) !== undefined;
     if (this.#peers.identity.id === '' && this.#seedsLeadNowhere) this.#recall();
     const live = this.#deciders;
-    this.#cameFirst ||= live.length > 0 && live.every(({ verified, extension }) => verified && extension?.seeking);
+    const areAllStarting = live.every(({ verified, extension }) => verified && extension?.seeking);
+    if (live.length > 0 && areAllStarting) this.#handle('came-first');
     const verdict = this.#judgeStart();
-    if (verdict.kind === 'arrived') this.#handle('arrived');
-    if (verdict.kind === 'start') this.#startOwn(verdict.what);
+    if (verdict?.kind === 'arrived') this.#handle('arrived');
+    if (verdict?.kind === 'start') this.#startOwn(verdict.what);
   }
 
   /** A node that has had a voter list has run with these seeds before, or has found its cluster. */
   #reviewSeeds(): void {
     const { members, voterTable } = this.#peers;
-    const isNew =
-      this.isSettled && this.#state !== 'transient' && voterTable.list === undefined && !members.isNonVoting;
-    const counted = (isNew && !this.#hasMetMostSeeds ? this.#countedSeeds?.() : undefined) ?? [];
+    const isNew = this.#isInCluster && voterTable.list === undefined && !members.isNonVoting;
+    const counted = (isNew && !this.#now.history.hasMetMostSeeds ? this.#start.countedSeeds?.() : undefined) ?? [];
     const missing = missingSeeds(counted, this.book, members);
-    this.#hasMetMostSeeds ||= counted.length > 0 && missing.length === 0;
+    if (counted.length > 0 && missing.length === 0) this.#handle('met-most-seeds');
     voterTable.setMissingSeeds(missing.map(formatSeed));
   }
 
@@ -498,21 +482,22 @@ export class Formation {
     this.#handle(this.#roster.hasMajority ? 'majority-regained' : 'majority-lost');
   }
 
-  #judgeStart(): StartVerdict {
+  #judgeStart(): StartVerdict | undefined {
+    if (!isStarting(this.#now)) return undefined;
     const { self, members, voterTable } = this.#peers;
     const record = this.#record;
     return judgeStart({
-      ...{ self, voterTable, seeds: this.#seeds, book: this.book, quorum: this.#quorum },
+      ...{ self, voterTable, seeds: this.#start.seeds, book: this.book, quorum: this.#quorum },
       members: { live: () => this.#deciders },
       remembered: record && { ...record, members: record.members.filter((entry) => members.roots.decides(entry)) },
       isNonVoting: members.isNonVoting,
       isRoot: members.roots.includesSelf,
       hasListened: this.isFirstRun || this.#ageMs >= LISTEN_MS,
       isCalled: this.#ports.clock.monotonicMs() - this.#calledMs < LISTEN_MS,
-      cameFirst: this.#cameFirst,
-      hasMetCluster: this.#hasMetCluster,
+      cameFirst: this.#now.cameFirst,
+      hasMetCluster: this.#now.hasMetCluster,
       wasReached: this.reachability.wasReached,
-      loopbackTrap: this.#loopbackTrap,
+      loopbackTrap: this.#start.loopbackTrap,
     });
   }
 
@@ -534,12 +519,17 @@ export class Formation {
     self.returning = undefined;
     self.isIdTaken = false;
     this.#reviewSeeds();
-    this.#onSettled();
+    this.#settled.open();
     if (this.#state === 'transient') return;
-    this.metCluster();
     if (identity.id === '') identity.take({ id: this.#oldestInstance, epoch: 0 });
     this.actions.add('announce');
     this.#save();
+  }
+
+  #rejoin(): void {
+    this.#peers.self.seeking = true;
+    this.reachability.recover();
+    this.#holdRequests();
   }
 
   /**
@@ -559,16 +549,15 @@ export class Formation {
    * was restored from the data directory, any one member is enough.
    */
   get #isConfirmed(): boolean {
-    const seeds = this.book.onePerMachine(this.#seeds.current());
-    const here = seeds.filter((seed) => this.book.stateOf(seed) === 'met' || this.book.stateOf(seed) === 'itself');
-    const hasSeeds = !this.#seeds.areConfigured || this.#record !== undefined || 2 * here.length > seeds.length;
+    const { seeds } = this.#start;
+    const hasSeeds = !seeds.areConfigured || this.#record !== undefined || areMostSeedsHere({ seeds, book: this.book });
     return hasSeeds && this.#peers.members.live().some(({ verified }) => verified);
   }
 
   #memberChanged({ kind, member }: MemberEvent): void {
     if (kind === 'removed' && this.#state === 'minority') this.#cutOff = [member, ...this.#cutOff].slice(0, MAX_FORMER);
     this.#roster.update(member.id);
-    if (kind === 'verified') this.#hasJustSwitched = false;
+    if (kind === 'verified') this.#handle('verified');
     if (kind === 'evicted' || isGone(member)) this.book.memberGone(member.address);
     if (member.enclave === this.#peers.self.enclave && !member.isNonVoting) this.#metInEnclave(member);
     if (isQuiet(kind) && kind !== 'verified') return;
@@ -577,11 +566,9 @@ export class Formation {
   }
 
   #metInEnclave(member: Member): void {
-    if (member.verified) this.#onMetEnclave();
-    const isSeeking = member.extension?.seeking === true;
-    if (this.#hasMetEnclave || !(isSeeking || isAvailable(member))) return;
-    this.#hasMetEnclave = true;
-    if (!isSeeking) this.#handle('found-enclave');
+    if (member.verified) this.#metEnclave.open();
+    if (member.extension?.seeking) this.#handle('met-seeker');
+    else if (isAvailable(member)) this.#handle('found-enclave');
   }
 
   #identityChanged({ id: previous, epoch: previousEpoch }: ClusterIdentity): void {
@@ -592,44 +579,26 @@ export class Formation {
     this.#save();
     if (previous === id) return;
     this.#ports.log.info('joined another cluster', { clusterId: id, previous });
-    this.#counters.repram_cluster_merges_total.inc();
-    this.#hasJustSwitched = !this.#peers.members.live().some(({ verified }) => verified);
+    this.#merges.inc();
     this.#roster.dropAbsent();
     this.#handle('switched');
+    if (this.#peers.members.live().some(({ verified }) => verified)) this.#handle('verified');
     if (this.isSettled) this.actions.add('announce');
   }
 
   /** Saves the cluster record, except during shutdown, when all other members may be leaving too. */
   #save(): void {
-    if (!this.isSettled || this.#state === 'transient' || this.#peers.state.now.isDraining) return;
-    this.#memory.save(() => this.#roster.entries);
+    if (this.#isInCluster && !this.#peers.state.now.isDraining) this.#memory.save(() => this.#roster.entries);
   }
 
-  #checkAlone(): void {
-    const report = this.alone;
-    if (report?.cause !== this.#aloneCause.cause) this.#aloneCause = { cause: report?.cause, checks: 0 };
-    if (++this.#aloneCause.checks !== 2 || report === undefined || !LOGGED_CAUSES.has(report.cause)) return;
-    this.#ports.log.warn(`this node is alone: ${report.detail}`, { cause: report.cause });
+  #holdRequests(): void {
+    if (this.#hadSeeds) this.#hold = this.#release();
   }
 
-  async #hold(): Promise<void> {
-    if (!this.#hadSeeds) return;
+  async #release(): Promise<void> {
     await within(this.#ports.clock, this.settled, MAX_HOLD_MS);
     await this.reachability.settled();
-    this.#isHolding = false;
-  }
-
-  get #mergeFacts(): MergeFacts {
-    const { self, members } = this.#peers;
-    return {
-      ...{ state: this.#state, self, members, seeds: this.#seeds, book: this.book },
-      remembered: this.#record?.members,
-      hasAsked: this.#ageMs >= ASK_MS,
-      hasListened: this.#ageMs >= LISTEN_MS,
-      hasChosenId: this.#hasChosenId,
-      isSeparate: (id) => this.#sightings.isSeparate(id),
-      holdsValues: () => this.#ports.store.inventory.root().some((byte) => byte !== 0),
-    };
+    this.#hold = undefined;
   }
 
   /**
@@ -641,15 +610,8 @@ export class Formation {
     return [...this.#peers.members.all()].filter((member) => member.state === 'left' && member.sinceMs > sinceMs);
   }
 
-  /** The voter list can name nodes that this node hasn't met since it started, and that no seed leads to. */
-  get #unmetVoters(): readonly HostPort[] {
-    const { voterTable } = this.#peers;
-    const listed = voterTable.list?.voters ?? [];
-    return listed.flatMap((voter) => (voterTable.nodeOf(voter, listed) ? [] : (parseHostPort(voter.address) ?? [])));
-  }
-
-  get #isStarting(): boolean {
-    return this.#state === 'seeking' || this.#state === 'returning';
+  get #isInCluster(): boolean {
+    return this.isSettled && this.#state !== 'transient';
   }
 
   get #mayLackOthers(): boolean {

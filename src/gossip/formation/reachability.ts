@@ -4,6 +4,7 @@ import { within } from '../../ports/timers.js';
 import type { Message, PingMessage } from '../../wire/message.js';
 import { isAvailable } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
+import { Latch } from './latch.js';
 
 /** A node counts as unreachable after this many failed dial-backs, if no PING has arrived in the meantime. */
 export const FAILED_DIAL_BACKS = 3;
@@ -54,8 +55,7 @@ export class Reachability {
   readonly #peers: Peers;
   readonly #isElsewhere: (host: string) => boolean;
   readonly #onUndialable: () => void;
-  readonly #decided: Promise<void>;
-  #decide: () => void = () => undefined;
+  readonly #decided = new Latch();
   #verdict: 'open' | 'dialable' | Obstacle;
   #failures = 0;
   #firstFailureMs = 0;
@@ -73,9 +73,6 @@ export class Reachability {
     this.#isElsewhere = isElsewhere;
     this.#doubtUntilMs = clock.monotonicMs() + YOUNG_MS;
     this.#verdict = isChecked ? 'open' : 'dialable';
-    this.#decided = new Promise((resolve) => {
-      this.#decide = resolve;
-    });
   }
 
   /** Whether the first check is still undecided. */
@@ -116,7 +113,7 @@ export class Reachability {
 
   /** Resolves immediately if no dial-back has failed. Otherwise waits up to `LONGEST_DOUBT_MS` for the result. */
   async settled(): Promise<void> {
-    if (this.isOpen && this.#failures > 0) await within(this.#clock, this.#decided, LONGEST_DOUBT_MS);
+    if (this.isOpen && this.#failures > 0) await within(this.#clock, this.#decided.opened, LONGEST_DOUBT_MS);
   }
 
   /** @param isTested true if a seed has connected back to this node, false if it assumes that this node is reachable */
@@ -175,7 +172,7 @@ export class Reachability {
 
   #conclude(verdict: 'dialable' | Obstacle): void {
     this.#verdict = verdict;
-    this.#decide();
+    this.#decided.open();
     if (this.isUndialable) this.#onUndialable();
   }
 }

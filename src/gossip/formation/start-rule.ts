@@ -135,7 +135,7 @@ function areMostSeedsNew(facts: StartFacts): boolean {
 }
 
 /** Whether most seeds are this node or have admitted it, even without `except` of them. */
-function areMostSeedsHere({ seeds, book }: StartFacts, except = 0): boolean {
+export function areMostSeedsHere({ seeds, book }: Pick<StartFacts, 'seeds' | 'book'>, except = 0): boolean {
   const all = book.onePerMachine(seeds.current());
   const here = all.filter((seed) => book.stateOf(seed) === 'met' || book.stateOf(seed) === 'itself');
   return 2 * (here.length - except) > all.length;

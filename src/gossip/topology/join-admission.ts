@@ -4,6 +4,7 @@ import { sample } from '../../ports/ports.js';
 import type { BootstrapAnswer, BootstrapRequest, JoinerLinks, NodeInfo } from '../../wire/message.js';
 import { isDialable } from '../../wire/node-info.js';
 import type { Formation } from '../formation/formation.js';
+import { describeCluster } from '../formation/merge-rule.js';
 import { wordToRemoved } from '../membership/word-to-removed.js';
 import { incarnationOf, isLive, type Member, memberInfo } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
@@ -109,7 +110,7 @@ export class JoinAdmission {
     const close = this.#formation.called(joiner, links);
     if (close !== undefined) return Promise.resolve(this.#admit(request)).finally(close);
     const peers = [...sample(this.#ports.rng, members.live(), MAX_SAMPLED).map(memberInfo), selfInfo(self)];
-    return { kind: 'welcome', answer: { peers, other: this.#formation.describeTo(joiner, links) } };
+    return { kind: 'welcome', answer: { peers, other: describeCluster(this.#formation.mergeFacts, joiner, links) } };
   }
 
   #admit(request: BootstrapRequest): JoinDecision | Promise<JoinDecision> {

@@ -6,6 +6,7 @@ import type { BootstrapOutcome } from '../../ports/transport.js';
 import type { BootstrapAnswer, BootstrapRequest, NodeInfo, OtherCluster } from '../../wire/message.js';
 import { tooOldText } from '../../wire/protocol.js';
 import type { Formation } from '../formation/formation.js';
+import { isConfigured, joinsCluster, linksTo } from '../formation/merge-rule.js';
 import { DIAL_AGAIN_MS } from '../formation/reachability.js';
 import type { SeedFinding, SeedRefusal } from '../formation/seed-book.js';
 import type { Peers } from '../peers/peers.js';
@@ -56,7 +57,7 @@ interface JoinAttempt {
 
 /**
  * The requesting side of a join (`JoinAdmission` is the other side). A seed only admits nodes that share its cluster
- * identity. Any other node gets the seed's identity in reply. If `Formation` decides to join that cluster, the joiner
+ * identity. Any other node gets the seed's identity in reply. If `joinsCluster` decides to join that cluster, the joiner
  * retries with the seed's identity.
  */
 export class Joiner {
@@ -117,7 +118,7 @@ export class Joiner {
     const { cluster, members } = outcome;
     const joins =
       attempt.isOrdered ||
-      this.#formation.joinsCluster(seed, cluster, members) ||
+      joinsCluster(this.#formation.mergeFacts, seed, cluster, members) ||
       (await this.#isWantedByAnother(seed, cluster, members, attempt));
     const close = joins && !this.#sharesIds(seed, members) ? this.#peers.identity.open(cluster.identity) : undefined;
     if (close === undefined) {
@@ -190,13 +191,13 @@ export class Joiner {
     members: readonly NodeInfo[],
     { signal }: JoinAttempt,
   ): Promise<boolean> {
-    if (!this.#formation.isSettled || !this.#formation.isSeed(seed)) return false;
+    if (!this.#formation.isSettled || !isConfigured(this.#formation.mergeFacts, seed)) return false;
     // Skip nodes that have no cluster identity, because they would admit this node instead of just answering.
     const able = members.filter((info) => info.extension?.identity?.id === identity.id);
     const others = able.map(addressOf).filter((address) => !seedIsAt(seed, address));
     const [other] = sample(this.#ports.rng, others, 1);
     if (other === undefined) return false;
-    const request = { ...selfBootstrapRequest(this.#peers.self), links: this.#formation.linksTo(other) };
+    const request = { ...selfBootstrapRequest(this.#peers.self), links: linksTo(this.#formation.mergeFacts, other) };
     const outcome = await this.#ports.transport.bootstrap(other, request, NEXT_SEED_BUSY_MS, signal);
     return outcome.kind === 'other-cluster' && outcome.cluster.identity.id === identity.id && outcome.cluster.wantsYou;
   }
@@ -291,7 +292,7 @@ export class Joiner {
       const { token } = this;
       const request: BootstrapRequest = {
         ...selfBootstrapRequest({ ...self, identity: identity.offered }),
-        links: this.#formation.linksTo(seed),
+        links: linksTo(this.#formation.mergeFacts, seed),
         dialed: { host: seed.ip ?? seed.host, port: seed.port },
         ...(token !== undefined && { token }),
         ...(this.#formation.reachability.isOpen && { wantsReach: true }),

@@ -8,10 +8,10 @@ import {
 } from '../../../../src/gossip/formation/merge-rule.js';
 import { SeedBook, type SeedFinding } from '../../../../src/gossip/formation/seed-book.js';
 import { MemberTable } from '../../../../src/gossip/peers/member-table.js';
-import { FORMATION_STATES, type FormationState } from '../../../../src/gossip/state/formation-states.js';
+import type { FormationState } from '../../../../src/gossip/state/formation-states.js';
 import type { JoinerLinks, NodeInfo, OtherCluster } from '../../../../src/wire/message.js';
 import { IDENTITY, infoOf, SELF } from '../../../support/cluster-bench.js';
-import { FakeSeeds, foundOther, meet, otherCluster, seedOf } from '../../../support/formation.js';
+import { FakeSeeds, FORMATION_STATES, foundOther, meet, otherCluster, seedOf } from '../../../support/formation.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 

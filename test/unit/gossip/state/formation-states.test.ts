@@ -1,11 +1,33 @@
 import { expect, test } from 'vitest';
 import {
-  FORMATION_EVENTS,
-  FORMATION_STATES,
+  type Belonging,
+  FIRST_BELONGING,
+  type FormationEvent,
   type FormationState,
   formationTransition,
   isSettled,
+  nextBelonging,
 } from '../../../../src/gossip/state/formation-states.js';
+import { FORMATION_STATES } from '../../../support/formation.js';
+
+const FORMATION_EVENTS = Object.keys({
+  recalled: 0,
+  arrived: 0,
+  started: 0,
+  confirmed: 0,
+  switched: 0,
+  'found-enclave': 0,
+  'majority-lost': 0,
+  'majority-regained': 0,
+  undialable: 0,
+  dialable: 0,
+  attached: 0,
+  admitted: 0,
+  'came-first': 0,
+  'met-seeker': 0,
+  'met-most-seeds': 0,
+  verified: 0,
+} satisfies Record<FormationEvent, 0>) as FormationEvent[];
 
 const STARTING = { arrived: 'member, settle', started: 'provisional, settle', undialable: 'unattached, attach' };
 
@@ -52,4 +74,41 @@ test('a settled node becomes unsettled only if it was attached and can now be a 
 test('the settle action runs exactly when a node becomes settled', () => {
   const settling = TRANSITIONS.filter(({ from, to }) => !isSettled(from) && isSettled(to));
   expect(TRANSITIONS.filter(({ action }) => action === 'settle')).toEqual(settling);
+});
+
+/** Names the state, and then the facts that hold in it. */
+function describe({ name, history, ...facts }: Belonging): string {
+  const held = Object.entries({ ...facts, ...history }).filter(([, holds]) => holds);
+  return [name, ...held.map(([fact]) => fact)].join(' ');
+}
+
+test.each([
+  // events, the resulting state, the actions
+  ['', 'seeking', ''],
+  ['admitted', 'seeking hasMetCluster', ''],
+  ['came-first admitted recalled', 'returning hasMetCluster cameFirst', ''],
+  ['came-first started', 'provisional hasMetCluster', 'settle'],
+  ['came-first undialable dialable', 'seeking', 'attach rejoin'],
+  ['arrived came-first undialable dialable', 'seeking hasMetCluster', 'settle attach rejoin'],
+  ['undialable attached', 'transient', 'attach settle'],
+  ['undialable admitted attached', 'transient hasMetCluster', 'attach settle'],
+  ['started undialable attached', 'transient hasMetCluster wasProvisional', 'settle attach'],
+  ['started confirmed undialable', 'transient hasMetCluster', 'settle attach'],
+  ['started undialable dialable undialable attached', 'transient hasMetCluster', 'settle attach rejoin attach settle'],
+  ['started found-enclave found-enclave', 'provisional hasMetCluster hasMetEnclave', 'settle catch-up'],
+  ['started met-seeker found-enclave', 'provisional hasMetCluster hasMetEnclave', 'settle'],
+  ['found-enclave arrived found-enclave', 'member hasMetCluster hasMetEnclave', 'settle'],
+  ['started switched', 'member hasMetCluster hasJustSwitched', 'settle catch-up'],
+  ['started switched verified', 'member hasMetCluster', 'settle catch-up'],
+  ['switched arrived majority-lost', 'minority hasMetCluster hasJustSwitched', 'settle'],
+  ['started met-most-seeds undialable dialable', 'seeking hasMetCluster hasMetMostSeeds', 'settle attach rejoin'],
+])('the events "%s" lead to %s', (events, state, actions) => {
+  let now = FIRST_BELONGING;
+  const taken: string[] = [];
+  for (const event of events.split(' ').filter(Boolean)) {
+    const { to, action } = nextBelonging(now, event as FormationEvent);
+    now = to;
+    if (action !== undefined) taken.push(action);
+  }
+  expect([describe(now), taken.join(' ')]).toEqual([state, actions]);
 });
