@@ -181,8 +181,10 @@ export class AddressWatch {
     this.#interfaces = now;
     [this.#checks, this.#nextCheckMs] = [0, nowMs];
     this.#comeback.interfacesChanged(nowMs);
-    this.#mayGuess = !now.includes(host) && (before.includes(host) || this.#isLost || !reachability.wasReached);
-    if (now.includes(host) || !before.includes(host)) return;
+    const [hadHost, hasHost] = [before.includes(host), now.includes(host)];
+    const isBehindNat = !hadHost && !this.#isLost && reachability.wasReached;
+    this.#mayGuess = !hasHost && !isBehindNat;
+    if (hasHost || !hadHost) return;
     this.#lostMs = nowMs;
     this.#report();
     // A connection from an address that is gone stays silent until it times out.
@@ -250,7 +252,8 @@ export class AddressWatch {
     if (!reachability.isAwaited) this.#awaitedMs = nowMs;
     const isSilent = nowMs - Math.max(reachability.reachedMs, this.#awaitedMs) >= SILENT_PERIODS * periodMs;
     const isUnproven = this.#peers.members.live().some((member) => this.#isUnprovenFor(member));
-    return isSilent || isUnproven || this.#mayGuess || this.#isLost || this.#currentFailure !== undefined;
+    const isTroubled = this.#mayGuess || this.#isLost || this.#currentFailure !== undefined;
+    return isSilent || isUnproven || isTroubled;
   }
 
   /** A peer on this machine can reach addresses that no other machine can. */
@@ -266,12 +269,10 @@ export class AddressWatch {
     const counts = (member: Member): boolean =>
       isOurs(member) && !member.extension.seeking && members.roots.decides(member);
     const all = isNewcomer && reachability.isChecked ? [...members.all()].filter(counts) : [];
-    const isUndialable = (member: Member): boolean =>
-      !member.verified &&
-      !member.saidGoodbye &&
-      (member.strikes > 0 || !isLive(member)) &&
-      nowMs - member.heardMs < SILENT_PERIODS * periodMs;
-    const isFailing = all.filter(isUndialable).length > all.filter(({ verified }) => verified).length;
+    const isCalling = (member: Member): boolean =>
+      !member.saidGoodbye && nowMs - member.heardMs < SILENT_PERIODS * periodMs;
+    const isUndialable = (member: Member): boolean => !member.verified && (member.strikes > 0 || !isLive(member));
+    const isFailing = all.filter(isCalling).filter(isUndialable).length > all.filter(({ verified }) => verified).length;
     this.#undialableMs = isFailing ? (this.#undialableMs ?? nowMs) : undefined;
     return nowMs - (this.#undialableMs ?? nowMs) >= UNDIALABLE_PERIODS * periodMs;
   }
@@ -311,8 +312,7 @@ export class AddressWatch {
   }
 
   get #currentFailure(): Failure | undefined {
-    return this.#failure !== undefined && this.#failure.sinceMs > this.#parts.reachability.reachedMs
-      ? this.#failure
-      : undefined;
+    const failure = this.#failure;
+    return failure && failure.sinceMs > this.#parts.reachability.reachedMs ? failure : undefined;
   }
 }

@@ -50,11 +50,14 @@ export function joinsCluster(
   const isOwn = runsOnFormerMachines(facts, theirs);
   const isKnown = isOwn || other.knowsYou || isSigned(facts, seed);
   const { there, all, vacant } = countSeeds(facts, other);
+  const hasMostSeeds = 2 * there > all;
   // A node that remembers its cluster won't switch because of a single seed IP address, which may have been reassigned.
   // A single DNS name is enough, because names are kept up to date.
-  const isLikely = isKnown || (2 * there > all && (there > 1 || !isIp(seed.host)));
+  const restsOnOneIp = there <= 1 && isIp(seed.host);
+  const isLikely = isKnown || (hasMostSeeds && !restsOnOneIp);
+  const isBestChoice = (): boolean => other.knowsYou || hasMostSeeds || isOnlyChoice(facts, other);
   const byState: Readonly<Record<FormationState, () => boolean>> = {
-    seeking: () => isSeed && (other.knowsYou || 2 * there > all || isOnlyChoice(facts, other)),
+    seeking: () => isSeed && isBestChoice(),
     returning: () => facts.hasListened && isLikely,
     provisional: () => (facts.remembered === undefined ? isSeed : isLikely),
     // Unresponsive seeds stay in the total, which makes a majority harder to reach. They may be in this node's own
@@ -80,7 +83,8 @@ export function joinsCaller(facts: MergeFacts, links: JoinerLinks): 'yes' | 'lat
   if (links.isSeed && sharesSeeds(facts, links)) return 'yes';
   const states = seeds.current().map((seed) => book.stateOf(seed));
   const hasOwnSeeds = !seeds.areComplete || states.some((known) => known !== 'itself');
-  const isExpected = links.expects === self.id || (links.isSeed && !hasOwnSeeds && mayBeTheirSeed(facts, links));
+  const isTheirFirstNode = links.isSeed && !hasOwnSeeds && mayBeTheirSeed(facts, links);
+  const isExpected = links.expects === self.id || isTheirFirstNode;
   if (!isExpected || states.includes('met') || states.includes('other')) return 'no';
   return hasOwnSeeds && !facts.hasListened ? 'later' : 'yes';
 }

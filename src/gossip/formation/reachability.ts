@@ -53,8 +53,7 @@ export class Reachability {
   readonly isChecked: boolean;
   readonly #clock: Clock;
   readonly #peers: Peers;
-  readonly #isElsewhere: (host: string) => boolean;
-  readonly #onUndialable: () => void;
+  readonly #options: ReachabilityOptions;
   readonly #decided = new Latch();
   #verdict: 'open' | 'dialable' | Obstacle;
   #failures = 0;
@@ -65,14 +64,13 @@ export class Reachability {
   /** Until this monotonic time, a PING without an address proves nothing. Only a new process has this doubt. */
   #doubtUntilMs: number;
 
-  constructor({ clock }: Ports, peers: Peers, { isChecked, isElsewhere, onUndialable }: ReachabilityOptions) {
-    this.#onUndialable = onUndialable;
-    this.isChecked = isChecked;
+  constructor({ clock }: Ports, peers: Peers, options: ReachabilityOptions) {
+    this.#options = options;
+    this.isChecked = options.isChecked;
     this.#clock = clock;
     this.#peers = peers;
-    this.#isElsewhere = isElsewhere;
     this.#doubtUntilMs = clock.monotonicMs() + YOUNG_MS;
-    this.#verdict = isChecked ? 'open' : 'dialable';
+    this.#verdict = this.isChecked ? 'open' : 'dialable';
   }
 
   /** Whether the first check is still undecided. */
@@ -127,7 +125,7 @@ export class Reachability {
     this.beforeReached?.();
     this.#reachedMs = this.#clock.monotonicMs();
     if (this.#reachedFrom !== 'elsewhere')
-      this.#reachedFrom = from !== undefined && this.#isElsewhere(from) ? 'elsewhere' : 'here';
+      this.#reachedFrom = from !== undefined && this.#options.isElsewhere(from) ? 'elsewhere' : 'here';
     if (this.isOpen) this.#conclude('dialable');
   }
 
@@ -173,6 +171,6 @@ export class Reachability {
   #conclude(verdict: 'dialable' | Obstacle): void {
     this.#verdict = verdict;
     this.#decided.open();
-    if (this.isUndialable) this.#onUndialable();
+    if (this.isUndialable) this.#options.onUndialable();
   }
 }

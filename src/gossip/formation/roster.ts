@@ -1,9 +1,8 @@
 import { type HostPort, sameHostPort } from '../../basics/address.js';
 import { holdsForMajority } from '../../basics/majority.js';
 import { isGone, isLive, lastSignMs, type Member } from '../peers/member.js';
-import type { MemberTable } from '../peers/member-table.js';
 import type { Peers } from '../peers/peers.js';
-import type { Counted } from '../peers/voter-table.js';
+import { type Counted, isUp } from '../peers/voter-table.js';
 
 export interface RosterEntry {
   readonly id: string;
@@ -21,14 +20,12 @@ export interface RosterEntry {
  * members only while it still has a majority.
  */
 export class Roster {
-  readonly #peers: Pick<Peers, 'self' | 'voterTable'>;
-  readonly #members: MemberTable;
+  readonly #peers: Pick<Peers, 'self' | 'members' | 'voterTable'>;
   /** Keyed by node id. Bounded by the member table, plus any members dropped from it while there was no majority. */
   readonly #entries = new Map<string, RosterEntry>();
 
   constructor(peers: Pick<Peers, 'self' | 'members' | 'voterTable'>) {
     this.#peers = peers;
-    this.#members = peers.members;
   }
 
   get entries(): readonly RosterEntry[] {
@@ -50,7 +47,7 @@ export class Roster {
 
   /** Applies a change from the member table. */
   update(id: string): void {
-    const member = this.#members.get(id);
+    const member = this.#peers.members.get(id);
     if (member === undefined) return;
     if (member.state === 'removed' || member.saidGoodbye) this.#entries.delete(id);
     else if (member.verified && isLive(member)) this.#add(member);
@@ -62,9 +59,9 @@ export class Roster {
    */
   prune(): void {
     const { hasMajority } = this;
-    const isAlone = this.#members.live().length === 0;
+    const isAlone = this.#peers.members.live().length === 0;
     for (const id of this.#entries.keys()) {
-      const member = this.#members.get(id);
+      const member = this.#peers.members.get(id);
       if (member === undefined ? !isAlone : hasMajority && isGone(member)) this.#entries.delete(id);
     }
   }
@@ -88,16 +85,16 @@ export class Roster {
 
   #isMajority(counts: (member: Member) => boolean): boolean {
     const { self, voterTable } = this.#peers;
-    const entries = this.entries.filter((entry) => this.#members.roots.decides(entry));
+    const entries = this.entries.filter((entry) => this.#peers.members.roots.decides(entry));
     const hasList = voterTable.decidesFor(self.enclave) && entries.every(({ enclave }) => enclave === self.enclave);
     const nodes: readonly Counted[] = hasList
       ? voterTable.nodesIn(self.enclave)
       : ['self', ...entries.map(({ id }) => this.#live(id))];
-    return holdsForMajority(nodes, (node) => node === 'self' || (node !== undefined && isLive(node) && counts(node)));
+    return holdsForMajority(nodes, (node) => isUp(node) && (typeof node !== 'object' || counts(node)));
   }
 
   #live(id: string): Member | undefined {
-    const member = this.#members.get(id);
+    const member = this.#peers.members.get(id);
     return member !== undefined && isLive(member) ? member : undefined;
   }
 }

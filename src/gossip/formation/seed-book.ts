@@ -128,7 +128,8 @@ export class SeedBook {
   /** Describes what the seed answered, if that was neither an admission nor a rejection. The text follows its name. */
   oddAnswerOf(seed: Seed): string | undefined {
     const finding = this.findingOf(seed);
-    return finding?.state === 'silent' && finding.status !== undefined ? oddAnswerText(finding.status) : undefined;
+    if (finding?.state !== 'silent' || finding.status === undefined) return undefined;
+    return `answers with HTTP ${finding.status} (${likelySender(finding.status)})`;
   }
 
   /** Called on an attached node when its parent contacts it as a seed. */
@@ -170,9 +171,8 @@ export class SeedBook {
     const counted = new Set(this.onePerMachine(seeds));
     return seeds.filter((seed) => {
       const page = this.#pages.get(formatSeed(seed));
-      const isResting =
-        page !== undefined &&
-        (nowMs < page.restsUntilMs || (!counted.has(seed) && nowMs < page.notedMs + OTHER_FAMILY_MS));
+      const pauseMs = counted.has(seed) ? 0 : OTHER_FAMILY_MS;
+      const isResting = page !== undefined && nowMs < Math.max(page.restsUntilMs, page.notedMs + pauseMs);
       return !isResting && !known.some(({ address }) => seedIsAt(seed, address));
     });
   }
@@ -222,11 +222,7 @@ function familyOf(ip: string): 'v4' | 'v6' {
   return ip.includes(':') ? 'v6' : 'v4';
 }
 
-/** Describes a response that neither admits nor rejects this node, and what may have sent it. */
-function oddAnswerText(status: number): string {
-  return `answers with HTTP ${status} (${likelySender(status)})`;
-}
-
+/** Guesses what sent a response that neither admits nor rejects this node. */
 function likelySender(status: number): string {
   if (status === 502 || status === 504) return 'probably a proxy that cannot reach the node';
   if (status === 429 || status === 503) return 'the node is busy or unavailable, or a proxy cannot reach it';

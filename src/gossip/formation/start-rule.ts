@@ -42,6 +42,8 @@ export interface StartFacts {
   readonly loopbackTrap?: (() => { readonly reason?: string } | undefined) | undefined;
 }
 
+type Book = StartFacts['book'];
+type Members = StartFacts['members'];
 type Started = 'a cluster' | 'an enclave';
 
 /** A `wait` verdict omits `reason` if a decision is expected shortly. */
@@ -119,19 +121,11 @@ function judgeCluster(facts: StartFacts): StartVerdict {
   if (isReturning) return judgeReturn(facts, remembered, 'a cluster');
   if (facts.hasMetCluster)
     return orBegin('a cluster', 'a cluster has admitted this node, but no member answers at its advertised address');
-  const returning = members.live().find(({ extension }) => extension?.returning);
-  if (returning !== undefined && !areMostSeedsNew(facts))
-    return orBegin('a cluster', `${returning.id} is waiting for its former members`);
+  // If most seeds are running and have no saved cluster, they needn't wait for a node that has one.
+  const returning = members.live().filter(({ extension }) => extension?.returning);
+  if (returning[0] !== undefined && !areMostSeedsHere(facts, returning.length))
+    return orBegin('a cluster', `${returning[0].id} is waiting for its former members`);
   return judgeSeeds(facts);
-}
-
-/**
- * Whether most seeds are running and have no saved cluster. Such seeds are enough to start a cluster, so they needn't
- * wait for a node that has a saved one.
- */
-function areMostSeedsNew(facts: StartFacts): boolean {
-  const returning = facts.members.live().filter(({ extension }) => extension?.returning);
-  return areMostSeedsHere(facts, returning.length);
 }
 
 /** Whether most seeds are this node or have admitted it, even without `except` of them. */
@@ -209,22 +203,14 @@ function awaitedMembers({ self, members, book }: StartFacts, remembered: Cluster
  *
  * A member that isn't a seed counts itself. A seed counts one such member too, so that nodes with the same seeds agree.
  */
-export function missingSeeds(
-  seeds: readonly Seed[],
-  book: StartFacts['book'],
-  members: StartFacts['members'],
-): readonly Seed[] {
+export function missingSeeds(seeds: readonly Seed[], book: Book, members: Members): readonly Seed[] {
   const { here, unmet } = countSeeds(seeds, book, members);
   const isSeed = seeds.some((seed) => book.stateOf(seed) === 'itself');
   const others = isSeed ? Math.min(here + 1, members.live().length) : here;
   return others + 1 > unmet.length ? [] : unmet;
 }
 
-function countSeeds(
-  seeds: readonly Seed[],
-  book: StartFacts['book'],
-  members: StartFacts['members'],
-): { readonly here: number; readonly unmet: readonly Seed[] } {
+function countSeeds(seeds: readonly Seed[], book: Book, members: Members): { here: number; unmet: readonly Seed[] } {
   const others = book.onePerMachine(seeds).filter((seed) => book.stateOf(seed) !== 'itself');
   const unmet = others.filter((seed) => book.stateOf(seed) !== 'met');
   // Two seeds may be different names for the same machine.
@@ -250,13 +236,14 @@ function judgeSeeds({ members, seeds, book, remembered, hasListened, isCalled }:
   // Don't start a cluster if this node is about to join one. A node with no saved cluster joins the one it found at a
   // seed.
   const isJoining = isCalled || (remembered === undefined && states.includes('other'));
-  if (isAnswered && hasListened && !isJoining && (isMost || isEmpty)) return START_CLUSTER;
+  const mayDecide = isAnswered && hasListened && !isJoining;
+  if (mayDecide && (isMost || isEmpty)) return START_CLUSTER;
   const silence = silenceText(book, unmet);
   if (silence !== undefined) return orBegin('a cluster', silence);
   return seeds.unnamed === undefined ? WAIT : orBegin('a cluster', `${seeds.unnamed} lists no other node`);
 }
 
-function silenceText(book: StartFacts['book'], seeds: readonly Seed[]): string | undefined {
+function silenceText(book: Book, seeds: readonly Seed[]): string | undefined {
   // An odd answer says more about what to fix than silence does.
   const silent = seeds.find((seed) => book.oddAnswerOf(seed)) ?? seeds.find((seed) => book.stateOf(seed) === 'silent');
   if (silent === undefined) return undefined;
@@ -264,7 +251,7 @@ function silenceText(book: StartFacts['book'], seeds: readonly Seed[]): string |
   return `there may be a cluster at ${formatSeed(silent)}, but that seed ${answer}`;
 }
 
-function rivalsText(book: StartFacts['book'], seeds: readonly Seed[]): string | undefined {
+function rivalsText(book: Book, seeds: readonly Seed[]): string | undefined {
   const clusters = new Map<string, string>();
   for (const seed of seeds) {
     const finding = book.findingOf(seed);

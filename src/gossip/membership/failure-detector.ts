@@ -1,9 +1,10 @@
 import { sameHostPort } from '../../basics/address.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
-import { counters, type Ports, type Timer } from '../../ports/ports.js';
+import { counters, type Timer } from '../../ports/ports.js';
 import { Ticker } from '../../ports/timers.js';
-import { isGone, isLive, type Member, type MemberEvent } from '../peers/member.js';
+import { isGone, isLive, type Member, type MemberEvent, type MemberEventKind } from '../peers/member.js';
 import type { MemberTable } from '../peers/member-table.js';
+import type { Peers } from '../peers/peers.js';
 import { REFUSALS_TO_EVICT } from '../peers/transitions.js';
 import type { ProbeRound, RoundResult } from './probe.js';
 import { DeadMemberRetry, outOfTurn, ProbeLane, ProbeRota } from './probe-queue.js';
@@ -25,7 +26,10 @@ const MENTIONED_PROBE_INTERVAL_MS = 10_000;
 /** How long a member must be unresponsive before another node at its address counts as its replacement. */
 export const SUCCESSION_SILENCE_MS = 60_000;
 
-type DetectorPorts = Ports & Pick<ClusterPorts, 'clock'>;
+/** After these events, no probe has tested the member's process at its address. */
+const UNTESTED: ReadonlySet<MemberEventKind> = new Set(['joined', 'returned', 'restarted', 'moved']);
+
+type DetectorParts = { readonly round: ProbeRound; readonly watch: SuspicionWatch; readonly health: LocalHealth };
 
 /**
  * Decides which member to probe and when. `ProbeRound` runs the probes, and `SuspicionWatch` evaluates the failures.
@@ -35,12 +39,10 @@ type DetectorPorts = Ports & Pick<ClusterPorts, 'clock'>;
  * without seeds or were on the other side of a partition.
  */
 export class FailureDetector {
-  readonly #ports: DetectorPorts;
+  readonly #ports: ClusterPorts;
   readonly #timing: DetectorTiming;
   readonly #members: MemberTable;
-  readonly #round: ProbeRound;
-  readonly #watch: SuspicionWatch;
-  readonly #health: LocalHealth;
+  readonly #parts: DetectorParts;
   readonly #rota: ProbeRota;
   readonly #dead: DeadMemberRetry;
   readonly #ticker: Ticker;
@@ -67,22 +69,12 @@ export class FailureDetector {
   /** Ticks are skipped until this monotonic time. */
   #restsUntilMs = Number.NEGATIVE_INFINITY;
 
-  constructor(
-    ports: DetectorPorts,
-    selfId: string,
-    timing: DetectorTiming,
-    members: MemberTable,
-    round: ProbeRound,
-    watch: SuspicionWatch,
-    health: LocalHealth,
-  ) {
+  constructor(ports: ClusterPorts, timing: DetectorTiming, { self, members }: Peers, parts: DetectorParts) {
     this.#ports = ports;
     this.#timing = timing;
     this.#members = members;
-    this.#round = round;
-    this.#watch = watch;
-    this.#health = health;
-    this.#rota = new ProbeRota(selfId, timing.periodMs);
+    this.#parts = parts;
+    this.#rota = new ProbeRota(self.id, timing.periodMs);
     this.#dead = new DeadMemberRetry(ports, members);
     this.#ticker = new Ticker(ports.clock, timing.periodMs, (lateMs) => this.#tick(lateMs));
     this.#counters = counters(ports.metrics, {
@@ -108,9 +100,10 @@ export class FailureDetector {
   }
 
   memberChanged({ kind, member }: MemberEvent): void {
-    if (!isLive(member)) this.#health.forget(member.id);
-    if (kind === 'joined' || kind === 'returned' || kind === 'restarted' || kind === 'moved') this.#soon(member.id);
-    if (kind === 'mentioned' && member.state === 'dead') this.#probeMentioned(member.id);
+    if (!isLive(member)) this.#parts.health.forget(member.id);
+    if (UNTESTED.has(kind)) this.#soon(member.id);
+    if (kind === 'mentioned' && member.state === 'dead')
+      this.#soonUnlessRecent(member.id, this.#mentionedMs, MENTIONED_PROBE_INTERVAL_MS);
     else if (kind === 'spoke' || kind === 'mentioned') this.hint(member.id);
     if (kind === 'verified') this.#probePredecessors(member);
   }
@@ -134,23 +127,16 @@ export class FailureDetector {
    * closes its connection after every reply would be probed in a tight loop.
    */
   hint(id: string): void {
-    const nowMs = this.#ports.clock.monotonicMs();
-    const lastMs = this.#hintedMs.get(id);
-    if (lastMs !== undefined && nowMs - lastMs < this.#timing.periodMs) {
-      this.#hinted.add(id);
-      return;
-    }
-    this.#hintedMs.set(id, nowMs);
-    this.#soon(id);
+    if (!this.#soonUnlessRecent(id, this.#hintedMs, this.#timing.periodMs)) this.#hinted.add(id);
   }
 
-  /** Probes a dead member that other nodes report as alive. Rate limited per member. */
-  #probeMentioned(id: string): void {
+  /** Probes a member, unless `times` shows such a probe within the interval. Returns whether it did. */
+  #soonUnlessRecent(id: string, times: Map<string, number>, intervalMs: number): boolean {
     const nowMs = this.#ports.clock.monotonicMs();
-    const lastMs = this.#mentionedMs.get(id);
-    if (lastMs !== undefined && nowMs - lastMs < MENTIONED_PROBE_INTERVAL_MS) return;
-    this.#mentionedMs.set(id, nowMs);
+    if (nowMs - (times.get(id) ?? Number.NEGATIVE_INFINITY) < intervalMs) return false;
+    times.set(id, nowMs);
     this.#soon(id);
+    return true;
   }
 
   /**
@@ -196,7 +182,7 @@ export class FailureDetector {
   }
 
   #enqueueSuspect(member: Member): void {
-    if (!this.#secondLooks.has(member.id) && this.#watch.wantsProbe(member)) this.#enqueue(member);
+    if (!this.#secondLooks.has(member.id) && this.#parts.watch.wantsProbe(member)) this.#enqueue(member);
   }
 
   #laneOf(member: Member): ProbeLane {
@@ -222,13 +208,13 @@ export class FailureDetector {
     const startedMs = this.#ports.clock.monotonicMs();
     const isTurn = member.state === 'alive';
     const isNewcomer = !member.verified;
-    const result = await this.#round.run(member, this.#watch.isAccused(member));
+    const result = await this.#parts.round.run(member, this.#parts.watch.isAccused(member));
     if (isNewcomer) this.#pace(result);
     if (member.address !== address) {
       if (!this.#stopped) this.#laneOf(member).add(member.id);
       return;
     }
-    if (isTurn && isLive(member) && result !== 'open') this.#health.turned(member.id, isSilence(result));
+    if (isTurn && isLive(member) && result !== 'open') this.#parts.health.turned(member.id, isSilence(result));
     if (result === 'vouched') this.#members.vouched(member.id);
     else if (result === 'answered') await this.#awaitPong(member, startedMs);
     else if (result !== 'open') this.#failed(member, result);
@@ -253,11 +239,8 @@ export class FailureDetector {
     if (member.heardMs >= startedMs) return;
     await this.#ports.clock.sleep(this.#timing.timeoutMs);
     if (member.heardMs >= startedMs) return;
-    if (this.#isSucceeded(member)) {
-      this.#members.replaced(member.id);
-    } else {
-      this.#members.mute(member.id);
-    }
+    if (this.#isSucceeded(member)) this.#members.replaced(member.id);
+    else this.#members.mute(member.id);
   }
 
   /**
@@ -286,7 +269,7 @@ export class FailureDetector {
     const isCertain = !isSilence(result);
     const isEnough = member.state === 'dead' || member.refusals + 1 >= REFUSALS_TO_EVICT;
     if (result === 'misdirected' && isEnough) this.#members.replaced(member.id);
-    else this.#watch.probeFailed(member, result === 'misdirected' ? 'refused' : result);
+    else this.#parts.watch.probeFailed(member, result === 'misdirected' ? 'refused' : result);
     if (isCertain && isLive(member)) this.#lookAgain(member.id);
     this.#ports.log.debug('probe failed', { peer: member.id, result, failedProbes: member.strikes });
   }

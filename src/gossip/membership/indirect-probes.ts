@@ -20,6 +20,9 @@ const TARGET_SHARE = 0.8;
  */
 export type IndirectResult = { readonly acked: true } | { readonly acked: false; readonly missing: number };
 
+/** The asking side of `IndirectProbes`. */
+export type HelperProbes = Pick<IndirectProbes, 'helpersFor' | 'ask'>;
+
 interface IndirectRound {
   /** Ids of the helpers that haven't reported yet. */
   readonly awaited: Set<string>;
@@ -46,12 +49,8 @@ export class IndirectProbes {
 
   /** Picks random live members that support indirect probes. A root asks only roots about another root. */
   helpersFor(target: Member): readonly Member[] {
-    const able = this.#peers.members.witnessesOf(target).filter(isAvailable);
-    return sample(
-      this.#ports.rng,
-      able.filter((member) => member !== target),
-      this.#timing.indirectProbes,
-    );
+    const able = this.#peers.members.witnessesOf(target).filter((member) => member !== target && isAvailable(member));
+    return sample(this.#ports.rng, able, this.#timing.indirectProbes);
   }
 
   /** Asks the helpers to probe `target`. Resolves on the first success, when all have failed, or after `timeoutMs`. */

@@ -15,7 +15,7 @@ import type {
   Receipt,
   Tombstone,
 } from '../../wire/message.js';
-import { incarnationOf, isGone, isOurs, lastSignMs, type Member, memberInfo } from '../peers/member.js';
+import { incarnationOf, isGone, isLive, isOurs, lastSignMs, type Member, memberInfo } from '../peers/member.js';
 import type { MemberTable } from '../peers/member-table.js';
 import type { Peers } from '../peers/peers.js';
 import { DUPLICATE_ID_WARNING, raiseAbove, refute, type Self, selfInfo } from '../peers/self.js';
@@ -32,7 +32,7 @@ import { RoomTable } from './room.js';
 import { SuspicionWatch } from './suspicion.js';
 import { type DetectorTiming, LocalHealth } from './timing.js';
 import { silenceSince, UpdateSender } from './update-sender.js';
-import { wordToRemoved } from './word-to-removed.js';
+import { barredProcess, wordToRemoved } from './word-to-removed.js';
 
 export interface MembershipOptions {
   readonly timing: DetectorTiming;
@@ -84,7 +84,7 @@ export class Membership {
     this.#watch = new SuspicionWatch(ports, timing, members, health, this.updateSender);
     this.#indirect = new IndirectProbes(ports, timing, peers);
     const round = new ProbeRound(ports.clock, timing, peers, health, this.#indirect, this.updateSender);
-    this.detector = new FailureDetector(ports, peers.self.id, timing, members, round, this.#watch, health);
+    this.detector = new FailureDetector(ports, timing, peers, { round, watch: this.#watch, health });
     // Subscribe after the detector, which probes a member as soon as it changes. That probe then goes out before the
     // update about the member is queued, and doesn't carry it.
     members.subscribe((event) => this.updateSender.memberChanged(event));
@@ -93,17 +93,7 @@ export class Membership {
     this.operations = new OperationBook(ports);
     this.presence = new PresenceCheck(ports.clock, timing, peers, this.#indirect);
     this.reunion = new Reunion(ports, peers, this.updateSender);
-    const { updateSender: sender, operations, reunion } = this;
-    this.updateReceiver = new UpdateReceiver(
-      ports,
-      timing,
-      peers,
-      this.#watch,
-      this.detector,
-      sender,
-      operations,
-      reunion,
-    );
+    this.updateReceiver = new UpdateReceiver(ports.clock, timing, peers, this.#watch, this);
   }
 
   start(): void {
@@ -169,7 +159,7 @@ export class Membership {
     const { members, composer, sender } = this.#peers;
     this.#learnSpeaker(message);
     const pinger = members.get(message.from);
-    if (pinger === undefined || pinger.state === 'removed') return this.#receivePingOfTheRemoved(message, pinger);
+    if (pinger === undefined || pinger.state === 'removed') return this.#receivePingOfTheRemoved(message);
     this.#receiveUpdates(message);
     if (message.accused !== undefined) this.updateReceiver.accused(message.accused);
     const known = conflictingProcess(pinger, message);
@@ -189,16 +179,13 @@ export class Membership {
    * Replies to a process that doesn't know it was removed, or to a new process with the same id. The new process's
    * clock may be behind, so the reply contains the incarnation that it must exceed.
    */
-  #receivePingOfTheRemoved({ from, nodeInfo, wantsReply }: PingMessage, former: Member | undefined): Receipt {
+  #receivePingOfTheRemoved({ from, nodeInfo, wantsReply }: PingMessage): Receipt {
     const { members, composer } = this.#peers;
     const tombstone = members.tombstones.get(from);
     const own = nodeInfo?.extension;
     if (tombstone === undefined || own === undefined || !wantsReply) return OK;
-    const instance = tombstone.instance ?? former?.extension?.instance;
+    const { incarnation, instance } = barredProcess(members, tombstone);
     const isNew = instance !== undefined && instance !== own.instance;
-    // Report the highest known incarnation, because the new process must exceed it and may not get there by its clock
-    // alone.
-    const incarnation = Math.max(tombstone.incarnation, former === undefined ? 0 : incarnationOf(former));
     const known = { incarnation, instance: instance ?? '', protocol: own.protocol };
     const along = isNew ? { known } : { updates: wordToRemoved(members, tombstone) };
     return { kind: 'ok', reply: composer.pong(from, along) };
@@ -232,6 +219,8 @@ function conflictingProcess({ id, extension: known }: Member, { nodeInfo }: Ping
 /** Minimum interval between responses to suspicions that were already refuted. */
 const REASSERT_MS = 1000;
 
+type ReceiverParts = Pick<Membership, 'detector' | 'updateSender' | 'operations' | 'reunion'>;
+
 type Claim = Extract<MembershipUpdate, { readonly kind: 'suspect' | 'dead' }>;
 
 /**
@@ -254,32 +243,17 @@ export class UpdateReceiver {
   readonly #laterByMs: number;
   readonly #members: MemberTable;
   readonly #watch: SuspicionWatch;
-  readonly #detector: FailureDetector;
-  readonly #sender: UpdateSender;
-  readonly #operations: OperationBook;
-  readonly #reunion: Reunion;
+  readonly #parts: ReceiverParts;
   #reassertedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(
-    ports: ClusterPorts,
-    timing: DetectorTiming,
-    { self, state, members }: Peers,
-    watch: SuspicionWatch,
-    detector: FailureDetector,
-    sender: UpdateSender,
-    operations: OperationBook,
-    reunion: Reunion,
-  ) {
-    this.#reunion = reunion;
-    this.#operations = operations;
-    this.#state = state;
-    this.#clock = ports.clock;
-    this.#self = self;
+  constructor(clock: ClusterClock, timing: DetectorTiming, peers: Peers, watch: SuspicionWatch, parts: ReceiverParts) {
+    this.#clock = clock;
+    this.#self = peers.self;
+    this.#state = peers.state;
+    this.#members = peers.members;
     this.#laterByMs = timing.timeoutMs;
-    this.#members = members;
     this.#watch = watch;
-    this.#detector = detector;
-    this.#sender = sender;
+    this.#parts = parts;
   }
 
   /** Applies a list of membership updates. Never throws. */
@@ -292,7 +266,7 @@ export class UpdateReceiver {
     if (incarnation > this.#self.incarnation || this.#self.leaving) return;
     if (refute(this.#self, incarnation)) this.#watch.selfAccused();
     else if (!this.#mayReassert()) return;
-    this.#sender.alive(selfInfo(this.#self));
+    this.#parts.updateSender.alive(selfInfo(this.#self));
   }
 
   /**
@@ -322,7 +296,7 @@ export class UpdateReceiver {
     const members = this.#members;
     const guarded = members.get(id)?.isNonVoting ? members.guardedAddressOf(id) : members.rootAddressOf(id);
     if (id === this.#self.id) this.accused(incarnation);
-    else if (guarded !== undefined) this.#detector.hint(id);
+    else if (guarded !== undefined) this.#parts.detector.hint(id);
     else this.goodbye(id, incarnation);
   }
 
@@ -340,21 +314,21 @@ export class UpdateReceiver {
       case 'removed':
         return this.#takeRemoved(update.tombstone);
       case 'restored':
-        return void this.#reunion.lift(update.tombstone);
+        return void this.#parts.reunion.lift(update.tombstone);
       case 'task':
         return this.#takeOperation(update);
     }
   }
 
   #takeOperation({ operation, ageMs }: OperationUpdate): void {
-    if (!this.#operations.set(operation, ageMs)) return;
-    for (const update of this.#operations.updatesOf([operation])) this.#sender.tell(update);
+    if (!this.#parts.operations.set(operation, ageMs)) return;
+    for (const update of this.#parts.operations.updatesOf([operation])) this.#parts.updateSender.tell(update);
   }
 
   #takeAlive(info: NodeInfo): void {
     const known = this.#members.get(info.id);
     const isNew = known === undefined || compareIncarnations(info, known) === 'later';
-    if (this.#members.learn(info, 'hearsay') && isNew) this.#sender.alive(info);
+    if (this.#members.learn(info, 'hearsay') && isNew) this.#parts.updateSender.alive(info);
   }
 
   #takeClaim(claim: Claim): void {
@@ -368,8 +342,8 @@ export class UpdateReceiver {
     if (!this.#isConfirmation(claim) || !this.#watch.suspicions.confirm(member.id, claim.by, claim.kind)) return;
     // Forward the report with the incarnation that this node knows. A higher incarnation would override updates about
     // the member's current process.
-    this.#sender.tell({ ...claim, incarnation: incarnationOf(member) });
-    if (claim.kind === 'dead') this.#detector.hint(member.id);
+    this.#parts.updateSender.tell({ ...claim, incarnation: incarnationOf(member) });
+    if (claim.kind === 'dead') this.#parts.detector.hint(member.id);
     this.#watch.judge(member);
   }
 
@@ -380,15 +354,15 @@ export class UpdateReceiver {
    */
   #correct({ kind, incarnation }: Claim, member: Member): void {
     if (member.state !== 'alive' || incarnation >= incarnationOf(member)) return;
-    this.#sender.alive(memberInfo(member));
-    if (kind === 'dead') this.#detector.hint(member.id);
+    this.#parts.updateSender.alive(memberInfo(member));
+    if (kind === 'dead') this.#parts.detector.hint(member.id);
   }
 
   /**
    * Whether the report is about a live member's current incarnation. Reports about earlier ones were already refuted.
    */
   #concerns(claim: Claim, member: Member): boolean {
-    return claim.incarnation >= incarnationOf(member) && !isGone(member) && member.state !== 'dead';
+    return claim.incarnation >= incarnationOf(member) && isLive(member);
   }
 
   /** Whether the report confirms a suspicion. The reporting member must be alive and must not be the suspect itself. */
@@ -405,17 +379,20 @@ export class UpdateReceiver {
     const ownMs = lastSignMs(member);
     const toldMs = nowMs - silentMs;
     const isNew = this.#watch.suspicions.heard(id, Math.max(toldMs, ownMs), this.#laterByMs);
-    if (ownMs >= toldMs + this.#laterByMs) this.#sender.tell({ ...told, silentMs: silenceSince(ownMs, nowMs) });
-    else if (isNew) this.#sender.tell({ ...told, silentMs });
+    if (ownMs >= toldMs + this.#laterByMs)
+      this.#parts.updateSender.tell({ ...told, silentMs: silenceSince(ownMs, nowMs) });
+    else if (isNew) this.#parts.updateSender.tell({ ...told, silentMs });
   }
 
   #takeRemoved(told: Tombstone): void {
     // The sender doesn't know yet that this removal was undone.
-    if (this.#members.tombstones.isLifted(told)) return this.#sender.tell({ kind: 'restored', tombstone: told });
-    if (this.#reunion.refutes(told)) return;
+    if (this.#members.tombstones.isLifted(told))
+      return this.#parts.updateSender.tell({ kind: 'restored', tombstone: told });
+    if (this.#parts.reunion.refutes(told)) return;
     if (told.id === this.#self.id) return this.#takeOwnRemoval(told);
     const tombstone = told.instance === undefined ? this.#bounded(told) : this.#raised(told);
-    if (this.#members.remove(tombstone)) this.#sender.removed(this.#members.tombstones.get(told.id) ?? tombstone);
+    if (this.#members.remove(tombstone))
+      this.#parts.updateSender.removed(this.#members.tombstones.get(told.id) ?? tombstone);
   }
 
   #takeOwnRemoval(told: Tombstone): void {
@@ -436,7 +413,7 @@ export class UpdateReceiver {
    * cluster time, so that the tombstone can't block future processes.
    */
   #bounded(told: Tombstone): Tombstone {
-    const mostMs = Math.max(this.#incarnationOf(told.id), this.#clock.clusterMs() + MAX_CLOCK_SKEW_MS);
+    const mostMs = Math.max(incarnationOf(this.#members.get(told.id)), this.#clock.clusterMs() + MAX_CLOCK_SKEW_MS);
     return { ...told, incarnation: Math.min(told.incarnation, mostMs) };
   }
 
@@ -446,11 +423,8 @@ export class UpdateReceiver {
    */
   #raised(told: Tombstone): Tombstone {
     const isKnown = this.#members.get(told.id)?.extension?.instance === told.instance;
-    return isKnown ? { ...told, incarnation: Math.max(told.incarnation, this.#incarnationOf(told.id)) } : told;
-  }
-
-  #incarnationOf(id: string): number {
-    const known = this.#members.get(id);
-    return known === undefined ? 0 : incarnationOf(known);
+    return isKnown
+      ? { ...told, incarnation: Math.max(told.incarnation, incarnationOf(this.#members.get(told.id))) }
+      : told;
   }
 }

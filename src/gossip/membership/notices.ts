@@ -2,7 +2,6 @@ import { type Rng, sample } from '../../ports/ports.js';
 import type { SendOutcome } from '../../ports/transport.js';
 import type { HeldSlot, Message, MigrationAsk, Operation, Tombstone } from '../../wire/message.js';
 import { isLive, isOurs, type Member } from '../peers/member.js';
-import type { MemberTable } from '../peers/member-table.js';
 import type { Peers } from '../peers/peers.js';
 import { selfInfo } from '../peers/self.js';
 import type { OperationBook } from './operation-book.js';
@@ -28,21 +27,19 @@ export interface Reach {
 export class Notices {
   readonly #rng: Rng;
   readonly #peers: Peers;
-  readonly #members: MemberTable;
   readonly #operations: OperationBook;
   readonly #updates: UpdateSender;
 
   constructor(rng: Rng, peers: Peers, operations: OperationBook, updates: UpdateSender) {
     this.#rng = rng;
     this.#peers = peers;
-    this.#members = peers.members;
     this.#operations = operations;
     this.#updates = updates;
   }
 
   /** Sends a message directly to every live member. */
   async toAll(message: Message): Promise<Reach> {
-    const members = this.#members.live().filter(isOurs);
+    const members = this.#peers.members.live().filter(isOurs);
     const told = members.map(async (member) => {
       const { kind } = await this.#peers.sender.once(member, message, NOTICE_TIMEOUT_MS);
       return kind === 'ok' ? [] : [member.id];
@@ -62,7 +59,7 @@ export class Notices {
    */
   async share(operation: Operation): Promise<void> {
     const { composer, sender } = this.#peers;
-    const members = this.#members.live().filter((member) => member.state === 'alive' && isOurs(member));
+    const members = this.#peers.members.live().filter((member) => member.state === 'alive' && isOurs(member));
     const message = composer.news(this.#operations.updatesOf([operation]));
     const told = sample(this.#rng, members, TOLD_AT_ONCE).map(async (member) => {
       const { kind } = await sender.once(member, message, NOTICE_TIMEOUT_MS);
@@ -84,10 +81,10 @@ export class Notices {
     if (!this.#operations.set(operation)) return;
     const updates = this.#operations.updatesOf([operation]);
     for (const update of updates) this.#updates.tell(update);
-    if (operation.state === 'running' || !this.#members.roots.includesSelf) return;
+    if (operation.state === 'running' || !this.#peers.members.roots.includesSelf) return;
     // Gossip may reach only volunteers, and a root doesn't believe what they say about operations.
     const { composer, sender } = this.#peers;
-    const roots = this.#members.live().filter((member) => member.isRoot && isOurs(member));
+    const roots = this.#peers.members.live().filter((member) => member.isRoot && isOurs(member));
     for (const root of roots) void sender.once(root, composer.news(updates), NOTICE_TIMEOUT_MS);
   }
 
@@ -97,9 +94,9 @@ export class Notices {
    */
   async tellRemoved(member: Member): Promise<boolean> {
     const { self, composer, sender } = this.#peers;
-    const tombstone = this.#members.tombstones.get(member.id);
+    const tombstone = this.#peers.members.tombstones.get(member.id);
     if (!isOurs(member) || tombstone?.by !== self.id) return false;
-    await sender.once(member, composer.news(wordToRemoved(this.#members, tombstone)), NOTICE_TIMEOUT_MS);
+    await sender.once(member, composer.news(wordToRemoved(this.#peers.members, tombstone)), NOTICE_TIMEOUT_MS);
     return true;
   }
 

@@ -2,7 +2,7 @@ import type { Clock } from '../../ports/ports.js';
 import type { SendOutcome } from '../../ports/transport.js';
 import { isLive, type Member } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
-import type { IndirectProbes, IndirectResult } from './indirect-probes.js';
+import type { HelperProbes, IndirectResult } from './indirect-probes.js';
 import type { DetectorTiming } from './timing.js';
 
 /**
@@ -29,14 +29,9 @@ export class PresenceCheck {
   readonly #clock: Clock;
   readonly #timing: DetectorTiming;
   readonly #peers: Peers;
-  readonly #indirect: Pick<IndirectProbes, 'helpersFor' | 'ask'>;
+  readonly #indirect: HelperProbes;
 
-  constructor(
-    clock: Clock,
-    timing: DetectorTiming,
-    peers: Peers,
-    indirect: Pick<IndirectProbes, 'helpersFor' | 'ask'>,
-  ) {
+  constructor(clock: Clock, timing: DetectorTiming, peers: Peers, indirect: HelperProbes) {
     this.#clock = clock;
     this.#timing = timing;
     this.#peers = peers;

@@ -4,7 +4,7 @@ import { showsPause, within } from '../../ports/timers.js';
 import type { SendOutcome } from '../../ports/transport.js';
 import { isLive, isOurs, type Member } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
-import type { IndirectProbes } from './indirect-probes.js';
+import type { HelperProbes } from './indirect-probes.js';
 import type { DetectorTiming, LocalHealth } from './timing.js';
 import type { UpdateSender } from './update-sender.js';
 
@@ -30,7 +30,7 @@ export class ProbeRound {
   readonly #timing: DetectorTiming;
   readonly #peers: Peers;
   readonly #health: LocalHealth;
-  readonly #indirect: Pick<IndirectProbes, 'helpersFor' | 'ask'>;
+  readonly #indirect: HelperProbes;
   readonly #updates: Pick<UpdateSender, 'along'>;
 
   constructor(
@@ -38,7 +38,7 @@ export class ProbeRound {
     timing: DetectorTiming,
     peers: Peers,
     health: LocalHealth,
-    indirect: Pick<IndirectProbes, 'helpersFor' | 'ask'>,
+    indirect: HelperProbes,
     updates: Pick<UpdateSender, 'along'>,
   ) {
     this.#clock = clock;

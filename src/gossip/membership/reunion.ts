@@ -1,12 +1,12 @@
 import { MAX_UPDATES } from '../../basics/limits.js';
 import { EventQueue } from '../../ports/event-queue.js';
-import { type Clock, counters, type Log, type Ports } from '../../ports/ports.js';
+import type { Clock, Counter, Log, Ports } from '../../ports/ports.js';
 import type { MembershipUpdate, NodeInfo, Tombstone } from '../../wire/message.js';
-import { isGone, isLive, isOurs } from '../peers/member.js';
+import { isGone, isOurs } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { SEND_TIMEOUT_MS } from '../peers/sender.js';
 import { bars, isSameRemoval, REMOVAL_MEMORY_MS } from '../peers/tombstones.js';
-import { isAlive } from '../peers/voter-table.js';
+import { isAlive, isUp } from '../peers/voter-table.js';
 import type { UpdateSender } from './update-sender.js';
 
 /** Removals that are undone within this time of each other count as one split. */
@@ -31,7 +31,7 @@ export class Reunion {
   readonly #log: Log;
   readonly #peers: Peers;
   readonly #updates: Pick<UpdateSender, 'tell'>;
-  readonly #counters;
+  readonly #reunions: Counter;
   #liftedMs = Number.NEGATIVE_INFINITY;
 
   constructor({ clock, log, metrics }: Ports, peers: Peers, updates: Pick<UpdateSender, 'tell'>) {
@@ -41,9 +41,7 @@ export class Reunion {
     this.#peers = peers;
     this.#updates = updates;
     const help = 'Times that the cluster was reunited after two halves had removed each other.';
-    this.#counters = counters(metrics, {
-      repram_cluster_splits_total: help,
-    });
+    this.#reunions = metrics.counter('repram_cluster_splits_total', help);
   }
 
   /**
@@ -63,9 +61,10 @@ export class Reunion {
     if (!members.tombstones.bars(speaker) && !isBack(speaker.id)) return;
     if (ofSpeaker.isAutomatic) return void this.lift(ofSpeaker);
     const remover = ofSelf && members.get(ofSelf.tombstone.by);
+    const isRemoverHere = remover !== undefined && !isGone(remover) && !isBack(remover.id);
     // If a member on this side of the partition removed both nodes, there is no split. The sender is only forwarding
     // that removal.
-    if (ofSelf === undefined || (remover !== undefined && !isGone(remover) && !isBack(remover.id))) {
+    if (ofSelf === undefined || isRemoverHere) {
       // The speaker may have seen a split that this node can't see, for example because this node has restarted since.
       // The speaker then ignores its removal for good.
       if (told.some(({ kind, tombstone }) => kind === 'restored' && isSameRemoval(tombstone, ofSpeaker)))
@@ -85,10 +84,8 @@ export class Reunion {
     const { self, members } = this.#peers;
     const member = members.get(tombstone.id);
     const isSelf = tombstone.id === self.id;
-    const isWrong =
-      tombstone.isAutomatic === true &&
-      (isSelf || isAlive(member)) &&
-      bars(tombstone, isSelf ? self : member?.extension);
+    const barsLiveProcess = (isSelf || isAlive(member)) && bars(tombstone, isSelf ? self : member?.extension);
+    const isWrong = tombstone.isAutomatic === true && barsLiveProcess;
     if (isWrong) this.lift(tombstone);
     return isWrong;
   }
@@ -97,7 +94,7 @@ export class Reunion {
   lift(tombstone: Tombstone): boolean {
     if (this.#isFinal(tombstone) || !this.#peers.members.restore(tombstone)) return false;
     if (this.#clock.monotonicMs() - this.#liftedMs >= SAME_SPLIT_MS) {
-      this.#counters.repram_cluster_splits_total.inc();
+      this.#reunions.inc();
       this.splits.add();
       this.#log.warn(
         tombstone.isAutomatic
@@ -149,7 +146,6 @@ export class Reunion {
   }
 
   #isHere(id: string): boolean {
-    const member = this.#peers.members.get(id);
-    return id === this.#peers.self.id || (member !== undefined && isLive(member));
+    return id === this.#peers.self.id || isUp(this.#peers.members.get(id));
   }
 }

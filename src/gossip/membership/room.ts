@@ -1,5 +1,6 @@
-import { isLive, type MemberEvent } from '../peers/member.js';
+import type { MemberEvent } from '../peers/member.js';
 import type { MemberTable } from '../peers/member-table.js';
+import { isUp } from '../peers/voter-table.js';
 
 /** Tracks how many more nodes can attach to this node and to each member, as last reported. */
 export class RoomTable {
@@ -29,8 +30,7 @@ export class RoomTable {
 
   /** Records the room that `memberId` reported in a message, if any. */
   said(memberId: string, room: number | undefined): void {
-    const member = this.#members.get(memberId);
-    if (room !== undefined && member !== undefined && isLive(member)) this.#said.set(memberId, room);
+    if (room !== undefined && isUp(this.#members.get(memberId))) this.#said.set(memberId, room);
   }
 
   /**
@@ -38,7 +38,6 @@ export class RoomTable {
    * back since the event.
    */
   #memberChanged({ member: { id } }: MemberEvent): void {
-    const member = this.#members.get(id);
-    if (member === undefined || !isLive(member)) this.#said.delete(id);
+    if (!isUp(this.#members.get(id))) this.#said.delete(id);
   }
 }

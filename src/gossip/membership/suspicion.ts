@@ -68,15 +68,8 @@ interface Suspicion {
   toldMs: number | undefined;
 }
 
-/** This node's own observations of a suspect. Times are monotonic. */
-export interface OwnEvidence {
-  /** Number of consecutive failed probes. `refusals` counts those that were refused or reset. */
-  readonly strikes: number;
-  readonly refusals: number;
-  /** Time of the suspect's last message. The time of its last probe reply or refutation is in `signOfLifeMs`. */
-  readonly heardMs: number;
-  readonly signOfLifeMs: number;
-}
+/** This node's own observations of a suspect. */
+export type OwnEvidence = Pick<Member, 'strikes' | 'refusals' | 'heardMs' | 'signOfLifeMs'>;
 
 export interface Circumstances {
   /**
@@ -193,7 +186,7 @@ export class Suspicions {
     const suspicion = this.#open.get(id);
     if (suspicion === undefined) return false;
     const unrefutedMs = suspicion.sinceMs + MIN_PERIODS * this.#timing.periodMs;
-    const silentMs = Math.max(suspicion.heardMs, own.heardMs, own.signOfLifeMs) + silenceMs(this.#timing, 0, 0);
+    const silentMs = Math.max(suspicion.heardMs, lastSignMs(own)) + silenceMs(this.#timing, 0, 0);
     return this.#clock.monotonicMs() >= Math.min(unrefutedMs, silentMs) + suspicion.pausedMs;
   }
 
@@ -227,7 +220,7 @@ export class Suspicions {
     if (suspicion === undefined) return Number.POSITIVE_INFINITY;
     const isHurried = this.#claims(id) >= DEATHS_TO_HURRY;
     const stretch = isHurried ? Math.min(ownStretch, HURRIED_STRETCH) : ownStretch;
-    const lastMs = Math.max(suspicion.heardMs, own.heardMs, own.signOfLifeMs);
+    const lastMs = Math.max(suspicion.heardMs, lastSignMs(own));
     const lengthMs = silenceMs(this.#timing, suspicion.confirmations.size, expectedConfirmations(able)) * stretch;
     const leastPeriods = stretch > 1 ? MIN_PERIODS_UNDER_LOSS * stretch : MIN_PERIODS;
     const leastMs = leastPeriods * this.#timing.periodMs;

@@ -160,28 +160,22 @@ interface Turn {
  * unresponsive member is more likely unreachable than dead.
  */
 export class LocalHealth {
-  readonly #enabled: boolean;
+  readonly isConsidered: boolean;
   /** The most recent routine probes, one per member. Bounded by `WINDOW`. */
   #turns: readonly Turn[] = [];
   #score = 0;
 
   constructor(ports: Pick<Ports, 'metrics'>, options: { readonly enabled: boolean }) {
-    this.#enabled = options.enabled;
+    this.isConsidered = options.enabled;
     const { metrics } = ports;
     metrics.gauge(
       'repram_local_health_score',
       'Local health score, from 0 (healthy) to 8 (overloaded or missing replies).',
-      () => {
-        return this.#score;
-      },
+      () => this.#score,
     );
-    metrics.gauge('repram_probe_failure_share', 'Fraction of recent routine probes that failed.', () => {
-      return this.#failureShare();
-    });
-  }
-
-  get isConsidered(): boolean {
-    return this.#enabled;
+    metrics.gauge('repram_probe_failure_share', 'Fraction of recent routine probes that failed.', () =>
+      this.#failureShare(),
+    );
   }
 
   /**
@@ -208,12 +202,12 @@ export class LocalHealth {
 
   /** Multiplier for probe timeouts, from 1 to 9 (Lifeguard's LHA-Probe). */
   get timeoutFactor(): number {
-    return this.#enabled ? 1 + this.#score : 1;
+    return this.isConsidered ? 1 + this.#score : 1;
   }
 
   /** Multiplier for a member's suspicion timeout, from 1 to 4. It grows with the failure rate of the other members. */
   silenceFactor(id: string): number {
-    if (!this.#enabled) return 1;
+    if (!this.isConsidered) return 1;
     return Math.min(MAX_STRETCH, 1 + STRETCH * Math.max(0, this.#failureShare(id) - USUAL_SHARE));
   }
 

@@ -1,5 +1,5 @@
 import type { MembershipUpdate, Tombstone } from '../../wire/message.js';
-import { isAvailable, memberInfo } from '../peers/member.js';
+import { incarnationOf, isAvailable, memberInfo } from '../peers/member.js';
 import type { MemberTable } from '../peers/member-table.js';
 
 /** A removed node is sent at most this many live members, and at most this many tombstones of other nodes. */
@@ -20,4 +20,18 @@ export function wordToRemoved(members: MemberTable, tombstone: Tombstone): reado
     ...[...latest, tombstone].map((removed) => ({ kind: 'removed', tombstone: removed }) as const),
     ...there.slice(0, MAX_TOLD).map((member) => ({ kind: 'alive', info: memberInfo(member) }) as const),
   ];
+}
+
+type BarredProcess = { readonly incarnation: number; readonly instance: string | undefined };
+
+/**
+ * Returns the removed process with its highest known incarnation. A new process with the same id must exceed that, and
+ * may not get there by its clock alone.
+ */
+export function barredProcess(members: MemberTable, { id, incarnation, instance }: Tombstone): BarredProcess {
+  const former = members.get(id);
+  return {
+    incarnation: Math.max(incarnation, incarnationOf(former)),
+    instance: instance ?? former?.extension?.instance,
+  };
 }

@@ -73,15 +73,8 @@ export class Composer {
   }
 
   /** Acknowledges a single write, reusing its message id. */
-  ack(put: PutMessage): AckMessage {
-    return {
-      type: 'ACK',
-      from: this.#self.id,
-      timestampS: this.#nowS(),
-      messageId: put.messageId,
-      to: put.from,
-      key: put.key,
-    };
+  ack({ from: to, messageId, key }: PutMessage): AckMessage {
+    return { type: 'ACK', from: this.#self.id, timestampS: this.#nowS(), messageId, to, key };
   }
 
   /**

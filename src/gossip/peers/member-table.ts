@@ -1,7 +1,7 @@
 import { formatHostPort, type HostPort, parseHostPort, sameHostPort } from '../../basics/address.js';
 import { type Assertions, assertionsOf } from '../../ports/assertions.js';
 import { EventQueue } from '../../ports/event-queue.js';
-import type { Clock, Metrics, Ports } from '../../ports/ports.js';
+import { type Clock, counters, type Metrics, type Ports } from '../../ports/ports.js';
 import type { NodeInfo, Tombstone } from '../../wire/message.js';
 import { isDialable } from '../../wire/node-info.js';
 import { isTooOld, protocolOf } from '../../wire/protocol.js';
@@ -48,11 +48,11 @@ import {
   newMember,
   probeFailed,
   protested,
+  REMOVED,
+  REPLACED,
+  RESTORED,
   refuted,
-  removed,
   renewed,
-  replaced,
-  restored,
   spokeUp,
   verification,
   vouched,
@@ -90,7 +90,7 @@ export class MemberTable {
   /** Ids of the suspects that are overdue. An id is deleted when its member stops being a suspect. */
   readonly #overdue = new Set<string>();
   readonly #events: EventQueue<MemberEvent>;
-  readonly #metrics: MemberMetrics;
+  readonly #counters;
   readonly #damping: FlapDamping;
   #live: readonly Member[] | undefined;
   #dead: readonly Member[] | undefined;
@@ -124,7 +124,13 @@ export class MemberTable {
     this.tooOld = new TooOldNodes(ports);
     this.tombstones = new Tombstones(ports);
     this.#damping = new FlapDamping(ports.clock);
-    this.#metrics = new MemberMetrics(ports.metrics, this);
+    this.#counters = counters(ports.metrics, {
+      repram_peer_joins_total: 'Nodes that joined or rejoined.',
+      repram_peer_evictions_total: 'Members evicted.',
+      repram_members_refused_total: 'Nodes rejected because the member table was full.',
+      repram_members_barred_total: 'Reports about removed nodes that were ignored.',
+    });
+    registerGauges(ports.metrics, this);
     this.reportRole();
   }
 
@@ -360,7 +366,7 @@ export class MemberTable {
     if (info.id === this.#self.id || sameHostPort(addressOf(info), this.#self.address)) return false;
     if (this.refusesAsTooOld(info, evidence) || this.hasOtherIdentity(info)) return false;
     if (this.tombstones.bars(info)) {
-      this.#metrics.barred.inc();
+      this.#counters.repram_members_barred_total.inc();
       return false;
     }
     if (!isLetIn && this.needsToken(info)) {
@@ -392,13 +398,14 @@ export class MemberTable {
     const isReclaimed = !known.isRoot && this.roots.has(addressOf(info)) && !isSameProcess(info, known);
     const age = compareIncarnations(info, known);
     if (!isReclaimed && (age === 'earlier' || isFromBeforeGoodbye(info, known))) return true;
-    if (!isReclaimed && age === 'later' && evidence === 'hearsay' && this.#guardedVolunteer(known.id)) {
+    const isReportedChange = age === 'later' && evidence === 'hearsay';
+    if (!isReclaimed && isReportedChange && this.#guardedVolunteer(known.id)) {
       // Ask the volunteer itself. Even a root's report may be a lie that it believed just after its start.
       this.#emit({ kind: 'mentioned', member: known });
       return false;
     }
     if (isReclaimed || age === 'later') this.#renew(known, info, evidence);
-    else if (evidence === 'direct') this.#introduce(known, info);
+    else if (evidence === 'direct') this.#applyAndVerify(known, introduced(known, info, this.#clock.monotonicMs()));
     else this.#mention(known, info);
     return true;
   }
@@ -409,10 +416,9 @@ export class MemberTable {
     if (member === undefined || isGone(member)) return;
     member.heardMs = this.#clock.monotonicMs();
     if (member.state === 'alive' && member.introduced) return;
-    if (member.state === 'dead') this.#apply(member, { fields: { introduced: true }, kind: 'spoke' });
-    else if (!member.introduced) this.#apply(member, { fields: { introduced: true } });
-    else return void this.#apply(member, spokeUp(member));
-    this.#verify(member);
+    if (member.state === 'dead') this.#applyAndVerify(member, { fields: { introduced: true }, kind: 'spoke' });
+    else if (!member.introduced) this.#applyAndVerify(member, { fields: { introduced: true } });
+    else this.#apply(member, spokeUp(member));
   }
 
   /** Records that a request to the member's current address was answered. Resets the count of failed probes. */
@@ -420,9 +426,9 @@ export class MemberTable {
     const member = this.#members.get(id);
     if (member === undefined || isGone(member)) return;
     member.signOfLifeMs = this.#clock.monotonicMs();
-    if (member.state === 'alive' && member.reachable && member.verified && member.strikes === 0) return;
-    this.#apply(member, answered(member));
-    this.#verify(member);
+    const isInGoodStanding = member.state === 'alive' && member.verified && member.strikes === 0;
+    if (isInGoodStanding && member.reachable) return;
+    this.#applyAndVerify(member, answered(member));
   }
 
   /** Records that the member answered an indirect probe. */
@@ -475,7 +481,7 @@ export class MemberTable {
     if (isNew) this.#changed();
     const member = this.#members.get(tombstone.id);
     if (member === undefined || member.state === 'removed') return isNew;
-    if (isNew && this.tombstones.bars(memberInfo(member))) this.#apply(member, removed());
+    if (isNew && this.tombstones.bars(memberInfo(member))) this.#apply(member, REMOVED);
     return isNew;
   }
 
@@ -484,7 +490,7 @@ export class MemberTable {
     if (!this.tombstones.lift(tombstone)) return false;
     this.#changed();
     const member = this.#members.get(tombstone.id);
-    if (member?.state === 'removed' && !this.tombstones.bars(memberInfo(member))) this.#apply(member, restored());
+    if (member?.state === 'removed' && !this.tombstones.bars(memberInfo(member))) this.#apply(member, RESTORED);
     return true;
   }
 
@@ -503,7 +509,7 @@ export class MemberTable {
    */
   replaced(id: string): void {
     const member = this.#members.get(id);
-    if (member !== undefined && !isGone(member)) this.#apply(member, replaced());
+    if (member !== undefined && !isGone(member)) this.#apply(member, REPLACED);
   }
 
   /** Reports that the member accepts requests but sends no messages of its own. */
@@ -542,7 +548,7 @@ export class MemberTable {
   #add(info: NodeInfo, evidence: Evidence): boolean {
     if (!this.#assertions.holds(info.id !== this.#self.id, 'a node is not its own member')) return false;
     if (this.#members.size >= MAX_MEMBERS && !this.#makeRoom(evidence) && !this.roots.has(addressOf(info))) {
-      this.#metrics.refusedFull.inc();
+      this.#counters.repram_members_refused_total.inc();
       return false;
     }
     const member: MutableMember = newMember(info, evidence, this.#clock.monotonicMs(), ++this.#arrivals);
@@ -554,11 +560,6 @@ export class MemberTable {
     return true;
   }
 
-  #introduce(known: MutableMember, info: NodeInfo): void {
-    this.#apply(known, introduced(known, info, this.#clock.monotonicMs()));
-    this.#verify(known);
-  }
-
   #mention(known: MutableMember, info: NodeInfo): void {
     this.#apply(known, mentioned(known, info));
     if (known.state === 'dead') this.#emit({ kind: 'mentioned', member: known });
@@ -568,11 +569,11 @@ export class MemberTable {
   #renew(known: MutableMember, info: NodeInfo, evidence: Evidence): void {
     const isSame = isSameProcess(info, known);
     const verdictOf = isSame ? (known.state === 'dead' ? protested : refuted) : renewed;
-    this.#apply(known, verdictOf(known, info, evidence, this.#clock.monotonicMs()));
-    this.#verify(known);
+    this.#applyAndVerify(known, verdictOf(known, info, evidence, this.#clock.monotonicMs()));
   }
 
-  #verify(member: MutableMember): void {
+  #applyAndVerify(member: MutableMember, change: MemberChange | undefined): void {
+    this.#apply(member, change);
     const verdict = verification(member);
     if (verdict?.kind === 'returned' && !this.#damping.admits(member.id, member.sinceMs)) return;
     this.#apply(member, verdict);
@@ -614,9 +615,10 @@ export class MemberTable {
     }
     if (wasGone && !isGone(member)) member.memberSinceMs = member.sinceMs;
     // Every message updates a member, so invalidate the cached lists only if a field they depend on has changed.
-    const isOfOtherKind = countsForQuorum(member) !== wasVoter || member.protocol !== protocol;
+    const isOfOtherKind =
+      countsForQuorum(member) !== wasVoter || member.protocol !== protocol || member.verified !== verified;
     const hasMoved = member.enclave !== enclave || member.address !== address;
-    if (entersState || isOfOtherKind || member.verified !== verified || hasMoved) {
+    if (entersState || isOfOtherKind || hasMoved) {
       this.#classify(member);
       this.#invalidate();
     }
@@ -656,7 +658,7 @@ export class MemberTable {
   #forgetImpostor(member: MutableMember): void {
     this.#members.delete(member.id);
     const previous = { ...member };
-    this.#emit({ kind: 'left', member: Object.assign(member, replaced().fields), previous });
+    this.#emit({ kind: 'left', member: Object.assign(member, REPLACED.fields), previous });
   }
 
   #invalidate(): void {
@@ -676,44 +678,24 @@ export class MemberTable {
   #emit(event: MemberEvent): void {
     this.#changed();
     if (event.kind === 'joined' || event.kind === 'returned') {
-      this.#metrics.joins.inc();
+      this.#counters.repram_peer_joins_total.inc();
       this.otherClusters.joined(event.member.extension?.cluster);
     }
     if (event.kind === 'verified') this.tooOld.forget(event.member.id, formatHostPort(event.member.address));
-    if (event.kind === 'evicted') this.#metrics.evictions.inc();
+    if (event.kind === 'evicted') this.#counters.repram_peer_evictions_total.inc();
     this.#events.add({ ...event, member: { ...event.member } });
   }
 }
 
-class MemberMetrics {
-  readonly joins;
-  readonly evictions;
-  readonly refusedFull;
-  readonly barred;
-
-  constructor(metrics: Metrics, members: Pick<MemberTable, 'live' | 'dead' | 'replicaCount'>) {
-    this.joins = metrics.counter('repram_peer_joins_total', 'Nodes that joined or rejoined.');
-    this.evictions = metrics.counter('repram_peer_evictions_total', 'Members evicted.');
-    this.refusedFull = metrics.counter(
-      'repram_members_refused_total',
-      'Nodes rejected because the member table was full.',
-    );
-    this.barred = metrics.counter('repram_members_barred_total', 'Reports about removed nodes that were ignored.');
-    metrics.gauge('repram_peers_active', 'Members that are alive or suspect.', () => members.live().length);
-    metrics.gauge(
-      'repram_peers_suspect',
-      'Members that are suspected to have failed.',
-      () => members.live().filter((member) => member.state === 'suspect').length,
-    );
-    metrics.gauge(
-      'repram_quorum_basis',
-      'Nodes in the enclave that the quorum is calculated from, including this node.',
-      () => members.replicaCount(),
-    );
-    metrics.gauge(
-      'repram_peers_dead',
-      'Evicted members that are still in the member table.',
-      () => members.dead().length,
-    );
-  }
+function registerGauges(metrics: Metrics, members: MemberTable): void {
+  const suspects = (): number => members.live().filter(({ state }) => state === 'suspect').length;
+  const basis = 'Nodes in the enclave that the quorum is calculated from, including this node.';
+  metrics.gauge('repram_peers_active', 'Members that are alive or suspect.', () => members.live().length);
+  metrics.gauge('repram_peers_suspect', 'Members that are suspected to have failed.', suspects);
+  metrics.gauge('repram_quorum_basis', basis, () => members.replicaCount());
+  metrics.gauge(
+    'repram_peers_dead',
+    'Evicted members that are still in the member table.',
+    () => members.dead().length,
+  );
 }

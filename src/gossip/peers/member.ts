@@ -120,18 +120,17 @@ export function countsOnceVerified({ extension, isNonVoting }: Member): boolean 
  * same ids.
  */
 export function mayBeProcessOf({ extension, formerInstance }: Member, instance: string | undefined): boolean {
-  return (
-    instance === undefined || extension === undefined || instance === extension.instance || instance === formerInstance
-  );
+  if (instance === undefined || extension === undefined) return true;
+  return instance === extension.instance || instance === formerInstance;
 }
 
-/** Returns the member's incarnation, or 0 if it doesn't support the protocol extension. */
-export function incarnationOf(member: Member): number {
-  return member.extension?.incarnation ?? 0;
+/** Returns the member's incarnation, or 0 if it is unknown or doesn't support the protocol extension. */
+export function incarnationOf(member: Member | undefined): number {
+  return member?.extension?.incarnation ?? 0;
 }
 
 /** Returns the monotonic time of the member's last sign of life: a message, a reply or a refutation. */
-export function lastSignMs(member: Member): number {
+export function lastSignMs(member: Pick<Member, 'heardMs' | 'signOfLifeMs'>): number {
   return Math.max(member.heardMs, member.signOfLifeMs);
 }
 

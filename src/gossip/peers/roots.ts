@@ -103,7 +103,8 @@ export class Roots {
 
   /** Whether a node must prove that it runs at this address. That applies to roots and to their fellow voters. */
   guards(address: HostPort): boolean {
-    return this.isOpen && (this.has(address) || (this.run(this.#self.enclave) && this.#hasVoterAt(address)));
+    if (!this.isOpen) return false;
+    return this.has(address) || (this.run(this.#self.enclave) && this.#hasVoterAt(address));
   }
 
   /** Returns the voter with this id. */

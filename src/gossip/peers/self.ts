@@ -83,8 +83,8 @@ export type IncarnationConflict = 'raised' | 'duplicate-id' | 'none';
 export function raiseAbove(self: Self, known: NodeExtension, isGone = false): IncarnationConflict {
   const { incarnation, instance } = known;
   const { conflicts } = self;
-  const isOwn = instance === self.instance && incarnation <= self.incarnation;
-  if (self.leaving || self.isIdTaken || isOwn || incarnation < self.incarnation) return 'none';
+  const isConflict = instance === self.instance ? incarnation > self.incarnation : incarnation >= self.incarnation;
+  if (!isConflict || self.leaving || self.isIdTaken) return 'none';
   const before = conflicts.get(instance) ?? 0;
   const times = isGone && before > RAISES.length ? 0 : before;
   if (times > RAISES.length || !mayRemember(conflicts, instance, isGone)) return 'none';

@@ -108,25 +108,17 @@ export class Sender {
   /** Emits the replies found in HTTP responses. Listeners see a reply before the corresponding send resolves. */
   readonly replies: EventQueue<Message>;
   readonly #ports: Omit<ClusterPorts, 'store'>;
-  readonly #members: MemberTable;
-  readonly #stalls: Stalls;
-  readonly #silent: SilentPeers;
-  readonly #roundTrips: RoundTrips;
-  readonly #filter: VolunteerFilter;
+  readonly #parts: SenderParts;
   readonly #sent: MessageCounters;
   readonly #retries: RetryBudget;
   readonly #counters;
 
-  constructor(ports: Omit<ClusterPorts, 'store'>, { members, stalls, silent, roundTrips, filter }: SenderParts) {
-    this.#roundTrips = roundTrips;
-    this.#filter = filter;
+  constructor(ports: Omit<ClusterPorts, 'store'>, parts: SenderParts) {
     this.#ports = ports;
-    this.#stalls = stalls;
-    this.#silent = silent;
+    this.#parts = parts;
     this.#retries = new RetryBudget(budgetsOf(ports).peerQueue);
     this.replies = new EventQueue(ports.log, 'replies');
     this.#sent = countMessages(ports.metrics, 'repram_messages_sent_total', 'Gossip messages sent, by type.');
-    this.#members = members;
     this.#counters = counters(ports.metrics, {
       repram_sends_busy_total: 'Sends that a peer answered with 429 or 503.',
       repram_peer_queue_overflows_total: 'Messages dropped because the queue for the peer was full.',
@@ -175,31 +167,32 @@ export class Sender {
     const outcome = await this.once(member, message, ms);
     if (outcome.kind !== 'ok') onLate();
     // The second attempt may wait for the whole deadline. That is too late to tell the clients of a partition.
-    if (outcome.kind === 'timeout') clock.setTimer(ms, () => this.#silent.record(member, outcome, sentMs, 2 * ms));
+    if (outcome.kind === 'timeout')
+      clock.setTimer(ms, () => this.#parts.silent.record(member, outcome, sentMs, 2 * ms));
     return outcome;
   }
 
   /** Sends once. Never rejects. */
   async once(member: Member, message: Message, timeoutMs: number): Promise<SendOutcome> {
     const { address } = member;
+    const { members, stalls, silent, roundTrips, filter } = this.#parts;
     this.#sent[message.type].inc();
     const sentMs = this.#ports.clock.monotonicMs();
     const sending = this.#ports.transport.send(address, message, timeoutMs, isOlder(member));
-    const outcome = this.#filter.outcome(address, await sending);
-    this.#silent.record(member, outcome, sentMs, timeoutMs);
-    if (message.type === 'PING') this.#stalls.probed(member.id, this.#ports.clock.monotonicMs() - sentMs, timeoutMs);
+    const outcome = filter.outcome(address, await sending);
+    silent.record(member, outcome, sentMs, timeoutMs);
+    if (message.type === 'PING') stalls.probed(member.id, this.#ports.clock.monotonicMs() - sentMs, timeoutMs);
     // Clock skew must not make a member look dead, so a `stale` response to a PING counts as a sign of life. Other
     // messages don't name their receiver, so the response could come from any process at that address.
     const isThere = outcome.kind === 'stale' && message.type === 'PING';
-    if (isThere && member.address === address) this.#members.answered(member.id);
-    if (hasStalled(outcome)) this.#stalls.timedOut(member, sizeOf(message));
+    if (isThere && member.address === address) members.answered(member.id);
+    if (hasStalled(outcome)) stalls.timedOut(member, sizeOf(message));
     if (outcome.kind === 'rejected') this.#dialAnew(address);
     if (outcome.kind !== 'ok') return outcome;
-    if (message.type === 'PING') this.#roundTrips.record(member, sentMs);
-    this.#stalls.succeeded(member.id, sizeOf(message));
+    if (message.type === 'PING') roundTrips.record(member, sentMs);
+    stalls.succeeded(member.id, sizeOf(message));
     const isForeign = outcome.reply?.type === 'PONG' && this.#isForeign(outcome.reply.nodeInfo);
-    if (!isForeign && member.address === address && vouchesFor(member, message, outcome))
-      this.#members.answered(member.id);
+    if (!isForeign && member.address === address && vouchesFor(member, message, outcome)) members.answered(member.id);
     // Emit the reply even if another process sent it, since the reply names its author. Node lists and batch ACKs
     // aren't emitted, only returned to the caller.
     if (outcome.reply !== undefined && message.type !== 'PUTS') this.replies.add(outcome.reply);
@@ -208,7 +201,7 @@ export class Sender {
 
   #isForeign(author: NodeInfo | undefined): boolean {
     if (author === undefined) return false;
-    return this.#members.refusesAsTooOld(author, 'direct') || this.#members.hasOtherIdentity(author);
+    return this.#parts.members.refusesAsTooOld(author, 'direct') || this.#parts.members.hasOtherIdentity(author);
   }
 
   /**
@@ -216,7 +209,7 @@ export class Sender {
    * name pointed to the wrong machine.
    */
   #dialAnew(address: HostPort): void {
-    const isUsed = this.#members.live().some((member) => sameHostPort(member.address, address));
+    const isUsed = this.#parts.members.live().some((member) => sameHostPort(member.address, address));
     if (!isUsed) this.#ports.transport.forget(address);
   }
 

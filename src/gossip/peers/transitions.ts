@@ -2,7 +2,7 @@ import { isHttps, type Seed, sameHostPort } from '../../basics/address.js';
 import type { NodeExtension, NodeInfo } from '../../wire/message.js';
 import { protocolOf } from '../../wire/protocol.js';
 import { originOf } from '../../wire/sopholeth.js';
-import { incarnationOf, isGone, isLive, isOurs, type Member, type MemberEventKind } from './member.js';
+import { incarnationOf, isGone, isLive, isOlder, type Member, type MemberEventKind } from './member.js';
 
 /** A member is evicted after this many probes in a row are refused or reset. */
 export const REFUSALS_TO_EVICT = 3;
@@ -159,8 +159,9 @@ export function introduced(known: Member, info: NodeInfo, nowMs: number): Member
  * address.
  */
 export function mentioned(known: Member, info: NodeInfo): MemberChange | undefined {
-  const settled = known.state === 'alive' && known.reachable;
-  if (isGone(known) || settled || isOurs(known) || !hasMoved(info, known)) return undefined;
+  const isAnswering = known.state === 'alive' && known.reachable;
+  const mayHaveMoved = isOlder(known) && !isGone(known) && !isAnswering;
+  if (!mayHaveMoved || !hasMoved(info, known)) return undefined;
   return { fields: { address: addressOf(info), gossipPort: info.port, reachable: false }, kind: 'moved' };
 }
 
@@ -206,10 +207,10 @@ export function spokeUp(known: Member): MemberChange | undefined {
   return known.state === 'suspect' && known.strikes === 0 ? { fields: CLEARED, kind: 'cleared' } : undefined;
 }
 
+const GONE = { reachable: false, introduced: false, verified: false } as const;
+
 /** Another node has taken over the member's address, so the member counts as having left. */
-export function replaced(): MemberChange {
-  return { fields: { ...GONE, state: 'left', saidGoodbye: false }, kind: 'left' };
-}
+export const REPLACED: MemberChange = { fields: { ...GONE, state: 'left', saidGoodbye: false }, kind: 'left' };
 
 /**
  * Handles a member that announced its departure. `incarnation` can be later than the known one if a refutation is still
@@ -221,16 +222,10 @@ export function departed({ extension }: Member, incarnation: number): MemberChan
   return { fields: { ...GONE, ...said, state: 'left', saidGoodbye: true }, kind: 'left' };
 }
 
-export function removed(): MemberChange {
-  return { fields: { ...GONE, state: 'removed' }, kind: 'removed' };
-}
+export const REMOVED: MemberChange = { fields: { ...GONE, state: 'removed' }, kind: 'removed' };
 
 /** Marks a member as dead after its removal was undone. The `mentioned` event makes the failure detector probe it. */
-export function restored(): MemberChange {
-  return { fields: { state: 'dead', verified: true }, kind: 'mentioned' };
-}
-
-const GONE = { reachable: false, introduced: false, verified: false } as const;
+export const RESTORED: MemberChange = { fields: { state: 'dead', verified: true }, kind: 'mentioned' };
 
 /**
  * A member is verified once it has sent a message and answered a request. A dead member returns once it has done both

@@ -127,7 +127,8 @@ export class VolunteerFilter {
     if (outcome.kind !== 'ok' || this.#members.roots.trusts(member.address)) return outcome;
     const said = outcome.answer as ReplicaAnswer;
     if (!this.admitsTime(latestInAnswer(said))) return { kind: 'unreadable' };
-    if (!member.isNonVoting || (said.op !== 'voters' && said.op !== 'vote' && said.op !== 'succeed')) return outcome;
+    const isAboutVoting = said.op === 'voters' || said.op === 'vote' || said.op === 'succeed';
+    if (!member.isNonVoting || !isAboutVoting) return outcome;
     const { op, from, instance, sentMs, clusterMs } = said;
     const reply = op === 'voters' ? { op, isReady: false, gone: [] } : { op };
     const blank: ReplicaAnswer = { ...reply, from, instance, sentMs, clusterMs };
@@ -208,7 +209,8 @@ export class VolunteerFilter {
   #mayRemove(id: string): boolean {
     const { roots } = this.#members;
     const node = id === this.#self.id ? this.#self : this.#members.get(id);
-    return node !== undefined && !roots.has(node.address) && !roots.run(node.enclave) && roots.decides(node);
+    const isVolunteer = node !== undefined && !roots.has(node.address);
+    return isVolunteer && !roots.run(node.enclave) && roots.decides(node);
   }
 }
 

@@ -92,9 +92,9 @@ export class VoterTable {
    */
   get whyUnfounded(): string | undefined {
     const seeds = this.#missingSeeds;
+    if (seeds.length === 0 || this.#list !== undefined) return undefined;
     // A node that has just joined is about to hear of the list.
-    if (seeds.length === 0 || this.#list !== undefined || (!this.#hasSearched && this.#members.otherReplicas > 0))
-      return undefined;
+    if (!this.#hasSearched && this.#members.otherReplicas > 0) return undefined;
     return `a new cluster needs most of its seeds, but ${listed(seeds)} ${seeds.length === 1 ? 'is' : 'are'} missing`;
   }
 
@@ -144,8 +144,8 @@ export class VoterTable {
     const counts = this.#counted;
     counts.unverified ??= (this.#list?.voters ?? []).flatMap((voter, _, voters) => {
       const node = this.nodeOf(voter, voters);
-      const isUnverified = node === undefined || (node !== 'self' && !node.verified && !isGone(node));
-      return isUnverified && !this.isWrittenOff(voter) ? [node] : [];
+      const isAwaited = typeof node === 'object' && !node.verified && !isGone(node);
+      return (node === undefined || isAwaited) && !this.isWrittenOff(voter) ? [node] : [];
     });
     return counts.unverified;
   }
@@ -175,15 +175,15 @@ export class VoterTable {
     const isHere = (each: Voter): boolean => isUp(this.#sameNodeAs(each, voters));
     if (!voter.isNamed || isHere(voter) || holdsForMajority(voters, isHere)) return undefined;
     if (this.isWrittenOff(voter)) return undefined;
-    const fits = ({ id, address }: Self | Member, process: Self | Member['extension']): boolean =>
-      process?.canMigrate === true &&
-      // A manager gets a voter's place by healing.
-      !(process.isNamed || process.returning || process.heldSlot) &&
-      // Voters that have had one address in turn can't share one node.
+    // A manager gets a voter's place by healing.
+    const hasNewDirectory = (process: Self | Member['extension']): boolean =>
+      process?.canMigrate === true && !process.isNamed && !process.returning && !process.heldSlot;
+    // Voters that have had one address in turn can't share one node.
+    const isInPlace = ({ id, address }: Self | Member): boolean =>
       voters.find((each) => each.address === formatHostPort(address) && !isHere(each))?.id === voter.id &&
       !voters.some((each) => each.id === id);
-    if (fits(this.#self, this.#self)) return 'self';
-    return this.#members.enclavePeers().find((member) => fits(member, member.extension));
+    if (hasNewDirectory(this.#self) && isInPlace(this.#self)) return 'self';
+    return this.#members.enclavePeers().find((member) => hasNewDirectory(member.extension) && isInPlace(member));
   }
 
   /**

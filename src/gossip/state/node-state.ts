@@ -127,7 +127,8 @@ export function whyNotReady(state: NodeState): readonly UnreadyReason[] {
 export function maySayAbsent(state: NodeState): boolean {
   if (state.role === 'attached') {
     // Asking a parent that is cut off would only fail the read.
-    const shouldAsk = state.isCache || state.hasMissedWrites || (state.parent === 'ahead' && state.majority !== 'lost');
+    const isBehindParent = state.parent === 'ahead' && state.majority !== 'lost';
+    const shouldAsk = state.isCache || state.hasMissedWrites || isBehindParent;
     return !shouldAsk || state.parent === 'unaskable';
   }
   if (state.hasMissedWrites || state.lacksEarlierValues || state.address === 'unreachable') return false;
@@ -158,5 +159,6 @@ export function awaitsFirstVote(state: NodeState): boolean {
 
 /** Most voters have been missing ever since it found its cluster. They may have values that it has never seen. */
 export function awaitsFirstMajority({ hasJoined, role, cluster, list, majority }: NodeState): boolean {
-  return !hasJoined && role === 'member' && isSettled(cluster) && list === 'known' && majority !== 'held';
+  const isNewMember = !hasJoined && role === 'member' && isSettled(cluster);
+  return isNewMember && list === 'known' && majority !== 'held';
 }

@@ -73,7 +73,8 @@ function changesOf(state: NodeState, event: StateEvent): Partial<NodeState> {
       return state.role === 'member' ? { isCutOff: event.isCutOff } : {};
     case 'voters': {
       const { majority, list, isVoteDue } = event;
-      const joins = isSettled(state.cluster) && list !== 'none' && majority === 'held' && !isVoteDue;
+      const reachesVoters = list !== 'none' && majority === 'held';
+      const joins = isSettled(state.cluster) && reachesVoters && !isVoteDue;
       return state.role === 'member' ? { majority, list, isVoteDue, hasJoined: state.hasJoined || joins } : {};
     }
     default: {

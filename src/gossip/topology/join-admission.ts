@@ -5,8 +5,8 @@ import type { BootstrapAnswer, BootstrapRequest, JoinerLinks, NodeInfo } from '.
 import { isDialable } from '../../wire/node-info.js';
 import type { Formation } from '../formation/formation.js';
 import { describeCluster } from '../formation/merge-rule.js';
-import { wordToRemoved } from '../membership/word-to-removed.js';
-import { incarnationOf, isLive, type Member, memberInfo } from '../peers/member.js';
+import { barredProcess, wordToRemoved } from '../membership/word-to-removed.js';
+import { isLive, type Member, memberInfo } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { isForeign, selfInfo } from '../peers/self.js';
 import { addressOf, isSameProcess } from '../peers/transitions.js';
@@ -161,12 +161,8 @@ export class JoinAdmission {
   /** Whether this process is already known to be reachable at this address, from an earlier request or from gossip. */
   #hasAnswered(joiner: NodeInfo): boolean {
     const known = this.#peers.members.get(joiner.id);
-    return (
-      known?.state === 'alive' &&
-      known.reachable &&
-      isSameProcess(joiner, known) &&
-      sameHostPort(addressOf(joiner), known.address)
-    );
+    const isAnswering = known?.state === 'alive' && known.reachable;
+    return isAnswering && isSameProcess(joiner, known) && sameHostPort(addressOf(joiner), known.address);
   }
 
   #receive(request: BootstrapRequest): JoinDecision {
@@ -210,10 +206,8 @@ export class JoinAdmission {
     const { members } = this.#peers;
     const tombstone = members.tombstones.get(joiner.id);
     if (tombstone === undefined || joiner.extension === undefined) return { kind: 'refused' };
-    const former = members.get(joiner.id);
-    const instance = tombstone.instance ?? former?.extension?.instance;
+    const { incarnation, instance } = barredProcess(members, tombstone);
     if (joiner.extension.instance === instance) return { kind: 'refused' };
-    const incarnation = Math.max(tombstone.incarnation, former === undefined ? 0 : incarnationOf(former));
     const extension = { incarnation, instance: instance ?? UNKNOWN_INSTANCE, protocol: joiner.extension.protocol };
     return { kind: 'welcome', answer: { peers: [{ ...joiner, extension }] } };
   }

@@ -4,7 +4,7 @@ import { MAX_INSTANCE_BYTES, MAX_JOIN_TOKEN_BYTES, MAX_MESSAGE_VALUES, MAX_TIMES
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { EventQueue } from '../../ports/event-queue.js';
 import { overflowsOf } from '../../ports/overflows.js';
-import { type Ports, randomHex } from '../../ports/ports.js';
+import { type Ports, type Rng, randomHex } from '../../ports/ports.js';
 import { FieldReader, parseJsonObject } from '../../wire/fields.js';
 import type { BootstrapRequest, Operation } from '../../wire/message.js';
 import { CREATE_TOKENS, MAX_TOKEN_TTL_MS, type OperationBook } from '../membership/operation-book.js';
@@ -91,7 +91,7 @@ export class JoinTokens {
   /** Emits each token use at this node, so that it can be announced to all members. */
   readonly uses: EventQueue<TokenUse>;
   readonly #clock: ClusterClock;
-  readonly #ports: Pick<Ports, 'rng'>;
+  readonly #rng: Rng;
   readonly #self: Self;
   readonly #keys: TokenKeys;
   /** Used tokens, keyed by token id. Bounded by `MAX_USED_TOKENS`. */
@@ -107,7 +107,7 @@ export class JoinTokens {
     this.created = new EventQueue(ports.log, 'created join tokens');
     this.uses = new EventQueue(ports.log, 'used join tokens');
     this.#clock = ports.clock;
-    this.#ports = ports;
+    this.#rng = ports.rng;
     this.#self = self;
     this.#keys = keys;
     this.#usedOverflows = overflowsOf(ports.metrics, 'used_join_tokens');
@@ -132,7 +132,7 @@ export class JoinTokens {
     const nowMs = this.#clock.nowMs();
     this.#firstMs ??= nowMs;
     const token: JoinToken = {
-      id: randomHex(this.#ports.rng, 32),
+      id: randomHex(this.#rng, 32),
       enclave,
       ...(cluster !== undefined && { cluster }),
       seeds,
@@ -144,7 +144,7 @@ export class JoinTokens {
     const signature = this.#keys.signToken(signed);
     if (signature === undefined) return undefined;
     this.created.add({ instance, firstMs: this.#firstMs });
-    return { text: joinTokenText(signed, signature), token };
+    return { text: `${signed}.${signature}`, token };
   }
 
   /**
@@ -234,56 +234,25 @@ export function shareTokenUses(
   tokens: JoinTokens,
   cluster: OperationSharing,
 ): void {
-  shareIssuers(clock, selfId, tokens, cluster);
-  shareUses(clock, selfId, tokens, cluster);
-}
-
-/**
- * Keeps one completed operation per issuing process, which begins with its first token and changes with each later one.
- * An operation per token would crowd out other operations.
- */
-function shareIssuers(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: OperationSharing): void {
-  let count = 0;
+  const tell = (operation: Omit<Operation, 'by' | 'state' | 'steps'>, name: string, detail: string): void =>
+    cluster.tell({ ...operation, by: selfId, state: 'done', steps: [{ name, state: 'done', detail }] });
+  // Each issuing process has one completed operation, which begins with its first token and changes with each later one.
+  // An operation per token would crowd out other operations.
+  let revision = 0;
   tokens.created.subscribe(({ instance, firstMs }) => {
-    count++;
-    cluster.tell({
-      id: ISSUER_PREFIX + instance,
-      kind: CREATE_TOKENS,
-      target: selfId,
-      by: selfId,
-      state: 'done',
-      steps: [{ name: 'create', state: 'done', detail: `join tokens created: ${count}` }],
-      revision: count,
-      beganMs: clock.clusterAt(firstMs),
-      changedMs: clock.clusterMs(),
-    });
+    revision++;
+    const times = { beganMs: clock.clusterAt(firstMs), changedMs: clock.clusterMs() };
+    const operation = { id: ISSUER_PREFIX + instance, kind: CREATE_TOKENS, target: selfId, revision, ...times };
+    tell(operation, 'create', `join tokens created: ${revision}`);
   });
-  cluster.operations.changes.subscribe(({ id, kind, beganMs }) => {
-    if (kind === CREATE_TOKENS) tokens.learnIssuer(id.slice(ISSUER_PREFIX.length), clock.ownAt(beganMs));
-  });
-}
-
-/**
- * Replicates each use of a single-use token to all members, as a completed operation. If two nodes present the same
- * token to different members before the operation has spread, both are admitted.
- */
-function shareUses(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: OperationSharing): void {
+  // If two nodes present the same token to different members before this operation has spread, both are admitted.
   tokens.uses.subscribe(({ id, nodeId }) => {
     const atMs = clock.clusterMs();
-    const detail = 'admitted with a single-use join token';
-    cluster.tell({
-      id: ID_PREFIX + id,
-      kind: KIND,
-      target: nodeId,
-      by: selfId,
-      state: 'done',
-      steps: [{ name: 'admit', state: 'done', detail }],
-      revision: 1,
-      beganMs: atMs,
-      changedMs: atMs,
-    });
+    const operation = { id: ID_PREFIX + id, kind: KIND, target: nodeId, revision: 1, beganMs: atMs, changedMs: atMs };
+    tell(operation, 'admit', 'admitted with a single-use join token');
   });
-  cluster.operations.changes.subscribe(({ id, kind, target, changedMs }) => {
+  cluster.operations.changes.subscribe(({ id, kind, target, beganMs, changedMs }) => {
+    if (kind === CREATE_TOKENS) tokens.learnIssuer(id.slice(ISSUER_PREFIX.length), clock.ownAt(beganMs));
     if (kind !== KIND || !id.startsWith(ID_PREFIX)) return;
     const expiresMs = clock.ownAt(changedMs) + MAX_TOKEN_TTL_MS;
     tokens.learnUse({ id: id.slice(ID_PREFIX.length), nodeId: target, expiresMs });
@@ -331,10 +300,6 @@ function signedPart({ id, enclave, cluster, seeds, expiresMs, issuer, once }: Jo
   const x = issuer && { instance: issuer.instance, after: issuer.afterMs };
   const fields = { id, enclave, cluster, seeds: seeds.map(formatHostPort), until: expiresMs, once, x };
   return `${PREFIX}.${Buffer.from(JSON.stringify(fields)).toString('base64url')}`;
-}
-
-function joinTokenText(signed: string, signature: string): string {
-  return `${signed}.${signature}`;
 }
 
 /** Splits a token into its parts. Returns `undefined` if the format is wrong. Never throws. */

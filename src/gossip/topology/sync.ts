@@ -29,6 +29,8 @@ interface SyncSent {
   readonly arrival: number;
 }
 
+type SyncMembership = Pick<Membership, 'detector' | 'updateReceiver' | 'operations'>;
+
 /**
  * Exchanges member lists with peers. A node that introduces itself gets the list of known nodes in reply. A SYNC about
  * a third node is applied but not answered.
@@ -45,7 +47,7 @@ interface SyncSent {
 export class TopologySync {
   readonly #ports: Ports;
   readonly #peers: Peers;
-  readonly #membership: Pick<Membership, 'detector' | 'updateReceiver' | 'operations'>;
+  readonly #membership: SyncMembership;
   readonly #intervalMs: number;
   readonly #view: View;
   readonly #counters;
@@ -60,12 +62,7 @@ export class TopologySync {
   readonly #introduced = new Map<string, SyncSent>();
 
   /** @param intervalMs maximum time between syncs, and minimum time between replies to the same peer */
-  constructor(
-    ports: Ports,
-    peers: Peers,
-    membership: Pick<Membership, 'detector' | 'updateReceiver' | 'operations'>,
-    intervalMs: number,
-  ) {
+  constructor(ports: Ports, peers: Peers, membership: SyncMembership, intervalMs: number) {
     this.#ports = ports;
     this.#peers = peers;
     this.#membership = membership;
@@ -89,7 +86,8 @@ export class TopologySync {
   #memberChanged({ kind, member: { id } }: MemberEvent): void {
     if (kind === 'joined' || kind === 'returned' || kind === 'evicted') this.#hurry();
     const member = kind === 'mute' ? this.#peers.members.get(id) : undefined;
-    if (member !== undefined) this.#introduce(member);
+    // A mute member may not know this node, so this node introduces itself.
+    if (member !== undefined && this.#claim(this.#introduced, member)) this.#ask(member);
   }
 
   /**
@@ -116,12 +114,6 @@ export class TopologySync {
     const member = members.get(message.from);
     if (!direct || member === undefined || isGone(member)) return undefined;
     return this.#answer(member, message);
-  }
-
-  /** Introduces this node to a member, at most once per interval. */
-  #introduce(member: Member): void {
-    if (!this.#claim(this.#introduced, member)) return;
-    this.#ask(member);
   }
 
   /** The defaults are the hashes of empty lists. */

@@ -54,11 +54,6 @@ export function digestOf(entries: readonly ViewEntry<unknown>[], buckets: number
   return digest;
 }
 
-/** Compares two digests of equal length, bucket by bucket. */
-function bucketsThatDiffer(ours: ViewDigest, theirs: ViewDigest): readonly boolean[] {
-  return ours.map((bucket, at) => bucket !== theirs[at]);
-}
-
 /**
  * Returns the entries in the selected buckets, sorted by position. The order ensures that a truncated reply still syncs
  * a contiguous range, even if the next digest has a different number of buckets.
@@ -141,7 +136,7 @@ export class View {
     const members = this.#memberEntries();
     const tombstones = this.#tombstoneEntries();
     const ours = digestOf([this.#selfEntry(), ...members, ...tombstones], theirs.length);
-    const buckets = bucketsThatDiffer(ours, theirs);
+    const buckets = ours.map((bucket, at) => bucket !== theirs[at]);
     if (!buckets.includes(true)) return { nodes: [], updates: [] };
     const others = entriesIn(members, buckets).filter(({ item }) => item.id !== askerId);
     const infos = this.#rotated(others).map(({ item }) => memberInfo(item));
