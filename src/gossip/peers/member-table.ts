@@ -249,7 +249,8 @@ export class MemberTable {
 
   #guardedVolunteer(id: string): Member | undefined {
     const member = this.roots.includesSelf ? this.#members.get(id) : undefined;
-    if (member === undefined || isOlder(member)) return undefined;
+    // If only helpers reach the volunteer, it may have moved, and can't prove its id at the old address.
+    if (member === undefined || isOlder(member) || member.isVouchedFor) return undefined;
     // Another node's suspicion may come from probing a false address.
     const isRunning = member.state === 'alive' || (member.state === 'suspect' && member.strikes === 0);
     return isRunning && !this.roots.guards(member.address) ? member : undefined;
@@ -427,7 +428,7 @@ export class MemberTable {
     if (member === undefined || isGone(member)) return;
     member.signOfLifeMs = this.#clock.monotonicMs();
     const isInGoodStanding = member.state === 'alive' && member.verified && member.strikes === 0;
-    if (isInGoodStanding && member.reachable) return;
+    if (isInGoodStanding && member.reachable && !member.isVouchedFor) return;
     this.#applyAndVerify(member, answered(member));
   }
 

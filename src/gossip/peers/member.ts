@@ -52,6 +52,8 @@ export interface Member {
   readonly strikes: number;
   /** How many of `strikes` were refused or reset. Unlike a timeout, that is a definite failure. */
   readonly refusals: number;
+  /** Whether only a helper reached the member in its last probe. The helper may know a newer address. */
+  readonly isVouchedFor: boolean;
   /** Monotonic time of the last failed probe, or -Infinity. */
   readonly failedProbeMs: number;
   /**

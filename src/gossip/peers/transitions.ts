@@ -66,8 +66,7 @@ export function newMember(info: NodeInfo, evidence: Evidence, nowMs: number, arr
     arrival,
     memberSinceMs: nowMs,
     sinceMs: nowMs,
-    strikes: 0,
-    refusals: 0,
+    ...NONE_FAILED,
     failedProbeMs: Number.NEGATIVE_INFINITY,
     introduced: direct,
     reachable: false,
@@ -134,7 +133,7 @@ export function goesBack(known: Member, { fields: { extension, address = known.a
   return extension.incarnation < known.extension.incarnation && sameHostPort(address, known.address);
 }
 
-const NONE_FAILED = { strikes: 0, refusals: 0 } as const;
+const NONE_FAILED = { strikes: 0, refusals: 0, isVouchedFor: false } as const;
 const CLEARED = { ...NONE_FAILED, state: 'alive' } as const;
 
 /** A known node introduces itself. A dead member must also answer a request before it counts as alive. */
@@ -190,16 +189,15 @@ export function markedDead(known: Member): MemberChange | undefined {
 const EVICTED = { state: 'dead', reachable: false } as const;
 
 /** The member answered a request, which resets the count of failed probes. */
-export function answered(known: Member): MemberChange | undefined {
+export function answered(known: Member): MemberChange {
   if (known.state === 'suspect') return { fields: { ...CLEARED, reachable: true }, kind: 'cleared' };
-  if (known.reachable && known.strikes === 0) return undefined;
   return { fields: { ...NONE_FAILED, reachable: true } };
 }
 
 /** The member answered an indirect probe. It is alive, although this node may not be able to reach it. */
-export function vouched(known: Member): MemberChange | undefined {
-  if (known.state === 'suspect') return { fields: CLEARED, kind: 'cleared' };
-  return known.strikes > 0 ? { fields: NONE_FAILED } : undefined;
+export function vouched(known: Member): MemberChange {
+  const fields = { ...CLEARED, isVouchedFor: true };
+  return known.state === 'suspect' ? { fields, kind: 'cleared' } : { fields };
 }
 
 /** A message from a suspect clears the suspicion, unless this node's own probes have failed. */

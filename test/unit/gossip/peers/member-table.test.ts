@@ -484,3 +484,16 @@ describe('MemberTable', () => {
     expect([...read, metrics.value('repram_peer_evictions_total')]).toEqual([2, 1, 1, 1]);
   });
 });
+
+it('a root lets a volunteer move once only helpers reach it, and guards it again when it answers', () => {
+  table.setRootList({ roots: [SELF.address], expiresS: 2 ** 32 });
+  prove();
+  expect(table.learn(refutation('new.test'), 'hearsay')).toBe(false);
+  vouched();
+  expect(table.guardedAddressOf('a')).toBeUndefined();
+  answered();
+  expect(table.guardedAddressOf('a')?.host).toBe('a.test');
+  vouched();
+  table.learn(refutation('new.test'), 'hearsay');
+  expect(table.guardedAddressOf('a')?.host).toBe('new.test');
+});
