@@ -41,6 +41,18 @@ test.each([[[1]], [[1, 2]]])('`begin` lets nodes %j go on', async (machines) => 
   expect([(await claim()).kind, await site.put(nodes[0], 'k')]).toEqual(['written', 201]);
 });
 
+test('one `begin` is enough for new nodes that wait for silent seeds', async () => {
+  const site = new Site();
+  site.cut([1, 6]);
+  const [node] = await site.startAll('n', [1, 6], () => ({ seeds: [1, 2, 3] }));
+  expect([node.isReady, node.begin()]).toEqual([false, true]);
+  await site.run(5);
+  expect([(await site.result(node.core.cluster.calls.change(LOCK))).kind, await site.put(node, 'k')]).toEqual([
+    'written',
+    201,
+  ]);
+});
+
 test.each([
   ['no seeds', [], {}],
   ['only loopback seeds', [{ host: '127.0.0.1', port: 8081 }], {}],

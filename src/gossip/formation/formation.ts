@@ -313,9 +313,12 @@ export class Formation {
 
   /** Starts a new cluster or enclave at the operator's request. Returns false if this node has settled or can't vote. */
   begin(): boolean {
-    if (!isStarting(this.#now) || this.#peers.members.isNonVoting) return false;
-    const isInCluster = this.#peers.members.live().some((member) => member.verified && !member.extension?.seeking);
-    this.#startOwn(isInCluster ? 'an enclave' : 'a cluster');
+    const { members, voterTable } = this.#peers;
+    if (!isStarting(this.#now) || members.isNonVoting) return false;
+    const hasSettledPeer = members.live().some((member) => member.verified && !member.extension?.seeking);
+    this.#startOwn(hasSettledPeer ? 'an enclave' : 'a cluster');
+    if (members.enclavePeers().every(({ extension }) => extension?.seeking && !extension.returning))
+      voterTable.skipSearch();
     return true;
   }
 

@@ -111,6 +111,14 @@ export class VoterTable {
     this.changes.add();
   }
 
+  /**
+   * Called when an operator has started this cluster among nodes that all are new. If seeds are missing, `whyUnfounded`
+   * then says so at once, and the same command overrides that too.
+   */
+  skipSearch(): void {
+    if (this.#missingSeeds.length > 0) this.foundNone();
+  }
+
   /** This process and its list, as named in its ACKs and answers. */
   get witness(): Witness {
     return this.#witness;

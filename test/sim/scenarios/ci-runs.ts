@@ -59,6 +59,7 @@ const REGRESSIONS: readonly Regression[] = [
 /** Each of these takes 10 to 20 s of CPU time, so only `.ci/full` runs them. */
 const SLOW_REGRESSIONS: readonly Regression[] = [
   { scenario: 'addresses', seed: 76, protects: 'a volunteer that moves while one root only hears of it from others' },
+  { scenario: 'addresses', seed: 83, protects: 'one "begin" after a power cut, when most seeds have moved' },
   { scenario: 'one-failure-wipe-firewall', seed: 3, protects: 'a wiped member whose seeds all refuse connections' },
   { scenario: 'one-failure-cut-refused', seed: 1, protects: 'purges and offline edits while a node is cut off' },
   {
