@@ -330,7 +330,7 @@ export const JOB_TOOLS: Readonly<Record<string, Tool>> = {
   repram_get_task: getTask,
   repram_queue_stats: tool(
     'reads',
-    'Count the tasks of a queue that are waiting, running, delayed, set aside after failures, or lately expired without running.',
+    'Count the tasks of a queue that are waiting, running, delayed, set aside after failures, or lately expired unfinished.',
     {
       queue,
       list_set_aside: z

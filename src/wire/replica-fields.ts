@@ -77,7 +77,7 @@ export function entryFields({ key, bytes, ttlSeconds, expiresAtMs, version, kept
 
 export const NO_BYTES: Uint8Array = new Uint8Array(0);
 
-export function readEntry(value: unknown, { entryMs }: Pick<Shift, 'entryMs'>): Entry | undefined {
+export function readEntry(value: unknown, { entryMs }: Shift): Entry | undefined {
   const { key, data = NO_BYTES, ttl, expires, version: row, until } = isJsonObject(value) ? value : ({} as JsonObject);
   const [bytes, version] = [readValue(data), readVersion(row)];
   if (!isKey(key) || !bytes || !version || !isCount(ttl, MAX_WIRE_TTL_S) || !isCount(expires, MAX_EXPIRY_MS))

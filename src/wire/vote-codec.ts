@@ -199,9 +199,10 @@ const presentValue = table<PresentValue>({
   expiresAtMs: required('expiresAtMs', decidedTime(MAX_EXPIRY_MS)),
 });
 
+/** A child's copy must expire with its parent's, so it isn't dated from its arrival like a vote. */
 const entry = required(
   'entries',
-  (value, { decidedMs }) => listOf(1, readEntry)(value, { entryMs: decidedMs })?.[0],
+  (value, shift) => listOf(1, readEntry)(value, shift)?.[0],
   (only) => [entryFields(only)],
 );
 const isReplay = flag('again');

@@ -218,7 +218,7 @@ class QueueStats:
     oldest_age: Optional[int]
     """The age of the oldest waiting task in seconds, if there is one."""
     expired: Optional[int]
-    """The tasks that have lately expired without having run. `None` on nodes of 0.9.0."""
+    """The tasks that have lately expired unfinished. `None` on nodes of 0.9.0."""
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,6 @@ import type { ChangeOutcome, ConditionalChange } from '../../wire/conditional-ch
 import type { ClusterIdentity, PutMessage } from '../../wire/message.js';
 import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../wire/replica-codec.js';
-import { shiftedEntry } from '../../wire/replica-fields.js';
 import type { QuestionOf, ReplicaAnswer, ReplicaQuestion } from '../../wire/requests.js';
 import type { Candidate, Frame, OutcomeFrame, ViewFrame, WelcomeFrame } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
@@ -371,8 +370,7 @@ export class Transient implements Uplink, AttachmentListener {
     if (answer.status === 'overloaded') return { kind: 'overloaded' };
     if (answer.status === 'refused')
       return { kind: 'undecided', why: "this node's parent refused to forward the conditional write" };
-    const reply = this.#decode(answer.body, 'change');
-    return reply ? backdated(reply.outcome, this.#parts.clock.sinceMs(reply.clusterMs)) : { kind: 'unknown' };
+    return this.#decode(answer.body, 'change')?.outcome ?? { kind: 'unknown' };
   }
 
   async job(question: QuestionOf<'job'>): Promise<UplinkJob> {
@@ -531,14 +529,6 @@ export class Transient implements Uplink, AttachmentListener {
   #emit(change: TransientChange): void {
     for (const listener of this.#listeners) listener(change);
   }
-}
-
-/** The codec dates a decision from its arrival, as a voter must. This node's copy has to expire with its parent's. */
-function backdated(outcome: ChangeOutcome, transitMs: number): ChangeOutcome {
-  if (!('entry' in outcome)) return outcome;
-  const { key, bytes, version, ttlSeconds, expiresAtMs, keptUntilMs } = outcome.entry;
-  const entry = shiftedEntry(key, bytes, version, ttlSeconds, expiresAtMs, keptUntilMs, -transitMs);
-  return entry ? { ...outcome, entry } : outcome;
 }
 
 /** The result of a read that reached no other node. */

@@ -163,7 +163,7 @@ describe('replica codec', () => {
         { op: 'vote', results: [{ kind: 'told', decided, held: decided }] },
         { results: [{ decided: onArrival, held: onArrival }] },
       ],
-      [{ op: 'change', outcome: { kind: 'deleted', entry: sent } }, { outcome: { entry: onArrival } }],
+      [{ op: 'change', outcome: { kind: 'deleted', entry: sent } }, { outcome: { entry: afterTransit } }],
       [{ op: 'change', outcome: { kind: 'unmet', present } }, { outcome: { present: onArrival } }],
     ] as const) {
       expect(received(reply)).toMatchObject(expected);
