@@ -30,24 +30,18 @@ export class SessionClosed extends Error {
 }
 
 /** Why an attempt gave no answer. */
-export class Failure {
+export interface Failure {
   readonly fault: Fault;
   /** What the caller may get to see. */
   readonly error: Error;
   readonly mayHaveHappened: boolean;
-
-  constructor(fault: Fault, error: Error, mayHaveHappened: boolean) {
-    this.fault = fault;
-    this.error = error;
-    this.mayHaveHappened = mayHaveHappened;
-  }
 }
 
 /** For an error that a link returned: the node refused the call, or nothing was sent. */
 export function refusedFailure(error: Error): Failure {
   // A node that is too old may have run the call, but repeating it there can never give a result.
-  if (isUnsuitable(error)) return new Failure('elsewhere', error, false);
-  return new Failure(faultOfRefusal(error), error, mayHaveHappened(error));
+  if (isUnsuitable(error)) return { fault: 'elsewhere', error, mayHaveHappened: false };
+  return { fault: faultOfRefusal(error), error, mayHaveHappened: mayHaveHappened(error) };
 }
 
 function faultOfRefusal(error: Error): Fault {
@@ -65,7 +59,7 @@ function faultOfRefusal(error: Error): Fault {
 export function unansweredFailure(url: string, cause: unknown): Failure {
   const [error, wasSent] = [unreachable(url, cause), mayHaveHappened(cause)];
   const lost = cause instanceof SessionClosed ? 'closed' : 'broken';
-  return new Failure(silenceOf(cause) ?? (wasSent ? lost : 'unsent'), error, wasSent);
+  return { fault: silenceOf(cause) ?? (wasSent ? lost : 'unsent'), error, mayHaveHappened: wasSent };
 }
 
 function silenceOf(cause: unknown): Fault | undefined {
@@ -111,13 +105,15 @@ export function moreTelling(former: Error | undefined, latter: Error): Error {
  * @param servedBy the node that last accepted the token
  */
 export function finalDenial(errors: ReadonlyMap<string, Error>, servedBy: string | undefined): Error | undefined {
-  const mayAccept = ([url, error]: [string, Error]) =>
-    isPassing(error) && (url === servedBy || (error instanceof Refused && error.isFromNode && error.status >= 500));
+  const isNodeError = (error: Error) => error instanceof Refused && error.isFromNode && error.status >= 500;
+  const mayAccept = ([url, error]: [string, Error]) => isPassing(error) && (url === servedBy || isNodeError(error));
   return [...errors].some(mayAccept) ? undefined : [...errors.values()].find(isDenial);
 }
 
-/** Picks the error to throw if there is no `finalDenial`, preferring a response to a connection error. */
-export function mostTelling(errors: readonly Error[], timeoutMs: number): Error {
+/** Picks the error for a call that no node has answered. Prefers a `finalDenial`, and then any response. */
+export function finalError(byUrl: ReadonlyMap<string, Error>, servedBy: string | undefined, timeoutMs: number): Error {
+  const [denial, errors] = [finalDenial(byUrl, servedBy), [...byUrl.values()]];
+  if (denial !== undefined) return denial;
   // An unsuitable node is to blame only if all are. Otherwise the call may work when another node is back.
   const areAllUnsuitable = errors.every(isUnsuitable);
   const said = errors.find(

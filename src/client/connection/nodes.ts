@@ -5,6 +5,7 @@ import { TimeUp } from '../time.js';
 import type { WebSocketClass } from '../types.js';
 import { Attempt } from './attempt.js';
 import { Call } from './call.js';
+import type { In } from './call-state.js';
 import { CutOffWarning } from './cut-off-warning.js';
 import { Deadlines } from './deadlines.js';
 import { type Exchange, exchangeOver, fetchOf } from './exchange.js';
@@ -202,18 +203,20 @@ export class Nodes {
   /** Sends a call to each node in turn, or only to those in `urls`. See `retry-policy.ts` for what is repeated. */
   async ask(request: NodeRequest, urls?: readonly string[]): Promise<ClientAnswer> {
     const [preferred] = this.#urls;
-    const call = new Call(this, request, urls ?? this.#urls);
+    const terms = { urls: urls ?? this.#urls, timeoutMs: this.timeoutMs, comesBack: true };
     let answer: ClientAnswer | undefined;
     try {
-      answer = await call.run();
+      const end = await new Call(this).run(request, terms);
+      const { url } = end;
+      answer = end.answer;
       this.#hasAnswered = true;
-      if (request.path !== HEALTH_PATH) this.#servedBy = call.url;
-      this.cluster.answered(this.linkTo(call.url));
+      if (request.path !== HEALTH_PATH) this.#servedBy = url;
+      this.cluster.answered(this.linkTo(url));
       // A late answer from the node that we preferred at the start must not undo a move that happened since.
-      if (call.url !== preferred) this.#prefer(call.url);
+      if (url !== preferred) this.#prefer(url);
       if (!answer.isCutOff || urls !== undefined) return answer;
-      answer = await this.#leave(call, request, answer);
-      if (this.#urls[0] === call.url) this.cutOffWarning.answered(call.url, request);
+      answer = await this.#leave(end, request);
+      if (this.#urls[0] === url) this.cutOffWarning.answered(url, request);
       return answer;
     } finally {
       for (const observe of this.observers) observe(request, answer);
@@ -224,16 +227,16 @@ export class Nodes {
    * Moves to a node that can reach a majority, and asks that node if `answer` may be stale or unconfirmed. Returns
    * `answer` if no node does better.
    */
-  async #leave({ url, endMs }: Call, request: NodeRequest, answer: ClientAnswer): Promise<ClientAnswer> {
+  async #leave({ call, url, answer }: In<'answered'>, request: NodeRequest): Promise<ClientAnswer> {
     const better = await this.betterThan(url, request.signal);
     if (better === undefined) return answer;
-    const timeoutMs = endMs - performance.now();
-    const call = new Call(this, { ...request, timeoutMs }, [better]);
-    call.comesBack = false;
+    const timeoutMs = call.endMs - performance.now();
+    const terms = { ...call.terms, urls: [better], comesBack: false };
     try {
-      const second = timeoutMs > 0 && isWorthRepeating(request, answer) ? await call.run() : answer;
+      const asksAgain = timeoutMs > 0 && isWorthRepeating(request, answer);
+      const second = asksAgain ? await new Call(this).run({ ...request, timeoutMs }, terms) : { answer };
       this.#prefer(better);
-      return second;
+      return second.answer;
     } catch (error) {
       if (request.signal?.aborted || isInterruption(error)) throw error;
       this.wasNoBetter();
