@@ -146,6 +146,10 @@ class Watch {
     }
   }
 
+  get #query(): Omit<Query, 'since'> {
+    return { prefix: this.#prefix, signal: this.#signal, withValues: this.#values !== undefined };
+  }
+
   /** Throws if the caller's time ran out while the watch couldn't listen. A quiet end would mean "no change". */
   #checkEnd(): void {
     if (this.#failure !== undefined && this.#signal.reason?.name === 'TimeoutError') throw this.#failure;
@@ -178,13 +182,7 @@ class Watch {
     this.#isBehind = true;
     const sinceAsked = stopwatch();
     try {
-      const query = {
-        prefix: this.#prefix,
-        since: lastId,
-        signal: this.#signal,
-        withValues: this.#values !== undefined,
-      };
-      for await (const event of changesAt(this.#nodes, url, query)) {
+      for await (const event of changesAt(this.#nodes, url, { ...this.#query, since: lastId })) {
         // The first answer to a resumed poll may take long, so only a new start shows the node's time.
         if (event.kind === 'hello' && lastId === undefined) this.#ages.set(Date.parse(event.at), sinceAsked);
         const better =
@@ -252,7 +250,7 @@ class Watch {
 
   /** Lists the node's keys and reports how they differ from `#known`. */
   async *#catchUp(url: string, hasQuorumReads: boolean): AsyncGenerator<Change, void, undefined> {
-    const query = { prefix: this.#prefix, signal: this.#signal, urls: [url], withValues: this.#values !== undefined };
+    const query = { ...this.#query, urls: [url] };
     const listed = new Set<string>();
     const looks = new Set([...this.#known.keys()].slice(0, LOOKS_A_ROUND));
     for await (const item of listKeys(this.#nodes, query, true)) {
@@ -293,11 +291,8 @@ class Watch {
     // `fetch` can't ask an older node for the keys `.` and `..`, so the listing has to do.
     if (!isSendable(key)) return true;
     const path = `${dataPath(key)}?consistency=quorum`;
-    const limits = { signal: this.#signal, timeoutMs: CONFIRM_MS };
-    const { status } = await this.#nodes.ask({ method: 'HEAD', path, value: { key, isQuorum: true }, ...limits }, [
-      url,
-    ]);
-    return status === 404;
+    const request = { method: 'HEAD', path, value: { key, isQuorum: true }, timeoutMs: CONFIRM_MS } as const;
+    return (await this.#nodes.ask({ ...request, signal: this.#signal }, [url])).status === 404;
   }
 
   /**
@@ -363,17 +358,13 @@ interface Query {
  * `streamEvents`.
  */
 async function* changesAt(nodes: Nodes, url: string, query: Query): AsyncGenerator<WatchEvent, void, undefined> {
-  await nodes.admit(url, query.signal).catch((error: unknown) => {
-    query.signal?.throwIfAborted();
-    throw error instanceof ClientError ? error : unreachable(url, error);
-  });
-  // Sessions carry no values.
-  const hasSession = !query.withValues && (yield* changesBySession(nodes, url, query));
-  if (hasSession) return;
-  const { prefix, since, signal } = query;
-  const path = `/v1/watch?${new URLSearchParams({ prefix })}${query.withValues ? '&values=true' : ''}`;
-  const headers: Record<string, string> = since === undefined ? {} : { 'last-event-id': String(since) };
+  const { prefix, since, signal, withValues } = query;
   try {
+    await nodes.admit(url, signal);
+    // Sessions carry no values.
+    if (!withValues && (yield* changesBySession(nodes, url, query))) return;
+    const path = `/v1/watch?${new URLSearchParams({ prefix })}${withValues ? '&values=true' : ''}`;
+    const headers: Record<string, string> = since === undefined ? {} : { 'last-event-id': String(since) };
     yield* nodes.linkTo(url).stream<WatchEvent>(path, headers, signal);
   } catch (error) {
     signal?.throwIfAborted();
@@ -389,13 +380,7 @@ async function* changesBySession(
 ): AsyncGenerator<WatchEvent, boolean, undefined> {
   let last = since;
   for (let isFirst = true; ; isFirst = false) {
-    const answer = await nodes
-      .linkTo(url)
-      .askChanges(`${last ?? ''}\n${prefix}`, signal)
-      .catch((error) => {
-        signal?.throwIfAborted();
-        throw unreachable(url, error);
-      });
+    const answer = await nodes.linkTo(url).askChanges(`${last ?? ''}\n${prefix}`, signal);
     if (answer === undefined) return !isFirst;
     const { status, body } = answer;
     if (status !== 200) throw sessionRefusal(url, answer);

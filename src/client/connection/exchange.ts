@@ -22,10 +22,6 @@ export type Fetch = (url: string, path: string, init: RequestInit) => Promise<Re
 /** Without this, frameworks and HTTP caches would cache responses from older nodes. */
 const UNCACHED = { cache: 'no-store' } as const;
 
-export function fetchOf(send: typeof fetch, token: string | undefined): Fetch {
-  return (url, path, init) => fetchWithToken(send, token, url, path, { ...init, ...UNCACHED });
-}
-
 export function exchangeOver(send: Fetch): Exchange {
   return async (url, path, { body, ...init }) => {
     // `fetch` can resend a blob after a redirect, but not raw bytes. It rejects jsdom's `Blob`, so `Response` creates
@@ -38,26 +34,23 @@ export function exchangeOver(send: Fetch): Exchange {
 }
 
 /**
- * Sends a request with the token. A node that has been replaced redirects to its replacement, but `fetch` drops the
+ * Sends requests with the token. A node that has been replaced redirects to its replacement, but `fetch` drops the
  * token on cross-origin redirects. In that case the request is sent to the new URL again, with the token.
  */
-async function fetchWithToken(
-  send: typeof fetch,
-  token: string | undefined,
-  url: string,
-  path: string,
-  init: RequestInit,
-): Promise<Response> {
-  if (token === undefined) return send(url + path, init);
-  const call = { ...init, headers: { ...(init.headers as Record<string, string>), authorization: `Bearer ${token}` } };
-  let place = url + path;
-  let response = await send(place, call);
-  for (let moves = 0; moves < MAX_MOVES && response.status === 401 && isMove(place, path, response); moves++) {
-    await response.body?.cancel();
-    place = response.url;
-    response = await send(place, call);
-  }
-  return response;
+export function fetchOf(send: typeof fetch, token: string | undefined): Fetch {
+  return async (url, path, init) => {
+    if (token === undefined) return send(url + path, { ...init, ...UNCACHED });
+    const headers = { ...(init.headers as Record<string, string>), authorization: `Bearer ${token}` };
+    const call = { ...init, ...UNCACHED, headers };
+    let place = url + path;
+    let response = await send(place, call);
+    for (let moves = 0; moves < MAX_MOVES && response.status === 401 && isMove(place, path, response); moves++) {
+      await response.body?.cancel();
+      place = response.url;
+      response = await send(place, call);
+    }
+    return response;
+  };
 }
 
 /**

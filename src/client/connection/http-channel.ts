@@ -112,7 +112,8 @@ export class HttpChannel {
   #mayDrop({ call, mayDrop, requestId }: Attempt): boolean {
     const isRepeatable = requestId !== undefined || isOnQueue(call) || !risksDoubt(call);
     const isFirstDownload = this.#liveness.responses === 0 && call.path !== HEALTH_PATH && !needsQuorum(call);
-    return mayDrop && isRepeatable && !isFirstDownload && (call.body?.length ?? 0) <= MAX_BODY_BYTES;
+    const mayBeSlow = isFirstDownload || (call.body?.length ?? 0) > MAX_BODY_BYTES;
+    return mayDrop && isRepeatable && !mayBeSlow;
   }
 
   async #send(attempt: Attempt, signal: AbortSignal): Promise<ClientAnswer | Error> {
@@ -161,8 +162,8 @@ export class HttpChannel {
     const isHealth = path === HEALTH_PATH && (reply.status === 200 || hidesHealth(reply.status, isFromNode(reply)));
     this.#report.enclave = enclaveIn(reply, isHealth) ?? this.#report.enclave ?? (isHealth ? '' : undefined);
     // Upstream nodes report no time. A proxy's rejection of a health check counts only until the node has reported.
-    if (clusterMs !== undefined || (isHealth && (reply.status === 200 || !this.#report.isKnown)))
-      this.#report.heard(reply.headers.get(CLUSTER_ID_HEADER));
+    const isReport = isHealth && (reply.status === 200 || !this.#report.isKnown);
+    if (clusterMs !== undefined || isReport) this.#report.heard(reply.headers.get(CLUSTER_ID_HEADER));
     return true;
   }
 

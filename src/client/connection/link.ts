@@ -132,11 +132,9 @@ export class Link {
   /** @param responses the node's count when the request started */
   #unanswered(error: unknown, responses: number, isLongPoll: boolean): void {
     const { liveness } = this;
-    const isKnown =
-      error instanceof Unresponsive ||
-      responses !== liveness.responses ||
-      (error instanceof TypeError && !mayHaveHappened(error));
-    if (isKnown || liveness.failover === undefined) return;
+    const hasVerdict = error instanceof Unresponsive || responses !== liveness.responses;
+    const wasRefused = error instanceof TypeError && !mayHaveHappened(error);
+    if (hasVerdict || wasRefused || liveness.failover === undefined) return;
     if (canShareWork()) liveness.suspect();
     // A check can't outlive its request on this platform, so a missed deadline has to be proof enough.
     else if (!isLongPoll && isTimeout(error)) this.#owner.avoid();

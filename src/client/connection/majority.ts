@@ -10,17 +10,19 @@ const REST_MS = 2000;
  */
 const DOUBT_MS = 10_000;
 
+type Check = (url: string) => Promise<boolean>;
+
 /**
  * Looks for a node that can reach a majority, after another node has said that it is cut off. It asks all candidates
  * at once, and concurrent calls share one search.
  */
 export class MajoritySearch {
-  readonly #check: (url: string) => Promise<boolean>;
+  readonly #check: Check;
   #running: Promise<string | undefined> | undefined;
   #failedMs = Number.NEGATIVE_INFINITY;
 
   /** @param check whether a node is ready and not cut off; it must settle within a few seconds */
-  constructor(check: (url: string) => Promise<boolean>) {
+  constructor(check: Check) {
     this.#check = check;
   }
 
@@ -48,11 +50,8 @@ export class MajoritySearch {
   }
 }
 
-/** Checks all candidates at once and returns the first to pass, or `undefined` if none does. */
-export function firstToPass<T>(
-  candidates: readonly T[],
-  check: (candidate: T) => Promise<boolean>,
-): Promise<T | undefined> {
-  const checks = candidates.map(async (candidate) => ((await check(candidate)) ? candidate : Promise.reject()));
+/** Checks all nodes at once and returns the first to pass, or `undefined` if none does. */
+export function firstToPass(urls: readonly string[], check: Check): Promise<string | undefined> {
+  const checks = urls.map(async (url) => ((await check(url)) ? url : Promise.reject()));
   return Promise.any(checks).catch(() => undefined);
 }

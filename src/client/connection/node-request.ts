@@ -5,6 +5,7 @@ import type { Stopwatch } from '../time.js';
 import type { AskedTtl } from '../ttls.js';
 import type { Deadline } from './deadlines.js';
 import { canBeInDoubt, type Kind } from './retry-policy.js';
+import type { Marks } from './session-frames.js';
 
 /** Long-poll duration. Proxies may close connections that stay idle for longer. */
 export const POLL_MS = 20_000;
@@ -75,21 +76,13 @@ export interface EarlierAttempt {
   readonly waitOut?: ((signal: AbortSignal | undefined) => Promise<void>) | undefined;
 }
 
-interface ValueCall {
+interface ValueCall extends Marks {
   readonly key: string;
   readonly ttl?: AskedTtl;
-  readonly isQuorum?: boolean;
   /** The version the caller already has. */
   readonly known?: string | undefined;
   /** The condition of a conditional write or a delete, in session format. */
   readonly condition?: string;
-  /** Makes a create fail while other claims wait for the key. */
-  readonly isInLine?: boolean | undefined;
-  /** Set by `hold: false`. */
-  readonly isData?: boolean | undefined;
-  readonly isCache?: boolean | undefined;
-  /** Marks the value as a lock. */
-  readonly isLock?: boolean | undefined;
   /** Changes the key even if it is a lock. */
   readonly isForced?: boolean | undefined;
   /** For a delete: see `UNCONFIRMED_PARAMETER`. */

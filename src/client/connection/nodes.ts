@@ -100,8 +100,9 @@ export class Nodes {
 
   /** Whether the error may only mean that the program started before its network or its nodes. Warns the first time. */
   awaitsContact(error: unknown): boolean {
-    const isFromProxy = error instanceof Refused && !error.isFromNode && error.status >= 500 && isPassing(error);
-    if (this.#hasAnswered || !(isFromProxy || hasCode(error, 'not_reachable', 'unconfirmed'))) return false;
+    const isFromProxy = error instanceof Refused && !error.isFromNode && error.status >= 500;
+    const isUnreached = (isFromProxy && isPassing(error)) || hasCode(error, 'not_reachable', 'unconfirmed');
+    if (this.#hasAnswered || !isUnreached) return false;
     this.#warnOfNoContact?.(`${NO_CONTACT}: ${(error as Error).message}`);
     this.#warnOfNoContact = undefined;
     return true;
@@ -250,8 +251,8 @@ export class Nodes {
  * poll isn't repeated here, because only its caller knows how much longer to wait.
  */
 function isWorthRepeating({ value, job, list, untilMs }: NodeRequest, { status }: ClientAnswer): boolean {
-  if (job !== undefined || list !== undefined) return false;
-  return status !== 201 && value?.condition === undefined && !value?.isQuorum && untilMs === undefined;
+  const needsQuorum = (job ?? list ?? value?.condition) !== undefined || value?.isQuorum;
+  return !needsQuorum && status !== 201 && untilMs === undefined;
 }
 
 function baseUrl(node: unknown): string {

@@ -82,13 +82,13 @@ export class OwnCluster {
   }
 
   #chooseAmong(answered: readonly Link[]): ClientError | undefined {
+    const isTie = (names: readonly string[], winner: string | undefined) => names.length > 0 && winner === undefined;
     const ids = answered.flatMap(({ report }) => report.clusterId ?? []);
     const id = majorityOf(ids);
     const inCluster = answered.filter(({ report }) => (report.clusterId ?? id) === id);
     const enclaves = inCluster.flatMap(({ report }) => report.enclave || []);
     const enclave = majorityOf(enclaves);
-    if ((ids.length > 0 && id === undefined) || (enclaves.length > 0 && enclave === undefined))
-      return differentClusters(answered);
+    if (isTie(ids, id) || isTie(enclaves, enclave)) return differentClusters(answered);
     this.#isChosen = true;
     this.enclave.choose(enclave);
     const named = inCluster.filter(({ report }) => report.clusterId !== undefined);
@@ -148,8 +148,8 @@ export class OwnCluster {
   /** Like `refusalOf`, but sends no request. */
   knownRefusalOf(link: Link): ClientError | undefined {
     const refusal = link.report.tooOld ?? this.enclave.refusalOf(link);
-    if (refusal !== undefined || !this.isChosen || link.report.clusterId === undefined || this.#isInCluster(link))
-      return refusal;
+    const canCompare = this.isChosen && link.report.clusterId !== undefined;
+    if (refusal !== undefined || !canCompare || this.#isInCluster(link)) return refusal;
     const urls = [...this.#ours].map(({ url }) => url).join(', ');
     const message = `${link.url} belongs to a different cluster than ${urls}, so this client doesn't use it`;
     if (!this.#warned.has(link)) this.#client.warn(`${message}; list only the nodes of one cluster`);

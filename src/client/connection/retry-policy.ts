@@ -115,7 +115,8 @@ export function firstStep(state: BeforeAttempt): FirstStep {
 /** Decides what follows a failed attempt. `isInDoubt` already includes that attempt. */
 export function nextStep(state: AfterFault): Step {
   const { kind, fault, isInDoubt, times } = state;
-  if (fault === 'refused' || (kind === 'change' && isInDoubt && !hasReceipt(state))) return FAIL;
+  const isPastSettling = kind === 'change' && isInDoubt && !hasReceipt(state);
+  if (fault === 'refused' || isPastSettling) return FAIL;
   if (fault === 'denied') return NEXT;
   if (fault === 'needs-http') return AGAIN;
   if (fault === 'late' && times + 1 < MAX_MISSES && state.leftMs > Math.min(state.tookMs, SHORT_MS)) return AGAIN;
@@ -140,7 +141,8 @@ function stepWithoutDoubt({ fault, times, wasHeard, hasOthers, wasDenied }: Afte
   // The token is probably wrong, and the caller should learn that soon.
   if (wasDenied) return NEXT;
   // The node may have stalled only briefly, and the others may fail.
-  return (fault === 'timeout' || fault === 'silent') && times === 0 && hasOthers ? later(0) : NEXT;
+  const isFirstStall = (fault === 'timeout' || fault === 'silent') && times === 0;
+  return isFirstStall && hasOthers ? later(0) : NEXT;
 }
 
 function stepInDoubt(state: AfterFault): Step {

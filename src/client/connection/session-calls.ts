@@ -10,14 +10,9 @@ import type { SessionAnswer, SessionCall } from './session-frames.js';
 export function sessionCallOf(call: NodeRequest, url: string, canFailOver: boolean): SessionCall | undefined {
   const [{ job, body }, waitMs] = [call, waitMsOf(call)];
   if (job === undefined) return valueCallOf(call, waitMs, canFailOver);
-  const head = {
-    operation: job.operation,
-    key: job.subject,
-    canFailOver,
-    isHeld: waitMs > 0,
-    body: job.query(url, waitMs),
-  };
-  return body === undefined ? head : changeOf(head, head.body, body);
+  const query = job.query(url, waitMs);
+  const head = { operation: job.operation, key: job.subject, canFailOver, isHeld: waitMs > 0, body: query };
+  return body === undefined ? head : changeOf(head, query, body);
 }
 
 function valueCallOf(
@@ -33,35 +28,20 @@ function valueCallOf(
     const { unconfirmedSeconds = 0 } = value;
     return { operation: OPERATIONS.DELETE, key, ttl: unconfirmedSeconds, canFailOver, isData, body: condition ?? '' };
   }
-  if (value.ttl === KEEP_TTL)
-    return changeOf(
-      { operation: OPERATIONS.CHANGE_KEEPING_EXPIRY, key, canFailOver, isLock, isData },
-      condition ?? '',
-      body,
-    );
-  const operation = operationOf(method, value.ttl, condition);
-  if (condition !== undefined)
+  if (condition !== undefined) {
+    const operation = changeOperationOf(value.ttl);
     return changeOf({ operation, key, ttl, canFailOver, isInLine, isLock, isData }, condition, body);
-  if (waitMs > 0)
-    return {
-      operation: OPERATIONS.WAIT,
-      key,
-      isQuorum,
-      canFailOver,
-      wantsMarks: true,
-      isHeld: true,
-      ttl: waitMs / 1000,
-      body: known,
-    };
+  }
   const told = method === 'PUT' ? shortBody(body) : known;
-  return told === undefined
-    ? undefined
-    : { operation, key, ttl, isQuorum, isCache, canFailOver, wantsMarks: true, body: told };
+  if (told === undefined) return undefined;
+  const operation = isExact(value.ttl) ? OPERATIONS.EXACT_PUT : OPERATIONS[method];
+  const call = { operation, key, ttl, isQuorum, isCache, canFailOver, wantsMarks: true, isHeld: false, body: told };
+  return waitMs > 0 ? { ...call, operation: OPERATIONS.WAIT, ttl: waitMs / 1000, isHeld: true } : call;
 }
 
-function operationOf(method: 'GET' | 'HEAD' | 'PUT', ttl: AskedTtl, condition: string | undefined): number {
-  if (condition !== undefined) return isExact(ttl) ? OPERATIONS.EXACT_CHANGE : OPERATIONS.CHANGE;
-  return isExact(ttl) ? OPERATIONS.EXACT_PUT : OPERATIONS[method];
+function changeOperationOf(ttl: AskedTtl): number {
+  if (ttl === KEEP_TTL) return OPERATIONS.CHANGE_KEEPING_EXPIRY;
+  return isExact(ttl) ? OPERATIONS.EXACT_CHANGE : OPERATIONS.CHANGE;
 }
 
 function changeOf(call: SessionCall, condition: string, value: RequestBody): SessionCall | undefined {

@@ -1,15 +1,22 @@
 import type { RequestBody } from '../arguments.js';
 import { ANSWER, CALL, CUT_OFF_BIT, hasCodeInTag, MODES } from '../session-format.js';
 
-export interface SessionCall {
+/** The options of a call on a value. A session sends them as the call's mode. */
+export interface Marks {
+  readonly isQuorum?: boolean | undefined;
+  /** Makes a create fail while other claims wait for the key. */
+  readonly isInLine?: boolean | undefined;
+  /** Set by `hold: false`. */
+  readonly isData?: boolean | undefined;
+  readonly isCache?: boolean | undefined;
+  /** Marks the value as a lock. */
+  readonly isLock?: boolean | undefined;
+}
+
+export interface SessionCall extends Marks {
   /** One of `OPERATIONS`. */
   readonly operation: number;
   readonly key: string;
-  readonly isQuorum?: boolean;
-  readonly isData?: boolean | undefined;
-  readonly isCache?: boolean | undefined;
-  readonly isInLine?: boolean | undefined;
-  readonly isLock?: boolean | undefined;
   /** Whether the client has other nodes to go to. */
   readonly canFailOver?: boolean;
   readonly wantsMarks?: boolean;

@@ -58,8 +58,7 @@ export class Session {
   readonly #held = new Set<number>();
   readonly #batch = new CallBatch();
   readonly #stopLooking: () => void;
-  #isOpen = false;
-  #isOver = false;
+  #phase: 'opening' | 'open' | 'over' = 'opening';
   /** Set while calls are open and no message has come. */
   #endWatch: (() => void) | undefined;
   #unusedMs = 0;
@@ -96,7 +95,7 @@ export class Session {
     this.#isInProcess = IN_PROCESS in Socket;
     const opened = (): void => {
       if (token !== undefined) this.#send(NO_ID, { operation: OPERATIONS.TOKEN, key: '', body: token });
-      this.#isOpen = !this.#isOver;
+      if (this.#phase === 'opening') this.#phase = 'open';
       this.#unusedMs = 0;
       this.#socket.unref?.();
       this.#forgetWatch();
@@ -112,7 +111,7 @@ export class Session {
   }
 
   get isOpen(): boolean {
-    return this.#isOpen;
+    return this.#phase === 'open';
   }
 
   get hasAnswered(): boolean {
@@ -121,7 +120,7 @@ export class Session {
 
   /** Whether the session is about to open. Ticks measure that, because a burst of calls can stall the process. */
   get opensSoon(): boolean {
-    return !this.#isOpen && this.#ticks < OPENING_TICKS;
+    return !this.isOpen && this.#ticks < OPENING_TICKS;
   }
 
   /**
@@ -136,10 +135,8 @@ export class Session {
       cancel = startTimeout(ms, () => resolve(undefined));
     });
     try {
-      const silence = await unlessAborted(
-        Promise.race([this.#opening, timeout, ...(isBrief ? [this.#patience] : [])]),
-        signal,
-      );
+      const ends = isBrief ? [this.#opening, timeout, this.#patience] : [this.#opening, timeout];
+      const silence = await unlessAborted(Promise.race(ends), signal);
       if (silence !== undefined) throw silence;
     } finally {
       cancel();
@@ -157,18 +154,23 @@ export class Session {
 
   /** Tests override this to keep a session open. Stopping the ticks would also stop the connection checks. */
   get isIdle(): boolean {
-    return this.#isOpen && this.#unusedMs > IDLE_MS;
+    return this.isOpen && this.#unusedMs > IDLE_MS;
   }
 
   close(): void {
     this.#end('unused');
   }
 
-  /** Also sends `canFailOver`, because a change may need its mode for another option. */
-  setDeadline(text: string | undefined, canFailOver: boolean): void {
+  setDeadline(text: string | undefined): void {
     if (text === undefined || text === this.#deadline) return;
     this.#deadline = text;
-    this.#send(PING_ID, { operation: OPERATIONS.DEADLINE, key: '', body: text, canFailOver });
+    this.#sendDeadline();
+  }
+
+  /** Also says whether the client can fail over, because a change may need its mode for another option. */
+  #sendDeadline(wantsMarks = false): void {
+    const canFailOver = this.#owner.liveness.failover !== undefined;
+    this.#send(PING_ID, { operation: OPERATIONS.DEADLINE, key: '', body: this.#deadline, canFailOver, wantsMarks });
   }
 
   get canHoldMore(): boolean {
@@ -199,7 +201,7 @@ export class Session {
     }
     if (call.isHeld) this.#held.add(id);
     try {
-      if (call.isQuorum) this.#askForMarks(call);
+      if (call.isQuorum) this.#askForMarks();
       if (requestId !== undefined) this.#send(NO_ID, { operation: OPERATIONS.REQUEST_ID, key: '', body: requestId });
       this.#send(id, call);
     } catch (error) {
@@ -209,11 +211,10 @@ export class Session {
   }
 
   /** A quorum read needs its mode for that, so a repeat of the deadline asks the node to say when it is cut off. */
-  #askForMarks({ canFailOver = false }: SessionCall): void {
+  #askForMarks(): void {
     if (this.#hasAskedForMarks) return;
     this.#hasAskedForMarks = true;
-    const body = this.#deadline;
-    this.#send(PING_ID, { operation: OPERATIONS.DEADLINE, key: '', body, canFailOver, wantsMarks: true });
+    this.#sendDeadline(true);
   }
 
   /** Under fake timers an idle session may never close, so it must not keep the process alive. */
@@ -223,10 +224,9 @@ export class Session {
 
   /** Browsers can't send WebSocket pings. Repeating the deadline changes nothing, and doesn't count as a call. */
   #ping(): void {
-    if (this.#isPinging || !this.#isOpen) return;
+    if (this.#isPinging || !this.isOpen) return;
     this.#isPinging = true;
-    const [body, canFailOver] = [this.#deadline, this.#owner.liveness.failover !== undefined];
-    this.#send(PING_ID, { operation: OPERATIONS.DEADLINE, key: '', body, canFailOver });
+    this.#sendDeadline();
   }
 
   #send(id: number, call: SessionCall): void {
@@ -242,7 +242,7 @@ export class Session {
   #flush(): void {
     if (this.#batch.size === 0) return;
     const message = this.#batch.take();
-    if (!this.#isOver) this.#socket.send(message);
+    if (this.#phase !== 'over') this.#socket.send(message);
   }
 
   #receive(data: unknown): void {
@@ -289,10 +289,10 @@ export class Session {
     this.#owner.liveness.countPauses();
     if (++this.#ticks === OPENING_TICKS) this.#endPatience?.();
     if (!this.#isInProcess) this.#checkConnection();
-    const isNeeded = this.#asked.size + this.#awaiting > 0 || (this.#isOpen && this.#owner.isCalling());
+    const isNeeded = this.#asked.size + this.#awaiting > 0 || (this.isOpen && this.#owner.isCalling());
     this.#unusedMs = isNeeded ? 0 : this.#unusedMs + TICK_MS;
     if (this.isIdle) this.#end('unused');
-    else if (!this.#isOpen && this.#unusedMs > STALE_MS) this.#end();
+    else if (!this.isOpen && this.#unusedMs > STALE_MS) this.#end();
   }
 
   #watch(): () => void {
@@ -300,8 +300,8 @@ export class Session {
     return liveness.watch({
       waitsMs: this.#isDue ? 0 : liveness.pingMs,
       ping: () => this.#ping(),
-      droppedMs: this.#isOpen ? DROPPED_MS : STALE_MS,
-      onDropped: () => this.#end(this.#isOpen && !this.#hasAnswered ? 'silent' : undefined),
+      droppedMs: this.isOpen ? DROPPED_MS : STALE_MS,
+      onDropped: () => this.#end(this.isOpen && !this.#hasAnswered ? 'silent' : undefined),
       onSilence: (reason) => {
         for (const { id } of this.#asked.all()) this.#asked.fail(id, reason);
         this.#endOpening(reason);
@@ -315,10 +315,9 @@ export class Session {
     this.#endWatch = undefined;
   }
 
-  #end(end: SessionEnd = this.#isOpen ? 'lost' : 'refused'): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    this.#isOpen = false;
+  #end(end: SessionEnd = this.isOpen ? 'lost' : 'refused'): void {
+    if (this.#phase === 'over') return;
+    this.#phase = 'over';
     this.#stopLooking();
     this.#forgetWatch();
     this.#socket.close();

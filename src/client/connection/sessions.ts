@@ -118,7 +118,7 @@ export class Sessions {
     const [{ call }, { canFailOver, deadlines }] = [attempt, this.#parts];
     const sent = sessionCallOf(call, this.#url, canFailOver);
     if (sent === undefined) return undefined;
-    session.setDeadline(attempt.stamp(deadlines), canFailOver);
+    session.setDeadline(attempt.stamp(deadlines));
     return session.ask(sent, attempt.leftMs, call.signal, attempt.requestId).then(unlessClosed);
   }
 
@@ -200,7 +200,8 @@ export class Sessions {
 }
 
 function fitsSession({ method, value, job, body = '' }: NodeRequest): boolean {
-  return (job !== undefined || (value !== undefined && method !== 'POST')) && body.length <= MAX_BODY_BYTES;
+  const hasOperation = job !== undefined || (value !== undefined && method !== 'POST');
+  return hasOperation && body.length <= MAX_BODY_BYTES;
 }
 
 function unlessClosed(answer: SessionAnswer | undefined): SessionAnswer {

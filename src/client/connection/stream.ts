@@ -41,10 +41,8 @@ function eventIn<T>(block: string): readonly T[] {
 
 /** Parses a session's answer to `OPERATIONS.WATCH`. */
 export function eventsOfPoll(body: Uint8Array): readonly WatchEvent[] {
-  return new TextDecoder()
-    .decode(body)
-    .split('\n\n')
-    .flatMap(eventIn<WatchEvent>);
+  const blocks = new TextDecoder().decode(body).split('\n\n');
+  return blocks.flatMap(eventIn<WatchEvent>);
 }
 
 /**

@@ -1,7 +1,8 @@
 import { isPassing } from '../errors.js';
 import { onAbort, pause } from '../time.js';
-import type { Change, Entry, WatchOptions } from '../types.js';
+import type { Change, Entry, Repram, WatchOptions } from '../types.js';
 import { type Copy, type Held, infoNow, leftMs } from './copy.js';
+import type { Follower } from './follower.js';
 
 /** The delay before another attempt to read a value that didn't fit. */
 const RETRY_MS = 1000;
@@ -9,15 +10,9 @@ const RETRY_MS = 1000;
 /** What a watch needs from its mirror. */
 export interface Watched {
   readonly copy: Copy;
-  /** Waits for a copy. Throws if the nodes refuse the token. */
-  ready(signal: AbortSignal): Promise<void>;
-  /** Whether there is a copy with all the keys under the watch's prefix. */
-  hasKeys(): boolean;
-  /** Like `copy.get`, but without a value that counts as expired. */
-  find(key: string): Held | undefined;
+  readonly follower: Follower;
+  readonly client: Pick<Repram, 'keys' | 'watch'>;
   entryOf(held: Held, signal: AbortSignal): Promise<Entry | undefined>;
-  keysInCluster(signal: AbortSignal): Promise<string[]>;
-  watchCluster(options: WatchOptions): AsyncIterable<Change>;
 }
 
 /**
@@ -46,8 +41,8 @@ export class CopyChanges {
   async *all(): AsyncGenerator<Change, void, undefined> {
     const [mirror, signal] = [this.#mirror, this.#signal];
     try {
-      if (mirror.copy.state === 'incomplete') await mirror.ready(signal);
-      if (!mirror.hasKeys()) return yield* mirror.watchCluster({ ...this.#options, signal });
+      if (mirror.copy.state === 'incomplete') await mirror.follower.ready(signal);
+      if (!this.#hasKeys) return yield* mirror.client.watch(this.#prefix, { ...this.#options, signal });
       yield* this.#fromCopy();
       yield* this.#fromCluster();
     } catch (error) {
@@ -55,9 +50,13 @@ export class CopyChanges {
     }
   }
 
+  get #hasKeys(): boolean {
+    return this.#mirror.copy.state === 'complete' && this.#mirror.follower.followsAllUnder(this.#prefix);
+  }
+
   /** Returns if the copy no longer has the keys. */
   async *#fromCopy(): AsyncGenerator<Change, void, undefined> {
-    const [mirror, signal, { copy }] = [this.#mirror, this.#signal, this.#mirror];
+    const [{ copy, follower }, signal] = [this.#mirror, this.#signal];
     this.#noteExisting();
     copy.listeners.add(this.#note);
     const forget = onAbort(signal, () => {
@@ -67,8 +66,8 @@ export class CopyChanges {
     try {
       for (;;) {
         signal.throwIfAborted();
-        if (copy.state === 'incomplete') await mirror.ready(signal);
-        if (!mirror.hasKeys()) return;
+        if (copy.state === 'incomplete') await follower.ready(signal);
+        if (!this.#hasKeys) return;
         if (this.#changed.size === 0) await new Promise<void>((resolve) => (this.#wake = resolve));
         yield* this.#reportChanged();
       }
@@ -86,9 +85,9 @@ export class CopyChanges {
 
   async *#reportChanged(): AsyncGenerator<Change, void, undefined> {
     for (const key of this.#changed) {
-      if (this.#signal.aborted || !this.#mirror.hasKeys()) return;
+      if (this.#signal.aborted || !this.#hasKeys) return;
       this.#changed.delete(key);
-      const held = this.#mirror.find(key);
+      const held = this.#mirror.follower.alive(key);
       // A copy that has only run out of time may have been renewed. The follower will replace or remove it.
       if (held === undefined && this.#mirror.copy.get(key) !== undefined) continue;
       const change = held === undefined ? this.#gone(key) : await this.#written(held);
@@ -138,10 +137,10 @@ export class CopyChanges {
   }
 
   async *#fromCluster(): AsyncGenerator<Change, void, undefined> {
-    const [mirror, signal] = [this.#mirror, this.#signal];
-    const present = new Set(await mirror.keysInCluster(signal));
+    const [{ client }, signal] = [this.#mirror, this.#signal];
+    const present = new Set(await client.keys(this.#prefix, { signal, quorum: false }));
     for (const key of this.#known.keys()) if (!present.has(key)) yield this.#gone(key) as Change;
-    for await (const change of mirror.watchCluster({ ...this.#options, existing: true, signal })) {
+    for await (const change of client.watch(this.#prefix, { ...this.#options, existing: true, signal })) {
       const isKnown = change.kind === 'written' && this.#known.get(change.key)?.info.version === change.version;
       this.#known.delete(change.key);
       if (!isKnown) yield change;

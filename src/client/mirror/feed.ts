@@ -10,6 +10,14 @@ const POLL_MS = 2000;
 /** Without a session, the stream is reopened at this interval. That gives the same proof, and retries the session. */
 const STREAM_MS = 15_000;
 
+/** A mirror's connection to one node. */
+export interface Watching {
+  readonly nodes: Nodes;
+  readonly url: string;
+  readonly prefix: string;
+  readonly signal: AbortSignal;
+}
+
 export interface News {
   readonly events: readonly WatchEvent[];
   readonly isCutOff: boolean;
@@ -18,26 +26,20 @@ export interface News {
   /** All changes have been reported that the node had when `countOf` returned this number. */
   readonly covers: number;
   /** Where `changesUntilNow` can continue. Missing without a session. */
-  readonly since?: string;
+  readonly since?: string | undefined;
 }
 
 /** Watches a prefix on one node, and also reports when nothing has changed. Throws when the connection ends. */
-export async function* feed(
-  nodes: Nodes,
-  url: string,
-  prefix: string,
-  countOf: () => number,
-  signal: AbortSignal,
-): AsyncGenerator<News, never, undefined> {
+export async function* feed(source: Watching, countOf: () => number): AsyncGenerator<News, never, undefined> {
+  const { nodes, url, prefix, signal } = source;
+  const link = nodes.linkTo(url);
   await nodes.admit(url, signal);
   for (let since = '', hadSession = false, covers = 0; ; ) {
     const count = countOf();
-    const answer = await nodes
-      .linkTo(url)
-      .askChanges(`${since}\n${prefix}`, signal, { waitMs: POLL_MS, wantsCutOff: true });
+    const answer = await link.askChanges(`${since}\n${prefix}`, signal, { waitMs: POLL_MS, wantsCutOff: true });
     if (answer === undefined) {
       if (hadSession) throw closedBy(url);
-      since = yield* stream(nodes, url, { prefix, since }, covers, signal);
+      since = yield* stream(source, since, covers);
       // A stream doesn't mark the end of its replay, but has had plenty of time for it.
       covers = count;
       continue;
@@ -52,12 +54,8 @@ export async function* feed(
 }
 
 /** Returns the events that the node has after `since`, without waiting for more. Returns `undefined` if it can't tell. */
-export async function changesUntilNow(
-  nodes: Nodes,
-  url: string,
-  { prefix, since }: Readonly<Record<'prefix' | 'since', string>>,
-  signal: AbortSignal,
-): Promise<WatchEvent[] | undefined> {
+export async function changesUntilNow(source: Watching, since: string): Promise<WatchEvent[] | undefined> {
+  const { nodes, url, prefix, signal } = source;
   const poll = async (after: string | number) => {
     const answer = await nodes.linkTo(url).askChanges(`${after}\n${prefix}`, signal, { waitMs: 0, wantsCutOff: true });
     return answer?.status === 200 ? eventsOfPoll(answer.body) : undefined;
@@ -77,19 +75,12 @@ export async function changesUntilNow(
 }
 
 /** Returns the id of the last event. */
-async function* stream(
-  nodes: Nodes,
-  url: string,
-  { prefix, since }: Readonly<Record<'prefix' | 'since', string>>,
-  covers: number,
-  signal: AbortSignal,
-): AsyncGenerator<News, string, undefined> {
+async function* stream(source: Watching, since: string, covers: number): AsyncGenerator<News, string, undefined> {
+  const { nodes, url, prefix, signal } = source;
   signal.throwIfAborted();
+  const query = new URLSearchParams({ prefix, ...(since && { since }) });
   // The link adds the parameter itself if there are other nodes.
-  const path = withFailover(
-    `/v1/watch?${new URLSearchParams({ prefix, ...(since && { since }) })}`,
-    !nodes.canFailOver,
-  );
+  const path = withFailover(`/v1/watch?${query}`, !nodes.canFailOver);
   const ended = new AbortController();
   const cleanups = [onAbort(signal, () => ended.abort()), later(STREAM_MS, () => ended.abort())];
   let last: number | undefined;

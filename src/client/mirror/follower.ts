@@ -7,8 +7,8 @@ import type { ClientAnswer } from '../entry.js';
 import { ClientError, isDenial, isInterruption, isPassing, NotReachable, unreachable } from '../errors.js';
 import { every, onAbort, type Stopwatch, stopwatch } from '../time.js';
 import { ClientNews } from './client-news.js';
-import { type Copy, leftMs } from './copy.js';
-import { changesUntilNow, feed, type News } from './feed.js';
+import { type Copy, type Held, leftMs } from './copy.js';
+import { changesUntilNow, feed, type News, type Watching } from './feed.js';
 import { applyOwnWrite, changedKey, type OwnWrite } from './own-write.js';
 import { type Hint, Refresh } from './refresh.js';
 import { type Sightings, sightingsIn } from './sightings.js';
@@ -40,17 +40,13 @@ const ONLINE_MS = 4000;
 const mirrorSignals = new WeakSet<AbortSignal>();
 
 /** Shows that a node with a majority had no further changes at one moment. */
-interface Proof {
+interface Proof extends Pick<News, 'nextMs' | 'covers' | 'since'> {
   readonly atMs: number;
   readonly age: Stopwatch;
-  readonly nextMs: number;
-  readonly covers: News['covers'];
-  readonly since: News['since'];
 }
 
 /** A connection to one node, and the work for its next round. */
-interface Connection {
-  readonly url: string;
+interface Connection extends Watching {
   readonly ended: AbortController;
   /** Bounded by `MAX_PENDING`. */
   readonly changed: Map<string, Hint>;
@@ -132,9 +128,8 @@ export class Follower {
 
   /** Whether a node would list only followed keys for this prefix, and wouldn't refuse it. */
   followsAllUnder(prefix: string): boolean {
-    return (
-      this.follows(prefix) || (prefix.startsWith(this.#prefix) && this.#scope.some((part) => part.startsWith(prefix)))
-    );
+    const hasPart = prefix.startsWith(this.#prefix) && this.#scope.some((part) => part.startsWith(prefix));
+    return hasPart || this.follows(prefix);
   }
 
   async ready(signal: AbortSignal | undefined): Promise<void> {
@@ -143,15 +138,19 @@ export class Follower {
     const isRefused = () => this.#failure !== undefined && !isPassing(this.#failure);
     await this.#until(() => isReady() || isRefused() || waited() >= timeoutMs, signal);
     if (isReady()) return;
-    throw (
-      this.#failure ??
-      new NotReachable(`got no copy of '${this.#prefix}' from a node with a majority within ${durationText(timeoutMs)}`)
-    );
+    const message = `got no copy of '${this.#prefix}' from a node with a majority within ${durationText(timeoutMs)}`;
+    throw this.#failure ?? new NotReachable(message);
   }
 
   /** The keys that this client may have changed since they were last read. */
-  get unconfirmed(): Iterable<string> {
-    return this.#own.keys();
+  unconfirmedUnder(prefix: string): string[] {
+    return [...this.#own.keys()].filter((key) => key.startsWith(prefix));
+  }
+
+  /** A value that may have expired counts as gone, unless a node has just confirmed it. */
+  alive(key: string): Held | undefined {
+    const held = this.#copy.get(key);
+    return held !== undefined && (leftMs(held) > 0 || this.isCurrent) ? held : undefined;
   }
 
   /** Notes that the client has had news, which may be about no key of this mirror. */
@@ -177,6 +176,7 @@ export class Follower {
    * @param listed the prefix, if the read is a listing
    */
   async settle(keys: readonly string[], signal: AbortSignal | undefined, listed?: string): Promise<void> {
+    signal?.throwIfAborted();
     const connection = this.#connection;
     if (connection === undefined || !this.isCurrent) return;
     const unsure = keys.filter((key) => this.#own.has(key) || this.#mayHaveExpired(key));
@@ -275,11 +275,19 @@ export class Follower {
   async #follow(url: string): Promise<string | undefined> {
     this.#closed.throwIfAborted();
     const ended = new AbortController();
-    const connection: Connection = { url, ended, changed: new Map(), mustList: true, hasWork: false, isWorking: false };
+    const source = { nodes: this.#nodes, url, prefix: this.#prefix, signal: ended.signal };
+    const connection: Connection = {
+      ...source,
+      ended,
+      changed: new Map(),
+      mustList: true,
+      hasWork: false,
+      isWorking: false,
+    };
     this.#connection = connection;
     mirrorSignals.add(ended.signal);
     try {
-      for await (const news of feed(this.#nodes, url, this.#prefix, () => this.#news.count, ended.signal)) {
+      for await (const news of feed(source, () => this.#news.count)) {
         this.#hear(connection, news);
         const better = news.isCutOff && (await this.#order.leave(url, ended.signal));
         if (better) return better;
@@ -298,17 +306,12 @@ export class Follower {
     if (isCutOff || isLate(connection.proof, ASLEEP_MS)) this.#fallBehind();
     connection.proof = isCutOff ? undefined : { atMs: Date.now(), age: stopwatch(), nextMs, covers, since };
     for (const { kind, prefixes } of events) {
-      if (kind === 'hello' && prefixes) this.#setScope(prefixes);
-      if (kind === 'gap') this.#fallBehind();
+      const hasNewScope = kind === 'hello' && prefixes && JSON.stringify(prefixes) !== JSON.stringify(this.#scope);
+      if (hasNewScope) this.#scope = prefixes;
+      if (hasNewScope || kind === 'gap') this.#fallBehind();
     }
     for (const [key, hint] of hintsIn(events)) this.#note(connection, key, hint);
     void this.#work(connection);
-  }
-
-  #setScope(scope: readonly string[]): void {
-    if (JSON.stringify(scope) === JSON.stringify(this.#scope)) return;
-    this.#scope = scope;
-    this.#fallBehind();
   }
 
   #note({ changed }: Connection, key: string, hint: Hint): void {
@@ -347,18 +350,11 @@ export class Follower {
   }
 
   async #round(connection: Connection): Promise<void> {
-    const [
-      {
-        url,
-        proof,
-        ended: { signal },
-      },
-      copy,
-    ] = [connection, this.#copy];
+    const [{ proof, signal }, copy] = [connection, this.#copy];
     const [changed, own] = [new Map(connection.changed), new Map(proof && this.#own)];
     connection.changed.clear();
     const isNewer = (key: string) => this.#own.get(key)?.isApplied === true && this.#own.get(key) !== own.get(key);
-    const refresh = new Refresh(copy, { nodes: this.#nodes, url, signal, isNewer });
+    const refresh = new Refresh(copy, { ...connection, isNewer });
     // A node that is cut off can't confirm anything, but it may still get writes.
     if (proof === undefined) return copy.state === 'complete' ? refresh.read(changed) : undefined;
 
@@ -378,7 +374,7 @@ export class Follower {
 
   /** Adds what the feed hasn't reported to `changed`, if that is needed now. Returns whether it has added everything. */
   async #catchUp(connection: Connection, refresh: Refresh, changed: Map<string, Hint>): Promise<boolean> {
-    const [{ url, wanted, ended, proof }, prefix] = [connection, this.#prefix];
+    const { prefix, wanted, proof } = connection;
     const addDifferences = (differences: ReadonlyMap<string, Hint>): void => {
       for (const [key, hint] of differences)
         if (!changed.has(key) || this.#copy.holds(key, changed.get(key))) changed.set(key, hint);
@@ -389,9 +385,7 @@ export class Follower {
       return true;
     }
     if (wanted === undefined || this.#copy.state !== 'complete') return false;
-    const since = proof?.since;
-    const events =
-      since === undefined ? since : await changesUntilNow(this.#nodes, url, { prefix, since }, ended.signal);
+    const events = proof?.since === undefined ? undefined : await changesUntilNow(connection, proof.since);
     if (events === undefined || events.some(({ kind }) => kind === 'gap')) {
       addDifferences(await refresh.compare(wanted));
       return wanted === prefix;

@@ -25,8 +25,9 @@ import type {
   WatchOptions,
 } from '../types.js';
 import { CopyChanges, type Watched } from './changes.js';
-import { Copy, type Held, infoNow, leftMs } from './copy.js';
+import { Copy, type Held, infoNow } from './copy.js';
 import { Follower } from './follower.js';
+import { sightingOf } from './sightings.js';
 
 const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
 
@@ -62,12 +63,7 @@ export class PrefixMirror implements Mirror {
     this.#cipher = cipher;
     this.#copy = new Copy(wholeNumber('maxBytes', maxBytes, 1) ?? DEFAULT_MAX_BYTES);
     this.#follower = new Follower(nodes, prefix, this.#copy, this.#closed.signal);
-    const listener = (change?: Change) =>
-      this.#follower.saw(
-        change
-          ? [[change.key, change.kind === 'written' ? { version: change.version, size: change.size } : undefined]]
-          : [],
-      );
+    const listener = (change?: Change) => this.#follower.saw(change ? [sightingOf(change)] : []);
     listeners.add(listener);
     const unregister = closers.add(() => this.#closed.abort(clientClosed()));
     onAbort(this.#closed.signal, () => {
@@ -136,7 +132,7 @@ export class PrefixMirror implements Mirror {
     // The client rejects anything but an array.
     if (!Array.isArray(keys) || options.quorum) return yield* this.#client.readEach(keys, options);
     for (const key of keys) dataPath(key);
-    await this.#settle(keys, options.signal);
+    await this.#follower.settle(keys, options.signal);
     const found = keys.map((key) => this.#find(key));
     const others = keys.filter((_, at) => lacksValue(found[at] as Found));
     const fetched = this.#client.readEach(others, local(options))[Symbol.asyncIterator]();
@@ -147,12 +143,8 @@ export class PrefixMirror implements Mirror {
   keys(prefix: string = this.prefix, options: KeysOptions = {}): Listing<string> {
     checkPrefix('keys', prefix);
     this.#checkCall('keys', options, ['after', 'quorum', 'signal']);
-    return listing(() => this.#keys(prefix, options));
-  }
-
-  async *#keys(prefix: string, options: KeysOptions): AsyncGenerator<string, void, undefined> {
     const rest = (after: string | undefined) => this.#client.keys(prefix, local({ ...options, after }));
-    yield* this.#pages(prefix, options, (infos) => infos.map(({ key }) => key), rest);
+    return listing(() => this.#pages(prefix, options, (infos) => infos.map(({ key }) => key), rest));
   }
 
   list(prefix: string, options: ListOptions & { readonly values: true }): Listing<Entry>;
@@ -160,12 +152,9 @@ export class PrefixMirror implements Mirror {
   list(prefix: string = this.prefix, options: ListOptions = {}): Listing<KeyInfo> {
     checkPrefix('list', prefix);
     this.#checkCall('list', options, ['after', 'values', 'quorum', 'signal']);
-    return listing(() => this.#list(prefix, options));
-  }
-
-  async *#list(prefix: string, options: ListOptions): AsyncGenerator<KeyInfo, void, undefined> {
     const rest = (after: string | undefined) => this.#client.list(prefix, local({ ...options, after }));
-    yield* this.#pages(prefix, options, (infos) => (options.values ? this.#withValues(infos, options) : infos), rest);
+    const itemsOf = (infos: KeyInfo[]) => (options.values ? this.#withValues(infos, options) : infos);
+    return listing(() => this.#pages(prefix, options, itemsOf, rest));
   }
 
   async *#withValues(infos: readonly KeyInfo[], { signal }: CallOptions): AsyncGenerator<KeyInfo, void, undefined> {
@@ -181,23 +170,16 @@ export class PrefixMirror implements Mirror {
   watch(prefix: string = this.prefix, options: WatchOptions = {}): AsyncGenerator<Change, void, undefined> {
     checkPrefix('watch', prefix);
     this.#checkCall('watch', options, ['existing', 'values', 'signal']);
-    const watched: Watched = {
-      copy: this.#copy,
-      ready: (signal) => this.#follower.ready(signal),
-      hasKeys: () => this.#copy.state === 'complete' && this.#follower.followsAllUnder(prefix),
-      find: (key) => this.#alive(key),
-      entryOf: async (held, signal) => {
-        if (held.value !== undefined) return this.#entryOf(held, 'tryDecrypt');
-        for await (const entry of this.#client.readEach([held.info.key], local({ signal }))) return entry;
-        return undefined;
-      },
-      keysInCluster: (signal) => this.#client.keys(prefix, local({ signal })),
-      watchCluster: (more) => this.#client.watch(prefix, more),
-    };
-    return endableWatch(this.#watches, options.signal, (ended) =>
-      new CopyChanges(watched, prefix, options, ended).all(),
-    );
+    const watched = { copy: this.#copy, follower: this.#follower, client: this.#client, entryOf: this.#loadEntry };
+    const changes = (ended: AbortSignal) => new CopyChanges(watched, prefix, options, ended).all();
+    return endableWatch(this.#watches, options.signal, changes);
   }
+
+  readonly #loadEntry: Watched['entryOf'] = async (held, signal) => {
+    if (held.value !== undefined) return this.#entryOf(held, 'tryDecrypt');
+    for await (const entry of this.#client.readEach([held.info.key], local({ signal }))) return entry;
+    return undefined;
+  };
 
   /** Lists a page at a time, because the caller may stop early. If the copy can't answer, `rest` asks the cluster. */
   async *#pages<Item>(
@@ -208,7 +190,7 @@ export class PrefixMirror implements Mirror {
   ): AsyncGenerator<Item, void, undefined> {
     while (!quorum) {
       const known = this.#copy.keys(prefix, after, PAGE_KEYS);
-      await this.#settle([...this.#unconfirmedUnder(prefix), ...known], signal, prefix);
+      await this.#follower.settle([...this.#follower.unconfirmedUnder(prefix), ...known], signal, prefix);
       if (!this.#canList(prefix)) break;
       // The wait may have added or removed keys.
       const last = known[PAGE_KEYS - 1];
@@ -222,13 +204,9 @@ export class PrefixMirror implements Mirror {
     yield* rest(after);
   }
 
-  #unconfirmedUnder(prefix: string): string[] {
-    return [...this.#follower.unconfirmed].filter((key) => key.startsWith(prefix));
-  }
-
   #canList(prefix: string): boolean {
     if (!this.#canAnswer || !this.#follower.followsAllUnder(prefix)) return false;
-    return !this.#unconfirmedUnder(prefix).some((key) => this.#follower.lacksOwnChange(key));
+    return !this.#follower.unconfirmedUnder(prefix).some((key) => this.#follower.lacksOwnChange(key));
   }
 
   async #readEntry(name: string, key: string, options: ReadOptions = {}): Promise<Entry | undefined> {
@@ -246,29 +224,18 @@ export class PrefixMirror implements Mirror {
     this.#checkCall(name, options, ['quorum', 'signal']);
     dataPath(key);
     if (options.quorum) return 'unknown';
-    await this.#settle([key], options.signal);
+    await this.#follower.settle([key], options.signal);
     return this.#find(key);
-  }
-
-  #settle(keys: readonly string[], signal: AbortSignal | undefined, listed?: string): Promise<void> {
-    signal?.throwIfAborted();
-    return this.#follower.settle(keys, signal, listed);
   }
 
   get #canAnswer(): boolean {
     return this.#copy.state === 'complete' && !this.#follower.lacksNews;
   }
 
-  /** Call it after `#settle`. */
+  /** Call it after `Follower.settle`. */
   #find(key: string): Found {
     if (!this.#canAnswer || !this.#follower.follows(key) || this.#follower.lacksOwnChange(key)) return 'unknown';
-    return this.#alive(key) ?? 'absent';
-  }
-
-  /** A value that may have expired counts as gone, unless a node has just confirmed it. */
-  #alive(key: string): Held | undefined {
-    const held = this.#copy.get(key);
-    return held !== undefined && (leftMs(held) > 0 || this.isCurrent) ? held : undefined;
+    return this.#follower.alive(key) ?? 'absent';
   }
 
   /** Copies the bytes, because the caller may change them. */

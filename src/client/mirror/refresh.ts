@@ -1,10 +1,10 @@
 import { dataPath } from '../arguments.js';
 import { askInfo, headInfo, keyPage } from '../calls/keys.js';
 import { Values } from '../calls/values.js';
-import type { Nodes } from '../connection/nodes.js';
 import { type Stopwatch, stopwatch } from '../time.js';
 import type { Entry, KeyInfo } from '../types.js';
 import { type Copy, type Held, keyBytes, leftMs } from './copy.js';
+import type { Watching } from './feed.js';
 
 /** Up to this many keys are read singly over the session. More plain reads than that share an HTTP request. */
 const READS_AT_A_TIME = 16;
@@ -24,10 +24,7 @@ interface Read {
   readonly method: 'GET' | 'HEAD';
 }
 
-interface Source {
-  readonly nodes: Nodes;
-  readonly url: string;
-  readonly signal: AbortSignal;
+interface Source extends Watching {
   /** Whether the copy holds a write of this client that the current reads may have missed. */
   isNewer(key: string): boolean;
 }
@@ -128,10 +125,7 @@ export class Refresh {
     const reads = this.#plan(hints);
     const isShared = ({ key, method }: Read) => method === 'GET' || hints.get(key) === undefined;
     await this.#readTogether(reads.filter(isShared).map(({ key }) => key));
-    await this.#readSingly(
-      reads.filter((read) => !isShared(read)),
-      false,
-    );
+    await this.#readSingly(reads.filter((read) => !isShared(read)));
   }
 
   /** Loads the missing values that fit. */
@@ -152,11 +146,7 @@ export class Refresh {
   }
 
   async #readTogether(keys: readonly string[]): Promise<void> {
-    if (keys.length <= READS_AT_A_TIME)
-      return this.#readSingly(
-        keys.map((key) => ({ key, method: 'GET' })),
-        false,
-      );
+    if (keys.length <= READS_AT_A_TIME) return this.#readSingly(keys.map((key) => ({ key, method: 'GET' })));
     const { nodes, url, signal } = this.#source;
     const values = new Values(nodes, undefined);
     for (let at = 0; at < keys.length; ) {
@@ -166,7 +156,7 @@ export class Refresh {
     }
   }
 
-  async #readSingly(reads: readonly Read[], isQuorum: boolean): Promise<void> {
+  async #readSingly(reads: readonly Read[], isQuorum = false): Promise<void> {
     const readAll = async (method: Read['method'], step: number): Promise<void> => {
       const left = reads.filter((read) => read.method === method);
       while (left.length > 0) await Promise.all(left.splice(0, step).map((read) => this.#readOne(read, isQuorum)));

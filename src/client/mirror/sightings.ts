@@ -3,6 +3,7 @@ import { headInfo, infoOf, type KeyListPage } from '../calls/keys.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { ClientAnswer } from '../entry.js';
 import { OPERATIONS } from '../session-format.js';
+import type { Change } from '../types.js';
 import type { Copy } from './copy.js';
 import type { Hint } from './refresh.js';
 
@@ -19,6 +20,10 @@ const LIST_PATH = '/v1/keys?';
 
 /** How many of the copy's keys are compared with a page at a time. */
 const STEP = 100;
+
+export function sightingOf(change: Change): Sightings[number] {
+  return [change.key, change.kind === 'written' ? { version: change.version, size: change.size } : undefined];
+}
 
 /**
  * Returns what an answer shows of the keys under `prefix`, or `undefined` if it can't be ahead of the copy. A task shows
@@ -37,13 +42,8 @@ export function sightingsIn(
     const asked = (JSON.parse(String(body)) as KeyListPage).keys as readonly string[];
     const keys = asked.filter((key) => key.startsWith(prefix));
     const found = keys.length === 0 ? undefined : pageIn(answer)?.hints;
-    return (
-      found &&
-      unlessHeld(
-        keys.map((key) => [key, found.get(key)]),
-        copy,
-      )
-    );
+    const seen: Sightings | undefined = found && keys.map((key) => [key, found.get(key)]);
+    return seen && unlessHeld(seen, copy);
   }
   if ((method !== 'GET' && method !== 'HEAD') || !value?.key.startsWith(prefix)) return undefined;
   return unlessHeld([[value.key, headInfo(value.key, answer)]], copy);

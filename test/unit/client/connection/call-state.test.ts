@@ -36,7 +36,7 @@ const lost = (kind: Fault = 'silent') => fault(kind, undefined, true);
 const [DUE, PASSED, PAUSED] = [due(), { kind: 'passed' }, { kind: 'paused' }] as const;
 const ANSWERED: Event = { kind: 'answered', answer: { status: 200 } as ClientAnswer };
 const RECOVERED: Event = { kind: 'recovered', readyMs: 0, order: URLS };
-const BUSY = fault('busy', Object.assign(Object.create(Busy.prototype), { retryAfterMs: 500 }));
+const BUSY = fault('busy', new Busy('busy', 429, 500));
 const NO_ROOM = fault('refused', new Refused('no room', 507, 'no_room_for_result'));
 
 /** A number among the events sets the time. */
