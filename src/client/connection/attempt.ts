@@ -7,7 +7,7 @@ import { REPEAT_ADD_MS } from './retry-policy.js';
 export class Attempt {
   /** A long poll that finds no connection replaces this with a call that doesn't wait. */
   call: NodeRequest;
-  readonly startMs: number = performance.now();
+  readonly startMs: number;
   /** The timeout, including a long poll's wait. */
   readonly ms: number;
   /** See `OpenCall`. */
@@ -24,7 +24,8 @@ export class Attempt {
   /** Set once a change has been sent. */
   deadline: Deadline | undefined;
 
-  constructor(call: NodeRequest, ms: number, stays: boolean) {
+  constructor(call: NodeRequest, ms: number, stays: boolean, startMs: number = performance.now()) {
+    this.startMs = startMs;
     this.call = call;
     this.ms = ms;
     this.stays = stays;

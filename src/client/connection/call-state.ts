@@ -162,7 +162,7 @@ export function nextCall(state: Running, event: EventIn[Running['phase']], nowMs
 }
 
 function nextTurn(call: Progress, { turns, order }: Route): CallState {
-  const [turn] = turns;
+  const turn = turns[0];
   if (turn === undefined || turn.atMs >= call.endMs) return ended(call);
   return { phase: 'waiting', call, turn, others: { turns: turns.slice(1), order } };
 }

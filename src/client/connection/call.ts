@@ -45,13 +45,15 @@ export class Call {
   /** The most useful error from each node that has failed. */
   #errors: Map<string, Error> | undefined;
   #id: RequestId | undefined;
+  /** When the call started, or had its last event. The clock is too slow to read more often. */
+  #nowMs = performance.now();
 
   constructor(nodes: Nodes) {
     this.#nodes = nodes;
   }
 
   run(request: NodeRequest, terms: CallTerms): Promise<In<'answered'>> {
-    const endMs = performance.now() + (request.timeoutMs ?? terms.timeoutMs);
+    const endMs = this.#nowMs + (request.timeoutMs ?? terms.timeoutMs);
     if (!this.#nodes.cluster.isChosen || request.earlier !== undefined) return this.#runLater(request, terms, endMs);
     return this.#loop({ state: startCall(terms, request, routeOf(terms.urls), endMs) });
   }
@@ -67,9 +69,8 @@ export class Call {
       route = sorted(route, nodes.urls);
     }
     if (earlier !== undefined && !isGuarded) await earlier.waitOut?.(signal);
-    return this.#loop({
-      state: startCall(terms, request, route, earlier ? performance.now() + terms.timeoutMs : endMs),
-    });
+    const nowMs = this.#tick();
+    return this.#loop({ state: startCall(terms, request, route, earlier ? nowMs + terms.timeoutMs : endMs) });
   }
 
   async #loop(step: CallStep): Promise<In<'answered'>> {
@@ -80,8 +81,8 @@ export class Call {
         switch (state.phase) {
           case 'waiting':
           case 'checked':
-            await pause(state.turn.atMs - performance.now(), signal);
-            step = nextCall(state, this.#due(state), performance.now());
+            await pause(state.turn.atMs - this.#nowMs, signal);
+            step = nextCall(state, this.#due(state), this.#tick());
             break;
           case 'checking':
           case 'sending':
@@ -102,6 +103,11 @@ export class Call {
     } finally {
       if (this.#id !== undefined) this.#nodes.ids.close(this.#id);
     }
+  }
+
+  #tick(): number {
+    this.#nowMs = performance.now();
+    return this.#nowMs;
   }
 
   #due({ call, turn }: In<'waiting' | 'checked'>): Due {
@@ -133,13 +139,14 @@ export class Call {
     turn: { times },
     others,
   }: In<'checking' | 'sending'>): Attempt {
-    const [leftMs, nodesLeft] = [endMs - performance.now(), others.turns.length + 1];
+    const leftMs = endMs - this.#nowMs;
+    const nodesLeft = others.turns.length + 1;
     // A node that reports a missed deadline is slow but working, and the others are probably no closer.
     const shares = times?.late === undefined ? nodesLeft : Math.min(nodesLeft, 2);
     const attempt =
       request.untilMs === undefined
-        ? new Attempt(request, leftMs / shares, nodesLeft === 1 && setback === 'fault')
-        : new Attempt(request, leftMs + waitMsOf(request), false);
+        ? new Attempt(request, leftMs / shares, nodesLeft === 1 && setback === 'fault', this.#nowMs)
+        : new Attempt(request, leftMs + waitMsOf(request), false, this.#nowMs);
     if (outcome.kind === 'unknown') attempt.addAge = outcome.addAge;
     if (times === undefined) return attempt;
     // A client with several URLs marks all its writes. A session can't mark only one.
@@ -151,30 +158,32 @@ export class Call {
 
   /** Checks the node or sends the call. Throws only if the caller or its framework stopped the call. */
   async #try(state: In<'checking' | 'sending'>): Promise<CallStep> {
-    const [{ call, turn }, attempt] = [state, this.#attemptFor(state)];
+    const { call, turn } = state;
+    const attempt = this.#attemptFor(state);
     const link = this.#nodes.linkTo(turn.url);
     const pauses = pausesOf(call, link);
     let result: ClientAnswer | Failure;
     try {
       const reply = await (state.phase === 'sending' ? this.#send(state, link, attempt) : this.#check(state, attempt));
-      if (reply === undefined) return nextCall(state as In<'checking'>, { kind: 'passed' }, performance.now());
+      if (reply === undefined) return nextCall(state as In<'checking'>, { kind: 'passed' }, this.#tick());
       result = reply instanceof Error ? refusedFailure(reply) : reply;
     } catch (error) {
       if (attempt.deadline !== undefined && call.request.signal?.aborted) this.#rememberWrite(call, attempt.deadline);
       call.request.signal?.throwIfAborted();
       result = unansweredFailure(turn.url, error);
     }
+    const nowMs = this.#tick();
     // Values may have expired or changed since, and a failure may only mean that the connection didn't outlast the pause.
-    if (pauses !== pausesOf(call, link)) return nextCall(state, { kind: 'paused' }, performance.now());
+    if (pauses !== pausesOf(call, link)) return nextCall(state, { kind: 'paused' }, nowMs);
     if (!('fault' in result)) {
       const answer = this.#answered(call, link, attempt, result);
-      return nextCall(state as In<'sending'>, { kind: 'answered', answer }, performance.now());
+      return nextCall(state as In<'sending'>, { kind: 'answered', answer }, nowMs);
     }
     this.#errors ??= new Map();
     this.#errors.set(turn.url, moreTelling(this.#errors.get(turn.url), result.error));
     const { responses, isCutOff } = link.liveness;
     const event = { kind: 'failed', failure: result, attempt, wasHeard: responses > 0, isCutOff } as const;
-    return nextCall(state, event, performance.now());
+    return nextCall(state, event, nowMs);
   }
 
   /** Returns an error if the node is unhealthy or belongs to another cluster, or if it is cut off and another isn't. */
@@ -209,7 +218,7 @@ export class Call {
       this.#rememberWrite(call, undefined, answer.facts.ttl);
     if (deadline === undefined) return answer;
     if (call.request.untilMs === undefined) {
-      const tookMs = performance.now() - deadline.sentMs;
+      const tookMs = this.#nowMs - deadline.sentMs;
       if (link.isInProcess) deadlines.metInProcess(tookMs);
       else deadlines.met(tookMs);
     }
@@ -226,7 +235,7 @@ export class Call {
       if (effect.kind === 'note-denial') await nodes.deniedBy(turn.url, call.request.signal);
       if (effect.kind === 'note-miss') readyMs = nodes.deadlines.missed(effect.tookMs);
     }
-    return nextCall(state, { kind: 'recovered', readyMs, order: nodes.urls }, performance.now());
+    return nextCall(state, { kind: 'recovered', readyMs, order: nodes.urls }, this.#tick());
   }
 
   /** @param unanswered the deadline of an attempt that a node may still store */

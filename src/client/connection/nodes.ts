@@ -203,7 +203,7 @@ export class Nodes {
 
   /** Sends a call to each node in turn, or only to those in `urls`. See `retry-policy.ts` for what is repeated. */
   async ask(request: NodeRequest, urls?: readonly string[]): Promise<ClientAnswer> {
-    const [preferred] = this.#urls;
+    const preferred = this.#urls[0];
     const terms = { urls: urls ?? this.#urls, timeoutMs: this.timeoutMs, comesBack: true };
     let answer: ClientAnswer | undefined;
     try {
