@@ -7,6 +7,7 @@ import {
   CUT_OFF_HEADER,
   dataIn,
   eventsIn,
+  HEALTH_PATH,
   NODE_HEADER,
   type NodeUrl,
   ORIGINAL_TTL_HEADER,
@@ -133,6 +134,14 @@ export class ApiClient {
   /** Fetches the node's status from `GET /v1/status`. `verbose` adds the assessment, which can take a second. */
   status({ verbose = false }: { readonly verbose?: boolean } = {}): Promise<NodeStatus> {
     return this.#json(verbose ? '/v1/status?verbose' : '/v1/status', ({ nodeStatus }) => nodeStatus);
+  }
+
+  /** Rejects unless the node responds. A proxy's 5xx doesn't count. */
+  async ping(signal: AbortSignal): Promise<void> {
+    const { origin, prefix } = this.#node;
+    const limits = { signal, timeoutMs: this.#timeoutMs, maxBytes: MAX_JSON_BYTES };
+    const answer = await this.#ports.request({ method: 'GET', origin, path: prefix + HEALTH_PATH, ...limits });
+    if (answer.status >= 500) expectNode(this.url, answer);
   }
 
   /** Fetches the node's peers from `GET /v1/topology`. `children` adds the nodes attached to each peer. */

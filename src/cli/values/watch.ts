@@ -2,11 +2,12 @@ import { once } from 'node:events';
 import type { EventMember } from '../../api/events/event-json.js';
 import { NODE_EVENT_KINDS, type NodeEventKind, type StreamEvent } from '../../api/events/node-event.js';
 import { printable } from '../../basics/text.js';
+import { Liveness } from '../../client/connection/liveness.js';
 import type { Change } from '../../client/types.js';
 import { backoffMs } from '../../ports/backoff.js';
 import { systemRng } from '../../runtime/system-clock.js';
 import { counted, jsonLine } from '../../runtime/text.js';
-import { clientsOf, reach } from '../api-clients.js';
+import { clientsOf, type NodeClients, reach } from '../api-clients.js';
 import type { ClientFlags } from '../client-options.js';
 import { addressOf } from '../cluster/status.js';
 import { clusterClient } from '../cluster-client.js';
@@ -113,6 +114,19 @@ class Moves {
   }
 }
 
+/** Pings the first node as a client does, because heartbeats are too rare to show that it hangs. */
+function livenessOf([first, ...others]: NodeClients): Liveness {
+  // Nothing has to move here, because the next connection chooses its node anew.
+  const findOther = (_: unknown, signal: AbortSignal) =>
+    Promise.any(others.map((other) => other.ping(signal))).then(
+      () => () => {},
+      () => undefined,
+    );
+  const failover = others.length > 0 ? { findOther, moveToMajority: async () => false } : undefined;
+  const liveness: Liveness = new Liveness((_, signal) => first.ping(signal).then(() => liveness.heard()), failover);
+  return liveness;
+}
+
 const RETRY = { baseMs: 500, capMs: 10_000 } as const;
 
 /**
@@ -139,18 +153,29 @@ export async function runWatch(io: CliIo, { kinds, ...flags }: WatchFlags): Prom
     if (reached !== undefined && reached.clients[0] !== clients[0])
       [clients, lastId] = [reached.clients, moves.begin()];
   };
-  const follow = async (): Promise<string> => {
+  const printEvents = async (): Promise<string> => {
+    const [[client], liveness, silence] = [clients, livenessOf(clients), new AbortController()];
+    const query = { signal: AbortSignal.any([signal, silence.signal]), since: lastId, ...(kinds && { kinds }) };
+    let stopPings: (() => void) | undefined;
     try {
-      await chooseNode();
-      const [client] = clients;
-      for await (const event of client.events({ signal, since: lastId, ...(kinds && { kinds }) })) {
+      for await (const event of client.events(query)) {
+        liveness.heard();
+        stopPings ??= liveness.watch({ waitsMs: Number.POSITIVE_INFINITY, onSilence: () => silence.abort() });
         [lastId, hasConnected] = [event.id, true];
         [failures, reported] = [0, undefined];
         await io.stdout.write(moves.shown(event).map(lineOf).join(''));
         if (io.stdout.isClosed) ended.abort();
         if (signal.aborted) break;
       }
-      return `${client.url} closed the stream`;
+    } finally {
+      stopPings?.();
+    }
+    return `${client.url} ${silence.signal.aborted ? 'is not responding' : 'closed the stream'}`;
+  };
+  const follow = async (): Promise<string> => {
+    try {
+      await chooseNode();
+      return await printEvents();
     } catch (error) {
       // Don't retry the first connection: if it fails, the URL is probably wrong.
       if (!hasConnected || !isTransient(error)) throw error;

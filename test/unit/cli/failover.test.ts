@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { Command } from 'commander';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -130,4 +131,37 @@ test('watch resumes on the same node, and on another reports a gap and what it h
     `${B}/v1/events?since=0`,
   ]);
   expect(stderr).toContain(NOTICE);
+});
+
+test.each([
+  ['a,b', 4000, B],
+  ['a', 17_000, A],
+])('watch notices that its node hangs (URLs: %s)', async (urls, withinMs, next) => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const hello = { id: 1, kind: 'hello', at: '2026-01-01T00:00:00.000Z', node_id: 'a', members: [] };
+  let isFrozen = false;
+  let listening = (): void => {};
+  async function* events(signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    yield Buffer.from(`data: ${JSON.stringify(hello)}\n\n`);
+    listening();
+    await once(signal, 'abort');
+  }
+  const world = new FakeWorld({
+    env: { REPRAM_URL: urls },
+    answer: ({ origin }) => (isFrozen && origin === A ? new Promise<never>(() => undefined) : jsonAnswer(STATUS)),
+    stream: ({ signal }) => ({ ...answer(200), body: events(signal) }),
+  });
+  const running = world.run('watch');
+  await new Promise<void>((resolve) => (listening = resolve));
+  await vi.advanceTimersByTimeAsync(30_000);
+  expect(world.streamCalls).toHaveLength(1);
+  isFrozen = true;
+  const reconnected = new Promise<void>((resolve) => (listening = resolve));
+  await vi.advanceTimersByTimeAsync(withinMs);
+  expect(world.streamCalls[0]?.signal.aborted).toBe(true);
+  await reconnected;
+  world.signal('SIGINT');
+  expect(world.streamCalls.map(({ origin }) => origin)).toEqual([A, next]);
+  expect((await running).stderr).toContain(`reconnecting: ${A} is not responding`);
 });

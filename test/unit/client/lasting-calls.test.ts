@@ -197,6 +197,19 @@ test('watch fails over from a stream without heartbeats, and exits quietly on ab
   expect(seen).toEqual(['written there']);
 });
 
+test('watch leaves a node that hangs within 2 s', async () => {
+  const abort = new AbortController();
+  const done = collect(connect(['a', 'b']).watch('', abort), []);
+  answerAllWith((call) => {
+    if (call.host === 'a:8080' && call.ms >= 5000) return hang(call);
+    return call.path.startsWith('/v1/watch') ? stream(call, [hello(1)], 'stays') : Response.json({ keys: [] });
+  });
+  await vi.advanceTimersByTimeAsync(7000);
+  expect(paths()).toContainEqual(expect.stringContaining('b /v1/watch'));
+  abort.abort();
+  await done;
+});
+
 test.each([true, false])('watch reports keys that vanished during a failover (existing: %s)', async (existing) => {
   const [seen, abort] = [[] as string[], new AbortController()];
   const done = collect(connect(['a', 'b']).watch('', { existing, signal: abort.signal }), seen);
