@@ -14,12 +14,16 @@ export class WatchNodes {
   /** Each node's latest error since a connection last worked. */
   readonly #errors = new Map<string, Error>();
 
+  #wasDenied = false;
+  /** The nodes in the order in which they are ready, last one first. Holds until a node that was tried is ready again. */
+  #plan: { readonly urls: readonly string[]; readonly turns: string[]; endMs: number } | undefined;
+
   constructor(nodes: Nodes) {
     this.#nodes = nodes;
   }
 
   get hasTriedAll(): boolean {
-    return this.#nodes.urls.every((url) => this.#readyMs.has(url));
+    return this.#readyMs.size === this.#nodes.urls.length;
   }
 
   waitMs(url: string): number {
@@ -30,31 +34,42 @@ export class WatchNodes {
   next(previous?: string): string {
     const nowMs = performance.now();
     const { urls } = this.#nodes;
-    const inOrder = previous === undefined ? urls : [previous, ...urls];
     const startMs = (url: string) => Math.max(nowMs, this.#readyMs.get(url) ?? 0);
-    return inOrder.reduce((best, url) => (startMs(url) < startMs(best) ? url : best));
+    let best = this.#plan?.turns.at(-1);
+    if (best === undefined || this.#plan?.urls !== urls || startMs(best) >= this.#plan.endMs) {
+      const turns = [...urls].sort((a, b) => startMs(a) - startMs(b)).reverse();
+      this.#plan = { urls, turns, endMs: Number.POSITIVE_INFINITY };
+      best = turns.at(-1) as string;
+    }
+    return previous !== undefined && startMs(previous) <= startMs(best) ? previous : best;
   }
 
   /** Waits until the node may be tried, and counts the attempt. */
   async takeTurn(url: string, signal: AbortSignal): Promise<void> {
     await pause(this.waitMs(url), signal);
-    this.#readyMs.set(url, performance.now() + ROUND_MS);
+    const readyMs = performance.now() + ROUND_MS;
+    this.#readyMs.set(url, readyMs);
+    if (this.#plan?.turns.pop() === url) this.#plan.endMs = Math.min(this.#plan.endMs, readyMs);
+    else this.#plan = undefined;
   }
 
   /** Delays the next attempt on the node. */
   async failed(url: string, error: unknown, signal: AbortSignal): Promise<void> {
     this.#readyMs.set(url, performance.now() + Math.max(this.waitMs(url), restMs(error)));
     this.#errors.set(url, error as Error);
+    this.#wasDenied ||= isDenial(error);
     if (isDenial(error)) await this.#nodes.deniedBy(url, signal);
   }
 
   worked(): void {
     this.#errors.clear();
+    this.#wasDenied = false;
   }
 
   /** Returns the `finalDenial` once every node has failed. */
   denial(servedBy?: string): Error | undefined {
-    return this.#errors.size < this.#nodes.urls.length ? undefined : finalDenial(this.#errors, servedBy);
+    const haveAllFailed = this.#errors.size === this.#nodes.urls.length;
+    return this.#wasDenied && haveAllFailed ? finalDenial(this.#errors, servedBy) : undefined;
   }
 
   /** Returns the node to move to from one that is cut off, or `undefined` to stay for now. */
@@ -63,6 +78,7 @@ export class WatchNodes {
     if (better === undefined || this.waitMs(better) > 0) return undefined;
     // The node didn't fail, so we may return to it at once if the better node does.
     this.#readyMs.delete(url);
+    this.#plan = undefined;
     return better;
   }
 }

@@ -92,7 +92,7 @@ export class OwnCluster {
     this.#isChosen = true;
     this.enclave.choose(enclave);
     const named = inCluster.filter(({ report }) => report.clusterId !== undefined);
-    if (2 * ids.length >= answered.length) for (const link of named) this.#ours.add(link);
+    if (2 * ids.length >= answered.length) for (const link of named) this.#adopt(link);
     this.#avoidAllBut(new Set(answered));
     return undefined;
   }
@@ -119,13 +119,16 @@ export class OwnCluster {
 
   #isInCluster(link: Link): boolean {
     const [ours, { clusterId, isKnown }] = [this.#ours, link.report];
-    for (const { report } of ours) if (report.clusterId !== undefined) this.#ourIds.add(report.clusterId);
     if (ours.has(link)) return true;
     if (clusterId === undefined) return ours.size === 0 || isKnown;
-    if (ours.size === 0) this.#ourIds.add(clusterId);
-    const isOurs = this.#ourIds.has(clusterId);
-    if (isOurs) ours.add(link);
-    return isOurs;
+    if (ours.size === 0 || this.#ourIds.has(clusterId)) this.#adopt(link);
+    return ours.has(link);
+  }
+
+  #adopt(link: Link): void {
+    this.#ours.add(link);
+    link.report.ids = this.#ourIds;
+    if (link.report.clusterId !== undefined) this.#ourIds.add(link.report.clusterId);
   }
 
   /** Whether a node that isn't accepted should get a health check before `refusalOf`. */
@@ -141,7 +144,7 @@ export class OwnCluster {
     }
     const refusal = link.report.tooOld ?? this.enclave.refusalOf(link);
     if (refusal !== undefined || this.#isInCluster(link)) return refusal;
-    if (await unlessAborted(this.#hasPeerOfOurs(link), signal)) this.#ours.add(link);
+    if (await unlessAborted(this.#hasPeerOfOurs(link), signal)) this.#adopt(link);
     return this.knownRefusalOf(link);
   }
 
@@ -179,7 +182,7 @@ export class OwnCluster {
     const cancel = later(SURVEY_MS, () => {
       for (const other of this.#links)
         if (other.report.enclave === undefined) void this.#askLate(other, link, closed.signal);
-      this.#compareAll(link);
+      this.#compare(link, this.#links);
     });
     this.#endSurvey = () => {
       cancel();
@@ -189,13 +192,13 @@ export class OwnCluster {
 
   async #askLate(link: Link, first: Link, signal: AbortSignal): Promise<void> {
     // The short timeout keeps this from delaying the program's exit.
-    if (await link.http.askReport(signal, LEAVE_MS).catch(() => false)) this.#compareAll(first);
+    if (await link.http.askReport(signal, LEAVE_MS).catch(() => false)) this.#compare(first, [link]);
   }
 
-  #compareAll(first: Link): void {
+  #compare(first: Link, others: readonly Link[]): void {
     this.accepts(first);
-    if (this.#ours.size > 0) for (const other of this.#links) this.accepts(other);
-    for (const other of this.#links) this.enclave.refusalOf(other);
+    if (this.#ours.size > 0) for (const other of others) this.accepts(other);
+    for (const other of others) this.enclave.refusalOf(other);
   }
 }
 

@@ -7,6 +7,8 @@ export class Report {
   clusterId: string | undefined;
   /** `undefined` until the node was asked, and empty if it names none. */
   enclave: string | undefined;
+  /** Collects each cluster id that the node names. */
+  ids: Set<string> | undefined;
   #atMs = Number.NEGATIVE_INFINITY;
 
   /** Whether the node has been asked. */
@@ -20,6 +22,7 @@ export class Report {
 
   heard(clusterId: string | null): void {
     this.clusterId = clusterId || undefined;
+    if (clusterId) this.ids?.add(clusterId);
     this.#atMs = performance.now();
   }
 }

@@ -1,6 +1,8 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { compareKeys } from '../../../src/basics/text.js';
+import { WatchNodes } from '../../../src/client/calls/watch-nodes.js';
 import { Nodes } from '../../../src/client/connection/nodes.js';
+import { OwnCluster } from '../../../src/client/connection/own-cluster.js';
 import { connect } from '../../../src/client/index.js';
 import { Copy } from '../../../src/client/mirror/copy.js';
 import type { KeyInfo } from '../../../src/client/types.js';
@@ -8,12 +10,14 @@ import { answerWith, unreached, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
 
+const hostsOf = (count: number) => Array.from({ length: count }, (_, at) => `n${at}`);
+
 test.each([
   ['one answers', 'x'],
   ['none answers', undefined],
 ])('a call sorts its 300 URLs only when their order has changed: %s', async (_, value) => {
   answerWith(({ host }) => (value && host.startsWith('n299:') ? new Response(value) : unreached()));
-  const repram = connect(Array.from({ length: 300 }, (_, at) => `n${at}`));
+  const repram = connect(hostsOf(300));
   const [avoid, sort] = [vi.spyOn(Nodes.prototype, 'avoid'), vi.spyOn(Array.prototype, 'sort')];
   onTestFinished(() => void vi.restoreAllMocks());
   const read = repram.get('k').catch(() => undefined);
@@ -21,6 +25,37 @@ test.each([
   expect(await read).toBe(value);
   expect(avoid.mock.calls.length + sort.mock.calls.length).toBeLessThan(5);
   await repram.close();
+});
+
+test.each([
+  ['at once', 0],
+  ['late', 500],
+])('a client compares the cluster id of each of 60 URLs only a few times if they answer %s', async (_, upMs) => {
+  const headers = { 'x-repram-cluster-id': 'one', 'x-repram-enclave': 'e' };
+  answerWith(({ host, ms }) => (ms >= upMs || host.startsWith('n0:') ? new Response('x', { headers }) : unreached()));
+  const repram = connect(hostsOf(60));
+  const [add, accepts] = [vi.spyOn(Set.prototype, 'add'), vi.spyOn(OwnCluster.prototype, 'accepts')];
+  onTestFinished(() => void vi.restoreAllMocks());
+  await Promise.all([repram.get('k'), vi.advanceTimersByTimeAsync(2000)]);
+  const comparisons = add.mock.calls.filter(([id]) => id === 'one').length + accepts.mock.calls.length;
+  expect(comparisons).toBeLessThan(5 * 60);
+  await repram.close();
+});
+
+test('a watch goes round 300 failing URLs in order, without a look at each for every attempt', async () => {
+  const [urls, { signal }, tried] = [hostsOf(300), new AbortController(), [] as string[]];
+  let looks = 0;
+  const counted = new Proxy(urls, { get: (_, at) => ++looks && Reflect.get(urls, at) });
+  const order = new WatchNodes({ urls: counted } as unknown as Nodes);
+  while (tried.length < 600) {
+    const url = order.next();
+    vi.advanceTimersByTime(order.waitMs(url) + 1);
+    await order.takeTurn(url, signal);
+    await order.failed(url, new Error('down'), signal);
+    tried.push(url);
+  }
+  expect(looks).toBeLessThan(10 * 600);
+  expect(tried).toEqual([...urls, ...urls]);
 });
 
 function copyOf(keys: readonly string[], maxBytes = 1e9): Copy {
