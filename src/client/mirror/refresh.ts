@@ -71,9 +71,9 @@ export class Refresh {
   }
 
   /**
-   * A difference may mean that the node is behind, but a quorum read for each would take far longer than a new load. A
-   * node that is behind lacks the latest changes. So a quorum settles the keys that changed last in the copy, until a
-   * whole batch shows no lag. Removes the settled keys from `differences`.
+   * A node of 0.9.0 lists only its own copy, so a difference may mean that it is behind. A quorum read for each would take
+   * far longer than a new load, and such a node lacks the latest changes. So a quorum settles the keys that changed last
+   * in the copy, until a whole batch shows no lag. Removes the settled keys from `differences`.
    */
   async #confirmRecent(differences: Map<string, Hint>): Promise<void> {
     const copy = this.#copy;
@@ -97,11 +97,13 @@ export class Refresh {
   /** Returns `undefined` if the keys don't fit. */
   async #list(prefix: string): Promise<Map<string, Held> | undefined> {
     const { nodes, url, signal } = this.#source;
+    // The node may be behind the copy.
+    const isCurrent = this.#copy.state === 'complete';
     const listed = new Map<string, Held>();
     let bytes = 0;
     let after: string | undefined;
     do {
-      const [query, age] = [{ prefix, after, signal, urls: [url] }, stopwatch()];
+      const [query, age] = [{ prefix, after, signal, isCurrent, urls: [url] }, stopwatch()];
       const page = await keyPage(nodes, query, KEYS_A_REQUEST, true);
       for (const item of page.keys) {
         const info = await askInfo(nodes, item, query);

@@ -302,6 +302,37 @@ test('catching up takes few quorum reads, and they find what the node lacks', as
   expect(quorumReads).toBeLessThan(100);
 });
 
+test('many newer changes hide no lag of the node that a mirror returns to', async () => {
+  const [line, behind] = [await lineTo(node.port), await startTestNode()];
+  onTestFinished(() => behind.stop());
+  const each = (change: (at: number) => Promise<unknown>) =>
+    Promise.all(Array.from({ length: 20 }, (_, at) => change(at)));
+  // The other node has missed the oldest write and the oldest deletion.
+  await Promise.all([
+    other.put('hidden/kept', 'x'),
+    other.put('hidden/gone', 'x'),
+    behind.client.put('hidden/gone', 'x'),
+  ]);
+  await each((at) => other.put(`hidden/back${at}`, 'x'));
+  await each((at) => other.put(`hidden/removed${at}`, 'x'));
+  const send: typeof fetch = (input, init) =>
+    fetch(
+      /watch|health|quorum|current/.test(String(input)) ? input : String(input).replace(node.url, behind.url),
+      init,
+    );
+  const mirror = await mirrorOf(clientOf([line.url, node.url], { fetch: send }), 'hidden/');
+  await other.delete('hidden/gone');
+  await eventually(() => mirror.exists('hidden/gone')).toBe(false);
+  await each((at) => other.delete(`hidden/back${at}`));
+  await eventually(() => mirror.keys('hidden/back').then((keys) => keys.length)).toBe(0);
+  line.set('silent');
+  await each((at) => other.delete(`hidden/removed${at}`));
+  for (const client of [other, behind.client]) await each((at) => client.put(`hidden/back${at}`, 'x'));
+  line.set('down');
+  await eventually(() => mirror.isCurrent && mirror.exists('hidden/back0')).toBe(true);
+  expect(await contentOf(mirror, 'hidden/')).toEqual(await contentOf(other, 'hidden/'));
+});
+
 test("a mirror's watch reports each change once the copy has it, also after an outage", async () => {
   const [line, secret] = [await lineTo(node.port), createSecret()];
   const writer = clientOf(node.url, { secret });
