@@ -1,5 +1,4 @@
 import {
-  bodyOf,
   checkOptions,
   checkPrefix,
   dataPath,
@@ -9,22 +8,14 @@ import {
   tagOf,
   waitingMs,
 } from './arguments.js';
-import { ChangeLists } from './calls/change-lists.js';
-import {
-  type Caller,
-  type ClaimCalls,
-  claim,
-  claimUnrenewed,
-  OTHERS_WAIT,
-  type UnrenewedClaim,
-} from './calls/claims.js';
-import { type ChangeCall, type ChangeMarks, change, decided, marksOf } from './calls/conditional.js';
+import { type Acquired, type Caller, Claimant, type ClaimContext } from './calls/claims.js';
+import { type ChangeCall, Changes, marksOf } from './calls/conditional.js';
 import { type Kept, keep } from './calls/keep.js';
-import { askInfo, headInfo, type KeyListPage, keyPage, listing, listKeys } from './calls/keys.js';
+import { askInfo, headInfo, type KeyListPage, keyPage, type ListQuery, listing, listKeys } from './calls/keys.js';
 import { listLocks } from './calls/locks.js';
 import { type PlainPut, Puts } from './calls/puts.js';
 import { Turns } from './calls/turns.js';
-import { type UpdateCalls, Updates } from './calls/update.js';
+import { Updates } from './calls/update.js';
 import { Values } from './calls/values.js';
 import { waitFor } from './calls/wait.js';
 import { watch } from './calls/watch.js';
@@ -33,20 +24,21 @@ import type { Cipher } from './cipher.js';
 import { ASYNC_DISPOSE, Closers, clientClosed } from './closing.js';
 import type { Nodes } from './connection/nodes.js';
 import { assumedTtl } from './connection/unconfirmed-writes.js';
-import { type ClientAnswer, ReadEntry } from './entry.js';
+import type { ClientAnswer } from './entry.js';
 import { BadUsage } from './errors.js';
 import { HEALTH_PATH } from './http-api.js';
 import { MAX_ADDS } from './jobs/adds.js';
 import { Batches } from './jobs/batches.js';
 import { increment, MIN_INCREMENTS } from './jobs/increment.js';
 import { TaskQueue } from './jobs/queue.js';
+import type { QueueContext } from './jobs/requests.js';
 import { listQueues, listQueuesJson, type StatsJson } from './jobs/stats.js';
 import { MAX_POLLS } from './jobs/take.js';
 import { WorkerName } from './jobs/worker-name.js';
 import { PrefixMirror } from './mirror/mirror.js';
 import { IF_ABSENT } from './session-format.js';
 import { Slots } from './slots.js';
-import { type AskedTtl, askedTtl, askedTtlOrKeep, optionalLifetime, TtlWarnings, wantsExact } from './ttls.js';
+import { askedTtl, askedTtlOrKeep, optionalLifetime, TtlWarnings, wantsExact } from './ttls.js';
 import type {
   Change,
   ChangeWithValue,
@@ -97,23 +89,20 @@ export class Client implements Repram {
   readonly #nodes: Nodes;
   readonly #values: Values;
   readonly #puts: Puts;
-  readonly #lists: ChangeLists;
-  readonly #turns: Turns;
+  readonly #changes: Changes;
+  readonly #claimContext: ClaimContext;
+  readonly #queueContext: QueueContext;
   readonly #order: WriteOrder;
   readonly #updates: Updates;
   /** Set if the client has a secret. */
   readonly #cipher: Cipher | undefined;
   readonly #warn: (message: string) => void;
   readonly #ttlWarnings: TtlWarnings;
-  readonly #worker: WorkerName;
   readonly #defaults: TtlOptions & QuorumOptions;
   /** Calls that may wait forever, and the calls on counters and queues. */
   readonly #waits = new Closers();
   /** Claims, tasks and kept values. */
   readonly #renewals = new Closers();
-  readonly #polls = new Slots(MAX_POLLS);
-  readonly #adds = new Slots(MAX_ADDS);
-  readonly #batches: Batches;
   readonly #increments = new Slots(MIN_INCREMENTS);
   /** One for each open mirror. */
   readonly #listeners = new Set<(change?: Change) => void>();
@@ -127,18 +116,29 @@ export class Client implements Repram {
   ) {
     this.name = defaults.name;
     this.#defaults = defaults;
-    this.#batches = new Batches(nodes);
-    this.#worker = new WorkerName(defaults.name);
     this.#ttlWarnings = new TtlWarnings(warn);
     this.#cipher = cipher;
     this.#warn = warn;
     this.#nodes = nodes;
     this.#values = new Values(nodes, cipher);
     this.#puts = new Puts(nodes);
-    this.#lists = new ChangeLists(nodes);
-    this.#turns = new Turns(nodes);
+    this.#changes = new Changes(nodes, this.#ttlWarnings);
     this.#order = new WriteOrder(nodes.timeoutMs);
-    this.#updates = new Updates(this.#updateCalls, this.#order);
+    this.#updates = new Updates(this.#values, this.#changes, this.#order);
+    const turns = new Turns(nodes);
+    this.#claimContext = { nodes, values: this.#values, changes: this.#changes, turns, closers: this.#renewals };
+    this.#queueContext = {
+      nodes,
+      cipher,
+      warn,
+      polls: new Slots(MAX_POLLS),
+      adds: new Slots(MAX_ADDS),
+      batches: new Batches(nodes),
+      ttlWarnings: this.#ttlWarnings,
+      worker: new WorkerName(defaults.name),
+      calls: this.#waits,
+      leases: this.#renewals,
+    };
   }
 
   /** The node that answered last. Like `keyPage` and `queuesJson`, this is only for the commands. */
@@ -193,12 +193,10 @@ export class Client implements Repram {
     return { isCurrent: this.#quorumOf(options) !== false, signal: options.signal };
   }
 
-  async #bodyOf(key: string, value: unknown): Promise<RequestBody> {
-    const body = await bodyOf(value);
-    if (this.#cipher === undefined) return body;
-    // Reject an invalid key before it is encoded for the cipher.
-    dataPath(key);
-    return this.#cipher.encrypt(key, body);
+  #listQuery(method: string, prefix: string, options: KeysOptions, ...more: readonly string[]): ListQuery {
+    checkPrefix(method, prefix);
+    this.#checkCall(method, options, ['after', ...more, 'quorum', 'signal']);
+    return { prefix, after: options.after, ...this.#readingOf(options) };
   }
 
   /** Encodes the value at once, because the caller may change it, and writes it when earlier writes have ended. */
@@ -208,15 +206,10 @@ export class Client implements Repram {
     signal: AbortSignal | undefined,
     write: (body: RequestBody) => Promise<T>,
   ): Promise<T> {
-    const body = this.#bodyOf(key, value);
+    const body = this.#values.encode(key, value);
     // The caller gets the error when it is this call's turn.
     body.catch(ignore);
     return this.#order.run('write', key, signal, () => body.then(write));
-  }
-
-  async #entryOf(key: string, answer: ClientAnswer | undefined): Promise<Entry | undefined> {
-    if (answer === undefined || answer.status === 404) return undefined;
-    return new ReadEntry(key, answer, this.#cipher && (await this.#cipher.decrypt(key, answer.bytes)));
   }
 
   async put(key: string, value: unknown, options: PlainPutOptions = {}): Promise<Written> {
@@ -233,7 +226,7 @@ export class Client implements Repram {
     const asked = this.#putOf(key, options);
     const put = asked.ttl === undefined ? { ...asked, ttl: PRESENCE_TTL_S, exactTtl: false } : asked;
     const kept: Kept = {
-      body: () => this.#bodyOf(key, typeof value === 'function' ? value() : value),
+      body: () => this.#values.encode(key, typeof value === 'function' ? value() : value),
       put: async (body, limits) => (await this.#puts.write({ ...put, ...limits }, body)).ttl,
       abandoned: (given) => this.#nodes.unconfirmed.add(key, given || assumedTtl(put.ttl)),
       granted: (given) => this.#ttlWarnings.check('value', key, asked.ttl, given),
@@ -258,73 +251,34 @@ export class Client implements Repram {
 
   async #create(key: string, value: unknown, options: CreateOptions, isListed: boolean): Promise<Decided | undefined> {
     this.#checkCall('create', options, ['ttl', 'exactTtl', 'hold', 'signal']);
-    const asked = askedTtl('ttl', options.ttl, this.#wantsExact(options));
-    const { signal } = options;
-    return this.#inOrder(key, value, signal, (body) =>
-      this.#change(key, body, asked, IF_ABSENT, signal, { ...marksOf(options), isListed }),
-    );
+    const ttl = askedTtl('ttl', options.ttl, this.#wantsExact(options));
+    return this.#change(value, {
+      key,
+      ttl,
+      condition: IF_ABSENT,
+      signal: options.signal,
+      isListed,
+      ...marksOf(options),
+    });
   }
 
   async replace(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined> {
     this.#checkCall('replace', options, ['ttl', 'exactTtl', 'etag', 'hold', 'force', 'signal']);
-    return this.#replace(key, value, options, marksOf(options ?? {}));
+    return this.#change(value, { ...this.#replacementOf(key, options), ...marksOf(options) });
   }
 
-  #replace(key: string, value: unknown, options: ReplaceOptions, marks: ChangeMarks): Promise<Decided | undefined> {
-    const [condition, { signal }] = [tagOf(options?.etag), options];
-    const asked = askedTtlOrKeep(options.ttl, this.#wantsExact(options));
-    return this.#inOrder(key, value, signal, (body) => this.#change(key, body, asked, condition, signal, marks));
+  #replacementOf(key: string, options: ReplaceOptions): ChangeCall {
+    const condition = tagOf(options?.etag);
+    return { key, condition, ttl: askedTtlOrKeep(options.ttl, this.#wantsExact(options)), signal: options.signal };
+  }
+
+  #change(value: unknown, call: ChangeCall): Promise<Decided | undefined> {
+    return this.#inOrder(call.key, value, call.signal, (body) => this.#changes.write({ ...call, body }));
   }
 
   async update<T>(key: string, fn: Updater<T>, options: UpdateOptions = {}): Promise<Updated<T> | undefined> {
     this.#checkCall('update', options, ['ttl', 'exactTtl', 'initialTtl', 'hold', 'force', 'signal']);
     return this.#updates.run(key, fn, { ...options, exactTtl: this.#wantsExact(options) });
-  }
-
-  readonly #updateCalls: UpdateCalls = {
-    read: async (key, signal, timeoutMs) => {
-      const answer = await this.#askValue('GET', key, { quorum: true, signal }, timeoutMs);
-      return () => this.#entryOf(key, { ...answer, bytes: new Uint8Array(answer.bytes) });
-    },
-    write: (...write) => this.#changeAtOnce(...write),
-  };
-
-  /** Encodes the value and writes it conditionally, without waiting for a turn in `#order`. */
-  async #changeAtOnce(...[key, value, ...terms]: Parameters<UpdateCalls['write']>): Promise<Decided | undefined> {
-    return this.#change(key, await this.#bodyOf(key, value), ...terms);
-  }
-
-  async #change(
-    key: string,
-    body: RequestBody,
-    asked: AskedTtl,
-    condition: string,
-    signal: AbortSignal | undefined,
-    marks?: ChangeMarks,
-  ): Promise<Decided | undefined> {
-    return this.#granted(key, asked, await this.#propose(key, body, asked, condition, signal, marks));
-  }
-
-  #propose(
-    key: string,
-    body: RequestBody,
-    ttl: AskedTtl,
-    condition: string,
-    signal: AbortSignal | undefined,
-    marks?: ChangeMarks,
-  ): Promise<ClientAnswer> {
-    return this.#send({ method: 'PUT', key, path: dataPath(key), condition, ttl, body, signal, ...marks });
-  }
-
-  #send(call: ChangeCall): Promise<ClientAnswer> {
-    return change(call.isListed && !call.isForced ? this.#lists : this.#nodes, call);
-  }
-
-  /** Reads the answer to a conditional write, and warns if the node has adjusted its TTL. */
-  #granted(key: string, asked: AskedTtl, answer: ClientAnswer): Decided | undefined {
-    const written = decided(key, asked, answer);
-    if (written !== undefined) this.#ttlWarnings.check('value', key, asked, written.ttl);
-    return written;
   }
 
   delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
@@ -340,54 +294,30 @@ export class Client implements Repram {
     this.#checkCall('delete', options, ['etag', 'hold', 'force', 'signal']);
     // `{ etag: undefined }` is an error, so that a missing version can't turn into an unconditional delete.
     const condition = 'etag' in options ? tagOf(options.etag) : '';
-    const { signal } = options;
-    return this.#order.run('delete', key, signal, () =>
-      this.#delete(key, condition, signal, { ...marksOf(options), isListed }),
-    );
-  }
-
-  async #delete(
-    key: string,
-    condition: string,
-    signal: AbortSignal | undefined,
-    marks?: ChangeMarks,
-  ): Promise<boolean> {
-    const unconfirmedSeconds = this.#nodes.unconfirmed.secondsLeft(key);
-    const { status } = await this.#send({
-      method: 'DELETE',
-      key,
-      path: dataPath(key),
-      // `*` would fail if only a cut-off node has the value.
-      condition: condition === '*' && unconfirmedSeconds !== undefined ? '' : condition,
-      unconfirmedSeconds,
-      signal,
-      ...marks,
-    });
-    return status === 200;
+    const call = { key, condition, signal: options.signal, isListed, ...marksOf(options) };
+    return this.#order.run('delete', key, call.signal, () => this.#changes.delete(call));
   }
 
   claim(key: string, options?: ClaimOptions & { readonly wait?: undefined }): Promise<Claim>;
   claim(key: string, options: ClaimOptions): Promise<Claim | undefined>;
   claim(key: string, options: ClaimOptions = {}): Promise<Claim | undefined> {
-    return this.#claim(claim, key, options, { name: this.name });
+    return this.#claim(key, options, { name: this.name }, ({ hold }) => hold());
   }
 
   locks(prefix = '', options: KeysOptions = {}): Listing<LockInfo> {
-    checkPrefix('locks', prefix);
-    this.#checkCall('locks', options, ['after', 'quorum', 'signal']);
-    const query = { prefix, after: options.after, ...this.#readingOf(options) };
+    const query = this.#listQuery('locks', prefix, options);
     return listing(() => listLocks(this.#nodes, this.#values, query));
   }
 
   /** Like `claim`, but nothing renews or releases the claim. This is for the stateless MCP tools. */
-  claimUnrenewed(key: string, options: ClaimOptions = {}, caller: Caller = {}): Promise<UnrenewedClaim | undefined> {
-    return this.#claim(claimUnrenewed, key, options, caller);
+  claimUnrenewed(key: string, options: ClaimOptions = {}, caller: Caller = {}): Promise<Decided | undefined> {
+    return this.#claim(key, options, caller, ({ written }) => written);
   }
 
   /** Like `replace`, but the new value is a lock too. This renews a claim from `claimUnrenewed`. */
   async replaceLock(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined> {
     this.#checkCall('replace', options, ['ttl', 'exactTtl', 'etag', 'signal']);
-    return this.#replace(key, value, options, { isLock: true });
+    return this.#change(value, { ...this.#replacementOf(key, options), isLock: true });
   }
 
   /** Requests `/v1/status`. Not public: the MCP server reads its token's scope from it. */
@@ -401,48 +331,20 @@ export class Client implements Repram {
   }
 
   async #claim<T>(
-    acquire: (...call: Parameters<typeof claim>) => Promise<T>,
     key: string,
     options: ClaimOptions,
     caller: Caller,
-  ): Promise<T> {
+    use: (acquired: Acquired) => T,
+  ): Promise<T | undefined> {
     this.#checkCall('claim', options, ['ttl', 'exactTtl', 'wait', 'value', 'signal']);
-    const claimed = await this.#waits.run(options.signal, (signal) =>
-      acquire(this.#claimCalls, this.#nodes, this.#turns, key, {
-        ...options,
-        ...caller,
-        exactTtl: this.#wantsExact(options),
-        signal,
-      }),
-    );
+    const claimed = await this.#waits.run(options.signal, async (signal) => {
+      const terms = { ...options, ...caller, exactTtl: this.#wantsExact(options), signal };
+      const acquired = await new Claimant(this.#claimContext, key, terms).acquire();
+      return acquired && use(acquired);
+    });
     this.#tellMirrors();
     return claimed;
   }
-
-  /** These calls skip `#order`, so that a renewal never waits behind the callers that want the same claim. */
-  readonly #claimCalls: ClaimCalls = {
-    closers: this.#renewals,
-    create: async (key, value, { ttl, ...marks }) => {
-      const answer = await this.#propose(key, await this.#bodyOf(key, value), ttl, IF_ABSENT, undefined, {
-        ...marks,
-        isLock: true,
-      });
-      // Any other 412 describes the value that is in the way.
-      const doOthersWait = marks.isInLine && answer.status === 412 && !answer.facts.version;
-      return doOthersWait ? OTHERS_WAIT : this.#granted(key, ttl, answer);
-    },
-    replace: async (key, value, { ttl, etag, signal, settleMs }) =>
-      this.#change(key, await this.#bodyOf(key, value), ttl, tagOf(etag), signal, {
-        isRenewal: true,
-        isLock: true,
-        settleMs,
-      }),
-    delete: (key, { etag, signal }) => this.#delete(key, tagOf(etag), signal),
-    readHolder: async (key, signal) => {
-      const answer = await this.#askValue('GET', key, { quorum: true, signal });
-      return this.#entryOf(key, answer).catch(() => new ReadEntry(key, answer));
-    },
-  };
 
   async increment(key: string, options: IncrementOptions = {}): Promise<Count> {
     this.#checkCall('increment', options, ['by', 'limit', 'initialTtl', 'exactTtl', 'signal']);
@@ -454,16 +356,7 @@ export class Client implements Repram {
 
   queue(name: string, options: QueueOptions = {}): TaskQueue {
     this.#checkCall('queue', options, ['ttl', 'exactTtl', 'maxAttempts', 'lease', 'resultTtl', 'timeLimit']);
-    const shared = { nodes: this.#nodes, cipher: this.#cipher, polls: this.#polls, adds: this.#adds, warn: this.#warn };
-    const context = {
-      ...shared,
-      batches: this.#batches,
-      ttlWarnings: this.#ttlWarnings,
-      worker: this.#worker,
-      calls: this.#waits,
-      leases: this.#renewals,
-    };
-    return new TaskQueue(context, name, { ...options, exactTtl: this.#wantsExact(options) });
+    return new TaskQueue(this.#queueContext, name, { ...options, exactTtl: this.#wantsExact(options) });
   }
 
   queues(options: QueuesOptions = {}): Listing<QueueInfo> {
@@ -515,19 +408,12 @@ export class Client implements Repram {
   }
 
   async #readEntry(name: string, key: string, options?: ReadOptions): Promise<Entry | undefined> {
-    return this.#entryOf(key, await this.#read('GET', name, key, options));
+    return this.#values.decode(key, await this.#read('GET', name, key, options));
   }
 
   #read(method: 'GET' | 'HEAD', name: string, key: string, options: ReadOptions = {}): Promise<ClientAnswer> {
     this.#checkCall(name, options, ['quorum', 'signal']);
-    return this.#askValue(method, key, options);
-  }
-
-  #askValue(method: 'GET' | 'HEAD', key: string, options: ReadOptions, timeoutMs?: number): Promise<ClientAnswer> {
-    const quorum = this.#quorumOf(options);
-    const [isQuorum, isCurrent] = [quorum === true, quorum === undefined];
-    const path = dataPath(key) + (isQuorum ? '?consistency=quorum' : '');
-    return this.#nodes.ask({ method, path, value: { key, isQuorum }, isCurrent, signal: options.signal, timeoutMs });
+    return this.#values.askOne(method, key, { quorum: this.#quorumOf(options), signal: options.signal });
   }
 
   wait(key: string, options?: WaitOptions & { readonly for?: undefined }): Promise<Entry>;
@@ -540,13 +426,11 @@ export class Client implements Repram {
     const forMs = waitingMs('for', options.for);
     const answer = await this.#waits.run(options.signal, (signal) => waitFor(this.#nodes, { ...wait, signal }, forMs));
     this.#tellMirrors();
-    return this.#entryOf(key, answer);
+    return this.#values.decode(key, answer);
   }
 
   keys(prefix = '', options: KeysOptions = {}): Listing<string> {
-    checkPrefix('keys', prefix);
-    this.#checkCall('keys', options, ['after', 'quorum', 'signal']);
-    const query = { prefix, after: options.after, ...this.#readingOf(options) };
+    const query = this.#listQuery('keys', prefix, options);
     const nodes = this.#nodes;
     return listing(async function* () {
       for await (const item of listKeys(nodes, query, false)) yield typeof item === 'string' ? item : item.key;
@@ -556,9 +440,7 @@ export class Client implements Repram {
   list(prefix: string, options: ListOptions & { readonly values: true }): Listing<Entry>;
   list(prefix?: string, options?: ListOptions): Listing<KeyInfo>;
   list(prefix = '', options: ListOptions = {}): Listing<KeyInfo> {
-    checkPrefix('list', prefix);
-    this.#checkCall('list', options, ['after', 'values', 'quorum', 'signal']);
-    const query = { prefix, after: options.after, ...this.#readingOf(options) };
+    const query = this.#listQuery('list', prefix, options, 'values');
     if (options.values) return listing(() => this.#values.list(query));
     const nodes = this.#nodes;
     return listing(async function* () {

@@ -1,22 +1,23 @@
-import { flag, type RequestBody } from '../arguments.js';
+import { dataPath, flag, type RequestBody } from '../arguments.js';
 import { type NodeRequest, withQuery } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { Refused } from '../errors.js';
 import { UNCONFIRMED_PARAMETER } from '../http-api.js';
 import { IF_ABSENT } from '../session-format.js';
-import { type AskedTtl, checkExact, secondsIn } from '../ttls.js';
+import { type AskedTtl, checkExact, secondsIn, type TtlWarnings } from '../ttls.js';
 import type { Decided, ForceOptions, HoldOptions } from '../types.js';
+import { ChangeLists } from './change-lists.js';
 
 /** Matches a single ETag, but not a list or `*`. */
 const ONE_TAG = /^"[^"]*"$/;
 
-export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal' | 'isRenewal' | 'settleMs'> {
-  readonly method: 'PUT' | 'DELETE';
+export interface ChangeCall extends Pick<NodeRequest, 'signal' | 'isRenewal' | 'settleMs'> {
   readonly key: string;
   /** `IF_ABSENT`, an `If-Match` value, or empty for no condition. */
   readonly condition: string;
   readonly ttl?: AskedTtl;
+  /** A call without a body is a delete. */
   readonly body?: RequestBody;
   /** Makes a create fail while other claims wait for the key. Needs a `ttl`. */
   readonly isInLine?: boolean | undefined;
@@ -29,29 +30,64 @@ export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal' | 'isRen
   readonly unconfirmedSeconds?: number | undefined;
 }
 
-export type ChangeMarks = Pick<
-  ChangeCall,
-  'isRenewal' | 'isData' | 'isLock' | 'isForced' | 'isInLine' | 'isListed' | 'settleMs'
->;
+export type ChangeMarks = Pick<ChangeCall, 'isData' | 'isForced'>;
 
 export function marksOf({ hold = true, force }: HoldOptions & ForceOptions): ChangeMarks {
   return { isData: !flag('hold', hold), isForced: flag('force', force) };
 }
 
-/** Performs a conditional write or a delete at most once. */
-export async function change(nodes: Pick<Nodes, 'ask'>, call: ChangeCall): Promise<ClientAnswer> {
-  const answer = await nodes.ask(requestOf(call));
-  // Our own first attempt may have made the condition fail. Only a claim can find that out, from its value.
-  if (answer.doubt !== undefined && answer.status >= 400 && call.settleMs === undefined) throw answer.doubt;
-  return answer;
+/** Performs conditional writes and deletes, each at most once. It doesn't order them: see `WriteOrder`. */
+export class Changes {
+  readonly #nodes: Nodes;
+  readonly #lists: ChangeLists;
+  readonly #warnings: TtlWarnings;
+
+  constructor(nodes: Nodes, warnings: TtlWarnings) {
+    this.#nodes = nodes;
+    this.#lists = new ChangeLists(nodes);
+    this.#warnings = warnings;
+  }
+
+  async ask(call: ChangeCall): Promise<ClientAnswer> {
+    const answer = await (call.isListed && !call.isForced ? this.#lists : this.#nodes).ask(requestOf(call));
+    // Our own first attempt may have made the condition fail. Only a claim can find that out, from its value.
+    if (answer.doubt !== undefined && answer.status >= 400 && call.settleMs === undefined) throw answer.doubt;
+    return answer;
+  }
+
+  /** Returns `undefined` only if the write certainly had no effect. */
+  async write(call: ChangeCall): Promise<Decided | undefined> {
+    return this.resultOf(call, await this.ask(call));
+  }
+
+  /** Reads the answer to a write, and warns if the node has adjusted its TTL. */
+  resultOf({ key, ttl: asked }: ChangeCall, { status, facts }: ClientAnswer): Decided | undefined {
+    if (status === 412) return undefined;
+    const seconds = secondsIn(asked) ?? 0;
+    const { ttl = seconds, expiresIn, version, fence } = facts;
+    // Upstream nodes ignore the condition and always write.
+    if (fence === undefined) {
+      const message = `the node does not support conditional writes and wrote '${key}' unconditionally`;
+      throw new Refused(message, status, 'option_ignored');
+    }
+    checkExact(key, asked, ttl);
+    this.#warnings.check('value', key, asked, ttl);
+    return { key, ttl, ...(ttl < seconds && { adjusted: 'cut' }), expiresIn, version, fence };
+  }
+
+  async delete(call: ChangeCall): Promise<boolean> {
+    const unconfirmedSeconds = this.#nodes.unconfirmed.secondsLeft(call.key);
+    // `*` would fail if only a cut-off node has the value.
+    const condition = call.condition === '*' && unconfirmedSeconds !== undefined ? '' : call.condition;
+    return (await this.ask({ ...call, condition, unconfirmedSeconds })).status === 200;
+  }
 }
 
 function requestOf(call: ChangeCall): NodeRequest {
-  const { method, key, path, condition, ttl, body, signal, isRenewal, settleMs, isInLine, isData, isLock, isForced } =
-    call;
+  const { key, condition, ttl, body, signal, isRenewal, settleMs, isInLine, isData, isLock, isForced } = call;
   return {
-    method,
-    path: withQuery(path, queryOf(call)),
+    method: body === undefined ? 'DELETE' : 'PUT',
+    path: withQuery(dataPath(key), queryOf(call)),
     headers: headersOf(condition),
     value: { key, ttl, condition, isInLine, isData, isLock, isForced, unconfirmedSeconds: call.unconfirmedSeconds },
     body,
@@ -73,22 +109,4 @@ function queryOf({ ttl, isInLine, isData, isLock, isForced, unconfirmedSeconds }
 function headersOf(condition: string): Readonly<Record<string, string>> {
   if (condition === '') return {};
   return condition === IF_ABSENT ? { 'if-none-match': '*' } : { 'if-match': condition };
-}
-
-/** Builds the result of a conditional write. Returns `undefined` if the condition failed. */
-export function decided(key: string, asked: AskedTtl, answer: ClientAnswer): Decided | undefined {
-  const { status, facts } = answer;
-  if (status === 412) return undefined;
-  // Upstream nodes ignore the condition and always write.
-  if (facts.fence === undefined) {
-    throw new Refused(
-      `the node does not support conditional writes and wrote '${key}' unconditionally`,
-      status,
-      'option_ignored',
-    );
-  }
-  const seconds = secondsIn(asked) ?? 0;
-  const { ttl = seconds, expiresIn, version, fence } = facts;
-  checkExact(key, asked, ttl);
-  return { key, ttl, ...(ttl < seconds && { adjusted: 'cut' }), expiresIn, version, fence };
 }

@@ -5,8 +5,9 @@ import { BadUsage } from '../errors.js';
 import { IF_ABSENT } from '../session-format.js';
 import { pause, platformRng, unlessAborted, within } from '../time.js';
 import { type AskedTtl, askedTtl, askedTtlOrKeep } from '../ttls.js';
-import type { Decided, Entry, Updated, UpdateOptions, Updater } from '../types.js';
-import { type ChangeMarks, marksOf } from './conditional.js';
+import type { Entry, Updated, UpdateOptions, Updater } from '../types.js';
+import { type ChangeMarks, type Changes, marksOf } from './conditional.js';
+import type { Values } from './values.js';
 import type { SharedRead, WriteOrder, WriteTurn } from './write-order.js';
 
 /**
@@ -15,21 +16,6 @@ import type { SharedRead, WriteOrder, WriteTurn } from './write-order.js';
  */
 const MAX_BACKOFF_ATTEMPTS = 32;
 const MAX_BACKOFF_MS = 1000;
-
-/** The calls that updates are built from. */
-export interface UpdateCalls {
-  /** A quorum read. */
-  read(key: string, signal: AbortSignal | undefined, timeoutMs: number): Promise<SharedRead['entry']>;
-  /** A conditional write. Returns `undefined` only if the write certainly had no effect. */
-  write(
-    key: string,
-    value: unknown,
-    ttl: AskedTtl,
-    condition: string,
-    signal: AbortSignal | undefined,
-    marks: ChangeMarks,
-  ): Promise<Decided | undefined>;
-}
 
 interface UpdateCall<T> {
   readonly key: string;
@@ -47,12 +33,14 @@ interface UpdateCall<T> {
  * An update that follows a write reads again. That read is the only gap in which another client can win the key.
  */
 export class Updates {
-  readonly #calls: UpdateCalls;
+  readonly #values: Values;
+  readonly #changes: Changes;
   readonly #order: WriteOrder;
   #lastCall = 0;
 
-  constructor(calls: UpdateCalls, order: WriteOrder) {
-    this.#calls = calls;
+  constructor(values: Values, changes: Changes, order: WriteOrder) {
+    this.#values = values;
+    this.#changes = changes;
     this.#order = order;
   }
 
@@ -66,7 +54,8 @@ export class Updates {
 
   async #read({ key, signal }: UpdateCall<unknown>, timeoutMs: number): Promise<SharedRead> {
     const lastCall = this.#lastCall;
-    return { lastCall, entry: await this.#calls.read(key, signal, timeoutMs) };
+    const answer = await this.#values.askOne('GET', key, { quorum: true, signal, timeoutMs });
+    return { lastCall, entry: () => this.#values.decode(key, { ...answer, bytes: new Uint8Array(answer.bytes) }) };
   }
 
   async #retry<T>(
@@ -83,10 +72,10 @@ export class Updates {
       const value = await this.#order.yielding(key, turn, () => this.#apply(call, entry, endMs));
       if (value === undefined) return void turn.handOn(read);
       const writeStartMs = performance.now();
+      const body = await this.#values.encode(key, entry !== undefined && value === entry ? entry.bytes() : value);
+      const [ttl, condition] = entry === undefined ? [call.initialTtl, IF_ABSENT] : [call.ttl, entry.version];
       // The deadline doesn't interrupt a write, because its outcome would then be unknown.
-      const written = await (entry === undefined
-        ? this.#calls.write(key, value, call.initialTtl, IF_ABSENT, signal, call.marks)
-        : this.#calls.write(key, value === entry ? entry.bytes() : value, call.ttl, entry.version, signal, call.marks));
+      const written = await this.#changes.write({ key, body, ttl, condition, signal, ...call.marks });
       if (written !== undefined) return { ...written, value };
       const attemptMs = readMs + performance.now() - writeStartMs;
       const capMs = Math.min(attemptMs * MAX_BACKOFF_ATTEMPTS, MAX_BACKOFF_MS);

@@ -1,11 +1,12 @@
-import { dataPath, sizeOf } from '../arguments.js';
+import { bodyOf, dataPath, type RequestBody, sizeOf } from '../arguments.js';
 import type { Cipher } from '../cipher.js';
+import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ValueMetadata } from '../connection/stream.js';
 import { type ClientAnswer, ReadEntry } from '../entry.js';
 import { Refused } from '../errors.js';
 import { inlineBytes, jsonIn } from '../json-answers.js';
-import type { Entry } from '../types.js';
+import type { Entry, ReadOptions } from '../types.js';
 import { infoOf, type ListQuery, listKeys } from './keys.js';
 
 /** The limits of a request to `/v1/read`. */
@@ -21,11 +22,13 @@ const UNSUPPORTED: readonly number[] = [403, 404, 405];
 /** A key with whatever the node sent about it. `undefined` stands for a key that has no value. */
 type Item = string | ValueMetadata | undefined;
 
+type OneRead = ReadOptions & Pick<NodeRequest, 'timeoutMs'>;
+
 type Limits = Pick<ListQuery, 'signal' | 'urls' | 'isCurrent'>;
 
 /**
- * Turns the items of listings, watches and `/v1/read` into entries. If the node left a value out, or is an upstream
- * node, it reads that key by itself.
+ * Encodes values, and turns reads and the items of listings, watches and `/v1/read` into entries. If the node left a
+ * value out of an item, or is an upstream node, it reads that key by itself.
  */
 export class Values {
   readonly #nodes: Nodes;
@@ -34,6 +37,26 @@ export class Values {
   constructor(nodes: Nodes, cipher: Cipher | undefined) {
     this.#nodes = nodes;
     this.#cipher = cipher;
+  }
+
+  async encode(key: string, value: unknown): Promise<RequestBody> {
+    const body = await bodyOf(value);
+    if (this.#cipher === undefined) return body;
+    // Reject an invalid key before it is encoded for the cipher.
+    dataPath(key);
+    return this.#cipher.encrypt(key, body);
+  }
+
+  /** Rejects if the value can't be decrypted. */
+  async decode(key: string, answer: ClientAnswer | undefined): Promise<Entry | undefined> {
+    if (answer === undefined || answer.status === 404) return undefined;
+    return new ReadEntry(key, answer, this.#cipher && (await this.#cipher.decrypt(key, answer.bytes)));
+  }
+
+  askOne(method: 'GET' | 'HEAD', key: string, { quorum, signal, timeoutMs }: OneRead): Promise<ClientAnswer> {
+    const [isQuorum, isCurrent] = [quorum === true, quorum === undefined];
+    const path = dataPath(key) + (isQuorum ? '?consistency=quorum' : '');
+    return this.#nodes.ask({ method, path, value: { key, isQuorum }, isCurrent, signal, timeoutMs });
   }
 
   /** Returns `undefined` if the key has no value by now. */
@@ -86,20 +109,11 @@ export class Values {
 
   /** Returns the items for as many of the first keys as fit into one response, and at least one. */
   async #ask(keys: readonly string[], limits: Limits): Promise<readonly Item[]> {
-    const request = {
-      method: 'POST',
-      path: '/v1/read',
-      body: JSON.stringify({ keys }),
-      isCurrent: limits.isCurrent,
-      signal: limits.signal,
-    } as const;
-    if (sizeOf(request.body, MAX_REQUEST_BYTES) > MAX_REQUEST_BYTES)
-      return this.#ask(keys.slice(0, keys.length / 2), limits);
+    const [{ isCurrent, signal, urls }, body] = [limits, JSON.stringify({ keys })];
+    if (sizeOf(body, MAX_REQUEST_BYTES) > MAX_REQUEST_BYTES) return this.#ask(keys.slice(0, keys.length / 2), limits);
     try {
-      const page = jsonIn<{ readonly keys: readonly ValueMetadata[] }>(
-        await this.#nodes.ask(request, limits.urls),
-        'keys',
-      );
+      const answer = await this.#nodes.ask({ method: 'POST', path: '/v1/read', body, isCurrent, signal }, urls);
+      const page = jsonIn<{ readonly keys: readonly ValueMetadata[] }>(answer, 'keys');
       const found = new Map(page.keys.map((item) => [item.key, item]));
       const items = keys.map((key) => found.get(key));
       const end = items.findIndex((item) => item?.value_omitted === 'response_full');
