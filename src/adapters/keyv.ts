@@ -1,13 +1,13 @@
 import { Busy, type Duration, Full, NotReachable, Refused, type Repram, TooLarge } from '../client/index.js';
 import { type Patience, patienceOf } from './patience.js';
 import {
+  batchesOf,
   checkArguments,
   DEFAULT_TTL,
   deleteAll,
   deleteKey,
   deleteKeys,
   HASH_PREFIX,
-  inBatches,
   keyFor,
   withinTtlLimit,
 } from './shared.js';
@@ -23,6 +23,7 @@ export interface RepramStoreOptions {
 type ForMany<Item> = (items: readonly Item[]) => Promise<any>;
 
 const MISS_AFTER_MS = 800;
+const SETS_AT_ONCE = 64;
 /** Keyv 6 puts this between the namespace and the key. */
 const SEPARATOR = '::';
 
@@ -115,7 +116,8 @@ export class RepramStore {
   get setMany(): ForMany<{ readonly key: string; readonly value: unknown; readonly ttl?: number | undefined }> {
     return this.#forKeyv6(async (entries) => {
       const lastOfEachKey = new Map(entries.map((entry) => [entry.key, entry]));
-      await inBatches([...lastOfEachKey.values()], ({ key, value, ttl }) => this.set(key, value, ttl));
+      for (const batch of batchesOf([...lastOfEachKey.values()], SETS_AT_ONCE))
+        await Promise.all(batch.map(({ key, value, ttl }) => this.set(key, value, ttl)));
       return entries.map(() => true);
     });
   }

@@ -6,7 +6,6 @@ import { patienceOf } from './patience.js';
 /** For values without a lifetime of their own. */
 export const DEFAULT_TTL = '1d';
 
-const CHANGES_AT_ONCE = 64;
 const DELETES_AT_ONCE = 256;
 
 /** Every client has this method, but it isn't public. */
@@ -50,22 +49,23 @@ export async function deleteAll(client: Repram, prefix: string): Promise<void> {
   await deleteKeys(client, await client.keys(prefix));
 }
 
-/** Returns whether each key had a value. */
+/** Returns whether each key had a value. If some keys are locks, it deletes the others before it throws. */
 export async function deleteKeys(client: Repram, keys: readonly string[]): Promise<boolean[]> {
   const results: boolean[] = [];
+  let refusal: unknown;
+  const skipLock = (error: unknown): boolean => {
+    if (!(error instanceof Refused) || error.code !== 'key_is_lock') throw error;
+    refusal ??= error;
+    return false;
+  };
   const remove = (key: string, signal: AbortSignal) =>
-    (client as ListClient).deleteInList(key, { hold: false, signal });
-  for (let at = 0; at < keys.length; at += DELETES_AT_ONCE)
-    results.push(...(await patienceOf(client).changeEach(keys.slice(at, at + DELETES_AT_ONCE), remove)));
+    (client as ListClient).deleteInList(key, { hold: false, signal }).catch(skipLock);
+  for (const batch of batchesOf(keys, DELETES_AT_ONCE))
+    results.push(...(await patienceOf(client).changeEach(batch, remove)));
+  if (refusal !== undefined) throw refusal;
   return results;
 }
 
-export async function inBatches<Item, Result>(
-  items: readonly Item[],
-  change: (item: Item) => Promise<Result>,
-): Promise<Result[]> {
-  const results: Result[] = [];
-  for (let at = 0; at < items.length; at += CHANGES_AT_ONCE)
-    results.push(...(await Promise.all(items.slice(at, at + CHANGES_AT_ONCE).map(change))));
-  return results;
+export function* batchesOf<Item>(items: readonly Item[], size: number): Generator<readonly Item[]> {
+  for (let at = 0; at < items.length; at += size) yield items.slice(at, at + size);
 }

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { deleteKeys } from '../../../src/adapters/shared.js';
-import type { Repram } from '../../../src/client/index.js';
+import { Refused, type Repram } from '../../../src/client/index.js';
 
 it('reports a failed delete only after the other deletes have ended', async () => {
   let endSlowDelete = (_: boolean): void => {};
@@ -18,4 +18,20 @@ it('reports a failed delete only after the other deletes have ended', async () =
   await cleared;
 
   expect(events).toEqual(['deleted', 'threw']);
+});
+
+/** Deletes 600 keys, of which the first fails. Returns the error's code and the number of deletes. */
+async function clearWith(error: Refused): Promise<unknown[]> {
+  const deleteInList = vi.fn(async () => true).mockRejectedValueOnce(error);
+  const keys = Array.from({ length: 600 }, (_, at) => `key${at}`);
+  const code = await deleteKeys({ deleteInList } as unknown as Repram, keys).catch(({ code }) => code);
+  return [code, deleteInList.mock.calls.length];
+}
+
+it('deletes the keys behind a lock, and then reports the lock', async () => {
+  expect(await clearWith(new Refused('a lock', 409, 'key_is_lock'))).toEqual(['key_is_lock', 600]);
+});
+
+it('stops at an outage, because every later batch would wait for it too', async () => {
+  expect(await clearWith(new Refused('no majority', 503))).toEqual(['unavailable', 256]);
 });
