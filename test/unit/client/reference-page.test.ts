@@ -79,10 +79,10 @@ test('the errors and codes that the calls name exist', () => {
 });
 
 test('the calls, signatures, fields and examples match the exported types', () => {
-  const [types] = findAll(readFileSync('src/client/index.ts', 'utf8'), /^export type (\{.*?\})/gms);
+  const types = findAll(readFileSync('src/client/types.ts', 'utf8'), /^export (?:type|interface) (\w+)/gm);
   const program = `
     import * as client from '../../src/client/index.js';
-    import type ${types} from '../../src/client/index.js';
+    import type { ${types.join()} } from '../../src/client/index.js';
     type Same<A, B, Label> = (<X>() => X extends A ? 1 : 2) extends <X>() => X extends B ? 1 : 2 ? true : Label;
     type Methods<O> = { [K in keyof O]: O[K] extends (...all: never) => unknown ? K : never }[keyof O & string];
     type T = unknown;
