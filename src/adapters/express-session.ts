@@ -56,9 +56,8 @@ function hasRequestCookie({ cookie }: SessionData): boolean {
  */
 function explicitTtlMsOf(session: SessionData, before: Snapshot | undefined): number | undefined {
   const atMs = expiresAtMsOf(session);
-  if (atMs === undefined || Number.isNaN(atMs) || atMs === before?.expiresAtMs || hasRequestCookie(session))
-    return undefined;
-  return atMs - Date.now();
+  const isNewDate = atMs !== undefined && !Number.isNaN(atMs) && atMs !== before?.expiresAtMs;
+  return isNewDate && !hasRequestCookie(session) ? atMs - Date.now() : undefined;
 }
 
 function hasEnded(ttlMs: number | undefined): boolean {

@@ -1,7 +1,7 @@
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../basics/limits.js';
 import { BadUsage, TooLarge } from './errors.js';
 import { BEARER_TOKEN, parseDuration, withoutSecrets } from './http-api.js';
-import { type Loss, lossIn } from './json-loss.js';
+import { type Loss, lossIn, typeTagOf } from './json-loss.js';
 
 /** Converts a duration to milliseconds. Throws `BadUsage` if it is invalid or zero. */
 export function milliseconds(name: string, duration: unknown): number {
@@ -138,18 +138,12 @@ function bytesOf(value: unknown): Uint8Array<ArrayBuffer> | undefined {
   return isArrayBuffer(value) ? new Uint8Array(value.slice()) : undefined;
 }
 
-/**
- * Identifies a type by its tag. `instanceof` fails under test runners that have their own copies of the built-in
- * classes.
- */
-const nameOf = (value: unknown): string => Object.prototype.toString.call(value);
-
 export function isArrayBuffer(value: unknown): value is ArrayBuffer {
-  return nameOf(value) === '[object ArrayBuffer]';
+  return typeTagOf(value) === 'ArrayBuffer';
 }
 
 function isBlob(value: unknown): value is Blob {
-  return ['[object Blob]', '[object File]'].includes(nameOf(value));
+  return ['Blob', 'File'].includes(typeTagOf(value));
 }
 
 /** Falls back to `FileReader` because jsdom's `Blob` has no `arrayBuffer()`. */
@@ -188,14 +182,14 @@ export function jsonOf(value: unknown, form = 'value must be a string, bytes or 
   const loss: Loss | undefined = json === undefined || isEmptied ? { value } : lossIn(value, '');
   if (loss === undefined) return json as string;
   const place = loss.name ? `, but '${loss.name}' is` : '; got';
-  throw new BadUsage(`${form}${place} ${shown(loss.value)}${HINTS[nameOf(loss.value)] ?? ''}`);
+  throw new BadUsage(`${form}${place} ${shown(loss.value)}${HINTS[typeTagOf(loss.value)] ?? ''}`);
 }
 
 const HINTS: Readonly<Record<string, string>> = {
-  '[object Promise]': ' (did you forget to await it?)',
-  '[object Map]': '; convert it with Object.fromEntries()',
-  '[object Set]': '; convert it with Array.from()',
-  '[object Error]': '; store its message instead',
+  Promise: ' (did you forget to await it?)',
+  Map: '; convert it with Object.fromEntries()',
+  Set: '; convert it with Array.from()',
+  Error: '; store its message instead',
 };
 
 function stringify(value: unknown, form: string): string | undefined {

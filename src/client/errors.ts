@@ -158,6 +158,11 @@ export function withCode<Kind extends ClientError>(error: Kind, code: ErrorCode)
   return Object.assign(error, { code });
 }
 
+/** Builds the error for a call that ran out of time in this client, without any effect. */
+export function outOfTime(message: string, status = 408): Busy {
+  return new Busy(message, status, Number.POSITIVE_INFINITY, 'timed_out');
+}
+
 /** Builds the error for a call whose nodes stay busy for longer than its timeout. */
 export function stillBusy({ message, status, retryAfterMs, isFromNode, code }: Busy, timeoutMs: number): Busy {
   const words = Number.isFinite(retryAfterMs)

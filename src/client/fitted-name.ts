@@ -6,7 +6,10 @@ const UNPRINTABLE = /[\p{Cc}\p{Cs}]/gu;
 
 /** Makes a valid name of any text, or returns `undefined` if nothing is left. */
 export function fittedName(text: unknown, maxBytes: number = MAX_NAME_BYTES): string | undefined {
-  if (typeof text !== 'string') return undefined;
-  const clean = text.replace(UNPRINTABLE, '');
-  return clean.slice(0, new TextEncoder().encodeInto(clean, new Uint8Array(maxBytes)).read) || undefined;
+  return (typeof text === 'string' && cutToBytes(text.replace(UNPRINTABLE, ''), maxBytes)) || undefined;
+}
+
+/** Never splits a character. */
+export function cutToBytes(text: string, maxBytes: number): string {
+  return text.slice(0, new TextEncoder().encodeInto(text, new Uint8Array(maxBytes)).read);
 }

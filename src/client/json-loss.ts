@@ -22,7 +22,7 @@ function isLeftOut(value: unknown): boolean {
 
 function lossInObject(value: { readonly toJSON?: unknown }, name: string | number): Loss | undefined {
   if (typeof value.toJSON !== 'function') return lossInFields(value, name);
-  if (tagOf(value) === 'Date')
+  if (typeTagOf(value) === 'Date')
     return Number.isNaN(Number(value)) ? { value: 'Invalid Date', name: String(name) } : undefined;
   // `JSON.stringify` ignores a `toJSON` of the result.
   const plain: unknown = value.toJSON(String(name));
@@ -46,7 +46,7 @@ function lossInFields(value: object, name: string | number): Loss | undefined {
 /** Built-in classes keep their content outside their enumerable properties. */
 function hidesContent(value: object): boolean {
   if (ArrayBuffer.isView(value) || typeof (value as { then?: unknown }).then === 'function') return true;
-  const tag = tagOf(value);
+  const tag = typeTagOf(value);
   if (tag === 'Object' || tag === 'String' || tag === 'Boolean') return false;
   if (tag === 'Number') return !Number.isFinite(Number(value));
   if (tag === 'Error') return !Object.keys(value).includes('message');
@@ -54,6 +54,6 @@ function hidesContent(value: object): boolean {
 }
 
 /** `instanceof` fails under test runners that have their own copies of the built-in classes. */
-function tagOf(value: object): string {
+export function typeTagOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice('[object '.length, -1);
 }

@@ -17,6 +17,12 @@ export interface Line {
   movedMs: number;
 }
 
+interface SlotLimits {
+  readonly signal: AbortSignal | undefined;
+  readonly timeoutMs: number;
+  timedOut(): Error;
+}
+
 /** Limits how many calls with the same name run at once. The others wait, and start in the order in which they came. */
 export class Slots {
   #size: number;
@@ -59,6 +65,23 @@ export class Slots {
       else line.last.next = waiter;
       line.last = waiter;
     });
+  }
+
+  /**
+   * Runs `task` in a slot. The timeout for the wait restarts whenever another task succeeds, so a burst doesn't fail just
+   * because it is long. It needs no timer, because the tasks ahead time out first.
+   */
+  async run<T>(name: string, { signal, timeoutMs, timedOut }: SlotLimits, task: () => Promise<T>): Promise<T> {
+    const [startMs, free] = [performance.now(), this.take(name)];
+    const line = free ?? (await this.wait(name, signal));
+    try {
+      if (free === undefined && performance.now() - Math.max(startMs, line.movedMs) >= timeoutMs) throw timedOut();
+      const result = await task();
+      line.movedMs = performance.now();
+      return result;
+    } finally {
+      this.release(name);
+    }
   }
 
   /** How long the first call in the line has been waiting, in milliseconds. */

@@ -82,7 +82,8 @@ export class Wait {
   /** Whether the error may pass before the deadline. */
   survives(error: unknown): boolean {
     const { endMs, signal, throwsAll } = this.#limit;
-    if (throwsAll || signal?.aborted || this.isOver || !isPassing(error)) return false;
+    const mayGoOn = !(throwsAll || signal?.aborted || this.isOver);
+    if (!mayGoOn || !isPassing(error)) return false;
     if (isUnsuitable(error) || hasCode(error, 'cluster_outdated')) return false;
     if (error instanceof Refused && DENIALS.includes(error.status)) return false;
     if (isBlock(error)) return !blocksUntil(error, endMs);

@@ -6,7 +6,7 @@ import type { Decided, Entry, LockInfo } from '../client/index.js';
 import { MAX_HOLD_S } from '../wire/conditional-change.js';
 import { claimValueOf, isHeldBy, isOfSession, lockerOf, waiterOf } from './lock-ids.js';
 import { MAX_SHOWN_BYTES } from './many-values.js';
-import { PART_BYTES } from './parts.js';
+import { PART_BYTES, sizeInList } from './parts.js';
 import {
   DEFAULT_LEASE_S,
   expiresAt,
@@ -29,19 +29,9 @@ const OWN_KEY = 'A lock needs its own key, such as this key plus ".lock"';
 const OWN_LOCK =
   'this session already holds the lock. If you took it, go on with the lock_id of the call that returned "locked": true';
 
-interface Lock {
-  readonly key: string;
-  /** An issued id, without the time of arrival. */
-  readonly id: string;
-}
-
 type Held = Pick<Decided, 'fence' | 'ttl'>;
 
 type Terms = ReturnType<typeof leaseOf>;
-
-function lockOf(key: string, lockId: string): Lock {
-  return { key, id: lockerOf(lockId).id };
-}
 
 interface Refusal extends TimeLeft {
   readonly reason: string;
@@ -68,7 +58,7 @@ async function refusalOf(key: string, usual: string, context: ToolContext): Prom
   }
 }
 
-async function ownEntry({ key, id }: Lock, { notes, signal }: ToolContext): Promise<Entry | undefined> {
+async function ownEntry(key: string, id: string, { notes, signal }: ToolContext): Promise<Entry | undefined> {
   try {
     const entry = await notes.getEntry(key, { quorum: true, signal });
     return entry && isHeldBy(claimIn(entry)?.value, id) ? entry : undefined;
@@ -80,12 +70,13 @@ async function ownEntry({ key, id }: Lock, { notes, signal }: ToolContext): Prom
 
 /** Changes the lock only if the agent holds it. Tries again if another call of the agent has renewed it meanwhile. */
 async function changeOwn<T>(
-  lock: Lock,
+  key: string,
+  id: string,
   context: ToolContext,
   change: (own: Entry) => Promise<T>,
 ): Promise<T | undefined> {
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-    const own = await ownEntry(lock, context);
+    const own = await ownEntry(key, id, context);
     const changed = own && (await change(own));
     if (own === undefined || changed) return changed;
   }
@@ -95,9 +86,9 @@ async function changeOwn<T>(
   );
 }
 
-function renew(lock: Lock, terms: Terms, context: ToolContext): Promise<Held | undefined> {
+function renew(key: string, id: string, terms: Terms, context: ToolContext): Promise<Held | undefined> {
   const { notes, signal } = context;
-  return changeOwn(lock, context, (etag) => notes.replaceLock(lock.key, etag.bytes(), { ...terms, etag, signal }));
+  return changeOwn(key, id, context, (etag) => notes.replaceLock(key, etag.bytes(), { ...terms, etag, signal }));
 }
 
 function expiryOf({ ttl }: Held): Readonly<Record<string, unknown>> {
@@ -126,8 +117,7 @@ const takeLock = tool(
     const granted = (held: Held | undefined, id: string) =>
       held && { locked: true, lock_id: id, fence: held.fence, ...expiryOf(held) };
     // An earlier call with this id may get the lock before this call waits, or while it does.
-    const resume = async () =>
-      earlier && granted(await renew({ key, id: earlier.id }, terms, { notes, signal }), earlier.id);
+    const resume = async () => earlier && granted(await renew(key, earlier.id, terms, { notes, signal }), earlier.id);
     const options = { ...terms, wait, value: claimValueOf(id, session), signal };
     const answer =
       (await resume()) ??
@@ -152,7 +142,7 @@ const listLocks = tool(
     let size = 0;
     for await (const lock of notes.locks(prefix, { after: cursor, signal })) {
       const shown = shownLock(lock);
-      size += Buffer.byteLength(JSON.stringify([[shown]], null, 2));
+      size += sizeInList(shown);
       if (size > PART_BYTES && locks.length > 0) return { locks, more: true, next_cursor: locks.at(-1)?.key };
       locks.push(shown);
     }
@@ -175,7 +165,7 @@ export const LOCK_TOOLS: Readonly<Record<string, Tool>> = {
     "Restart your lock's TTL.",
     { ...HELD, ...TERMS },
     async ({ key, lock_id, ttl_seconds }, context) => {
-      const held = await renew(lockOf(key, lock_id), leaseOf(ttl_seconds), context);
+      const held = await renew(key, lockerOf(lock_id).id, leaseOf(ttl_seconds), context);
       if (held) return { renewed: true, ...expiryOf(held) };
       const refusal = await refusalOf(key, NOT_HELD, context);
       return { renewed: false, ...refusal, reason: `${refusal.reason}. Stop the work that your lock protected` };
@@ -183,7 +173,7 @@ export const LOCK_TOOLS: Readonly<Record<string, Tool>> = {
   ),
   repram_unlock: tool('advances', 'Release your lock.', HELD, async ({ key, lock_id }, context) => {
     const { notes, signal } = context;
-    const unlocked = await changeOwn(lockOf(key, lock_id), context, (etag) => notes.delete(key, { etag, signal }));
+    const unlocked = await changeOwn(key, lockerOf(lock_id).id, context, (etag) => notes.delete(key, { etag, signal }));
     return unlocked ? { unlocked } : { unlocked: false, ...(await refusalOf(key, NOT_HELD, context)) };
   }),
   repram_list_locks: listLocks,

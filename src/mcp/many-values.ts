@@ -1,6 +1,6 @@
 import { readableBytes } from '../client/entry.js';
 import type { Entry, KeyInfo } from '../client/index.js';
-import { PART_BYTES, partOf } from './parts.js';
+import { PART_BYTES, partOf, sizeInList } from './parts.js';
 import type { Reader } from './tool.js';
 
 /** Maximum number of values per result. */
@@ -29,8 +29,7 @@ export async function readMany(notes: Reader, keys: readonly string[], signal: A
   let size = 0;
   for await (const item of itemsOf(notes, keys, signal)) {
     const reading = readingOf(keys[readings.length] as string, item);
-    // The nesting gives the reading the indentation that it has in the result.
-    size += Buffer.byteLength(JSON.stringify([[reading]], null, 2));
+    size += sizeInList(reading);
     if (size > PART_BYTES && readings.length > 0) break;
     readings.push(reading);
   }

@@ -89,11 +89,7 @@ async function runMarked(contact: Contact, call: ToolCall, isLocal: boolean): Pr
 /** Holds a call back during a reattach. If that fails, the agent knows that the call had no effect. */
 async function untilAttached(contact: Contact, call: ToolCall, mayBeLocal: boolean): Promise<void> {
   const endMs = performance.now() + SEARCH_MS.cluster;
-  for (
-    let { outage } = contact;
-    outage !== undefined && blocks(contact, outage, call, mayBeLocal);
-    { outage } = contact
-  ) {
+  for (let { outage } = contact; outage && blocks(contact, outage, call, mayBeLocal); { outage } = contact) {
     if (!mayEndSoon(outage) || performance.now() >= endMs) throw needsCluster(outage);
     await pause(LOOK_MS.before, call.context.signal);
   }

@@ -3,6 +3,11 @@ import { isUtf8 } from 'node:buffer';
 /** Maximum size of the value or the keys in a tool result, as JSON. The model reads all of it: about 8000 tokens. */
 export const PART_BYTES: number = 32 * 1024;
 
+/** The nesting gives the item the indentation that it has in a result. */
+export function sizeInList(item: object): number {
+  return Buffer.byteLength(JSON.stringify([[item]], null, 2));
+}
+
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 interface Part {

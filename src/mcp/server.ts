@@ -12,6 +12,7 @@ import type { ErrorCode } from '../client/error-codes.js';
 import { BadUsage, ClientError } from '../client/errors.js';
 import { fittedName } from '../client/fitted-name.js';
 import type { Repram } from '../client/index.js';
+import { onAbort } from '../client/time.js';
 import { describeScope, type Prefixes } from '../config/scope.js';
 import { reasonOf } from '../runtime/text.js';
 import { VERSION } from '../runtime/version.js';
@@ -88,7 +89,9 @@ export function createMcpServer(access: NotesAccess): Server {
     tools: Object.entries(TOOLS).map(([name, tool]) => infoOf(name, tool, isEncrypted, limits)),
   }));
   server.setRequestHandler('tools/call', async ({ params }, { mcpReq }) => {
-    closeOnAbort(server, cancelled);
+    // Closing the server aborts its tool call, and ends the response stream.
+    if (cancelled?.aborted) void server.close();
+    else onAbort(cancelled, () => void server.close());
     const tool = Object.hasOwn(TOOLS, params.name) ? TOOLS[params.name] : undefined;
     if (tool === undefined) {
       onRejected?.(400);
@@ -108,8 +111,8 @@ export function createMcpServer(access: NotesAccess): Server {
     const telling = setInterval(tell, PROGRESS_MS);
     const read = new AbortController();
     // Passing `stopping` to `AbortSignal.any` would leak: in Node.js 20, a signal keeps an entry per derived signal.
-    const endRead = (): void => read.abort(stopping?.reason);
-    if (tool.isReadOnly || tool.endsAtShutdown) stopping?.addEventListener('abort', endRead);
+    const ending = tool.isReadOnly || tool.endsAtShutdown ? stopping : undefined;
+    const forget = onAbort(ending, () => read.abort(stopping?.reason));
     const refusal = refusalOf?.(tool.isReadOnly);
     try {
       stopping?.throwIfAborted();
@@ -133,17 +136,10 @@ export function createMcpServer(access: NotesAccess): Server {
       return { ...resultOf({ error: faultOf(error).slice(0, MAX_ERROR_CHARACTERS), code }), isError: true };
     } finally {
       clearInterval(telling);
-      stopping?.removeEventListener('abort', endRead);
+      forget();
     }
   });
   return server;
-}
-
-/** Closing the server aborts its tool call, and ends the response stream. */
-function closeOnAbort(server: Server, signal: AbortSignal | undefined): void {
-  const close = (): void => void server.close();
-  if (signal?.aborted) close();
-  else signal?.addEventListener('abort', close);
 }
 
 function infoOf(

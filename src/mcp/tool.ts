@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { Client } from '../client/client.js';
 import { BadUsage } from '../client/errors.js';
+import { MAX_WAIT_SECONDS } from '../client/http-api.js';
 import type { CallOptions, Change, Entry, WaitOptions } from '../client/types.js';
 import type { Prefixes } from '../config/scope.js';
 import { didYouMean } from '../config/similar-names.js';
@@ -84,8 +85,10 @@ export function tool<Shape extends z.ZodRawShape>(
   const schema = z.object(shape);
   const names = Object.keys(shape);
   const optional = Object.entries(shape).flatMap(([name, type]) => (z.safeParse(type, undefined).success ? name : []));
+  const meansNothing = (name: string, value: unknown): boolean =>
+    isLeftEmpty(name, value) && value !== meaningful[name];
   const isOmitted = (name: string, value: unknown): boolean =>
-    value === null || (optional.includes(name) && isLeftEmpty(name, value) && value !== meaningful[name]);
+    value === null || (optional.includes(name) && meansNothing(name, value));
   // Some models reject a schema that contains `$schema`.
   const { $schema: _, ...inputSchema } = z.toJSONSchema(schema, {
     io: 'input',
@@ -132,6 +135,15 @@ export const MAX_TAKE_WAIT_S = 50;
 
 export function seconds(description: string): z.ZodDefault<z.ZodCoercedNumber> {
   return z.coerce.number().min(0).default(0).describe(description);
+}
+
+export function flag(description: string): z.ZodDefault<z.ZodBoolean> {
+  return z.boolean().default(false).describe(description);
+}
+
+/** The `timeout_seconds` of a tool that only reads. */
+export function waitSeconds(byDefault: number, description: string): z.ZodDefault<z.ZodCoercedNumber> {
+  return z.coerce.number().min(0).max(MAX_WAIT_SECONDS).default(byDefault).describe(description);
 }
 
 export function expiresAt(seconds: number): string {

@@ -1,5 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { setMaxListeners } from 'node:events';
 import { serveStdio } from '@modelcontextprotocol/server/stdio';
 import { RepramError } from '../../basics/error.js';
 import { hasRootListSource, hasSeeds } from '../../config/checks.js';
@@ -188,8 +187,6 @@ async function serve(io: CliIo, serving: Serving, access: NotesAccess & { readon
   // If the node fails to start, tool calls return the error, and `runConfigured` reports it too.
   const transport = new LineTransport(io, Promise.allSettled([access.notes, access.complete]));
   const [holdings, stopping] = [serving.releasesOnExit ? new Holdings(access.run) : undefined, new AbortController()];
-  // Each running call listens.
-  setMaxListeners(0, stopping.signal);
   const own = { session: randomUUID(), isEncrypted: serving.secret !== false, stopping: stopping.signal };
   const server = serveStdio(() => createMcpServer({ ...access, ...own, run: holdings?.run ?? access.run }), {
     transport,

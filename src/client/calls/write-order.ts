@@ -1,5 +1,5 @@
 import { durationText } from '../../basics/duration.js';
-import { Busy } from '../errors.js';
+import { type Busy, outOfTime } from '../errors.js';
 import { type Line, Slots } from '../slots.js';
 import type { Entry } from '../types.js';
 
@@ -123,6 +123,6 @@ export class WriteOrder {
 
   timedOut(verb: string, key: string, why: string): Busy {
     const message = `did not ${verb} '${key}' within the ${durationText(this.#timeoutMs)} timeout: ${why}`;
-    return new Busy(message, CONFLICT, Number.POSITIVE_INFINITY, 'timed_out');
+    return outOfTime(message, CONFLICT);
   }
 }

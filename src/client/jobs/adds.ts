@@ -3,11 +3,11 @@ import type { NodeRequest } from '../connection/node-request.js';
 import type { ClientAnswer } from '../entry.js';
 import {
   BadUsage,
-  Busy,
   ClientError,
   isDenial,
   isPassing,
   OutcomeUnknown,
+  outOfTime,
   TasksNotAdded,
   withCode,
 } from '../errors.js';
@@ -129,7 +129,10 @@ export class Adds {
       max_attempts: wholeNumber('maxAttempts', options.maxAttempts, 1, MAX_ATTEMPTS) ?? defaults.maxAttempts,
     };
     const id = asked.id ?? asked.request_id;
-    const body = checkSize('task', await encode(this.#context.cipher, this.#queue, id, 'task', value));
+    const body = checkSize(
+      'task',
+      await encode({ cipher: this.#context.cipher, queue: this.#queue, id }, 'task', value),
+    );
     const request = this.#requestOf(asked, { body, signal });
     const first = (): NodeRequest =>
       Object.assign(this.#requestOf({ ...asked, first: 'true' }, request), { retry: request });
@@ -151,21 +154,11 @@ export class Adds {
     return { id, added, ttl, ...(resultTtl && { resultTtl }), ...(timeLimit && { timeLimit }) };
   }
 
-  /** The timeout restarts whenever an add succeeds, so a burst doesn't fail just because it is long. */
-  async #inTurn<T>(signal: AbortSignal | undefined, send: () => Promise<T>): Promise<T> {
-    const [{ nodes, adds }, queue, startMs] = [this.#context, this.#queue, performance.now()];
-    const line = adds.take(queue) ?? (await adds.wait(queue, signal));
-    try {
-      if (performance.now() - Math.max(startMs, line.movedMs) >= nodes.timeoutMs) {
-        const message = `did not add a task to '${queue}': this client's earlier adds did not succeed in time`;
-        throw new Busy(message, 408, Number.POSITIVE_INFINITY, 'timed_out');
-      }
-      const answer = await send();
-      line.movedMs = performance.now();
-      return answer;
-    } finally {
-      adds.release(queue);
-    }
+  #inTurn<T>(signal: AbortSignal | undefined, send: () => Promise<T>): Promise<T> {
+    const [{ nodes, adds }, queue] = [this.#context, this.#queue];
+    const timedOut = (): Error =>
+      outOfTime(`did not add a task to '${queue}': this client's earlier adds did not succeed in time`);
+    return adds.run(queue, { signal, timeoutMs: nodes.timeoutMs, timedOut }, send);
   }
 }
 

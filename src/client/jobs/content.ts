@@ -38,18 +38,19 @@ export function progressOf(task: ProgressJson): TaskProgress {
 
 type Part = 'task' | 'result' | 'error';
 
+/** The task that a part belongs to, and the client's cipher. */
+interface Owner {
+  readonly cipher: Cipher | undefined;
+  readonly queue: string;
+  readonly id: string;
+}
+
 /** The key that an encrypted part is bound to. It belongs to the stored format, and is the same in every client. */
 function cipherKey(queue: string, id: string, part: Part): string {
   return `${RESERVED_PREFIX}${queue}/${id}${part === 'task' ? '' : `\n${part}`}`;
 }
 
-export async function encode(
-  cipher: Cipher | undefined,
-  queue: string,
-  id: string,
-  part: Part,
-  value: unknown,
-): Promise<RequestBody> {
+export async function encode({ cipher, queue, id }: Owner, part: Part, value: unknown): Promise<RequestBody> {
   const plain = await bodyOf(value);
   return cipher === undefined ? plain : cipher.encrypt(cipherKey(queue, id, part), plain);
 }
@@ -62,24 +63,13 @@ export function checkSize(part: 'task' | 'result', body: RequestBody): RequestBo
 }
 
 /** Cuts the message before it is encrypted, because the node would cut the ciphertext. */
-export async function errorBody(
-  cipher: Cipher | undefined,
-  queue: string,
-  id: string,
-  error: unknown,
-): Promise<RequestBody | undefined> {
+export async function errorBody(owner: Owner, error: unknown): Promise<RequestBody | undefined> {
   if (error === undefined || error === '') return undefined;
-  const room = MAX_ERROR_BYTES - (cipher === undefined ? 0 : OVERHEAD_BYTES);
-  return encode(cipher, queue, id, 'error', new TextEncoder().encode(withCauses(error, room)));
+  const room = MAX_ERROR_BYTES - (owner.cipher === undefined ? 0 : OVERHEAD_BYTES);
+  return encode(owner, 'error', new TextEncoder().encode(withCauses(error, room)));
 }
 
-async function decode(
-  cipher: Cipher | undefined,
-  queue: string,
-  id: string,
-  part: Part,
-  json: InlineValue,
-): Promise<Content> {
+async function decode({ cipher, queue, id }: Owner, part: Part, json: InlineValue): Promise<Content> {
   const [name, stored] = [`${queue}/${id}`, inlineBytes(json) ?? new Uint8Array(0)];
   const isPlain = cipher === undefined || (part === 'result' && stored.length === 0);
   const plain = isPlain ? stored : await cipher.tryDecrypt(cipherKey(queue, id, part), stored, name);
@@ -88,17 +78,12 @@ async function decode(
 
 export async function contentOf(cipher: Cipher | undefined, queue: string, task: TaskJson): Promise<TaskContent> {
   const { id, attempts } = task;
-  const content = await decode(cipher, queue, id, 'task', task);
+  const content = await decode({ cipher, queue, id }, 'task', task);
   return { id, attempts, bytes: () => content.bytes(), text: () => content.text(), json: () => content.json() };
 }
 
-export async function resultOf(
-  cipher: Cipher | undefined,
-  queue: string,
-  id: string,
-  inline: InlineValue,
-): Promise<TaskResult> {
-  const content = await decode(cipher, queue, id, 'result', inline);
+export async function resultOf(owner: Owner, inline: InlineValue): Promise<TaskResult> {
+  const content = await decode(owner, 'result', inline);
   const json = <T>(): T => (content.bytes().length === 0 ? (undefined as T) : content.json<T>());
   return { bytes: () => content.bytes(), text: () => content.text(), json };
 }
@@ -106,7 +91,8 @@ export async function resultOf(
 /** If the message can't be decrypted, this returns the reason instead. */
 export async function errorOf(cipher: Cipher | undefined, queue: string, task: ErrorJson): Promise<string | undefined> {
   if (task.failure !== 'error') return task.error;
-  const content = await decode(cipher, queue, task.id, 'error', { value: task.error, value_base64: task.error_base64 });
+  const { id, error: value, error_base64: value_base64 } = task;
+  const content = await decode({ cipher, queue, id }, 'error', { value, value_base64 });
   try {
     return content.encrypted ? content.text() : new TextDecoder().decode(content.bytes());
   } catch (error) {

@@ -61,10 +61,9 @@ export function finishIn({ as }: Pick<Ending, 'as'>, answer: ClientAnswer): Fini
 /** Sends the ending as it is. The node judges the size of a result, because only it knows whether one is wanted. */
 export async function sendEnding(context: QueueContext, queue: string, ending: Ending): Promise<ClientAnswer> {
   const { as, id, result, error } = ending;
-  const { cipher } = context;
-  if (as === 'DONE' && result !== undefined)
-    return send(context, queue, ending, await encode(cipher, queue, id, 'result', result));
-  return send(context, queue, ending, as === 'RETRY' ? await errorBody(cipher, queue, id, error) : undefined);
+  const owner = { cipher: context.cipher, queue, id };
+  if (as === 'DONE' && result !== undefined) return send(context, queue, ending, await encode(owner, 'result', result));
+  return send(context, queue, ending, as === 'RETRY' ? await errorBody(owner, error) : undefined);
 }
 
 /** Like `sendEnding`, but also ends the lease if the result can't be encoded. */
@@ -72,7 +71,7 @@ export async function endLease(context: QueueContext, queue: string, ending: End
   if (ending.as !== 'DONE' || ending.result === undefined) return sendEnding(context, queue, ending);
   let body: RequestBody;
   try {
-    body = checkSize('result', await encode(context.cipher, queue, ending.id, 'result', ending.result));
+    body = checkSize('result', await encode({ cipher: context.cipher, queue, id: ending.id }, 'result', ending.result));
   } catch (cause) {
     const error = `the work was done, but its result can't be saved: ${messageOf(cause)}`;
     await sendEnding(context, queue, { ...ending, as: 'RETRY', setAside: true, error });

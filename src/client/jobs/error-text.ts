@@ -1,3 +1,5 @@
+import { cutToBytes } from '../fitted-name.js';
+
 /** The most errors that one text names, and the most members of one aggregate error. */
 const MAX_ERRORS = 16;
 const MAX_MEMBERS = 3;
@@ -33,9 +35,9 @@ export function messageOf(error: unknown): string {
 export function withCauses(error: unknown, maxBytes: number): string {
   const parts = partsOf(error);
   const room = maxBytes - parts.reduce((sum, { link }) => sum + link.length, 0);
-  const sizes = parts.map(({ message }) => new TextEncoder().encode(cut(message, room)).length);
+  const sizes = parts.map(({ message }) => new TextEncoder().encode(cutToBytes(message, room)).length);
   const share = fairShare(sizes, room);
-  return parts.map(({ link, message }) => link + cut(message, share)).join('');
+  return parts.map(({ link, message }) => link + cutToBytes(message, share)).join('');
 }
 
 function partsOf(root: unknown): readonly Part[] {
@@ -76,8 +78,4 @@ function fairShare(sizes: readonly number[], room: number): number {
     left -= size;
   }
   return room;
-}
-
-function cut(text: string, maxBytes: number): string {
-  return text.slice(0, new TextEncoder().encodeInto(text, new Uint8Array(maxBytes)).read);
 }

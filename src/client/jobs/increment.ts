@@ -2,7 +2,7 @@ import { dataPath, wholeNumber } from '../arguments.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
-import { Busy } from '../errors.js';
+import { outOfTime } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import { queryOf } from '../query.js';
 import { OPERATIONS } from '../session-format.js';
@@ -64,26 +64,15 @@ export async function increment(
   return { counted, value, expiresIn, adjustedTtl: ttl };
 }
 
-/** The timeout restarts whenever an increment succeeds. New calls are rejected while the line is a timeout behind. */
-async function sendInTurn(nodes: Nodes, slots: Slots, request: NodeRequest): Promise<ClientAnswer> {
-  if (slots.longestWaitMs(LINE) > nodes.timeoutMs) throw notSent(request);
-  const startMs = performance.now();
-  const free = slots.take(LINE);
-  const line = free ?? (await slots.wait(LINE, request.signal));
-  try {
-    if (free === undefined && performance.now() - Math.max(startMs, line.movedMs) >= nodes.timeoutMs)
-      throw notSent(request);
+/** New calls are rejected while the line is a timeout behind. */
+function sendInTurn(nodes: Nodes, slots: Slots, request: NodeRequest): Promise<ClientAnswer> {
+  const timedOut = (): Error =>
+    outOfTime(`did not increment '${request.job?.subject}': this client's earlier increments did not succeed in time`);
+  if (slots.longestWaitMs(LINE) > nodes.timeoutMs) throw timedOut();
+  return slots.run(LINE, { signal: request.signal, timeoutMs: nodes.timeoutMs, timedOut }, async () => {
     const sentMs = performance.now();
     const answer = await nodes.ask(request);
-    line.movedMs = performance.now();
-    slots.resize(limitAfter(slots.size, line.movedMs - sentMs));
+    slots.resize(limitAfter(slots.size, performance.now() - sentMs));
     return answer;
-  } finally {
-    slots.release(LINE);
-  }
-}
-
-function notSent({ job }: NodeRequest): Busy {
-  const message = `did not increment '${job?.subject}': this client's earlier increments did not succeed in time`;
-  return new Busy(message, 408, Number.POSITIVE_INFINITY, 'timed_out');
+  });
 }

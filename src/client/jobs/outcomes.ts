@@ -48,7 +48,7 @@ async function statusIn(
     const { bytes, text, json } = await contentOf(cipher, queue, task);
     return { ...status, age: task.age, ...progressOf(task), value: { bytes, text, json } };
   }
-  const result = await resultOf(cipher, queue, id, { value: task.result, value_base64: task.result_base64 });
+  const result = await resultOf({ cipher, queue, id }, { value: task.result, value_base64: task.result_base64 });
   return { id, state, attempts, error, result };
 }
 

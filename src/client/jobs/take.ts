@@ -1,6 +1,6 @@
 import { Lease } from '../calls/lease.js';
 import type { ClientAnswer } from '../entry.js';
-import { Busy, OutcomeUnknown } from '../errors.js';
+import { Busy, OutcomeUnknown, outOfTime } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import { type Parameters, queryOf, randomId } from '../query.js';
 import { randomHex } from '../secrets.js';
@@ -128,8 +128,9 @@ export class Take {
       if (taken instanceof Busy) throw taken;
       return taken;
     } catch (error) {
+      const mayHaveTask = this.#isInDoubt || this.#late > 0 || this.#isInDone;
       // Release before rejecting, because the program may exit as soon as the call rejects.
-      if (signal.aborted || this.#isInDoubt || this.#late > 0 || this.#isInDone) await this.release();
+      if (signal.aborted || mayHaveTask) await this.release();
       throw error;
     } finally {
       if (hasSlot) polls.release(queue);
@@ -191,7 +192,7 @@ export class Take {
       return { content, fence, maxAttempts, resultTtl, timeLimit, leaseId: this.#leaseId, seconds, lease, hasMore };
     if (++this.#late < MAX_LATE) return AGAIN;
     const message = `the ${seconds} s lease on a task of '${queue}' ran out before the task arrived; use a longer lease`;
-    return new Busy(message, 408, Number.POSITIVE_INFINITY, 'timed_out');
+    return outOfTime(message);
   }
 
   /** A released take must not run again, because a late copy of the release would end its new lease. */

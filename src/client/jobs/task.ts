@@ -128,9 +128,9 @@ export class HeldTask implements Task {
       await this.#overrun;
       return false;
     } catch (error) {
+      const isUnsavable = (error instanceof TooLarge && error.isFromNode) || error instanceof BadUsage;
       // A result that can't be saved has set the task aside.
-      this.#isEnded =
-        wasSetAside(error) || (error instanceof TooLarge && error.isFromNode) || error instanceof BadUsage;
+      this.#isEnded = isUnsavable || wasSetAside(error);
       throw error;
     }
   }
