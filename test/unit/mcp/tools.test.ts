@@ -226,6 +226,41 @@ describe('the size of a result', () => {
   });
 });
 
+describe('a note in parts', () => {
+  function clientWithLongNote() {
+    const note = { text: 'a'.repeat(200_000), version: '"1"' as string | undefined, expiresIn: 600 };
+    const getInfo = async () => note.version && { version: note.version, expiresIn: note.expiresIn };
+    const getEntry = vi.fn(async (key: string) => {
+      const [info, bytes] = [await getInfo(), Buffer.from(note.text)];
+      return info && { key, ...info, size: bytes.length, bytes: () => bytes };
+    });
+    const notes = { getInfo, getEntry };
+    return { note, getEntry, read: (offset: number) => call('repram_retrieve', { key: 'k', offset }, notes) };
+  }
+
+  test('is downloaded once, and each part has the current time left', async () => {
+    const { note, getEntry, read } = clientWithLongNote();
+    let text = '';
+    for (let offset = 0; offset !== undefined; note.expiresIn--) {
+      const part = await read(offset);
+      expect(part.remaining_ttl_seconds).toBe(note.expiresIn);
+      [text, offset] = [text + part.data, part.next_offset];
+    }
+    expect([text === note.text, getEntry.mock.calls.length]).toEqual([true, 1]);
+  });
+
+  test('is never outdated, and never comes from another client', async () => {
+    const [{ note, read }, other] = [clientWithLongNote(), clientWithLongNote()];
+    const { next_offset: offset } = await read(0);
+    other.note.text = 'o'.repeat(200_000);
+    expect((await other.read(offset)).data).toMatch(/^o/);
+    Object.assign(note, { text: 'b'.repeat(200_000), version: '"2"' });
+    expect((await read(offset)).data).toMatch(/^b/);
+    note.version = undefined;
+    expect(await read(offset)).toMatch(/^null/);
+  });
+});
+
 test('a take ends before a client gives up on it', async () => {
   const takeUnrenewed = vi.fn();
   const answer = await call(
