@@ -1,13 +1,13 @@
 import { Unconfirmed } from '../client/errors.js';
-import { pause, unlessAborted } from '../client/time.js';
+import { pause } from '../client/time.js';
 import type { Contact, NodeOutage } from './contact.js';
-import { explained, interrupted, marked, needsCluster, withWarning } from './outages.js';
+import { explained, interrupted, marked, NO_MAJORITY_MS, needsCluster, runWatched, withWarning } from './outages.js';
 import { OwnCopy } from './own-copy.js';
 import type { ToolAnswer } from './tool.js';
 import { isPlainRead, isPlainStore, runTool, type ToolCall, waitMsOf, withWaitUntil } from './tool-call.js';
 
-/** How often a call looks at the node's contact: before it starts, and while it runs. */
-const LOOK_MS = { before: 20, during: 250 } as const;
+/** How often a call that is held back looks at the node's contact. */
+const LOOK_MS = 20;
 
 /** An offline node gets this long to answer by itself. If it can't, it says 503, and the client would retry for 30 s. */
 const LOCAL_MS = 1000;
@@ -31,14 +31,14 @@ const CONTACT_CHANGED = Symbol('contact changed');
  * @param worksOffline lets an offline node read its own copy and keep plain writes in its outbox. The result says so
  */
 export async function runOnNode(contact: Contact, call: ToolCall, worksOffline = false): Promise<ToolAnswer> {
-  if (!contact.needsParent) return runMarked(contact, call, false);
+  if (!contact.needsParent) return runOnce(contact, call, false);
   contact.checkParent();
   const mayBeLocal = (worksOffline || contact.isWeak) && (isPlainRead(call) || isPlainStore(call));
   await untilAttached(contact, call, mayBeLocal);
   const endMs = performance.now() + waitMsOf(call);
   for (let attempt = call; ; attempt = withWaitUntil(call, endMs)) {
     try {
-      return await runWatched(contact, attempt, mayBeLocal);
+      return await runOnce(contact, attempt, mayBeLocal);
     } catch (error) {
       if (error !== CONTACT_CHANGED) throw error;
     }
@@ -51,22 +51,20 @@ function isOffline(outage: NodeOutage | undefined): outage is NodeOutage {
   );
 }
 
-function runWatched(contact: Contact, call: ToolCall, mayBeLocal: boolean): Promise<ToolAnswer> {
+function runOnce(contact: Contact, call: ToolCall, mayBeLocal: boolean): Promise<ToolAnswer> {
   // A store can't start again, so it accepts a 202 in case the node goes offline meanwhile.
   const isLocal = mayBeLocal && (isPlainStore(call) || isOffline(contact.outage));
-  const [ended, waitEndMs] = [new AbortController(), performance.now() + waitMsOf(call)];
-  // Counting ticks keeps a pause of this process from using up the time.
-  let overdueMs = 0;
-  const looking = setInterval(() => {
+  const patienceMs = {
+    offline: isLocal || isPlainRead(call) ? LOCAL_MS : 0,
+    'no-majority': call.tool.isReadOnly ? NO_MAJORITY_MS : Number.POSITIVE_INFINITY,
+  };
+  const look = (overdueMs: number): void => {
     const { outage } = contact;
-    if (mayBeLocal && isPlainRead(call) && isLocal !== isOffline(outage)) return ended.abort(CONTACT_CHANGED);
-    overdueMs = outage?.kind === 'offline' && performance.now() > waitEndMs ? overdueMs + LOOK_MS.during : 0;
-    if (outage?.kind === 'offline' && (!(isLocal || isPlainRead(call)) || overdueMs >= LOCAL_MS))
-      ended.abort(interrupted(call, outage));
-  }, LOOK_MS.during);
-  const signal = AbortSignal.any([call.context.signal, ended.signal]);
-  const running = runMarked(contact, { ...call, context: { ...call.context, signal } }, isLocal);
-  return unlessAborted(running, ended.signal).finally(() => clearInterval(looking));
+    if (mayBeLocal && isPlainRead(call) && isLocal !== isOffline(outage)) throw CONTACT_CHANGED;
+    if (outage?.kind !== 'offline' && outage?.kind !== 'no-majority') return;
+    if (overdueMs >= patienceMs[outage.kind]) throw interrupted(call, outage);
+  };
+  return runWatched(call, (watched) => runMarked(contact, watched, isLocal), look);
 }
 
 async function runMarked(contact: Contact, call: ToolCall, isLocal: boolean): Promise<ToolAnswer> {
@@ -91,7 +89,7 @@ async function untilAttached(contact: Contact, call: ToolCall, mayBeLocal: boole
   const endMs = performance.now() + SEARCH_MS.cluster;
   for (let { outage } = contact; outage && blocks(contact, outage, call, mayBeLocal); { outage } = contact) {
     if (!mayEndSoon(outage) || performance.now() >= endMs) throw needsCluster(outage);
-    await pause(LOOK_MS.before, call.context.signal);
+    await pause(LOOK_MS, call.context.signal);
   }
 }
 

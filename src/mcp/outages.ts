@@ -1,10 +1,38 @@
-// What an agent reads about an outage.
+// How an outage ends a call, and what the agent reads about it.
 
 import type { ErrorCode } from '../client/error-codes.js';
 import { ClientError, hasCode, OutcomeUnknown, withCode } from '../client/errors.js';
+import { unlessAborted } from '../client/time.js';
 import type { Outage } from './contact.js';
 import type { ToolAnswer } from './tool.js';
-import { isPlainRead, type ToolCall } from './tool-call.js';
+import { isPlainRead, type Runner, type ToolCall, waitMsOf } from './tool-call.js';
+
+const LOOK_MS = 250;
+
+/** Without a majority, a read fails this long after its wait. The client alone would retry for 30 s. */
+export const NO_MAJORITY_MS = 3000;
+
+/**
+ * Runs a call, and ends it with any error that `look` throws.
+ *
+ * @param look is called regularly, with the time since the end of the agent's wait
+ */
+export function runWatched(call: ToolCall, run: Runner, look: (overdueMs: number) => unknown): Promise<ToolAnswer> {
+  const [ended, waitEndMs] = [new AbortController(), performance.now() + waitMsOf(call)];
+  // Counting ticks keeps a pause of this process from using up the time.
+  let overdueMs = 0;
+  const looking = setInterval(async () => {
+    if (performance.now() > waitEndMs) overdueMs += LOOK_MS;
+    try {
+      await look(overdueMs);
+    } catch (error) {
+      ended.abort(error);
+    }
+  }, LOOK_MS);
+  const signal = AbortSignal.any([call.context.signal, ended.signal]);
+  const running = run({ ...call, context: { ...call.context, signal } });
+  return unlessAborted(running, ended.signal).finally(() => clearInterval(looking));
+}
 
 function timeOf({ sinceMs }: Outage): string {
   return new Date(sinceMs).toISOString();
@@ -52,5 +80,5 @@ export function explained(error: unknown, outage: Outage | undefined): unknown {
   if (outage === undefined || !hasCode(error, 'unavailable', 'outcome_unknown', 'unconfirmed', 'timed_out'))
     return error;
   const { message, code } = error as ClientError;
-  return withCode(new ClientError(`${message}; ${describe(outage)}`), code);
+  return message.includes(outage.why) ? error : withCode(new ClientError(`${message}; ${describe(outage)}`), code);
 }

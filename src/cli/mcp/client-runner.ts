@@ -1,14 +1,10 @@
 import type { Client } from '../../client/client.js';
-import { pause, unlessAborted } from '../../client/time.js';
 import type { Outage } from '../../mcp/contact.js';
-import { explained, interrupted, marked, needsCluster } from '../../mcp/outages.js';
+import { explained, interrupted, marked, NO_MAJORITY_MS, needsCluster, runWatched } from '../../mcp/outages.js';
 import type { ToolAnswer } from '../../mcp/tool.js';
 import { isPlainRead, runTool, type ToolCall, waitMsOf } from '../../mcp/tool-call.js';
 import { Followed, outageOf } from './followed.js';
 import { Reach } from './reach.js';
-
-/** How often a running call looks for signs that the cluster is gone. */
-const LOOK_MS = 250;
 
 /** Runs calls as a client of a cluster, and reads the followed prefixes from mirrors. */
 export class ClientRunner {
@@ -49,24 +45,19 @@ export class ClientRunner {
   }
 
   /**
-   * Ends the call once a mirror has lost contact and no node responds. Without mirrors, a running call keeps the
-   * client's own retries. A call on the `copy` needs the cluster only for values that didn't fit.
+   * Ends the call once a mirror has lost contact and no node responds, and ends a read that finds no majority. Otherwise
+   * the client's own retries apply. A call on the `copy` needs the cluster only for values that didn't fit.
    */
   #runWatched(call: ToolCall, copy?: Followed): Promise<ToolAnswer> {
-    const notes = this.#notes;
-    if (this.followed.mirrors.length === 0) return runTool(call, { notes });
-    const [gone, ended] = [new AbortController(), new AbortController()];
-    const watch = async (): Promise<void> => {
-      await pause(copy ? waitMsOf(call) : 0, ended.signal);
-      for (;;) {
-        await pause(LOOK_MS, ended.signal);
-        const outage = await unlessAborted(this.#whyUnreachable(), ended.signal);
-        if (outage !== undefined) return gone.abort(interrupted(call, outage, 'not_reachable'));
-      }
+    const [notes, reach] = [this.#notes, this.#reach];
+    const look = async (overdueMs: number): Promise<void> => {
+      const usesMirrors = this.followed.mirrors.length > 0 && (copy === undefined || overdueMs > 0);
+      const outage = usesMirrors ? await this.#whyUnreachable() : undefined;
+      if (outage !== undefined) throw interrupted(call, outage, 'not_reachable');
+      if (!call.tool.isReadOnly || overdueMs < NO_MAJORITY_MS) return;
+      await reach.check();
+      if (reach.cutOff !== undefined && reach.unreachable === undefined) throw needsCluster(reach.cutOff);
     };
-    // It rejects only because the call has ended.
-    watch().catch(() => undefined);
-    const running = runTool(call, { notes, copy, signal: AbortSignal.any([call.context.signal, gone.signal]) });
-    return unlessAborted(running, gone.signal).finally(() => ended.abort());
+    return runWatched(call, (watched) => runTool(watched, { notes, copy }), look);
   }
 }

@@ -1,0 +1,46 @@
+import { beforeEach, describe, expect, test, vi } from 'vitest';
+import { ClientRunner } from '../../../src/cli/mcp/client-runner.js';
+import { createClient } from '../../../src/client/create-client.js';
+import type { Contact } from '../../../src/mcp/contact.js';
+import { runOnNode } from '../../../src/mcp/node-runner.js';
+import type { ToolCall } from '../../../src/mcp/tool-call.js';
+import { TOOLS } from '../../../src/mcp/tools.js';
+import { answerWith, useScriptedFetch } from '../client/scripted-fetch.js';
+
+useScriptedFetch();
+beforeEach(() => void vi.useFakeTimers());
+
+const CUT_OFF = { 'retry-after': '1', 'x-repram-cut-off': 'true' };
+const member = { needsParent: false, isWeak: false, outage: { kind: 'no-majority', sinceMs: 0, why: 'no majority' } };
+
+describe.each(
+  Object.entries({
+    'a client': (call: ToolCall) => new ClientRunner(call.context.notes).run(call),
+    'a member': (call: ToolCall) => runOnNode(member as Contact, call),
+  }),
+)('without a majority, %s', (_, run) => {
+  function start(name: string, args: Record<string, unknown>, outageMs: number) {
+    const endMs = performance.now() + outageMs;
+    answerWith(({ path }) => {
+      if (performance.now() >= endMs) return new Response(null, { status: 404 });
+      return new Response('{}', { status: path === '/v1/health' ? 200 : 503, headers: CUT_OFF });
+    });
+    const [tool, ended] = [TOOLS[name], vi.fn()];
+    const context = { notes: createClient('a'), signal: new AbortController().signal };
+    run({ name, tool, args: tool.check(args), context }).then(ended, ({ code }) => ended(code));
+    return (ms: number) => vi.advanceTimersByTimeAsync(ms).then(() => ended.mock.lastCall?.[0]);
+  }
+
+  test.each([
+    ['repram_retrieve', { key: 'k' }, 0],
+    ['repram_queue_stats', { queue: 'q' }, 0],
+    ['repram_wait', { prefix: 'p', timeout_seconds: 10 }, 10_000],
+  ])('fails %s soon after its wait', async (name, args, waitMs) => {
+    const resultAfter = start(name, args, Number.POSITIVE_INFINITY);
+    expect([await resultAfter(waitMs + 2000), await resultAfter(1500)]).toEqual([undefined, 'unavailable']);
+  });
+
+  test('reads through a short outage', async () => {
+    expect(await start('repram_exists', { key: 'k' }, 1500)(2500)).toMatchObject({ exists: false });
+  });
+});
