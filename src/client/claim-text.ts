@@ -1,5 +1,6 @@
 // The text that a claim stores under its key. It is described in docs/reference/wire.md.
 import { fittedName } from './fitted-name.js';
+import { randomHex } from './secrets.js';
 import type { Entry } from './types.js';
 
 /** How every client starts the text of a claim. */
@@ -25,6 +26,11 @@ export function claimIn(entry: Pick<Entry, 'text'>): ClaimText | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** Returns the same claim with another holder id. */
+export function withNewHolder(text: string): string {
+  return text.replace(CLAIM_START, `{"holder":"${randomHex(16)}"`);
 }
 
 export function isOfAgent({ value }: ClaimText): boolean {

@@ -14,6 +14,7 @@ import { type Kept, keep } from './calls/keep.js';
 import { askInfo, headInfo, type KeyListPage, keyPage, type ListQuery, listing, listKeys } from './calls/keys.js';
 import { listLocks } from './calls/locks.js';
 import { type PlainPut, Puts } from './calls/puts.js';
+import { withTimeLeft } from './calls/time-left.js';
 import { Turns } from './calls/turns.js';
 import { Updates } from './calls/update.js';
 import { Values } from './calls/values.js';
@@ -351,7 +352,8 @@ export class Client implements Repram {
     if (this.#cipher !== undefined)
       throw new BadUsage("a counter can't be encrypted, because the nodes must read it; use a client without a secret");
     const exactTtl = this.#wantsExact(options);
-    return this.#waits.finish(increment(this.#nodes, this.#increments, this.#ttlWarnings, key, options, exactTtl));
+    const count = () => increment(this.#nodes, this.#increments, this.#ttlWarnings, key, options, exactTtl);
+    return this.#waits.finish(withTimeLeft(this.#nodes, key, count));
   }
 
   queue(name: string, options: QueueOptions = {}): TaskQueue {

@@ -21,7 +21,10 @@ export interface WaitLimit {
   readonly throwsAll?: boolean | undefined;
 }
 
-/** Asks once, and lets the node wait until `untilMs` if that is set. Returns `undefined` if nothing has come. */
+/**
+ * Asks once, and lets the node wait until `untilMs` if that is set. Returns `undefined` if nothing has come. Set
+ * `isOptional` in its requests, or they would retry a node without a majority beyond the wait's deadline.
+ */
 type Poll<T> = (untilMs: number | undefined) => Promise<T | typeof AGAIN | undefined>;
 
 /** One call that waits for a value, a claim, a task or an outcome. */

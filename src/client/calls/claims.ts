@@ -2,11 +2,13 @@ import { dataPath, jsonOf, tagOf, waitingMs } from '../arguments.js';
 import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
 import { ReadEntry } from '../entry.js';
+import { mayPassSoon, OutcomeUnknown } from '../errors.js';
 import { randomHex } from '../secrets.js';
 import { IF_ABSENT } from '../session-format.js';
-import { later, onAbort } from '../time.js';
+import { later, onAbort, type Stopwatch, stopwatch, TimeUp, within } from '../time.js';
 import { askedTtl, lifetime } from '../ttls.js';
 import type { Claim, ClaimOptions, Decided, Entry } from '../types.js';
+import { ROUND_MS } from '../waiting.js';
 import type { ChangeCall, Changes } from './conditional.js';
 import { HeldLease, type Leased } from './held-lease.js';
 import { Lease } from './lease.js';
@@ -27,6 +29,9 @@ const MIN_SETTLING_MS = 5000;
 
 /** A holder notices a broken lock within this time. With the default TTL, the renewals are frequent enough. */
 const CHECK_MS = 5000;
+
+/** A version that no value has. */
+const NO_VERSION = '"0-0"';
 
 const OTHERS_WAIT = 'others-wait';
 
@@ -59,10 +64,13 @@ export class Claimant {
   readonly #options: ClaimOptions & Caller;
   /** In seconds. */
   readonly #ttl: number;
+  readonly #waitMs: number;
   /** How our value starts. It contains a random holder id, so we can recognize our own write if the response is lost. */
   readonly #start: string;
   /** The value to write. It ends in the time of the attempt. */
   #text: string | undefined;
+  /** Whether the key may have our value, although no attempt has returned the claim. */
+  #mayHold = false;
 
   constructor(context: ClaimContext, key: string, options: ClaimOptions & Caller) {
     dataPath(key);
@@ -71,24 +79,28 @@ export class Claimant {
     this.#options = options;
     this.#ttl = lifetime(options.ttl === undefined ? CLAIM_TTL_S : options.ttl);
     this.#start = startOf(options.value, options.name);
+    this.#waitMs = waitingMs('wait', options.wait);
   }
 
   acquire(): Promise<Acquired | undefined> {
-    const { wait, signal, waitedMs = 0 } = this.#options;
-    const patience = { endMs: performance.now() + waitingMs('wait', wait), signal, waitedMs };
+    const { signal, waitedMs = 0 } = this.#options;
+    const patience = { endMs: performance.now() + this.#waitMs, signal, waitedMs };
     signal?.throwIfAborted();
     const taking = this.#context.turns.take(this.#key, (isInLine) => this.#attempt(isInLine), patience);
-    const leave = async (error: unknown): Promise<never> => {
-      if (this.#text !== undefined && signal?.aborted) await this.#releaseIfOwn().catch(() => undefined);
-      throw error;
+    const leave = async (): Promise<void> => {
+      const freeing = this.#mayHold && this.#free(stopwatch());
+      if (signal?.aborted) await freeing;
     };
-    return unlessAborted(taking.catch(leave), signal);
+    return unlessAborted(taking.finally(leave), signal);
   }
 
   async #attempt(isInLine: boolean): Promise<Turn<Acquired>> {
     // After an error, we may hold the claim. Only the same text then gets past the other waiters.
     this.#text ??= `${this.#start},"since":${Date.now()}}`;
-    const turn = await this.#take(this.#text, isInLine);
+    const turn = await this.#take(this.#text, isInLine).catch((error: unknown) => {
+      this.#mayHold ||= error instanceof OutcomeUnknown;
+      throw error;
+    });
     this.#text = undefined;
     return turn;
   }
@@ -101,16 +113,18 @@ export class Claimant {
     for (let isMarked = isInLine; ; isMarked = false) {
       const lease = new Lease();
       const written = await (own === undefined
-        ? this.#create(text, { isInLine: isMarked, settleMs })
+        ? this.#create(text, { isInLine: isMarked, settleMs, isOptional: this.#waitMs > 0 })
         : this.#renew(text, { condition: tagOf(own), settleMs }));
       if (written === OTHERS_WAIT) return {};
-      if (written !== undefined && lease.age() < written.ttl * 1000)
-        return { taken: { written, hold: () => new HeldLease(this.#leased(text), written, lease) } };
+      const isTaken = written !== undefined && lease.age() < written.ttl * 1000;
+      this.#mayHold = !isTaken;
+      if (isTaken) return { taken: { written, hold: () => new HeldLease(this.#leased(text), written, lease) } };
       // The value may be ours after all: the answer came too late to trust, or a node without request ids rejected a repeat.
       const there = await this.#readHolder();
       // If the key held our own value and is now free, that value has simply expired.
       const hasExpired = (own ?? written) !== undefined && there === undefined && performance.now() < endMs;
       own = this.#ownVersionIn(there);
+      this.#mayHold = own !== undefined;
       if (own === undefined && !hasExpired) return { holder: there && knownOf(there) };
     }
   }
@@ -143,10 +157,23 @@ export class Claimant {
     return entry && new TextDecoder().decode(entry.bytes()).startsWith(this.#start) ? entry.version : undefined;
   }
 
-  /** Frees a claim that a failed attempt may have taken. */
-  async #releaseIfOwn(): Promise<void> {
-    const own = this.#ownVersionIn(await this.#readHolder());
-    if (own !== undefined) await this.#context.changes.delete({ key: this.#key, condition: tagOf(own) });
+  /**
+   * Frees a claim that a failed attempt may have taken. Resolves after the first try. Further tries outlast an outage
+   * until the TTL has passed or the client is closed, but don't keep the process alive.
+   */
+  async #free(age: Stopwatch): Promise<void> {
+    const [{ changes, closers }, key] = [this.#context, this.#key];
+    try {
+      await within(CHECK_MS, undefined, async (signal) => {
+        // A read wouldn't show a write that only some voters have accepted. Any vote settles that write.
+        await changes.delete({ key, condition: NO_VERSION, signal });
+        const own = this.#ownVersionIn(await this.#readHolder(signal));
+        if (own !== undefined) await changes.delete({ key, condition: tagOf(own), signal });
+      });
+    } catch (error) {
+      const isOutage = mayPassSoon(error) || error instanceof TimeUp;
+      if (isOutage && !closers.isClosed && age() < this.#ttl * 1000) later(ROUND_MS, () => this.#free(age));
+    }
   }
 
   #leased(text: string): Leased {

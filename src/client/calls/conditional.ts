@@ -8,11 +8,12 @@ import { IF_ABSENT } from '../session-format.js';
 import { type AskedTtl, checkExact, secondsIn, type TtlWarnings } from '../ttls.js';
 import type { Decided, ForceOptions, HoldOptions } from '../types.js';
 import { ChangeLists } from './change-lists.js';
+import { withTimeLeft } from './time-left.js';
 
 /** Matches a single ETag, but not a list or `*`. */
 const ONE_TAG = /^"[^"]*"$/;
 
-export interface ChangeCall extends Pick<NodeRequest, 'signal' | 'isRenewal' | 'settleMs'> {
+export interface ChangeCall extends Pick<NodeRequest, 'signal' | 'isRenewal' | 'isOptional' | 'settleMs'> {
   readonly key: string;
   /** `IF_ABSENT`, an `If-Match` value, or empty for no condition. */
   readonly condition: string;
@@ -56,8 +57,10 @@ export class Changes {
   }
 
   /** Returns `undefined` only if the write certainly had no effect. */
-  async write(call: ChangeCall): Promise<Decided | undefined> {
-    return this.resultOf(call, await this.ask(call));
+  write(call: ChangeCall): Promise<Decided | undefined> {
+    const write = async () => this.resultOf(call, await this.ask(call));
+    // A lease keeps its own time.
+    return call.isLock ? write() : withTimeLeft(this.#nodes, call.key, write);
   }
 
   /** Reads the answer to a write, and warns if the node has adjusted its TTL. */
@@ -93,6 +96,7 @@ function requestOf(call: ChangeCall): NodeRequest {
     body,
     signal,
     isRenewal,
+    isOptional: call.isOptional,
     settleMs,
     isGuarded: ONE_TAG.test(condition),
     // If other claims are waiting, the node refuses without a vote. That wouldn't settle the first attempt.

@@ -220,7 +220,7 @@ class Waiter<T> {
 
   /** Waits for news of the key, or tries to acquire the claim if it appears to be free. Returns false if neither. */
   async #watch(untilMs: number): Promise<boolean> {
-    const wait = { key: this.#key, after: this.#turn.holder?.version, signal: this.#patience.signal };
+    const wait = { key: this.#key, after: this.#turn.holder?.version, isOptional: true, signal: this.#patience.signal };
     if (performance.now() < this.#tryMs) {
       const answer = await pollValue(this.#nodes, wait, Math.min(this.#tryMs, untilMs));
       if (answer?.status === 200 || (answer?.status === 404 && wait.after !== undefined)) {

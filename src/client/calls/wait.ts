@@ -13,6 +13,7 @@ interface ValueWait {
   /** The version the caller already has. */
   readonly after: string | undefined;
   readonly isCurrent?: boolean;
+  readonly isOptional?: boolean;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -24,7 +25,7 @@ export function waitFor(nodes: Nodes, wait: ValueWait, forMs: number): Promise<C
     // The value is often there already, and a plain read needs no session.
     const isFirst = last === undefined;
     // Drop the ETag once the value is deleted, or the node would return 404 immediately instead of waiting.
-    const asked = last === 404 ? { ...wait, after: undefined } : wait;
+    const asked = { ...wait, after: last === 404 ? undefined : wait.after, isOptional: forMs > 0 };
     // Silence doesn't prove that the key is missing, so a read follows a poll that we ended.
     const answer = (!isFirst && (await pollValue(nodes, asked, untilMs))) || (await nodes.ask(readOf(asked)));
     last = answer.status;
@@ -50,9 +51,9 @@ export async function pollValue(
   }
 }
 
-function readOf({ key, after, isCurrent, signal }: ValueWait): NodeRequest {
+function readOf({ key, after, ...terms }: ValueWait): NodeRequest {
   // Older nodes have no ETags, and their CORS policy doesn't allow this header.
   const known = after?.endsWith('"') ? after : undefined;
   const headers = known === undefined ? {} : { 'if-none-match': known };
-  return { method: 'GET', path: dataPath(key), headers, value: { key, known }, isCurrent, signal };
+  return { method: 'GET', path: dataPath(key), headers, value: { key, known }, ...terms };
 }

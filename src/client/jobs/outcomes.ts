@@ -58,7 +58,7 @@ export function waitForEnd(context: QueueContext, question: Question, waitMs: nu
   // Always send a wait. Otherwise the node doesn't report a task that has just ended without an outcome.
   const request = queueRequest('TASK', queue, (_, ms) => queryOf({ id, wait: `${Math.max(1, ms)}ms` }), signal);
   return new Wait(nodes, { endMs: performance.now() + waitMs, signal }).run<EndedTask>(async (untilMs) => {
-    const task = await statusIn(context, question, await nodes.ask({ ...request, untilMs }));
+    const task = await statusIn(context, question, await nodes.ask({ ...request, untilMs, isOptional: waitMs > 0 }));
     if (task === undefined) throw unknownTask(question);
     return hasEnded(task) ? task : undefined;
   });

@@ -158,12 +158,13 @@ export class Take {
   }
 
   async #ask(untilMs: number | undefined): Promise<TakenJson | null> {
-    const [{ nodes, worker }, { queue, lease, signal, agent }] = [this.#context, this.#terms];
+    const [{ nodes, worker }, { queue, lease, signal, agent, isForWork }] = [this.#context, this.#terms];
     const query = (url: string, waitMs: number): string => {
       this.#sendingTo(url);
       return queryOf({ wait: `${waitMs}ms`, lease, lease_id: this.#leaseId, worker: worker.current(agent) });
     };
-    const request = { ...queueRequest('TAKE', queue, query, signal), untilMs };
+    const isOptional = this.#terms.waitMs > 0 && !isForWork;
+    const request = { ...queueRequest('TAKE', queue, query, signal), untilMs, isOptional };
     const ask = (mayRepeat: boolean): Promise<ClientAnswer> =>
       nodes.ask(request).catch((error: unknown) => {
         this.#isInDoubt ||= error instanceof OutcomeUnknown;

@@ -39,7 +39,7 @@ test('claims join the line one after another, with the time of their call', asyn
     repram.claimUnrenewed('k'),
     vi.advanceTimersByTimeAsync(20_000),
   ]);
-  expect(first).toEqual({ version: '"1"', fence: 1, ttl: 15, text: expect.stringContaining('holder') });
+  expect(first).toEqual({ key: 'k', version: '"1"', fence: 1, ttl: 15, expiresIn: 0 });
   expect(sent('/turn', 'waited')).toEqual(['0ms', '100ms']);
   expect(sent('ttl=', 'in_line')).toEqual(['true', null, null]);
 });

@@ -1,6 +1,6 @@
-import { expect, onTestFinished, test, vi } from 'vitest';
-import { connect } from '../../../src/client/index.js';
-import { answerCallsWith, asked, reset, useScriptedFetch } from './scripted-fetch.js';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { connect, type Repram } from '../../../src/client/index.js';
+import { answerCallsWith, asked, reset, unreached, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -58,6 +58,31 @@ test('a process that keeps stalling still gets an answer', async () => {
   });
   expect(await connect('http://node').getEntry('command')).toMatchObject({ expiresIn: 3 });
   expect(asked).toHaveLength(3);
+});
+
+describe.each(
+  Object.entries<(client: Repram) => Promise<unknown>>({
+    create: (client) => client.create('k', 'x'),
+    replace: (client) => client.replace('k', 'x', { etag: '"old"' }),
+    update: (client) => client.update('k', () => 'x'),
+    increment: (client) => client.increment('k'),
+  }),
+)('the time left after %s', (_, write) => {
+  test.each([
+    ['counts a sleep', 20, () => value('k', 40), 40],
+    ['counts a sleep if the node is gone', 20, unreached, 40],
+    ['is 0 if the value has expired during a sleep', 3600, absent, 0],
+    ['stays if the wall clock is only set forward', 3600, () => value('k', 60), 60],
+    ['needs no read without a sleep', 0, () => value('k', 1), 60],
+  ])('%s', async (_, seconds, head, expiresIn) => {
+    answerCallsWith(({ method }) => {
+      if (method === 'GET' || method === 'HEAD') return method === 'GET' ? absent() : head();
+      sleep(seconds);
+      const headers = { ...Object.fromEntries(value('k', 60).headers), 'x-fencing-number': '1' };
+      return Response.json({ counted: true, value: 1, expires_in: 60, ttl: 60 }, { headers });
+    });
+    expect(await write(connect('http://node'))).toMatchObject({ expiresIn });
+  });
 });
 
 test('a listing asks again from a key that may have expired', async () => {

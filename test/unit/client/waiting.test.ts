@@ -1,6 +1,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { connect, type Repram } from '../../../src/client/index.js';
 import {
+  answerCallsWith,
   answerWith,
   asked,
   type FetchCall,
@@ -188,7 +189,7 @@ describe('a claim that was taken during a stall', () => {
     await stateAfter(100);
     answerWith((call) => {
       if (call.path.endsWith('quorum')) return new Response(text, { headers: HEADERS });
-      if (call.method === 'DELETE') return new Response(null, { status: 204 });
+      if (call.method === 'DELETE') return new Response('', { status: call.headers['if-match'] === '"1"' ? 200 : 412 });
       return call.headers['if-match'] ? ready(call) : taken(call);
     });
     return stateAfter;
@@ -203,8 +204,74 @@ describe('a claim that was taken during a stall', () => {
     const abort = new AbortController();
     const stateAfter = await takeUnnoticed(abort.signal);
     abort.abort('enough');
-    expect([await stateAfter(1100), asked.at(-1)?.method]).toEqual(['enough', 'DELETE']);
+    expect([await stateAfter(1100), asked.at(-1)]).toMatchObject([
+      'enough',
+      { method: 'DELETE', headers: { 'if-match': '"1"' } },
+    ]);
   });
+});
+
+describe('a claim that ends while the nodes are stalled', () => {
+  /** The node accepts the write without answering, and shows it only after another vote. */
+  function stallAfterWrite() {
+    const node = { isStalled: true, text: undefined as FetchCall['body'], isDecided: false };
+    const read = () =>
+      node.isDecided ? new Response(node.text, { headers: HEADERS }) : new Response(null, { status: 404 });
+    answerCallsWith((call) => {
+      if (call.method === 'PUT') node.text = call.body;
+      if (node.isStalled) return hang(call);
+      if (call.method === 'GET') return read();
+      node.isDecided = true;
+      if (call.headers['if-match'] !== HEADERS.etag) return new Response('', { status: 412, headers: HEADERS });
+      node.text = undefined;
+      return new Response('');
+    });
+    return node;
+  }
+
+  test.each([
+    ['its wait ends', { wait: 1 }, expect.stringContaining('OutcomeUnknown')],
+    ['it tries once', { wait: 0 }, expect.stringContaining('OutcomeUnknown')],
+    ['it is aborted', {}, 'enough'],
+  ])('frees its lock when they are back, if %s', async (_, options, end) => {
+    const [node, abort] = [stallAfterWrite(), new AbortController()];
+    const stateAfter = follow(connect('a').claim('lock', { ttl: 300, signal: abort.signal, ...options }));
+    await stateAfter(100);
+    if (end === 'enough') abort.abort(end);
+    expect([await stateAfter(120_000), node.text]).toEqual([end, expect.stringContaining('holder')]);
+    node.isStalled = false;
+    await stateAfter(7000);
+    expect(node.text).toBeUndefined();
+  });
+
+  test.each(['the TTL has passed', 'the client is closed'])('stops trying once %s', async (why) => {
+    stallAfterWrite();
+    const [client, isClosed] = [connect('a'), why.endsWith('closed')];
+    const stateAfter = follow(client.claim('lock', { ttl: isClosed ? 3000 : 15, wait: 0 }));
+    await stateAfter(70_000);
+    if (isClosed) await client.close();
+    await stateAfter(20_000);
+    const count = asked.length;
+    await stateAfter(60_000);
+    expect(asked).toHaveLength(count);
+  });
+});
+
+test.each(
+  Object.entries<(client: Repram) => Promise<unknown>>({
+    'a value': (client) => client.wait('k', { for: 1 }),
+    'a claim': (client) => client.claim('lock', { wait: 1 }),
+    'a task': (client) => client.queue('q').take({ wait: 1 }),
+    'an outcome': (client) => client.queue('q').wait('k', { for: 1 }),
+  }),
+)('without a majority, a wait for %s fails at its deadline, and sends nothing more', async (_, wait) => {
+  const headers = { 'retry-after': '1', 'x-repram-cut-off': 'true' };
+  answerCallsWith(() => new Response('No majority', { status: 503, headers }));
+  const stateAfter = follow(wait(connect('a')));
+  expect([await stateAfter(900), await stateAfter(200)]).toEqual(['waiting', expect.stringContaining('Busy')]);
+  const count = asked.length;
+  await stateAfter(60_000);
+  expect(asked).toHaveLength(count);
 });
 
 test('a claim is released when its node is back from a restart', async () => {
