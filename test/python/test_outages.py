@@ -74,6 +74,41 @@ class Outages(unittest.TestCase):
 
         asyncio.run(main(secrets.token_hex(8)))
 
+    def test_a_claim_that_ends_during_a_stall_frees_its_lock_afterwards(self):
+        key, is_over, refusals = secrets.token_hex(8), threading.Event(), threading.Semaphore(0)
+        with connect(URLS[0]) as client, connect(URLS[0]) as other:
+            ask = client._calls.nodes.ask
+
+            async def stalled(call, *more):
+                if is_over.is_set():
+                    return await ask(call, *more)
+                if call.method == "PUT":
+                    await ask(call, *more)
+                    raise repram.OutcomeUnknown("stalled")
+                refusals.release()
+                raise repram.NotReachable("stalled")
+
+            with mock.patch.object(client._calls.nodes, "ask", stalled):
+                self.assertRaises(repram.OutcomeUnknown, client.try_claim(key, 600).__enter__)
+                self.assertTrue(refusals.acquire(timeout=15) and other.exists(key))
+                is_over.set()
+                with other.try_claim(key, wait=15) as held:
+                    self.assertTrue(held)
+
+    def test_waits_end_at_their_deadline_without_a_majority(self):
+        calls = {
+            "wait": lambda client: client.wait("k", 0.2),
+            "claim": lambda client: client.try_claim("k", wait=0.2).__enter__(),
+            "take": lambda client: client.queue("q").take(wait=0.2),
+            "outcome": lambda client: client.queue("q").wait("k", timeout=0.2),
+        }
+        with served(stand_in(lambda *_: (503, {"Retry-After": 1, "X-REPRAM-Cut-Off": "true"}, "No"))) as url:
+            for kind, call in calls.items():
+                with self.subTest(kind), connect(url) as client:
+                    began = time.monotonic()
+                    self.assertRaises(repram.ClientError, call, client)
+                    self.assertLess(time.monotonic() - began, 15)
+
     def test_calls_keep_trying_before_the_first_contact_and_warn_once(self):
         name = secrets.token_hex(8)
         with connect(URLS[0]) as other:
@@ -109,22 +144,22 @@ class Outages(unittest.TestCase):
             self.assertIsNone(client.get(claim.key, quorum=True))
 
     def test_a_stopped_worker_gives_its_reports_one_timeout(self):
-        stop, over, errors = threading.Event(), threading.Event(), []
+        stop, over, errors, reports = threading.Event(), threading.Event(), [], []
         task = {"id": "a", "value": "", "attempts": 1, "max_attempts": 3, "fence": 1, "lease": 600, "waited_ms": 0}
 
         def respond(_, path):
             if "/take" not in path:
+                reports.append(time.monotonic())
                 stop.set()
                 over.wait()
             return 200, {}, json.dumps({"task": task, "more": True})
 
         with served(stand_in(respond)) as url, connect(url, timeout=4) as client:
-            began = time.monotonic()
             client.queue("q").work(lambda _: None, stop=stop, on_error=lambda error, _: errors.append(type(error)))
-            seconds = time.monotonic() - began
+            seconds = time.monotonic() - reports[0]
             over.set()
         self.assertEqual(errors, [repram.OutcomeUnknown])
-        self.assertLess(seconds, 7)
+        self.assertLess(seconds, 5.5)
 
     def test_a_cancelled_wait_ends_on_the_node(self):
         async def main(polled):

@@ -47,6 +47,16 @@ class Sleep(unittest.TestCase):
         self.sleep_in_next_wait(lambda: len(answers) == 1)
         self.assertIsNone(client.get("command"))
 
+    def test_the_time_left_after_a_write_counts_the_sleep(self):
+        headers = {"X-Original-TTL": 60, "X-Remaining-TTL": 60, "X-Fencing-Number": 1}
+        body = json.dumps({"counted": True, "value": 1, "expires_in": 60, "ttl": 60})
+        for write in (lambda client: client.create("k", 1), lambda client: client.increment("k")):
+            with self.subTest(), ExitStack() as self.stack:
+                asked = []
+                client = self.client_of(lambda *_, asked=asked: asked.append(1) or (200, headers, body))
+                self.sleep_in_next_wait(asked.__len__)
+                self.assertIn(write(client).expires_in, range(45, 57))
+
     def test_a_wait_in_a_session_asks_again(self):
         other = self.stack.enter_context(connect(URLS[0]))
         answer = repram._sessions._Session._answer

@@ -40,6 +40,9 @@ from ._unconfirmed import assumed_ttl
 
 _T = TypeVar("_T")
 
+# What a write to a lock is for. A waiter is a claim that repeats the write itself.
+Role = Literal["", "claim", "waiter", "renewal"]
+
 
 class Calls:
     """What `Repram` and `AsyncRepram` do. `open` says how the calls wait, and ends them when the client closes."""
@@ -245,14 +248,15 @@ class Calls:
         condition: Mapping[str, str],
         limits: Optional[Limits] = None,
         in_line: bool = False,
-        role: Literal["", "claim", "renewal"] = "",
+        role: Role = "",
     ) -> Optional[Decided]:
         """Returns `None` if the condition fails. For a claim, an earlier attempt of this write may be the reason."""
         path = path_of(key) + ("" if ttl is None else f"?ttl={self.ttl_text(ttl)}")
         if role:
             path = with_parameter(path, "lock=true")
         call = Call("PUT", path, limits or self.open, condition, self.encrypted(key, body), changes=key)
-        call.is_claim, call.may_check = role == "claim", role != "renewal"
+        call.is_claim, call.may_check = role in ("claim", "waiter"), role != "renewal"
+        call.is_optional = role == "waiter"
         if in_line:
             # If other claims are waiting, the node refuses without a vote. That wouldn't settle an earlier attempt.
             call.path, call.repeat_path = with_parameter(path, "in_line=true"), path
@@ -269,7 +273,7 @@ class Calls:
         asked = ttl if isinstance(ttl, int) else None
         given, fence = answer.whole("x-original-ttl", asked or 0), answer.whole("x-fencing-number")
         adjusted = self._adjusted(key, asked, given)
-        return Decided(key, given, adjusted, answer.version, fence, answer.whole("x-remaining-ttl"))
+        return Decided(key, given, adjusted, answer.version, fence, answer.aged(answer.whole("x-remaining-ttl")))
 
     async def delete(self, key: str, version: str, limits: Optional[Limits] = None) -> bool:
         path, unconfirmed = path_of(key), self.nodes.unconfirmed.seconds_left(key)

@@ -8,15 +8,14 @@ import random
 import secrets
 import threading
 import time
-from contextlib import suppress
 from dataclasses import replace
 from math import inf
 from typing import Awaitable, Optional, TypeVar, Union
 
 from ._arguments import Duration, body_of, end_after, is_zero, lifetime, milliseconds, path_of
-from ._calls import Calls
+from ._calls import Calls, Role
 from ._clock import now
-from ._errors import ClaimLost, ClientError, Ended, Refused
+from ._errors import ClaimLost, ClientError, Ended, OutcomeUnknown, Refused
 from ._io import TICK, Asyncio, Limits, in_thread, run_blocking
 from ._lease import ClaimLease
 from ._lines import Claimants
@@ -32,8 +31,7 @@ _T = TypeVar("_T")
 # In seconds. The node may shorten it, because the caller didn't ask for it.
 _DEFAULT_TTL = 15
 
-# A cancelled call waits this many seconds for the response to its claim, and as long again to release the claim.
-# Otherwise the key would stay taken for a whole TTL.
+# A cancelled call waits this many seconds for the response to its claim, so that it can release the claim.
 _GRACE = 2
 
 # The longest poll for a turn if there are other nodes, in seconds. A node that is cut off gives no turns.
@@ -155,13 +153,13 @@ async def acquire(
     """After any exception, the caller must abandon the lease."""
     end, seconds = end_after("wait", wait), lifetime(ttl) or _DEFAULT_TTL
     path_of(lease.key)
+    lease.is_waited_for = not is_zero(wait)
     waiter = _Waiter(calls.using(exact_ttl=False) if ttl is None else calls, lease, seconds, end)
     try:
         return await (waiter.try_first(in_line=False) if is_zero(wait) else waiter.take_in_order())
-    except (Ended, asyncio.CancelledError, KeyboardInterrupt):
-        if waiter.is_in_doubt:
-            in_thread(lambda: run_blocking(_release_if_own(calls.under(Limits()), lease)), daemon=False, or_here=True)
-        raise
+    finally:
+        if lease.may_hold:
+            in_thread(lambda: lease.free(seconds), daemon=False, or_here=True)
 
 
 class _Waiter:
@@ -169,7 +167,7 @@ class _Waiter:
 
     def __init__(self, calls: Calls, lease: ClaimLease, ttl: int, end: float):
         # Whether the last attempt failed. It may have taken the claim, and the line would then wait for its expiry.
-        self.is_in_doubt = False
+        self._is_in_doubt = False
         self._calls = calls
         self._lease = lease
         self._ttl = ttl
@@ -247,11 +245,10 @@ class _Waiter:
         # An attempt can last as long as a block, so it must not hold up other waits.
         try:
             found = await self._waiting.briefly(lambda: _take(self._calls, self._lease, self._ttl, in_line), "attempts")
-        except ClientError as error:
-            # A cancelled attempt cleans up after itself.
-            self.is_in_doubt = not isinstance(error, Ended)
+        except ClientError:
+            self._is_in_doubt = True
             raise
-        self.is_in_doubt = False
+        self._is_in_doubt = False
         if isinstance(found, Claim):
             return found
         self._learn(found)
@@ -264,7 +261,7 @@ class _Waiter:
         self._holder, self._try_at, self._waiting.is_accepted = holder, now() + patience, True
 
     async def _poll(self, seconds: float) -> Union[Claim, Next, None]:
-        if seconds == 0 or self.is_in_doubt:
+        if seconds == 0 or self._is_in_doubt:
             return await self._try(in_line=True)
         return await (self._watch(seconds) if now() < self._watches_until else self._stand_in_line(seconds))
 
@@ -325,23 +322,24 @@ async def _take(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Uni
         return await _write_claim(calls, lease, ttl, in_line)
     except Ended:
         # The call was cancelled, but its write may have been applied.
-        await _release_if_own(calls, lease)
+        lease.free(ttl)
         raise
-
-
-async def _release_if_own(calls: Calls, lease: ClaimLease) -> None:
-    """Frees a claim that a failed attempt may have taken."""
-    limits = Limits(until=now() + _GRACE)
-    with suppress(ClientError):
-        there = await calls.using(quorum=True).read_stored(lease.key, limits)
-        if there is not None and calls.is_own_claim(there, lease.opening):
-            await calls.delete(lease.key, there.version, limits)
+    except (OutcomeUnknown, KeyboardInterrupt):
+        lease.may_hold = True
+        raise
 
 
 async def _take_in_thread(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:
     """If the task is cancelled, the thread still learns the outcome, even if the event loop has ended by then."""
     blocking = calls.under(Limits())
     taking = in_thread(lambda: run_blocking(_take(blocking, lease, ttl, in_line)))
+
+    def give_up() -> None:
+        if taking.exception() is None and isinstance(claim := taking.result(), Claim):
+            claim.release()
+        elif lease.may_hold:
+            lease.free(ttl)
+
     try:
         await calls.open.io.result_of(asyncio.wrap_future(taking), calls.open)
         calls.open.check()
@@ -349,23 +347,24 @@ async def _take_in_thread(calls: Calls, lease: ClaimLease, ttl: int, in_line: bo
     except BaseException:
         blocking.open.stop.set()
         # The program doesn't exit before this thread has ended.
-        in_thread(
-            lambda: turn.release() if isinstance(turn := taking.result(), Claim) else None, daemon=False, or_here=True
-        )
+        if not (taking.done() and taking.exception()):
+            in_thread(give_up, daemon=False, or_here=True)
         raise
 
 
 async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:
     condition, end = {"If-None-Match": "*"}, inf
+    role: Role = "waiter" if lease.is_waited_for else "claim"
     # After an error, we may hold the claim. Only the same text then gets past the other waiters.
     lease.text = lease.text or b'%s,"since":%d}' % (lease.opening, time.time() * 1000)
     while True:
         began, limits = now(), replace(calls.open, grace=_GRACE)
-        written = await calls.write(lease.key, lease.text, ttl, condition, limits, in_line, "claim")
+        written = await calls.write(lease.key, lease.text, ttl, condition, limits, in_line, role)
+        lease.may_hold = True
         # The program may be exiting, and then Python 3.12 can't start the renewal thread.
         calls.open.check()
         if written is not None and now() < began + written.ttl:
-            claim = Claim(lease, written)
+            claim, lease.may_hold = Claim(lease, written), False
             lease.hold(claim, written, began)
             if calls.open.stop.is_set():
                 claim.release()
@@ -380,5 +379,5 @@ async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool)
             # Our own value has expired.
             condition = {"If-None-Match": "*"}
         else:
-            lease.text = b""
+            lease.text, lease.may_hold = b"", False
             return there

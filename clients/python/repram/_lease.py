@@ -13,7 +13,7 @@ from typing import Iterator, Optional
 from ._calls import Calls
 from ._clock import now
 from ._errors import ClientError, Ended, may_pass_soon
-from ._io import POLL, TICK, Limits, run_blocking
+from ._io import POLL, TICK, Limits, in_background, run_blocking
 from ._renewal import ATTEMPTS, RENEWALS, Handle, Renewal
 from ._results import Decided
 from ._retry_policy import AGAIN
@@ -27,6 +27,12 @@ _RELEASES = 3
 
 # A holder notices a broken lock within this many seconds. With the default TTL, the renewals are frequent enough.
 _CHECK = 5
+
+# While we free a claim that we may have taken: the timeout of a request and the pause between tries, in seconds.
+_FREEING, _FREEING_PAUSE = 2, 1
+
+# A version that no value has.
+_NO_VERSION = '"0-0"'
 
 
 class _Lost(threading.Event):
@@ -123,6 +129,9 @@ class ClaimLease(Lease):
         # How our value starts. The whole `text` ends in the time of the attempt that took the claim.
         self.opening = opening
         self.text = b""
+        # Whether the key may have our value, although no attempt has returned the claim.
+        self.may_hold = False
+        self.is_waited_for = False
         self._renew_at = 0.0
         self._version = ""
 
@@ -160,6 +169,34 @@ class ClaimLease(Lease):
             # A program that closes its client shouldn't wait for a node that may never return.
             if attempts >= _RELEASES and (not is_outage or now() + AGAIN >= end or self._calls.open.stop.wait(AGAIN)):
                 return
+
+    def free(self, ttl: int) -> None:
+        """
+        Frees a claim that a failed attempt may have taken. Returns after the first try. Further tries outlast an outage
+        until the TTL has passed or the client is closed, but don't keep the program alive.
+        """
+        self.may_hold, end = False, now() + ttl
+
+        def keep_trying() -> None:
+            while now() < end and not self._calls.open.stop.wait(_FREEING_PAUSE):
+                if self._try_to_free():
+                    return
+
+        if not self._try_to_free():
+            in_background(keep_trying)
+
+    def _try_to_free(self) -> bool:
+        """Returns `False` if it is worth trying again."""
+        calls = self._calls.using(quorum=True)
+        try:
+            # A read wouldn't show a write that only some voters have accepted. Any vote settles that write.
+            run_blocking(calls.delete(self.key, _NO_VERSION, Limits(until=now() + _FREEING)))
+            there = run_blocking(calls.read_stored(self.key, Limits(until=now() + _FREEING)))
+            if there is not None and calls.is_own_claim(there, self.opening):
+                run_blocking(calls.delete(self.key, there.version, Limits(until=now() + _FREEING)))
+        except ClientError as error:
+            return not (may_pass_soon(error) or isinstance(error, Ended))
+        return True
 
     def _is_renewed(self, began: float) -> bool:
         try:

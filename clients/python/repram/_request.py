@@ -8,7 +8,7 @@ from math import inf
 from typing import Callable, Mapping, NamedTuple, Optional
 
 from ._cipher import MARKER
-from ._clock import CallClock, now
+from ._clock import STALE_ANSWER, CallClock, now
 from ._deadlines import Deadline, Deadlines
 from ._error_codes import code_of_refusal
 from ._errors import ClientError, TimeUp
@@ -38,6 +38,11 @@ class Answer:
     status: int
     headers: Mapping[str, str]
     body: bytes = b""
+    age: float = 0
+    """How long the response may have waited while this program slept or stalled, in seconds."""
+
+    def aged(self, expires_in: int) -> int:
+        return expires_in if self.age < STALE_ANSWER else max(0, expires_in - int(self.age))
 
     def whole(self, name: str, default: int = 0) -> int:
         text = self.headers.get(name, "")

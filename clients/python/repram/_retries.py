@@ -162,6 +162,7 @@ class Retries:
                 answer = await self._try(url, attempt, faults)
                 pause = max(call.clock.stalled - stalled, attempt.paused)
                 if answer is not None and not self._rereads_after(url, pause):
+                    answer.age = pause
                     return url, answer
             except ClientError as error:
                 # Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing

@@ -315,7 +315,8 @@ class TaskLease(Lease):
         self._overdue = Overdue(self._halt, self._calls.nodes.timeout)
         if self.next is not None:
             self.next._overdue = self._overdue
-        return replace(limits, stop=Halt(limits.stop, self._overdue), grace=_GRACE)
+        # `grace` would also give each request extra time after that timeout.
+        return replace(limits, stop=Halt(Overdue(limits.stop, _GRACE), self._overdue))
 
     async def _settle(self, call: Call, doubt: str, insists_until: float = 0, first: Optional[Ask] = None) -> Answer:
         try:

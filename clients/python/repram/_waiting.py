@@ -132,6 +132,8 @@ class Wait:
 
     async def ask(self, call: Call, seconds: float) -> Answer:
         """Sends a long poll. If no connection is free, sends a short poll, since a queued call could miss news."""
+        # Otherwise the call would retry a node without a majority beyond our deadline.
+        call.is_optional = self.end > self._began and not self._fails_fast
         answer = await self.hold(call, seconds, self.end + OVERRUN)
         if answer is None and seconds > 0 and now() >= self.end + OVERRUN:
             raise NotReachable("no node responded in time")
