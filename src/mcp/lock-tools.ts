@@ -1,8 +1,8 @@
 import { z } from 'zod';
-import { claimIn, holdingOf, valueText } from '../client/claim-text.js';
+import { claimIn, holdingOf, valueText, withNewHolder } from '../client/claim-text.js';
 import { ClientError, NotReadable, withCode } from '../client/errors.js';
 import { isEncrypted } from '../client/http-api.js';
-import type { Decided, Entry, LockInfo } from '../client/index.js';
+import type { Decided, Entry, LockInfo, Tag } from '../client/index.js';
 import { MAX_HOLD_S } from '../wire/conditional-change.js';
 import { claimValueOf, isHeldBy, isOfSession, lockerOf, waiterOf } from './lock-ids.js';
 import { MAX_SHOWN_BYTES } from './many-values.js';
@@ -29,7 +29,7 @@ const OWN_KEY = 'A lock needs its own key, such as this key plus ".lock"';
 const OWN_LOCK =
   'this session already holds the lock. If you took it, go on with the lock_id of the call that returned "locked": true';
 
-type Held = Pick<Decided, 'fence' | 'ttl'>;
+type Held = Pick<Decided, 'fence' | 'ttl' | 'version'>;
 
 type Terms = ReturnType<typeof leaseOf>;
 
@@ -88,10 +88,13 @@ async function changeOwn<T>(
 
 function renew(key: string, id: string, terms: Terms, context: ToolContext): Promise<Held | undefined> {
   const { notes, signal } = context;
-  return changeOwn(key, id, context, (etag) => notes.replaceLock(key, etag.bytes(), { ...terms, etag, signal }));
+  // A failed call may have taken this lock, and may still be trying to free it. It frees only its own holder id.
+  const replace = (etag: Entry) => notes.replaceLock(key, withNewHolder(etag.text()), { ...terms, etag, signal });
+  return changeOwn(key, id, context, replace);
 }
 
-function expiryOf({ ttl }: Held): Readonly<Record<string, unknown>> {
+function grantOf({ ttl, version }: Held, { lock }: ToolContext): Readonly<Record<string, unknown>> {
+  if (lock !== undefined) lock.version = version;
   return { ttl_seconds: ttl, expires_at: expiresAt(ttl) };
 }
 
@@ -115,7 +118,7 @@ const takeLock = tool(
     const signal = wait > 0 && abandoned ? AbortSignal.any([cancelled, abandoned]) : cancelled;
     const { id, sinceMs } = waiterOf(earlier);
     const granted = (held: Held | undefined, id: string) =>
-      held && { locked: true, lock_id: id, fence: held.fence, ...expiryOf(held) };
+      held && { locked: true, lock_id: id, fence: held.fence, ...grantOf(held, context) };
     // An earlier call with this id may get the lock before this call waits, or while it does.
     const resume = async () => earlier && granted(await renew(key, earlier.id, terms, { notes, signal }), earlier.id);
     const options = { ...terms, wait, value: claimValueOf(id, session), signal };
@@ -166,14 +169,15 @@ export const LOCK_TOOLS: Readonly<Record<string, Tool>> = {
     { ...HELD, ...TERMS },
     async ({ key, lock_id, ttl_seconds }, context) => {
       const held = await renew(key, lockerOf(lock_id).id, leaseOf(ttl_seconds), context);
-      if (held) return { renewed: true, ...expiryOf(held) };
+      if (held) return { renewed: true, ...grantOf(held, context) };
       const refusal = await refusalOf(key, NOT_HELD, context);
       return { renewed: false, ...refusal, reason: `${refusal.reason}. Stop the work that your lock protected` };
     },
   ),
   repram_unlock: tool('advances', 'Release your lock.', HELD, async ({ key, lock_id }, context) => {
-    const { notes, signal } = context;
-    const unlocked = await changeOwn(key, lockerOf(lock_id).id, context, (etag) => notes.delete(key, { etag, signal }));
+    const [{ notes, signal, lock }, { id }] = [context, lockerOf(lock_id)];
+    const unlock = (etag: Tag) => notes.delete(key, { etag, signal });
+    const unlocked = (lock?.version && (await unlock(lock.version))) || (await changeOwn(key, id, context, unlock));
     return unlocked ? { unlocked } : { unlocked: false, ...(await refusalOf(key, NOT_HELD, context)) };
   }),
   repram_list_locks: listLocks,

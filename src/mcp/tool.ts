@@ -26,6 +26,8 @@ export interface ToolContext {
   readonly scope?: Prefixes | undefined;
   /** What a generated key starts with, so that the caller's token may use it. */
   readonly keyPrefix?: () => Promise<string>;
+  /** The lock tools note the version that they write here. Unlocking with it saves a round trip. */
+  readonly lock?: { version?: string } | undefined;
   /** Aborts when the caller cancels the call. */
   readonly signal: AbortSignal;
   /** Aborts when the caller has probably stopped listening. It may be wrong, so most tools ignore it. */

@@ -28,8 +28,9 @@ export class Holdings {
     this.#run = run;
   }
 
-  readonly run: Runner = (call) => {
-    if (!TRACKED.test(call.name)) return this.#run(call);
+  readonly run: Runner = (given) => {
+    if (!TRACKED.test(given.name)) return this.#run(given);
+    const call = { ...given, context: { lock: {}, ...given.context } };
     const running: Promise<ToolAnswer> = this.#run(call)
       .then((answer) => this.#record(call, answer))
       .finally(() => this.#changing.delete(running));

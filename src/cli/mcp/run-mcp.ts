@@ -22,6 +22,7 @@ import { firstSignal } from '../process-io.js';
 import { runConfigured, type StartFlags } from '../start.js';
 import { connectTo, runnerOf, scopeOf } from './as-client.js';
 import { printClientConfig } from './client-config.js';
+import { withPatientEndings } from './endings.js';
 import { Holdings } from './holdings.js';
 import { LineTransport } from './line-transport.js';
 import { TokenFallback } from './token-fallback.js';
@@ -186,9 +187,11 @@ async function untilReady(io: CliIo, url: string, contact: Contact): Promise<voi
 async function serve(io: CliIo, serving: Serving, access: NotesAccess & { readonly run: Runner }): Promise<void> {
   // If the node fails to start, tool calls return the error, and `runConfigured` reports it too.
   const transport = new LineTransport(io, Promise.allSettled([access.notes, access.complete]));
-  const [holdings, stopping] = [serving.releasesOnExit ? new Holdings(access.run) : undefined, new AbortController()];
+  const stopping = new AbortController();
+  const run = withPatientEndings(access.run, stopping.signal);
+  const holdings = serving.releasesOnExit ? new Holdings(run) : undefined;
   const own = { session: randomUUID(), isEncrypted: serving.secret !== false, stopping: stopping.signal };
-  const server = serveStdio(() => createMcpServer({ ...access, ...own, run: holdings?.run ?? access.run }), {
+  const server = serveStdio(() => createMcpServer({ ...access, ...own, run: holdings?.run ?? run }), {
     transport,
   });
   await Promise.race([transport.ended.then(() => server.close()), firstSignal(io)]);

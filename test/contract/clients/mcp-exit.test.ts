@@ -1,8 +1,10 @@
 import { randomUUID } from 'node:crypto';
 import { PassThrough } from 'node:stream';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Holdings } from '../../../src/cli/mcp/holdings.js';
 import { runCli } from '../../../src/cli/program.js';
+import { Nodes } from '../../../src/client/connection/nodes.js';
+import { NotReachable } from '../../../src/client/errors.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { run } from '../../unit/cli/harness.js';
 import { startTestNode } from '../support/test-node.js';
@@ -46,6 +48,12 @@ function agent(env: object, ...flags: string[]) {
   return { call, end };
 }
 
+function spyOnRequests() {
+  const ask = vi.spyOn(Nodes.prototype, 'ask');
+  onTestFinished(() => ask.mockRestore());
+  return ask;
+}
+
 async function holder(env: object, ...flags: string[]) {
   const [name, ada] = [randomUUID(), agent(env, ...flags)];
   await node.client.queue(name).add('work');
@@ -66,6 +74,41 @@ test.each([
     expect(await node.client.queue(name).take()).toMatchObject({ attempts: 1 });
   },
 );
+
+test.each([false, true])(
+  'a lock is freed in one round trip, because apps soon kill mcp (renewed: %s)',
+  async (renews) => {
+    const { name, ada, lock } = await holder({}, '--release-on-exit');
+    if (renews) await ada.call('renew_lock', { key: name, lock_id: lock.lock_id });
+    const ask = spyOnRequests();
+    await ada.end('SIGTERM');
+    expect(ask.mock.calls.flatMap(([{ method, value }]) => (value?.key === name ? method : []))).toEqual(['DELETE']);
+    expect(await node.client.exists(name)).toBe(false);
+  },
+);
+
+test('a lock that the agent has renewed through another process is freed too', async () => {
+  const [{ name, ada, lock }, other] = [await holder({}, '--release-on-exit'), agent({})];
+  await other.call('renew_lock', { key: name, lock_id: lock.lock_id });
+  await other.end('stdin');
+  await ada.end('SIGTERM');
+  expect(await node.client.exists(name)).toBe(false);
+});
+
+test('finishing a task and unlocking outlast a restart of the node', async () => {
+  const { name, ada, lock, task } = await holder({});
+  const { ask } = Nodes.prototype;
+  const failed = new Set<string>();
+  spyOnRequests().mockImplementation(function (this: Nodes, request, urls) {
+    if (failed.has(request.path) || request.method === 'DELETE') return ask.call(this, request, urls);
+    failed.add(request.path);
+    return Promise.reject(new NotReachable('connection refused'));
+  });
+  const finished = ada.call('finish_task', { queue: name, id: task.id, lease_id: task.lease_id });
+  const unlocked = ada.call('unlock', { key: name, lock_id: lock.lock_id });
+  expect([await finished, await unlocked]).toEqual([{ finished: true, state: 'done' }, { unlocked: true }]);
+  await ada.end('stdin');
+});
 
 test('by default, locks and tasks outlive the process, and a later one releases those that it has renewed', async () => {
   const { name, ada, lock, task } = await holder({});

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Nodes } from '../../../src/client/connection/nodes.js';
+import { OutcomeUnknown } from '../../../src/client/errors.js';
 import { TOOLS } from '../../../src/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { startTestNode } from '../support/test-node.js';
@@ -151,4 +152,30 @@ test('a later page of queues starts at its cursor', async () => {
   const page = await call('list_queues', { prefix: 'paged-', cursor: names[199] });
   expect(page).toEqual({ queues: names.slice(200).map((name) => expect.objectContaining({ name })) });
   expect(ask).toHaveBeenCalledOnce();
+});
+
+test("a failed call that frees its lock spares it once the agent's next call has taken it over", async () => {
+  const key = randomUUID();
+  const other = await node.client.claim(key);
+  const { lock_id } = await call('lock', { key });
+  await other.release();
+
+  const { ask } = Nodes.prototype;
+  let resume = (): void => {};
+  const stall = new Promise<void>((resolve) => (resume = resolve));
+  const spy = vi.spyOn(Nodes.prototype, 'ask').mockImplementation(async function (this: Nodes, request, urls) {
+    if (request.method === 'DELETE') await stall;
+    const answer = await ask.call(this, request, urls);
+    if (request.settleMs !== undefined) throw new OutcomeUnknown('stalled');
+    return answer;
+  });
+  onTestFinished(() => spy.mockRestore());
+  await expect(call('lock', { key, lock_id })).rejects.toThrow('stalled');
+  const held = await call('lock', { key, lock_id });
+  expect(held).toMatchObject({ locked: true });
+
+  const count = spy.mock.calls.length;
+  resume();
+  await expect.poll(() => spy.mock.settledResults[count]?.type, { interval: 1 }).toBe('fulfilled');
+  expect(await call('unlock', { key, lock_id: held.lock_id })).toEqual({ unlocked: true });
 });
