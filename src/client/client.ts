@@ -1,13 +1,4 @@
-import {
-  checkOptions,
-  checkPrefix,
-  dataPath,
-  flag,
-  queueName,
-  type RequestBody,
-  tagOf,
-  waitingMs,
-} from './arguments.js';
+import { checkPrefix, dataPath, flag, queueName, type RequestBody, tagOf, waitingMs } from './arguments.js';
 import { type Acquired, type Caller, Claimant, type ClaimContext } from './calls/claims.js';
 import { type ChangeCall, Changes, marksOf } from './calls/conditional.js';
 import { type Kept, keep } from './calls/keep.js';
@@ -22,7 +13,7 @@ import { waitFor } from './calls/wait.js';
 import { watch } from './calls/watch.js';
 import { WriteOrder } from './calls/write-order.js';
 import type { Cipher } from './cipher.js';
-import { ASYNC_DISPOSE, Closers, clientClosed } from './closing.js';
+import { ASYNC_DISPOSE, Closers } from './closing.js';
 import type { Nodes } from './connection/nodes.js';
 import { assumedTtl } from './connection/unconfirmed-writes.js';
 import type { ClientAnswer } from './entry.js';
@@ -100,7 +91,7 @@ export class Client implements Repram {
   readonly #warn: (message: string) => void;
   readonly #ttlWarnings: TtlWarnings;
   readonly #defaults: TtlOptions & QuorumOptions;
-  /** Calls that may wait forever, and the calls on counters and queues. */
+  /** Writes, calls that may wait forever, and the calls on counters and queues. */
   readonly #waits = new Closers();
   /** Claims, tasks and kept values. */
   readonly #renewals = new Closers();
@@ -124,7 +115,7 @@ export class Client implements Repram {
     this.#values = new Values(nodes, cipher);
     this.#puts = new Puts(nodes);
     this.#changes = new Changes(nodes, this.#ttlWarnings);
-    this.#order = new WriteOrder(nodes.timeoutMs);
+    this.#order = new WriteOrder(nodes.timeoutMs, this.#waits);
     this.#updates = new Updates(this.#values, this.#changes, this.#order);
     const turns = new Turns(nodes);
     this.#claimContext = { nodes, values: this.#values, changes: this.#changes, turns, closers: this.#renewals };
@@ -171,14 +162,9 @@ export class Client implements Repram {
 
   async #close(): Promise<void> {
     // Writes finish first, because a claim may protect them.
-    await Promise.all([this.#waits.closeAll(), this.#order.drained()]);
+    await this.#waits.closeAll();
     await this.#renewals.closeAll();
     this.#nodes.close();
-  }
-
-  #checkCall(method: string, options: unknown, allowed: readonly string[]): void {
-    if (this.#closed !== undefined) throw clientClosed();
-    checkOptions(method, options, allowed);
   }
 
   #wantsExact(options: TtlOptions): boolean {
@@ -196,7 +182,7 @@ export class Client implements Repram {
 
   #listQuery(method: string, prefix: string, options: KeysOptions, ...more: readonly string[]): ListQuery {
     checkPrefix(method, prefix);
-    this.#checkCall(method, options, ['after', ...more, 'quorum', 'signal']);
+    this.#waits.checkCall(method, options, ['after', ...more, 'quorum', 'signal']);
     return { prefix, after: options.after, ...this.#readingOf(options) };
   }
 
@@ -214,7 +200,7 @@ export class Client implements Repram {
   }
 
   async put(key: string, value: unknown, options: PlainPutOptions = {}): Promise<Written> {
-    this.#checkCall('put', options, ['ttl', 'exactTtl', 'quorum', 'cache', 'force', 'signal']);
+    this.#waits.checkCall('put', options, ['ttl', 'exactTtl', 'quorum', 'cache', 'force', 'signal']);
     const marks = { isCache: flag('cache', options.cache), isForced: flag('force', options.force) };
     const put = { ...this.#putOf(key, options), ...marks, signal: options.signal };
     const written = await this.#inOrder(key, value, put.signal, (body) => this.#puts.write(put, body));
@@ -223,7 +209,7 @@ export class Client implements Repram {
   }
 
   async keep(key: string, value: unknown, options: KeepOptions = {}): Promise<Presence> {
-    this.#checkCall('keep', options, ['ttl', 'exactTtl', 'quorum', 'signal']);
+    this.#waits.checkCall('keep', options, ['ttl', 'exactTtl', 'quorum', 'signal']);
     const asked = this.#putOf(key, options);
     const put = asked.ttl === undefined ? { ...asked, ttl: PRESENCE_TTL_S, exactTtl: false } : asked;
     const kept: Kept = {
@@ -251,7 +237,7 @@ export class Client implements Repram {
   }
 
   async #create(key: string, value: unknown, options: CreateOptions, isListed: boolean): Promise<Decided | undefined> {
-    this.#checkCall('create', options, ['ttl', 'exactTtl', 'hold', 'signal']);
+    this.#waits.checkCall('create', options, ['ttl', 'exactTtl', 'hold', 'signal']);
     const ttl = askedTtl('ttl', options.ttl, this.#wantsExact(options));
     return this.#change(value, {
       key,
@@ -264,7 +250,7 @@ export class Client implements Repram {
   }
 
   async replace(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined> {
-    this.#checkCall('replace', options, ['ttl', 'exactTtl', 'etag', 'hold', 'force', 'signal']);
+    this.#waits.checkCall('replace', options, ['ttl', 'exactTtl', 'etag', 'hold', 'force', 'signal']);
     return this.#change(value, { ...this.#replacementOf(key, options), ...marksOf(options) });
   }
 
@@ -278,7 +264,7 @@ export class Client implements Repram {
   }
 
   async update<T>(key: string, fn: Updater<T>, options: UpdateOptions = {}): Promise<Updated<T> | undefined> {
-    this.#checkCall('update', options, ['ttl', 'exactTtl', 'initialTtl', 'hold', 'force', 'signal']);
+    this.#waits.checkCall('update', options, ['ttl', 'exactTtl', 'initialTtl', 'hold', 'force', 'signal']);
     return this.#updates.run(key, fn, { ...options, exactTtl: this.#wantsExact(options) });
   }
 
@@ -292,7 +278,7 @@ export class Client implements Repram {
   }
 
   async #deleteInOrder(key: string, options: DeleteOptions, isListed: boolean): Promise<boolean> {
-    this.#checkCall('delete', options, ['etag', 'hold', 'force', 'signal']);
+    this.#waits.checkCall('delete', options, ['etag', 'hold', 'force', 'signal']);
     // `{ etag: undefined }` is an error, so that a missing version can't turn into an unconditional delete.
     const condition = 'etag' in options ? tagOf(options.etag) : '';
     const call = { key, condition, signal: options.signal, isListed, ...marksOf(options) };
@@ -317,7 +303,7 @@ export class Client implements Repram {
 
   /** Like `replace`, but the new value is a lock too. This renews a claim from `claimUnrenewed`. */
   async replaceLock(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined> {
-    this.#checkCall('replace', options, ['ttl', 'exactTtl', 'etag', 'signal']);
+    this.#waits.checkCall('replace', options, ['ttl', 'exactTtl', 'etag', 'signal']);
     return this.#change(value, { ...this.#replacementOf(key, options), isLock: true });
   }
 
@@ -337,7 +323,7 @@ export class Client implements Repram {
     caller: Caller,
     use: (acquired: Acquired) => T,
   ): Promise<T | undefined> {
-    this.#checkCall('claim', options, ['ttl', 'exactTtl', 'wait', 'value', 'signal']);
+    this.#waits.checkCall('claim', options, ['ttl', 'exactTtl', 'wait', 'value', 'signal']);
     const claimed = await this.#waits.run(options.signal, async (signal) => {
       const terms = { ...options, ...caller, exactTtl: this.#wantsExact(options), signal };
       const acquired = await new Claimant(this.#claimContext, key, terms).acquire();
@@ -348,7 +334,7 @@ export class Client implements Repram {
   }
 
   async increment(key: string, options: IncrementOptions = {}): Promise<Count> {
-    this.#checkCall('increment', options, ['by', 'limit', 'initialTtl', 'exactTtl', 'signal']);
+    this.#waits.checkCall('increment', options, ['by', 'limit', 'initialTtl', 'exactTtl', 'signal']);
     if (this.#cipher !== undefined)
       throw new BadUsage("a counter can't be encrypted, because the nodes must read it; use a client without a secret");
     const exactTtl = this.#wantsExact(options);
@@ -357,7 +343,7 @@ export class Client implements Repram {
   }
 
   queue(name: string, options: QueueOptions = {}): TaskQueue {
-    this.#checkCall('queue', options, ['ttl', 'exactTtl', 'maxAttempts', 'lease', 'resultTtl', 'timeLimit']);
+    this.#waits.checkCall('queue', options, ['ttl', 'exactTtl', 'maxAttempts', 'lease', 'resultTtl', 'timeLimit']);
     return new TaskQueue(this.#queueContext, name, { ...options, exactTtl: this.#wantsExact(options) });
   }
 
@@ -367,7 +353,7 @@ export class Client implements Repram {
 
   /** Like `queues`, but starts at this name. */
   queuesFrom(first: string | undefined, options: QueuesOptions): Listing<QueueInfo> {
-    this.#checkCall('queues', options, ['prefix', 'signal']);
+    this.#waits.checkCall('queues', options, ['prefix', 'signal']);
     if (options.prefix !== undefined && options.prefix !== '') queueName(options.prefix);
     return listing(() => listQueues(this.#nodes, options, first));
   }
@@ -396,7 +382,7 @@ export class Client implements Repram {
 
   /** Like `getMany`, but yields one result for each key. The MCP tools use it to hold few large values at once. */
   readEach(keys: readonly string[], options: ReadOptions): AsyncIterable<Entry | undefined> {
-    this.#checkCall('getMany', options, ['quorum', 'signal']);
+    this.#waits.checkCall('getMany', options, ['quorum', 'signal']);
     if (!Array.isArray(keys)) throw new BadUsage("getMany takes an array of keys, as in getMany(['a', 'b'])");
     return this.#values.read(keys, this.#readingOf(options));
   }
@@ -414,14 +400,14 @@ export class Client implements Repram {
   }
 
   #read(method: 'GET' | 'HEAD', name: string, key: string, options: ReadOptions = {}): Promise<ClientAnswer> {
-    this.#checkCall(name, options, ['quorum', 'signal']);
+    this.#waits.checkCall(name, options, ['quorum', 'signal']);
     return this.#values.askOne(method, key, { quorum: this.#quorumOf(options), signal: options.signal });
   }
 
   wait(key: string, options?: WaitOptions & { readonly for?: undefined }): Promise<Entry>;
   wait(key: string, options: WaitOptions): Promise<Entry | undefined>;
   async wait(key: string, options: WaitOptions = {}): Promise<Entry | undefined> {
-    this.#checkCall('wait', options, ['for', 'after', 'quorum', 'signal']);
+    this.#waits.checkCall('wait', options, ['for', 'after', 'quorum', 'signal']);
     const { after } = options;
     dataPath(key);
     const wait = { key, after: typeof after === 'object' ? after.version : after, ...this.#readingOf(options) };
@@ -460,7 +446,7 @@ export class Client implements Repram {
   watch(prefix?: string, options?: WatchOptions): AsyncGenerator<Change, void, undefined>;
   watch(prefix = '', options: WatchOptions = {}): AsyncGenerator<Change, void, undefined> {
     checkPrefix('watch', prefix);
-    this.#checkCall('watch', options, ['existing', 'values', 'signal']);
+    this.#waits.checkCall('watch', options, ['existing', 'values', 'signal']);
     const scope = { prefix, existing: options.existing === true, values: options.values ? this.#values : undefined };
     return watch(this.#nodes, this.#waits, { ...scope, onChange: this.#tellMirrors }, options.signal);
   }
@@ -472,7 +458,7 @@ export class Client implements Repram {
 
   mirror(prefix = '', options: MirrorOptions = {}): PrefixMirror {
     checkPrefix('mirror', prefix);
-    this.#checkCall('mirror', options, ['maxBytes']);
+    this.#waits.checkCall('mirror', options, ['maxBytes']);
     return new PrefixMirror(
       { client: this, nodes: this.#nodes, cipher: this.#cipher, closers: this.#waits, listeners: this.#listeners },
       prefix,

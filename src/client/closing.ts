@@ -1,6 +1,7 @@
+import { checkOptions } from './arguments.js';
 import { canShareWork } from './connection/platform.js';
 import { BadUsage, withCode } from './errors.js';
-import { onAbort } from './time.js';
+import { within } from './time.js';
 
 /** Some browsers and test runners lack these symbols. esbuild and Babel then compile `using` to the same fallbacks. */
 export const DISPOSE: typeof Symbol.dispose = Symbol.dispose ?? Symbol.for('Symbol.dispose');
@@ -22,6 +23,12 @@ export class Closers {
     return this.#isClosed;
   }
 
+  /** Throws `BadUsage` if the client is closed, or if the call has an unknown option. */
+  checkCall(method: string, options: unknown, allowed: readonly string[]): void {
+    if (this.#isClosed) throw clientClosed();
+    checkOptions(method, options, allowed);
+  }
+
   /** Returns a function that unregisters `close`. Call it when the work ends. */
   add(close: () => unknown): () => void {
     this.#closers.add(close);
@@ -34,20 +41,14 @@ export class Closers {
       this.#closing ??= new AbortController();
       return this.finish(task(this.#closing.signal));
     }
-    signal?.throwIfAborted();
-    const controller = new AbortController();
-    const running = task(controller.signal);
-    const forget = onAbort(signal, () => controller.abort(signal?.reason));
-    const unregister = this.add(() => {
-      controller.abort(clientClosed());
-      return running;
+    return within(Number.POSITIVE_INFINITY, signal, (limited, abort) => {
+      const running = task(limited);
+      const close = (): unknown => {
+        abort(clientClosed());
+        return running;
+      };
+      return running.finally(this.add(close));
     });
-    try {
-      return await running;
-    } finally {
-      forget();
-      unregister();
-    }
   }
 
   /** Makes `closeAll` wait for a call that is already running. */

@@ -1,5 +1,5 @@
 import { canShareWork } from './connection/platform.js';
-import { onAbort } from './time.js';
+import { onAbort, within } from './time.js';
 
 interface Waiter {
   readonly sinceMs: number;
@@ -65,6 +65,11 @@ export class Slots {
       else line.last.next = waiter;
       line.last = waiter;
     });
+  }
+
+  /** Like `wait`, but returns `undefined` after `ms`. */
+  waitAtMost(name: string, ms: number, signal: AbortSignal | undefined): Promise<Line | undefined> {
+    return within(ms, signal, (limited) => this.wait(name, limited)).catch(() => void signal?.throwIfAborted());
   }
 
   /**

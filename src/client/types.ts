@@ -576,11 +576,7 @@ export interface Mirror
    * Like the client's `watch`, but reports the changes of the copy, so it also runs offline. A slow loop gets only the
    * last change of each key.
    */
-  watch(
-    prefix: string,
-    options: WatchOptions & { readonly values: true },
-  ): AsyncGenerator<ChangeWithValue, void, undefined>;
-  watch(prefix?: string, options?: WatchOptions): AsyncGenerator<Change, void, undefined>;
+  watch: Repram['watch'];
   /** Drops the copy, ends its watches, and lets the process exit. Later reads throw `BadUsage`. */
   close(): void;
   /** Supports `using`. */

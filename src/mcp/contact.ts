@@ -1,4 +1,5 @@
 import type { Cluster } from '../cluster/cluster.js';
+import { whyNotReady } from '../gossip/state/node-state.js';
 import type { Store } from '../ports/store.js';
 import type { TreeManager } from '../tree/tree-manager.js';
 
@@ -56,6 +57,10 @@ export class Contact {
     if (cutOffSinceMs !== undefined) return { kind: 'searching', sinceMs, why: 'this node is looking for a parent' };
     if (cluster.state.now.parent !== 'ahead') return undefined;
     return { kind: 'catching-up', sinceMs, why: 'this node is still catching up with its parent' };
+  }
+
+  get isReady(): boolean {
+    return whyNotReady(this.#core.cluster.state.now).length === 0;
   }
 
   get needsParent(): boolean {

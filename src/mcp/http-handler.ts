@@ -64,17 +64,10 @@ export function createMcpHttp(
   onRejected: (status: number) => void,
 ): McpHttp {
   const handler = createMcpHandler(
-    ({ authInfo }) =>
-      createMcpServer({
-        ...callerOf(authInfo?.token || undefined),
-        run: (call) => runOnNode(contact, call),
-        stopping,
-        onRejected,
-        abandoned: authInfo?.extra?.['abandoned'] as AbortSignal | undefined,
-        cancelled: authInfo?.extra?.['cancelled'] as AbortSignal | undefined,
-        session: authInfo?.extra?.['session'] as string | undefined,
-        agent: agentOf(authInfo?.extra?.['session']),
-      }),
+    ({ authInfo }) => {
+      const access = authInfo?.extra?.['access'] as McpCaller;
+      return createMcpServer({ ...access, run: (call) => runOnNode(contact, call), stopping, onRejected });
+    },
     {
       // Proxies close connections that are idle for a minute, but a call can wait for five. Streaming keeps the
       // connection alive.
@@ -95,7 +88,7 @@ export function createMcpHttp(
   return {
     answer: (req, res, message, token) => {
       const { id, method, params }: Message = Object(message);
-      const session = req.headers[SESSION_ID] || undefined;
+      const session = (req.headers[SESSION_ID] as string | undefined) || undefined;
       const caller = JSON.stringify([token, session ?? req.socket.remoteAddress]);
       if (method === 'initialize') res.setHeader(SESSION_ID, newSessionId(params?.clientInfo?.name));
       if (method === 'notifications/cancelled') cancelCall(params?.requestId, caller);
@@ -106,13 +99,10 @@ export function createMcpHttp(
       const cancelled = new AbortController();
       // Without a session id, the cancellation may come from another client, so the caller still needs a response.
       const cancel = session === undefined ? abandon : (): void => cancelled.abort();
+      const signals = { abandoned: abandoned.signal, cancelled: cancelled.signal };
+      const access: NotesAccess = { ...callerOf(token || undefined), ...signals, session, agent: agentOf(session) };
       // `auth` is the only data of a request that the SDK passes on to the server.
-      const auth = {
-        token: token ?? '',
-        clientId: 'client',
-        scopes: [],
-        extra: { abandoned: abandoned.signal, cancelled: cancelled.signal, session },
-      };
+      const auth = { token: token ?? '', clientId: 'client', scopes: [], extra: { access } };
       // The SDK wants both types spelled out, although it answers every call with an event stream.
       if (acceptsEventStream(req.headers.accept)) req.headers.accept = 'application/json, text/event-stream';
       const request = Object.assign(req, { auth }) as Parameters<typeof nodeHandler>[0];

@@ -4,12 +4,12 @@ import { delayText } from '../client/arguments.js';
 import { readableBytes } from '../client/entry.js';
 import { BadUsage, hasCode } from '../client/errors.js';
 import { DEFAULT_TTL_SECONDS } from '../client/http-api.js';
-import type { Queue, QueueStats, TaskContent, TaskProgress } from '../client/index.js';
+import type { QueueStats, SetAsideTask, TaskContent, TaskProgress } from '../client/index.js';
 import type { Finish } from '../client/jobs/endings.js';
 import { STATES } from '../client/jobs/listing.js';
 import { MAX_ATTEMPTS } from '../jobs/calls.js';
 import { MAX_VALUES, shownData } from './many-values.js';
-import { PART_BYTES, sizeInList } from './parts.js';
+import { fitting } from './parts.js';
 import {
   DEFAULT_LEASE_S,
   expiresAt,
@@ -45,21 +45,9 @@ function dataOf(task: Pick<TaskContent, 'bytes' | 'text'>, field = 'data'): Read
   return isUtf8(bytes) ? { [field]: task.text() } : { [`${field}_base64`]: Buffer.from(bytes).toString('base64') };
 }
 
-async function oldestSetAside(jobs: Queue, signal: AbortSignal): Promise<readonly ToolAnswer[]> {
-  const tasks: ToolAnswer[] = [];
-  let size = 0;
-  for await (const task of jobs.listSetAside({ signal })) {
-    const shown = {
-      id: task.id,
-      attempts: task.attempts,
-      error: task.error,
-      expires_at: expiresAt(task.expiresIn),
-      ...shownData(task),
-    };
-    size += sizeInList(shown);
-    if (size > PART_BYTES || tasks.push(shown) === MAX_VALUES) break;
-  }
-  return tasks;
+function shownSetAside(task: SetAsideTask): ToolAnswer {
+  const { id, attempts, error, expiresIn } = task;
+  return { id, attempts, error, expires_at: expiresAt(expiresIn), ...shownData(task) };
 }
 
 /** A page of this many tasks fits into one result, because it has only the start of each text. */
@@ -330,7 +318,9 @@ export const JOB_TOOLS: Readonly<Record<string, Tool>> = {
     async ({ queue, list_set_aside }, { notes, signal }) => {
       const jobs = notes.queue(queue);
       const stats = countsOf(await jobs.stats({ signal }));
-      return list_set_aside ? { ...stats, set_aside_tasks: await oldestSetAside(jobs, signal) } : stats;
+      if (!list_set_aside) return stats;
+      const { shown } = await fitting(jobs.listSetAside({ signal }), shownSetAside, MAX_VALUES);
+      return { ...stats, set_aside_tasks: shown };
     },
   ),
   repram_list_tasks: listTasks,

@@ -6,7 +6,7 @@ import type { Decided, Entry, LockInfo, Tag } from '../client/index.js';
 import { MAX_HOLD_S } from '../wire/conditional-change.js';
 import { claimValueOf, isHeldBy, isOfSession, lockerOf, waiterOf } from './lock-ids.js';
 import { MAX_SHOWN_BYTES } from './many-values.js';
-import { PART_BYTES, sizeInList } from './parts.js';
+import { fitting } from './parts.js';
 import {
   DEFAULT_LEASE_S,
   expiresAt,
@@ -122,13 +122,11 @@ const takeLock = tool(
     // An earlier call with this id may get the lock before this call waits, or while it does.
     const resume = async () => earlier && granted(await renew(key, earlier.id, terms, { notes, signal }), earlier.id);
     const options = { ...terms, wait, value: claimValueOf(id, session), signal };
-    const answer =
-      (await resume()) ??
-      granted(
-        await notes.claimUnrenewed(key, options, { name: agent, waitedMs: Math.max(0, Date.now() - sinceMs) }),
-        id,
-      ) ??
-      (await resume());
+    const acquire = async () => {
+      const waitedMs = Math.max(0, Date.now() - sinceMs);
+      return granted(await notes.claimUnrenewed(key, options, { name: agent, waitedMs }), id);
+    };
+    const answer = (await resume()) ?? (await acquire()) ?? (await resume());
     if (answer !== undefined) return answer;
     // A note doesn't end the wait early, because programs also use `create` with any value as a lock.
     const taken = `the lock is still taken after ${wait} s. To keep your place, call again with this lock_id and timeout_seconds`;
@@ -141,15 +139,8 @@ const listLocks = tool(
   'List locks and their holders.',
   { prefix: z.string().default(''), cursor: z.string().optional().describe('next_cursor from the previous page.') },
   async ({ prefix, cursor }, { notes, signal }) => {
-    const locks: ReturnType<typeof shownLock>[] = [];
-    let size = 0;
-    for await (const lock of notes.locks(prefix, { after: cursor, signal })) {
-      const shown = shownLock(lock);
-      size += sizeInList(shown);
-      if (size > PART_BYTES && locks.length > 0) return { locks, more: true, next_cursor: locks.at(-1)?.key };
-      locks.push(shown);
-    }
-    return { locks };
+    const { shown: locks, hasMore } = await fitting(notes.locks(prefix, { after: cursor, signal }), shownLock);
+    return { locks, ...(hasMore && { more: true, next_cursor: locks.at(-1)?.key }) };
   },
 );
 

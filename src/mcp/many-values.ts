@@ -1,6 +1,6 @@
 import { readableBytes } from '../client/entry.js';
 import type { Entry, KeyInfo } from '../client/index.js';
-import { PART_BYTES, partOf, sizeInList } from './parts.js';
+import { fitting, partOf } from './parts.js';
 import type { Reader } from './tool.js';
 
 /** Maximum number of values per result. */
@@ -25,15 +25,7 @@ interface Reading {
 
 /** Reads keys in order until the result is full. The first key always fits. */
 export async function readMany(notes: Reader, keys: readonly string[], signal: AbortSignal): Promise<Reading[]> {
-  const readings: Reading[] = [];
-  let size = 0;
-  for await (const item of itemsOf(notes, keys, signal)) {
-    const reading = readingOf(keys[readings.length] as string, item);
-    size += sizeInList(reading);
-    if (size > PART_BYTES && readings.length > 0) break;
-    readings.push(reading);
-  }
-  return readings;
+  return (await fitting(itemsOf(notes, keys, signal), (item, at) => readingOf(keys[at] as string, item))).shown;
 }
 
 /** Yields one item for each key. From the first large value on, it checks the sizes and downloads only small values. */

@@ -3,9 +3,26 @@ import { isUtf8 } from 'node:buffer';
 /** Maximum size of the value or the keys in a tool result, as JSON. The model reads all of it: about 8000 tokens. */
 export const PART_BYTES: number = 32 * 1024;
 
-/** The nesting gives the item the indentation that it has in a result. */
-export function sizeInList(item: object): number {
-  return Buffer.byteLength(JSON.stringify([[item]], null, 2));
+/**
+ * Collects items until a result is full, or has `max` of them. The first item always fits.
+ *
+ * @param show returns an item as the result has it
+ */
+export async function fitting<Item, Shown>(
+  items: AsyncIterable<Item>,
+  show: (item: Item, index: number) => Shown,
+  max: number = Number.POSITIVE_INFINITY,
+): Promise<{ readonly shown: Shown[]; readonly hasMore: boolean }> {
+  const shown: Shown[] = [];
+  let size = 0;
+  for await (const item of items) {
+    const next = show(item, shown.length);
+    // The nesting gives the item the indentation that it has in a result.
+    size += Buffer.byteLength(JSON.stringify([[next]], null, 2));
+    if (shown.length === max || (size > PART_BYTES && shown.length > 0)) return { shown, hasMore: true };
+    shown.push(next);
+  }
+  return { shown, hasMore: false };
 }
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });

@@ -131,8 +131,9 @@ export function createMcpServer(access: NotesAccess): Server {
       if (tool.isReadOnly) await complete;
       return resultOf(await run({ name: params.name, tool, args: tool.check(params.arguments ?? {}), context }));
     } catch (error) {
-      reportRejection(access, error, refusal, mcpReq.signal);
       const code = codeOf(access, error, refusal);
+      const status = statusOf(error, code);
+      if (status && ![mcpReq.signal, stopping, abandoned].some((signal) => signal?.aborted)) onRejected?.(status);
       return { ...resultOf({ error: faultOf(error).slice(0, MAX_ERROR_CHARACTERS), code }), isError: true };
     } finally {
       clearInterval(telling);
@@ -166,17 +167,10 @@ function resultOf(answer: ToolAnswer): CallToolResult {
   return { content: [{ type: 'text', text: typeof answer === 'string' ? answer : JSON.stringify(answer, null, 2) }] };
 }
 
-/** Skips cancelled calls, and the errors of calls that reached a node. */
-function reportRejection(
-  { onRejected, stopping, abandoned }: NotesAccess,
-  error: unknown,
-  refusal: string | undefined,
-  cancelled: AbortSignal,
-): void {
-  if ([cancelled, stopping, abandoned].some((signal) => signal?.aborted)) return;
-  if (refusal !== undefined) onRejected?.(403);
-  else if (error instanceof BadUsage || error instanceof z.ZodError) onRejected?.(400);
-  else if (!(error instanceof ClientError)) onRejected?.(500);
+/** The status under which a rejection is counted. Other errors come from a node, which has counted them itself. */
+function statusOf(error: unknown, code: ErrorCode): number | undefined {
+  if (error instanceof ClientError) return error instanceof BadUsage ? 400 : undefined;
+  return code === 'bad_usage' ? 400 : code === 'forbidden' ? 403 : 500;
 }
 
 function codeOf({ stopping, abandoned }: NotesAccess, error: unknown, refusal: string | undefined): ErrorCode {

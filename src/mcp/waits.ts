@@ -1,7 +1,7 @@
 import { isPassing, NotReadable } from '../client/errors.js';
 import { isEncrypted } from '../client/http-api.js';
 import type { Entry } from '../client/index.js';
-import { pause } from '../client/time.js';
+import { pause, within } from '../client/time.js';
 import type { Reader } from './tool.js';
 
 /** No more skipped keys are reported once their list has this many characters. */
@@ -15,36 +15,30 @@ const RETRY_MS = 1000;
  *
  * @param skipped collects the keys whose values can't be decrypted. They would otherwise block an inbox.
  */
-export async function waitForPrefix(
+export function waitForPrefix(
   notes: Reader,
   prefix: string,
   ms: number,
   signal: AbortSignal,
   skipped: Set<string>,
 ): Promise<Entry | undefined> {
-  // Node.js 20 can garbage-collect an `AbortSignal.timeout` inside `AbortSignal.any`, and the wait would never end.
-  const timeUp = new AbortController();
-  const timer = setTimeout(() => timeUp.abort(new DOMException('the wait timed out', 'TimeoutError')), ms);
-  const limited = AbortSignal.any([signal, timeUp.signal]);
-  try {
-    for (;;) {
-      const isLast = ms === 0 || timeUp.signal.aborted;
+  const first = (keys: AsyncIterable<string>) => firstEntry(notes, keys, signal, skipped);
+  // The timeout doesn't apply to the listings, or a short wait would report "no value" without having looked.
+  const present = () => first(notes.keys(prefix, { signal }));
+  return within(ms, signal, async (limited) => {
+    while (ms > 0 && !limited.aborted) {
       try {
-        // The timeout doesn't apply to the listings, or a short wait would report "no value" without having looked.
-        const present = await firstEntry(notes, notes.keys(prefix, { signal }), signal, skipped);
-        if (present !== undefined || isLast) return present;
-        // The watch may be reconnecting at the end, so only another listing shows that nothing has arrived.
-        const written = await firstEntry(notes, writtenKeys(notes, prefix, limited), signal, skipped);
-        if (written !== undefined) return written;
+        const entry = (await present()) ?? (await first(writtenKeys(notes, prefix, limited)));
+        if (entry !== undefined) return entry;
       } catch (error) {
-        if (isLast || !isPassing(error)) throw error;
+        if (!isPassing(error)) throw error;
         await pause(RETRY_MS, limited).catch(() => undefined);
       }
-      signal.throwIfAborted();
     }
-  } finally {
-    clearTimeout(timer);
-  }
+    signal.throwIfAborted();
+    // The watch may be reconnecting at the end, so only another listing shows that nothing has arrived.
+    return present();
+  });
 }
 
 async function* writtenKeys(notes: Reader, prefix: string, signal: AbortSignal): AsyncGenerator<string> {

@@ -1,11 +1,10 @@
-import { unlessAborted } from '../../client/time.js';
+import { later, unlessAborted } from '../../client/time.js';
 import type { ToolAnswer } from '../../mcp/tool.js';
 import type { Runner, ToolCall } from '../../mcp/tool-call.js';
 import { TOOLS } from '../../mcp/tools.js';
 
 /** MCP clients kill a server that takes more than about four seconds to exit. */
 const RELEASE_MS = 2000;
-const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /** A lock or a task, as the call that gives it back. */
 interface Holding extends Pick<ToolCall, 'args' | 'context'> {
@@ -20,7 +19,7 @@ const subjectOf = ({ args }: Pick<ToolCall, 'args'>): unknown => args['key'] ?? 
 export class Holdings {
   readonly #run: Runner;
   /** An entry ends with its lock or lease, so the cluster's storage bounds this table. */
-  readonly #held = new Map<string, { readonly holding: Holding; readonly expiry: NodeJS.Timeout }>();
+  readonly #held = new Map<string, { readonly holding: Holding; cancelExpiry(): void }>();
   /** The running calls that may change `#held`, with their subjects. */
   readonly #changing = new Map<Promise<ToolAnswer>, unknown>();
 
@@ -47,11 +46,11 @@ export class Holdings {
       ? { name: 'repram_unlock', args: { key, lock_id }, context }
       : { name: 'repram_finish_task', args: { queue, id, lease_id, postpone: true }, context };
     const entry = JSON.stringify(holding.args);
-    clearTimeout(this.#held.get(entry)?.expiry);
+    this.#held.get(entry)?.cancelExpiry();
     this.#held.delete(entry);
     if (name === holding.name || answer['renewed'] === false) return answer;
-    const leftMs = Math.min(Number(ttl_seconds ?? lease_seconds) * 1000, MAX_TIMER_MS);
-    this.#held.set(entry, { holding, expiry: setTimeout(() => this.#held.delete(entry), leftMs).unref() });
+    const leftMs = Number(ttl_seconds ?? lease_seconds) * 1000;
+    this.#held.set(entry, { holding, cancelExpiry: later(leftMs, () => this.#held.delete(entry)) });
     return answer;
   }
 
@@ -72,8 +71,8 @@ export class Holdings {
     };
     // A task that is being finished must not go back to its queue, and a call that waits may still get something.
     // Everything else goes first, because some apps kill us after half a second.
-    const later = Promise.allSettled(this.#changing.keys()).then(() => giveBackAll([]));
-    const releasing = Promise.all([giveBackAll([...this.#changing.values()]), later]);
+    const rest = Promise.allSettled(this.#changing.keys()).then(() => giveBackAll([]));
+    const releasing = Promise.all([giveBackAll([...this.#changing.values()]), rest]);
     await unlessAborted(releasing, signal).catch(() => undefined);
     return this.#held.size;
   }

@@ -9,6 +9,7 @@ import {
 import { withoutEmptyFields } from '../../mcp/placeholders.js';
 import { MAX_MESSAGE_BYTES, parseMessage, TOO_MANY_VALUES } from '../../network/http/mcp-message.js';
 import type { CliIo } from '../io.js';
+import { inputLines } from '../values/input-lines.js';
 
 /** How long to keep answering pending calls after stdin closes, in milliseconds. The client may already be gone. */
 const LAST_ANSWERS_MS = 1000;
@@ -20,8 +21,6 @@ const MAX_PENDING = 2000;
 
 /** Maximum number of running tool calls, and of messages in a batch. */
 const MAX_REQUESTS = 100;
-
-const NEWLINE = 0x0a;
 
 /** A JSON-RPC batch, which revision 2025-03-26 requires. Its responses are sent together. */
 interface Batch {
@@ -85,9 +84,11 @@ export class LineTransport implements Transport {
 
   async #read(): Promise<void> {
     try {
-      for await (const line of linesOf(this.#io.stdin, MAX_MESSAGE_BYTES)) {
-        await this.#take(line);
-        await this.#until(() => this.#hasRoom());
+      for await (const lines of inputLines(this.#io.stdin, MAX_MESSAGE_BYTES)) {
+        for (const { bytes } of lines) {
+          await this.#take(bytes);
+          await this.#until(() => this.#hasRoom());
+        }
       }
     } catch (error) {
       this.onerror?.(error as Error);
@@ -102,7 +103,7 @@ export class LineTransport implements Transport {
     this.#queued.clear();
   }
 
-  async #take(line: Buffer | undefined): Promise<void> {
+  async #take(line: Uint8Array | undefined): Promise<void> {
     if (line === undefined)
       return this.#refuse(
         ProtocolErrorCode.InvalidRequest,
@@ -111,7 +112,9 @@ export class LineTransport implements Transport {
     const parsed = parseMessage(line);
     if (parsed === 'too large') return this.#refuse(ProtocolErrorCode.InvalidRequest, TOO_MANY_VALUES);
     if (parsed === 'invalid')
-      return line.toString().trim() === '' ? undefined : this.#refuse(ProtocolErrorCode.ParseError, 'invalid JSON');
+      return Buffer.from(line).toString().trim() === ''
+        ? undefined
+        : this.#refuse(ProtocolErrorCode.ParseError, 'invalid JSON');
     const { json } = parsed;
     if (Array.isArray(json)) return this.#takeBatch(json, line.length);
     const message = messageIn(json);
@@ -194,25 +197,4 @@ function invalid(json: unknown): JSONRPCMessage {
   const { id } = (json ?? {}) as { id?: unknown };
   const error = { code: ProtocolErrorCode.InvalidRequest, message: 'not a valid JSON-RPC 2.0 message' };
   return { jsonrpc: '2.0', ...((typeof id === 'string' || Number.isInteger(id)) && { id: id as RequestId }), error };
-}
-
-/** Splits a stream into lines. A line longer than `maxBytes` is discarded and yields `undefined`. */
-async function* linesOf(source: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<Buffer | undefined> {
-  let parts: Uint8Array[] = [];
-  let length = 0;
-  const add = (part: Uint8Array): void => {
-    length += part.length;
-    if (length > maxBytes) parts = [];
-    else parts.push(part);
-  };
-  for await (const chunk of source) {
-    let from = 0;
-    for (let at = chunk.indexOf(NEWLINE); at >= 0; at = chunk.indexOf(NEWLINE, from)) {
-      add(chunk.subarray(from, at));
-      yield length > maxBytes ? undefined : Buffer.concat(parts);
-      [parts, length, from] = [[], 0, at + 1];
-    }
-    add(chunk.subarray(from));
-  }
-  if (length > 0) yield length > maxBytes ? undefined : Buffer.concat(parts);
 }

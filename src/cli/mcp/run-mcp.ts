@@ -12,8 +12,6 @@ import type { Contact } from '../../mcp/contact.js';
 import { runOnNode } from '../../mcp/node-runner.js';
 import { createMcpServer, type NotesAccess } from '../../mcp/server.js';
 import type { Runner } from '../../mcp/tool-call.js';
-import { createHttpRequest } from '../../network/requests/http.js';
-import { ownUrl } from '../../node/own-url.js';
 import { quoted, readTextFile } from '../../runtime/text.js';
 import { clientTokenOf, givenNodes, secretsOf } from '../client-options.js';
 import { EXIT, reportError } from '../errors.js';
@@ -115,7 +113,7 @@ async function runWithNode(io: CliIo, flags: StartFlags, result: ConfigResult, s
     served = serve(io, serving, {
       notes,
       run: async (call) => fallback?.run(call) ?? runOnNode((await starting).contact, call, true),
-      complete: starting.then(({ port, contact }) => untilReady(io, ownUrl(config, port), contact)),
+      complete: starting.then(({ contact }) => untilReady(io, contact)),
     });
     return served.finally(() => nodeEnded.abort());
   }).finally(() => nodeEnded.abort());
@@ -170,17 +168,10 @@ function withPrivatePort(result: ConfigResult): ConfigResult {
 const READY_WITHIN_MS = 5000;
 const READY_PERIOD_MS = 50;
 
-async function untilReady(io: CliIo, url: string, contact: Contact): Promise<void> {
+async function untilReady(io: CliIo, contact: Contact): Promise<void> {
   const signal = AbortSignal.timeout(READY_WITHIN_MS);
-  // Skip verification: this is our own certificate, and it may only cover the name that other nodes use.
-  const ask = createHttpRequest({ rejectUnauthorized: false });
-  const isReady = () =>
-    ask({ method: 'GET', origin: url, path: '/readyz', timeoutMs: READY_WITHIN_MS, maxBytes: Infinity, signal }).then(
-      ({ status }) => status === 200,
-      () => false,
-    );
   const mayAttach = () => !contact.isRefused && contact.outage?.kind !== 'offline';
-  while (!signal.aborted && mayAttach() && !(await isReady())) await io.pause(READY_PERIOD_MS, signal);
+  while (!signal.aborted && mayAttach() && !contact.isReady) await io.pause(READY_PERIOD_MS, signal);
 }
 
 /** Resolves after stdin has closed or a signal has arrived. */

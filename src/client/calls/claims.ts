@@ -5,7 +5,7 @@ import { ReadEntry } from '../entry.js';
 import { mayPassSoon, OutcomeUnknown } from '../errors.js';
 import { randomHex } from '../secrets.js';
 import { IF_ABSENT } from '../session-format.js';
-import { later, onAbort, type Stopwatch, stopwatch, TimeUp, within } from '../time.js';
+import { later, type Stopwatch, stopwatch, TimeUp, unlessAborted, within } from '../time.js';
 import { askedTtl, lifetime } from '../ttls.js';
 import type { Claim, ClaimOptions, Decided, Entry } from '../types.js';
 import { ROUND_MS } from '../waiting.js';
@@ -82,16 +82,25 @@ export class Claimant {
     this.#waitMs = waitingMs('wait', options.wait);
   }
 
-  acquire(): Promise<Acquired | undefined> {
+  /** Rejects when the signal aborts. If the attempt in flight then acquires the claim anyway, releases the claim. */
+  async acquire(): Promise<Acquired | undefined> {
     const { signal, waitedMs = 0 } = this.#options;
     const patience = { endMs: performance.now() + this.#waitMs, signal, waitedMs };
     signal?.throwIfAborted();
-    const taking = this.#context.turns.take(this.#key, (isInLine) => this.#attempt(isInLine), patience);
-    const leave = async (): Promise<void> => {
-      const freeing = this.#mayHold && this.#free(stopwatch());
-      if (signal?.aborted) await freeing;
-    };
-    return unlessAborted(taking.finally(leave), signal);
+    const taking = this.#context.turns
+      .take(this.#key, (isInLine) => this.#attempt(isInLine), patience)
+      .finally(() => {
+        const freeing = this.#mayHold && this.#free(stopwatch());
+        return signal?.aborted && freeing;
+      });
+    try {
+      return await unlessAborted(taking, signal);
+    } catch (error) {
+      // Release before rejecting, because the program may exit as soon as the call rejects.
+      const releasing = taking.then((taken) => taken?.hold().release());
+      await within(LEAVING_MS, undefined, (limited) => unlessAborted(releasing, limited)).catch(() => undefined);
+      throw error;
+    }
   }
 
   async #attempt(isInLine: boolean): Promise<Turn<Acquired>> {
@@ -197,25 +206,4 @@ function startOf(value: unknown, name: string | undefined): string {
       ? ''
       : `,"value":${jsonOf(value, 'the value of a claim must be a string or JSON-serializable')}`;
   return `{"holder":"${randomHex(16)}"${told}${name === undefined ? '' : `,"name":${JSON.stringify(name)}`}`;
-}
-
-/** Rejects when `signal` aborts. If the attempt in flight then acquires the claim anyway, releases the claim. */
-function unlessAborted(
-  taking: Promise<Acquired | undefined>,
-  signal: AbortSignal | undefined,
-): Promise<Acquired | undefined> {
-  return new Promise((resolve, reject) => {
-    let isGivenUp = false;
-    const forget = onAbort(signal, () => {
-      isGivenUp = true;
-      const giveUp = () => reject(signal?.reason);
-      // Release before rejecting, because the program may exit as soon as the call rejects.
-      later(LEAVING_MS, giveUp);
-      taking.then((taken) => taken?.hold().release()).then(giveUp, giveUp);
-    });
-    taking.finally(forget).then(
-      (taken) => isGivenUp || resolve(taken),
-      (error) => isGivenUp || reject(error),
-    );
-  });
 }

@@ -98,16 +98,12 @@ export class HeldLease implements Claim {
     return this.#ttlMs / 1000;
   }
 
-  get hasRunOut(): boolean {
-    return this.#isInDoubt;
-  }
-
   get leftMs(): number {
     return this.#lease.leftMs(this.#ttlMs);
   }
 
   /** Whether the wall clock has jumped past the end of the claim. One renewal then decides whether we still hold it. */
-  get #isInDoubt(): boolean {
+  get hasRunOut(): boolean {
     return this.#lease.age() >= this.#ttlMs;
   }
 
@@ -198,7 +194,7 @@ export class HeldLease implements Claim {
     const [url = ''] = nodes.urls;
     const ms = nodes.canFailOver ? Math.max(this.leftMs * REQUEST_SHARE, this.#periodMs / ATTEMPTS) : this.#periodMs;
     try {
-      return await within(this.#isInDoubt ? this.leftMs : ms, signal, request);
+      return await within(this.hasRunOut ? this.leftMs : ms, signal, request);
     } catch (error) {
       if (!signal?.aborted) nodes.avoid(url);
       throw error;
@@ -212,7 +208,7 @@ export class HeldLease implements Claim {
       () => undefined,
     );
     if (written === undefined) {
-      if (this.#isInDoubt) return this.#expire();
+      if (this.hasRunOut) return this.#expire();
       // An earlier attempt may have changed the version even though its response was lost.
       if (!(await this.#isThere())) return this.#lose(this.#leased.texts.gone);
       throw new Error('not renewed yet');

@@ -3,6 +3,7 @@ import type { Nodes } from '../connection/nodes.js';
 import type { ValueMetadata } from '../connection/stream.js';
 import type { ClientAnswer } from '../entry.js';
 import { Refused } from '../errors.js';
+import { jsonIn } from '../json-answers.js';
 import { STALE_ANSWER_MS, stopwatch } from '../time.js';
 import type { KeyInfo, Listing } from '../types.js';
 
@@ -68,18 +69,10 @@ export async function keyPage(
   if (withValues) query.set('values', 'true');
   if (after) query.set('cursor', after);
   const request = { method: 'GET', path: `/v1/keys?${query}`, signal, isCurrent, isOptional } as const;
-  const page = pageOf((await nodes.ask(request, urls)).bytes);
+  const page = jsonIn<KeyListPage>(await nodes.ask(request, urls), 'keys');
   if (after && page.next_cursor === after) throw new Refused('the node returned the same page of keys twice', 200);
-  return page;
-}
-
-function pageOf(bytes: Uint8Array): KeyListPage {
-  try {
-    const page = JSON.parse(new TextDecoder().decode(bytes)) as KeyListPage;
-    // The Go implementation sends null for an empty list.
-    if (page.keys === null || Array.isArray(page.keys)) return { ...page, keys: page.keys ?? [] };
-  } catch {}
-  throw new Refused('the server is not a REPRAM node: it did not return a list of keys', 200);
+  // The Go implementation sends null for an empty list.
+  return { ...page, keys: page.keys ?? [] };
 }
 
 export function infoOf({

@@ -1,4 +1,5 @@
 import { durationText } from '../../basics/duration.js';
+import type { Closers } from '../closing.js';
 import { type Busy, outOfTime } from '../errors.js';
 import { type Line, Slots } from '../slots.js';
 import type { Entry } from '../types.js';
@@ -34,44 +35,29 @@ export interface WriteTurn {
 export class WriteOrder {
   readonly #slots = new Slots(1);
   readonly #timeoutMs: number;
+  readonly #calls: Closers;
   /** The turns that are in `yielding`, by key. */
   readonly #yielding = new Map<string, WriteTurn>();
   readonly #handed = new WeakMap<Line, SharedRead>();
-  /** The number of writes that are running or waiting. */
-  #running = 0;
-  #onDrained = (): void => {};
 
-  constructor(timeoutMs: number) {
+  /** @param calls makes `close()` wait for the writes */
+  constructor(timeoutMs: number, calls: Closers) {
     this.#timeoutMs = timeoutMs;
+    this.#calls = calls;
   }
 
   /**
    * The timeout restarts whenever a call ahead succeeds, so a burst of calls doesn't fail just because it is long.
    * To bound the line under a lasting flood, new calls are rejected while it is more than one timeout behind.
    */
-  async run<T>(
+  run<T>(
     verb: 'write' | 'update' | 'delete',
     key: string,
     signal: AbortSignal | undefined,
     write: (turn: WriteTurn) => Promise<T>,
   ): Promise<T> {
     if (verb !== 'update') this.#yielding.get(key)?.end();
-    if (this.#slots.longestWaitMs(key) > this.#timeoutMs)
-      throw this.timedOut(verb, key, "this client's earlier writes to the key have already waited longer than that");
-    this.#running++;
-    try {
-      return await this.#inTurn(verb, key, signal, write);
-    } finally {
-      if (--this.#running === 0) this.#onDrained();
-    }
-  }
-
-  /** Resolves when no write is left. Supports one caller. */
-  drained(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#onDrained = resolve;
-      if (this.#running === 0) resolve();
-    });
+    return this.#calls.finish(this.#inTurn(verb, key, signal, write));
   }
 
   async #inTurn<T>(
@@ -80,6 +66,8 @@ export class WriteOrder {
     signal: AbortSignal | undefined,
     write: (turn: WriteTurn) => Promise<T>,
   ): Promise<T> {
+    if (this.#slots.longestWaitMs(key) > this.#timeoutMs)
+      throw this.timedOut(verb, key, "this client's earlier writes to the key have already waited longer than that");
     const startMs = performance.now();
     const free = this.#slots.take(key);
     // A waiting call needs no timer, because the calls ahead of it time out first.

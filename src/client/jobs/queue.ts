@@ -1,6 +1,5 @@
-import { checkOptions, queueName, taskId, waitingMs, wholeNumber } from '../arguments.js';
+import { queueName, taskId, waitingMs, wholeNumber } from '../arguments.js';
 import { listing } from '../calls/keys.js';
-import { clientClosed } from '../closing.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { ClientAnswer } from '../entry.js';
 import { jsonIn } from '../json-answers.js';
@@ -64,43 +63,38 @@ export class TaskQueue implements Queue {
     this.#lease = optionalLifetime('lease', lease);
   }
 
-  #checkCall(method: string, options: unknown, allowed: readonly string[]): void {
-    if (this.#context.calls.isClosed) throw clientClosed();
-    checkOptions(method, options, allowed);
-  }
-
   async add(value: unknown, options: AddOptions = {}): Promise<Added> {
-    this.#checkCall('add', options, ADD_OPTIONS);
+    this.#context.calls.checkCall('add', options, ADD_OPTIONS);
     return this.#context.calls.finish(this.#adds.one(value, options));
   }
 
   async addMany(tasks: Iterable<NewTask>, options: AddManyOptions = {}): Promise<Added[]> {
-    this.#checkCall('addMany', options, [...TASK_OPTIONS, 'signal']);
+    this.#context.calls.checkCall('addMany', options, [...TASK_OPTIONS, 'signal']);
     return this.#context.calls.finish(this.#adds.many(tasks, options));
   }
 
   async get(id: string, options: CallOptions = {}): Promise<TaskStatus | undefined> {
-    this.#checkCall('get', options, ['signal']);
+    this.#context.calls.checkCall('get', options, ['signal']);
     return statusOf(this.#context, { queue: this.name, id: taskId(id), signal: options.signal });
   }
 
   wait(id: string, options?: TaskWaitOptions & { readonly for?: undefined }): Promise<EndedTask>;
   wait(id: string, options: TaskWaitOptions): Promise<EndedTask | undefined>;
   async wait(id: string, options: TaskWaitOptions = {}): Promise<EndedTask | undefined> {
-    this.#checkCall('wait', options, ['for', 'signal']);
+    this.#context.calls.checkCall('wait', options, ['for', 'signal']);
     const [name, waitMs] = [{ queue: this.name, id: taskId(id) }, waitingMs('for', options.for)];
     return this.#context.calls.run(options.signal, (signal) => waitForEnd(this.#context, { ...name, signal }, waitMs));
   }
 
   async cancel(id: string, options: CallOptions = {}): Promise<boolean> {
-    this.#checkCall('cancel', options, ['signal']);
+    this.#context.calls.checkCall('cancel', options, ['signal']);
     const query = queryOf({ id: taskId(id), request_id: randomId() });
     const answer = await this.#change(queueRequest('CANCEL', this.name, query, options.signal));
     return jsonIn<{ readonly cancelled: boolean }>(answer, 'cancelled').cancelled;
   }
 
   async clear(options: CallOptions = {}): Promise<number> {
-    this.#checkCall('clear', options, ['signal']);
+    this.#context.calls.checkCall('clear', options, ['signal']);
     return this.#context.calls.finish(this.#clear(options.signal));
   }
 
@@ -145,7 +139,7 @@ export class TaskQueue implements Queue {
   }
 
   #termsOf(options: TakeOptions): Omit<TakeTerms, 'signal'> {
-    this.#checkCall('take', options, ['wait', 'lease', 'exactTtl', 'signal']);
+    this.#context.calls.checkCall('take', options, ['wait', 'lease', 'exactTtl', 'signal']);
     const leaseSeconds = optionalLifetime('lease', options.lease) ?? this.#lease;
     const lease = askedTtl('lease', leaseSeconds, wantsExact(options, this.#exactTtl));
     return { queue: this.name, waitMs: waitingMs('wait', options.wait ?? 0), lease };
@@ -158,24 +152,31 @@ export class TaskQueue implements Queue {
   }
 
   async work(fn: (task: Task) => unknown, options: WorkOptions = {}): Promise<void> {
-    this.#checkCall('work', options, ['concurrency', 'signal', 'lease', 'exactTtl', 'retryDelay', 'onError']);
+    this.#context.calls.checkCall('work', options, [
+      'concurrency',
+      'signal',
+      'lease',
+      'exactTtl',
+      'retryDelay',
+      'onError',
+    ]);
     const { lease } = this.#termsOf({ lease: options.lease, exactTtl: options.exactTtl });
     return new Work(this.#context, this.name, lease, fn, options).run(options.signal);
   }
 
   async stats(options: CallOptions = {}): Promise<QueueStats> {
-    this.#checkCall('stats', options, ['signal']);
+    this.#context.calls.checkCall('stats', options, ['signal']);
     const answer = await this.#context.nodes.ask(queueRequest('STATS', this.name, '', options.signal));
     return statsOf(jsonIn<StatsJson>(answer, 'waiting'));
   }
 
   listSetAside(options: CallOptions = {}): Listing<SetAsideTask> {
-    this.#checkCall('listSetAside', options, ['signal']);
+    this.#context.calls.checkCall('listSetAside', options, ['signal']);
     return listing(() => this.#list('ASIDE', options));
   }
 
   listTasks(options: ListTasksOptions = {}): Listing<ListedTask> {
-    this.#checkCall('listTasks', options, ['state', 'signal']);
+    this.#context.calls.checkCall('listTasks', options, ['state', 'signal']);
     return listing(() => this.#list('TASKS', options));
   }
 
@@ -194,7 +195,7 @@ export class TaskQueue implements Queue {
   }
 
   async requeue(id: string, options: RequeueOptions = {}): Promise<boolean> {
-    this.#checkCall('requeue', options, ['attemptId', 'signal']);
+    this.#context.calls.checkCall('requeue', options, ['attemptId', 'signal']);
     const attemptId = options.attemptId ?? (await this.#runningAttempt(id, options.signal));
     if (attemptId === undefined) return false;
     const query = queryOf({ id: taskId(id), attempt_id: attemptId });
@@ -214,7 +215,7 @@ export class TaskQueue implements Queue {
   }
 
   async restore(id: string, options: RestoreOptions = {}): Promise<boolean> {
-    this.#checkCall('restore', options, ['ttl', 'exactTtl', 'signal']);
+    this.#context.calls.checkCall('restore', options, ['ttl', 'exactTtl', 'signal']);
     const ttl = askedTtl('ttl', optionalLifetime('ttl', options.ttl), wantsExact(options, this.#exactTtl));
     const request = queueRequest('RESTORE', this.name, queryOf({ id: taskId(id), ttl }), options.signal);
     const answer = await this.#change(request);

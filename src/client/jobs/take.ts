@@ -121,7 +121,8 @@ export class Take {
 
   async run(): Promise<Taken | undefined> {
     const [{ nodes, polls }, { queue, waitMs, signal }] = [this.#context, this.#terms];
-    const hasSlot = waitMs > 0 && (polls.take(queue) !== undefined || (await this.#waitForSlot()));
+    // If the wait ends without a slot, the take asks once, because only a node knows that nothing came.
+    const hasSlot = waitMs > 0 && (polls.take(queue) ?? (await polls.waitAtMost(queue, waitMs, signal))) !== undefined;
     try {
       const wait = new Wait(nodes, { endMs: this.#endMs, signal, throwsAll: this.#terms.isForWork });
       const taken = await wait.run<Taken | Busy>((untilMs) => this.#poll(untilMs));
@@ -134,18 +135,6 @@ export class Take {
       throw error;
     } finally {
       if (hasSlot) polls.release(queue);
-    }
-  }
-
-  /** Returns false if the wait is over first. The take then asks once, because only a node knows that nothing came. */
-  async #waitForSlot(): Promise<boolean> {
-    const { queue, waitMs, signal } = this.#terms;
-    try {
-      await within(waitMs, signal, (limited) => this.#context.polls.wait(queue, limited));
-      return true;
-    } catch {
-      signal.throwIfAborted();
-      return false;
     }
   }
 

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import { errorBody } from '../../../src/client/jobs/content.js';
 
-const stored = async (error: unknown) => new TextDecoder().decode(await errorBody({ cipher: undefined, queue: 'jobs', id: 'id' }, error));
+const stored = async (error: unknown) =>
+  new TextDecoder().decode(await errorBody({ cipher: undefined, queue: 'jobs', id: 'id' }, error));
 const wrap = (message: string, cause: unknown) => new Error(message, { cause });
 const withGetter = (message: string, get: () => unknown) => Object.defineProperty(new Error(message), 'cause', { get });
 
