@@ -14,7 +14,7 @@ const VERSION = 1;
 /** JSON escapes can triple the size of a text. */
 const MAX_LINE_LENGTH = 4 * MAX_VALUE_BYTES;
 
-/** Our lines have five JSON values. The rest is room for unknown fields. */
+/** Our lines have up to six JSON values. The rest is room for unknown fields. */
 const MAX_LINE_VALUES = 10_000;
 
 const TIME_WITH_ZONE = /^\d{4}-\d\d-\d\d[T ][\d:.]+(Z|[+-]\d\d:?\d\d)$/;
@@ -24,6 +24,8 @@ export interface ExportedValue {
   readonly bytes: Uint8Array;
   /** Unix time. */
   readonly expiresAtMs: number;
+  /** Left out of the checksum, which 0.9.0 computes without it. */
+  readonly isLock?: boolean;
 }
 
 export interface NumberedValue extends ExportedValue {
@@ -62,7 +64,8 @@ export function headerLine(nowMs: number, enclave?: string): string {
 
 export function valueLine(value: ExportedValue): string {
   const expiry = new Date(value.expiresAtMs).toISOString();
-  return asciiLine({ key: value.key, expires_at: expiry, ...valueJson(value.bytes), crc32: checksumOf(value) });
+  const lock = value.isLock || undefined;
+  return asciiLine({ key: value.key, expires_at: expiry, lock, ...valueJson(value.bytes), crc32: checksumOf(value) });
 }
 
 /** Without this line, a file that was cut at a line end would look complete. */
@@ -178,7 +181,7 @@ function valueIn(fields: JsonObject | undefined): ExportedValue {
     throw new BadLine(`"key" must be a string with 1 to ${MAX_KEY_BYTES} bytes of UTF-8`);
   const expiresAtMs = typeof expiry === 'string' && TIME_WITH_ZONE.test(expiry) ? Date.parse(expiry) : Number.NaN;
   if (Number.isNaN(expiresAtMs)) throw new BadLine('"expires_at" must be a time such as 2030-01-31T12:00:00.000Z');
-  const value = { key, bytes: bytesIn(fields), expiresAtMs };
+  const value = { key, bytes: bytesIn(fields), expiresAtMs, ...(fields['lock'] === true && { isLock: true }) };
   if (fields['crc32'] !== checksumOf(value))
     throw new BadLine('"crc32" doesn\'t match, so the line was damaged, edited or saved in another encoding');
   return value;

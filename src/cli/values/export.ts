@@ -3,6 +3,7 @@ import { open, readlink, realpath, rename, stat, unlink, writeFile } from 'node:
 import { dirname, isAbsolute, sep } from 'node:path';
 import { RepramError } from '../../basics/error.js';
 import type { Client } from '../../client/client.js';
+import { ReadEntry } from '../../client/entry.js';
 import { hasCode } from '../../client/errors.js';
 import type { Repram } from '../../client/types.js';
 import { unwritable } from '../../omega/ports.js';
@@ -149,7 +150,10 @@ async function readBatch(
   const writtenAtMs: number[] = [];
   let bytes = 0;
   for await (const entry of client.list(prefix, { values: true, after, signal })) {
-    lines.push(valueLine({ key: entry.key, bytes: entry.bytes(), expiresAtMs: askedMs + 1000 * entry.expiresIn }));
+    const expiresAtMs = askedMs + 1000 * entry.expiresIn;
+    lines.push(
+      valueLine({ key: entry.key, bytes: entry.bytes(), expiresAtMs, isLock: ReadEntry.isListedAsLock(entry) }),
+    );
     writtenAtMs.push(Date.now() - 1000 * Math.max(0, entry.ttl - entry.expiresIn - 1));
     bytes += entry.size;
     if (lines.length >= BATCH_VALUES || bytes >= BATCH_BYTES) return { lines, writtenAtMs, bytes, next: entry.key };

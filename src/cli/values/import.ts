@@ -160,7 +160,7 @@ class Importer {
     throw error;
   }
 
-  async #create({ key, bytes, expiresAtMs }: NumberedValue): Promise<undefined> {
+  async #create({ key, bytes, expiresAtMs, isLock }: NumberedValue): Promise<undefined> {
     const ttl = Math.ceil((expiresAtMs - Date.now()) / 1000);
     if (ttl <= 0) {
       this.counts.expired++;
@@ -177,6 +177,14 @@ class Importer {
     });
     this.counts[written === undefined ? 'existing' : 'imported']++;
     if (written !== undefined && written.ttl < ttl) this.counts.shortened++;
+    if (written !== undefined && isLock) await this.#markAsLock(key, value, written.version);
+  }
+
+  /** This is a second write, because nodes reject a lock on a blocked key. The plain value then keeps the key taken. */
+  async #markAsLock(key: string, value: unknown, etag: string): Promise<void> {
+    await this.#client.replaceLock(key, value, { etag, ttl: 'keep' }).catch((error: unknown) => {
+      if (!hasCode(error, 'blocked')) throw error;
+    });
   }
 
   #say(line: string): Promise<void> {

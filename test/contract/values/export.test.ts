@@ -126,6 +126,25 @@ test('imports the values of a cut file, without waiting for old locks', async ()
   expect(String(calls.find(({ path }) => path.startsWith('/v1/change'))?.body).match(/"hold":false/g)).toHaveLength(4);
 });
 
+test('restores the mark and the expiry of a lock, and marks nothing else', async () => {
+  const [from, to] = [await start(), await start()];
+  await from.client.claim('job', { ttl: 600 });
+  await from.client.create('plain', 'v');
+  const { stdout: stdin } = await run(from.world, 'export');
+  expect(await run({ ...to.world, stdin }, 'import')).toMatchObject({ code: 0, stderr: '' });
+  expect(await to.client.locks()).toMatchObject([{ key: 'job', expiresIn: expect.closeTo(600, -2) }]);
+  await expect(to.client.put('job', 'other')).rejects.toMatchObject({ code: 'key_is_lock' });
+});
+
+test('keeps a lock taken even if its key is blocked', async () => {
+  const { client, world } = await start();
+  const line = valueLine({ key: 'job', bytes: Buffer.from('ann'), expiresAtMs: Date.now() + 600_000, isLock: true });
+  const refusal = answer(503, 'blocked', { 'x-repram-error': 'blocked', 'retry-after': '600' });
+  const blocking = (call: HttpCall) => (call.path.includes('lock=true') ? refusal : world.answer(call));
+  const ran = await run({ ...world, answer: blocking, stdin: headerLine(0) + line + endLine(1) }, 'import');
+  expect([ran.code, await client.get('job'), await client.locks()]).toEqual([0, 'ann', []]);
+});
+
 test('shortens no value unless it is told to', async () => {
   const { client, world } = await start();
   const { code, stderr } = await run({ ...world, stdin: V1 }, 'import');
