@@ -28,6 +28,21 @@ describe.runIf(process.platform === 'linux')('in a shell', () => {
     expect(await shell(script)).toEqual({ code: 2, stdout: '', stderr: expect.stringContaining('not valid UTF-8') });
   });
 
+  test('claim passes on variables that are not UTF-8, and still reports a missing program', async () => {
+    const setup = `export ODD="$(printf 'm\\374ller')"`;
+    const ran = await shell(`${setup}; repram claim odd -- sh -c 'printf %s "$ODD" | od -An -tx1; echo $REPRAM_FENCE'`);
+    expect(ran.stdout).toMatch(/^ 6d fc 6c 6c 65 72\n\d+\n$/);
+    const missing = await shell(`${setup}; repram claim odd -- no-such-program`);
+    expect(missing).toMatchObject({ code: 127, stderr: expect.stringContaining('cannot run "no-such-program"') });
+  });
+
+  test('work passes on variables that are not UTF-8', async () => {
+    await node.client.queue('odd').add('input', { id: 'one' });
+    const command = `cat; echo " $REPRAM_TASK_ID"; printf %s "$ODD" | od -An -tx1; kill $PPID`;
+    const ran = await shell(`export ODD="$(printf '\\374')"; repram work odd -- sh -c '${command}'`);
+    expect(ran).toMatchObject({ code: 0, stdout: 'input one\n fc\n' });
+  });
+
   test('a real U+FFFD is kept, and ls takes a bare prefix', async () => {
     await node.client.put('other', 'x');
     const ran = await shell('repram put real/\ufffd x >/dev/null && repram ls real/');
