@@ -64,6 +64,7 @@ test.each([
 
 test.each([
   ['put -h', 'Usage:'],
+  ['get -h', 'Usage: repram-node get'],
   ['get k --help', 'Usage:'],
   ['queue add --help', 'Usage:'],
   ['ls p/ --all --help', 'Usage:'],

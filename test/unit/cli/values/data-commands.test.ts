@@ -394,3 +394,11 @@ describe('--no-hold', () => {
     expect(ran).toMatchObject({ code: 2, calls: [], stderr: expect.stringContaining('needs --if-absent') });
   });
 });
+
+test('a put --if-absent that loses is silent for cron, but --json gets the error code', async () => {
+  const client = { create: async () => undefined };
+  const put = (...flags: string[]) => run({ client }, 'put', 'k', 'v', '--if-absent', ...flags);
+  expect(await put()).toMatchObject({ code: 1, stdout: '', stderr: '' });
+  const { code, stdout, stderr } = await put('--json');
+  expect([code, stdout, stderr.split('\n').at(-2)]).toEqual([1, '', '{"code":"condition_failed"}']);
+});
