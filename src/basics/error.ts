@@ -24,6 +24,15 @@ export class RepramError extends Error {
   }
 }
 
+/** Returns `fallback` if `read` throws. */
+export function orElse<T>(read: () => T, fallback: T): T {
+  try {
+    return read();
+  } catch {
+    return fallback;
+  }
+}
+
 /** Returns the message of any thrown value. */
 export function errorText(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

@@ -1,4 +1,4 @@
-import { MAX_TIMESTAMP_MS, MAX_TIMESTAMP_S } from './limits.js';
+import { MAX_TIMESTAMP_MS } from './limits.js';
 import { isName, ownedText } from './text.js';
 
 /** A reading of the cluster clock. See `ClusterClock`. */
@@ -103,7 +103,6 @@ export function isShareable({ ms, logical }: ClockReading): boolean {
 const OURS = /^hlc\.(0|[1-9]\d{0,14})\.(0|[1-9]\d{0,9})\.([\da-f]{1,64})\.(.+)$/s;
 const GO = /-(\d{13})(\d{6})$/;
 const TYPESCRIPT = /-(\d{13})-\d{19}-(\d{1,10})$/;
-const MAX_VERSION_MS = MAX_TIMESTAMP_S * 1000 + 999;
 
 /** The fields of a write that record when and where it entered the cluster. */
 export interface Stamp {
@@ -171,7 +170,7 @@ export function writeIdOf(stamp: Stamp): WriteId | undefined {
   const ms = Number(match[1]);
   const logical = Number(match[2]);
   const [, , , instance = '', origin] = match;
-  if (ms > MAX_VERSION_MS || logical > MAX_LOGICAL || !isName(origin)) return undefined;
+  if (ms > MAX_TIMESTAMP_MS || logical > MAX_LOGICAL || !isName(origin)) return undefined;
   if (Math.abs(Math.floor(ms / 1000) - stamp.timestampS) > 1) return undefined;
   return { version: { ms, logical, origin: origin === stamp.from ? stamp.from : ownedText(origin) }, instance };
 }

@@ -1,23 +1,21 @@
 import { Argument, Command, InvalidArgumentError, Option } from 'commander';
 import { isNodeEventKind, NODE_EVENT_KINDS, type NodeEventKind } from '../api/events/node-event.js';
-import { RepramError } from '../basics/error.js';
 import { didYouMean } from '../config/similar-names.js';
 import { FOLLOW_VARIABLE, RELEASE_VARIABLE } from '../config/variables.js';
 import { quoted } from '../runtime/text.js';
-import { addClientOptions, type ClientFlags, joined, timeoutOption, upTo } from './client-options.js';
+import { addClientOptions, joined, timeoutOption, upTo } from './client-options.js';
 import { addOperators } from './cluster/operator-commands.js';
-import type { StatusFlags } from './cluster/status.js';
+import { usageError } from './errors.js';
 import type { HealthyFlags } from './healthy.js';
 import { SHELLS, type Shell } from './help/completion.js';
-import { CliOption, commandNamed } from './help/help.js';
+import { CliOption, commandNamed, pathOption } from './help/help.js';
 import type { CliIo, Finish } from './io.js';
+import { type Lazily, lazyActions } from './io.js';
 import type { McpFlags } from './mcp/run-mcp.js';
 import { addOmega } from './omega-commands.js';
 import { addNodeOptions, givenFlags, runStart, type StartFlags } from './start.js';
-import type { TlsFlags } from './tls/tls-init.js';
 import { writingUrlFile } from './url-file.js';
 import { addValues } from './values/value-commands.js';
-import type { WatchFlags } from './values/watch.js';
 
 function refuseExtraWords(program: Command, words: readonly string[]): void {
   const [word] = words;
@@ -26,7 +24,7 @@ function refuseExtraWords(program: Command, words: readonly string[]): void {
   const problem = commandNamed(program, word)
     ? `the command ${quoted(word)} must come before any flags`
     : `unknown command ${quoted(word)}${didYouMean(word, names)}`;
-  throw new RepramError('BAD_USAGE', problem);
+  throw usageError(problem);
 }
 
 function kinds(text: string, previous: readonly NodeEventKind[] = []): readonly NodeEventKind[] {
@@ -48,23 +46,20 @@ function addStart(program: Command, io: CliIo, finish: Finish): void {
   });
 }
 
-function addWatching(program: Command, io: CliIo, finish: Finish): void {
+function addWatching(program: Command, lazily: Lazily): void {
   const status = program.command('status').description('Show the status of a node and its cluster');
   status.option('-a, --all', 'Show every field on a terminal too');
   status.addOption(new Option('--header', 'Print the column names first: FIELD and VALUE').conflicts('json'));
-  status.action(async (flags: StatusFlags) => finish(await (await import('./cluster/status.js')).runStatus(io, flags)));
+  status.action(lazily(async () => (await import('./cluster/status.js')).runStatus));
 
   const peers = program.command('peers').description("List a node's peers and the attached nodes");
-  peers.action(async (flags: ClientFlags) => finish(await (await import('./cluster/status.js')).runPeers(io, flags)));
+  peers.action(lazily(async () => (await import('./cluster/status.js')).runPeers));
 
   const watch = program.command('watch').description('Stream membership events or key changes');
   const only = new CliOption('-k, --kinds <kinds>', 'Show only these event kinds (comma-separated)');
   watch.addOption(only.argParser(kinds).completedWith(NODE_EVENT_KINDS));
   watch.addOption(new Option('--keys [prefix]', 'Watch key changes instead of membership events').conflicts('kinds'));
-  watch.action(async ({ keys, ...flags }: WatchFlags & { readonly keys?: string | true }) => {
-    const { runKeyWatch, runWatch } = await import('./values/watch.js');
-    finish(await (keys === undefined ? runWatch(io, flags) : runKeyWatch(io, keys === true ? '' : keys, flags)));
-  });
+  watch.action(lazily(async () => (await import('./values/watch.js')).runWatch));
 
   for (const command of [status, peers, watch]) addClientOptions(command);
 }
@@ -103,19 +98,17 @@ function addHealthy(program: Command, io: CliIo, finish: Finish): void {
   });
 }
 
-function addTls(program: Command, io: CliIo, finish: Finish): void {
+function addTls(program: Command, lazily: Lazily): void {
   const tls = program.command('tls').description('Create TLS certificates for a cluster').helpCommand(false);
   const init = tls.command('init').description('Create a private CA and a certificate and key for each node');
   const nodes =
     "Each node's --address; add extra names with +, as in a+10.0.0.1; *.example.org is allowed (repeatable)";
   init.requiredOption('--nodes <host,…>', nodes, joined);
-  const out = new CliOption('-o, --out <directory>', 'Output directory').default('tls');
-  init.addOption(out.completedWith('directory'));
-  const ca = new CliOption('--ca-dir <directory>', 'Reuse the CA in this directory');
-  init.addOption(ca.completedWith('directory'));
+  init.addOption(pathOption('-o, --out <directory>', 'Output directory').default('tls'));
+  init.addOption(pathOption('--ca-dir <directory>', 'Reuse the CA in this directory'));
   // 825 days is the longest validity that Apple systems accept from a private CA.
   init.option('--days <count>', 'Validity of the node certificates, in days', upTo(3650), 825);
-  init.action(async (flags: TlsFlags) => finish(await (await import('./tls/tls-init.js')).runTlsInit(io, flags)));
+  init.action(lazily(async () => (await import('./tls/tls-init.js')).runTlsInit));
 }
 
 function addManuals(program: Command, io: CliIo, finish: Finish): void {
@@ -134,18 +127,19 @@ function addManuals(program: Command, io: CliIo, finish: Finish): void {
 
 /** Adds every command. Their implementations are loaded lazily, so client code doesn't slow down a node's start. */
 export function addCommands(program: Command, io: CliIo, finish: Finish): void {
+  const lazily = lazyActions(io, finish);
   program.commandsGroup('Run a node:');
   addStart(program, io, finish);
   addMcp(program, io, finish);
   program.commandsGroup('Use values:');
-  addValues(program, io, finish);
+  addValues(program, lazily);
   program.commandsGroup('Monitor:');
-  addWatching(program, io, finish);
+  addWatching(program, lazily);
   addHealthy(program, io, finish);
   program.commandsGroup('Operate a cluster:');
-  addOperators(program, io, finish);
-  addOmega(program, io, finish);
-  addTls(program, io, finish);
+  addOperators(program, lazily);
+  addOmega(program, lazily);
+  addTls(program, lazily);
   program.commandsGroup('Get help:');
   addManuals(program, io, finish);
   program.helpCommand('help [command...]', 'Show help for a command');

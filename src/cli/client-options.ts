@@ -1,5 +1,4 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { RepramError } from '../basics/error.js';
 import { printable } from '../basics/text.js';
 import {
   type NodeUrl,
@@ -14,8 +13,8 @@ import { bearerToken } from '../config/tokens.js';
 import { itemsOf, VARIABLE_PREFIX } from '../config/value-types.js';
 import { CA_FILE_VARIABLE, URL_VARIABLE, variableText } from '../config/variables.js';
 import { quoted } from '../runtime/text.js';
-import { EXIT } from './errors.js';
-import { CliOption } from './help/help.js';
+import { EXIT, usageError } from './errors.js';
+import { pathOption } from './help/help.js';
 import { type CliIo, renderTable, say } from './io.js';
 import type { TableHeader } from './table.js';
 
@@ -68,25 +67,34 @@ const GROUP = 'Node:';
 
 export function caFileOption(): Option {
   const text = `CA certificates to verify https:// nodes with [${CA_FILE_VARIABLE}]`;
-  return new CliOption('--ca-file <file>', text).completedWith('file');
+  return pathOption('--ca-file <file>', text);
 }
 
 /** Adds `--url` and `--ca-file`. `summary` is the help text for `--url`. */
-export function addUrlOptions(command: Command, summary: string): void {
+export function addUrlOptions(command: Command, summary = 'Node URL, or a comma-separated list for failover'): Command {
   const text = `${summary} [${URL_VARIABLE}; default: ${DEFAULT_URL}]`;
   command.addOption(new Option('--url <url>', text).helpGroup(GROUP));
-  command.addOption(caFileOption().helpGroup(GROUP));
+  return command.addOption(caFileOption().helpGroup(GROUP));
 }
 
-export function addClientOptions(command: Command, summary?: string): void {
-  addAccessOptions(command, summary);
-  command.option('--json', 'Print JSON');
+export function addClientOptions(command: Command, summary?: string): Command {
+  return addAccessOptions(command, summary).option('--json', 'Print JSON');
 }
 
 /** Like `addClientOptions`, but without `--json`. For commands that pass through another program's output. */
-export function addAccessOptions(command: Command, summary = 'Node URL, or a comma-separated list for failover'): void {
-  addUrlOptions(command, summary);
-  command.addOption(timeoutOption().helpGroup(GROUP));
+export function addAccessOptions(command: Command, summary?: string): Command {
+  return addUrlOptions(command, summary).addOption(timeoutOption().helpGroup(GROUP));
+}
+
+/** Prints a result as one line of JSON, or as `text`. */
+export async function printResult(
+  io: CliIo,
+  { json }: Pick<ClientFlags, 'json'>,
+  result: object,
+  text: string | Uint8Array,
+): Promise<number> {
+  await io.stdout.write(json ? `${JSON.stringify(result)}\n` : text);
+  return EXIT.ok;
 }
 
 /** Prints a result as JSON or as a table. If the table is empty, prints the message `none` to stderr instead. */
@@ -125,7 +133,7 @@ export function givenNodes({ env }: ClientIo, { url }: Pick<ClientFlags, 'url'>)
     const node = parseNodeUrl(text);
     if (node !== undefined) return node;
     const forms = 'http://host:port, https://host:port or host:port';
-    throw new RepramError('BAD_USAGE', `${name}: invalid URL ${quoted(text)}; expected ${forms}`);
+    throw usageError(`${name}: invalid URL ${quoted(text)}; expected ${forms}`);
   };
   const text = url ?? (variableText(env, URL_VARIABLE) || DEFAULT_URL);
   const [first = text, ...others] = itemsOf(text);
@@ -141,7 +149,7 @@ export function clientTokenOf({ env }: Pick<ClientIo, 'env'>): string | undefine
   const token = bearerToken.parse(text);
   if (token.ok) return token.value;
   const why = token.detail === undefined ? '' : `: ${token.detail}`;
-  throw new RepramError('BAD_USAGE', `${TOKEN_VARIABLE}: invalid token${why}; expected ${bearerToken.allowed}`);
+  throw usageError(`${TOKEN_VARIABLE}: invalid token${why}; expected ${bearerToken.allowed}`);
 }
 
 /**
@@ -157,8 +165,7 @@ export function secretsOf({ env }: Pick<ClientIo, 'env'>): readonly string[] | f
     names.find((name) => name.startsWith(VARIABLE_PREFIX) && containsSecret(env[name] ?? '')) ??
     names.find((name) => isNearMiss(name, [SECRET_VARIABLE, SECRET_FILE_VARIABLE]));
   if (stray === undefined) return false;
-  throw new RepramError(
-    'BAD_USAGE',
+  throw usageError(
     `${printable(stray)} looks like a secret for values; did you mean ${SECRET_VARIABLE} or ${SECRET_FILE_VARIABLE}?`,
   );
 }

@@ -1,10 +1,11 @@
 // A script's `put "$KEY" "$VALUE"` must not succeed at something else if the key or value looks like an option.
+
 import { existsSync } from 'node:fs';
 import type { Command, Option } from 'commander';
-import { RepramError } from '../basics/error.js';
+import type { RepramError } from '../basics/error.js';
 import { withoutSecrets } from '../client/http-api.js';
 import { quoted } from '../runtime/text.js';
-import { DASH_ADVICE } from './errors.js';
+import { DASH_ADVICE, usageError } from './errors.js';
 import { CliOption, commandNamed } from './help/help.js';
 
 /** Commander takes these as arguments. */
@@ -66,11 +67,12 @@ function isUnclear({ word, option, attached }: Flag): boolean {
   if (option === undefined) return word !== '-h' && !LONG_FLAG.test(word);
   // A key is unlikely to pass for a duration, a number or an existing file.
   if (attached === undefined || word.startsWith('--') || option.parseArg !== undefined) return false;
-  return !(option instanceof CliOption && option.completion === 'file' && (attached === '-' || existsSync(attached)));
+  const takesFile = option instanceof CliOption && option.completion === 'file';
+  return !(takesFile && (attached === '-' || existsSync(attached)));
 }
 
 function refusal(problem: string): RepramError {
-  return new RepramError('BAD_USAGE', `${problem}; ${DASH_ADVICE}`);
+  return usageError(`${problem}; ${DASH_ADVICE}`);
 }
 
 function refuseUnclearWords({ own, flags, operands }: Line): void {

@@ -56,6 +56,15 @@ const EXIT_BY_ERROR: Readonly<Record<RepramErrorCode, number>> = {
   NOT_FOUND: EXIT.failure,
 };
 
+export function usageError(message: string): RepramError {
+  return new RepramError('BAD_USAGE', message);
+}
+
+/** An error that exits with 1. `--json` prints its `code`. */
+export function notFound(message: string, code?: ErrorCode): RepramError {
+  return new RepramError('NOT_FOUND', message, { meta: { code } });
+}
+
 /** A node rejected an admin request. The message is ready to print, and `cause` is the request's error. */
 export class AdminRefusal extends Error {}
 
@@ -136,15 +145,18 @@ export function messageOf(error: unknown): string {
 function translated(error: unknown): unknown {
   if (!(error instanceof ClientError)) return error;
   // A proxy's 4xx and an unreadable 200 count as no answer. Otherwise they would exit like a missing key.
-  const isRefusal =
-    error instanceof Refused &&
-    ((error.isFromNode && error.status !== 200) || error.status === 429 || error.status >= 500);
+  const isRefusal = error instanceof Refused && isClearRefusal(error);
   const status = error instanceof OutcomeUnknown ? UNKNOWN : isRefusal ? error.status : undefined;
   const meta = status === undefined ? {} : { status };
   return new RepramError(error instanceof BadUsage ? 'BAD_USAGE' : 'REQUEST_FAILED', error.message, {
     meta,
     cause: error.cause,
   });
+}
+
+function isClearRefusal({ isFromNode, status }: Refused): boolean {
+  const isOverloaded = status === 429 || status >= 500;
+  return isOverloaded || (isFromNode && status !== 200);
 }
 
 /** The errors in which a node may advise a command. */

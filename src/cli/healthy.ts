@@ -10,7 +10,7 @@ import type { ConfigInput } from '../config/sources.js';
 import { readBody } from '../network/requests/http-call.js';
 import { ownUrl } from '../node/own-url.js';
 import { readTextFile, reasonOf } from '../runtime/text.js';
-import { EXIT, messageOf } from './errors.js';
+import { EXIT, messageOf, usageError } from './errors.js';
 import { type CliIo, say } from './io.js';
 import { readUrlFile } from './url-file.js';
 
@@ -45,7 +45,7 @@ function configuredUrl({ env }: CliIo, flags: ConfigInput['flags']): string {
   if (!result.ok) throw new RepramError('BAD_CONFIG', result.problems.join('; '));
   const { config } = result;
   if (config.httpPort !== 0) return ownUrl(config, config.httpPort);
-  throw new RepramError('BAD_USAGE', 'cannot find a node on port 0; set REPRAM_URL_FILE for the node and this check');
+  throw usageError('cannot find a node on port 0; set REPRAM_URL_FILE for the node and this check');
 }
 
 /**

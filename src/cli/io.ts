@@ -141,3 +141,15 @@ export function renderTable(output: CliOutput, header: TableHeader | undefined, 
 
 /** Receives the command's exit code. */
 export type Finish = (code: number) => void;
+
+/** A command's implementation. It gets the arguments, the flags and the `Command`, and returns the exit code. */
+export type Run = (io: CliIo, ...args: never[]) => Promise<number>;
+
+/** Creates a Commander action, which loads the implementation only if its command runs. */
+export type Lazily = (load: () => Promise<Run>) => (...args: unknown[]) => Promise<void>;
+
+export function lazyActions(io: CliIo, finish: Finish): Lazily {
+  return (load) =>
+    async (...args) =>
+      finish(await (await load())(io, ...(args as never[])));
+}

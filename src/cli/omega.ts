@@ -9,7 +9,6 @@ import { cachePaths, systemFiles } from '../host/data-dir/files.js';
 import { DnsServer, LIST_PATH, ListServer, SEGMENT_BYTES, segmentsOf, Zone } from '../host/omega-io/dns-publisher.js';
 import { ed25519, Signer, type SigningOptions, signNow } from '../host/omega-io/signing.js';
 import { lineOfCacheFile, MAX_CACHE_FILE_BYTES } from '../omega/cache.js';
-import { unwritable } from '../omega/ports.js';
 import {
   FAULT_TEXT,
   formatPrivateKey,
@@ -18,7 +17,6 @@ import {
   parsePublicKey,
   parseRootList,
   ROOT_LIST_VERSION,
-  type RootList,
   RootListVerifier,
   rootsOf,
   SKEW_MS,
@@ -30,9 +28,10 @@ import { systemClock } from '../runtime/system-clock.js';
 import { counted, decodeText, quoted, readTextFile, unixTimeText } from '../runtime/text.js';
 import { clientsOf, reach } from './api-clients.js';
 import { type ClientFlags, print } from './client-options.js';
-import { EXIT } from './errors.js';
+import { EXIT, usageError } from './errors.js';
 import { type CliIo, endSoon, readInput, say } from './io.js';
 import { firstSignal } from './process-io.js';
+import { isWritten } from './values/secret.js';
 
 /** Flags that set the trusted public keys. */
 interface TrustFlags {
@@ -52,24 +51,24 @@ function verifierOf(io: CliIo, flags: TrustFlags): RootListVerifier | undefined 
   const text = isFlagGiven ? flags.pubkey : variableText(io.env, KEY_VARIABLE);
   const path = (isFlagGiven ? flags.pubkeyFile : variableText(io.env, FILE_VARIABLE)) || undefined;
   const parsedFlag = publicKeyList.parse(text ?? '');
-  if (!parsedFlag.ok) throw new RepramError('BAD_USAGE', `invalid public key: ${parsedFlag.detail ?? 'wrong format'}`);
+  if (!parsedFlag.ok) throw usageError(`invalid public key: ${parsedFlag.detail ?? 'wrong format'}`);
   const { keys, problems } = collectPublicKeys(parsedFlag.value, path, 'public key file', readTextFile);
   const [problem] = problems;
-  if (problem !== undefined) throw new RepramError('BAD_USAGE', problem);
+  if (problem !== undefined) throw usageError(problem);
   const parsed = keys.map((key) => {
     const bytes = parsePublicKey(key, ed25519);
-    if (bytes === undefined) throw new RepramError('BAD_USAGE', `${quoted(key)} is not an Ed25519 public key`);
+    if (bytes === undefined) throw usageError(`${quoted(key)} is not an Ed25519 public key`);
     return bytes;
   });
   return parsed.length === 0 ? undefined : new RootListVerifier(ed25519, parsed);
 }
 
-export interface ShowNodeFlags extends TrustFlags, ClientFlags {
+export interface ShowFlags extends TrustFlags, ClientFlags {
   readonly cacheDir?: string;
 }
 
 /** `omega show --url`: prints the root list of a running node. */
-export async function runShowNode(io: CliIo, flags: ShowNodeFlags): Promise<number> {
+async function showNode(io: CliIo, flags: ShowFlags): Promise<number> {
   refuseCacheFlags(flags);
   const { answer, clients } = await reach(io, clientsOf(io, flags), (client) => client.status());
   const { node_id: nodeId, omega } = answer;
@@ -80,11 +79,11 @@ export async function runShowNode(io: CliIo, flags: ShowNodeFlags): Promise<numb
   return print(io, flags, omega, undefined, rowsOf(nodeId, omega));
 }
 
-function refuseCacheFlags({ cacheDir, pubkey, pubkeyFile }: ShowNodeFlags): void {
+function refuseCacheFlags({ cacheDir, pubkey, pubkeyFile }: ShowFlags): void {
   const cacheFlags = { '--cache-dir': cacheDir, '--pubkey': pubkey, '--pubkey-file': pubkeyFile };
   const [flag] = Object.entries(cacheFlags).find(([, value]) => value !== undefined) ?? [];
   if (flag === undefined) return;
-  throw new RepramError('BAD_USAGE', `--url cannot be combined with ${flag}: a running node verifies its own list`);
+  throw usageError(`--url cannot be combined with ${flag}: a running node verifies its own list`);
 }
 
 function rowsOf(nodeId: string, omega: RootListStatus): readonly (readonly string[])[] {
@@ -102,18 +101,13 @@ function rowsOf(nodeId: string, omega: RootListStatus): readonly (readonly strin
     ['is a root', omega.root ? 'yes' : 'no'],
     ...omega.trusted_keys.map((key) => ['trusts', key]),
     ['refreshed', refreshedS === 0 ? 'never' : unixTimeText(refreshedS)],
-    ...(failure === undefined ? [] : [['failure', `${failure.source}: ${explainedStatus(failure.code)}`]]),
+    ...(failure === undefined ? [] : [['failure', `${failure.source}: ${explained(failure.code)}`]]),
   ];
 }
 
 /** A newer node may report codes that this version does not know. */
-function explainedStatus(code: string): string {
+function explained(code: string): string {
   return Object.hasOwn(FAULT_TEXT, code) ? `${code}: ${FAULT_TEXT[code as OmegaFault]}` : code;
-}
-
-export interface ShowFlags extends TrustFlags {
-  readonly cacheDir?: string;
-  readonly json?: true;
 }
 
 /** A cache file's contents, and whether a node starting now would accept it. */
@@ -126,6 +120,9 @@ interface Shown {
 
 /** `omega show`: prints the root lists in the local cache, and verifies them if keys are set. */
 export async function runShow(io: CliIo, flags: ShowFlags): Promise<number> {
+  if (flags.url !== undefined) return showNode(io, flags);
+  if (flags.caFile !== undefined)
+    throw usageError('--ca-file needs --url; without --url, this command reads the local cache');
   const verifier = verifierOf(io, flags);
   const cacheDir = flags.cacheDir ?? (variableText(io.env, 'REPRAM_CACHE_DIR') || undefined);
   const paths = cachePaths({ cacheDir });
@@ -157,21 +154,18 @@ function show(path: string, line: string | undefined, verifier: RootListVerifier
     return { path, verdict: parsed.ok ? 'MALFORMED' : parsed.code, expires: '', roots: [] };
   }
   const verdict = verifier === undefined ? 'not verified: pass --pubkey' : verdictOf(line, verifier);
-  return { path, verdict, ...aboutList(parsed.list) };
+  return {
+    path,
+    verdict,
+    expires: unixTimeText(parsed.list.expiresS),
+    roots: rootsOf(parsed.list).map(formatHostPort),
+  };
 }
 
 function verdictOf(line: string, verifier: RootListVerifier): string {
   // Allow the same grace period after expiry as a node does when it reads its cache.
   const verdict = verifier.verify(line, systemClock.nowMs() - SKEW_MS);
   return verdict.ok ? `good, signed by ${verdict.list.key}` : explained(verdict.code);
-}
-
-function explained(code: OmegaFault): string {
-  return `${code}: ${FAULT_TEXT[code]}`;
-}
-
-function aboutList(list: RootList): Pick<Shown, 'expires' | 'roots'> {
-  return { expires: unixTimeText(list.expiresS), roots: rootsOf(list).map(formatHostPort) };
 }
 
 /** Flags shared by `sign` and `serve`. */
@@ -185,9 +179,8 @@ interface SigningFlags {
 }
 
 function signingOptions({ keyFile, nodes, nodesFile, lifetime, listVersion }: SigningFlags): SigningOptions {
-  if ((nodes === undefined) === (nodesFile === undefined)) {
-    throw new RepramError('BAD_USAGE', 'specify exactly one of --nodes and --nodes-file');
-  }
+  if ((nodes === undefined) === (nodesFile === undefined))
+    throw usageError('specify exactly one of --nodes and --nodes-file');
   const source = nodes === undefined ? { file: nodesFile ?? '' } : { text: nodes };
   return { keyFile, nodes: source, lifetimeS: lifetime, version: listVersion };
 }
@@ -200,17 +193,9 @@ export interface KeygenFlags {
 export async function runKeygen(io: CliIo, { out }: KeygenFlags): Promise<number> {
   const seed = randomBytes(32);
   const keys = { seed, publicKey: ed25519.publicKeyOf(seed) };
-  try {
-    await makeDirectory(dirname(out));
-    await writeNew([{ path: out, text: formatPrivateKey(keys), mode: 0o600 }]);
-  } catch (error) {
-    if (platformCode(error) !== 'EEXIST') {
-      await say(io, unwritable(`--out ${quoted(out)}`, platformCode(error), 'expected the path of a new file'));
-      return EXIT.failure;
-    }
-    await say(io, `refusing to overwrite ${quoted(out)}, which may be the only copy of a key; choose another --out`);
-    return EXIT.failure;
-  }
+  const file = { path: out, text: formatPrivateKey(keys), mode: 0o600 };
+  const writing = makeDirectory(dirname(out)).then(() => writeNew([file]));
+  if (!(await isWritten(io, out, 'key', writing))) return EXIT.failure;
   await io.stdout.write(`${formatPublicKey(keys.publicKey)}\n`);
   await say(io, `wrote the private key to ${quoted(out)}; keep it off the nodes and store a backup offline`);
   await say(io, 'printed the public key to stdout; pass it to every node with --omega-pubkey');
@@ -237,7 +222,7 @@ export async function runSign(io: CliIo, flags: SignFlags): Promise<number> {
     await say(io, `warning: nodes of this release only accept list version ${ROOT_LIST_VERSION}`);
   }
   for (const warning of lengthWarnings(line)) await say(io, `warning: ${warning}`);
-  await io.stderr.write(checklist(line, { domain: flags.domain, expiresS: list.expiresS, lifetimeS: flags.lifetime }));
+  await io.stderr.write(checklist(line, list.expiresS, flags));
   await say(io, `signed by ${formatPublicKey(keys.publicKey)}: every node must trust this key`);
   return EXIT.ok;
 }
@@ -253,10 +238,7 @@ function lengthWarnings(line: string): readonly string[] {
   ];
 }
 
-function checklist(
-  line: string,
-  { domain, expiresS, lifetimeS }: { readonly domain: string; readonly expiresS: number; readonly lifetimeS: number },
-): string {
+function checklist(line: string, expiresS: number, { domain, lifetime }: SignFlags): string {
   const list = `_roots.${domain}`;
   const value = segmentsOf(line)
     .map((segment) => `"${segment}"`)
@@ -267,7 +249,7 @@ function checklist(
     `  2. ${list}. TXT ${value}`,
     '     or publish the list in the file or at the URL that the nodes read',
     `  3. dig +short TXT ${list} | repram-node omega verify --pubkey KEY -`,
-    `  4. sign and publish the next list before ${unixTimeText(expiresS - Math.ceil(lifetimeS / 4))}; this one expires ${unixTimeText(expiresS)}`,
+    `  4. sign and publish the next list before ${unixTimeText(expiresS - Math.ceil(lifetime / 4))}; this one expires ${unixTimeText(expiresS)}`,
     '',
   ].join('\n');
 }
@@ -285,9 +267,8 @@ const CNAME_LINE = /^([\w-]+\.)+\r?$/gm;
  */
 export async function runVerify(io: CliIo, argument: string | undefined, flags: VerifyFlags): Promise<number> {
   const verifier = verifierOf(io, flags);
-  if (verifier === undefined) {
-    throw new RepramError('BAD_USAGE', 'missing public key: set --pubkey, --pubkey-file or REPRAM_OMEGA_PUBKEY');
-  }
+  if (verifier === undefined)
+    throw usageError('missing public key: set --pubkey, --pubkey-file or REPRAM_OMEGA_PUBKEY');
   const text = (await textOf(io, argument, flags.file)).replace(CNAME_LINE, '');
   if (text.trim() === '') {
     await say(io, 'NO_RECORD: the input contains no list; if it comes from dig, check that the name has a TXT record');
@@ -317,16 +298,13 @@ export async function runVerify(io: CliIo, argument: string | undefined, flags: 
 
 async function textOf(io: CliIo, argument: string | undefined, file: string | undefined): Promise<string> {
   if (argument !== undefined && file !== undefined)
-    throw new RepramError('BAD_USAGE', 'pass the list as an argument or with --file, not both');
+    throw usageError('pass the list as an argument or with --file, not both');
   if (file !== undefined) return readTextFile(file);
   if (argument !== undefined && argument !== '-') return argument;
   if (io.stdin.isTty && argument === undefined)
-    throw new RepramError(
-      'BAD_USAGE',
-      'missing root list: pass it as an argument, use --file FILE, or use - for stdin',
-    );
+    throw usageError('missing root list: pass it as an argument, use --file FILE, or use - for stdin');
   const text = decodeText(await readInput(io.stdin, MAX_DOCUMENT_BYTES, FAULT_TEXT.TOO_LONG));
-  if (!text.ok) throw new RepramError('BAD_USAGE', `stdin: ${text.detail}`);
+  if (!text.ok) throw usageError(`stdin: ${text.detail}`);
   return text.value;
 }
 
@@ -350,8 +328,8 @@ export async function runServe(io: CliIo, flags: ServeFlags): Promise<number> {
   const signed = await signer.start();
   if (!signed.ok) return EXIT.failure;
   try {
-    const dnsPort = await bound('--dns-listen', flags.dnsListen, () => dns.listen(flags.dnsListen));
-    const httpPort = await bound('--http-listen', flags.httpListen, () => http.listen(flags.httpListen));
+    const dnsPort = await bound('--dns-listen', flags.dnsListen, dns);
+    const httpPort = await bound('--http-listen', flags.httpListen, http);
     await io.stdout.write(
       `dns ${formatHostPort({ host: flags.dnsListen.host, port: dnsPort })} ${flags.domain}\n` +
         `http http://${formatHostPort({ host: flags.httpListen.host, port: httpPort })}${LIST_PATH}\n` +
@@ -365,9 +343,9 @@ export async function runServe(io: CliIo, flags: ServeFlags): Promise<number> {
   }
 }
 
-async function bound(flag: string, address: HostPort, listen: () => Promise<number>): Promise<number> {
+async function bound(flag: string, address: HostPort, server: DnsServer | ListServer): Promise<number> {
   try {
-    return await listen();
+    return await server.listen(address);
   } catch (cause) {
     const reason = platformCode(cause);
     throw new RepramError('CANNOT_BIND', `${flag}: cannot bind ${formatHostPort(address)}: ${reason}`, { cause });

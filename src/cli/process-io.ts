@@ -3,9 +3,10 @@ import { basename } from 'node:path';
 import type { Writable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isatty } from 'node:tty';
+import { orElse } from '../basics/error.js';
 import { createHttpRequest, createHttpStreams } from '../network/requests/http.js';
 import { standardError } from '../runtime/standard-error.js';
-import { type CliIo, type CliOutput, endOnSignal, type Input } from './io.js';
+import { type CliIo, type CliOutput, endOnSignal } from './io.js';
 import { StopSignals } from './stop-signals.js';
 
 /** Resolves on the first signal. A second signal exits the process. */
@@ -34,7 +35,8 @@ function whenNpmIsGone(env: NodeJS.ProcessEnv, onGone: () => void): void {
   const script = env['npm_lifecycle_script'];
   const name = basename(process.argv[1] ?? '');
   const parent = process.ppid;
-  if (script === undefined || !script.includes(name) || OUTLIVES_NPM.test(script) || parent === 1) return;
+  const isRunByNpm = script?.includes(name) && !OUTLIVES_NPM.test(script);
+  if (!isRunByNpm || parent === 1) return;
   const npm = parentOfShell(parent);
   const timer = setInterval(() => {
     const isGone = process.ppid !== parent || (npm !== undefined && (parentOfShell(parent) ?? npm) !== npm);
@@ -49,13 +51,9 @@ function whenNpmIsGone(env: NodeJS.ProcessEnv, onGone: () => void): void {
  * killed. Returns `undefined` if `pid` is npm itself or the system has no /proc.
  */
 function parentOfShell(pid: number): number | undefined {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
-    if (stat.includes('(npm')) return undefined;
-    return Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[1]);
-  } catch {
-    return undefined;
-  }
+  const stat = orElse(() => readFileSync(`/proc/${pid}/stat`, 'latin1'), undefined);
+  if (stat === undefined || stat.includes('(npm')) return undefined;
+  return Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[1]);
 }
 
 type OutputStream = Writable & Partial<Pick<NodeJS.WriteStream, 'isTTY' | 'columns' | 'hasColors'>>;
@@ -105,10 +103,6 @@ const messages: CliOutput = {
   isClosed: false,
 };
 
-function inputOf(stream: NodeJS.ReadStream): Input {
-  return { isTty: stream.isTTY === true, [Symbol.asyncIterator]: () => stream[Symbol.asyncIterator]() };
-}
-
 const TERMINALS: readonly number[] = [0, 1, 2].filter((fd) => isatty(fd));
 
 /** Node.js resets terminals on exit and crashes if one was closed, so close those file descriptors first. */
@@ -127,7 +121,8 @@ export function processIo(): CliIo {
     // A Windows console decodes raw writes with its code page, which is rarely UTF-8, so use the TTY stream there.
     stderr: messages.isTty && process.platform === 'win32' ? outputOf(process.stderr) : messages,
     get stdin() {
-      return inputOf(process.stdin);
+      const { stdin } = process;
+      return { isTty: stdin.isTTY === true, [Symbol.asyncIterator]: () => stdin[Symbol.asyncIterator]() };
     },
     env: process.env,
     request: createHttpRequest(),

@@ -1,15 +1,14 @@
 import { Command, CommanderError } from 'commander';
-import { RepramError } from '../basics/error.js';
 import { withoutSecrets } from '../client/http-api.js';
 import { didYouMean } from '../config/similar-names.js';
 import { quoted } from '../runtime/text.js';
 import { VERSION } from '../runtime/version.js';
 import { checkEncoding } from './argument-encoding.js';
 import { asksForVersion, checkDashedWords } from './dashed-words.js';
-import { EXIT, reportError } from './errors.js';
+import { EXIT, reportError, usageError } from './errors.js';
 import { commandNamed, nodeOptionsOf } from './help/help.js';
 import { HELP_LAYOUT } from './help/help-layout.js';
-import { type CliIo, type Finish, say } from './io.js';
+import { type CliIo, type Finish, lazyActions, say } from './io.js';
 import { columnsOf } from './terminal.js';
 import { addValues } from './values/value-commands.js';
 
@@ -49,7 +48,7 @@ function withHelpFlag(program: Command, args: readonly string[]): readonly strin
     if (next === undefined) {
       const names = command.commands.map((known) => known.name());
       const hint = command === program ? didYouMean(word, names) : `; expected one of ${names.join(', ')}`;
-      throw new RepramError('BAD_USAGE', `unknown command ${quoted(path.join(' '))}${hint}`);
+      throw usageError(`unknown command ${quoted(path.join(' '))}${hint}`);
     }
     command = next;
   }
@@ -80,13 +79,13 @@ function separatingCommand({ commands }: Command, args: readonly string[]): read
   const unclear = runner.options.find(({ long }) => theirs.some((word) => word.split('=')[0] === long));
   if (unclear === undefined) return [...ours, '--', ...theirs];
   const advice = `put the options of ${runner.name()} first, then --, then the command`;
-  throw new RepramError('BAD_USAGE', `cannot tell if ${unclear.long} belongs to the command: ${advice}`);
+  throw usageError(`cannot tell if ${unclear.long} belongs to the command: ${advice}`);
 }
 
 /** Scripts run the value commands in loops, so those don't load the other commands and the node's options. */
 async function programFor(args: readonly string[], io: CliIo, finish: Finish): Promise<Command> {
   const values = emptyProgram(io);
-  addValues(values, io, finish);
+  addValues(values, lazyActions(io, finish));
   if (values.commands.some((command) => command.name() === args[0])) return values;
   const { addCommands } = await import('./all-commands.js');
   const program = emptyProgram(io);

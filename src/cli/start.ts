@@ -6,14 +6,11 @@ import { type ConfigResult, printConfig, printConfigJson, resolveConfig } from '
 import { CONFIG_VARIABLE, type ConfigInput } from '../config/sources.js';
 import { flagOf, formatDefault, GROUPS, type SettingName, variableOf } from '../config/value-types.js';
 import { readTextFile } from '../runtime/text.js';
+import { joined } from './client-options.js';
 import { EXIT, reportError } from './errors.js';
-import { CliOption } from './help/help.js';
+import { CliOption, pathOption } from './help/help.js';
 import { type CliIo, endSoon, renderTable, type StoppableNode, say } from './io.js';
 import { firstSignal } from './process-io.js';
-
-function collect(value: string, previous: unknown): string {
-  return typeof previous === 'string' ? `${previous},${value}` : value;
-}
 
 function optionOf<Name extends SettingName>(name: Name): CliOption {
   const option = OPTIONS[name];
@@ -25,7 +22,7 @@ function optionOf<Name extends SettingName>(name: Name): CliOption {
     `${option.summary} [${variableOf(option)}; default: ${fallback}]`,
   ).completedWith(type.completion);
   cliOption.helpGroup(`${option.group}:`);
-  if (type.isList) cliOption.argParser(collect);
+  if (type.isList) cliOption.argParser(joined);
   // `--no-page` is an option in its own right, not the negation of `--page`.
   cliOption.negate = false;
   return cliOption;
@@ -45,11 +42,11 @@ export function addNodeOptions(command: Command): void {
   for (const option of SETTING_NAMES.map((name) => OPTIONS[name])) {
     if (option.isSecret) command.addOption(new Option(`${flagOf(option)} [secret]`).hideHelp());
   }
-  const config = new CliOption(
-    '--config <file>',
-    `TOML config file, with option names in snake_case [${CONFIG_VARIABLE}]`,
+  command.addOption(
+    pathOption('--config <file>', `TOML config file, with option names in snake_case [${CONFIG_VARIABLE}]`).helpGroup(
+      'Configuration:',
+    ),
   );
-  command.addOption(config.completedWith('file').helpGroup('Configuration:'));
   const print = new Option('--print-config', "Print each option's value and source, then exit");
   command.addOption(print.helpGroup('Configuration:'));
   command.addOption(new Option('--json', 'Use JSON for --print-config').helpGroup('Configuration:'));

@@ -1,9 +1,9 @@
-import { RepramError } from '../basics/error.js';
 import { createHttpRequest, createHttpStreams } from '../network/requests/http.js';
 import type { HttpOptions } from '../network/requests/http-call.js';
 import { certificatesIn } from '../network/tls/pem.js';
-import { quoted, readTextFile, reasonOf } from '../runtime/text.js';
+import { quoted, readTextFile, tryRead } from '../runtime/text.js';
 import { type ClientFlags, type ClientIo, trustOf } from './client-options.js';
+import { usageError } from './errors.js';
 
 /**
  * Applies the configured CA file and `NODE_USE_ENV_PROXY` to every connection of `io`. Node.js itself applies that
@@ -28,13 +28,9 @@ export function trusting(io: ClientIo, flags: Pick<ClientFlags, 'caFile'>): Clie
 }
 
 function readCa(place: string, path: string): string {
-  let text: string;
-  try {
-    text = readTextFile(path);
-  } catch (error) {
-    throw new RepramError('BAD_USAGE', `cannot read ${place}: ${reasonOf(error)}`);
-  }
-  const certificates = certificatesIn(text, path);
+  const text = tryRead(path, readTextFile, place);
+  if (!text.ok) throw usageError(text.detail);
+  const certificates = certificatesIn(text.value, path);
   if (certificates.ok) return certificates.value.join('');
-  throw new RepramError('BAD_USAGE', `${place} contains ${certificates.detail}`);
+  throw usageError(`${place} contains ${certificates.detail}`);
 }

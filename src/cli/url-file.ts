@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { RepramError } from '../basics/error.js';
 import { parseNodeUrl } from '../client/http-api.js';
 import { variableText } from '../config/variables.js';
 import { ownUrl } from '../node/own-url.js';
 import { platformCode } from '../runtime/platform-code.js';
-import { quoted, readTextFile, reasonOf } from '../runtime/text.js';
+import { quoted, readTextFile, tryRead } from '../runtime/text.js';
+import { usageError } from './errors.js';
 import { type CliIo, say } from './io.js';
 
 /**
@@ -35,13 +35,9 @@ export function readUrlFile({ env }: CliIo): string | undefined {
   const path = variableText(env, VARIABLE);
   if (!path || !existsSync(path)) return undefined;
   const place = `${VARIABLE} ${quoted(path)}`;
-  let text: string;
-  try {
-    text = readTextFile(path);
-  } catch (error) {
-    throw new RepramError('BAD_USAGE', `cannot read ${place}: ${reasonOf(error)}`);
-  }
-  const url = parseNodeUrl(text.trim());
-  if (url === undefined) throw new RepramError('BAD_USAGE', `${place} contains no URL; only the node should write it`);
+  const text = tryRead(path, readTextFile, place);
+  if (!text.ok) throw usageError(text.detail);
+  const url = parseNodeUrl(text.value.trim());
+  if (url === undefined) throw usageError(`${place} contains no URL; only the node should write it`);
   return url.origin;
 }

@@ -41,7 +41,7 @@ export function crossFieldProblems(
 
 const ROOT_LIST_SOURCES = ['omegaDomain', 'omegaUrl', 'omegaFile', 'omegaList'] as const;
 
-export function hasRootListSource(config: NodeConfig): boolean {
+export function hasRootListSource(config: Pick<NodeConfig, (typeof ROOT_LIST_SOURCES)[number]>): boolean {
   return ROOT_LIST_SOURCES.some((name) => config[name] !== undefined);
 }
 
@@ -83,16 +83,12 @@ export function missingSecretProblems(config: NodeConfig, origins?: Origins): re
   const remedy = 'set REPRAM_CLUSTER_SECRET or --cluster-secret-file';
   const given = (['joinToken', 'joinTokenFile'] as const).filter((field) => config[field] !== undefined);
   return [
-    ...(config.alsoAcceptUnsigned
-      ? [`${unsigned} has no effect without a cluster secret; ${remedy}, or remove the option`]
-      : []),
-    ...(config.joinPolicy === 'token'
-      ? [`${policy}: cannot verify join tokens without a cluster secret; ${remedy}`]
-      : []),
+    config.alsoAcceptUnsigned && `${unsigned} has no effect without a cluster secret; ${remedy}, or remove the option`,
+    config.joinPolicy === 'token' && `${policy}: cannot verify join tokens without a cluster secret; ${remedy}`,
     ...given.map(
       (field) => `${nameOf(field, origins)}: cannot verify the join token without a cluster secret; ${remedy}`,
     ),
-  ];
+  ].filter((problem) => typeof problem === 'string');
 }
 
 /**
@@ -106,7 +102,8 @@ export function falseSafetyProblems(config: NodeConfig): readonly string[] {
   }
   const { clusterSecrets, tlsCertFile, tlsCaFile, host = '', inbound, clientToken } = config;
   const hasCertificates = tlsCertFile !== undefined && tlsCaFile !== undefined;
-  if (clusterSecrets.length > 0 || hasCertificates || isLoopback(host) || inbound === 'false') return [];
+  const isUnreachable = isLoopback(host) || inbound === 'false';
+  if (clusterSecrets.length > 0 || hasCertificates || isUnreachable) return [];
   return [
     `${nameOf(clientToken === undefined ? 'clientTokensFile' : 'clientToken', undefined)} protects nothing without a ` +
       'cluster secret or client certificates, because anyone could join as a node, then read and write; ' +
@@ -150,8 +147,8 @@ export function zoneProblems({ zone = '' }: NodeConfig): readonly string[] {
 function missingKeyProblems(config: NodeConfig, origins: Origins, faulty: ReadonlySet<SettingName>): readonly string[] {
   const source = ROOT_LIST_SOURCES.find((name) => config[name] !== undefined);
   const isKeyGiven = config.omegaPublicKeys.length > 0 || config.omegaPublicKeyFile !== undefined;
-  if (source === undefined || isKeyGiven || faulty.has('omegaPublicKeys') || faulty.has('omegaPublicKeyFile'))
-    return [];
+  const isKeyInvalid = faulty.has('omegaPublicKeys') || faulty.has('omegaPublicKeyFile');
+  if (source === undefined || isKeyGiven || isKeyInvalid) return [];
   return [
     `${origins[source].name} requires a public key to verify the root list; ` +
       'set --omega-pubkey (REPRAM_OMEGA_PUBKEY) or --omega-pubkey-file',
@@ -181,28 +178,25 @@ export function likelyMistakes(config: NodeConfig): readonly string[] {
   const remote = [...config.peers, ...(config.seedDomains ?? [])].some(({ host }) => !isLoopbackOrWildcard(host));
   const isLocal = isAddressGiven(config) ? isLoopbackOrWildcard(config.address) : isLoopback(config.host ?? '');
   // Nobody dials a node that attaches.
-  const unreachable = remote && isLocal && config.inbound !== 'false' && !config.peers.some(hasUrl);
+  const attaches = config.inbound === 'false' || config.peers.some(hasUrl);
+  const unreachable = remote && isLocal && !attaches;
   const isShut = config.joinPolicy === 'token' && !hasSeeds(config) && !hasRootListSource(config);
   const isKeyIdle = config.omegaPublicKeys.length > 0 && !hasRootListSource(config);
+  const { groupSize = 1, healCommand, healUrl, healToken } = config;
+  const cannotHeal = groupSize > 1 && healCommand === undefined && healUrl === undefined;
   return [
-    ...(isKeyIdle
-      ? ['the trusted public key has no effect because no root list is configured; set --omega-domain']
-      : []),
-    ...(isShut
-      ? [
-          'with join-policy token and no seeds, this node cannot rejoin its cluster after a restart; ' +
-            'set --peers once the cluster has other members',
-        ]
-      : []),
-    ...(unreachable ? [loopbackAdvice(config)] : []),
-    ...(BLOCKED_PORTS.has(config.httpPort)
-      ? [
-          `browsers and fetch() refuse to connect to port ${config.httpPort}, so the status page, the JavaScript client, ` +
-            'MCP and some commands will fail on it; set --http-port (REPRAM_HTTP_PORT) to another port',
-        ]
-      : []),
-    ...groupWarnings(config),
-  ];
+    isKeyIdle && 'the trusted public key has no effect because no root list is configured; set --omega-domain',
+    isShut &&
+      'with join-policy token and no seeds, this node cannot rejoin its cluster after a restart; ' +
+        'set --peers once the cluster has other members',
+    unreachable && loopbackAdvice(config),
+    BLOCKED_PORTS.has(config.httpPort) &&
+      `browsers and fetch() refuse to connect to port ${config.httpPort}, so the status page, the JavaScript client, ` +
+        'MCP and some commands will fail on it; set --http-port (REPRAM_HTTP_PORT) to another port',
+    cannotHeal &&
+      'this manager cannot start replacements because it has no provisioner; set --heal-command or --heal-url',
+    healToken !== undefined && healUrl === undefined && 'the heal token has no effect without --heal-url',
+  ].filter((warning) => typeof warning === 'string');
 }
 
 function loopbackAdvice(config: NodeConfig): string {
@@ -253,14 +247,4 @@ export function groupProblems(
     problems.push(`${placeOf(provisioner)} requires this node to be in a manager group; set ${names.join(', ')}`);
   }
   return problems;
-}
-
-/** Returns warnings for manager options that are valid but probably unintended. */
-function groupWarnings({ groupSize = 1, healCommand, healUrl, healToken }: NodeConfig): readonly string[] {
-  return [
-    ...(groupSize > 1 && healCommand === undefined && healUrl === undefined
-      ? ['this manager cannot start replacements because it has no provisioner; set --heal-command or --heal-url']
-      : []),
-    ...(healToken !== undefined && healUrl === undefined ? ['the heal token has no effect without --heal-url'] : []),
-  ];
 }

@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
 import { formatHostPort, type HostPort, normaliseHost, parseHostPort } from '../basics/address.js';
 import { asSigned, FAULT_TEXT, KEY_BYTES, MAX_TRUSTED_KEYS, parseRootList } from '../omega/root-list.js';
-import { accept, quoted, type ReadFile, reasonOf, refuse } from '../runtime/text.js';
+import { accept, quoted, type ReadFile, refuse, tryRead } from '../runtime/text.js';
 import { decodeBase64 } from '../wire/fields.js';
 import { itemsOf, parseAddresses, type ValueType } from './value-types.js';
 
@@ -21,13 +21,9 @@ export function collectPublicKeys(
 ): CollectedKeys {
   if (path === undefined) return { keys: configured, problems: [] };
   const failed = (why: string): CollectedKeys => ({ keys: configured, problems: [`${place}: ${why}`] });
-  let text: string;
-  try {
-    text = readFile(path);
-  } catch (error) {
-    return failed(`cannot read ${quoted(path)}: ${reasonOf(error)}`);
-  }
-  const lines = text.split('\n').map((line) => line.replace(/#.*/, '').trim());
+  const text = tryRead(path, readFile);
+  if (!text.ok) return failed(text.detail);
+  const lines = text.value.split('\n').map((line) => line.replace(/#.*/, '').trim());
   const parsed = publicKeyList.parse(lines.join(','));
   if (!parsed.ok) return failed(`invalid key file ${quoted(path)}: ${parsed.detail ?? 'wrong format'}`);
   if (parsed.value.length === 0) return failed(`${quoted(path)} contains no keys`);

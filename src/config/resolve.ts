@@ -65,17 +65,13 @@ interface Draft {
 
 const FROM_DEFAULT: Origin = { kind: 'default', name: 'default' };
 
-function defaultValue<Name extends SettingName>(name: Name): readonly [Name, OptionValues[Name]] {
-  return [name, OPTIONS[name].fallback];
-}
-
 export function defaultConfig(): NodeConfig {
   return configOf(defaultSettings(memoryLimit()), []);
 }
 
 function defaultSettings(memory: MemoryLimit): OptionValues {
-  const settings = Object.fromEntries(SETTING_NAMES.map(defaultValue)) as unknown as OptionValues;
-  return { ...settings, maxStorageBytes: defaultStorageCap(memory) };
+  const fallbacks = SETTING_NAMES.map((name) => [name, OPTIONS[name].fallback]);
+  return { ...Object.fromEntries(fallbacks), maxStorageBytes: defaultStorageCap(memory) };
 }
 
 /** Options that supply another option's value from a file. `--print-config` lists them as that option's source. */
@@ -338,18 +334,6 @@ function jsonOf<T>(option: Option<T>, value: T): PrintedOption['json'] {
   return typeof value === 'number' && /^\d+(\.\d+)?$/.test(text) ? Number(text) : text;
 }
 
-function printOption<Name extends ShownField>(name: Name, settings: OptionValues, source: string): PrintedOption {
-  const option = OPTIONS[name];
-  const value = settings[name];
-  return {
-    name: option.name,
-    key: fileKeyOf(option),
-    text: printable(formatValue(option, value)),
-    json: jsonOf(option, value),
-    source,
-  };
-}
-
 /** Lists each option's value and source, in table order. Secrets are masked by their type's `format`. */
 export function printConfig(config: NodeConfig, origins: Origins): readonly PrintedOption[] {
   const { clusterSecrets, ...fields } = config;
@@ -362,7 +346,12 @@ export function printConfig(config: NodeConfig, origins: Origins): readonly Prin
     rateLimit: fields.rateLimit || undefined,
   } as OptionValues;
   const isShown = (name: SettingName): name is ShownField => name in origins;
-  return SETTING_NAMES.filter(isShown).map((name) => printOption(name, settings, origins[name].name));
+  return SETTING_NAMES.filter(isShown).map(<Name extends ShownField>(name: Name) => {
+    const option: Option<OptionValues[Name]> = OPTIONS[name];
+    const value: OptionValues[Name] = settings[name];
+    const text = printable(formatValue(option, value));
+    return { name: option.name, key: fileKeyOf(option), text, json: jsonOf(option, value), source: origins[name].name };
+  });
 }
 
 /** Formats `printConfig` as one JSON object, keyed by config file key. */

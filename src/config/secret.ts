@@ -1,4 +1,4 @@
-import { accept, type Parsed, quoted, type ReadFile, reasonOf, refuse } from '../runtime/text.js';
+import { accept, type Parsed, quoted, type ReadFile, refuse, tryRead } from '../runtime/text.js';
 import type { Origin } from './node-config.js';
 import type { Sources } from './sources.js';
 import { pastedWith, whyUnlikely } from './text-types.js';
@@ -28,13 +28,9 @@ interface SecretEntry {
  * secret, including commas and other newlines.
  */
 export function readSecretFile(path: string, readFile: ReadFile): Parsed<string> {
-  let text: string;
-  try {
-    text = readFile(path);
-  } catch (error) {
-    return refuse(`cannot read ${quoted(path)}: ${reasonOf(error)}`);
-  }
-  const secret = text.replace(/\r?\n$/, '');
+  const text = tryRead(path, readFile);
+  if (!text.ok) return text;
+  const secret = text.value.replace(/\r?\n$/, '');
   return secret === '' ? refuse(`${quoted(path)} is empty`) : accept(secret);
 }
 
@@ -60,9 +56,10 @@ export function collectSecrets(settings: SecretSettings, sources: Sources, readF
       ? [`${variable.name} and ${file.name} both set the cluster secret; use only one`]
       : problemsOf(first, others, variable === undefined && file === undefined);
   const secrets = [...first, ...others].flatMap(({ secret }) => (secret.ok ? [secret.value] : []));
+  const [clusterSecret, alsoAcceptSecrets] = [first, others].map(originOfAll);
   return {
     secrets: problems.length === 0 ? secrets : [],
-    origins: { ...originAs('clusterSecret', first), ...originAs('alsoAcceptSecrets', others) },
+    origins: { ...(clusterSecret && { clusterSecret }), ...(alsoAcceptSecrets && { alsoAcceptSecrets }) },
     problems,
     warnings: [...first, ...others].flatMap(warningsOf),
   };
@@ -113,12 +110,6 @@ function namesOf(entries: readonly SecretEntry[]): string {
   return [...new Set(entries.map(({ origin }) => origin.name))].join(', ');
 }
 
-function originAs<Name extends string>(
-  name: Name,
-  entries: readonly SecretEntry[],
-): { readonly [Key in Name]?: Origin } {
-  const [first] = entries;
-  if (first === undefined) return {};
-  const origin: Origin = { kind: first.origin.kind, name: namesOf(entries) };
-  return { [name]: origin } as { readonly [Key in Name]?: Origin };
+function originOfAll(entries: readonly SecretEntry[]): Origin | undefined {
+  return entries[0] && { kind: entries[0].origin.kind, name: namesOf(entries) };
 }

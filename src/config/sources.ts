@@ -2,7 +2,7 @@ import { parse, TomlError } from 'smol-toml';
 import { printable } from '../basics/text.js';
 import { SECRET_FILE_VARIABLE, SECRET_VARIABLE } from '../client/http-api.js';
 import type { MemoryLimit } from '../runtime/memory-limit.js';
-import { quoted, type ReadFile, reasonOf } from '../runtime/text.js';
+import { quoted, type ReadFile, reasonOf, tryRead } from '../runtime/text.js';
 import type { Origin } from './node-config.js';
 import { OPTIONS, SETTING_NAMES } from './options.js';
 import { didYouMean, isNearMiss } from './similar-names.js';
@@ -75,9 +75,9 @@ function whyReadApart(written: string): string | undefined {
     : undefined;
 }
 
-/** A parsed config file: the values as text by key, and any errors. */
-export interface ConfigFile {
-  readonly values: ReadonlyMap<string, string>;
+/** A parsed config file: the values by key, and any errors. */
+interface ConfigFile {
+  readonly values: ReadonlyMap<string, RawValue>;
   readonly problems: readonly string[];
 }
 
@@ -119,33 +119,25 @@ function lookalikeIn(text: string, line: number): string {
   return `; the line contains U+${code}, which only looks like a plain ${found < '\u2018' ? 'space' : 'quote'}`;
 }
 
-function parseToml(text: string, path: string): { table: Record<string, unknown> } | { problem: string } {
-  try {
-    return { table: parse(text) };
-  } catch (error) {
-    if (!(error instanceof TomlError)) return { problem: `${printable(path)}: ${reasonOf(error)}` };
-    const { line, column } = error;
-    return { problem: `${printable(path)}:${line}:${column}: ${reasonOf(error)}${lookalikeIn(text, line)}` };
-  }
-}
-
 /** Reads a TOML file whose keys are option names in snake_case. Never throws. */
 function readConfigFile(path: string, readFile: ReadFile): ConfigFile {
   const failed = (problem: string): ConfigFile => ({ values: new Map(), problems: [problem] });
-  let text: string;
+  const text = tryRead(path, readFile, `config file ${quoted(path)}`);
+  if (!text.ok) return failed(text.detail);
+  let table: Record<string, unknown>;
   try {
-    text = readFile(path);
+    table = parse(text.value);
   } catch (error) {
-    return failed(`cannot read config file ${quoted(path)}: ${reasonOf(error)}`);
+    if (!(error instanceof TomlError)) return failed(`${printable(path)}: ${reasonOf(error)}`);
+    const { line, column } = error;
+    return failed(`${printable(path)}:${line}:${column}: ${reasonOf(error)}${lookalikeIn(text.value, line)}`);
   }
-  const parsed = parseToml(text, path);
-  if ('problem' in parsed) return failed(parsed.problem);
-
-  const values = new Map<string, string>();
+  const values = new Map<string, RawValue>();
   const problems: string[] = [];
-  for (const [key, value] of Object.entries(parsed.table)) {
+  for (const [key, value] of Object.entries(table)) {
+    const origin: Origin = { kind: 'file', name: `${printable(path)}:${key}` };
     const problem = keyProblem(key, value);
-    if (problem === undefined) values.set(key, textOf(value) ?? '');
+    if (problem === undefined) values.set(key, { text: textOf(value) ?? '', origin });
     else problems.push(`${printable(path)}: ${problem}`);
   }
   return { values, problems };
@@ -281,12 +273,6 @@ function fromEnvironment(name: SettingName, { env }: ConfigInput): RawValue | un
   return { text, origin: { kind: 'environment', name: variable } };
 }
 
-function fromFile(name: SettingName, path: string, values: ReadonlyMap<string, string>): RawValue | undefined {
-  const key = fileKeyOf(OPTIONS[name]);
-  const text = values.get(key);
-  return text === undefined ? undefined : { text, origin: { kind: 'file', name: `${printable(path)}:${key}` } };
-}
-
 function warningsOf({ env }: ConfigInput, values: Sources['values']): string[] {
   const names = SETTING_NAMES.filter((name) => OPTIONS[name].type.isName).flatMap((name) => {
     const raw = values.get(name);
@@ -309,7 +295,7 @@ export function collectSources(input: ConfigInput): Sources {
   const file = path === undefined ? undefined : readConfigFile(path, input.readFile);
   const values = new Map<SettingName, RawValue>();
   for (const name of SETTING_NAMES) {
-    const fromConfigFile = path === undefined || file === undefined ? undefined : fromFile(name, path, file.values);
+    const fromConfigFile = file?.values.get(fileKeyOf(OPTIONS[name]));
     const raw = input.given?.get(name) ?? fromFlag(name, input) ?? fromEnvironment(name, input) ?? fromConfigFile;
     if (raw !== undefined) values.set(name, raw);
   }

@@ -10,6 +10,7 @@ import {
   zoneProblems,
 } from '../config/checks.js';
 import type { NodeConfig } from '../config/node-config.js';
+import type { Self } from '../gossip/peers/self.js';
 import { JoinTokens } from '../gossip/topology/join-tokens.js';
 import { checkDataDir } from '../host/data-dir/data-dir.js';
 import { systemFiles } from '../host/data-dir/files.js';
@@ -20,7 +21,7 @@ import { readTrust } from '../network/tls/credentials.js';
 import { NodeTls } from '../network/tls/node-tls.js';
 import type { FileRead } from '../omega/ports.js';
 import { ClusterClock } from '../ports/cluster-clock.js';
-import { createLog } from '../runtime/log.js';
+import type { Ports } from '../ports/ports.js';
 import { PrometheusMetrics } from '../runtime/metrics.js';
 import { systemClock, systemRng } from '../runtime/system-clock.js';
 import { createSelf } from './identity.js';
@@ -76,13 +77,28 @@ export async function readInputs(config: NodeConfig): Promise<Inputs> {
 export async function checkStart(config: NodeConfig): Promise<void> {
   const { createOmega, joinToken } = await readInputs(config);
   if (config.dataDir !== undefined) await checkDataDir(config.dataDir, config.nodeId);
-  const metrics = new PrometheusMetrics();
-  const ports = { clock: new ClusterClock(systemClock), rng: systemRng, metrics };
-  const self = createSelf(config, config.httpPort, ports);
-  const log = createLog({ level: 'error', format: config.logFormat }, self.id, metrics);
-  createOmega?.(config, self, { ...ports, log });
-  if (joinToken === undefined) return;
-  const keys = new ClusterKeys(ports, config.clusterSecrets, config.alsoAcceptUnsigned);
-  const holder = { tokens: new JoinTokens({ ...ports, log }, self, keys), joiner: { token: undefined } };
-  new JoinTokenSource({ log }, joinToken.place).start(holder, joinToken.read, joinToken.isOnlyWay);
+  const { ports, self } = standIn(config);
+  createOmega?.(config, self, ports);
+  if (joinToken !== undefined) readJoinToken(config, joinToken);
+}
+
+const ignore = (): void => undefined;
+
+/** The ports and identity of a node that doesn't exist yet. It logs nothing, because the real node reports problems. */
+export function standIn(config: NodeConfig): {
+  readonly ports: Ports & { readonly clock: ClusterClock };
+  readonly self: Self;
+} {
+  const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+  const ports = { clock: new ClusterClock(systemClock), rng: systemRng, metrics: new PrometheusMetrics(), log };
+  return { ports, self: createSelf(config, config.httpPort, ports) };
+}
+
+/** @throws RepramError `BAD_CONFIG` if the token is invalid */
+export function readJoinToken(config: NodeConfig, { place, read, isOnlyWay }: GivenJoinToken): JoinTokenSource {
+  const { ports, self } = standIn(config);
+  const tokens = new JoinTokens(ports, self, new ClusterKeys(ports, config.clusterSecrets, config.alsoAcceptUnsigned));
+  const source = new JoinTokenSource(ports, place);
+  source.start({ tokens, joiner: { token: undefined } }, read, isOnlyWay);
+  return source;
 }

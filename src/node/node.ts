@@ -500,7 +500,12 @@ function run(config: NodeConfig, node: NodeParts, { tokensPollMs, detectsThaw = 
   node.autoRemoval.start();
   node.listRenewal?.start();
   node.assessmentLog.start();
-  const refused = refusal(config, omega, firstRefresh);
+  const refused = new Promise<RepramError>((resolve) => {
+    void firstRefresh?.then(() => {
+      const error = omega && refusalOf(config, omega);
+      if (error !== undefined) resolve(error);
+    });
+  });
   const ready = lazy(() => whenReady(node, refused));
   return {
     nodeId: self.id,
@@ -543,20 +548,6 @@ function whenReady({ state, stop }: NodeParts, refused: Promise<RepramError>): P
   // The program may never await it.
   ready.catch(() => undefined);
   return ready;
-}
-
-function refusal(
-  config: NodeConfig,
-  omega: Omega | undefined,
-  firstRefresh: Promise<void> | undefined,
-): Promise<RepramError> {
-  return new Promise((resolve) => {
-    if (omega === undefined) return;
-    void firstRefresh?.then(() => {
-      const error = refusalOf(config, omega);
-      if (error !== undefined) resolve(error);
-    });
-  });
 }
 
 function logAddress(log: Log, { isGuess, ...fields }: ChosenAddress): void {

@@ -1,4 +1,5 @@
 import { close, open, readdirSync, readFileSync } from 'node:fs';
+import { orElse } from '../basics/error.js';
 import { MAX_CONNECTIONS } from '../network/http/http-server.js';
 import type { Clock, Log, Ports } from '../ports/ports.js';
 import { Ticker } from '../ports/timers.js';
@@ -78,18 +79,10 @@ export class OpenFiles {
  * since there is no /proc to read it from.
  */
 function readFileLimit(): number {
-  try {
-    const limit = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1];
-    return Number(limit ?? Number.POSITIVE_INFINITY);
-  } catch {
-    return Number.POSITIVE_INFINITY;
-  }
+  const limits = orElse(() => readFileSync('/proc/self/limits', 'latin1'), '');
+  return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
 }
 
 function countOpenFiles(): number {
-  try {
-    return readdirSync('/proc/self/fd').length;
-  } catch {
-    return Number.NaN;
-  }
+  return orElse(() => readdirSync('/proc/self/fd').length, Number.NaN);
 }

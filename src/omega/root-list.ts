@@ -66,7 +66,7 @@ function canonicalBytes(list: UnsignedRootList): Uint8Array {
 }
 
 export function canonicalText({ version, expiresS, nodes }: UnsignedRootList): string {
-  return `v=${version};exp=${expiresS};nodes=${sorted(nodes).join(',')}`;
+  return `v=${version};exp=${expiresS};nodes=${nodes.toSorted().join(',')}`;
 }
 
 /** Formats the published line: the signed text followed by its signature. */
@@ -107,51 +107,8 @@ function readFields(line: string): RootListFields | ListFault {
   return { v, exp, nodes, sig };
 }
 
-/** Sorts by UTF-16 code unit, which is JavaScript's default string order. */
-function sorted(nodes: readonly string[]): string[] {
-  return [...nodes].sort((a, b) => (a < b ? -1 : Number(a > b)));
-}
-
 /** Every way in which a root list can be invalid. */
-export const LIST_FAULTS = [
-  'TOO_LONG',
-  'MALFORMED',
-  'UNKNOWN_FIELD',
-  'DUPLICATE_FIELD',
-  'MISSING_FIELD',
-  'BAD_EXPIRY',
-  'NO_NODES',
-  'TOO_MANY_NODES',
-  'BAD_NODE',
-  'BAD_SIGNATURE_ENCODING',
-  'WRONG_VERSION',
-  'EXPIRED',
-  'BAD_SIGNATURE',
-  'OLDER',
-] as const;
-export type ListFault = (typeof LIST_FAULTS)[number];
-
-/** Every way in which a source can fail to return a root list. */
-const SOURCE_FAULTS = [
-  'NO_POINTER',
-  'SEVERAL_POINTERS',
-  'BAD_POINTER',
-  'NO_RECORD',
-  'DNS_FAILED',
-  'DNS_TRUNCATED',
-  'HTTP_STATUS',
-  'HTTP_FAILED',
-  'ANSWER_TOO_LONG',
-  'UNREADABLE',
-  'TIMED_OUT',
-] as const;
-export type SourceFault = (typeof SOURCE_FAULTS)[number];
-
-export type OmegaFault = ListFault | SourceFault;
-export const OMEGA_FAULTS: readonly OmegaFault[] = [...LIST_FAULTS, ...SOURCE_FAULTS];
-
-/** A one-line explanation of each error for operators, with a fix if there is one. */
-export const FAULT_TEXT: Readonly<Record<OmegaFault, string>> = {
+const LIST_FAULTS = {
   TOO_LONG: 'the list is longer than 65535 bytes; list fewer nodes',
   MALFORMED: 'the list has a field that is not name=value; publish the line exactly as it was signed',
   UNKNOWN_FIELD: 'the list has an unknown field; expected only v, exp, nodes and sig',
@@ -166,6 +123,10 @@ export const FAULT_TEXT: Readonly<Record<OmegaFault, string>> = {
   EXPIRED: 'the list has expired; sign and publish a new one, and check the system clock',
   BAD_SIGNATURE: 'the signature matches no trusted key; check the key and that the list was not modified',
   OLDER: 'this node has already seen a newer list; sign one with a later expiry',
+};
+
+/** Every way in which a source can fail to return a root list. */
+const SOURCE_FAULTS = {
   NO_POINTER: 'the domain has no omega=<name> TXT record at _bootstrap; publish one',
   SEVERAL_POINTERS: 'the domain has several omega=<name> TXT records at _bootstrap; keep only one',
   BAD_POINTER: 'the omega=<name> TXT record at _bootstrap has an invalid host name',
@@ -179,6 +140,14 @@ export const FAULT_TEXT: Readonly<Record<OmegaFault, string>> = {
   UNREADABLE: 'cannot read the file',
   TIMED_OUT: 'the source timed out after 10 s',
 };
+
+export type ListFault = keyof typeof LIST_FAULTS;
+export type SourceFault = keyof typeof SOURCE_FAULTS;
+export type OmegaFault = ListFault | SourceFault;
+
+/** A one-line explanation of each error for operators, with a fix if there is one. */
+export const FAULT_TEXT: Readonly<Record<OmegaFault, string>> = { ...LIST_FAULTS, ...SOURCE_FAULTS };
+export const OMEGA_FAULTS = Object.keys(FAULT_TEXT) as readonly OmegaFault[];
 
 /** Length of a public key and of a private key seed. */
 export const KEY_BYTES = 32;

@@ -1,5 +1,5 @@
 import { normaliseHost } from '../basics/address.js';
-import { countersBy, type Ports } from '../ports/ports.js';
+import { countersBy, type LogFields, type Ports } from '../ports/ports.js';
 import { within } from '../ports/timers.js';
 import { type Files, type HttpGet, type Resolver, TRUNCATED } from './ports.js';
 import {
@@ -64,19 +64,9 @@ export function pointerName(domain: string): string {
  * Fetches lists from DNS in two steps. The TXT record at `_bootstrap.<domain>` points to a second name, whose TXT
  * records are the lists. DNS isn't trusted: every list is verified, so the worst it can do is withhold the newest one.
  */
-export class DnsSource implements RootListSource {
-  readonly name: string;
-  readonly #resolver: Resolver;
-  readonly #domain: string;
-
-  constructor(resolver: Resolver, domain: string) {
-    this.name = `dns ${domain}`;
-    this.#resolver = resolver;
-    this.#domain = domain;
-  }
-
-  async fetch(): Promise<SourceAnswer> {
-    const first = await this.#resolver.txt(pointerName(this.#domain));
+export function dnsSource(resolver: Resolver, domain: string): RootListSource {
+  const fetch = async (): Promise<SourceAnswer> => {
+    const first = await resolver.txt(pointerName(domain));
     if (first.kind === 'failed') return dnsFailed(first.reason);
     const pointers = new Set(
       first.kind === 'found' ? first.records.map(asSigned).filter((text) => text.startsWith(POINTER)) : [],
@@ -88,68 +78,41 @@ export class DnsSource implements RootListSource {
     if (pointers.size > 1) return failed('SEVERAL_POINTERS');
     const name = normaliseHost(pointer.slice(POINTER.length));
     if (name === undefined || name.includes(':')) return failed('BAD_POINTER');
-    const second = await this.#resolver.txt(name);
+    const second = await resolver.txt(name);
     if (second.kind === 'failed') return dnsFailed(second.reason);
     return second.kind === 'none' ? failed('NO_RECORD') : answerOf(second.records.map(asSigned));
-  }
+  };
+  return { name: `dns ${domain}`, fetch };
 }
 
 function dnsFailed(reason: string): SourceAnswer {
   return reason === TRUNCATED ? failed('DNS_TRUNCATED') : failed('DNS_FAILED', reason);
 }
 
-/** A document at a URL. */
-export class UrlSource implements RootListSource {
-  readonly name: string;
-  readonly #http: HttpGet;
-  readonly #url: string;
-
-  /** @param shown the URL for logs, without its query string, which may contain a secret */
-  constructor(http: HttpGet, url: string, shown: string) {
-    this.name = `url ${shown}`;
-    this.#http = http;
-    this.#url = url;
-  }
-
-  async fetch(): Promise<SourceAnswer> {
-    const answer = await this.#http.get(this.#url, MAX_DOCUMENT_BYTES);
+/** @param shown the URL for logs, without its query string, which may contain a secret */
+export function urlSource(http: HttpGet, url: string, shown: string): RootListSource {
+  const fetch = async (): Promise<SourceAnswer> => {
+    const answer = await http.get(url, MAX_DOCUMENT_BYTES);
     if (answer.kind === 'ok') return linesOf(answer.text);
     if (answer.kind === 'status') return failed('HTTP_STATUS', String(answer.status));
     return answer.kind === 'too-long' ? failed('ANSWER_TOO_LONG') : failed('HTTP_FAILED', answer.reason);
-  }
+  };
+  return { name: `url ${shown}`, fetch };
 }
 
 /** A file that another program keeps up to date. It is reread on every refresh. */
-export class FileSource implements RootListSource {
-  readonly name: string;
-  readonly #files: Pick<Files, 'read'>;
-  readonly #path: string;
-
-  constructor(files: Pick<Files, 'read'>, path: string) {
-    this.name = `file ${path}`;
-    this.#files = files;
-    this.#path = path;
-  }
-
-  async fetch(): Promise<SourceAnswer> {
-    const file = await this.#files.read(this.#path, MAX_DOCUMENT_BYTES);
+export function fileSource(files: Pick<Files, 'read'>, path: string): RootListSource {
+  const fetch = async (): Promise<SourceAnswer> => {
+    const file = await files.read(path, MAX_DOCUMENT_BYTES);
     if (file.kind === 'read') return linesOf(file.text);
     return file.reason === 'EFBIG' ? failed('ANSWER_TOO_LONG') : failed('UNREADABLE', file.reason);
-  }
+  };
+  return { name: `file ${path}`, fetch };
 }
 
 /** A list given directly in the configuration. */
-export class InlineSource implements RootListSource {
-  readonly name = 'inline';
-  readonly #text: string;
-
-  constructor(text: string) {
-    this.#text = text;
-  }
-
-  fetch(): Promise<SourceAnswer> {
-    return Promise.resolve(linesOf(this.#text));
-  }
+export function inlineSource(text: string): RootListSource {
+  return { name: 'inline', fetch: () => Promise.resolve(linesOf(text)) };
 }
 
 /** Timeout per source, in milliseconds. */
@@ -272,10 +235,6 @@ export class SourcePoller {
 }
 
 /** Returns the log fields that describe a list. */
-export function aboutList({ expiresS, roots, key }: VerifiedRootList): {
-  readonly expiresUnixSeconds: number;
-  readonly roots: number;
-  readonly key: string;
-} {
+export function aboutList({ expiresS, roots, key }: VerifiedRootList): LogFields {
   return { expiresUnixSeconds: expiresS, roots: roots.length, key };
 }

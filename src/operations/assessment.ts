@@ -10,7 +10,7 @@ import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
 import { type Counted, FOUNDING_ADVICE } from '../gossip/peers/voter-table.js';
 import type { ClusterForOperations } from './cluster-for-operations.js';
 import type { Outlook } from './expiries.js';
-import type { Groups, Healing } from './healing/cluster-groups.js';
+
 import type { RejectedFile } from './rejected-files.js';
 
 export const ASSESSMENT_STATES = ['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed'] as const;
@@ -78,6 +78,8 @@ export interface Problems extends Outlook {
   readonly rejected?: readonly RejectedFile[];
   readonly slots?: { readonly used: number; readonly free: number };
 }
+
+export type Healing = 'under way' | 'paused' | 'stuck';
 
 /** What the assessment needs to know about one node. */
 export interface NodeFacts {
@@ -202,7 +204,10 @@ export function byEnclave<Facts extends Pick<NodeFacts, 'enclave'>>(
 }
 
 /** Marks the missing managers that their groups should replace. */
-export function withHealing<Facts extends NodeFacts>(nodes: readonly Facts[], groups: Groups): readonly Facts[] {
+export function withHealing<Facts extends NodeFacts>(
+  nodes: readonly Facts[],
+  groups: { healingOf(nodeId: string): Healing | undefined },
+): readonly Facts[] {
   return nodes.map((node) => {
     const healing = isMissing(node) && groups.healingOf(node.id);
     return healing ? { ...node, healing } : node;

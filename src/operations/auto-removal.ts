@@ -1,17 +1,15 @@
 import { sameHostPort } from '../basics/address.js';
 import { holdsForMajority } from '../basics/majority.js';
 import { lastSignMs, type Member } from '../gossip/peers/member.js';
-import type { Self } from '../gossip/peers/self.js';
 import { isAlive } from '../gossip/peers/voter-table.js';
 import { whyNotServing } from '../gossip/state/node-state.js';
 import type { RootSource } from '../omega/seeds.js';
-import type { Clock, Log } from '../ports/ports.js';
 import { Ticker } from '../ports/timers.js';
 import { electorsOf, type Voter } from '../wire/voter-list.js';
 import { isMissing } from './assessment.js';
 import { isVolunteer, mayRemove, needsRoot } from './authority.js';
-import type { ClusterForOperations } from './cluster-for-operations.js';
 import { lostMembers, type Operations } from './operations.js';
+import type { Parts } from './parts.js';
 
 const TICK_MS = 1000;
 /**
@@ -22,14 +20,9 @@ const COMPANY_MS = 30_000;
 /** Minimum time between two attempts. */
 const AGAIN_TICKS = 5;
 
-export interface AutoRemovalParts {
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly self: Self;
-  readonly cluster: ClusterForOperations;
+export interface AutoRemovalParts extends Pick<Parts, 'clock' | 'log' | 'self' | 'cluster' | 'removeDeadAfterMs'> {
   readonly operations: Pick<Operations, 'remove'>;
   readonly roots: RootSource | undefined;
-  readonly removeDeadAfterMs: number | undefined;
 }
 
 /**

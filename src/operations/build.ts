@@ -1,22 +1,16 @@
-import type { Self } from '../gossip/peers/self.js';
-import type { JoinTokens } from '../gossip/topology/join-tokens.js';
-import type { Seeds } from '../omega/seeds.js';
-import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { Ports } from '../ports/ports.js';
-import type { TreeManager } from '../tree/tree-manager.js';
 import { AutoRemoval } from './auto-removal.js';
-import type { ClusterForOperations } from './cluster-for-operations.js';
 import { ClusterGroups, type Groups } from './healing/cluster-groups.js';
 import { Healer } from './healing/healer.js';
 import type { Provisioner } from './healing/provisioner.js';
 import type { ConfiguredSlot } from './healing/provisioning.js';
 import { Invitations } from './invitations.js';
 import { Migrations } from './migration/migrations.js';
-import type { MigrationParts } from './migration/parts.js';
 import type { MigrationMemory, Reached, Remembered } from './migration/record.js';
-import type { AskNode, NodeAnswer } from './node-answer.js';
+import type { AskNode } from './node-answer.js';
 import { OperationRunner } from './operation-runner.js';
 import { ClusterOperations, type Operations } from './operations.js';
+import type { Parts } from './parts.js';
 
 export interface OperationsPorts extends Ports {
   readonly askNode: AskNode;
@@ -28,24 +22,11 @@ export interface OperationsPorts extends Ports {
 }
 
 /** The lower layers that the operations act on. */
-interface Layers {
-  readonly clock: ClusterClock;
-  readonly self: Self;
-  readonly tokens: JoinTokens;
-  readonly store: MigrationParts['store'];
-  readonly cluster: ClusterForOperations;
-  readonly seeds: Seeds;
-  readonly tree: TreeManager;
-  /** Returns this node's own status, as `askNode` would. */
-  readonly answer: () => NodeAnswer;
-}
+type Layers = Pick<Parts, 'clock' | 'self' | 'tokens' | 'store' | 'cluster' | 'seeds' | 'tree' | 'answer'>;
 
-interface Options extends Pick<MigrationParts, 'abortAfterMs'> {
+interface Options extends Pick<Parts, 'healAfterMs' | 'healTimeoutMs' | 'removeDeadAfterMs' | 'abortAfterMs'> {
   /** Only set if this node is a manager. */
   readonly slot: ConfiguredSlot | undefined;
-  readonly healAfterMs: number;
-  readonly healTimeoutMs: number;
-  readonly removeDeadAfterMs: number | undefined;
 }
 
 /** The parts that change the cluster, for an operator or on their own. */

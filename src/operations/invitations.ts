@@ -1,27 +1,19 @@
 import type { HostPort } from '../basics/address.js';
 import { MAX_TOKEN_TTL_MS } from '../gossip/membership/operation-book.js';
 import { isAvailable } from '../gossip/peers/member.js';
-import type { Self } from '../gossip/peers/self.js';
-import { type JoinTokens, MAX_TOKEN_SEEDS, TOKEN_PROBLEMS } from '../gossip/topology/join-tokens.js';
-import type { Seeds } from '../omega/seeds.js';
-import type { ClusterClock } from '../ports/cluster-clock.js';
-import { type Rng, sample } from '../ports/ports.js';
+import { MAX_TOKEN_SEEDS, TOKEN_PROBLEMS } from '../gossip/topology/join-tokens.js';
+import { sample } from '../ports/ports.js';
 import { within } from '../ports/timers.js';
-import type { TreeManager } from '../tree/tree-manager.js';
-import type { ClusterForOperations } from './cluster-for-operations.js';
+import type { Parts } from './parts.js';
 
-/** Default, minimum and maximum TTL of a join token. */
-const TOKEN_TTL: { readonly usualMs: number; readonly minMs: number; readonly maxMs: number } = {
-  usualMs: 60 * 60 * 1000,
-  minMs: 1000,
-  maxMs: MAX_TOKEN_TTL_MS,
-};
+const USUAL_TTL_MS = 60 * 60 * 1000;
+const MIN_TTL_MS = 1000;
 
 /** How long `accept` waits for the join to succeed. */
 const JOIN_TIMEOUT_MS = 10_000;
 
 export interface TokenOptions {
-  /** Defaults to `TOKEN_TTL.usualMs`. */
+  /** Defaults to `USUAL_TTL_MS`. */
   readonly ttlMs?: number;
   /** Makes the token single-use. */
   readonly once?: boolean;
@@ -56,15 +48,7 @@ export type JoinAnswer =
       readonly detail: string;
     };
 
-export interface InvitationParts {
-  readonly clock: ClusterClock;
-  readonly rng: Rng;
-  readonly self: Self;
-  readonly tokens: JoinTokens;
-  readonly cluster: Pick<ClusterForOperations, 'members' | 'joiner' | 'formation' | 'state'>;
-  readonly seeds: Pick<Seeds, 'invite'>;
-  readonly tree: Pick<TreeManager, 'role'>;
-}
+export type InvitationParts = Pick<Parts, 'clock' | 'rng' | 'self' | 'tokens' | 'cluster' | 'seeds' | 'tree'>;
 
 /**
  * Creates join tokens for this node's enclave, and joins other clusters by token. The methods never throw or reject.
@@ -78,10 +62,10 @@ export class Invitations {
   }
 
   /** Creates a token for this node's enclave. The token lists this node and a few other members as seeds. */
-  create({ ttlMs = TOKEN_TTL.usualMs, once = false }: TokenOptions = {}): TokenAnswer {
+  create({ ttlMs = USUAL_TTL_MS, once = false }: TokenOptions = {}): TokenAnswer {
     const { clock, self, tokens, cluster, tree, rng } = this.#node;
-    const { minMs, maxMs } = TOKEN_TTL;
-    if (!Number.isInteger(ttlMs) || ttlMs < minMs || ttlMs > maxMs) {
+
+    if (!Number.isInteger(ttlMs) || ttlMs < MIN_TTL_MS || ttlMs > MAX_TOKEN_TTL_MS) {
       return { kind: 'bad-ttl', detail: 'invalid join token TTL: expected 1 second to 7 days' };
     }
     if (tree.role !== 'substrate' || cluster.state.now.removal !== undefined) {

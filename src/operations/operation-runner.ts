@@ -9,6 +9,9 @@ import { updateBytes } from '../wire/update-codec.js';
 import type { ClusterForOperations } from './cluster-for-operations.js';
 import { MIGRATION } from './migration/record.js';
 
+type Subject = Pick<Operation, 'id' | 'kind' | 'target'>;
+type ClusterForRunner = Pick<ClusterForOperations, 'members' | 'operations' | 'notices'>;
+
 export type StepResult = Pick<OperationStep, 'state' | 'detail'>;
 
 /** One step of an operation. It must be idempotent, because another node may take over the operation and repeat it. */
@@ -35,7 +38,7 @@ const SLACK_BYTES = 32;
 export class OperationRunner {
   readonly #clock: ClusterClock;
   readonly #selfId: string;
-  readonly #cluster: Pick<ClusterForOperations, 'members' | 'operations' | 'notices'>;
+  readonly #cluster: ClusterForRunner;
   /**
    * Ids of the operations that this node is running. Bounded by operator requests, each of which starts one operation.
    */
@@ -43,11 +46,7 @@ export class OperationRunner {
   /** Outcomes of the most recent operations that this node ran. Bounded by `MAX_ENDED`. */
   readonly #ended = new Map<string, Pick<Operation, 'steps' | 'state'>>();
 
-  constructor(
-    clock: ClusterClock,
-    selfId: string,
-    cluster: Pick<ClusterForOperations, 'members' | 'operations' | 'notices'>,
-  ) {
+  constructor(clock: ClusterClock, selfId: string, cluster: ClusterForRunner) {
     this.#clock = clock;
     this.#selfId = selfId;
     this.#cluster = cluster;
@@ -57,26 +56,20 @@ export class OperationRunner {
     return this.#underWay.has(id);
   }
 
-  /** Starts an operation, or takes it over from another node. Returns its initial state. */
-  begin({ id, kind, target }: Pick<Operation, 'id' | 'kind' | 'target'>, steps: readonly RunnableStep[]): Operation {
+  /** Returns a new operation without steps. Nothing is published until it is passed to `note`. */
+  blank({ id, kind, target }: Subject, by: string = this.#selfId): Operation {
     const nowMs = this.#clock.clusterMs();
-    const known = this.#cluster.operations.get(id);
-    const beganMs = known?.state === 'running' ? known.beganMs : nowMs;
-    const revision = (known?.revision ?? 0) + 1;
-    const by = this.#selfId;
-    const operation: Operation = {
-      id,
-      kind,
-      target,
-      by,
-      state: 'running',
-      steps: [],
-      revision,
-      beganMs,
-      changedMs: nowMs,
-    };
+    return { id, kind, target, by, state: 'running', steps: [], revision: 0, beganMs: nowMs, changedMs: nowMs };
+  }
+
+  /** Starts an operation, or takes it over from another node. Returns its initial state. */
+  begin(subject: Subject, steps: readonly RunnableStep[]): Operation {
+    const known = this.#cluster.operations.get(subject.id);
+    const blank = this.blank(subject);
+    const { beganMs } = known?.state === 'running' ? known : blank;
+    const operation = { ...blank, revision: (known?.revision ?? 0) + 1, beganMs };
     this.#cluster.notices.tell(operation);
-    if (!this.#underWay.has(id)) void this.#run(operation, steps);
+    if (!this.#underWay.has(subject.id)) void this.#run(operation, steps);
     return operation;
   }
 

@@ -12,8 +12,6 @@ import {
 } from '../gossip/peers/member.js';
 import type { Self } from '../gossip/peers/self.js';
 import { addressOf, newMember } from '../gossip/peers/transitions.js';
-import type { ClusterClock } from '../ports/cluster-clock.js';
-import type { Log } from '../ports/ports.js';
 import type { NodeInfo, Operation, OperationStep } from '../wire/message.js';
 import { PROTOCOL } from '../wire/protocol.js';
 import { type NodeFacts, quorumFactsOf, withVoters } from './assessment.js';
@@ -21,8 +19,9 @@ import { isRoot, isVolunteer, mayRemove } from './authority.js';
 import type { ClusterForOperations } from './cluster-for-operations.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { MIGRATION } from './migration/record.js';
-import type { AskNode, NodeAnswer } from './node-answer.js';
-import { type OperationRunner, operationIdOf, outcomeOf } from './operation-runner.js';
+import type { NodeAnswer } from './node-answer.js';
+import { operationIdOf, outcomeOf } from './operation-runner.js';
+import type { Parts } from './parts.js';
 import { ASK_MS, Removal, type RemovalOptions } from './removal.js';
 
 /** This node's view of one node in the cluster. */
@@ -65,33 +64,12 @@ interface BelowQuorum {
 }
 
 /** Cluster-wide operations, available on any node. The methods never throw or reject. */
-export interface Operations {
-  /** Lists this node, then the others sorted by id. Queries each live node for its status. */
-  nodes(): Promise<readonly NodeReport[]>;
-  node(id: string): Promise<NodeReport | undefined>;
-  remove(id: string, options: RemovalOptions): Promise<RemovalAnswer>;
-  /** Returns all known operations in the cluster, most recently changed first. */
-  all(): readonly Operation[];
-  get(id: string): Operation | undefined;
-  /** Stops this node gracefully. Repeated calls return the same operation. */
-  drain(): Operation;
-  /** Resolves with the finished drain operation, just before this node closes its connections. */
-  readonly drained: Promise<Operation>;
-}
+export type Operations = Pick<ClusterOperations, 'nodes' | 'node' | 'remove' | 'all' | 'get' | 'drain' | 'drained'>;
 
 /** Timeout for the probes that check which members are up before a removal starts. */
 const LIVES_MS = 1000;
 
-export interface OperationsParts {
-  readonly clock: ClusterClock;
-  readonly log: Log;
-  readonly self: Self;
-  readonly cluster: ClusterForOperations;
-  readonly runner: OperationRunner;
-  readonly askNode: AskNode;
-  /** Returns this node's own status, as `askNode` would. */
-  readonly answer: () => NodeAnswer;
-}
+export type OperationsParts = Pick<Parts, 'clock' | 'log' | 'self' | 'cluster' | 'runner' | 'askNode' | 'answer'>;
 
 /** Stops this node gracefully and reports each step as it finishes. */
 export type Stop = (onStep: (step: OperationStep, isLast: boolean) => void) => void;
@@ -101,18 +79,19 @@ export type Stop = (onStep: (step: OperationStep, isLast: boolean) => void) => v
  * `OperationRunner` replicates to all members. If the node running an operation dies, the live member with the lowest
  * id finishes the operation or records its outcome. On an open network, roots and volunteers each do so among themselves.
  */
-export class ClusterOperations implements Operations {
+export class ClusterOperations {
   readonly #parts: OperationsParts;
-  readonly #runner: OperationRunner;
+
   #stop: Stop | undefined;
   #resolveDrained: (operation: Operation) => void = () => undefined;
+  /** Resolves with the finished drain operation, just before this node closes its connections. */
   readonly drained: Promise<Operation> = new Promise((resolve) => {
     this.#resolveDrained = resolve;
   });
 
   constructor(parts: OperationsParts) {
     this.#parts = parts;
-    this.#runner = parts.runner;
+
     parts.cluster.members.subscribe((event) => this.#memberChanged(event));
     parts.cluster.operations.changes.subscribe((operation) => this.#operationChanged(operation));
   }
@@ -122,6 +101,7 @@ export class ClusterOperations implements Operations {
     this.#stop = stop;
   }
 
+  /** Lists this node, then the others sorted by id. Queries each live node for its status. */
   async nodes(): Promise<readonly NodeReport[]> {
     const { cluster, self } = this.#parts;
     const known = await Promise.all([...cluster.members.all()].map((member) => this.#reportOf(member)));
@@ -177,6 +157,7 @@ export class ClusterOperations implements Operations {
     return { kind: tombstone === undefined ? 'unknown' : 'already-removed' };
   }
 
+  /** Returns all known operations in the cluster, most recently changed first. */
   all(): readonly Operation[] {
     return this.#parts.cluster.operations.all();
   }
@@ -185,19 +166,21 @@ export class ClusterOperations implements Operations {
     return this.#parts.cluster.operations.get(id);
   }
 
-  /** @param why the reason, if the node is stopping on its own rather than on request */
+  /**
+   * Stops this node gracefully. Repeated calls return the same operation.
+   *
+   * @param why the reason, if the node is stopping on its own rather than on request
+   */
   drain(why?: string): Operation {
-    const { self, clock, cluster } = this.#parts;
+    const { self, cluster } = this.#parts;
     const id = this.#drainId;
     const known = cluster.operations.get(id);
     if (known !== undefined) return known;
-    const nowMs = clock.clusterMs();
     const steps: OperationStep[] = why === undefined ? [] : [{ name: 'step-down', state: 'done', detail: why }];
-    const blank = { id, kind: 'drain', target: self.id, by: self.id, state: 'running', steps } as const;
-    const operation = this.#runner.note({ ...blank, revision: 0, beganMs: nowMs, changedMs: nowMs }, steps);
+    const operation = this.#parts.runner.note(this.#parts.runner.blank({ id, kind: 'drain', target: self.id }), steps);
     this.#stop?.((step, isLast) => {
       steps.push(step);
-      const told = this.#runner.note(operation, [...steps], isLast ? outcomeOf(steps) : 'running');
+      const told = this.#parts.runner.note(operation, [...steps], isLast ? outcomeOf(steps) : 'running');
       if (isLast) this.#resolveDrained(told);
     });
     return operation;
@@ -247,7 +230,7 @@ export class ClusterOperations implements Operations {
     const id = removalIdOf(target, options);
     this.#parts.log.info('removing a node', { peer: target, task: id, forced: options.force });
     const { steps } = new Removal(parts, target, options, finding, member);
-    return { kind: 'accepted', operation: this.#runner.begin({ id, kind: 'remove', target }, steps) };
+    return { kind: 'accepted', operation: this.#parts.runner.begin({ id, kind: 'remove', target }, steps) };
   }
 
   /** Takes over or closes the running operations of a node that is gone. Returns how many there were. */
@@ -260,7 +243,8 @@ export class ClusterOperations implements Operations {
   #memberChanged(event: MemberEvent): void {
     const { kind, member } = event;
     const isAnother = (kind === 'restarted' || kind === 'returned') && isAnotherProcess(event);
-    if ((kind === 'evicted' || isGone(member) || isAnother) && this.#isHeirOf(member)) this.#endOperationsOf(member.id);
+    const hasEnded = kind === 'evicted' || isGone(member) || isAnother;
+    if (hasEnded && this.#isHeirOf(member)) this.#endOperationsOf(member.id);
   }
 
   /**
@@ -269,7 +253,7 @@ export class ClusterOperations implements Operations {
    */
   #operationChanged(operation: Operation): void {
     const { self, cluster } = this.#parts;
-    if (operation.state !== 'running' || this.#runner.isRunning(operation.id)) return;
+    if (operation.state !== 'running' || this.#parts.runner.isRunning(operation.id)) return;
     const by = cluster.members.get(operation.by);
     const isOwn = operation.by === self.id && operation.id !== this.#drainId;
     const isOrphan = isOwn || (by !== undefined && !isLive(by) && this.#isHeirOf(by));
@@ -281,7 +265,7 @@ export class ClusterOperations implements Operations {
    * effect. Other operations are marked as ended.
    */
   #inherit(operation: Operation): void {
-    if (operation.kind === PAUSE || this.#runner.repeatEnd(operation)) return;
+    if (operation.kind === PAUSE || this.#parts.runner.repeatEnd(operation)) return;
     const { log, cluster } = this.#parts;
     // A migration's target resumes the migration after a restart, unless the target was removed.
     const mayReturn = operation.by !== this.#parts.self.id && !cluster.members.isRemoved(operation.by);
@@ -298,7 +282,7 @@ export class ClusterOperations implements Operations {
       ? { name: 'end', state: 'done', detail: 'the node left gracefully' }
       : { name: 'end', state: 'failed', detail: 'the node running this operation stopped before it finished' };
     const steps = [...operation.steps, end];
-    this.#runner.note(operation, steps, outcomeOf(steps));
+    this.#parts.runner.note(operation, steps, outcomeOf(steps));
   }
 
   /**
@@ -314,9 +298,8 @@ export class ClusterOperations implements Operations {
     const wasRoot = former.isRoot || former.extension?.rootListS !== undefined;
     if (wasRoot && isVolunteer(members)) return false;
     const isRival = (member: Member): boolean => !members.roots.isOpen || Boolean(member.isRoot) === isRoot(members);
-    return !members
-      .live()
-      .some((member) => isOurs(member) && member.state === 'alive' && member.id < self.id && isRival(member));
+    const canInherit = (member: Member): boolean => isOurs(member) && member.state === 'alive' && isRival(member);
+    return !members.live().some((member) => member.id < self.id && canInherit(member));
   }
 
   #ownReport(): NodeReport {

@@ -1,11 +1,10 @@
 import { listed } from '../basics/text.js';
 import type { PresenceFinding } from '../gossip/membership/presence.js';
 import { isOlder, isOurs, type Member } from '../gossip/peers/member.js';
-import type { Clock } from '../ports/ports.js';
 import { mustConfirm } from './authority.js';
-import type { ClusterForOperations } from './cluster-for-operations.js';
-import type { AskNode, NodeAnswer } from './node-answer.js';
+import type { NodeAnswer } from './node-answer.js';
 import type { RunnableStep, StepResult } from './operation-runner.js';
+import type { Parts } from './parts.js';
 
 /** Timeout for checking whether the node is up. */
 const CONFIRM_MS = 2500;
@@ -28,10 +27,7 @@ export interface RemovalOptions {
   readonly isAutomatic?: true;
 }
 
-export interface RemovalParts {
-  readonly clock: Clock;
-  readonly cluster: ClusterForOperations;
-  readonly askNode: AskNode;
+export interface RemovalParts extends Pick<Parts, 'clock' | 'cluster' | 'askNode'> {
   /** Takes over or closes the running operations of a node that is gone. Returns how many there were. */
   readonly endOperationsOf: (nodeId: string) => number;
 }
@@ -40,8 +36,7 @@ export interface RemovalParts {
 export class Removal {
   readonly #parts: RemovalParts;
   readonly #id: string;
-  readonly #isForced: boolean;
-  readonly #isAutomatic: boolean;
+  readonly #options: RemovalOptions;
   readonly #finding: PresenceFinding | undefined;
   #member: Member | undefined;
   /** The nodes attached to the removed node, if it could still report them. */
@@ -55,15 +50,14 @@ export class Removal {
   constructor(
     parts: RemovalParts,
     id: string,
-    { force, isAutomatic }: RemovalOptions,
+    options: RemovalOptions,
     finding: PresenceFinding | undefined,
     member: Member | undefined = parts.cluster.members.get(id),
   ) {
     this.#finding = finding;
     this.#parts = parts;
     this.#id = id;
-    this.#isForced = force;
-    this.#isAutomatic = isAutomatic === true;
+    this.#options = options;
     this.#member = member;
   }
 
@@ -92,9 +86,9 @@ export class Removal {
     if (member === undefined || this.#isBarred) return { state: 'skipped', detail: 'already removed' };
     const { presence, detail } = await this.#findOut(member, tell);
     if (presence === 'unavailable') return { state: 'done', detail: `unavailable: ${detail}` };
-    if (this.#isAutomatic && (presence === 'available' || presence === 'slow'))
+    if (this.#options.isAutomatic && (presence === 'available' || presence === 'slow'))
       return { state: 'failed', detail: `${presence}: ${detail}` };
-    if (!this.#isForced)
+    if (!this.#options.force)
       return {
         state: 'failed',
         detail: `${presence}: ${detail}; use --force (force=true in the API) to remove it anyway`,
@@ -108,7 +102,7 @@ export class Removal {
   #findOut(member: Member, tell: (detail: string) => void): Promise<PresenceFinding> | PresenceFinding {
     if (this.#finding !== undefined && this.#finding.presence !== 'unknown') return this.#finding;
     const { presence } = this.#parts.cluster;
-    if (this.#isForced) return presence.find(member, CONFIRM_MS);
+    if (this.#options.force) return presence.find(member, CONFIRM_MS);
     return presence.findForCertain(member, CONFIRM_MS, (detail) =>
       tell(`waiting for the node to answer or be marked dead: ${detail}`),
     );
@@ -116,11 +110,12 @@ export class Removal {
 
   async #tell(): Promise<StepResult> {
     const { cluster } = this.#parts;
+    const { force, isAutomatic = false } = this.#options;
     this.#keptBefore = cluster.older.hints.keptFor(this.#id);
-    if (this.#isBarred && this.#isForced && !this.#isAutomatic) cluster.makeRemovalFinal(this.#id);
+    if (this.#isBarred && force && !isAutomatic) cluster.makeRemovalFinal(this.#id);
     const tombstone = this.#isBarred
       ? cluster.members.tombstones.get(this.#id)
-      : cluster.remove(this.#id, this.#member, this.#isAutomatic);
+      : cluster.remove(this.#id, this.#member, isAutomatic);
     if (tombstone === undefined) return { state: 'failed', detail: 'the node is no longer known' };
     let detail = '';
     const lacking = await this.#untilNone(async () => {

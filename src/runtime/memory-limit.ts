@@ -1,5 +1,6 @@
 import { access, readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
+import { orElse } from '../basics/error.js';
 
 /** A memory limit and its source. */
 export interface MemoryLimit {
@@ -34,13 +35,7 @@ export function memoryLimit(
   readFile: (path: string) => string = (path) => readFileSync(path, 'latin1'),
   machineBytes: number = totalmem(),
 ): MemoryLimit {
-  const read = (path: string): string => {
-    try {
-      return readFile(path);
-    } catch {
-      return '';
-    }
-  };
+  const read = (path: string): string => orElse(() => readFile(path), '');
   const limits: readonly MemoryLimit[] = [
     ...groupLimits(read).map((bytes) => ({ bytes, from: 'cgroup' as const })),
     ...ulimits(read).map((bytes) => ({ bytes, from: 'ulimit' as const })),

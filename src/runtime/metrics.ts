@@ -2,9 +2,17 @@ import { Gauge, Counter as PromCounter, Registry } from 'prom-client';
 import type { Counter, Histogram, Metrics } from '../ports/ports.js';
 import { HistogramFamily } from './histogram.js';
 
+type Labels = Readonly<Record<string, string>>;
+type Sample = Pick<Series, 'labels' | 'value'>;
+
 /** One series of a counter. It is a plain number that is read at scrape time, so counting costs a single addition. */
 class Series implements Counter {
+  readonly labels: Labels;
   value = 0;
+
+  constructor(labels: Labels) {
+    this.labels = labels;
+  }
 
   inc(by = 1): void {
     this.value += by;
@@ -15,7 +23,7 @@ class Series implements Counter {
 export class PrometheusMetrics implements Metrics {
   readonly #registry = new Registry();
   /** Keyed by name, then by labels. Bounded, because names and labels are constants in the code. */
-  readonly #series = new Map<string, Map<string, { labels: Readonly<Record<string, string>>; series: Series }>>();
+  readonly #series = new Map<string, Map<string, Series>>();
   /** Keyed by name. Bounded, because names are constants in the code. */
   readonly #histograms = new Map<string, HistogramFamily>();
 
@@ -27,48 +35,27 @@ export class PrometheusMetrics implements Metrics {
     return this.#registry.metrics();
   }
 
-  counter(name: string, help: string, labels: Readonly<Record<string, string>> = {}): Counter {
-    let family = this.#series.get(name);
-    if (family === undefined) {
-      family = new Map();
-      this.#series.set(name, family);
-      this.#register(name, help, Object.keys(labels), family);
-    }
+  counter(name: string, help: string, labels: Labels = {}): Counter {
+    const family = this.#series.get(name) ?? new Map<string, Series>();
+    if (family.size === 0) this.#register(name, help, Object.keys(labels), () => family.values());
     const key = JSON.stringify(labels);
-    const known = family.get(key);
-    if (known !== undefined) return known.series;
-    const series = new Series();
-    family.set(key, { labels, series });
+    const series = family.get(key) ?? new Series(labels);
+    this.#series.set(name, family.set(key, series));
     return series;
   }
 
   /** Returns the current value of a counter series, or 0 if it doesn't exist. */
-  valueOf(name: string, labels: Readonly<Record<string, string>> = {}): number {
-    return this.#series.get(name)?.get(JSON.stringify(labels))?.series.value ?? 0;
+  valueOf(name: string, labels: Labels = {}): number {
+    return this.#series.get(name)?.get(JSON.stringify(labels))?.value ?? 0;
   }
 
   /** Registers a counter that is kept elsewhere. `read` runs on every scrape. */
   total(name: string, help: string, read: () => number): void {
-    new PromCounter({
-      name,
-      help,
-      registers: [this.#registry],
-      collect() {
-        this.reset();
-        this.inc(read());
-      },
-    });
+    this.#register(name, help, [], () => [{ labels: {}, value: read() }]);
   }
 
   gauge(name: string, help: string, read: () => number): void {
-    new Gauge({
-      name,
-      help,
-      registers: [this.#registry],
-      collect() {
-        this.set(read());
-      },
-    });
+    this.gauges(name, help, [], () => [{ labels: {}, value: read() }]);
   }
 
   /** Registers a gauge whose series come and go. `read` runs on every scrape, and must limit their number. */
@@ -90,23 +77,13 @@ export class PrometheusMetrics implements Metrics {
     });
   }
 
-  histogram(
-    name: string,
-    help: string,
-    buckets: readonly number[],
-    labels: Readonly<Record<string, string>> = {},
-  ): Histogram {
+  histogram(name: string, help: string, buckets: readonly number[], labels: Labels = {}): Histogram {
     const family = this.#histograms.get(name) ?? new HistogramFamily(this.#registry, name, help, buckets);
     this.#histograms.set(name, family);
     return family.seriesOf(labels);
   }
 
-  #register(
-    name: string,
-    help: string,
-    labelNames: string[],
-    family: ReadonlyMap<string, { labels: Readonly<Record<string, string>>; series: Series }>,
-  ): void {
+  #register(name: string, help: string, labelNames: string[], read: () => Iterable<Sample>): void {
     new PromCounter({
       name,
       help,
@@ -114,7 +91,7 @@ export class PrometheusMetrics implements Metrics {
       registers: [this.#registry],
       collect() {
         this.reset();
-        for (const { labels, series } of family.values()) this.inc(labels, series.value);
+        for (const { labels, value } of read()) this.inc(labels, value);
       },
     });
   }

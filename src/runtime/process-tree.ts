@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
+import { orElse } from '../basics/error.js';
 import { platformCode } from './platform-code.js';
 
 /** Windows has no signals or process groups. Sending any signal there kills the process. */
@@ -46,27 +47,19 @@ export function isTreeLeft({ pid }: ChildProcess): boolean {
  * happens to orphans. Returns false if `/proc` doesn't show the group.
  */
 function hasOnlyZombies(group: number): boolean {
-  try {
-    const all = readdirSync('/proc').filter((name) => /^\d+$/.test(name));
-    const members = all.map(statOf).filter((stat) => stat?.group === group);
-    return members.length > 0 && members.every((stat) => stat?.isZombie);
-  } catch {
-    return false;
-  }
+  const all = orElse(() => readdirSync('/proc'), []).filter((name) => /^\d+$/.test(name));
+  const members = all.map((pid) => orElse(() => statOf(pid), undefined)).filter((stat) => stat?.group === group);
+  return members.length > 0 && members.every((stat) => stat?.isZombie);
 }
 
-/** Reads `/proc/PID/stat`, as described in proc(5). Returns `undefined` if the process is gone. */
-function statOf(pid: string): { readonly group: number; readonly isZombie: boolean } | undefined {
-  try {
-    const text = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // The program's name comes before these fields, and may contain spaces and parentheses.
-    const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
-    const [state, group, threads] = [fields[0], Number(fields[2]), Number(fields[17])];
-    // The state is the main thread's, and other threads can outlive it.
-    return { group, isZombie: state === 'Z' && threads <= 1 };
-  } catch {
-    return undefined;
-  }
+/** Reads `/proc/PID/stat`, as described in proc(5). Throws if the process is gone. */
+function statOf(pid: string): { readonly group: number; readonly isZombie: boolean } {
+  const text = readFileSync(`/proc/${pid}/stat`, 'utf8');
+  // The program's name comes before these fields, and may contain spaces and parentheses.
+  const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
+  const [state, group, threads] = [fields[0], Number(fields[2]), Number(fields[17])];
+  // The state is the main thread's, and other threads can outlive it.
+  return { group, isZombie: state === 'Z' && threads <= 1 };
 }
 
 /**

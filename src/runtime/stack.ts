@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
+import { orElse } from '../basics/error.js';
 
 /** Matches a V8 stack frame and captures the text before the location, then the file, line and column. */
 const CALL = /^(\s+at (?:[^(/\\]*\()?)(?:file:\/\/)?(.+):(\d+):(\d+)/gm;
@@ -20,14 +21,7 @@ export function inSource(calls: string): string {
 }
 
 function mapOf(file: string): SourceMap | undefined {
-  if (!maps.has(file)) maps.set(file, readMap(file));
+  const read = () => new SourceMap(JSON.parse(readFileSync(`${file}.map`, 'utf8')));
+  if (!maps.has(file)) maps.set(file, orElse(read, undefined));
   return maps.get(file);
-}
-
-function readMap(file: string): SourceMap | undefined {
-  try {
-    return new SourceMap(JSON.parse(readFileSync(`${file}.map`, 'utf8')));
-  } catch {
-    return undefined;
-  }
 }

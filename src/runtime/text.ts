@@ -62,6 +62,15 @@ export function readTextFile(path: string): string {
   throw new RepramError('BAD_USAGE', text.detail ?? 'not a text file');
 }
 
+/** Reads a file that an option names. `what` names the file in the error. */
+export function tryRead(path: string, readFile: ReadFile, what: string = quoted(path)): Required<Parsed<string>> {
+  try {
+    return { ok: true, value: readFile(path) };
+  } catch (error) {
+    return { ok: false, detail: `cannot read ${what}: ${reasonOf(error)}` };
+  }
+}
+
 /** Returns the first line of an error's message. */
 export function reasonOf(error: unknown): string {
   return printable(errorText(error).split('\n', 1)[0] ?? '');

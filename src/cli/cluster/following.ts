@@ -6,6 +6,7 @@ import { platformCode } from '../../runtime/platform-code.js';
 import { quoted } from '../../runtime/text.js';
 import { askAny, type NodeClients } from '../api-clients.js';
 import type { ClientFlags } from '../client-options.js';
+import { printResult } from '../client-options.js';
 import { EXIT, isTransient, messageOf } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
 import { hidden, type OperationView, textLines } from './operation-view.js';
@@ -159,15 +160,12 @@ export interface ChangeFlags extends ClientFlags {
 export async function report(
   io: CliIo,
   begun: { readonly id: string },
-  { json, wait }: ChangeFlags,
+  flags: ChangeFlags,
   toItsEnd: (view: OperationView) => Promise<Followed>,
   shown: (operation: ClusterOperation) => object = (operation) => operation,
 ): Promise<number> {
-  if (!wait) {
-    await io.stdout.write(`${json ? JSON.stringify(begun) : printable(begun.id)}\n`);
-    return EXIT.ok;
-  }
-  const followed = await toItsEnd((json ? hidden : textLines)(io.stdout));
-  if (json) await io.stdout.write(`${JSON.stringify(shown(followed.operation))}\n`);
+  if (!flags.wait) return printResult(io, flags, begun, `${printable(begun.id)}\n`);
+  const followed = await toItsEnd((flags.json ? hidden : textLines)(io.stdout));
+  if (flags.json) await io.stdout.write(`${JSON.stringify(shown(followed.operation))}\n`);
   return conclude(io, followed);
 }

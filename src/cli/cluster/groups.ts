@@ -1,11 +1,11 @@
+import type { Command } from 'commander';
 import type { ClusterGroup, PlannedStart } from '../../api/client/answers.js';
 import type { ApiClient } from '../../api/client/api-client.js';
-import { RepramError } from '../../basics/error.js';
 import { printable } from '../../basics/text.js';
 import { quoted } from '../../runtime/text.js';
 import { askAny, askInTurn, reach } from '../api-clients.js';
 import { type ClientFlags, print } from '../client-options.js';
-import { EXIT } from '../errors.js';
+import { EXIT, notFound, usageError } from '../errors.js';
 import { type CliIo, renderTable, say } from '../io.js';
 import { amountOf } from './durations.js';
 import { operatorClients } from './operator-options.js';
@@ -14,14 +14,10 @@ import { operatorClients } from './operator-options.js';
 function chosenOf(client: ApiClient, groups: readonly ClusterGroup[], name: string | undefined): ClusterGroup {
   const known = groups.map((group) => quoted(group.name)).join(', ');
   const [first, second] = name === undefined ? groups : groups.filter((group) => group.name === name);
-  if (second !== undefined) throw new RepramError('BAD_USAGE', `there are several groups; specify one of ${known}`);
+  if (second !== undefined) throw usageError(`there are several groups; specify one of ${known}`);
   if (first !== undefined) return first;
   const wanted = name === undefined ? 'manager group' : `group ${quoted(name)}`;
-  throw new RepramError(
-    'NOT_FOUND',
-    `no ${wanted} found at ${client.url}${known === '' ? '' : `; known groups: ${known}`}`,
-    { meta: { code: 'not_found' } },
-  );
+  throw notFound(`no ${wanted} found at ${client.url}${known === '' ? '' : `; known groups: ${known}`}`, 'not_found');
 }
 
 /** `group status`: prints one row per slot, for one group or all groups. */
@@ -75,14 +71,14 @@ function startRow({ logical_id, by, by_logical_id, needs_consent, in_ms }: Plann
 /** `group pause` and `group resume`: turn healing off or on. */
 export async function runGroupOrder(
   io: CliIo,
-  order: 'pause' | 'resume',
   name: string | undefined,
   flags: ClientFlags,
+  order: Command,
 ): Promise<number> {
   const { answer, clients } = await reach(io, operatorClients(io, flags), (node) => node.groups(), askInTurn);
   const [client] = clients;
   const { name: chosen } = chosenOf(client, answer, name);
-  const group = order === 'pause' ? await client.pauseGroup(chosen) : await client.resumeGroup(chosen);
+  const group = order.name() === 'pause' ? await client.pauseGroup(chosen) : await client.resumeGroup(chosen);
   if (flags.json) await io.stdout.write(`${JSON.stringify(group, null, 2)}\n`);
   else await say(io, printable(`${group.name}: healing is ${group.paused ? 'paused for up to a day' : 'on'}`));
   return EXIT.ok;

@@ -6,6 +6,7 @@ import { printable } from '../../basics/text.js';
 import { counted, quoted } from '../../runtime/text.js';
 import { askInTurn, type NodeClients, reach } from '../api-clients.js';
 import type { ClientFlags } from '../client-options.js';
+import { printResult } from '../client-options.js';
 import { EXIT, isTransient, messageOf } from '../errors.js';
 import { type CliIo, readInput } from '../io.js';
 import { colored } from '../terminal.js';
@@ -59,7 +60,7 @@ export async function runNext(io: CliIo, flags: NextFlags): Promise<number> {
     verdict = await ask(clients, flags);
   }
   const line = `${colored(io.stdout, verdict.ok ? 'yes' : 'no')}: ${printable(verdict.detail)}`;
-  await io.stdout.write(`${flags.json ? JSON.stringify(verdict) : line}\n`);
+  await printResult(io, flags, verdict, `${line}\n`);
   return verdict.ok ? EXIT.ok : EXIT.failure;
 }
 

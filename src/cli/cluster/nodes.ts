@@ -5,7 +5,7 @@ import { isMissing } from '../../operations/assessment.js';
 import { counted, quoted } from '../../runtime/text.js';
 import { askAny, type NodeClients } from '../api-clients.js';
 import { type ClientFlags, MAX_TIMEOUT_MS, print } from '../client-options.js';
-import { AdminRefusal, EXIT, isTransient, reportError, statusOf } from '../errors.js';
+import { AdminRefusal, EXIT, isTransient, reportError, statusOf, usageError } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
 import { type ChangeFlags, type FollowOptions, follow, followDrain, hasExited, report } from './following.js';
 import { attachedLines, nodeTable, stateText } from './node-table.js';
@@ -51,9 +51,7 @@ export interface RemoveFlags extends ChangeFlags {
 
 /** `nodes rm`: removes a node, or all dead nodes, from the cluster and waits for the operations to finish. */
 export async function runNodesRm(io: CliIo, id: string | undefined, flags: RemoveFlags): Promise<number> {
-  if ((id === undefined) === (flags.dead === undefined)) {
-    throw new RepramError('BAD_USAGE', 'specify either a node ID or --dead');
-  }
+  if ((id === undefined) === (flags.dead === undefined)) throw usageError('specify either a node ID or --dead');
   // Another node may be on the other side of a partition, and `--force` skips the checks that would notice.
   const clients = flags.force ? operatorClients(io, flags) : await clientsForChange(io, flags);
   if (id === undefined) return removeDead(io, clients, flags);

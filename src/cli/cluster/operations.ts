@@ -1,12 +1,11 @@
 import type { ClusterMigration, ClusterOperation } from '../../api/client/answers.js';
 import type { ApiClient } from '../../api/client/api-client.js';
 import { migrationOf } from '../../api/client/migration.js';
-import { RepramError } from '../../basics/error.js';
 import { MIGRATION } from '../../operations/migration/record.js';
 import { quoted } from '../../runtime/text.js';
 import { askAny, type NodeClients, reach } from '../api-clients.js';
 import { type ClientFlags, print } from '../client-options.js';
-import { EXIT } from '../errors.js';
+import { EXIT, usageError } from '../errors.js';
 import { type CliIo, endOnSignal } from '../io.js';
 import type { TableHeader } from '../table.js';
 import { agoText } from './durations.js';
@@ -164,7 +163,7 @@ async function underWay(client: ApiClient): Promise<ClusterMigration> {
   const running = (await client.migrations()).filter(({ state }) => state === 'running');
   if (running.length < 2) return found(client, 'running migration', running[0]);
   const ids = running.map(({ id }) => quoted(id)).join(', ');
-  throw new RepramError('BAD_USAGE', `several migrations are running; specify one of ${ids}`);
+  throw usageError(`several migrations are running; specify one of ${ids}`);
 }
 
 /**

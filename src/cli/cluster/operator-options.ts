@@ -1,20 +1,13 @@
-import type { Command } from 'commander';
 import type { ApiClient } from '../../api/client/api-client.js';
-import { RepramError } from '../../basics/error.js';
 import { printable } from '../../basics/text.js';
 import { OPTIONS } from '../../config/options.js';
 import { resolveConfig } from '../../config/resolve.js';
 import { variableOf } from '../../config/value-types.js';
 import { readTextFile } from '../../runtime/text.js';
 import { askInTurn, clientsOf, type NodeClients, reach } from '../api-clients.js';
-import { addClientOptions, type ClientFlags } from '../client-options.js';
-import { AdminRefusal, EXIT, messageOf, statusOf, wantsToken } from '../errors.js';
+import type { ClientFlags } from '../client-options.js';
+import { AdminRefusal, EXIT, messageOf, notFound, statusOf, usageError, wantsToken } from '../errors.js';
 import { type CliIo, say } from '../io.js';
-
-export function addOperatorOptions(command: Command, summary?: string): Command {
-  addClientOptions(command, summary);
-  return command;
-}
 
 const TOKEN_VARIABLES = [OPTIONS.adminToken, OPTIONS.adminTokenFile].map(variableOf);
 
@@ -24,7 +17,7 @@ function adminTokenOf({ env }: CliIo): string | undefined {
   // Unlike a node, a command opens nothing by ignoring an empty token.
   if (Object.values(given).every((text) => !text?.trim())) return undefined;
   const result = resolveConfig({ flags: {}, env: given, readFile: readTextFile });
-  if (!result.ok) throw new RepramError('BAD_USAGE', result.problems.join('; '));
+  if (!result.ok) throw usageError(result.problems.join('; '));
   return result.config.adminToken;
 }
 
@@ -58,7 +51,7 @@ export async function tell(io: CliIo, { json }: ClientFlags, answer: object, tex
  */
 export function found<T>({ url }: ApiClient, name: string, known: T | undefined): T {
   if (known !== undefined) return known;
-  throw new RepramError('NOT_FOUND', `${name} not found at ${url}`, { meta: { code: 'not_found' } });
+  throw notFound(`${name} not found at ${url}`, 'not_found');
 }
 
 export const FORCE_HINT = ' (on the command line: --force)';
@@ -100,9 +93,8 @@ export async function isConfirmed(
   question: () => Promise<string>,
 ): Promise<boolean> {
   if (yes) return true;
-  if (!io.stdin.isTty || !io.stderr.isTty) {
-    throw new RepramError('BAD_USAGE', 'cannot ask for confirmation without a terminal; use --yes');
-  }
+  if (!io.stdin.isTty || !io.stderr.isTty)
+    throw usageError('cannot ask for confirmation without a terminal; use --yes');
   await io.stderr.write(`${printable(await question())} [y/N] `);
   if (/^y(es)?$/i.test(await firstLine(io.stdin))) return true;
   await say(io, 'nothing was changed');

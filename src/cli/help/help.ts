@@ -11,10 +11,14 @@ export class CliOption extends Option {
   }
 }
 
+/** An option whose value is a path. Its placeholder, `<file>` or `<directory>`, selects the completion. */
+export function pathOption(flags: string, description: string): Option {
+  return new CliOption(flags, description).completedWith(flags.endsWith('<directory>') ? 'directory' : 'file');
+}
+
 /** Returns the documented options of `start`. They also work without a command, because `start` is the default. */
 export function nodeOptionsOf(program: Command): readonly Option[] {
-  const start = program.commands.find((command) => command.name() === 'start');
-  return start?.options.filter(({ hidden }) => !hidden) ?? [];
+  return commandNamed(program, 'start')?.options.filter(({ hidden }) => !hidden) ?? [];
 }
 
 /**

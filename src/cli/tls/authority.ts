@@ -1,4 +1,5 @@
 // x509 depends on tsyringe, which needs this polyfill on the global object.
+import { usageError } from '../errors.js';
 import 'reflect-metadata';
 import { createPrivateKey, KeyObject, X509Certificate as NodeCertificate, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
@@ -15,7 +16,6 @@ import {
   X509Certificate,
   X509CertificateGenerator,
 } from '@peculiar/x509';
-import { RepramError } from '../../basics/error.js';
 
 const KEYS = { name: 'ECDSA', namedCurve: 'P-256' };
 const SIGNATURE = { name: 'ECDSA', hash: 'SHA-256' };
@@ -74,7 +74,7 @@ export class Authority {
     } catch {
       // Drop the original error, which could reveal details of the key.
     }
-    throw new RepramError('BAD_USAGE', 'not a CA certificate and key created by this command');
+    throw usageError('not a CA certificate and key created by this command');
   }
 
   private constructor(cert: X509Certificate, key: webcrypto.CryptoKey) {

@@ -2,14 +2,13 @@ import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { normaliseHost } from '../../basics/address.js';
-import { RepramError } from '../../basics/error.js';
 import { printable } from '../../basics/text.js';
 import { itemsOf } from '../../config/value-types.js';
 import { unwritable } from '../../omega/ports.js';
 import { makeDirectory, type NewFile, writeNew } from '../../runtime/file-writes.js';
 import { platformCode } from '../../runtime/platform-code.js';
 import { quoted, readTextFile, reasonOf } from '../../runtime/text.js';
-import { EXIT } from '../errors.js';
+import { EXIT, usageError } from '../errors.js';
 import { type CliIo, say } from '../io.js';
 import { Authority, DAY_MS, type Pems } from './authority.js';
 
@@ -35,7 +34,7 @@ function placeOf(directory: string, name: string): CertificatePaths {
 /** `tls init`: writes a private CA and node certificates to new files, and prints the flags for each node. */
 export async function runTlsInit(io: CliIo, { nodes, out, caDir, days }: TlsFlags): Promise<number> {
   const named = itemsOf(nodes).map(namesOf);
-  if (named.length === 0) throw new RepramError('BAD_USAGE', '--nodes requires at least one host');
+  if (named.length === 0) throw usageError('--nodes requires at least one host');
   const caPlace = placeOf(caDir ?? out, 'ca');
   const places = named.map(([first]) => placeOf(out, first));
   refuseTaken(caDir === undefined ? [caPlace, ...places] : places, caPlace, out);
@@ -43,12 +42,8 @@ export async function runTlsInit(io: CliIo, { nodes, out, caDir, days }: TlsFlag
   const nowMs = Date.now();
   const authority = caDir === undefined ? await Authority.create(nowMs) : await readAuthority(caPlace);
   const mostDays = Math.floor((authority.expiresMs - nowMs) / DAY_MS);
-  if (days > mostDays) {
-    throw new RepramError(
-      'BAD_USAGE',
-      `--days must be at most ${Math.max(0, mostDays)}, or the certificates would outlive the CA`,
-    );
-  }
+  if (days > mostDays)
+    throw usageError(`--days must be at most ${Math.max(0, mostDays)}, or the certificates would outlive the CA`);
   const issued = await Promise.all(named.map((names) => authority.issue(names, nowMs, days)));
   const files = places.flatMap((place, index) => filesOf(place, issued[index] as Pems));
   try {
@@ -80,10 +75,7 @@ function namesOf(item: string): readonly [string, ...string[]] {
     if (text.includes('*')) return wildcardOf(text.trim());
     const host = normaliseHost(text.trim());
     if (host !== undefined) return host;
-    throw new RepramError(
-      'BAD_USAGE',
-      `--nodes: invalid host ${quoted(text)}; expected a host name or IP address without a port`,
-    );
+    throw usageError(`--nodes: invalid host ${quoted(text)}; expected a host name or IP address without a port`);
   });
   return [first, ...others];
 }
@@ -92,8 +84,7 @@ function namesOf(item: string): readonly [string, ...string[]] {
 function wildcardOf(text: string): string {
   const domain = text.startsWith('*.') ? normaliseHost(text.slice(2)) : undefined;
   if (domain !== undefined && isIP(domain) === 0 && /\../.test(domain)) return `*.${domain}`;
-  throw new RepramError(
-    'BAD_USAGE',
+  throw usageError(
     `--nodes: invalid wildcard ${quoted(text)}; expected *. followed by at least two labels, such as *.example.org`,
   );
 }
@@ -102,28 +93,22 @@ function wildcardOf(text: string): string {
 function refuseTaken(places: readonly CertificatePaths[], caPlace: CertificatePaths, out: string): void {
   const paths = places.flatMap(({ cert, key }) => [cert, key]);
   const repeated = paths.find((path, index) => paths.indexOf(path) !== index);
-  if (repeated !== undefined)
-    throw new RepramError('BAD_USAGE', `two certificates would both be written to ${quoted(repeated)}`);
+  if (repeated !== undefined) throw usageError(`two certificates would both be written to ${quoted(repeated)}`);
   const taken = paths.find((path) => existsSync(path));
   if (taken === undefined) return;
   const isCa = taken === caPlace.cert || taken === caPlace.key;
   const help = isCa
     ? `use --ca-dir ${printable(out)} to add nodes to this CA, or choose another --out`
     : 'choose another --out';
-  throw new RepramError('BAD_USAGE', `refusing to overwrite ${quoted(taken)}; ${help}`);
+  throw usageError(`refusing to overwrite ${quoted(taken)}; ${help}`);
 }
 
 async function readAuthority({ cert, key }: CertificatePaths): Promise<Authority> {
-  const place = `--ca-dir: cannot load ${quoted(cert)} and ${quoted(key)}`;
-  let pems: Pems;
   try {
-    pems = { cert: readTextFile(cert), key: readTextFile(key) };
+    return await Authority.read({ cert: readTextFile(cert), key: readTextFile(key) });
   } catch (error) {
-    throw new RepramError('BAD_USAGE', `${place}: ${reasonOf(error)}`);
+    throw usageError(`--ca-dir: cannot load ${quoted(cert)} and ${quoted(key)}: ${reasonOf(error)}`);
   }
-  return Authority.read(pems).catch((error: unknown) => {
-    throw new RepramError('BAD_USAGE', `${place}: ${reasonOf(error)}`);
-  });
 }
 
 function filesOf({ cert, key }: CertificatePaths, pems: Pems): readonly NewFile[] {

@@ -8,7 +8,7 @@ import { unlessAborted } from '../../client/time.js';
 import type { Added, FailedAdd, Queue } from '../../client/types.js';
 import { counted } from '../../runtime/text.js';
 import { clusterClient } from '../cluster-client.js';
-import { DASH_ADVICE, EXIT, reportError } from '../errors.js';
+import { DASH_ADVICE, EXIT, reportError, usageError } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
 import { type InputLine, inputLines } from './input-lines.js';
 import { type AddFlags, addedJson, sayLifetimes, taskOptions } from './jobs.js';
@@ -37,14 +37,13 @@ export async function runAddLines(io: CliIo, name: string, task: string | undefi
 }
 
 function sourceOf(io: CliIo, task: string | undefined, { file, id }: AddFlags): AsyncIterable<Uint8Array> {
-  const refusal = (message: string): RepramError => new RepramError('BAD_USAGE', message);
-  if (id !== undefined) throw refusal('--id names one task, so it cannot be used with --lines');
+  if (id !== undefined) throw usageError('--id names one task, so it cannot be used with --lines');
   if (task !== undefined && (task !== '-' || file !== undefined))
-    throw refusal('--lines reads the tasks from stdin or from --file; leave out the task argument');
+    throw usageError('--lines reads the tasks from stdin or from --file; leave out the task argument');
   if (file !== undefined && file !== '-') return chunksOf(file);
   if (task !== undefined || file !== undefined) return io.stdin;
   if (io.stdin.isTty)
-    throw refusal(
+    throw usageError(
       `missing lines: pipe them in, use --file FILE, or use - to type them (end with Ctrl-D); ${DASH_ADVICE}`,
     );
   return unlessEmpty(io.stdin);
@@ -62,8 +61,7 @@ async function* unlessEmpty(source: AsyncIterable<Uint8Array>): AsyncGenerator<U
     bytes += chunk.length;
     yield chunk;
   }
-  if (bytes === 0)
-    throw new RepramError('BAD_USAGE', `missing lines: stdin is empty; pass - to allow that; ${DASH_ADVICE}`);
+  if (bytes === 0) throw usageError(`missing lines: stdin is empty; pass - to allow that; ${DASH_ADVICE}`);
 }
 
 /** Size is the only fault that a line can have. Any other error would hit the next lines too. */

@@ -1,12 +1,11 @@
 import type { ChildProcess } from 'node:child_process';
 import { durationText } from '../../basics/duration.js';
-import { RepramError } from '../../basics/error.js';
 import type { Claim, Repram } from '../../client/types.js';
 import { HAS_SIGNALS } from '../../runtime/process-tree.js';
 import { quoted } from '../../runtime/text.js';
 import type { ClientFlags } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
-import { EXIT } from '../errors.js';
+import { EXIT, notFound } from '../errors.js';
 import { type CliIo, onEachSignal, SIGNAL_EXIT, type StopSignal, say } from '../io.js';
 import { sayLifetime } from './data-commands.js';
 import { describeHolder, ownName } from './holder.js';
@@ -54,10 +53,7 @@ export async function runClaim(
     if (wait === 0 && !io.stderr.isTty) return EXIT.failure;
     const after = wait ? ` after ${durationText(wait)}` : '';
     const holder = (await describeHolder(client, name, waiting.signal)) ?? 'another client';
-    throw new RepramError(
-      'NOT_FOUND',
-      `${quoted(name)} is still claimed by ${holder}${after}; the command was not run`,
-    );
+    throw notFound(`${quoted(name)} is still claimed by ${holder}${after}; the command was not run`);
   }
   void sayLifetime(io, ttl, claim.ttl);
   const code = await run(io, claim, command, (running) => {

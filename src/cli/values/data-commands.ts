@@ -1,15 +1,17 @@
 import { createReadStream } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
+import { Readable } from 'node:stream';
 import { durationText } from '../../basics/duration.js';
-import { RepramError } from '../../basics/error.js';
+import type { RepramError } from '../../basics/error.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
 import { secretNeeded } from '../../client/errors.js';
 import type { Entry, HoldOptions } from '../../client/types.js';
 import { quoted } from '../../runtime/text.js';
-import { type ClientFlags, DEFAULT_TIMEOUT_MS, secretsOf } from '../client-options.js';
+import { type ClientFlags, DEFAULT_TIMEOUT_MS, printResult, secretsOf } from '../client-options.js';
 import { clusterClient, readingClient } from '../cluster-client.js';
-import { DASH_ADVICE, EXIT } from '../errors.js';
+import { DASH_ADVICE, EXIT, notFound, usageError } from '../errors.js';
 import { type CliIo, readInput, renderTable, say } from '../io.js';
+import type { RmPrefixFlags } from './rm-prefix.js';
 
 const NEWLINE = 10;
 
@@ -37,7 +39,7 @@ function metadata({ key, size, createdAt, ttl, expiresIn, version }: Entry): Rea
  * Writes the raw value to stdout or a file. With `--json`, prints an object instead, which includes the value as base64
  * unless it was written to a file. With `--meta`, prints the metadata to stderr.
  */
-async function show(io: CliIo, entry: Entry, flags: ShowFlags): Promise<void> {
+async function show(io: CliIo, entry: Entry, flags: ShowFlags): Promise<number> {
   const [about, bytes] = [metadata(entry), entry.bytes()];
   if (flags.output !== undefined) await writeFile(flags.output, bytes);
   if (flags.meta) {
@@ -52,6 +54,7 @@ async function show(io: CliIo, entry: Entry, flags: ShowFlags): Promise<void> {
     // Keep the shell prompt off the value's last line.
     if (io.stdout.isTty && bytes.at(-1) !== NEWLINE) await io.stdout.write('\n');
   }
+  return EXIT.ok;
 }
 
 /** `get`: prints a value. */
@@ -60,12 +63,9 @@ export async function runGet(io: CliIo, key: string, flags: GetFlags): Promise<n
   const client = await readingClient(io, flags, { secret });
   const entry = await client.getEntry(key);
   if (entry === undefined)
-    throw new RepramError('NOT_FOUND', `key ${quoted(key)} not found at ${client.url}; it may have expired`, {
-      meta: { code: 'no_value' },
-    });
+    throw notFound(`key ${quoted(key)} not found at ${client.url}; it may have expired`, 'no_value');
   if (entry.encrypted && !secret) throw secretNeeded(key);
-  await show(io, entry, flags);
-  return EXIT.ok;
+  return show(io, entry, flags);
 }
 
 export interface WaitFlags extends Omit<ClientFlags, 'timeout'>, ShowFlags {
@@ -82,11 +82,10 @@ export async function runWait(io: CliIo, key: string, flags: WaitFlags): Promise
     const why = flags.timeout
       ? `timed out after ${durationText(flags.timeout)} waiting for key ${quoted(key)}`
       : `key ${quoted(key)} not found`;
-    throw new RepramError('NOT_FOUND', why, { meta: { code: flags.timeout ? 'timed_out' : 'no_value' } });
+    throw notFound(why, flags.timeout ? 'timed_out' : 'no_value');
   }
   if (entry.encrypted && !secret) throw secretNeeded(key);
-  await show(io, entry, flags);
-  return EXIT.ok;
+  return show(io, entry, flags);
 }
 
 export interface ExistsFlags extends ClientFlags {
@@ -97,8 +96,7 @@ export interface ExistsFlags extends ClientFlags {
 export async function runExists(io: CliIo, key: string, flags: ExistsFlags): Promise<number> {
   const client = await (flags.quiet ? clusterClient : readingClient)(io, flags);
   const exists = await client.exists(key);
-  const text = flags.json ? JSON.stringify({ key, exists }) : exists ? 'yes' : 'no';
-  if (!flags.quiet) await io.stdout.write(`${text}\n`);
+  if (!flags.quiet) await printResult(io, flags, { key, exists }, exists ? 'yes\n' : 'no\n');
   return exists ? EXIT.ok : EXIT.failure;
 }
 
@@ -120,37 +118,30 @@ export async function readValue(
   value: string | undefined,
   { file, json, ifAbsent }: Pick<PutFlags, 'file' | 'json' | 'ifAbsent'>,
 ): Promise<Uint8Array> {
-  if (value !== undefined && file !== undefined) {
-    throw new RepramError('BAD_USAGE', 'pass the value as an argument or with --file, not both');
-  }
+  if (value !== undefined && file !== undefined)
+    throw usageError('pass the value as an argument or with --file, not both');
   if (file !== undefined && file !== '-') return readAll(createReadStream(file));
-  if (value !== undefined && value !== '-') return readAll(asSource(Buffer.from(value)));
+  if (value !== undefined && value !== '-') return readAll(Readable.from(Buffer.from(value)));
   if (value !== undefined || file !== undefined) return readAll(io.stdin);
-  if (io.stdin.isTty) {
-    throw new RepramError(
-      'BAD_USAGE',
+  if (io.stdin.isTty)
+    throw usageError(
       `missing value: pass it as an argument, use --file FILE, or use - to type it (end with Ctrl-D); ${DASH_ADVICE}`,
     );
-  }
   const bytes = await readAll(io.stdin);
   // The value may have been the word `--json`. But locks are often empty, and need --json for their fence.
   if (bytes.length === 0 && json && !ifAbsent)
-    throw new RepramError('BAD_USAGE', `missing value: stdin is empty; pass - to allow that; ${DASH_ADVICE}`);
+    throw usageError(`missing value: stdin is empty; pass - to allow that; ${DASH_ADVICE}`);
   return bytes;
-}
-
-async function* asSource(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-  yield bytes;
 }
 
 /** `put`: writes a value and prints whether a quorum stored it. Warns on stderr if the node changed the TTL. */
 export async function runPut(io: CliIo, key: string, value: string | undefined, flags: PutFlags): Promise<number> {
   const { ttl: asked, ifMatch } = flags;
   if (asked === 'keep' && ifMatch === undefined)
-    throw new RepramError('BAD_USAGE', '--ttl keep needs --if-match; other writes take a duration such as 10m');
+    throw usageError('--ttl keep needs --if-match; other writes take a duration such as 10m');
   if (asked === 'keep' || flags.ifAbsent || ifMatch !== undefined) return putIf(io, key, value, flags);
   if (flags.hold === false)
-    throw new RepramError('BAD_USAGE', '--no-hold needs --if-absent or --if-match; other writes are never blocked');
+    throw usageError('--no-hold needs --if-absent or --if-match; other writes are never blocked');
   const client = await clusterClient(io, flags);
   const bytes = await readValue(io, value, flags);
   const { quorum, ttl } = await client.put(key, bytes, { ttl: asked, force: flags.force });
@@ -158,8 +149,7 @@ export async function runPut(io: CliIo, key: string, value: string | undefined, 
   await sayLifetime(io, asked, ttl);
   const outcome = quorum ? 'stored' : 'pending';
   const result = { key, size: bytes.length, outcome, ...(ttl > 0 && { ttl }) };
-  await io.stdout.write(flags.json ? `${JSON.stringify(result)}\n` : `${outcome}\n`);
-  return EXIT.ok;
+  return printResult(io, flags, result, `${outcome}\n`);
 }
 
 /** Warns if the node applied a different TTL than requested. */
@@ -177,7 +167,7 @@ export async function sayLifetime(
 /** A conditional `put`. It is either stored or rejected, never pending. */
 async function putIf(io: CliIo, key: string, value: string | undefined, flags: PutFlags): Promise<number> {
   if (flags.consistency === 'one')
-    throw new RepramError('BAD_USAGE', '--if-absent and --if-match need a majority; leave out --consistency one');
+    throw usageError('--if-absent and --if-match need a majority; leave out --consistency one');
   const client = await clusterClient(io, flags);
   const bytes = await readValue(io, value, flags);
   const { ttl, hold, force, ifMatch: etag } = flags;
@@ -185,38 +175,34 @@ async function putIf(io: CliIo, key: string, value: string | undefined, flags: P
     ? client.create(key, bytes, { ttl, hold })
     : client.replace(key, bytes, { ttl, hold, force, etag }));
   // Cron would mail the message from every machine that lost the race.
-  if (written === undefined && flags.ifAbsent && !flags.json && !io.stderr.isTty) return EXIT.failure;
+  const losesQuietly = flags.ifAbsent && !flags.json && !io.stderr.isTty;
+  if (written === undefined && losesQuietly) return EXIT.failure;
   if (written === undefined) throw unmet(key, etag);
   const { version, fence } = written;
   if (ttl !== 'keep') await sayLifetime(io, ttl, written.ttl);
   const result = { key, size: bytes.length, outcome: 'stored', ttl: written.ttl, etag: version, fence };
-  await io.stdout.write(flags.json ? `${JSON.stringify(result)}\n` : 'stored\n');
-  return EXIT.ok;
+  return printResult(io, flags, result, 'stored\n');
 }
 
 function unmet(key: string, etag: string | undefined): RepramError {
   const why = etag === undefined ? 'already exists' : `has no value with ETag ${etag}`;
-  return new RepramError('NOT_FOUND', `key ${quoted(key)} ${why}; nothing was changed`, {
-    meta: { code: 'condition_failed' },
-  });
+  return notFound(`key ${quoted(key)} ${why}; nothing was changed`, 'condition_failed');
 }
 
-export interface RmFlags extends ClientFlags, HoldOptions {
+export interface RmFlags extends RmPrefixFlags {
+  readonly prefix?: string;
   readonly ifMatch?: string;
-  readonly force?: true;
 }
 
-/** `rm`: deletes a value. */
-export async function runRm(io: CliIo, key: string, flags: RmFlags): Promise<number> {
+/** `rm`: deletes a value, or all values with a prefix. */
+export async function runRm(io: CliIo, key: string | undefined, { prefix, ...flags }: RmFlags): Promise<number> {
+  if (key !== undefined && prefix !== undefined) throw usageError('pass a key or --prefix, not both');
+  if (prefix !== undefined) return (await import('./rm-prefix.js')).runRmPrefix(io, prefix, flags);
+  if (key === undefined) throw usageError(`missing key: pass a key, or --prefix PREFIX; ${DASH_ADVICE}`);
   const { ifMatch: etag, hold, force } = flags;
-  if (flags.consistency === 'one')
-    throw new RepramError('BAD_USAGE', 'a delete needs a majority; leave out --consistency one');
+  if (flags.consistency === 'one') throw usageError('a delete needs a majority; leave out --consistency one');
   const client = await clusterClient(io, flags);
   const isDeleted = await client.delete(key, etag === undefined ? { hold, force } : { hold, force, etag });
-  if (!isDeleted)
-    throw etag === undefined
-      ? new RepramError('NOT_FOUND', `key ${quoted(key)} not found`, { meta: { code: 'no_value' } })
-      : unmet(key, etag);
-  await io.stdout.write(flags.json ? `${JSON.stringify({ key, outcome: 'deleted' })}\n` : 'deleted\n');
-  return EXIT.ok;
+  if (!isDeleted) throw etag === undefined ? notFound(`key ${quoted(key)} not found`, 'no_value') : unmet(key, etag);
+  return printResult(io, flags, { key, outcome: 'deleted' }, 'deleted\n');
 }

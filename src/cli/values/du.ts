@@ -57,7 +57,7 @@ class Ranking {
 }
 
 /** `du`: lists the next level of prefixes and the queues, largest first. It reads no values. */
-export async function runDu(io: CliIo, prefix: string, flags: DuFlags): Promise<number> {
+export async function runDu(io: CliIo, prefix = '', flags: DuFlags): Promise<number> {
   const client = await readingClient(io, flags, { secret: false });
   const ranking = new Ranking(flags.limit);
   await rankKeys(io, client, prefix, [...flags.separators], ranking);

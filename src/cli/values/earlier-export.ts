@@ -67,7 +67,8 @@ export class EarlierExport {
     if (isComparable && intactSinceMs !== undefined && intactSinceMs <= exportedAtMs) return undefined;
     const { count, untilMs } = await unexpiredIn(this.#path);
     const wasInterrupted = (intactSinceMs ?? 0) > this.#openedMs;
-    if (count === 0 || (isComparable && !wasInterrupted && this.#survivors > count / 2)) return undefined;
+    const haveMostSurvived = isComparable && !wasInterrupted && this.#survivors > count / 2;
+    if (count === 0 || haveMostSurvived) return undefined;
     const kept = `${this.#path}.until-${stampOf(untilMs)}.${randomBytes(4).toString('hex')}.kept`;
     await rename(this.#path, kept);
     const why = isOtherEnclave

@@ -1,12 +1,13 @@
 // The file that `export` writes and `import` reads. Users keep such files, so
 // docs/operate/export.md specifies the format.
+
 import { crc32 } from 'node:zlib';
 import { valueJson } from '../../api/calls/inline-values.js';
-import { RepramError } from '../../basics/error.js';
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../basics/limits.js';
 import { counted, jsonLine, markedEncoding } from '../../runtime/text.js';
 import { type JsonObject, parseJsonText } from '../../wire/fields.js';
 import { isJsonWithin } from '../../wire/json-scan.js';
+import { usageError } from '../errors.js';
 
 const FORMAT = 'repram-export';
 const VERSION = 1;
@@ -112,7 +113,7 @@ export async function* readExport(
     if (part === 'header') throw new BadLine('the input is empty; expected the output of "repram-node export"');
     if (part === 'values') throw new BadLine('the end line is missing, so the export was cut short');
   } catch (error) {
-    throw error instanceof BadLine ? new RepramError('BAD_USAGE', `${name}, line ${line}: ${error.message}`) : error;
+    throw error instanceof BadLine ? usageError(`${name}, line ${line}: ${error.message}`) : error;
   }
 }
 
@@ -177,7 +178,8 @@ function checkEnd({ values }: JsonObject, count: number): void {
 function valueIn(fields: JsonObject | undefined): ExportedValue {
   if (fields === undefined) throw new BadLine('not a complete JSON object, so the line is cut or damaged');
   const { key, expires_at: expiry } = fields;
-  if (typeof key !== 'string' || key === '' || !key.isWellFormed() || Buffer.byteLength(key) > MAX_KEY_BYTES)
+  const isText = typeof key === 'string' && key !== '' && key.isWellFormed();
+  if (!isText || Buffer.byteLength(key) > MAX_KEY_BYTES)
     throw new BadLine(`"key" must be a string with 1 to ${MAX_KEY_BYTES} bytes of UTF-8`);
   const expiresAtMs = typeof expiry === 'string' && TIME_WITH_ZONE.test(expiry) ? Date.parse(expiry) : Number.NaN;
   if (Number.isNaN(expiresAtMs)) throw new BadLine('"expires_at" must be a time such as 2030-01-31T12:00:00.000Z');

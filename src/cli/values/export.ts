@@ -1,7 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { open, readlink, realpath, rename, stat, unlink, writeFile } from 'node:fs/promises';
 import { dirname, isAbsolute, sep } from 'node:path';
-import { RepramError } from '../../basics/error.js';
 import type { Client } from '../../client/client.js';
 import { ReadEntry } from '../../client/entry.js';
 import { hasCode } from '../../client/errors.js';
@@ -13,7 +12,7 @@ import { counted, quoted, reasonOf } from '../../runtime/text.js';
 import { clientsOf } from '../api-clients.js';
 import type { ClientFlags } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
-import { EXIT } from '../errors.js';
+import { EXIT, notFound, usageError } from '../errors.js';
 import { advise, type CliIo, endOnSignal, say } from '../io.js';
 import { EarlierExport, tidyKeptFiles } from './earlier-export.js';
 import { endLine, headerLine, valueLine } from './export-format.js';
@@ -35,9 +34,9 @@ const MAX_JOINED_BYTES = 1024 * 1024;
 const MAX_LINKS = 40;
 
 /** `export`: writes all values under a prefix to a file or to stdout, as the nodes store them. */
-export async function runExport(io: CliIo, prefix: string, flags: ExportFlags): Promise<number> {
+export async function runExport(io: CliIo, prefix = '', flags: ExportFlags): Promise<number> {
   if (flags.file === '' || (flags.file === undefined && io.stdout.isTty))
-    throw new RepramError('BAD_USAGE', 'missing output: use --file FILE, a pipe, or --file - to print the values here');
+    throw usageError('missing output: use --file FILE, a pipe, or --file - to print the values here');
   const file = flags.file === '-' ? undefined : flags.file;
   const client = await clusterClient(io, flags, { secret: false });
   const { signal } = endOnSignal(io);
@@ -187,7 +186,7 @@ async function save(file: string, exporter: Exporter, notes: string[]): Promise<
     // After the restart, typing export instead of import would destroy the only copy.
     const why = exporter.count === 0 ? 'found no values' : gap;
     if (why !== undefined && earlier?.hasContent)
-      throw new RepramError('NOT_FOUND', `${why}; ${quoted(file)} was kept, so try again or choose another --file`);
+      throw notFound(`${why}; ${quoted(file)} was kept, so try again or choose another --file`);
     for (const ms of writtenAtMs) earlier?.noteValue(ms);
   });
   const partial = `${path}.${randomBytes(4).toString('hex')}.partial`;

@@ -1,7 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { createReadStream } from 'node:fs';
 import type { ApiClient } from '../../api/client/api-client.js';
-import { RepramError } from '../../basics/error.js';
 import { commandLine, urlHint } from '../../basics/notice.js';
 import { printable } from '../../basics/text.js';
 import type { Client } from '../../client/client.js';
@@ -11,8 +10,9 @@ import { platformCode } from '../../runtime/platform-code.js';
 import { counted, quoted, reasonOf } from '../../runtime/text.js';
 import { clientsOf } from '../api-clients.js';
 import type { ClientFlags } from '../client-options.js';
+import { printResult } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
-import { EXIT } from '../errors.js';
+import { usageError } from '../errors.js';
 import { type CliIo, say } from '../io.js';
 import { type ExportHeader, type NumberedValue, readExport } from './export-format.js';
 import { forEachList } from './paced.js';
@@ -28,7 +28,7 @@ const PACE = { minSize: 128, sizeOf: ({ bytes }: NumberedValue) => Math.max(1, b
 /** `import`: creates the exported values that haven't expired and whose keys don't exist. */
 export async function runImport(io: CliIo, { file, ...flags }: ImportFlags): Promise<number> {
   if (file === '' || (file === undefined && io.stdin.isTty))
-    throw new RepramError('BAD_USAGE', 'missing input: use --file FILE, or pipe an export into this command');
+    throw usageError('missing input: use --file FILE, or pipe an export into this command');
   const client = await clusterClient(io, flags, { secret: false, isLasting: true });
   const importer = new Importer(io, client);
   const [source, name] = file === undefined || file === '-' ? [io.stdin, 'stdin'] : [chunksOf(file), quoted(file)];
@@ -44,8 +44,7 @@ export async function runImport(io: CliIo, { file, ...flags }: ImportFlags): Pro
     throw error;
   }
   const blocked = await check();
-  await io.stdout.write(`${flags.json ? JSON.stringify({ ...importer.counts, blocked }) : importer.summary}\n`);
-  return EXIT.ok;
+  return printResult(io, flags, { ...importer.counts, blocked }, `${importer.summary}\n`);
 }
 
 /**
@@ -82,7 +81,7 @@ async function* chunksOf(file: string): AsyncGenerator<Uint8Array> {
     yield* createReadStream(file);
   } catch (error) {
     const advice = 'expected a readable file from "repram-node export"';
-    throw new RepramError('BAD_USAGE', `cannot read ${quoted(file)} (${platformCode(error)}): ${advice}`);
+    throw usageError(`cannot read ${quoted(file)} (${platformCode(error)}): ${advice}`);
   }
 }
 

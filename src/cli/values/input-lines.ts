@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { RepramError } from '../../basics/error.js';
 import { markedEncoding } from '../../runtime/text.js';
+import { usageError } from '../errors.js';
 
 const [NEWLINE, RETURN] = [0x0a, 0x0d];
 const UTF8_MARK_BYTES = 3;
@@ -58,7 +58,6 @@ function contentOf(line: Buffer, number: number): Buffer {
   const encoding = number === 1 ? markedEncoding(bytes) : undefined;
   if (encoding === 'UTF-8') return bytes.subarray(UTF8_MARK_BYTES);
   // Windows PowerShell redirects output as UTF-16.
-  if (encoding !== undefined && bytes.includes(0))
-    throw new RepramError('BAD_USAGE', 'the input is UTF-16; convert it to UTF-8');
+  if (encoding !== undefined && bytes.includes(0)) throw usageError('the input is UTF-16; convert it to UTF-8');
   return bytes;
 }

@@ -1,4 +1,4 @@
-import { RepramError } from '../../basics/error.js';
+import type { RepramError } from '../../basics/error.js';
 import { printable } from '../../basics/text.js';
 import { readableBytes } from '../../client/entry.js';
 import { hasCode, secretNeeded } from '../../client/errors.js';
@@ -14,9 +14,9 @@ import type {
   TaskStatus,
 } from '../../client/types.js';
 import { quoted } from '../../runtime/text.js';
-import { type ClientFlags, print as printTable } from '../client-options.js';
+import { type ClientFlags, print, printResult } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
-import { EXIT } from '../errors.js';
+import { EXIT, notFound } from '../errors.js';
 import { advise, type CliIo, renderTable, say } from '../io.js';
 import { abridged } from '../text-width.js';
 import { readValue, sayLifetime } from './data-commands.js';
@@ -26,10 +26,6 @@ const PREVIEW_COLUMNS = 60;
 /** The most tasks that a node lists at once. */
 const PAGE = 100;
 const NEWLINE = 0x0a;
-
-function print(io: CliIo, flags: ClientFlags, json: object, text: string | Uint8Array): Promise<void> {
-  return io.stdout.write(flags.json ? `${JSON.stringify(json)}\n` : text);
-}
 
 export interface IncrementFlags extends ClientFlags {
   readonly by?: number;
@@ -44,7 +40,7 @@ export async function runIncrement(io: CliIo, key: string, flags: IncrementFlags
   const client = await clusterClient(io, flags);
   const { counted, value, expiresIn, adjustedTtl } = await client.increment(key, { by, limit, initialTtl });
   await sayLifetime(io, initialTtl, adjustedTtl);
-  await print(io, flags, { key, counted, value, expires_in: expiresIn }, `${value}\n`);
+  await printResult(io, flags, { key, counted, value, expires_in: expiresIn }, `${value}\n`);
   if (counted) return EXIT.ok;
   const expiry = expiresIn > 0 ? `; it expires in ${expiresIn} s` : '';
   await advise(io, `nothing was changed, because ${quoted(key)} would pass the limit of ${limit}${expiry}`);
@@ -72,8 +68,7 @@ export async function runAdd(io: CliIo, name: string, task: string | undefined, 
   const result = await queue.add(await readValue(io, task, flags), { ...taskOptions(flags), id: flags.id });
   if (result.added) await sayLifetimes(io, flags, result);
   else await advise(io, `nothing was added, because the queue still has the task ${quoted(result.id)}`);
-  await print(io, flags, addedJson(result), `${result.id}\n`);
-  return EXIT.ok;
+  return printResult(io, flags, addedJson(result), `${result.id}\n`);
 }
 
 export function taskOptions({ ttl, delay = 0, maxAttempts, resultTtl, timeLimit }: AddFlags): AddManyOptions {
@@ -95,8 +90,7 @@ export async function sayLifetimes(io: CliIo, asked: AddFlags, given: Added): Pr
 export async function runStats(io: CliIo, name: string, flags: ClientFlags): Promise<number> {
   const stats = statsOf(await (await clusterClient(io, flags)).queue(name).stats());
   const rows = Object.entries(stats).map(([field, value]) => [field, String(value ?? '-')]);
-  await print(io, flags, stats, renderTable(io.stdout, undefined, rows));
-  return EXIT.ok;
+  return printResult(io, flags, stats, renderTable(io.stdout, undefined, rows));
 }
 
 function statsOf({ setAside, oldestAge, expired, ...counts }: QueueStats): object {
@@ -128,16 +122,9 @@ function jsonOf(task: SetAsideTask): object {
 /** `queue set-aside`: lists the tasks. With `--json`, each has its whole data as base64, like `get --json`. */
 export async function runSetAside(io: CliIo, name: string, flags: ClientFlags): Promise<number> {
   const tasks = await (await clusterClient(io, flags)).queue(name).listSetAside();
-  if (flags.json) await io.stdout.write(`${JSON.stringify({ tasks: tasks.map(jsonOf) })}\n`);
-  else if (tasks.length > 0)
-    await io.stdout.write(
-      renderTable(
-        io.stdout,
-        ['ID', 'ATTEMPTS', 'AGE', 'EXPIRES IN', { name: 'TASK', wraps: true }, { name: 'ERROR', wraps: true }],
-        tasks.map(rowOf),
-      ),
-    );
-  return EXIT.ok;
+  const header = ['ID', 'ATTEMPTS', 'AGE', 'EXPIRES IN', { name: 'TASK', wraps: true }, { name: 'ERROR', wraps: true }];
+  const table = tasks.length === 0 ? '' : renderTable(io.stdout, header, tasks.map(rowOf));
+  return printResult(io, flags, { tasks: tasks.map(jsonOf) }, table);
 }
 
 export interface TasksFlags extends ClientFlags {
@@ -186,7 +173,7 @@ export async function runTasks(io: CliIo, name: string, flags: TasksFlags): Prom
     { name: 'TASK', wraps: true },
     { name: 'ERROR', wraps: true, usual: ['-'] },
   ] as const;
-  await printTable(io, flags, { tasks: json, next_cursor: cursor ?? null }, header, tasks.map(listedRowOf), 'no tasks');
+  await print(io, flags, { tasks: json, next_cursor: cursor ?? null }, header, tasks.map(listedRowOf), 'no tasks');
   if (cursor && !flags.json) await say(io, `there are more tasks; continue with --cursor ${cursor}`);
   return EXIT.ok;
 }
@@ -200,12 +187,8 @@ export async function runRequeue(io: CliIo, name: string, id: string, flags: Req
   const { attemptId } = flags;
   const requeued = await (await clusterClient(io, flags)).queue(name).requeue(id, { attemptId });
   const which = attemptId === undefined ? '' : ' with that attempt id';
-  if (!requeued)
-    throw new RepramError('NOT_FOUND', `no task ${quoted(id)} is running in ${quoted(name)}${which}`, {
-      meta: { code: 'task_not_found' },
-    });
-  await print(io, flags, { id, requeued }, 'requeued\n');
-  return EXIT.ok;
+  if (!requeued) throw notFound(`no task ${quoted(id)} is running in ${quoted(name)}${which}`, 'task_not_found');
+  return printResult(io, flags, { id, requeued }, 'requeued\n');
 }
 
 export interface RestoreFlags extends ClientFlags {
@@ -216,12 +199,8 @@ export interface RestoreFlags extends ClientFlags {
 /** `queue restore`: puts a task back with fresh attempts and a new TTL. */
 export async function runRestore(io: CliIo, name: string, id: string, flags: RestoreFlags): Promise<number> {
   const restored = await (await clusterClient(io, flags)).queue(name).restore(id, { ttl: flags.ttl });
-  if (!restored)
-    throw new RepramError('NOT_FOUND', `no task ${quoted(id)} is set aside in ${quoted(name)}`, {
-      meta: { code: 'not_set_aside' },
-    });
-  await print(io, flags, { id, restored }, 'restored\n');
-  return EXIT.ok;
+  if (!restored) throw notFound(`no task ${quoted(id)} is set aside in ${quoted(name)}`, 'not_set_aside');
+  return printResult(io, flags, { id, restored }, 'restored\n');
 }
 
 /** Uses the HTTP API's name for the state. */
@@ -245,15 +224,12 @@ export async function runGetTask(io: CliIo, name: string, id: string, flags: Cli
   );
   const rows = [...Object.entries(facts), ...known].map(([field, value]) => [field, String(value ?? '-')]);
   const json = { ...outcomeOf(task), ...details, data: (task.value && dataOf(task.value, 'base64')) ?? null };
-  await print(io, flags, json, renderTable(io.stdout, undefined, rows));
-  return EXIT.ok;
+  return printResult(io, flags, json, renderTable(io.stdout, undefined, rows));
 }
 
 function noTask(name: string, id: string): RepramError {
   const hint = 'a task that has ended is kept only for its --result-ttl';
-  return new RepramError('NOT_FOUND', `no task ${quoted(id)} in ${quoted(name)}; ${hint}`, {
-    meta: { code: 'task_not_found' },
-  });
+  return notFound(`no task ${quoted(id)} in ${quoted(name)}; ${hint}`, 'task_not_found');
 }
 
 export interface WaitFlags extends ClientFlags {
@@ -268,11 +244,10 @@ export async function runWaitForTask(io: CliIo, name: string, id: string, flags:
     // The client's message names its own option.
     throw hasCode(error, 'task_not_found') ? noTask(name, id) : error;
   });
-  if (task === undefined)
-    throw new RepramError('NOT_FOUND', `task ${quoted(id)} has not ended yet`, { meta: { code: 'timed_out' } });
+  if (task === undefined) throw notFound(`task ${quoted(id)} has not ended yet`, 'timed_out');
   const bytes = task.result?.bytes() ?? new Uint8Array(0);
   if (isEncrypted(bytes)) throw secretNeeded(`${name}/${id}`);
-  await print(io, flags, outcomeOf(task), bytes);
+  await printResult(io, flags, outcomeOf(task), bytes);
   // Keep the shell prompt off the result's last line.
   if (io.stdout.isTty && !flags.json && (bytes.at(-1) ?? NEWLINE) !== NEWLINE) await io.stdout.write('\n');
   if (task.state === 'done') return EXIT.ok;
@@ -285,19 +260,14 @@ export async function runWaitForTask(io: CliIo, name: string, id: string, flags:
 /** `queue cancel`: fails if there is nothing to cancel. */
 export async function runCancel(io: CliIo, name: string, id: string, flags: ClientFlags): Promise<number> {
   const cancelled = await (await clusterClient(io, flags)).queue(name).cancel(id);
-  if (!cancelled)
-    throw new RepramError('NOT_FOUND', `no task ${quoted(id)} in ${quoted(name)}; it may have ended`, {
-      meta: { code: 'task_not_found' },
-    });
-  await print(io, flags, { id, cancelled }, 'cancelled\n');
-  return EXIT.ok;
+  if (!cancelled) throw notFound(`no task ${quoted(id)} in ${quoted(name)}; it may have ended`, 'task_not_found');
+  return printResult(io, flags, { id, cancelled }, 'cancelled\n');
 }
 
 /** `queue clear`: prints how many tasks it removed. */
 export async function runClear(io: CliIo, name: string, flags: ClientFlags): Promise<number> {
   const cleared = await (await clusterClient(io, flags)).queue(name).clear();
-  await print(io, flags, { cleared }, `${cleared}\n`);
-  return EXIT.ok;
+  return printResult(io, flags, { cleared }, `${cleared}\n`);
 }
 
 export interface ListFlags extends ClientFlags {
@@ -319,6 +289,5 @@ export async function runQueues(io: CliIo, flags: ListFlags): Promise<number> {
     'OLDEST',
     { name: 'EXPIRED', usual: ['0'] },
   ];
-  await printTable(io, flags, { queues: queues.map(statsOf) }, header, rows, 'no queues');
-  return EXIT.ok;
+  return print(io, flags, { queues: queues.map(statsOf) }, header, rows, 'no queues');
 }

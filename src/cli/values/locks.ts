@@ -3,7 +3,6 @@ import { valueText } from '../../client/claim-text.js';
 import type { LockInfo } from '../../client/types.js';
 import { type ClientFlags, print } from '../client-options.js';
 import { readingClient } from '../cluster-client.js';
-import { EXIT } from '../errors.js';
 import type { CliIo } from '../io.js';
 import { abridged } from '../text-width.js';
 
@@ -11,10 +10,9 @@ const MAX_VALUE_CHARS = 60;
 const HEADER = ['LOCK', 'HOLDER', 'HELD FOR', 'EXPIRES IN', 'WAITING', { name: 'VALUE', usual: ['-'] }];
 
 /** `locks`: lists the locks and their holders. */
-export async function runLocks(io: CliIo, prefix: string, flags: ClientFlags): Promise<number> {
+export async function runLocks(io: CliIo, prefix = '', flags: ClientFlags): Promise<number> {
   const locks = await (await readingClient(io, flags)).locks(prefix);
-  await print(io, flags, { locks: locks.map(jsonOf) }, HEADER, locks.map(rowOf), 'no locks');
-  return EXIT.ok;
+  return print(io, flags, { locks: locks.map(jsonOf) }, HEADER, locks.map(rowOf), 'no locks');
 }
 
 function jsonOf({ key, holder, value, heldSince, ttl, expiresIn, version, waiting, readable }: LockInfo): object {

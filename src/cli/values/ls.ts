@@ -5,7 +5,7 @@ import type { KeyInfo } from '../../client/types.js';
 import { sizeText } from '../../operations/migration/progress.js';
 import type { ClientFlags } from '../client-options.js';
 import { readingClient } from '../cluster-client.js';
-import { EXIT } from '../errors.js';
+import { EXIT, usageError } from '../errors.js';
 import { type CliIo, type CliOutput, say } from '../io.js';
 
 /** Default page sizes for `ls`: `ALL_LIMIT` with `--all`, and `DEFAULT_LIMIT` without it. */
@@ -28,8 +28,14 @@ interface Page {
 }
 
 /** `ls`: prints one page of keys in sorted order, or every page with `--all`. */
-export async function runLs(io: CliIo, flags: LsFlags): Promise<number> {
-  const { prefix = '', all, json, long, limit = all ? ALL_LIMIT : DEFAULT_LIMIT } = flags;
+export async function runLs(io: CliIo, argument: string | undefined, flags: LsFlags): Promise<number> {
+  if (argument !== undefined && flags.prefix !== undefined)
+    throw usageError('pass the prefix as an argument or with --prefix, not both');
+  return list(io, argument ?? flags.prefix ?? '', flags);
+}
+
+async function list(io: CliIo, prefix: string, flags: LsFlags): Promise<number> {
+  const { all, json, long, limit = all ? ALL_LIMIT : DEFAULT_LIMIT } = flags;
   const client = await readingClient(io, flags, { secret: false });
   const pageOf = long ? longPage : plainPage;
   const header = headerLines(io.stdout, flags);

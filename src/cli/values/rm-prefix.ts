@@ -1,12 +1,11 @@
-import { RepramError } from '../../basics/error.js';
 import { Cipher } from '../../client/cipher.js';
 import type { Client } from '../../client/client.js';
 import type { HoldOptions } from '../../client/types.js';
 import { counted, quoted } from '../../runtime/text.js';
-import { type ClientFlags, secretsOf } from '../client-options.js';
+import { type ClientFlags, printResult, secretsOf } from '../client-options.js';
 import { isConfirmed } from '../cluster/operator-options.js';
 import { readingClient } from '../cluster-client.js';
-import { EXIT } from '../errors.js';
+import { EXIT, usageError } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
 import { withProgressLine } from './progress-line.js';
 import { type KeptKeys, Sweep } from './sweep.js';
@@ -23,11 +22,9 @@ export interface RmPrefixFlags extends ClientFlags, HoldOptions {
 /** `rm --prefix`: deletes every value under a prefix, except locks. */
 export async function runRmPrefix(io: CliIo, prefix: string, flags: RmPrefixFlags): Promise<number> {
   // An unset shell variable must not wipe the cluster.
-  if (prefix === '')
-    throw new RepramError('BAD_USAGE', 'an empty --prefix would delete every value; pass at least one character');
+  if (prefix === '') throw usageError('an empty --prefix would delete every value; pass at least one character');
   // People may expect it to skip the prompt, as in `rm -rf`.
-  if (flags.force)
-    throw new RepramError('BAD_USAGE', '--force breaks one lock; with --prefix, pass --include-locks to break all');
+  if (flags.force) throw usageError('--force breaks one lock; with --prefix, pass --include-locks to break all');
   const secret = secretsOf(io);
   const client = await readingClient(io, flags, { secret: false, isLasting: true });
   const includesLocks = flags.includeLocks === true;
@@ -52,7 +49,7 @@ export async function runRmPrefix(io: CliIo, prefix: string, flags: RmPrefixFlag
     locks_kept: sweep.locks.count,
     ...(left > 0 && { others_kept: left }),
   };
-  await io.stdout.write(`${flags.json ? JSON.stringify(json) : progress()}\n`);
+  await printResult(io, flags, json, `${progress()}\n`);
   await reportKept(io, sweep);
   return left > 0 ? EXIT.failure : EXIT.ok;
 }

@@ -19,17 +19,25 @@ export async function runSecret(io: CliIo, { out }: SecretFlags): Promise<number
     if (io.stdout.isTty) await say(io, `set ${SECRET_VARIABLE} to this for readers and writers, but not for nodes`);
     return EXIT.ok;
   }
-  try {
-    await writeNew([{ path: out, text, mode: 0o600 }]);
-  } catch (error) {
-    const code = platformCode(error);
-    const exists = `refusing to overwrite ${quoted(out)}, which may be the only copy of a secret; choose another --out`;
-    await say(
-      io,
-      code === 'EEXIST' ? exists : unwritable(`--out ${quoted(out)}`, code, 'expected the path of a new file'),
-    );
-    return EXIT.failure;
-  }
+  if (!(await isWritten(io, out, 'secret', writeNew([{ path: out, text, mode: 0o600 }])))) return EXIT.failure;
   await say(io, `wrote ${quoted(out)}; set ${SECRET_FILE_VARIABLE} to it for readers and writers, but not for nodes`);
   return EXIT.ok;
+}
+
+/** Waits for the creation of the file in `--out`, and tells the user if it fails. */
+export async function isWritten(
+  io: CliIo,
+  out: string,
+  kind: 'secret' | 'key',
+  writing: Promise<void>,
+): Promise<boolean> {
+  const code = await writing.then(() => undefined, platformCode);
+  if (code === 'EEXIST')
+    await say(
+      io,
+      `refusing to overwrite ${quoted(out)}, which may be the only copy of a ${kind}; choose another --out`,
+    );
+  else if (code !== undefined)
+    await say(io, unwritable(`--out ${quoted(out)}`, code, 'expected the path of a new file'));
+  return code === undefined;
 }

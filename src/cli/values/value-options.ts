@@ -5,9 +5,6 @@ import { parseDuration, parseLifetime } from '../../client/http-api.js';
 import { LIFETIME_FORM } from '../../config/value-types.js';
 import { CliOption } from '../help/help.js';
 
-/** Help text for `--url` in commands that fail over to another node. */
-export const ANY_NODE = 'Node URL, or a comma-separated list for failover';
-
 export function seconds(text: string): number {
   const value = parseLifetime(text);
   if (value === undefined || value > MAX_WIRE_TTL_S)

@@ -27,7 +27,7 @@ type Cells = readonly [member: string, address: string, about: string];
 
 function membersOf(members: readonly EventMember[]): string {
   const suspects = members.filter(({ state }) => state === 'suspect').length;
-  const count = `${members.length} ${members.length === 1 ? 'member' : 'members'}`;
+  const count = counted(members.length, 'member');
   return suspects === 0 ? count : `${count}, ${suspects} suspect`;
 }
 
@@ -36,22 +36,19 @@ function cellsOf(event: StreamEvent): Cells {
   if (event.kind === 'gap') return ['', '', `missed events after ${event.after}`];
   if ('member' in event) return [event.member.id, addressOf(event.member), event.cause ?? ''];
   if ('child' in event) return [event.child.id, '', event.cause];
-  if ('parent' in event) return [event.parent.id, addressOf(event.parent), parentCause(event)];
+  if ('parent' in event) {
+    const ms = 'duration_ms' in event ? event.duration_ms : undefined;
+    return [
+      event.parent.id,
+      addressOf(event.parent),
+      event.cause + (ms === undefined ? '' : `, after ${Math.round(ms)} ms`),
+    ];
+  }
   if ('manager' in event) {
     const { manager, by, cause } = event;
     return [`${manager.group}/${manager.logical_id}`, '', `${cause === undefined ? '' : `${cause}, `}by ${by}`];
   }
   return ['', '', 'outcome' in event ? event.outcome : ''];
-}
-
-function parentCause({
-  cause,
-  duration_ms,
-}: {
-  readonly cause: string;
-  readonly duration_ms?: number | undefined;
-}): string {
-  return duration_ms === undefined ? cause : `${cause}, after ${Math.round(duration_ms)} ms`;
 }
 
 function narrowEventLines(output: CliOutput, event: StreamEvent): string {
@@ -81,6 +78,8 @@ function eventLine(output: CliOutput, event: StreamEvent): string {
 
 export interface WatchFlags extends ClientFlags {
   readonly kinds?: readonly NodeEventKind[];
+  /** A prefix, or `true` for all keys. */
+  readonly keys?: string | true;
 }
 
 /**
@@ -133,7 +132,8 @@ const RETRY = { baseMs: 500, capMs: 10_000 } as const;
  * `watch`: prints a node's events until a signal arrives or stdout is closed. Reconnects if the connection drops, to
  * another node if necessary. Prints text on a terminal, and JSON lines otherwise or with `--json`.
  */
-export async function runWatch(io: CliIo, { kinds, ...flags }: WatchFlags): Promise<number> {
+export async function runWatch(io: CliIo, { kinds, keys, ...flags }: WatchFlags): Promise<number> {
+  if (keys !== undefined) return watchKeys(io, keys === true ? '' : keys, flags);
   let clients = clientsOf(io, flags);
   const ended = endOnSignal(io);
   const { signal } = ended;
@@ -210,7 +210,7 @@ function changeJson(at: string, change: Change): string {
  * `watch --keys`: prints writes, expirations and deletions until a signal arrives or stdout is closed. Prints text on a
  * terminal, and JSON lines otherwise or with `--json`.
  */
-export async function runKeyWatch(io: CliIo, prefix: string, flags: ClientFlags): Promise<number> {
+async function watchKeys(io: CliIo, prefix: string, flags: ClientFlags): Promise<number> {
   const client = await clusterClient(io, flags, { isLasting: true });
   const ended = endOnSignal(io);
   const { stdout } = io;

@@ -1,5 +1,4 @@
 import type { ChildProcess } from 'node:child_process';
-import { RepramError } from '../../basics/error.js';
 import { printable } from '../../basics/text.js';
 import { secretNeeded } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
@@ -8,7 +7,7 @@ import type { Queue, Task } from '../../client/types.js';
 import { quoted, reasonOf } from '../../runtime/text.js';
 import type { ClientFlags } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
-import { EXIT } from '../errors.js';
+import { EXIT, usageError } from '../errors.js';
 import { type CliIo, onEachSignal, SIGNAL_EXIT, say } from '../io.js';
 import { sayLifetime } from './data-commands.js';
 import { cannotRun, forwardSignals, superviseCommand } from './leased-command.js';
@@ -35,8 +34,7 @@ export interface WorkFlags extends Omit<ClientFlags, 'json'> {
 /** `work`: runs a command for each task, until a signal arrives, the output is closed or the command can't start. */
 export async function runWork(io: CliIo, name: string, words: readonly string[], flags: WorkFlags): Promise<number> {
   const both = flags.postponeOn?.find((code) => flags.setAsideOn?.includes(code));
-  if (both !== undefined)
-    throw new RepramError('BAD_USAGE', `the exit code ${both} is in both --postpone-on and --set-aside-on`);
+  if (both !== undefined) throw usageError(`the exit code ${both} is in both --postpone-on and --set-aside-on`);
   const client = await clusterClient(io, flags, { isLasting: true });
   return new CommandWorker(io, client.queue(name), words, flags).run();
 }

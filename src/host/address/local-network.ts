@@ -2,6 +2,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
+import { orElse } from '../../basics/error.js';
 import { resolveName } from '../../network/transport/dialing.js';
 import { within } from '../../ports/timers.js';
 import { systemClock } from '../../runtime/system-clock.js';
@@ -19,14 +20,9 @@ export interface LocalNetwork {
 }
 
 export const systemNetwork: LocalNetwork = {
-  addresses() {
-    try {
-      return Object.values(networkInterfaces()).flatMap((each = []) => each.map(({ address }) => address));
-    } catch {
-      // Sandboxes may forbid the call, as systemd does without AF_NETLINK.
-      return [];
-    }
-  },
+  // Sandboxes may forbid the call, as systemd does without AF_NETLINK.
+  addresses: () =>
+    Object.values(orElse(networkInterfaces, {})).flatMap((each = []) => each.map(({ address }) => address)),
   resolve: async (name) => (await within(systemClock, resolveName(name), LOOKUP_MS)) ?? [],
   async sourceFor(ip) {
     const socket = createSocket(isIP(ip) === 6 ? 'udp6' : 'udp4');

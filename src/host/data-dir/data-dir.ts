@@ -102,7 +102,11 @@ export async function openDataDir(
     await prepare?.();
     const nodeId = identity.given ?? (await keptId(directory, identity.create));
     const files = new DataFiles(directory, (await stat(directory)).dev);
-    const migrations = { memory: new MigrationFile(files), remembered: await remembered(directory, nodeId) };
+    const memory: MigrationMemory = {
+      write: (record) => files.write(MIGRATION_FILE, recordText(record)),
+      clear: () => files.delete(MIGRATION_FILE),
+    };
+    const migrations = { memory, remembered: await remembered(directory, nodeId) };
     const unlocked = lock.kind === 'impossible' ? faultText(lock.reason) : undefined;
     const cluster: ClusterFile = {
       former: await readCluster(directory),
@@ -276,27 +280,4 @@ async function readJournal(path: string): Promise<string> {
 
 function clocks(): Clocks {
   return { wallMs: Date.now(), upMs: Math.round(uptime() * 1000) };
-}
-
-/** Keeps the migration record in `move.json`. */
-class MigrationFile implements MigrationMemory {
-  fault: string | undefined;
-  readonly #files: DataFiles;
-
-  constructor(files: DataFiles) {
-    this.#files = files;
-  }
-
-  async write(record: Parameters<MigrationMemory['write']>[0]): Promise<boolean> {
-    return this.#isDone(await this.#files.write(MIGRATION_FILE, recordText(record)));
-  }
-
-  async clear(): Promise<boolean> {
-    return this.#isDone(await this.#files.delete(MIGRATION_FILE));
-  }
-
-  #isDone(fault: string | undefined): boolean {
-    this.fault = fault ?? this.fault;
-    return fault === undefined;
-  }
 }

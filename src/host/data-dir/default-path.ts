@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
+import { orElse } from '../../basics/error.js';
 import type { Environment } from '../../network/transport/proxy-variables.js';
 import { homeOfUser } from '../../runtime/home.js';
 import { hasUuid, isSameMac, looksTheSame, type Machine, tagOf } from './machine.js';
@@ -14,18 +15,10 @@ export function stateFolder(env: Environment, platform: string = process.platfor
   const base = named.find((path) => path !== undefined && isAbsolute(path));
   if (base !== undefined) return join(base, PROGRAM);
   const home = env['HOME'] || homeOfUser();
-  if (!isAbsolute(home) || !isVisible(home)) return undefined;
+  // A sandbox, such as Node's permission model, makes `existsSync` throw.
+  if (!isAbsolute(home) || !orElse(() => existsSync(home), false)) return undefined;
   if (platform === 'win32') return join(home, 'AppData', 'Local', PROGRAM);
   return join(home, platform === 'darwin' ? 'Library/Application Support' : '.local/state', PROGRAM);
-}
-
-/** A sandbox, such as Node's permission model, makes `existsSync` throw. */
-function isVisible(path: string): boolean {
-  try {
-    return existsSync(path);
-  } catch {
-    return false;
-  }
 }
 
 interface Found {

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { open } from 'node:fs/promises';
+import { createReadStream } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { NodeConfig } from '../../config/node-config.js';
 import { CACHE_FILE } from '../../omega/cache.js';
@@ -7,7 +7,7 @@ import type { FileRead, Files, FileWrite } from '../../omega/ports.js';
 import { makeDirectory, replaceFile } from '../../runtime/file-writes.js';
 import { homeOfUser } from '../../runtime/home.js';
 import { platformCode } from '../../runtime/platform-code.js';
-import { decodeText } from '../../runtime/text.js';
+import { decodeText, refuse } from '../../runtime/text.js';
 
 const SYSTEM_CACHE_DIR = '/var/cache/repram';
 
@@ -25,13 +25,12 @@ export function cachePaths({ cacheDir }: Pick<NodeConfig, 'cacheDir'>, home: str
 export const systemFiles: Files = {
   async read(path: string, maxBytes: number): Promise<FileRead> {
     try {
-      const file = await open(path, 'r');
-      try {
-        const bytes = await readStart(file, maxBytes);
-        return bytes === undefined ? { kind: 'failed', reason: 'EFBIG' } : textOf(bytes, path);
-      } finally {
-        await file.close();
-      }
+      // Reads one byte more than allowed. The reported size would be wrong for growing and special files.
+      const bytes = Buffer.concat(await createReadStream(path, { end: maxBytes }).toArray());
+      const text = bytes.length > maxBytes ? refuse<string>('EFBIG') : decodeText(bytes, path);
+      return text.ok
+        ? { kind: 'read', text: text.value }
+        : { kind: 'failed', reason: text.detail ?? 'not a text file' };
     } catch (error) {
       return { kind: 'failed', reason: platformCode(error) };
     }
@@ -48,26 +47,3 @@ export const systemFiles: Files = {
     }
   },
 };
-
-/**
- * Reads the whole file, or returns `undefined` if it exceeds `maxBytes`. Doesn't rely on the reported size, which is
- * wrong for growing and special files.
- */
-async function readStart(
-  file: Pick<Awaited<ReturnType<typeof open>>, 'read'>,
-  maxBytes: number,
-): Promise<Uint8Array | undefined> {
-  const buffer = Buffer.alloc(maxBytes + 1);
-  let length = 0;
-  while (length < buffer.length) {
-    const { bytesRead } = await file.read(buffer, length, buffer.length - length, null);
-    if (bytesRead === 0) return buffer.subarray(0, length);
-    length += bytesRead;
-  }
-  return undefined;
-}
-
-function textOf(bytes: Uint8Array, path: string): FileRead {
-  const text = decodeText(bytes, path);
-  return text.ok ? { kind: 'read', text: text.value } : { kind: 'failed', reason: text.detail ?? 'not a text file' };
-}

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { orElse } from '../../basics/error.js';
 import { networkCards } from './cards.js';
 import { readPlatformUuid } from './platform-uuid.js';
 
@@ -74,14 +75,8 @@ export function tagOf({ id, name, cards, ips, uuid = [] }: Machine, serial = 0):
 }
 
 function hashes(read: () => readonly string[]): readonly string[] {
-  try {
-    return [...new Set(read())]
-      .filter((text) => text !== '')
-      .map(hashOf)
-      .sort();
-  } catch {
-    return [];
-  }
+  const texts = orElse(read, []).filter((text) => text !== '');
+  return [...new Set(texts)].map(hashOf).sort();
 }
 
 /** systemd asks programs not to expose the machine id. */

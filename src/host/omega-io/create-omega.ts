@@ -1,25 +1,25 @@
 import { distinctHostPorts, type HostPort } from '../../basics/address.js';
 import { RepramError } from '../../basics/error.js';
-import { hasSeeds } from '../../config/checks.js';
+import { hasRootListSource, hasSeeds } from '../../config/checks.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import { RootListCache } from '../../omega/cache.js';
 import type { Files, HttpGet, Resolver } from '../../omega/ports.js';
 import { type OmegaStatus, RootRefresher, RootStatus } from '../../omega/refresher.js';
 import { isNewer, type OmegaFault, parsePublicKey, RootListHolder, RootListVerifier } from '../../omega/root-list.js';
-import { type RootSource, throttled } from '../../omega/seeds.js';
+import { type RootSource, type SeedSource, throttled } from '../../omega/seeds.js';
 import {
-  DnsSource,
-  FileSource,
-  InlineSource,
+  dnsSource,
+  fileSource,
+  inlineSource,
   type RootListSource,
   SourcePoller,
-  UrlSource,
+  urlSource,
 } from '../../omega/sources.js';
 import type { Ports } from '../../ports/ports.js';
 import type { Reloads } from '../../runtime/reloads.js';
 import { quoted } from '../../runtime/text.js';
 import { cachePaths, systemFiles } from '../data-dir/files.js';
-import { DnsResolver, httpGet } from './list-sources.js';
+import { dnsResolver, httpGet } from './list-sources.js';
 import { reportedFile } from './reported-file.js';
 import { ed25519 } from './signing.js';
 
@@ -48,29 +48,17 @@ export interface OmegaMachine {
 }
 
 /** Discovers a node's network through signed root lists. */
-export interface Omega {
-  readonly label: string;
+export interface Omega extends SeedSource {
   /** Resolves when there is a usable list, or when the first refresh has failed. Never rejects. */
   start(): Promise<void>;
-  stop(): void;
+
   /**
    * Looks for a newer list. A refresh that is already running doesn't count, so the promise waits for a new one to
    * finish.
    */
   refresh(): Promise<void>;
-  /**
-   * Like `refresh`, but queries the sources immediately even if a refresh is already running. Does nothing if a refresh
-   * succeeded recently.
-   */
-  refreshNow(): void;
-  /** Calls `listener` whenever a new list is accepted. */
-  subscribe(listener: () => void): void;
-  /** The current seeds. Empty if no list is in use and no peers are configured. */
-  seeds(): readonly HostPort[];
-  readonly isSigned: true;
   readonly roots: RootSource;
-  /** The seeds that come from the root list. */
-  ownSeeds(): readonly HostPort[];
+
   /**
    * Whether other nodes may join through this one. On a public network only roots admit joiners; other nodes answer
    * 403.
@@ -103,8 +91,7 @@ export function createOmega(
   machine: OmegaMachine = {},
 ): Omega | undefined {
   const { files = systemFiles } = machine;
-  const sources = sourcesOf(config, files, machine);
-  if (sources.length === 0) return undefined;
+  if (!hasRootListSource(config)) return undefined;
   const verifier = new RootListVerifier(ed25519, keysOf(config));
   const holder = new RootListHolder(ports.clock);
   const cache = new RootListCache(ports, files, cachePaths(config, machine.home));
@@ -117,10 +104,9 @@ export function createOmega(
   };
   const { reloads } = ports;
   const onFixed = (): void => void refresher.refresh();
-  const reported = sources.map((source) =>
-    reloads && source instanceof FileSource ? reportedFile(source, { reloads, faultOf, onFixed }) : source,
-  );
-  const poller = new SourcePoller(ports, reported, verifier, holder);
+  const report = (file: RootListSource) => (reloads ? reportedFile(file, { reloads, faultOf, onFixed }) : file);
+  const sources = sourcesOf(config, machine, report);
+  const poller = new SourcePoller(ports, sources, verifier, holder);
   const root = new RootStatus(ports, self, holder);
   const refresher = new RootRefresher(ports, poller, cache);
   // Refresh the list when we reject a joiner. The joiner may have a newer list that names this node as a root.
@@ -146,7 +132,8 @@ export function createOmega(
     },
     start: async () => {
       await refresher.start();
-      if (!isRequired || !hasSeeds(config) || holder.current() !== undefined || refresher.isStopped) return;
+      const lacksList = isRequired && holder.current() === undefined;
+      if (!lacksList || !hasSeeds(config) || refresher.isStopped) return;
       // The seeds must work without a list. Trusting only them would shut out the other members of their cluster.
       isRequired = false;
       ports.log.warn(NO_LIST);
@@ -163,28 +150,40 @@ export function createOmega(
       return isAdmitted;
     },
     isOnlyInMemory: () => refresher.isOnlyInMemory,
-    status: () => statusOf(config, root, refresher, poller),
+    status: () => {
+      const [list, failure] = [holder.newest, poller.lastFailure];
+      return {
+        state: holder.state(),
+        root: root.isRoot(),
+        trusted_keys: config.omegaPublicKeys,
+        ...(list && {
+          list: { version: list.version, expires_unix_seconds: list.expiresS, nodes: list.nodes, key: list.key },
+        }),
+        last_refresh_unix_seconds: refresher.lastRefreshS,
+        ...(failure && { last_failure: failure }),
+      };
+    },
   };
 }
 
 /** The configured sources, in the order of the option table. */
 function sourcesOf(
   config: OmegaConfig,
-  files: Files,
-  { resolver, http = httpGet }: OmegaMachine,
+  { resolver, http = httpGet, files = systemFiles }: OmegaMachine,
+  report: (file: RootListSource) => RootListSource,
 ): readonly RootListSource[] {
   const { omegaDomain: domain, omegaUrl: url, omegaFile: path, omegaList: text } = config;
   const sources: RootListSource[] = [];
   if (domain !== undefined) {
-    sources.push(new DnsSource(resolver ?? new DnsResolver(config.omegaResolvers ?? []), domain));
+    sources.push(dnsSource(resolver ?? dnsResolver(config.omegaResolvers ?? []), domain));
   }
   if (url !== undefined) {
     const { origin, pathname } = new URL(url);
     // Keep the query string out of the log, since it may contain a token.
-    sources.push(new UrlSource(http, url, origin + pathname));
+    sources.push(urlSource(http, url, origin + pathname));
   }
-  if (path !== undefined) sources.push(new FileSource(files, path));
-  if (text !== undefined) sources.push(new InlineSource(text));
+  if (path !== undefined) sources.push(report(fileSource(files, path)));
+  if (text !== undefined) sources.push(inlineSource(text));
   return sources;
 }
 
@@ -200,25 +199,4 @@ function keysOf({ omegaPublicKeys }: OmegaConfig): readonly Uint8Array[] {
     if (key === undefined) throw new RepramError('BAD_CONFIG', `--omega-pubkey: ${quoted(text)} is not an Ed25519 key`);
     return key;
   });
-}
-
-function statusOf(
-  { omegaPublicKeys }: OmegaConfig,
-  root: RootStatus,
-  refresher: RootRefresher,
-  poller: SourcePoller,
-): OmegaStatus {
-  const { holder } = poller;
-  const { newest: list } = holder;
-  const failure = poller.lastFailure;
-  return {
-    state: holder.state(),
-    root: root.isRoot(),
-    trusted_keys: omegaPublicKeys,
-    ...(list !== undefined && {
-      list: { version: list.version, expires_unix_seconds: list.expiresS, nodes: list.nodes, key: list.key },
-    }),
-    last_refresh_unix_seconds: refresher.lastRefreshS,
-    ...(failure !== undefined && { last_failure: failure }),
-  };
 }

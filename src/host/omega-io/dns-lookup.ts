@@ -4,6 +4,7 @@ import { Resolver } from 'node:dns/promises';
 import { isIPv6 } from 'node:net';
 import type { Answer, DecodedPacket, OptAnswer } from 'dns-packet';
 import { parseHostPort } from '../../basics/address.js';
+import { orElse } from '../../basics/error.js';
 import { withFallback } from '../../network/transport/fallback.js';
 import { TRUNCATED } from '../../omega/ports.js';
 import { platformCode } from '../../runtime/platform-code.js';
@@ -172,15 +173,7 @@ async function exchange(
   });
   // The decoder leaves out the trailing dot.
   const asked = name.replace(/\.$/, '').toLowerCase();
-  const responseIn = (bytes: Buffer): DecodedPacket | undefined => {
-    try {
-      const packet = decode(bytes);
-      const isOurs = packet.id === id && packet.questions?.[0]?.name.toLowerCase() === asked;
-      return isOurs && packet.flag_qr ? packet : undefined;
-    } catch {
-      return undefined;
-    }
-  };
+
   if (signal.aborted) return undefined;
   const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
   let timer: NodeJS.Timeout | undefined;
@@ -190,8 +183,9 @@ async function exchange(
     timer = setTimeout(fail, Math.max(EDNS_AFTER_MS, tryMs - EDNS_AFTER_MS));
     signal.addEventListener('abort', fail);
     socket.on('error', fail).on('message', (bytes) => {
-      const response = responseIn(bytes);
-      if (response !== undefined) resolve(response);
+      const packet = orElse(() => decode(bytes), undefined);
+      const isOurs = packet?.id === id && packet.questions?.[0]?.name.toLowerCase() === asked;
+      if (isOurs && packet.flag_qr) resolve(packet);
     });
     // A connected socket only receives datagrams from the server.
     socket.once('connect', () => socket.send(query)).connect(port, host);

@@ -67,8 +67,7 @@ export class Zone {
   #encoded(query: DecodedPacket, transport: 'udp' | 'tcp'): Buffer {
     const response = this.#respond(query);
     const whole = encode(response);
-    const edns = query.additionals?.find((record) => record.type === 'OPT');
-    const offered = edns?.type === 'OPT' ? edns.udpPayloadSize : 0;
+    const offered = query.additionals?.find((record) => record.type === 'OPT')?.udpPayloadSize ?? 0;
     const limit = Math.min(MAX_UDP_BYTES, Math.max(PLAIN_UDP_BYTES, offered));
     if (transport === 'tcp' || whole.length <= limit) return whole;
     const { answers: _, authorities: __, ...header } = response;

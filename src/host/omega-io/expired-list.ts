@@ -14,7 +14,8 @@ export function refusalOf(
   omega: Pick<Omega, 'status'>,
 ): RepramError | undefined {
   const { state, list, last_failure: failure } = omega.status();
-  if (config.network === 'private' || hasSeeds(config) || state !== 'expired' || list === undefined) return undefined;
+  const canJoinWithout = config.network === 'private' || hasSeeds(config);
+  if (canJoinWithout || state !== 'expired' || list === undefined) return undefined;
   const expiry = unixTimeText(list.expires_unix_seconds);
   const why = failure === undefined ? '' : ` (${failure.source}: ${failure.code})`;
   return new RepramError(

@@ -8,7 +8,7 @@ import { DIRECT_FIRST_MS, type ForwardProxy } from '../../network/transport/forw
 import { ATTEMPT_MS } from '../../network/transport/peer-link.js';
 import { type ProxySetting, targetOf } from '../../network/transport/proxy-variables.js';
 import { clientOfProxy, ProxyError, proxyError } from '../../network/transport/tunnel.js';
-import type { HttpGet, HttpGetAnswer, Resolver, TxtAnswer } from '../../omega/ports.js';
+import type { HttpGet, HttpGetAnswer, Resolver } from '../../omega/ports.js';
 import { platformCode } from '../../runtime/platform-code.js';
 import { decodeText } from '../../runtime/text.js';
 import { lookUp, TXT } from './dns-lookup.js';
@@ -19,24 +19,19 @@ import { lookUp, TXT } from './dns-lookup.js';
  */
 const TRY_MS = 2000;
 
-/** Looks up TXT records in DNS. */
-export class DnsResolver implements Resolver {
-  readonly #servers: readonly string[];
-  readonly #tryMs: number;
-
-  /**
-   * @param servers DNS server addresses in the order to try them; if empty, the system's servers are used
-   * @param tryMs timeout per server, in milliseconds
-   */
-  constructor(servers: readonly HostPort[], tryMs: number = TRY_MS) {
-    this.#servers = servers.map(formatHostPort);
-    this.#tryMs = tryMs;
-  }
-
-  async txt(name: string): Promise<TxtAnswer> {
-    const answer = await lookUp(TXT, name, { servers: this.#servers, tryMs: this.#tryMs });
-    return answer.kind === 'found' ? { kind: 'found', records: answer.items } : answer;
-  }
+/**
+ * Looks up TXT records in DNS.
+ *
+ * @param servers DNS server addresses in the order to try them; if empty, the system's servers are used
+ * @param tryMs timeout per server, in milliseconds
+ */
+export function dnsResolver(servers: readonly HostPort[], tryMs: number = TRY_MS): Resolver {
+  return {
+    async txt(name) {
+      const answer = await lookUp(TXT, name, { servers: servers.map(formatHostPort), tryMs });
+      return answer.kind === 'found' ? { kind: 'found', records: answer.items } : answer;
+    },
+  };
 }
 
 /** Timeout for a whole HTTP request, in milliseconds. It is shorter than the overall timeout for a root list source. */

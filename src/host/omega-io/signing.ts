@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { getPublicKey, hashes, Point, sign, verify } from '@noble/ed25519';
 import { formatHostPort, parseHostPort } from '../../basics/address.js';
+import { orElse } from '../../basics/error.js';
 import type { Files, Signatures } from '../../omega/ports.js';
 import {
   FAULT_TEXT,
@@ -22,39 +23,35 @@ const STRICT = { zip215: false } as const;
 
 /** Ed25519 with strict verification: small-order keys and non-canonical encodings are rejected. */
 export const ed25519: Signatures = {
-  verify(signature, message, publicKey) {
-    try {
-      return verify(signature, message, publicKey, STRICT);
-    } catch {
-      return false;
-    }
-  },
+  verify: (signature, message, publicKey) => orElse(() => verify(signature, message, publicKey, STRICT), false),
   sign: (message, seed) => sign(message, seed),
   publicKeyOf: (seed) => getPublicKey(seed),
-  isPublicKey(bytes) {
-    try {
-      return !Point.fromBytes(bytes, false).isSmallOrder();
-    } catch {
-      return false;
-    }
-  },
+  isPublicKey: (bytes) => orElse(() => !Point.fromBytes(bytes, false).isSmallOrder(), false),
 };
 
-/** The normalized, deduplicated node addresses for a list, or the first invalid entry. */
-export type NodeNames =
-  | { readonly ok: true; readonly nodes: readonly string[] }
-  | { readonly ok: false; readonly bad: string };
+type Failure = { readonly ok: false; readonly reason: string };
+type Nodes = { readonly ok: true; readonly nodes: readonly string[] } | Failure;
 
-/** Parses `host:port` items separated by commas, spaces or newlines. `#` starts a comment. */
-function readNodeNames(text: string): NodeNames {
-  const words = text
-    .replace(/#.*/g, '')
-    .split(/[\s,]+/)
-    .filter((word) => word !== '');
+const ADDRESS_FORM = 'host:port, with a port from 1 to 65535 and IPv6 addresses in brackets';
+
+function failure(reason: string): Failure {
+  return { ok: false, reason };
+}
+
+/** Reads `host:port` items separated by commas, spaces or newlines, and drops duplicates. `#` starts a comment. */
+async function readNodes(files: Pick<Files, 'read'>, { nodes }: SigningOptions): Promise<Nodes> {
+  if ('text' in nodes) return parseNodes(nodes.text);
+  const file = await files.read(nodes.file, MAX_FILE_BYTES);
+  return file.kind === 'read'
+    ? parseNodes(file.text)
+    : failure(`cannot read the nodes file ${quoted(nodes.file)} (${file.reason})`);
+}
+
+function parseNodes(text: string): Nodes {
   const nodes = new Set<string>();
-  for (const word of words) {
+  for (const word of text.replace(/#.*/g, '').match(/[^\s,]+/g) ?? []) {
     const address = parseHostPort(word);
-    if (address === undefined) return { ok: false, bad: word };
+    if (address === undefined) return failure(`invalid address ${quoted(word)}: expected ${ADDRESS_FORM}`);
     nodes.add(formatHostPort(address));
   }
   return { ok: true, nodes: [...nodes] };
@@ -75,7 +72,7 @@ export interface SigningOptions {
 /** A signed list, or the reason why signing failed. The reason never contains any part of the key. */
 export type Signed =
   | { readonly ok: true; readonly list: RootList; readonly line: string; readonly keys: KeyPair }
-  | { readonly ok: false; readonly reason: string };
+  | Failure;
 
 /** Signs a list that expires `lifetimeS` from now, but always later than `formerExpiresS`. */
 export async function signNow(
@@ -85,43 +82,23 @@ export async function signNow(
   formerExpiresS = 0,
 ): Promise<Signed> {
   const key = await files.read(options.keyFile, 1024);
-  if (key.kind === 'failed')
-    return { ok: false, reason: `cannot read the key file ${quoted(options.keyFile)} (${key.reason})` };
+  if (key.kind === 'failed') return failure(`cannot read the key file ${quoted(options.keyFile)} (${key.reason})`);
   const parsedKey = parsePrivateKey(key.text, ed25519);
   if (!parsedKey.ok) {
     const why =
       parsedKey.fault === 'MISMATCH'
         ? 'its public half does not match its private half'
         : 'expected a base64-encoded 64-byte key or 32-byte seed';
-    return { ok: false, reason: `invalid private key in ${quoted(options.keyFile)}: ${why}` };
+    return failure(`invalid private key in ${quoted(options.keyFile)}: ${why}`);
   }
-  const text = await nodesText(files, options);
-  if (typeof text !== 'string')
-    return {
-      ok: false,
-      reason: `cannot read the nodes file ${'file' in options.nodes ? quoted(options.nodes.file) : ''} (${text.failed})`,
-    };
-  const names = readNodeNames(text);
-  if (!names.ok)
-    return {
-      ok: false,
-      reason: `invalid address ${quoted(names.bad)}: expected host:port, with a port from 1 to 65535 and IPv6 addresses in brackets`,
-    };
+  const names = await readNodes(files, options);
+  if (!names.ok) return names;
   const wantedS = Math.floor(clock.nowMs() / 1000) + options.lifetimeS;
   const expiresS = Math.max(wantedS, formerExpiresS + 1);
   const list = signRootList({ version: options.version, expiresS, nodes: names.nodes }, parsedKey.keys, ed25519);
   const line = formatRootList(list);
   const parsed = parseRootList(line);
-  return parsed.ok ? { ok: true, list, line, keys: parsedKey.keys } : { ok: false, reason: FAULT_TEXT[parsed.code] };
-}
-
-async function nodesText(
-  files: Pick<Files, 'read'>,
-  { nodes }: SigningOptions,
-): Promise<string | { readonly failed: string }> {
-  if ('text' in nodes) return nodes.text;
-  const file = await files.read(nodes.file, MAX_FILE_BYTES);
-  return file.kind === 'read' ? file.text : { failed: file.reason };
+  return parsed.ok ? { ok: true, list, line, keys: parsedKey.keys } : failure(FAULT_TEXT[parsed.code]);
 }
 
 /**
@@ -173,9 +150,8 @@ export class Signer {
   }
 
   async #hasChanged(): Promise<boolean> {
-    const text = await nodesText(this.#files, this.#options);
-    const names = typeof text === 'string' ? readNodeNames(text) : undefined;
-    if (names === undefined || !names.ok) return true;
+    const names = await readNodes(this.#files, this.#options);
+    if (!names.ok) return true;
     return [...names.nodes].sort().join() !== [...(this.#list?.nodes ?? [])].sort().join();
   }
 

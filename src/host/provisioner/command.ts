@@ -1,11 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { formatDuration } from '../../config/value-types.js';
-import type {
-  ManagerOrder,
-  Provisioner,
-  ProvisionerAnswer,
-  ProvisionerVerb,
-} from '../../operations/healing/provisioner.js';
+import type { ManagerOrder, ProvisionerAnswer, ProvisionerVerb } from '../../operations/healing/provisioner.js';
 import { signalTree } from '../../runtime/process-tree.js';
 import { reasonOf } from '../../runtime/text.js';
 
@@ -28,62 +23,59 @@ export interface CommandOptions {
   readonly detail: (how: string, output: string, order: ManagerOrder) => string;
 }
 
-/**
- * A provisioner that runs a shell command, passing the verb as its last argument and the order as environment
- * variables.
- */
-export class CommandProvisioner implements Provisioner {
-  readonly #options: CommandOptions;
-
-  constructor(options: CommandOptions) {
-    this.#options = options;
+/** Runs a shell command, passing the verb as its last argument and the order as environment variables. */
+export async function runOrder(
+  options: CommandOptions,
+  verb: ProvisionerVerb,
+  order: ManagerOrder,
+): Promise<ProvisionerAnswer> {
+  const { line, environment } = options;
+  const isInBackground = IN_BACKGROUND.test(line);
+  if (isInBackground && verb !== 'start') {
+    return { kind: 'failed', detail: `a command that ends in & can only start managers; it cannot ${verb} them` };
   }
-
-  async run(verb: ProvisionerVerb, order: ManagerOrder): Promise<ProvisionerAnswer> {
-    const { line, environment } = this.#options;
-    const isInBackground = IN_BACKGROUND.test(line);
-    if (isInBackground && verb !== 'start') {
-      return { kind: 'failed', detail: `a command that ends in & can only start managers; it cannot ${verb} them` };
-    }
-    try {
-      // Use a separate process group, so that anything the command leaves running survives Ctrl-C and this node's exit.
-      const command = spawn(isInBackground ? line : `${line} ${verb}`, {
-        shell: true,
-        detached: true,
-        env: environment(order),
-        stdio: ['ignore', 'pipe', 'pipe'],
-      });
-      return await this.#outcome(command, verb, order);
-    } catch (error) {
-      return { kind: 'failed', detail: `cannot run the command: ${reasonOf(error)}` };
-    }
-  }
-
-  #outcome(command: ChildProcess, verb: ProvisionerVerb, order: ManagerOrder): Promise<ProvisionerAnswer> {
-    const { timeoutMs, detail } = this.#options;
-    const output = new OutputEnd(command);
-    return new Promise((resolve, reject) => {
-      const end = (kind: ProvisionerAnswer['kind'], how: string): void => {
-        clearTimeout(timer);
-        output.close();
-        resolve({ kind, detail: detail(how, output.text, order) });
-      };
-      const timer = setTimeout(() => {
-        signalTree(command, 'SIGKILL');
-        end('failed', `the command timed out after ${formatDuration(timeoutMs)} and was killed`);
-      }, timeoutMs);
-      command.on('error', (error) => {
-        clearTimeout(timer);
-        reject(error);
-      });
-      // Wait for `exit` rather than `close`, because background processes keep the pipes open.
-      command.on('exit', (code, signal) => {
-        clearTimeout(timer);
-        const how = code === null ? `the command was killed by ${signal}` : `exit code ${code}`;
-        void output.rest().then(() => end(kindOf(verb, code), how));
-      });
+  try {
+    // Use a separate process group, so that anything the command leaves running survives Ctrl-C and this node's exit.
+    const command = spawn(isInBackground ? line : `${line} ${verb}`, {
+      shell: true,
+      detached: true,
+      env: environment(order),
+      stdio: ['ignore', 'pipe', 'pipe'],
     });
+    return await outcomeOf(command, options, verb, order);
+  } catch (error) {
+    return { kind: 'failed', detail: `cannot run the command: ${reasonOf(error)}` };
   }
+}
+
+function outcomeOf(
+  command: ChildProcess,
+  { timeoutMs, detail }: CommandOptions,
+  verb: ProvisionerVerb,
+  order: ManagerOrder,
+): Promise<ProvisionerAnswer> {
+  const output = new OutputEnd(command);
+  return new Promise((resolve, reject) => {
+    const end = (kind: ProvisionerAnswer['kind'], how: string): void => {
+      clearTimeout(timer);
+      output.close();
+      resolve({ kind, detail: detail(how, output.text, order) });
+    };
+    const timer = setTimeout(() => {
+      signalTree(command, 'SIGKILL');
+      end('failed', `the command timed out after ${formatDuration(timeoutMs)} and was killed`);
+    }, timeoutMs);
+    command.on('error', (error) => {
+      clearTimeout(timer);
+      reject(error);
+    });
+    // Wait for `exit` rather than `close`, because background processes keep the pipes open.
+    command.on('exit', (code, signal) => {
+      clearTimeout(timer);
+      const how = code === null ? `the command was killed by ${signal}` : `exit code ${code}`;
+      void output.rest().then(() => end(kindOf(verb, code), how));
+    });
+  });
 }
 
 function kindOf(verb: ProvisionerVerb, code: number | null): ProvisionerAnswer['kind'] {

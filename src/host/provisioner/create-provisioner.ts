@@ -3,8 +3,8 @@ import type { NodeConfig } from '../../config/node-config.js';
 import { HEAL_TIMEOUT_MS, OPTIONS } from '../../config/options.js';
 import { type Option, type OptionValues, type SettingName, textOf, variableOf } from '../../config/value-types.js';
 import type { ManagerOrder, Provisioner } from '../../operations/healing/provisioner.js';
-import { CommandProvisioner } from './command.js';
-import { HttpHook } from './http-hook.js';
+import { runOrder } from './command.js';
+import { postOrder } from './http-hook.js';
 
 /**
  * Maximum number of output characters to report. They must fit in an operation's detail together with the exit status.
@@ -100,19 +100,12 @@ export function createProvisioner(config: NodeConfig): Provisioner | undefined {
     [...config.clusterSecrets, config.adminToken, config.clientToken, token, joinToken].filter(
       (secret) => secret !== undefined,
     );
+  const detailAt = (part: 'start' | 'end') => (how: string, said: string, order: ManagerOrder) =>
+    detailOf(how, said, part, secretsOf(order));
   if (line !== undefined) {
-    return new CommandProvisioner({
-      line,
-      timeoutMs,
-      environment: (order) => environmentFor(config, order, process.env),
-      detail: (how, output, order) => detailOf(how, output, 'end', secretsOf(order)),
-    });
+    const environment = (order: ManagerOrder) => environmentFor(config, order, process.env);
+    return { run: (verb, order) => runOrder({ line, timeoutMs, environment, detail: detailAt('end') }, verb, order) };
   }
   if (url === undefined) return undefined;
-  return new HttpHook({
-    url,
-    token,
-    timeoutMs,
-    detail: (how, answer, order) => detailOf(how, answer, 'start', secretsOf(order)),
-  });
+  return { run: (verb, order) => postOrder({ url, token, timeoutMs, detail: detailAt('start') }, verb, order) };
 }

@@ -1,16 +1,10 @@
 import type { Readable } from 'node:stream';
-import type { Dispatcher } from 'undici';
 import { formatHostPort } from '../../basics/address.js';
 import { checkServerIdentity } from '../../client/server-identity.js';
 import { formatDuration } from '../../config/value-types.js';
 import { connectOptions, mayDial } from '../../network/transport/dialing.js';
 import { ATTEMPT_MS } from '../../network/transport/peer-link.js';
-import type {
-  ManagerOrder,
-  Provisioner,
-  ProvisionerAnswer,
-  ProvisionerVerb,
-} from '../../operations/healing/provisioner.js';
+import type { ManagerOrder, ProvisionerAnswer, ProvisionerVerb } from '../../operations/healing/provisioner.js';
 import { platformCode } from '../../runtime/platform-code.js';
 
 /** How many leading bytes of the response are read. */
@@ -24,59 +18,40 @@ export interface HttpHookOptions {
   readonly detail: (how: string, answer: string, order: ManagerOrder) => string;
 }
 
-/**
- * A provisioner that posts each order to an HTTP service. It doesn't follow redirects, so only the configured URL is
- * contacted.
- */
-export class HttpHook implements Provisioner {
-  readonly #options: HttpHookOptions;
-  readonly #url: URL;
-
-  constructor(options: HttpHookOptions) {
-    this.#options = options;
-    this.#url = new URL(options.url);
+/** Posts an order to an HTTP service. It doesn't follow redirects, so only the configured URL is contacted. */
+export async function postOrder(
+  options: HttpHookOptions,
+  verb: ProvisionerVerb,
+  order: ManagerOrder,
+): Promise<ProvisionerAnswer> {
+  const { url, token, timeoutMs, detail } = options;
+  const { hostname, origin, pathname, search } = new URL(url);
+  if (!mayDial(hostname.replace(/^\[|\]$/g, ''))) {
+    return { kind: 'failed', detail: `refusing to send a request to the link-local address ${hostname}` };
   }
-
-  async run(verb: ProvisionerVerb, order: ManagerOrder): Promise<ProvisionerAnswer> {
-    const { timeoutMs, detail } = this.#options;
-    const { hostname } = this.#url;
-    if (!mayDial(hostname.replace(/^\[|\]$/g, ''))) {
-      return { kind: 'failed', detail: `refusing to send a request to the link-local address ${hostname}` };
-    }
-    const { Agent } = await import('undici');
-    // The request's abort signal is the only timeout.
-    const limits = { headersTimeout: 0, bodyTimeout: 0 };
-    const agent = new Agent({
-      ...limits,
-      connect: { timeout: timeoutMs, checkServerIdentity, ...connectOptions(ATTEMPT_MS.wan) },
-    });
-    try {
-      const { statusCode: status, body } = await agent.request(this.#requestOf(verb, order));
-      const answer = await beginningOf(body);
-      return { kind: kindOf(verb, status), detail: detail(`HTTP ${status}`, answer, order) };
-    } catch (error) {
-      const code = platformCode(error);
-      const isLate = code === 'ETIMEDOUT' || code.endsWith('_TIMEOUT');
-      const why = isLate
-        ? `the provisioner did not respond within ${formatDuration(timeoutMs)}`
-        : `cannot reach the provisioner: ${code}`;
-      return { kind: 'failed', detail: why };
-    } finally {
-      void agent.destroy();
-    }
-  }
-
-  #requestOf(verb: ProvisionerVerb, order: ManagerOrder): Dispatcher.RequestOptions {
-    const { token, timeoutMs } = this.#options;
-    const { origin, pathname, search } = this.#url;
-    return {
+  const { Agent } = await import('undici');
+  const connect = { timeout: timeoutMs, checkServerIdentity, ...connectOptions(ATTEMPT_MS.wan) };
+  // The request's abort signal is the only timeout.
+  const agent = new Agent({ headersTimeout: 0, bodyTimeout: 0, connect });
+  try {
+    const { statusCode: status, body } = await agent.request({
       method: 'POST',
       origin,
       path: pathname + search,
       headers: { 'content-type': 'application/json', ...(token && { authorization: `Bearer ${token}` }) },
       body: JSON.stringify(bodyOf(verb, order)),
       signal: AbortSignal.timeout(timeoutMs),
-    };
+    });
+    return { kind: kindOf(verb, status), detail: detail(`HTTP ${status}`, await beginningOf(body), order) };
+  } catch (error) {
+    const code = platformCode(error);
+    const isLate = code === 'ETIMEDOUT' || code.endsWith('_TIMEOUT');
+    const why = isLate
+      ? `the provisioner did not respond within ${formatDuration(timeoutMs)}`
+      : `cannot reach the provisioner: ${code}`;
+    return { kind: 'failed', detail: why };
+  } finally {
+    void agent.destroy();
   }
 }
 

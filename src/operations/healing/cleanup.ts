@@ -1,8 +1,8 @@
 import { majorityOf } from '../../basics/majority.js';
 import { isGone, type Member } from '../../gossip/peers/member.js';
-import type { Log } from '../../ports/ports.js';
 import type { Operation } from '../../wire/message.js';
 import { operationIdOf, type StepResult } from '../operation-runner.js';
+import type { Parts } from '../parts.js';
 import { type ClusterGroups, type GroupNow, type GroupsParts, START, startedSlot, targetOf } from './cluster-groups.js';
 import { bySeniority, isLiveManager, logicalIdOf, type Manager, replacedIn } from './managers.js';
 import type { ProvisionerAnswer } from './provisioner.js';
@@ -11,10 +11,8 @@ const DESTROY = 'destroy';
 /** A well-formed start id that no provisioner has seen. */
 const UNUSED_START = operationIdOf(START, '');
 
-export interface CleanupParts extends GroupsParts {
-  readonly log: Log;
+export interface CleanupParts extends GroupsParts, Pick<Parts, 'log' | 'healTimeoutMs'> {
   readonly groups: ClusterGroups;
-  readonly healTimeoutMs: number;
 }
 
 type AskProvisioner = (verb: 'describe' | 'destroy', slot: number, start: string) => Promise<ProvisionerAnswer>;

@@ -1,10 +1,9 @@
 import { majorityOf } from '../../basics/majority.js';
 import { isLive, type MemberState } from '../../gossip/peers/member.js';
-import type { Self } from '../../gossip/peers/self.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Operation } from '../../wire/message.js';
-import type { ClusterForOperations } from '../cluster-for-operations.js';
-import { type OperationRunner, operationIdOf } from '../operation-runner.js';
+import type { Healing } from '../assessment.js';
+import { operationIdOf } from '../operation-runner.js';
+import type { Parts } from '../parts.js';
 import {
   bySeniority,
   holdersOf,
@@ -24,13 +23,7 @@ const RESUME = 'resume-healing';
 /** Ample time for the probes and the consent that precede a start. */
 const CONFIRMING_MS = 30_000;
 
-export interface GroupsParts {
-  readonly clock: ClusterClock;
-  readonly self: Self;
-  readonly cluster: ClusterForOperations;
-  readonly runner: OperationRunner;
-  readonly healAfterMs: number;
-}
+export type GroupsParts = Pick<Parts, 'clock' | 'self' | 'cluster' | 'runner' | 'healAfterMs'>;
 
 /** This node's current view of a group. */
 export interface GroupNow {
@@ -46,7 +39,7 @@ export interface GroupNow {
  * Derives the state of the manager groups from the member table and the operation list, so any node can report on them.
  * `Healer` uses it to find out which managers to start.
  */
-export class ClusterGroups implements Groups {
+export class ClusterGroups {
   readonly #parts: GroupsParts;
   /** Each group's set of live slots, and when it last changed. Bounded by the number of groups. */
   readonly #lineups = new Map<string, { readonly live: string; readonly sinceMs: number }>();
@@ -64,6 +57,7 @@ export class ClusterGroups implements Groups {
     });
   }
 
+  /** Returns all groups, sorted by name. */
   all(): readonly GroupReport[] {
     return this.#names().flatMap((name) => {
       const group = this.now(name);
@@ -71,6 +65,7 @@ export class ClusterGroups implements Groups {
     });
   }
 
+  /** Returns the next healing steps, or `undefined` if the group is unknown. */
   plan(name: string): GroupPlan | undefined {
     const group = this.now(name);
     if (group === undefined) return undefined;
@@ -86,6 +81,7 @@ export class ClusterGroups implements Groups {
     return { name, detail: this.#detailOf(group, acts), starts };
   }
 
+  /** Says how the replacement of a missing node is going. Returns `undefined` if no group has anything to do. */
   healingOf(nodeId: string): Healing | undefined {
     const { clock, cluster, healAfterMs } = this.#parts;
     const heldSlot = cluster.members.get(nodeId)?.extension?.heldSlot;
@@ -110,10 +106,12 @@ export class ClusterGroups implements Groups {
     return hasFailed || isCapped || isIdle ? 'stuck' : 'under way';
   }
 
+  /** Stops starting managers for one day, or until `resume`. Returns false if the group is unknown. */
   pause(name: string): Promise<boolean> {
     return this.#order(name, PAUSE, 'no managers will be started for one day, or until healing is resumed');
   }
 
+  /** Resumes healing and resets the backoff from earlier failures. */
   resume(name: string): Promise<boolean> {
     return this.#order(name, RESUME, 'missing managers will be started again');
   }
@@ -184,11 +182,11 @@ export class ClusterGroups implements Groups {
     const nowMs = clock.monotonicMs();
     return this.#startOperations(name).map(({ target, by, state, beganMs, changedMs }) => {
       const member = cluster.members.get(by);
-      const isOver = state === 'running' && by !== self.id && (member === undefined || !isLive(member));
+      const isStarterDown = by !== self.id && (member === undefined || !isLive(member));
       return {
         slot: slotIn(target),
         by: (by === self.id ? self.heldSlot : member?.extension?.heldSlot)?.slot,
-        state: isOver ? 'failed' : state,
+        state: state === 'running' && isStarterDown ? 'failed' : state,
         beganMs: nowMs - clock.sinceMs(beganMs),
         changedMs: nowMs - clock.sinceMs(changedMs),
       };
@@ -252,13 +250,11 @@ export class ClusterGroups implements Groups {
    * evicted last when the operation list is full.
    */
   async #order(name: string, kind: typeof PAUSE | typeof RESUME, detail: string): Promise<boolean> {
-    const { clock, self, cluster, runner } = this.#parts;
+    const { cluster, runner } = this.#parts;
     if (this.now(name) === undefined) return false;
-    const nowMs = clock.clusterMs();
     const state = kind === PAUSE ? 'running' : 'done';
     const steps = [{ name: kind, state, detail }] as const;
-    const blank = { id: orderIdOf(name), kind, target: name, by: self.id, state, steps, revision: 0 } as const;
-    await cluster.notices.share(runner.note({ ...blank, beganMs: nowMs, changedMs: nowMs }, steps, state));
+    await cluster.notices.share(runner.note(runner.blank({ id: orderIdOf(name), kind, target: name }), steps, state));
     return true;
   }
 
@@ -339,20 +335,5 @@ export interface GroupPlan {
   readonly starts: readonly PlannedStart[];
 }
 
-export type Healing = 'under way' | 'paused' | 'stuck';
-
 /** The cluster's manager groups, available on any node. The methods never throw or reject. */
-export interface Groups {
-  /** Returns all groups, sorted by name. */
-  all(): readonly GroupReport[];
-  /** Returns the next healing steps, or `undefined` if the group is unknown. */
-  plan(name: string): GroupPlan | undefined;
-  /** Says how the replacement of a missing node is going. Returns `undefined` if no group has anything to do. */
-  healingOf(nodeId: string): Healing | undefined;
-  /**
-   * Stops starting managers for the group until it is resumed, or for one day. Returns false if the group is unknown.
-   */
-  pause(name: string): Promise<boolean>;
-  /** Resumes healing and resets the backoff from earlier failures. */
-  resume(name: string): Promise<boolean>;
-}
+export type Groups = Pick<ClusterGroups, 'all' | 'plan' | 'healingOf' | 'pause' | 'resume'>;

@@ -1,15 +1,12 @@
 import { holdsForMajority, majorityOf } from '../../basics/majority.js';
 import type { Member } from '../../gossip/peers/member.js';
-import type { Self } from '../../gossip/peers/self.js';
 import { type Counted, isAlive } from '../../gossip/peers/voter-table.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
-import { type Clock, type Log, type Rng, randomInt } from '../../ports/ports.js';
+import { type Clock, type Rng, randomInt } from '../../ports/ports.js';
 import { Ticker } from '../../ports/timers.js';
 import type { ConsentMessage, HeldSlot } from '../../wire/message.js';
 import { mayRemove } from '../authority.js';
-import type { ClusterForOperations } from '../cluster-for-operations.js';
-import type { AskNode } from '../node-answer.js';
 import type { RemovalAnswer } from '../operations.js';
+import type { Parts } from '../parts.js';
 import { ASK_MS } from '../removal.js';
 import type { GroupNow } from './cluster-groups.js';
 import { handedOver, isLiveManager, logicalIdOf, type Manager, type Replaced, replacedIn } from './managers.js';
@@ -115,7 +112,8 @@ export class Healer {
 
   #reconcile(): void {
     const { role, removal } = this.#parts.cluster.state.now;
-    if (!this.#isRunning || this.#own.slot === SPARE || this.#isLooking || role !== 'member') return;
+    const isManaging = this.#isRunning && this.#own.slot !== SPARE && role === 'member';
+    if (!isManaging || this.#isLooking) return;
     if (removal !== undefined) return this.#wasRemoved(removal.by);
     this.#isLooking = true;
     void this.#look().finally(() => {
@@ -254,8 +252,8 @@ export class Healer {
   #consentsTo({ from, group, slot }: ConsentMessage): boolean {
     const { groups, self } = this.#parts;
     const now = this.#group;
-    if (this.#isLeaving || self.heldSlot === undefined || group !== this.#own.group || now?.size === undefined)
-      return false;
+    const isInGroup = !this.#isLeaving && self.heldSlot !== undefined && group === this.#own.group;
+    if (!isInGroup || now?.size === undefined) return false;
     const isOpen = slot >= 1 && slot <= now.size && !now.holders.has(slot);
     const isManager = [...now.holders.values()].some(({ nodeId }) => nodeId === from);
     return isOpen && isManager && !groups.isPaused(group) && this.#consents.give(slot);
@@ -291,13 +289,8 @@ export class Consents {
 /** Polling interval while waiting for a new manager to receive the data. */
 const LOOK_MS = 2000;
 
-export interface FormerManagersParts {
-  readonly clock: ClusterClock;
-  readonly log: Log;
-  readonly self: Self;
-  readonly cluster: ClusterForOperations;
-  readonly askNode: AskNode;
-  readonly healAfterMs: number;
+export interface FormerManagersParts
+  extends Pick<Parts, 'clock' | 'log' | 'self' | 'cluster' | 'askNode' | 'healAfterMs'> {
   /** Removes a node like an operator would, without force. */
   readonly remove: (id: string) => Promise<RemovalAnswer>;
 }

@@ -1,12 +1,11 @@
 import { distinctHostPorts, type HostPort } from '../../basics/address.js';
 import { durationText } from '../../basics/duration.js';
 import { isAvailable, isLive } from '../../gossip/peers/member.js';
-import type { Seeds } from '../../omega/seeds.js';
-import type { Log, Metrics } from '../../ports/ports.js';
 import type { Invitations } from '../invitations.js';
 import { operationIdOf, type RunnableStep, type StepResult } from '../operation-runner.js';
-import { Cleanup } from './cleanup.js';
-import { type ClusterGroups, type GroupNow, type GroupsParts, START, targetOf } from './cluster-groups.js';
+import type { Parts } from '../parts.js';
+import { Cleanup, type CleanupParts } from './cleanup.js';
+import { type GroupNow, START, targetOf } from './cluster-groups.js';
 import { logicalIdOf } from './managers.js';
 import type { ManagerOrder, Provisioner, ProvisionerAnswer, ProvisionerVerb } from './provisioner.js';
 
@@ -28,14 +27,8 @@ export interface ConfiguredSlot {
 /** The slot number of a spare, which holds no slot until it replaces another manager. */
 export const SPARE = 0;
 
-export interface ProvisioningParts extends GroupsParts {
-  readonly log: Log;
-  readonly metrics: Metrics;
-  readonly groups: ClusterGroups;
+export interface ProvisioningParts extends CleanupParts, Pick<Parts, 'metrics' | 'seeds'> {
   readonly provisioner: Provisioner | undefined;
-  /** How long a new manager has to take its slot. */
-  readonly healTimeoutMs: number;
-  readonly seeds: Pick<Seeds, 'current' | 'areConfigured'>;
   readonly invitations: Pick<Invitations, 'create'>;
 }
 

@@ -1,11 +1,8 @@
 import { isLive } from '../../gossip/peers/member.js';
-import type { Self } from '../../gossip/peers/self.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Timer } from '../../ports/ports.js';
 import type { Operation } from '../../wire/message.js';
 import { mayMigrate } from '../authority.js';
-import type { ClusterForOperations } from '../cluster-for-operations.js';
-import type { OperationRunner } from '../operation-runner.js';
+import type { Parts } from '../parts.js';
 import { MIGRATION } from './record.js';
 
 /** Replaces the progress text while the target is down, since the remaining time is unknown. */
@@ -16,14 +13,7 @@ export function saysTargetIsDown(detail: string | undefined): boolean {
   return detail === AWAY;
 }
 
-interface AwayTargetsParts {
-  readonly clock: ClusterClock;
-  readonly self: Self;
-  readonly cluster: ClusterForOperations;
-  readonly runner: OperationRunner;
-  /** How long a migration's target may be down. */
-  readonly abortAfterMs: number;
-}
+type AwayTargetsParts = Pick<Parts, 'clock' | 'self' | 'cluster' | 'runner' | 'abortAfterMs'>;
 
 /**
  * Aborts migrations whose target doesn't come back. Every node does this independently, since any other node may be

@@ -10,6 +10,7 @@ import { AwayTargets } from './away-targets.js';
 import type { MigrationParts } from './parts.js';
 import { sizeText } from './progress.js';
 import {
+  isBeforeCutover,
   MIGRATION,
   type MigrationMemory,
   type MigrationNode,
@@ -17,7 +18,6 @@ import {
   OwnRecord,
   phaseAfter,
   type Remembered,
-  RULES,
   STEPS,
 } from './record.js';
 import { MigrationSource } from './source.js';
@@ -63,9 +63,9 @@ interface Participant {
   readonly id: string;
   readonly enclave: string;
   readonly isLive: boolean;
-  readonly isRoot: boolean;
-  readonly canMigrate: boolean;
-  readonly heldSlot: HeldSlot | undefined;
+  readonly isRoot: boolean | undefined;
+  readonly canMigrate?: boolean | undefined;
+  readonly heldSlot?: HeldSlot | undefined;
 }
 
 /**
@@ -136,7 +136,7 @@ export class Migrations {
 
   /** Cancels while the target is down. The target learns about the cancellation when it comes back. */
   #cancelWithout(operation: Operation): CancelAnswer {
-    if (RULES[phaseAfter(operation.steps)].undo === undefined) return 'too-late';
+    if (!isBeforeCutover(phaseAfter(operation.steps))) return 'too-late';
     const steps = [...operation.steps, { name: 'cancel', state: 'failed', detail: 'the new node was down' }] as const;
     this.#parts.runner.note({ ...operation, revision: operation.revision + MAX_UNHEARD }, steps, 'failed');
     return 'cancelled';
@@ -158,7 +158,7 @@ export class Migrations {
       this.#asSource.resume();
       return;
     }
-    const isForward = RULES[phase].undo === undefined;
+    const isForward = !isBeforeCutover(phase);
     if (isForward && record.payload.heldSlot !== undefined) healer?.hold(record.payload.heldSlot.slot);
     if (phase === 'Complete') return this.#cleanUp(record, memory);
     if (!isForward && ageMs > this.#parts.abortAfterMs) {
@@ -228,44 +228,19 @@ export class Migrations {
 
   /** Creates a placeholder operation, because the target's update may not have arrived yet. */
   #accepted(id: string, { source, target }: MigrationWish): MigrationAnswer {
-    const { clock, cluster } = this.#parts;
-    const nowMs = clock.clusterMs();
-    const begun = {
-      id,
-      kind: MIGRATION,
-      target: source,
-      by: target,
-      state: 'running',
-      steps: [],
-      revision: 0,
-    } as const;
-    const operation = { ...begun, beganMs: nowMs, changedMs: nowMs };
+    const { cluster, runner } = this.#parts;
+    const operation = runner.blank({ id, kind: MIGRATION, target: source }, target);
     cluster.operations.set(operation);
     return { kind: 'accepted', operation: this.get(id) ?? operation };
   }
 
   #nodeOf(id: string): Participant | undefined {
     const { self, cluster } = this.#parts;
-    if (id === self.id)
-      return {
-        id,
-        enclave: self.enclave,
-        isLive: true,
-        isRoot: isRoot(cluster.members),
-        canMigrate: self.canMigrate ?? false,
-        heldSlot: self.heldSlot,
-      };
+    if (id === self.id) return { ...self, isLive: true, isRoot: isRoot(cluster.members) };
     const member = cluster.members.get(id);
-    if (member === undefined) return undefined;
-    const { enclave, extension } = member;
-    return {
-      id,
-      enclave,
-      isLive: isLive(member),
-      isRoot: member.isRoot ?? false,
-      canMigrate: extension?.canMigrate ?? false,
-      heldSlot: extension?.heldSlot,
-    };
+    return (
+      member && { ...member.extension, id, enclave: member.enclave, isLive: isLive(member), isRoot: member.isRoot }
+    );
   }
 
   /** Handles a migration request from another node. Returns whether it was accepted. */
@@ -324,7 +299,8 @@ export class Migrations {
     const { clock, self } = this.#parts;
     const [target, source] = [this.#asTarget, this.#asSource];
     if (target && this.get(target.record.id)?.state === 'failed') target.wasGivenUp();
-    if (source && this.get(source.id)?.state === 'failed' && !source.isForward && !source.isOver) source.restore();
+    const canRestore = source !== undefined && !source.isForward && !source.isOver;
+    if (canRestore && this.get(source.id)?.state === 'failed') source.restore();
     // A later migration may have brought this node back as its target.
     const [latest] = this.all()
       .filter(({ state, by, target: replaced }) => state === 'done' && [by, replaced].includes(self.id))
@@ -364,18 +340,15 @@ export class Migrations {
   }
 
   #reportUnreadable(reason: string): void {
-    const { clock, log, runner, self } = this.#parts;
+    const { log, runner, self } = this.#parts;
     log.error('cannot read the migration record; it was moved aside', { reason });
     const steps = [{ name: 'read-record', state: 'failed', detail: reason }] as const;
-    const nowMs = clock.clusterMs();
-    const operation = {
+    const operation = runner.blank({
       id: `${MIGRATION}-record-${self.instance}`,
       kind: 'move-record',
       target: self.id,
-      by: self.id,
-      steps,
-    } as const;
-    runner.note({ ...operation, state: 'failed', revision: 0, beganMs: nowMs, changedMs: nowMs }, steps, 'failed');
+    });
+    runner.note(operation, steps, 'failed');
   }
 }
 

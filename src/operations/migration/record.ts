@@ -86,7 +86,7 @@ function readMigration(fields: FieldReader): MigrationRecord {
   return {
     id: fields.id('id', MAX_INSTANCE_BYTES),
     attempt: fields.count('attempt', Number.MAX_SAFE_INTEGER),
-    phase: fields.certain('phase', (phase) => (isPhase(phase) ? phase : undefined)) ?? 'Complete',
+    phase: fields.certain('phase', (phase) => PHASES.find((known) => known === phase)) ?? 'Complete',
     payload: fields.required('payload', readPayload) ?? { role: 'target', source: NOBODY, target: NOBODY, beganMs: 0 },
     updatedMs: fields.count('updated', MAX_TIMESTAMP_MS),
   };
@@ -119,24 +119,10 @@ export const MIGRATION = 'move';
 export const PHASES = ['AddLearner', 'CatchUp', 'PromoteLearner', 'LeadershipTransfer', 'Cutover', 'Complete'] as const;
 export type MigrationPhase = (typeof PHASES)[number];
 
-/** An action that undoes a phase. */
-export type Compensation = 'RemoveLearner' | 'RemoveVoter' | 'GiveBack';
-
-interface Rules {
-  readonly next: MigrationPhase | undefined;
-  /** Compensations, in order. `undefined` if the migration can't be rolled back from this phase. */
-  readonly undo: readonly Compensation[] | undefined;
+/** Whether a migration in this phase can still be cancelled and rolled back. */
+export function isBeforeCutover(phase: MigrationPhase): boolean {
+  return PHASES.indexOf(phase) < PHASES.indexOf('Cutover');
 }
-
-/** For each phase: the next phase, and how to roll back everything up to and including this one. */
-export const RULES: Readonly<Record<MigrationPhase, Rules>> = {
-  AddLearner: { next: 'CatchUp', undo: ['RemoveLearner'] },
-  CatchUp: { next: 'PromoteLearner', undo: ['RemoveLearner'] },
-  PromoteLearner: { next: 'LeadershipTransfer', undo: ['RemoveVoter'] },
-  LeadershipTransfer: { next: 'Cutover', undo: ['GiveBack', 'RemoveVoter'] },
-  Cutover: { next: 'Complete', undo: undefined },
-  Complete: { next: undefined, undo: undefined },
-};
 
 /** The operation step name for each phase. */
 export const STEPS: Readonly<Record<MigrationPhase, string>> = {
@@ -153,22 +139,14 @@ export function phaseAfter(steps: readonly { readonly name: string }[]): Migrati
   return PHASES.findLast((phase) => steps.some(({ name }) => name === STEPS[phase])) ?? 'AddLearner';
 }
 
-function isPhase(text: unknown): text is MigrationPhase {
-  return typeof text === 'string' && Object.hasOwn(RULES, text);
-}
-
 /**
  * Persists the migration record across restarts. There is only one, since a node takes part in one migration at a time.
  */
 export interface MigrationMemory {
-  /**
-   * Replaces the record durably, so that it survives a machine crash. Resolves to false on failure and never rejects.
-   */
-  write(record: MigrationRecord): Promise<boolean>;
-  /** Deletes the record. Resolves to false on failure and never rejects. */
-  clear(): Promise<boolean>;
-  /** Human-readable reason for the last failure. */
-  readonly fault?: string | undefined;
+  /** Replaces the record durably, so that it survives a machine crash. Resolves with the reason if that fails. */
+  write(record: MigrationRecord): Promise<string | undefined>;
+  /** Deletes the record. Resolves with the reason if that fails. */
+  clear(): Promise<string | undefined>;
 }
 
 /** The record found at startup, or `undefined` if there was none. */
@@ -201,9 +179,8 @@ export class OwnRecord {
   async write(record: MigrationRecord): Promise<string | undefined> {
     const wasToForget = this.#isToForget;
     this.#isToForget = false;
-    if (await this.#memory.write(record)) return undefined;
-    const { fault = 'cannot write the migration record' } = this.#memory;
-    if (wasToForget) void this.forget();
+    const fault = await this.#memory.write(record);
+    if (fault !== undefined && wasToForget) void this.forget();
     return fault;
   }
 
@@ -214,15 +191,16 @@ export class OwnRecord {
   }
 
   async #forget(): Promise<void> {
-    if (await this.#memory.clear()) return;
-    this.#log.error('cannot delete the migration record; will retry', { reason: this.#memory.fault });
+    const reason = await this.#memory.clear();
+    if (reason === undefined) return;
+    this.#log.error('cannot delete the migration record; will retry', { reason });
     this.#isTrying = true;
     void this.#tryAgain();
   }
 
   async #tryAgain(): Promise<void> {
     do await this.#clock.sleep(AGAIN_MS);
-    while (this.#isToForget && !(await this.#memory.clear()));
+    while (this.#isToForget && (await this.#memory.clear()) !== undefined);
     this.#isTrying = false;
   }
 }

@@ -23,7 +23,8 @@ export class MigrationSource {
   #isWriting = false;
   /** The last write error, if any. */
   #fault: string | undefined;
-  #isLeaving = false;
+  /** Whether the cutover has started, so the migration can't be rolled back. */
+  isForward = false;
 
   constructor(parts: MigrationParts, record: MigrationRecord) {
     this.#parts = parts;
@@ -32,11 +33,6 @@ export class MigrationSource {
 
   get id(): string {
     return this.#record.id;
-  }
-
-  /** Whether the cutover has started, so the migration can't be rolled back. */
-  get isForward(): boolean {
-    return this.#isLeaving;
   }
 
   get target(): MigrationNode {
@@ -72,7 +68,7 @@ export class MigrationSource {
   #await(): void {
     const { abortAfterMs, clock, cluster } = this.#parts;
     clock.setTimer(abortAfterMs, () => {
-      if (this.isOver || this.#isLeaving) return;
+      if (this.isOver || this.isForward) return;
       const target = cluster.members.get(this.target.id);
       const isUnderWay = cluster.operations.get(this.id)?.state === 'running';
       if (isUnderWay && target !== undefined && isLive(target)) this.#await();
@@ -106,8 +102,8 @@ export class MigrationSource {
     const { cluster, healer, clock, log } = this.#parts;
     healer?.giveUp();
     if (this.#record.phase !== 'Cutover') return this.#await();
-    if (this.#isLeaving) return;
-    this.#isLeaving = true;
+    if (this.isForward) return;
+    this.isForward = true;
     cluster.state.apply({ kind: 'moved', successor: this.target.address });
     const by = this.target.id;
     log.warn('this node was replaced and is stopping; it can rejoin after a restart', {

@@ -1,19 +1,12 @@
 import { holdsForMajority } from '../../basics/majority.js';
 import { isLive, type Member } from '../../gossip/peers/member.js';
 import { isAlive } from '../../gossip/peers/voter-table.js';
+import type { Operation } from '../../wire/message.js';
 import type { RunnableStep, StepResult } from '../operation-runner.js';
 import { ASK_MS } from '../removal.js';
 import type { MigrationParts } from './parts.js';
 import { CatchUpProgress, sizeText } from './progress.js';
-import {
-  type Compensation,
-  MIGRATION,
-  type MigrationPhase,
-  type MigrationRecord,
-  PHASES,
-  RULES,
-  STEPS,
-} from './record.js';
+import { isBeforeCutover, MIGRATION, type MigrationPhase, type MigrationRecord, PHASES, STEPS } from './record.js';
 
 /** Polling interval. */
 const LOOK_MS = 200;
@@ -76,7 +69,7 @@ export class MigrationTarget {
 
   /** Requests cancellation. Returns false if it is too late. */
   cancel(): boolean {
-    if (RULES[this.#record.phase].undo === undefined) return false;
+    if (!isBeforeCutover(this.#record.phase)) return false;
     this.#isCancelled = true;
     return true;
   }
@@ -115,22 +108,15 @@ export class MigrationTarget {
     return this.#effects[record.phase](tell);
   }
 
-  /** Rolls back everything up to and including the record's phase. */
+  /** Rolls back the target's part. The source rolls back its own part when it sees the operation fail. */
   async #undo(): Promise<void> {
-    const { log, memory } = this.#parts;
+    const { cluster, healer, log, memory } = this.#parts;
     const { phase } = this.#record;
-    // The cutover can only fail before the source has started it. So roll back as if the previous phase had failed.
-    const { undo = RULES.LeadershipTransfer.undo } = RULES[phase];
-    for (const compensation of undo ?? []) this.#compensate(compensation);
+    // The cutover can only fail before the source has started it, so the slot goes back then too.
+    if (PHASES.indexOf(phase) >= PHASES.indexOf('LeadershipTransfer')) healer?.giveUp();
+    cluster.become({ learner: undefined });
     log.warn('migration aborted', { move: this.#record.id, phase });
     await memory.forget();
-  }
-
-  /** Only undoes the target's part. The source rolls back its own part when it sees the operation fail. */
-  #compensate(compensation: Compensation): void {
-    const { cluster, healer } = this.#parts;
-    if (compensation === 'GiveBack') healer?.giveUp();
-    else cluster.become({ learner: undefined });
   }
 
   /**
@@ -162,7 +148,8 @@ export class MigrationTarget {
       const isEqual = status.kind === 'equal' && clock.monotonicMs() - status.ageMs > sinceMs;
       // After a restart, wait for operation updates: the migration may have been cancelled while this node was down.
       const hasNews = !this.#isResumed || clock.monotonicMs() - sinceMs >= NEWS_MS;
-      if (hasNews && cluster.state.now.hasCaughtUp && (isEqual || status.kind === 'alone')) {
+      const hasAllData = cluster.state.now.hasCaughtUp && (isEqual || status.kind === 'alone');
+      if (hasNews && hasAllData) {
         const held = `${store.held.values} keys, ${sizeText(store.held.bytes)}`;
         return { state: 'done', detail: isEqual ? `${held}, in sync with ${status.memberId}` : held };
       }
@@ -273,18 +260,11 @@ export class MigrationTarget {
   #isSecond(): boolean {
     const { cluster } = this.#parts;
     const { id, payload } = this.#record;
-    return cluster.operations
+    const rivals = cluster.operations
       .all()
-      .filter(
-        (operation) =>
-          operation.kind === MIGRATION &&
-          operation.target === payload.source.id &&
-          operation.state !== 'failed' &&
-          operation.id !== id,
-      )
-      .some(
-        ({ state, steps, id: other }) =>
-          state === 'done' || steps.some(({ name }) => name === STEPS.Cutover) || other < id,
-      );
+      .filter((other) => other.kind === MIGRATION && other.target === payload.source.id && other.id !== id);
+    const isAhead = ({ state, steps }: Operation) =>
+      state === 'done' || steps.some(({ name }) => name === STEPS.Cutover);
+    return rivals.some((rival) => rival.state !== 'failed' && (isAhead(rival) || rival.id < id));
   }
 }

@@ -125,19 +125,12 @@ export class SimDisk {
   }
 
   migrations(): { readonly memory: MigrationMemory; readonly remembered: Remembered } {
-    const change = (text: string): Promise<boolean> => {
-      if (this.fault !== undefined && text !== '') return Promise.resolve(false);
+    const change = (text: string): Promise<string | undefined> => {
+      if (this.fault !== undefined && text !== '') return Promise.resolve(this.fault);
       this.text = text;
-      return Promise.resolve(true);
+      return Promise.resolve(undefined);
     };
-    const faultNow = (): string | undefined => this.fault;
-    const memory: MigrationMemory = {
-      write: (record) => change(recordText(record)),
-      clear: () => change(''),
-      get fault() {
-        return faultNow();
-      },
-    };
+    const memory: MigrationMemory = { write: (record) => change(recordText(record)), clear: () => change('') };
     return { memory, remembered: this.text === '' ? undefined : readRecord(this.text) };
   }
 }

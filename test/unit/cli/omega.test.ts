@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { eventually } from '../../../scripts/lib/node-process.js';
-import { DnsResolver } from '../../../src/host/omega-io/list-sources.js';
+import { dnsResolver } from '../../../src/host/omega-io/list-sources.js';
 import { cacheFileOf } from '../../../src/omega/cache.js';
 import { formatPublicKey, parseRootList } from '../../../src/omega/root-list.js';
 import { KEYS, OTHER_KEYS, signedLine } from '../../support/root-lists.js';
@@ -196,7 +196,7 @@ describe('serve', () => {
     expect(said).toContain(`key ${key}\n`);
     const port = Number(/^dns 127\.0\.0\.1:(\d+) net\.test$/m.exec(said)?.[1]);
     const url = /^http (http:\S+)$/m.exec(said)?.[1] ?? '';
-    const resolver = new DnsResolver([{ host: '127.0.0.1', port }]);
+    const resolver = dnsResolver([{ host: '127.0.0.1', port }]);
     const overHttp = (await (await fetch(url)).text()).trim();
     expect(await resolver.txt('_bootstrap.net.test')).toEqual({ kind: 'found', records: ['omega=_roots.net.test'] });
     expect(await resolver.txt('_roots.net.test')).toEqual({ kind: 'found', records: [overHttp] });

@@ -7,7 +7,6 @@ import {
   formatPublicKey,
   formatRootList,
   isNewer,
-  LIST_FAULTS,
   OMEGA_FAULTS,
   parsePrivateKey,
   parsePublicKey,
@@ -134,7 +133,7 @@ describe('isNewer', () => {
 it('every error code has a distinct text for operators', () => {
   expect(new Set(OMEGA_FAULTS).size).toBe(OMEGA_FAULTS.length);
   expect(new Set(OMEGA_FAULTS.map((code) => FAULT_TEXT[code])).size).toBe(OMEGA_FAULTS.length);
-  expect(LIST_FAULTS).toHaveLength(14);
+  expect(OMEGA_FAULTS).toHaveLength(25);
 });
 
 const NOW_MS = START_S * 1000;

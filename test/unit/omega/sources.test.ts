@@ -3,13 +3,13 @@ import { ed25519 } from '../../../src/host/omega-io/signing.js';
 import type { HttpGetAnswer, Signatures, TxtAnswer } from '../../../src/omega/ports.js';
 import { RootListHolder, RootListVerifier } from '../../../src/omega/root-list.js';
 import {
-  DnsSource,
-  FileSource,
-  InlineSource,
+  dnsSource,
+  fileSource,
+  inlineSource,
   pointerName,
   type RootListSource,
   SourcePoller,
-  UrlSource,
+  urlSource,
 } from '../../../src/omega/sources.js';
 import { ReadableMetrics, RecordingLog } from '../../support/ports.js';
 import { KEYS, MemoryFiles, signedLine } from '../../support/root-lists.js';
@@ -25,7 +25,7 @@ function dns(answers: Readonly<Record<string, TxtAnswer>>) {
       return answers[name] ?? { kind: 'none' };
     },
   };
-  return { asked, source: new DnsSource(resolver, 'net.test') };
+  return { asked, source: dnsSource(resolver, 'net.test') };
 }
 
 describe('DNS', () => {
@@ -66,7 +66,7 @@ describe('DNS', () => {
 });
 
 describe('a URL', () => {
-  const at = (answer: HttpGetAnswer) => new UrlSource({ get: async () => answer }, 'http://h.test/l', 'http://h.test');
+  const at = (answer: HttpGetAnswer) => urlSource({ get: async () => answer }, 'http://h.test/l', 'http://h.test');
 
   it('returns the lines of its document', async () => {
     expect(await at({ kind: 'ok', text: '\n one\r\n\ntwo\n' }).fetch()).toEqual({
@@ -88,7 +88,7 @@ describe('a URL', () => {
 describe('a file', () => {
   it('is read again on every fetch', async () => {
     const files = new MemoryFiles();
-    const source = new FileSource(files, '/l');
+    const source = fileSource(files, '/l');
     expect(await source.fetch()).toEqual({ kind: 'failed', code: 'UNREADABLE', reason: 'ENOENT' });
     files.files.set('/l', 'line\n');
     expect(await source.fetch()).toEqual({ kind: 'lines', lines: ['line'] });
@@ -98,8 +98,8 @@ describe('a file', () => {
 });
 
 it('an inline source returns its line, or an empty line if it is blank', async () => {
-  expect(await new InlineSource('line').fetch()).toEqual({ kind: 'lines', lines: ['line'] });
-  expect(await new InlineSource(' ').fetch()).toEqual({ kind: 'lines', lines: [''] });
+  expect(await inlineSource('line').fetch()).toEqual({ kind: 'lines', lines: ['line'] });
+  expect(await inlineSource(' ').fetch()).toEqual({ kind: 'lines', lines: [''] });
 });
 
 const LINE = Buffer.from(signedLine({ nodes: ['a.test:8080', '[2001:db8::1]:8080'] }));
@@ -149,7 +149,7 @@ describe('a list with a flipped bit', () => {
       // Node.js decodes a TXT record as one character per byte.
       const record: TxtAnswer = { kind: 'found', records: [bytes.toString('latin1')] };
       const txt = (name: string) => Promise.resolve(name === pointerName('test') ? pointer : record);
-      return new DnsSource({ txt }, 'test');
+      return dnsSource({ txt }, 'test');
     });
     expect(found).toEqual([BITS]);
   });
@@ -157,7 +157,7 @@ describe('a list with a flipped bit', () => {
   it('is rejected from a URL, whichever bit it is', async () => {
     const found = await taken((bytes) => {
       const get = () => Promise.resolve({ kind: 'ok', text: bytes.toString('utf8') } as const);
-      return new UrlSource({ get }, 'http://a.test/', 'http://a.test/');
+      return urlSource({ get }, 'http://a.test/', 'http://a.test/');
     });
     expect(found).toEqual([BITS]);
   });

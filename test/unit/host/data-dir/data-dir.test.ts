@@ -84,15 +84,15 @@ describe('the migration record', () => {
   test('survives restarts until it is cleared', async () => {
     const { memory, remembered } = (await open()).migrations;
     expect(remembered).toBeUndefined();
-    expect(await memory.write({ ...RECORD, phase: 'AddLearner' })).toBe(true);
-    expect(await memory.write(RECORD)).toBe(true);
+    expect(await memory.write({ ...RECORD, phase: 'AddLearner' })).toBeUndefined();
+    expect(await memory.write(RECORD)).toBeUndefined();
     expect((await stat(join(directory, 'move.json'))).mode & 0o777).toBe(0o600);
     const next = (await again()).migrations;
     expect(next.remembered).toEqual({ ok: true, record: RECORD });
     expect(await Promise.all([next.memory.write(RECORD), next.memory.clear(), next.memory.clear()])).toEqual([
-      true,
-      true,
-      true,
+      undefined,
+      undefined,
+      undefined,
     ]);
     expect((await again()).migrations.remembered).toBeUndefined();
     expect(await files()).toEqual([]);
@@ -118,9 +118,10 @@ describe('the migration record', () => {
   test('reports a failed write, and the next write can succeed', async () => {
     const { memory } = (await open()).migrations;
     await mkdir(join(directory, 'move.json', 'in-the-way'), { recursive: true });
-    expect([await memory.write(RECORD), await memory.clear()]).toEqual([false, false]);
+    const failure = expect.stringContaining('cannot write to --data-dir');
+    expect([await memory.write(RECORD), await memory.clear()]).toEqual([failure, failure]);
     await rm(join(directory, 'move.json'), { recursive: true });
-    expect(await memory.write(RECORD)).toBe(true);
+    expect(await memory.write(RECORD)).toBeUndefined();
   });
 
   test.each([
@@ -146,7 +147,7 @@ describe('the migration record', () => {
     expect(remembered.ok).toBe(false);
     const [why, where] = remembered.reason.split('; see ');
     expect([why, where]).toEqual([reason, aside]);
-    expect(await memory.write(RECORD)).toBe(true);
+    expect(await memory.write(RECORD)).toBeUndefined();
     expect(await readFile(join(directory, aside))).toEqual(Buffer.from(bytes));
     expect((await again()).migrations.remembered).toEqual({ ok: true, record: RECORD });
   });

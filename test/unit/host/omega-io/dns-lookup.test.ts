@@ -4,10 +4,10 @@ import { type Answer, decode, encode, type Packet, TRUNCATED_RESPONSE } from 'dn
 import { expect, it, onTestFinished } from 'vitest';
 import { lookUp, SRV, TXT } from '../../../../src/host/omega-io/dns-lookup.js';
 import { Zone } from '../../../../src/host/omega-io/dns-publisher.js';
-import { DnsResolver } from '../../../../src/host/omega-io/list-sources.js';
+import { dnsResolver } from '../../../../src/host/omega-io/list-sources.js';
 import { SeedDomains } from '../../../../src/host/seeds/seed-domains.js';
 import { TRUNCATED } from '../../../../src/omega/ports.js';
-import { DnsSource } from '../../../../src/omega/sources.js';
+import { dnsSource } from '../../../../src/omega/sources.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
@@ -41,7 +41,7 @@ it.each([
 ])('fetches a root list of %i bytes without TCP, or names the cause', async (bytes, expected) => {
   const zone = new Zone('a.test', () => ({ line: 'x'.repeat(bytes), serial: 1 }));
   const port = await serve((query) => [zone.answer(query, 'udp') as Buffer]);
-  expect(await new DnsSource(new DnsResolver([{ host: '127.0.0.1', port }]), 'a.test').fetch()).toEqual(expected);
+  expect(await dnsSource(dnsResolver([{ host: '127.0.0.1', port }]), 'a.test').fetch()).toEqual(expected);
 });
 
 it('fetches many SRV records behind a CNAME without TCP', async () => {

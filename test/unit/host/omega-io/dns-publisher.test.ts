@@ -4,8 +4,8 @@ import { connect } from 'node:net';
 import { type DecodedPacket, decode, encode, type Packet } from 'dns-packet';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { DnsServer, LIST_PATH, ListServer, segmentsOf, Zone } from '../../../../src/host/omega-io/dns-publisher.js';
-import { DnsResolver, httpGet } from '../../../../src/host/omega-io/list-sources.js';
-import { DnsSource, UrlSource } from '../../../../src/omega/sources.js';
+import { dnsResolver, httpGet } from '../../../../src/host/omega-io/list-sources.js';
+import { dnsSource, urlSource } from '../../../../src/omega/sources.js';
 import { signedLine } from '../../../support/root-lists.js';
 
 const LOOPBACK = { host: '127.0.0.1', port: 0 };
@@ -131,8 +131,8 @@ describe('over sockets', () => {
     ['long enough to need TCP', LONG],
   ])("a list that is %s reaches the platform's resolver intact", async (_, text) => {
     line = text;
-    const resolver = new DnsResolver([{ host: '127.0.0.1', port: await dnsServer() }]);
-    const source = new DnsSource(resolver, 'net.test');
+    const resolver = dnsResolver([{ host: '127.0.0.1', port: await dnsServer() }]);
+    const source = dnsSource(resolver, 'net.test');
     expect(await source.fetch()).toEqual({ kind: 'lines', lines: [text] });
     expect(await resolver.txt('nobody.net.test')).toEqual({ kind: 'none' });
     expect(await resolver.txt('other.test')).toMatchObject({ kind: 'failed' });
@@ -147,7 +147,7 @@ describe('over sockets', () => {
     tcp.on('error', () => undefined).end(Buffer.alloc(600, 0xff));
     await closed;
     udp.close();
-    const resolver = new DnsResolver([{ host: '127.0.0.1', port }]);
+    const resolver = dnsResolver([{ host: '127.0.0.1', port }]);
     expect(await resolver.txt(zone.listName)).toEqual({ kind: 'found', records: [SHORT] });
   });
 
@@ -164,7 +164,7 @@ it('serves the list at its path, and nothing else', async () => {
   const server = new ListServer(() => ({ line, serial: 7 }));
   onTestFinished(() => server.stop());
   const origin = `http://127.0.0.1:${await server.listen({ host: '127.0.0.1', port: 0 })}`;
-  const source = new UrlSource(httpGet, origin + LIST_PATH, origin);
+  const source = urlSource(httpGet, origin + LIST_PATH, origin);
   expect(await source.fetch()).toEqual({ kind: 'lines', lines: [line] });
   expect((await fetch(`${origin}/`)).status).toBe(404);
   expect((await fetch(origin + LIST_PATH, { method: 'POST' })).status).toBe(405);

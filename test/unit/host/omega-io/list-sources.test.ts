@@ -5,7 +5,7 @@ import { createServer, type Server } from 'node:net';
 import { decode, encode, type Packet, streamEncode } from 'dns-packet';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { freePort } from '../../../../scripts/lib/node-process.js';
-import { DnsResolver, httpGet } from '../../../../src/host/omega-io/list-sources.js';
+import { dnsResolver, httpGet } from '../../../../src/host/omega-io/list-sources.js';
 import { listening } from '../../../support/listening.js';
 import { forbidConnections } from '../../../support/no-connections.js';
 
@@ -70,22 +70,22 @@ it.each([
   ['has the record', knows('first'), { kind: 'found', records: ['first'] }],
 ])('tries the second server only without a definite answer: the first server %s', async (_, first, expected) => {
   const servers = [await serve(first), await serve(knows('second'))];
-  expect(await new DnsResolver(servers, 300).txt('a.test')).toEqual(expected);
+  expect(await dnsResolver(servers, 300).txt('a.test')).toEqual(expected);
 });
 
 it('retries over TCP if the answer is truncated', async () => {
   const cut: DnsResponder = ({ id, questions }) => ({ type: 'response', id, questions, flags: TRUNCATED }) as Packet;
   const long = 'x'.repeat(200);
   const servers = [await serve(cut, knows(long)), await serve(knows('second'))];
-  expect(await new DnsResolver(servers).txt('a.test')).toEqual({ kind: 'found', records: [long] });
+  expect(await dnsResolver(servers).txt('a.test')).toEqual({ kind: 'found', records: [long] });
 });
 
 it('reports the failure if all servers fail, and retries a lost datagram', async () => {
   const servers = [await serve(says('REFUSED')), await serve(says('SERVFAIL'))];
-  expect(await new DnsResolver(servers).txt('a.test')).toEqual({ kind: 'failed', reason: 'ESERVFAIL' });
+  expect(await dnsResolver(servers).txt('a.test')).toEqual({ kind: 'failed', reason: 'ESERVFAIL' });
   let asked = 0;
   const lossy = await serve((query) => (asked++ === 0 ? undefined : knows('second')(query)));
-  expect(await new DnsResolver([lossy], 300).txt('a.test')).toEqual(FOUND);
+  expect(await dnsResolver([lossy], 300).txt('a.test')).toEqual(FOUND);
 });
 
 describe('HTTP', () => {
@@ -151,6 +151,6 @@ describe('HTTP', () => {
 });
 
 it('reports an unreachable DNS server with an error code', async () => {
-  const resolver = new DnsResolver([{ host: '127.0.0.1', port: await freePort() }]);
+  const resolver = dnsResolver([{ host: '127.0.0.1', port: await freePort() }]);
   expect(await resolver.txt('a.test')).toEqual({ kind: 'failed', reason: expect.stringMatching(/^E[A-Z]+$/) });
 });

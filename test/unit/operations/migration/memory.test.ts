@@ -15,11 +15,11 @@ beforeEach(() => {
   log = new RecordingLog();
   disk = { text: 'former', refuses: '' };
   const change = async (verb, text) => {
-    if (disk.refuses.includes(verb)) return false;
+    if (disk.refuses.includes(verb)) return 'why';
     disk.text = text;
-    return true;
+    return undefined;
   };
-  const memory = { write: (text) => change('write', text), clear: () => change('clear', ''), fault: 'why' };
+  const memory = { write: (text) => change('write', text), clear: () => change('clear', '') };
   own = new OwnRecord(memory, { clock, log });
 });
 
