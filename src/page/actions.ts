@@ -3,7 +3,7 @@ import { Refusal, reasonOf } from './call.js';
 import { button, byId, html, Keyed, set, setText } from './dom.js';
 import { refreshAll } from './poll.js';
 
-const ANSWER_MS = 30_000;
+export const ACTION_MS = 30_000;
 
 /** A change that the user can make. */
 export interface Action {
@@ -28,7 +28,7 @@ export async function perform({ verb, subject, warning, run }: Action): Promise<
   for (const ended of document.querySelectorAll('#outcomes li:not(.pending)')) ended.remove();
   byId('outcomes').append(line);
   try {
-    setText(text, `${title}: ${await run(AbortSignal.timeout(ANSWER_MS))}`);
+    setText(text, `${title}: ${await run(AbortSignal.timeout(ACTION_MS))}`);
     line.className = '';
   } catch (error) {
     const verdict = error instanceof Refusal ? 'Refused.' : 'It may or may not have taken effect.';

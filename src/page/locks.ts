@@ -1,3 +1,4 @@
+import { ACTION_MS } from './actions.js';
 import { ask, askJson, keyPath, pathOf, Refusal } from './call.js';
 import { byId } from './dom.js';
 import { duration } from './format.js';
@@ -55,16 +56,22 @@ function lockRow(lock: LockJson): Row {
   return { name: key, facts, text, details, actions: [{ verb: 'Release', subject: `lock "${key}"`, warning, run }] };
 }
 
-/** Never releases the lock of a later holder, which may have taken it while the user was reading the question. */
-async function release(seen: LockJson, signal: AbortSignal): Promise<string> {
+const UNSURE =
+  "The lock was renewed or has another holder, and this page can't read it to tell which. " +
+  'Release it anyway, no matter who holds it?';
+
+/** A later holder may have taken the lock while the user was reading the question. It is spared unless they agree. */
+async function release(seen: LockJson, signal: AbortSignal, isOfAnyHolder = false): Promise<string> {
   const { key } = seen;
   for (let tries = 0; tries < RELEASE_TRIES; tries++) {
     const read = { method: 'POST', body: JSON.stringify({ keys: [key] }), signal };
     const [now] = (await askJson<{ keys: StoredLock[] }>('v1/read?current=true', read)).keys;
     if (!now?.lock) return 'Nothing changed: the lock was already free.';
-    if (!isSameClaim(seen, now)) {
+    if (!isOfAnyHolder && !isSameClaim(seen, now)) {
       if (seen.value !== undefined) return 'Nothing changed: the lock has another holder now.';
-      throw new Refusal('The lock was renewed or has another holder. To break it anyway, use repram-node rm --force.');
+      // The timeout starts again, because the user may think for a long time.
+      if (confirm(UNSURE)) return release(seen, AbortSignal.timeout(ACTION_MS), true);
+      return 'Nothing changed: the lock may have another holder now.';
     }
     const { ok } = await ask(keyPath(key), { method: 'DELETE', headers: { 'If-Match': now.etag }, signal }, 404, 412);
     if (ok) return 'Released.';

@@ -53,7 +53,7 @@ describe.skipIf(chromium === undefined)("the page's views of locks and tasks", (
       'encrypted',
       { secret: createSecret() },
       'holder encrypted',
-      'Refused. The lock was renewed or has another holder',
+      'Nothing changed: the lock may have another holder now.',
     ],
   ])('spares the next holder of a %s lock', async (_, options, holder, outcome) => {
     const { clientOf, tab } = await start('locks');
@@ -61,12 +61,27 @@ describe.skipIf(chromium === undefined)("the page's views of locks and tasks", (
     const first = await client.claim('report', { ttl: '1h' });
     await tab.shows('#locks', holder);
     tab.answer = async () => {
+      tab.answer = async () => false;
       await first?.release();
       return (await client.claim('report', { ttl: '1h' })) !== undefined;
     };
     await tab.press('#locks', 'Release');
     await tab.shows('#outcomes', outcome);
     expect(tab.changes).toEqual([]);
+  });
+
+  it('asks again if an encrypted lock has changed, and then releases it although it was renewed again', async () => {
+    const { node, clientOf, tab } = await start('locks');
+    await clientOf({ secret: createSecret() }).claim('report', { ttl: '3s' });
+    await tab.shows('#locks', 'holder encrypted');
+    tab.answer = async () => {
+      const tagNow = async () => (await node.json<{ locks: { etag: string }[] }>('/v1/locks')).locks[0]?.etag;
+      await expect.poll(tagNow, WITHIN).not.toBe(await tagNow());
+      return true;
+    };
+    await tab.press('#locks', 'Release');
+    await tab.shows('#outcomes', 'Released.');
+    expect(tab.questions).toEqual([expect.any(String), expect.stringContaining('was renewed or has another holder')]);
   });
 
   it("requeues a dead worker's task, but never the next worker's attempt", async () => {
