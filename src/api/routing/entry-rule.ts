@@ -115,8 +115,8 @@ export function reachOf(config: NodeConfig, isAttached: boolean): Reach {
 export function refusalOf(visit: Visit, settings: EntrySettings, around: Surroundings): EntryRefusal | undefined {
   const refusal = refusalInRole(visit, settings, around);
   if (refusal !== undefined || !around.mayAttach || visit.route !== 'data') return refusal;
-  // The secret has let this node in, so it must not pass the data on to neighbours that it may be about to shut out.
-  const mustWait = settings.isProtected.peers && refusalInRole(visit, settings, { ...around, isAttached: true });
+  // The members have let this node in, so it must not pass their data on to neighbours that it may be about to shut out.
+  const mustWait = refusalInRole(visit, settings, { ...around, isAttached: true });
   return mustWait ? { reason: 'undecided', text: UNDECIDED } : undefined;
 }
 

@@ -5,6 +5,7 @@ import { HEALTH_PATH } from '../../client/http-api.js';
 import { ipOf } from '../../config/address-ranges.js';
 import { hasRootListSource, hasSeeds } from '../../config/checks.js';
 import type { NodeConfig } from '../../config/node-config.js';
+import { isSettled } from '../../gossip/state/formation-states.js';
 import {
   BOOTSTRAP_PATH,
   CLUSTER_PREFIX,
@@ -136,10 +137,14 @@ export class PortGuard {
     });
   }
 
-  /** A node that has started its own cluster has nobody else's data, and no seed may ever come to check it. */
+  /**
+   * A node that has started its own cluster has nobody else's data, and no seed may ever come to check it. Without a
+   * secret, the node waits only while it starts, so a check that never ends can't shut out the clients of a ready node.
+   */
   get #mayAttach(): boolean {
     const { formation, state } = this.#core;
-    return this.#hasSeeds && formation.reachability.isOpen && state.now.cluster !== 'provisional';
+    if (!this.#hasSeeds || !formation.reachability.isOpen) return false;
+    return this.#settings.isProtected.peers ? state.now.cluster !== 'provisional' : !isSettled(state.now.cluster);
   }
 
   get #isAttached(): boolean {

@@ -58,7 +58,7 @@ describe('the routes that an address gets through to', () => {
       'health peers admin metrics',
     ],
     ['the same with tokens', { ...TOKENS, mayAttach: true }, LAN, ALL],
-    ['the same without a secret', { mayAttach: true }, LAN, ALL],
+    ['the same without a secret', { mayAttach: true }, LAN, 'health peers admin metrics'],
     ['a program beside mcp', { ...ATTACHED, ...TOKENS, isPortPrivate: true }, '127.0.0.1', 'health peers'],
   ])('%s', (_, config, address, routes) => {
     expect(routesFor({ addresses: [address] }, config)).toBe(routes);
