@@ -116,74 +116,74 @@ export class ClusterRoutes {
     const refusal = this.#access.refusalOf(req);
     // Dropping Origin suppresses the CORS headers, so other web pages can't read the response.
     delete req.headers.origin;
-    if (refusal !== undefined) return replyText(req, res, refusal.status, refusal.text, refusal.headers);
+    if (refusal !== undefined) return replyText(res, refusal.status, refusal.text, refusal.headers);
     for (const { pattern, answer } of this.#routes) {
       const match = pattern.exec(path);
       if (match === null) continue;
       const [, encoded] = match;
       if (encoded === undefined) return answer(req, res, query, '');
       const id = idOf(encoded);
-      return id.ok ? answer(req, res, query, id.value) : this.#refuse(req, res, id.detail);
+      return id.ok ? answer(req, res, query, id.value) : this.#refuse(res, id.detail);
     }
-    replyText(req, res, 404, 'Not found');
+    replyText(res, 404, 'Not found');
   }
 
-  #refuse(req: IncomingMessage, res: ServerResponse, fault = 'Bad request'): void {
+  #refuse(res: ServerResponse, fault = 'Bad request'): void {
     this.#malformed.inc();
-    replyText(req, res, 400, fault);
+    replyText(res, 400, fault);
   }
 
   async #nodes(req: IncomingMessage, res: ServerResponse): Promise<void> {
-    if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
-    replyJson(req, res, 200, { nodes: (await this.#operations.nodes()).map(nodeJson) });
+    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
+    replyJson(res, 200, { nodes: (await this.#operations.nodes()).map(nodeJson) });
   }
 
   async #node(req: IncomingMessage, res: ServerResponse, id: string, query: string): Promise<void> {
     if (req.method === 'DELETE') return this.#remove(req, res, id, query);
-    if (!isRead(req)) return replyMethodNotAllowed(req, res, 'GET, HEAD, DELETE, OPTIONS');
+    if (!isRead(req)) return replyMethodNotAllowed(res, 'GET, HEAD, DELETE, OPTIONS');
     const report = await this.#operations.node(id);
-    if (report === undefined) return replyText(req, res, 404, unknownNode(id));
-    replyJson(req, res, 200, nodeJson(report));
+    if (report === undefined) return replyText(res, 404, unknownNode(id));
+    replyJson(res, 200, nodeJson(report));
   }
 
   async #remove(req: IncomingMessage, res: ServerResponse, id: string, query: string): Promise<void> {
     const force = flagIn(query, 'force');
-    if (!force.ok) return this.#refuse(req, res, force.detail);
+    if (!force.ok) return this.#refuse(res, force.detail);
     const answer = await this.#operations.remove(id, { force: force.value });
-    if (answer.kind === 'accepted') return this.#accepted(req, res, answer.operation);
+    if (answer.kind === 'accepted') return this.#accepted(res, answer.operation);
     if (answer.kind === 'needs-root') return this.#relay.pass(req, res, { subject: id });
-    if (answer.kind === 'outside') return replyRemoved(req, res);
-    if (answer.kind === 'already-removed') return replyJson(req, res, 200, { status: 'already_removed' });
+    if (answer.kind === 'outside') return replyRemoved(res);
+    if (answer.kind === 'already-removed') return replyJson(res, 200, { status: 'already_removed' });
     const [status, text] = refusalOf(id, answer);
-    replyText(req, res, status, text);
+    replyText(res, status, text);
   }
 
   #listOperations(req: IncomingMessage, res: ServerResponse): void {
-    if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
-    replyJson(req, res, 200, {
+    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
+    replyJson(res, 200, {
       tasks: this.#operations.all().map((operation) => operationJson(this.#timing, operation)),
     });
   }
 
   async #showOperation(req: IncomingMessage, res: ServerResponse, id: string): Promise<void> {
-    if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
+    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
     if (await this.#relay.follow(req, res, id)) return;
     const operation = this.#operations.get(id);
-    if (operation === undefined) return replyText(req, res, 404, `Operation ${quoted(id)} not found`);
-    replyJson(req, res, 200, operationJson(this.#timing, operation));
+    if (operation === undefined) return replyText(res, 404, `Operation ${quoted(id)} not found`);
+    replyJson(res, 200, operationJson(this.#timing, operation));
   }
 
   async #drain(req: IncomingMessage, res: ServerResponse, query: string): Promise<void> {
-    if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
+    if (req.method !== 'POST') return replyMethodNotAllowed(res, 'POST, OPTIONS');
     const wait = flagIn(query, 'wait');
-    if (!wait.ok) return this.#refuse(req, res, wait.detail);
+    if (!wait.ok) return this.#refuse(res, wait.detail);
     const operation = this.#operations.drain();
-    if (!wait.value) return this.#accepted(req, res, operation);
-    replyJson(req, res, 200, operationJson(this.#timing, await this.#operations.drained));
+    if (!wait.value) return this.#accepted(res, operation);
+    replyJson(res, 200, operationJson(this.#timing, await this.#operations.drained));
   }
 
-  #accepted(req: IncomingMessage, res: ServerResponse, operation: Operation): void {
-    replyJson(req, res, 202, operationJson(this.#timing, operation), [
+  #accepted(res: ServerResponse, operation: Operation): void {
+    replyJson(res, 202, operationJson(this.#timing, operation), [
       'Location',
       `${OPERATIONS_PATH}/${pathSegment(operation.id)}`,
     ]);

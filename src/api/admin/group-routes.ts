@@ -18,40 +18,40 @@ export class GroupRoutes {
   }
 
   list(req: IncomingMessage, res: ServerResponse): void {
-    if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
-    replyJson(req, res, 200, this.#groups.all().map(groupJson));
+    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
+    replyJson(res, 200, this.#groups.all().map(groupJson));
   }
 
   one(req: IncomingMessage, res: ServerResponse, name: string): void {
-    if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
-    this.#report(req, res, name);
+    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
+    this.#report(res, name);
   }
 
   async plan(req: IncomingMessage, res: ServerResponse, name: string): Promise<void> {
-    if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
+    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
     if (this.#relay.isNeededForGroup(name)) return this.#relay.pass(req, res);
     const plan = this.#groups.plan(name);
-    if (plan === undefined) return this.#unknown(req, res, name);
-    replyJson(req, res, 200, planJson(plan));
+    if (plan === undefined) return this.#unknown(res, name);
+    replyJson(res, 200, planJson(plan));
   }
 
   async order(req: IncomingMessage, res: ServerResponse, name: string, order: 'pause' | 'resume'): Promise<void> {
-    if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
+    if (req.method !== 'POST') return replyMethodNotAllowed(res, 'POST, OPTIONS');
     if (this.#relay.isNeededForGroup(name)) return this.#relay.pass(req, res);
-    if (!(await this.#groups[order](name))) return this.#unknown(req, res, name);
-    this.#report(req, res, name);
+    if (!(await this.#groups[order](name))) return this.#unknown(res, name);
+    this.#report(res, name);
   }
 
-  #report(req: IncomingMessage, res: ServerResponse, name: string): void {
+  #report(res: ServerResponse, name: string): void {
     const group = this.#groups.all().find((known) => known.name === name);
-    if (group === undefined) return this.#unknown(req, res, name);
-    replyJson(req, res, 200, groupJson(group));
+    if (group === undefined) return this.#unknown(res, name);
+    replyJson(res, 200, groupJson(group));
   }
 
-  #unknown(req: IncomingMessage, res: ServerResponse, name: string): void {
+  #unknown(res: ServerResponse, name: string): void {
     const known = this.#groups.all().map((group) => quoted(group.name));
     const others = known.length === 0 ? 'there are no groups' : `known groups: ${known.join(', ')}`;
-    replyText(req, res, 404, `Group ${quoted(name)} not found; ${others}`);
+    replyText(res, 404, `Group ${quoted(name)} not found; ${others}`);
   }
 }
 

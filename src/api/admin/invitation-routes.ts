@@ -29,24 +29,24 @@ export class InvitationRoutes {
   }
 
   create(req: IncomingMessage, res: ServerResponse, query: string): void {
-    if (req.method !== 'GET') return replyMethodNotAllowed(req, res, 'GET, OPTIONS');
+    if (req.method !== 'GET') return replyMethodNotAllowed(res, 'GET, OPTIONS');
     const ttl = ttlIn(query);
     const once = flagIn(query, 'once');
-    if (!ttl.ok || !once.ok) return replyText(req, res, 400, (ttl.ok ? undefined : ttl.detail) ?? faultOf(once));
+    if (!ttl.ok || !once.ok) return replyText(res, 400, (ttl.ok ? undefined : ttl.detail) ?? faultOf(once));
     const answer = this.#invitations.create({ once: once.value, ...(ttl.value && { ttlMs: ttl.value * 1000 }) });
-    if (answer.kind !== 'created') return replyText(req, res, answer.kind === 'bad-ttl' ? 400 : 409, answer.detail);
-    replyJson(req, res, 200, tokenJson(answer));
+    if (answer.kind !== 'created') return replyText(res, answer.kind === 'bad-ttl' ? 400 : 409, answer.detail);
+    replyJson(res, 200, tokenJson(answer));
   }
 
   /** The request body is the join token. */
   async accept(req: IncomingMessage, res: ServerResponse): Promise<void> {
-    if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
+    if (req.method !== 'POST') return replyMethodNotAllowed(res, 'POST, OPTIONS');
     const body = await this.#bodies.read(req, MAX_TOKEN_TEXT_BYTES, 'clients');
-    if (!body.ok) return replyToBadBody(req, res, body.reason, MAX_TOKEN_TEXT_BYTES);
+    if (!body.ok) return replyToBadBody(res, body.reason, MAX_TOKEN_TEXT_BYTES);
     const answer = await this.#invitations.accept(Buffer.from(body.bytes).toString());
-    if (answer.kind === 'joined') return replyJson(req, res, 200, { status: 'joined', members: answer.members });
-    if (answer.kind === 'attached') return replyJson(req, res, 200, { status: 'attached' });
-    replyText(req, res, JOIN_STATUS[answer.kind], answer.detail);
+    if (answer.kind === 'joined') return replyJson(res, 200, { status: 'joined', members: answer.members });
+    if (answer.kind === 'attached') return replyJson(res, 200, { status: 'attached' });
+    replyText(res, JOIN_STATUS[answer.kind], answer.detail);
   }
 }
 

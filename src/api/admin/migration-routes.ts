@@ -87,42 +87,42 @@ export class MigrationRoutes {
 
   async all(req: IncomingMessage, res: ServerResponse): Promise<void> {
     if (req.method === 'POST') return this.#begin(req, res);
-    if (!isRead(req)) return replyMethodNotAllowed(req, res, 'GET, HEAD, POST, OPTIONS');
-    replyJson(req, res, 200, { migrations: this.#migrations.all().map((operation) => this.#json(operation)) });
+    if (!isRead(req)) return replyMethodNotAllowed(res, 'GET, HEAD, POST, OPTIONS');
+    replyJson(res, 200, { migrations: this.#migrations.all().map((operation) => this.#json(operation)) });
   }
 
   async one(req: IncomingMessage, res: ServerResponse, id: string): Promise<void> {
-    if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
+    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
     if (await this.#relay.follow(req, res, id)) return;
     const operation = this.#migrations.get(id);
-    if (operation === undefined) return replyText(req, res, 404, unknownMigration(id));
-    replyJson(req, res, 200, this.#json(operation));
+    if (operation === undefined) return replyText(res, 404, unknownMigration(id));
+    replyJson(res, 200, this.#json(operation));
   }
 
   async #begin(req: IncomingMessage, res: ServerResponse): Promise<void> {
     const body = await this.#bodies.read(req, MAX_WISH_BYTES, 'clients');
-    if (!body.ok) return replyToBadBody(req, res, body.reason, MAX_WISH_BYTES);
+    if (!body.ok) return replyToBadBody(res, body.reason, MAX_WISH_BYTES);
     const wish = wishIn(body.bytes);
-    if (!wish.ok) return replyText(req, res, 400, wish.detail ?? 'Bad request');
+    if (!wish.ok) return replyText(res, 400, wish.detail ?? 'Bad request');
     const { source, target, dryRun } = wish.value;
     const answer = await this.#migrations.begin({ source, target }, { dryRun });
     if (answer.kind === 'needs-root') return this.#relay.pass(req, res, { body: body.bytes, subject: source });
-    if (answer.kind === 'possible') return replyJson(req, res, 200, { status: 'possible', source, target });
+    if (answer.kind === 'possible') return replyJson(res, 200, { status: 'possible', source, target });
     if (answer.kind !== 'accepted')
-      return replyText(req, res, REFUSAL_STATUS[answer.kind], `Cannot migrate: ${answer.reason}`);
+      return replyText(res, REFUSAL_STATUS[answer.kind], `Cannot migrate: ${answer.reason}`);
     const { operation } = answer;
-    replyJson(req, res, 202, this.#json(operation), ['Location', `${MIGRATIONS_PATH}/${pathSegment(operation.id)}`]);
+    replyJson(res, 202, this.#json(operation), ['Location', `${MIGRATIONS_PATH}/${pathSegment(operation.id)}`]);
   }
 
   async cancel(req: IncomingMessage, res: ServerResponse, id: string): Promise<void> {
-    if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
+    if (req.method !== 'POST') return replyMethodNotAllowed(res, 'POST, OPTIONS');
     const answer = this.#relay.hasStarted(id) ? 'needs-root' : await this.#migrations.cancel(id);
     if (answer === 'needs-root') return this.#relay.pass(req, res);
     const operation = this.#migrations.get(id);
-    if (answer === 'unknown' || operation === undefined) return replyText(req, res, 404, unknownMigration(id));
-    if (answer === 'cancelled') return replyJson(req, res, 202, this.#json(operation));
+    if (answer === 'unknown' || operation === undefined) return replyText(res, 404, unknownMigration(id));
+    if (answer === 'cancelled') return replyJson(res, 202, this.#json(operation));
     const [status, text] = cancelRefusal(answer, operation);
-    replyText(req, res, status, text);
+    replyText(res, status, text);
   }
 
   #json(operation: Operation): ClusterMigration {

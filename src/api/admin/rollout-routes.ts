@@ -33,31 +33,30 @@ export class RolloutRoutes {
   }
 
   async next(req: IncomingMessage, res: ServerResponse): Promise<void> {
-    if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
+    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
     const { self, cluster, operations, groups } = this.#core;
     const nodes = withHealing(await operations.nodes(), groups);
     const ofNodes = nextNode(nodes, operations.all(), cluster.replication);
     const answer = cluster.state.now.isDraining ? STOPPING : ofNodes.ok && cluster.repair.isMerging ? MERGING : ofNodes;
     // A transient's copies don't count towards a quorum, so stopping it can't break one.
     const warning = nodes[0]?.answer?.role === 'transient' ? undefined : stopWarning(nodes, cluster.replication);
-    replyJson(req, res, 200, { ...answer, cluster_id: self.identity.id || undefined, stop_warning: warning });
+    replyJson(res, 200, { ...answer, cluster_id: self.identity.id || undefined, stop_warning: warning });
   }
 
   async begin(req: IncomingMessage, res: ServerResponse): Promise<void> {
-    if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
+    if (req.method !== 'POST') return replyMethodNotAllowed(res, 'POST, OPTIONS');
     const { formation, listChanger, state } = this.#core.cluster;
     if (state.now.isNonVoting && state.now.role === 'member') return this.#relay.pass(req, res);
     const hasBegun = [formation.begin(), listChanger.beginNow()].includes(true);
-    replyJson(req, res, 200, { status: hasBegun ? 'begun' : 'in_a_cluster' });
+    replyJson(res, 200, { status: hasBegun ? 'begun' : 'in_a_cluster' });
   }
 
   async merge(req: IncomingMessage, res: ServerResponse, query: string): Promise<void> {
-    if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
+    if (req.method !== 'POST') return replyMethodNotAllowed(res, 'POST, OPTIONS');
     const text = new URLSearchParams(query).getAll('with').join();
     const address = parseHostPort(text);
     if (address === undefined) {
       return replyText(
-        req,
         res,
         400,
         `Invalid "with" parameter ${quoted(text)}: expected the host:port of a node in the other cluster`,
@@ -65,8 +64,8 @@ export class RolloutRoutes {
     }
     const answer = await mergeWith(this.#core, address);
     if (answer.kind === 'needs-root') return this.#relay.pass(req, res);
-    if ('detail' in answer) return replyText(req, res, MERGE_STATUS[answer.kind], answer.detail);
+    if ('detail' in answer) return replyText(res, MERGE_STATUS[answer.kind], answer.detail);
     const status = answer.kind === 'merged' ? 'merged' : 'same_cluster';
-    replyJson(req, res, 200, { status, cluster_id: this.#core.self.identity.id, complete: answer.hasOneList });
+    replyJson(res, 200, { status, cluster_id: this.#core.self.identity.id, complete: answer.hasOneList });
   }
 }

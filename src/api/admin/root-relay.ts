@@ -60,7 +60,7 @@ export class RootRelay {
   /** Replies with a root's response. Tries the next root only if the request surely wasn't delivered. */
   async pass(req: IncomingMessage, res: ServerResponse, { body = NO_BODY, subject }: Command = {}): Promise<void> {
     if (req.headers.via?.includes(VIA)) {
-      return replyText(req, res, 503, 'This node is not a root on its own root list. Nothing was changed', RETRY);
+      return replyText(res, 503, 'This node is not a root on its own root list. Nothing was changed', RETRY);
     }
     for (const root of this.#roots(subject)) {
       // The operator has given up, so the command must not take effect later.
@@ -68,15 +68,15 @@ export class RootRelay {
       const answer = await this.#send(root, req, body, COMMAND_MS);
       if (answer === 'undelivered') continue;
       const who = `${ONLY_ROOTS}, and the root at ${formatHostPort(root)}`;
-      if (answer === 'lost') return replyText(req, res, 504, `${who} did not answer. Check whether the command ran`);
+      if (answer === 'lost') return replyText(res, 504, `${who} did not answer. Check whether the command ran`);
       if (answer.status >= 400) {
         const text = `${who} answered: ${Buffer.from(answer.body).toString()}`;
-        return replyText(req, res, answer.status, text, headersOf(answer));
+        return replyText(res, answer.status, text, headersOf(answer));
       }
       this.#remember(answer, root);
-      return replyWith(req, res, answer);
+      return replyWith(res, answer);
     }
-    replyText(req, res, 503, `${ONLY_ROOTS}, and this node cannot reach any root. Nothing was changed`, RETRY);
+    replyText(res, 503, `${ONLY_ROOTS}, and this node cannot reach any root. Nothing was changed`, RETRY);
   }
 
   /**
@@ -91,7 +91,7 @@ export class RootRelay {
     const answer = await this.#send(root, req, NO_BODY, READ_MS);
     if (typeof answer === 'string') this.#started.delete(operationId);
     if (typeof answer === 'string' || answer.status !== 200) return false;
-    replyWith(req, res, answer);
+    replyWith(res, answer);
     return true;
   }
 
@@ -149,6 +149,6 @@ function headersOf({ headers }: PeerAnswer): RawHeaders {
   });
 }
 
-function replyWith(req: IncomingMessage, res: ServerResponse, answer: PeerAnswer): void {
-  reply(req, res, answer.status, answer.body, ['Content-Type', 'application/json', ...headersOf(answer)]);
+function replyWith(res: ServerResponse, answer: PeerAnswer): void {
+  reply(res, answer.status, answer.body, ['Content-Type', 'application/json', ...headersOf(answer)]);
 }

@@ -76,7 +76,7 @@ export class ClientAccess {
     const token = shownToken(req);
     const refusal = this.refusalOf(token, permissionFor(req, path), path, req.socket);
     if (refusal !== undefined) {
-      replyText(req, res, refusal.status, refusal.text, refusal.headers);
+      replyText(res, refusal.status, refusal.text, refusal.headers);
       return undefined;
     }
     this.follow(res, token, req.socket);

@@ -40,32 +40,32 @@ export class ChangeListRoutes {
   }
 
   async handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): Promise<void> {
-    if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
+    if (req.method !== 'POST') return replyMethodNotAllowed(res, 'POST, OPTIONS');
     const deadline = req.headers[DEADLINE_FIELD] ?? encodedValuesIn(query, 'deadline')[0];
     const attempt = parseAttempt(deadline, requestIdOf(req.headers, query));
-    if (!attempt.ok) return this.#refuse(req, res, attempt);
+    if (!attempt.ok) return this.#refuse(res, attempt);
     return this.#parts.data.writes.during(() => this.#answer(req, res, attempt.value, scope));
   }
 
   async #answer(req: IncomingMessage, res: ServerResponse, attempt: Attempt, scope: Scope): Promise<void> {
     const { core, bodies, data, admission } = this.#parts;
     const sent = await bodies.read(req, MAX_LIST_BYTES, 'clients');
-    if (!sent.ok) return replyToBadBody(req, res, sent.reason, MAX_LIST_BYTES);
+    if (!sent.ok) return replyToBadBody(res, sent.reason, MAX_LIST_BYTES);
     // The node may have been removed while the body was arriving.
-    if (core.state.now.removal !== undefined) return replyRemoved(req, res);
+    if (core.state.now.removal !== undefined) return replyRemoved(res);
     const changes = changesIn(sent.bytes, core.ttl);
-    if (!changes.ok) return this.#refuse(req, res, changes);
+    if (!changes.ok) return this.#refuse(res, changes);
     for (const { call, key } of changes.value) {
       const outside = scope.refusalOf(call, key);
-      if (outside !== undefined) return replyRefusal(req, res, 'out_of_scope', outside);
+      if (outside !== undefined) return replyRefusal(res, 'out_of_scope', outside);
     }
     if (isMissed(attempt.deadline, core.clock)) {
       const { status, body, headers } = data.replyTo(answerToChange('late'), undefined, attempt.deadline);
-      return reply(req, res, status, body, headers);
+      return reply(res, status, body, headers);
     }
     const results = await this.#run(changes.value, attempt, admission.addressOf(req));
     const headers = ['Content-Type', 'application/json', ...(attempt.deadline ? timeHeaders(core) : [])];
-    reply(req, res, 200, Buffer.from(JSON.stringify({ results })), headers);
+    reply(res, 200, Buffer.from(JSON.stringify({ results })), headers);
   }
 
   /** Starts all changes in one tick, so that they share vote messages. Receipts are per key, so they can share the id. */
@@ -97,8 +97,8 @@ export class ChangeListRoutes {
     return { status, ...factsOf(written, clock.nowMs()), created_at: created, fence: written.version.ms };
   }
 
-  #refuse(req: IncomingMessage, res: ServerResponse, { code, detail = 'Bad request' }: Invalid): void {
+  #refuse(res: ServerResponse, { code, detail = 'Bad request' }: Invalid): void {
     this.#malformed.inc();
-    replyRefusal(req, res, code ?? 'invalid_request', detail);
+    replyRefusal(res, code ?? 'invalid_request', detail);
   }
 }

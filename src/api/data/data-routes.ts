@@ -192,33 +192,33 @@ export class DataRoutes {
 
   async handle(req: IncomingMessage, res: ServerResponse, target: RequestTarget, scope: Scope): Promise<void> {
     const found = keyOf(res, target);
-    if (!found.ok) return this.#refuse(req, res, found.detail ?? 'Invalid key');
+    if (!found.ok) return this.#refuse(res, found.detail ?? 'Invalid key');
     const key = found.value;
     const call = CALL_BY_METHOD.get(req.method ?? '');
-    if (call === undefined) return replyMethodNotAllowed(req, res, ALLOW);
+    if (call === undefined) return replyMethodNotAllowed(res, ALLOW);
     const outside = scope.refusalOf(call, key);
-    if (outside !== undefined) return replyRefusal(req, res, 'out_of_scope', outside);
+    if (outside !== undefined) return replyRefusal(res, 'out_of_scope', outside);
     if (call.kind === 'read') {
       if (target.query !== '') return this.#readWithQuery(req, res, key, target);
       return this.#read(req, res, key);
     }
     const refusal = refusalOfChange(req.headers);
-    if (refusal !== undefined) return replyRefusal(req, res, refusal.code, refusal.text);
+    if (refusal !== undefined) return replyRefusal(res, refusal.code, refusal.text);
     const asked = conditionOf(req.headers);
-    if (!asked.ok) return this.#refuse(req, res, asked.detail ?? 'Invalid condition');
+    if (!asked.ok) return this.#refuse(res, asked.detail ?? 'Invalid condition');
     const change = parseChange(call, this.#core.ttl, target.query, String(req.headers[TTL_FIELD] ?? ''), asked.value);
-    if (!change.ok) return this.#refuse(req, res, change.detail ?? 'Invalid query', change.code);
+    if (!change.ok) return this.#refuse(res, change.detail ?? 'Invalid query', change.code);
     return this.writes.during(() => this.#change(req, res, key, change.value, target.query));
   }
 
-  #refuse(req: IncomingMessage, res: ServerResponse, fault: string, code?: Invalid['code']): void {
+  #refuse(res: ServerResponse, fault: string, code?: Invalid['code']): void {
     this.#malformed.inc();
-    replyRefusal(req, res, code ?? 'invalid_request', fault);
+    replyRefusal(res, code ?? 'invalid_request', fault);
   }
 
   async #readWithQuery(req: IncomingMessage, res: ServerResponse, key: string, target: RequestTarget): Promise<void> {
     const read = parseRead(target.query);
-    if (!read.ok) return this.#refuse(req, res, read.detail ?? 'Invalid query');
+    if (!read.ok) return this.#refuse(res, read.detail ?? 'Invalid query');
     const { isCurrent, wait } = read.value;
     const isQuorum = needsQuorum(read.value, this.#core);
     if (wait === undefined)
@@ -226,11 +226,10 @@ export class DataRoutes {
         ? this.#answerWith(req, res, await this.#core.cluster.calls.read(key))
         : this.#read(req, res, key);
     const seconds = parseDuration(wait) === 0 ? 0 : (parseWholeSeconds(wait) ?? Number.POSITIVE_INFINITY);
-    if (seconds > MAX_WAIT_SECONDS)
-      return this.#refuse(req, res, `Invalid wait ${quoted(wait)}: expected ${WAIT_FORM}`);
+    if (seconds > MAX_WAIT_SECONDS) return this.#refuse(res, `Invalid wait ${quoted(wait)}: expected ${WAIT_FORM}`);
     if (!isQuorum) return this.#readLater(req, res, key, seconds, target);
     if (isCurrent) return this.#waitCurrent(req, res, key, seconds, target);
-    return this.#refuse(req, res, 'Invalid wait: cannot be combined with consistency=quorum; use current=true');
+    return this.#refuse(res, 'Invalid wait: cannot be combined with consistency=quorum; use current=true');
   }
 
   #read(req: IncomingMessage, res: ServerResponse, key: string): void | Promise<void> {
@@ -248,7 +247,7 @@ export class DataRoutes {
       case 'absent':
         return this.#answer(req, res, undefined);
       default:
-        return replyUnavailable(req, res, failedRead(outcome));
+        return replyUnavailable(res, failedRead(outcome));
     }
   }
 
@@ -265,19 +264,19 @@ export class DataRoutes {
   ): Promise<void> {
     const { cluster, tree } = this.#core;
     const failover = flagIn(target.query, 'failover');
-    if (!failover.ok) return this.#refuse(req, res, failover.detail ?? 'Invalid failover');
+    if (!failover.ok) return this.#refuse(res, failover.detail ?? 'Invalid failover');
     let lacked: Entry | undefined;
     if (seconds > 0 && !isNews(req, this.waits.currentEntry(key))) {
       const address = clientAddress(req, this.#trustProxy);
       const refusal = this.waits.refusalOf(address);
-      if (refusal !== undefined) return replyUnavailable(req, res, busy(refusal));
+      if (refusal !== undefined) return replyUnavailable(res, busy(refusal));
       const waiter = { key, address, isNews: isNews.bind(undefined, req), wantsCutOff: failover.value };
       countAsWait(res);
       lacked = await this.waits.hold(waiter, seconds * 1000, (end) => onceGone(res, end));
       markCutOff(res, tree.sendsClientsAway);
     }
     if (lacked !== undefined) return this.#answer(req, res, valueIn(lacked), false);
-    if (!isNews(req, valueIn(this.waits.currentEntry(key))) && this.#sendsAway(req, res, target)) return;
+    if (!isNews(req, valueIn(this.waits.currentEntry(key))) && this.#sendsAway(res, target)) return;
     return this.#answerWith(req, res, await cluster.calls.lookups.findCurrent(key));
   }
 
@@ -297,15 +296,15 @@ export class DataRoutes {
       onGone: (end) => onceGone(res, end),
     });
     const isFound = outcome.kind === 'found' && isNews(req, outcome.entry);
-    if (isFound || !this.#sendsAway(req, res, target)) this.#answerWith(req, res, outcome);
+    if (isFound || !this.#sendsAway(res, target)) this.#answerWith(req, res, outcome);
   }
 
   /** If this node is leaving, tells the client to wait elsewhere, and returns true. */
-  #sendsAway(req: IncomingMessage, res: ServerResponse, target: RequestTarget): boolean {
+  #sendsAway(res: ServerResponse, target: RequestTarget): boolean {
     const { now } = this.#core.state;
     const departure = departureOf(now);
-    if (now.successor !== undefined) redirect(req, res, now.successor, target);
-    else if (departure !== undefined) replyUnavailable(req, res, departure, now.isDraining ? CLOSE : []);
+    if (now.successor !== undefined) redirect(res, now.successor, target);
+    else if (departure !== undefined) replyUnavailable(res, departure, now.isDraining ? CLOSE : []);
     return now.successor !== undefined || departure !== undefined;
   }
 
@@ -319,12 +318,12 @@ export class DataRoutes {
 
   #answer(req: IncomingMessage, res: ServerResponse, entry: Entry | undefined, isStored = true): void {
     if (res.headersSent || res.destroyed) return;
-    if (entry === undefined) return reply(req, res, 404, EMPTY, ABSENT.headers);
+    if (entry === undefined) return reply(res, 404, EMPTY, ABSENT.headers);
     const tag = entityTag(entry);
     const facts = this.#headersOf(entry, tag);
     const matched = isMatched(req.headers['if-match'], tag);
-    if (!matched.ok) return this.#refuse(req, res, matched.detail ?? 'Invalid If-Match');
-    if (!matched.value) return replyText(req, res, 412, unmetText({ tag }), facts);
+    if (!matched.ok) return this.#refuse(res, matched.detail ?? 'Invalid If-Match');
+    if (!matched.value) return replyText(res, 412, unmetText({ tag }), facts);
     const headers = [...BASE_HEADERS, ...facts];
     const { origin } = req.headers;
     if (origin !== undefined) headers.push(...corsHeaders(origin));
@@ -347,15 +346,15 @@ export class DataRoutes {
   ): Promise<void> {
     const deadline = req.headers[DEADLINE_FIELD] ?? encodedValuesIn(query, 'deadline')[0];
     const parsed = parseAttempt(deadline, requestIdOf(req.headers, query));
-    if (!parsed.ok) return this.#refuse(req, res, parsed.detail ?? 'Invalid header');
+    if (!parsed.ok) return this.#refuse(res, parsed.detail ?? 'Invalid header');
     const attempt = { ...parsed.value, mayFailOver: mayFailOverIn(query) };
     const address = clientAddress(req, this.#trustProxy);
     let value = NO_VALUE;
     if (call.takesValue) {
       const body = await this.#bodies.read(req, MAX_VALUE_BYTES, 'clients');
-      if (!body.ok) return replyToBadBody(req, res, body.reason, MAX_VALUE_BYTES);
+      if (!body.ok) return replyToBadBody(res, body.reason, MAX_VALUE_BYTES);
       // The node may have been removed while the body was arriving. It is then already handing its data over.
-      if (this.#core.state.now.removal !== undefined) return replyRemoved(req, res);
+      if (this.#core.state.now.removal !== undefined) return replyRemoved(res);
       value = body.bytes;
     }
     const { status, body, headers } = await new Promise<HttpReply>((resolve, reject) => {
@@ -371,7 +370,7 @@ export class DataRoutes {
     });
     // A write may have waited for its quorum until the node found that it is cut off.
     if (call.takesValue) markCutOff(res, this.#core.tree.sendsClientsAway);
-    reply(req, res, status, body, headers);
+    reply(res, status, body, headers);
   }
 }
 
@@ -396,20 +395,17 @@ function onceGone(res: ServerResponse, end: () => void): void {
   onceClosed(res, end);
 }
 
-function replyUnavailable(req: IncomingMessage, res: ServerResponse, why: Unavailable, more: RawHeaders = []): void {
-  replyText(req, res, 503, why.text, ['Retry-After', String(why.retryAfter), ...more]);
+function replyUnavailable(res: ServerResponse, why: Unavailable, more: RawHeaders = []): void {
+  replyText(res, 503, why.text, ['Retry-After', String(why.retryAfter), ...more]);
 }
 
 /** Sends the error response for a rejected body. */
-export function replyToBadBody(req: IncomingMessage, res: ServerResponse, reason: BodyFault, maxBytes: number): void {
-  if (reason === 'too-large') replyText(req, res, 413, `Body too large: the limit is ${maxBytes} bytes`);
+export function replyToBadBody(res: ServerResponse, reason: BodyFault, maxBytes: number): void {
+  if (reason === 'too-large') replyText(res, 413, `Body too large: the limit is ${maxBytes} bytes`);
   if (reason === 'encoded')
-    replyText(req, res, 415, 'Content-Encoding is not supported: send the body without it', [
-      'Accept-Encoding',
-      'identity',
-    ]);
-  if (reason === 'busy') replyText(req, res, 503, 'Too many concurrent uploads', ['Retry-After', '1']);
-  if (reason === 'slow') replyText(req, res, 408, 'Request body arrived too slowly', CLOSE);
+    replyText(res, 415, 'Content-Encoding is not supported: send the body without it', ['Accept-Encoding', 'identity']);
+  if (reason === 'busy') replyText(res, 503, 'Too many concurrent uploads', ['Retry-After', '1']);
+  if (reason === 'slow') replyText(res, 408, 'Request body arrived too slowly', CLOSE);
 }
 
 interface ParsedRead {

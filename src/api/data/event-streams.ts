@@ -80,7 +80,7 @@ export class EventStreams<Filter> {
     const refusal = this.#refusalOf(address);
     if (refusal !== undefined) {
       this.#refused.inc();
-      return replyText(req, res, 503, refusal, RETRY);
+      return replyText(res, 503, refusal, RETRY);
     }
     res.writeHead(200, [...BASE_HEADERS, ...STREAM_HEADERS, ...corsHeaders(req.headers.origin)]);
     if (req.method === 'HEAD') return void res.end();

@@ -98,15 +98,15 @@ export class JobRoutes {
   async handle(req: IncomingMessage, res: ServerResponse, { path, query }: RequestTarget, scope: Scope): Promise<void> {
     const { call, subject } = jobAt(path);
     if (call === undefined)
-      return replyText(req, res, 404, `Not found. The calls are ${[...JOB_BY_PATH.keys()].join(', ')}`);
+      return replyText(res, 404, `Not found. The calls are ${[...JOB_BY_PATH.keys()].join(', ')}`);
     const methods = call.method === 'GET' ? ['GET', 'HEAD'] : [call.method];
-    if (!methods.includes(req.method ?? '')) return replyMethodNotAllowed(req, res, [...methods, 'OPTIONS'].join(', '));
+    if (!methods.includes(req.method ?? '')) return replyMethodNotAllowed(res, [...methods, 'OPTIONS'].join(', '));
     const sent = await this.#bodies.read(req, MAX_TASK_BYTES, 'clients');
-    if (!sent.ok && sent.reason !== 'too-large') return replyToBadBody(req, res, sent.reason, MAX_TASK_BYTES);
+    if (!sent.ok && sent.reason !== 'too-large') return replyToBadBody(res, sent.reason, MAX_TASK_BYTES);
     const attempt = parseAttempt(req.headers[DEADLINE_FIELD], requestIdOf(req.headers, query));
     if (!attempt.ok) {
       this.#malformed.inc();
-      return replyText(req, res, 400, attempt.detail ?? 'Invalid header');
+      return replyText(res, 400, attempt.detail ?? 'Invalid header');
     }
     const address = clientAddress(req, this.#config.trustProxy);
     const onGone = (end: () => void): void => {
@@ -125,17 +125,17 @@ export class JobRoutes {
     };
     const answer = await this.answer(call, request);
     if (request.hasWaited) countAsWait(res);
-    this.#reply(req, res, request, answer);
+    this.#reply(res, request, answer);
   }
 
-  #reply(req: IncomingMessage, res: ServerResponse, { deadline }: JobRequest, answer: JobAnswer): void {
+  #reply(res: ServerResponse, { deadline }: JobRequest, answer: JobAnswer): void {
     const { status, code, body, isJson, retryAfter } = answer;
     const headers = retryAfter === undefined ? [] : ['Retry-After', String(retryAfter)];
     if (code !== undefined) headers.push(...codeHeader(code));
     if (deadline !== undefined) headers.push(...timeHeaders(this.#core));
     markCutOff(res, this.#core.tree.sendsClientsAway);
-    if (isJson) reply(req, res, status, Buffer.from(body), ['Content-Type', 'application/json', ...headers]);
-    else replyText(req, res, status, body, headers);
+    if (isJson) reply(res, status, Buffer.from(body), ['Content-Type', 'application/json', ...headers]);
+    else replyText(res, status, body, headers);
   }
 
   async answer(call: JobRoute, request: JobRequest): Promise<JobAnswer> {

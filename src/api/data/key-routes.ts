@@ -50,7 +50,7 @@ export class KeyRoutes {
     { path, query }: RequestTarget,
     scope: Scope,
   ): void | Promise<void> {
-    if (req.method !== 'GET' && req.method !== 'HEAD') return replyMethodNotAllowed(req, res, ALLOW);
+    if (req.method !== 'GET' && req.method !== 'HEAD') return replyMethodNotAllowed(res, ALLOW);
     const details = flagIn(query, 'details');
     const wanted = keyQuery(query);
     const values = valuesIn(query);
@@ -58,11 +58,11 @@ export class KeyRoutes {
     if (!details.ok || !wanted.ok || !values.ok || !current.ok) {
       this.#malformed.inc();
       const fault = [details, wanted, values, current].find((parsed) => !parsed.ok);
-      return replyText(req, res, 400, fault?.detail ?? 'Bad request');
+      return replyText(res, 400, fault?.detail ?? 'Bad request');
     }
     const { prefix = '' } = wanted.value;
     const outside = scope.refusalOf(this, prefix);
-    if (outside !== undefined) return replyRefusal(req, res, 'out_of_scope', outside);
+    if (outside !== undefined) return replyRefusal(res, 'out_of_scope', outside);
     const maxBytes = values.value;
     const prefixes = scope.within(this.names, prefix);
     const itemOf =
@@ -75,7 +75,7 @@ export class KeyRoutes {
     if (parts !== undefined) {
       return parts.next().then(
         (first) => this.#send(req, res, first, parts),
-        (error: unknown) => replyUnsure(req, res, error),
+        (error: unknown) => replyUnsure(res, error),
       );
     }
     const { store } = this.#core;

@@ -1,4 +1,4 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { ServerResponse } from 'node:http';
 import type { Entry } from '../../basics/entry.js';
 import { MAX_LISTED_KEYS } from '../../basics/limits.js';
 import type { Lookup, Unsure } from '../../cluster/calls/lookups.js';
@@ -57,9 +57,9 @@ export function sourceOf(
 class UnsureError extends Error {}
 
 /** Responds with 503 to an `UnsureError`, and throws any other error again. */
-export function replyUnsure(req: IncomingMessage, res: ServerResponse, error: unknown): void {
+export function replyUnsure(res: ServerResponse, error: unknown): void {
   if (!(error instanceof UnsureError)) throw error;
-  replyText(req, res, 503, error.message, RETRY);
+  replyText(res, 503, error.message, RETRY);
 }
 
 /** Yields the entries of the keys in order and in batches, with `undefined` for a missing key. Throws `UnsureError`. */

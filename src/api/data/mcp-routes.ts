@@ -52,12 +52,12 @@ export class McpRoutes {
   async handle(req: IncomingMessage, res: ServerResponse): Promise<void> {
     const { bodies } = this.#parts;
     if (req.method !== 'POST')
-      return reply(req, res, 405, Buffer.from(ONLY_POST), ['Content-Type', 'application/json', 'Allow', 'POST']);
+      return reply(res, 405, Buffer.from(ONLY_POST), ['Content-Type', 'application/json', 'Allow', 'POST']);
     const message = await this.#messageOf(req, res, bodies);
     if (res.writableEnded || res.destroyed) return;
     // The shutdown may have started while the body was arriving.
     if (this.#stopping.signal.aborted)
-      return replyText(req, res, 503, 'Shutting down', ['Retry-After', '1', 'Connection', 'close']);
+      return replyText(res, 503, 'Shutting down', ['Retry-After', '1', 'Connection', 'close']);
     this.#http ??= this.#load();
     for (const [name, value] of pairsOf(BASE_HEADERS)) res.setHeader(name, value);
     await (await this.#http).answer(req, res, message, shownToken(req));
@@ -73,10 +73,10 @@ export class McpRoutes {
   async #messageOf(req: IncomingMessage, res: ServerResponse, bodies: McpRouteParts['bodies']): Promise<unknown> {
     const maxBytes = Math.min(MAX_MESSAGE_BYTES, bodies.largestBytes);
     const body = await bodies.read(req, maxBytes, 'clients');
-    if (!body.ok) return replyToBadBody(req, res, body.reason, maxBytes);
+    if (!body.ok) return replyToBadBody(res, body.reason, maxBytes);
     const parsed = parseMessage(body.bytes);
-    if (parsed === 'too large') return replyText(req, res, 413, TOO_MANY_VALUES);
-    if (parsed === 'invalid') return reply(req, res, 400, Buffer.from(NO_JSON), ['Content-Type', 'application/json']);
+    if (parsed === 'too large') return replyText(res, 413, TOO_MANY_VALUES);
+    if (parsed === 'invalid') return reply(res, 400, Buffer.from(NO_JSON), ['Content-Type', 'application/json']);
     return parsed.json;
   }
 

@@ -50,29 +50,29 @@ export class ReadRoutes {
   }
 
   async handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): Promise<void> {
-    if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
+    if (req.method !== 'POST') return replyMethodNotAllowed(res, 'POST, OPTIONS');
     const search = new URLSearchParams(query);
     const current = flagIn(query, CURRENT_PARAMETER);
-    if (!current.ok) return this.#refuse(req, res, current.detail);
-    if (search.has('wait')) return this.#refuse(req, res, 'Invalid parameter: only a read of one key can wait');
+    if (!current.ok) return this.#refuse(res, current.detail);
+    if (search.has('wait')) return this.#refuse(res, 'Invalid parameter: only a read of one key can wait');
     if (!current.value && (parameterIn(search, 'consistency') ?? 'one') !== 'one')
-      return this.#refuse(req, res, 'Invalid parameter: to read many keys through a quorum, use current=true');
+      return this.#refuse(res, 'Invalid parameter: to read many keys through a quorum, use current=true');
     const maxBytes = maxValueSizeIn(search);
-    if (!maxBytes.ok) return this.#refuse(req, res, maxBytes.detail);
+    if (!maxBytes.ok) return this.#refuse(res, maxBytes.detail);
     const body = await this.#bodies.read(req, MAX_BODY_BYTES, 'clients');
-    if (!body.ok) return replyToBadBody(req, res, body.reason, MAX_BODY_BYTES);
+    if (!body.ok) return replyToBadBody(res, body.reason, MAX_BODY_BYTES);
     // The node may have been removed while the body was arriving.
-    if (this.#core.state.now.removal !== undefined) return replyRemoved(req, res);
+    if (this.#core.state.now.removal !== undefined) return replyRemoved(res);
     const keys = keysIn(body.bytes);
-    if (!keys.ok) return this.#refuse(req, res, keys.detail);
+    if (!keys.ok) return this.#refuse(res, keys.detail);
     for (const key of keys.value) {
       const outside = scope.refusalOf(this, key);
-      if (outside !== undefined) return replyRefusal(req, res, 'out_of_scope', outside);
+      if (outside !== undefined) return replyRefusal(res, 'out_of_scope', outside);
     }
     try {
       await this.#answer(req, res, keys.value, maxBytes.value, sourceOf(this.#core, current.value));
     } catch (error) {
-      replyUnsure(req, res, error);
+      replyUnsure(res, error);
     }
   }
 
@@ -104,9 +104,9 @@ export class ReadRoutes {
     this.#answers.endWithValue(res, body, false);
   }
 
-  #refuse(req: IncomingMessage, res: ServerResponse, fault = 'Bad request'): void {
+  #refuse(res: ServerResponse, fault = 'Bad request'): void {
     this.#malformed.inc();
-    replyText(req, res, 400, fault);
+    replyText(res, 400, fault);
   }
 }
 

@@ -139,18 +139,18 @@ export class WatchRoutes {
   }
 
   handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): void {
-    if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
+    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
     const search = new URLSearchParams(query);
     const [prefix = '', ...others] = new Set(search.getAll('prefix'));
-    if (others.length > 0) return this.#refuse(req, res, 'Invalid prefix: only one prefix can be watched per request');
+    if (others.length > 0) return this.#refuse(res, 'Invalid prefix: only one prefix can be watched per request');
     const since = positionOf(req, search);
-    if (!since.ok) return this.#refuse(req, res, since.detail ?? 'Invalid since');
+    if (!since.ok) return this.#refuse(res, since.detail ?? 'Invalid since');
     const failover = flagIn(query, 'failover');
-    if (!failover.ok) return this.#refuse(req, res, failover.detail ?? 'Invalid failover');
+    if (!failover.ok) return this.#refuse(res, failover.detail ?? 'Invalid failover');
     const values = valuesIn(query);
-    if (!values.ok) return this.#refuse(req, res, values.detail ?? 'Invalid values');
+    if (!values.ok) return this.#refuse(res, values.detail ?? 'Invalid values');
     const outside = scope.refusalOf(this, prefix);
-    if (outside !== undefined) return replyRefusal(req, res, 'out_of_scope', outside);
+    if (outside !== undefined) return replyRefusal(res, 'out_of_scope', outside);
     const prefixes = scope.within(this.names, prefix);
     const reader = { prefixes, wantsCutOff: failover.value, since: 0, maxValueBytes: values.value };
     this.#streams.serve(req, res, reader, () => {
@@ -257,9 +257,9 @@ export class WatchRoutes {
     return formatEvent(event);
   }
 
-  #refuse(req: IncomingMessage, res: ServerResponse, fault: string): void {
+  #refuse(res: ServerResponse, fault: string): void {
     this.#malformed.inc();
-    replyText(req, res, 400, fault);
+    replyText(res, 400, fault);
   }
 
   #missed(prefixes: readonly string[], since: number | undefined, maxValueBytes?: number): readonly Buffer[] {

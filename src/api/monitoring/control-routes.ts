@@ -90,23 +90,23 @@ export function controlRoutes(
   };
   const json =
     (body: (target: RequestTarget, scope: Scope) => object): Handler =>
-    (req, res, target, scope) =>
-      reply(req, res, 200, Buffer.from(JSON.stringify(body(target, scope))), JSON_TYPE);
+    (_req, res, target, scope) =>
+      reply(res, 200, Buffer.from(JSON.stringify(body(target, scope))), JSON_TYPE);
   // A proxy that doesn't forward upgrades turns a WebSocket handshake into a plain GET request.
-  const upgradeRequired: Handler = (req, res) => replyText(req, res, 426, 'Upgrade required: WebSocket', TO_WEBSOCKET);
+  const upgradeRequired: Handler = (_req, res) => replyText(res, 426, 'Upgrade required: WebSocket', TO_WEBSOCKET);
 
   const routes = new Map<string, Handler>([
-    [LIVE_PATH, (req, res) => replyText(req, res, 200, 'ok')],
+    [LIVE_PATH, (_req, res) => replyText(res, 200, 'ok')],
     [
       READY_PATH,
-      (req, res, { query }) => {
+      (_req, res, { query }) => {
         const report = readinessOf(core);
-        replyText(req, res, report.ready ? 200 : 503, isVerbose(query) ? report.text : report.summary);
+        replyText(res, report.ready ? 200 : 503, isVerbose(query) ? report.text : report.summary);
       },
     ],
     [
       HEALTH_PATH,
-      (req, res) => reply(req, res, 200, Buffer.from(JSON.stringify(health())), [...JSON_TYPE, ...timeHeaders(core)]),
+      (_req, res) => reply(res, 200, Buffer.from(JSON.stringify(health())), [...JSON_TYPE, ...timeHeaders(core)]),
     ],
     [
       STATUS_PATH,
@@ -138,9 +138,9 @@ export function controlRoutes(
     ],
     [
       METRICS_PATH,
-      async (req, res, _target, scope) => {
+      async (_req, res, _target, scope) => {
         const text = metricsFor(scope, await metrics.text());
-        reply(req, res, 200, Buffer.from(text), ['Content-Type', metrics.contentType]);
+        reply(res, 200, Buffer.from(text), ['Content-Type', metrics.contentType]);
       },
     ],
     [OPENAPI_PATH, description],
@@ -149,10 +149,10 @@ export function controlRoutes(
   for (const path of [TREE_PATH, MUX_PATH]) routes.set(path, upgradeRequired);
   const handle: Handler = (req, res, target, scope) => {
     // RFC 3986 section 3.3 doesn't allow backslashes in a path, and some clients treat them as slashes.
-    if (target.path.includes('\\')) return replyText(req, res, 400, 'Bad request');
+    if (target.path.includes('\\')) return replyText(res, 400, 'Bad request');
     const handler = routes.get(decodedPath(target.path));
-    if (handler === undefined) return replyText(req, res, 404, 'Not found');
-    return isRead(req) ? handler(req, res, target, scope) : replyMethodNotAllowed(req, res, READ_METHODS);
+    if (handler === undefined) return replyText(res, 404, 'Not found');
+    return isRead(req) ? handler(req, res, target, scope) : replyMethodNotAllowed(res, READ_METHODS);
   };
   return { paths, handle };
 }

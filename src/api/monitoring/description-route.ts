@@ -9,11 +9,11 @@ import type { Handler } from './control-routes.js';
  */
 export function descriptionRoute(config: NodeConfig, paths: () => readonly string[]): Handler {
   let description: Buffer | undefined;
-  return async (req, res) => {
+  return async (_req, res) => {
     if (description === undefined) {
       const { describeApi } = await import('../openapi/description.js');
       description = Buffer.from(JSON.stringify(describeApi(config, paths())));
     }
-    reply(req, res, 200, description, ['Content-Type', 'application/json']);
+    reply(res, 200, description, ['Content-Type', 'application/json']);
   };
 }

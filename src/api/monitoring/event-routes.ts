@@ -60,11 +60,11 @@ export class EventRoutes {
   }
 
   handle(req: IncomingMessage, res: ServerResponse, query: string): void {
-    if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
+    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
     const parsed = eventQuery(req, query);
     if (!parsed.ok) {
       this.#malformed.inc();
-      return replyText(req, res, 400, parsed.fault);
+      return replyText(res, 400, parsed.fault);
     }
     this.#streams.serve(req, res, parsed.kinds, () => this.#opening(parsed));
   }

@@ -56,13 +56,13 @@ export class PageRoutes {
     if (path === PAGE_PATH) return this.#sendPage(req, res);
     // Dropping Origin suppresses the CORS headers, so cross-origin pages can't read the response.
     delete req.headers.origin;
-    if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
+    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
     this.#overview ??= new ClusterOverview(this.#parts, this.#startedMs);
     const name = new URLSearchParams(query).get('queue');
     const outside = name && scope.refusalOf({ names: 'queue' }, name);
-    if (outside) return replyRefusal(req, res, 'out_of_scope', outside);
+    if (outside) return replyRefusal(res, 'out_of_scope', outside);
     const queue = name ? queueDetails(this.#parts.core.jobs, this.#backlogs, name) : undefined;
-    replyJson(req, res, 200, { ...this.#overview.current(scope), queue });
+    replyJson(res, 200, { ...this.#overview.current(scope), queue });
   }
 
   async #sendPage(req: IncomingMessage, res: ServerResponse): Promise<void> {

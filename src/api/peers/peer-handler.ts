@@ -502,7 +502,7 @@ export class PeerRoutes {
   }
 
   async handle(req: IncomingMessage, res: ServerResponse, path: PeerPath): Promise<void> {
-    if (req.method !== 'POST') return replyMethodNotAllowed(req, res, ALLOW);
+    if (req.method !== 'POST') return replyMethodNotAllowed(res, ALLOW);
     if (!this.#admission.admitCertificate(req, res, path === BOOTSTRAP_PATH)) return;
     const signature = signatureIn(req.headers);
     const refusal = this.#handler.refusalOf(signature);
@@ -520,7 +520,7 @@ export class PeerRoutes {
       if (req.socket.destroyed) return;
       const maxBytes = MAX_BYTES[path];
       const body = await this.#bodies.read(req, maxBytes, 'peers');
-      if (!body.ok) return replyToBadBody(req, res, body.reason, maxBytes);
+      if (!body.ok) return replyToBadBody(res, body.reason, maxBytes);
       const ip = path === BOOTSTRAP_PATH ? this.#admission.ipOf(req) : undefined;
       const origin = { address: this.#admission.addressOf(req), ip, headers: req.headers };
       const answer = await this.#handler.answer(path, body.bytes, signature, performance.now() - sinceMs, origin);
@@ -543,7 +543,7 @@ export class PeerRoutes {
   /** Sends the reply. A sender without a valid signature isn't a peer, so the client rate limit applies to it. */
   #answer(req: IncomingMessage, res: ServerResponse, answer: PeerReply, extraHeaders: RawHeaders = []): void {
     if (refusesUnsigned(answer) && !this.#admission.admitClient(req, res)) return;
-    reply(req, res, answer.status, answer.body, [...rawHeaders(answer.headers), ...extraHeaders]);
+    reply(res, answer.status, answer.body, [...rawHeaders(answer.headers), ...extraHeaders]);
     this.#unread.count(res, 'peers');
   }
 }

@@ -97,7 +97,7 @@ export class PortGuard {
       if (refusal === undefined) return !req.socket.destroyed;
       // A page may read why it was refused, but admin routes never send CORS headers.
       if (path.startsWith(CLUSTER_PREFIX)) delete req.headers.origin;
-      replyText(req, res, ...responseTo(refusal));
+      replyText(res, ...responseTo(refusal));
       return false;
     });
   }

@@ -270,16 +270,16 @@ export class Router {
   readonly handle: RequestHandler = (req, res) => {
     res.on('error', () => res.destroy());
     const fault = requestFault(req);
-    if (fault !== undefined) return this.#refuse(req, res, fault, ['Connection', 'close']);
+    if (fault !== undefined) return this.#refuse(res, fault, ['Connection', 'close']);
     const target = parseTarget(req.url ?? '');
     const meant = target && meantBy(req, target);
     if (req.method === 'OPTIONS' && (target !== undefined || req.url === '*')) return this.#options(req, res, target);
-    if (meant === undefined) return this.#refuse(req, res, 'Bad request target');
+    if (meant === undefined) return this.#refuse(res, 'Bad request target');
     const startedMs = awakeMs();
     const count = (): void => this.#counts.countRequest(req.method ?? '', meant.path, res, startedMs);
     this.#dispatch(req, res, meant).then(count, (error: unknown) => {
       logFailure(this.#log, req, error);
-      replyText(req, res, 500, 'Internal error');
+      replyText(res, 500, 'Internal error');
       count();
     });
   };
@@ -293,8 +293,8 @@ export class Router {
     this.handle(req, res);
   };
 
-  readonly handleUnknownExpectation: RequestHandler = (req, res) => {
-    replyText(req, res, 417, 'Expectation failed', ['Connection', 'close']);
+  readonly handleUnknownExpectation: RequestHandler = (_req, res) => {
+    replyText(res, 417, 'Expectation failed', ['Connection', 'close']);
   };
 
   async #dispatch(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
@@ -332,9 +332,8 @@ export class Router {
     if (!isAdmitted) return;
     const scope = this.#access.admit(req, res, path);
     if (scope === undefined) return this.admission.countGuess(req, res, allowanceOf(path));
-    if (successor !== undefined) return redirect(req, res, successor, target);
-    if (this.#state.now.removal !== undefined && isSharedPath(path) && path !== EVENTS_PATH)
-      return replyRemoved(req, res);
+    if (successor !== undefined) return redirect(res, successor, target);
+    if (this.#state.now.removal !== undefined && isSharedPath(path) && path !== EVENTS_PATH) return replyRemoved(res);
     if (path.startsWith(DATA_PREFIX)) return this.data.handle(req, res, target, scope);
     if (isJobPath(path)) return this.#jobs.handle(req, res, target, scope);
     const route = this.#routes.get(path);
@@ -347,9 +346,9 @@ export class Router {
     this.#unread.count(res, 'clients');
   }
 
-  #refuse(req: IncomingMessage, res: ServerResponse, fault: string, headers: RawHeaders = []): void {
+  #refuse(res: ServerResponse, fault: string, headers: RawHeaders = []): void {
     this.#malformed.inc();
-    replyText(req, res, 400, fault, headers);
+    replyText(res, 400, fault, headers);
   }
 
   /**

@@ -201,37 +201,26 @@ const TEXT: RawHeaders = ['Content-Type', 'text/plain; charset=utf-8'];
  * A browser's EventSource never reconnects after a response that isn't a stream (HTML Living Standard, section 9.2.3).
  * For retryable errors we therefore send it a stream that ends immediately, which makes it reconnect.
  */
-export function replyText(
-  req: IncomingMessage,
-  res: ServerResponse,
-  status: number,
-  text: string,
-  headers: RawHeaders = [],
-): void {
-  if ((status === 429 || status >= 500) && req.method === 'GET' && req.headers.accept === EVENT_STREAM_TYPE) {
-    return reply(req, res, 200, formatRefusal(`${status} ${text}`, retryMs(headers)), [
+export function replyText(res: ServerResponse, status: number, text: string, headers: RawHeaders = []): void {
+  const isRetryable = status === 429 || status >= 500;
+  if (isRetryable && res.req.method === 'GET' && res.req.headers.accept === EVENT_STREAM_TYPE) {
+    return reply(res, 200, formatRefusal(`${status} ${text}`, retryMs(headers)), [
       ...STREAM_HEADERS,
       ...withDefaultCode(status, headers),
     ]);
   }
-  reply(req, res, status, Buffer.from(text), [...TEXT, ...headers]);
+  reply(res, status, Buffer.from(text), [...TEXT, ...headers]);
 }
 
 /** Like `replyText`, for a code that isn't the default of its status. */
-export function replyRefusal(req: IncomingMessage, res: ServerResponse, code: RefusalCode, text: string): void {
-  replyText(req, res, statusOfCode(code), text, codeHeader(code));
+export function replyRefusal(res: ServerResponse, code: RefusalCode, text: string): void {
+  replyText(res, statusOfCode(code), text, codeHeader(code));
 }
 
 const JSON_HEADERS: RawHeaders = ['Content-Type', 'application/json'];
 
-export function replyJson(
-  req: IncomingMessage,
-  res: ServerResponse,
-  status: number,
-  body: object,
-  headers: RawHeaders = [],
-): void {
-  reply(req, res, status, Buffer.from(JSON.stringify(body)), [...JSON_HEADERS, ...headers]);
+export function replyJson(res: ServerResponse, status: number, body: object, headers: RawHeaders = []): void {
+  reply(res, status, Buffer.from(JSON.stringify(body)), [...JSON_HEADERS, ...headers]);
 }
 
 function retryMs(headers: RawHeaders): number {
@@ -240,18 +229,12 @@ function retryMs(headers: RawHeaders): number {
 }
 
 /** Sends a response, without the body for HEAD. Does nothing if the headers were already sent or the client is gone. */
-export function reply(
-  req: IncomingMessage,
-  res: ServerResponse,
-  status: number,
-  body: Uint8Array,
-  headers: RawHeaders,
-): void {
+export function reply(res: ServerResponse, status: number, body: Uint8Array, headers: RawHeaders): void {
   if (res.headersSent || res.destroyed) return;
-  const all = [...BASE_HEADERS, ...withDefaultCode(status, headers), ...corsHeaders(req.headers.origin)];
+  const all = [...BASE_HEADERS, ...withDefaultCode(status, headers), ...corsHeaders(res.req.headers.origin)];
   all.push('Content-Length', String(body.byteLength));
   res.writeHead(status, all);
-  if (req.method === 'HEAD') res.end();
+  if (res.req.method === 'HEAD') res.end();
   else res.end(body);
 }
 
@@ -270,19 +253,14 @@ export const REMOVED = 'This node was removed from its cluster and no longer rec
 /** Retry-After for a removed node, in seconds. The node stays unavailable until it is restarted. */
 export const REMOVED_FOR_S = 10;
 
-export function replyRemoved(req: IncomingMessage, res: ServerResponse): void {
-  replyText(req, res, 503, REMOVED, ['Retry-After', String(REMOVED_FOR_S)]);
+export function replyRemoved(res: ServerResponse): void {
+  replyText(res, 503, REMOVED, ['Retry-After', String(REMOVED_FOR_S)]);
 }
 
 /** Redirects a client to the node that replaced this one. A 307 preserves the method and body. */
-export function redirect(
-  req: IncomingMessage,
-  res: ServerResponse,
-  successor: HostPort,
-  { path, query }: RequestTarget,
-): void {
-  const url = `${schemeOf(req)}://${formatHostPort(successor)}${path}${query === '' ? '' : `?${query}`}`;
-  replyText(req, res, 307, 'This node has been replaced by another node', ['Location', url]);
+export function redirect(res: ServerResponse, successor: HostPort, { path, query }: RequestTarget): void {
+  const url = `${schemeOf(res.req)}://${formatHostPort(successor)}${path}${query === '' ? '' : `?${query}`}`;
+  replyText(res, 307, 'This node has been replaced by another node', ['Location', url]);
 }
 
 /** The Allow header of read-only routes. */
@@ -293,6 +271,6 @@ export function isRead({ method }: IncomingMessage): boolean {
 }
 
 /** Responds with 405 and lists the allowed methods (RFC 9110 section 15.5.6). */
-export function replyMethodNotAllowed(req: IncomingMessage, res: ServerResponse, allow: string): void {
-  replyText(req, res, 405, `Method not allowed; allowed: ${allow}`, ['Allow', allow]);
+export function replyMethodNotAllowed(res: ServerResponse, allow: string): void {
+  replyText(res, 405, `Method not allowed; allowed: ${allow}`, ['Allow', allow]);
 }

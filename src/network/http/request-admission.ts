@@ -229,7 +229,7 @@ export class RequestAdmission {
   /** Returns true if a client request is admitted. Otherwise sends the error response and returns false. */
   admitClient(req: IncomingMessage, res: ServerResponse, allowance: Allowance = 'clients'): boolean {
     if (this.state.now.isDraining) {
-      replyText(req, res, 503, 'Shutting down', ['Retry-After', '1', 'Connection', 'close']);
+      replyText(res, 503, 'Shutting down', ['Retry-After', '1', 'Connection', 'close']);
       return false;
     }
     return this.admitEvenIfDraining(req, res, allowance);
@@ -276,7 +276,7 @@ export class RequestAdmission {
     const refusal =
       this.#certificates?.refusalOf(req.socket) ?? (isJoining ? this.#certificates?.refusalOfJoiner(req) : undefined);
     if (refusal === undefined) return true;
-    if (this.#admit(this.#limiters.clients, req, res)) replyText(req, res, 403, refusal);
+    if (this.#admit(this.#limiters.clients, req, res)) replyText(res, 403, refusal);
     return false;
   }
 
@@ -332,7 +332,7 @@ export class RequestAdmission {
 
   #admit(limiter: RateLimiter, req: IncomingMessage, res: ServerResponse): boolean {
     if (limiter.take(clientAddress(req, this.#trustProxy))) return true;
-    replyText(req, res, 429, 'Rate limit exceeded', ['Retry-After', String(limiter.retryAfterSeconds)]);
+    replyText(res, 429, 'Rate limit exceeded', ['Retry-After', String(limiter.retryAfterSeconds)]);
     return false;
   }
 }

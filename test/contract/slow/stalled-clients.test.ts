@@ -138,7 +138,7 @@ test('a stalled body gets a 408, and its connection is closed', async () => {
   const bodies = new BodyReader({ clock, metrics: new ReadableMetrics() }, { trustProxy: false });
   const server = createServer(async (req, res) => {
     const body = await bodies.read(req, MAX_VALUE_BYTES, 'clients');
-    if (!body.ok) replyToBadBody(req, res, body.reason, MAX_VALUE_BYTES);
+    if (!body.ok) replyToBadBody(res, body.reason, MAX_VALUE_BYTES);
   });
   onTestFinished(() => void server.close());
   const connection = await RawConnection.open(await listening(server));
