@@ -2,8 +2,11 @@ import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { REQUEST_ID_PARAMETER } from '../../client/http-api.js';
 import { isRandomId } from '../../jobs/calls.js';
-import { REQUEST_ID_FIELD } from '../../network/http/attempts.js';
+import type { Attempt } from '../../network/http/attempts.js';
+import { parseAttempt, REQUEST_ID_FIELD } from '../../network/http/attempts.js';
+import { DEADLINE_FIELD } from '../../network/http/deadlines.js';
 import { encodedValuesIn } from '../../network/http/request-target.js';
+import { valid } from './refusals.js';
 
 export const IDEMPOTENCY_KEY_HEADER = 'Idempotency-Key';
 const IDEMPOTENCY_KEY_FIELD = IDEMPOTENCY_KEY_HEADER.toLowerCase();
@@ -31,6 +34,12 @@ export function requestIdOf(headers: IncomingHttpHeaders, query: string): string
   const key = String(given).replace(/^"(.*)"$/s, '$1');
   if (key === '') return undefined;
   return isRandomId(key) ? key : hashedId(key);
+}
+
+/** Reads the deadline and the request id of a change. Throws `RefusedRequest`. */
+export function attemptOf(headers: IncomingHttpHeaders, query: string): Attempt {
+  const deadline = headers[DEADLINE_FIELD] ?? encodedValuesIn(query, 'deadline')[0];
+  return valid(parseAttempt(deadline, requestIdOf(headers, query)));
 }
 
 /** All releases must give the same result, because a repeat may reach another node. */

@@ -24,7 +24,7 @@ import type { Scope } from '../../config/scope.js';
 import { LIFETIME_FORM, parseWholeSeconds } from '../../config/value-types.js';
 import { whyNotServing } from '../../gossip/state/node-state.js';
 import type { AnswerWriter, UnreadAnswers } from '../../network/http/answers.js';
-import { mayFailOverIn, parseAttempt } from '../../network/http/attempts.js';
+import { mayFailOverIn } from '../../network/http/attempts.js';
 import type { BodyFault, BodyReader } from '../../network/http/bodies.js';
 import {
   type ChangeAnswer,
@@ -34,7 +34,7 @@ import {
   unmetText,
 } from '../../network/http/conditions.js';
 import { InFlight, onceClosed, onceHalfClosed } from '../../network/http/connections.js';
-import { DEADLINE_FIELD, type Deadline, timeHeaders } from '../../network/http/deadlines.js';
+import { type Deadline, timeHeaders } from '../../network/http/deadlines.js';
 import type { OnAnswer, PlainHandler } from '../../network/http/fast-lane.js';
 import { type PlainRequest, TTL_FIELD } from '../../network/http/plain-requests.js';
 import {
@@ -55,7 +55,6 @@ import {
 } from '../../network/http/replies.js';
 import { clientAddress, networkOf, type RequestAdmission } from '../../network/http/request-admission.js';
 import {
-  countMalformed,
   encodedValuesIn,
   flagIn,
   parameterIn,
@@ -74,8 +73,9 @@ import { isClientKey } from '../../wire/fields.js';
 import { readRequestId } from '../../wire/request-id.js';
 import { type CallCounts, countAs, countAsWait, UNTIMED } from '../calls/call-counts.js';
 import type { ClientAccess } from '../calls/client-access.js';
-import { requestIdIn, requestIdOf } from '../calls/repeats.js';
-import { type Checked, type Invalid, readTtl } from '../calls/ttls.js';
+import { checkScope, RefusedRequest, valid } from '../calls/refusals.js';
+import { attemptOf, requestIdIn } from '../calls/repeats.js';
+import { type Checked, readTtl } from '../calls/ttls.js';
 import { CACHE_PUT, CALL_BY_METHOD, type ChangeCall, type ReadCall, type Ttl } from '../calls/value-calls.js';
 import { NO_VALUE, ValueChanges } from '../calls/value-changes.js';
 import {
@@ -119,7 +119,6 @@ export class DataRoutes {
   readonly writes: InFlight = new InFlight();
   readonly changes: ValueChanges;
   readonly waits: Waits;
-  readonly #malformed;
   readonly #core: DataCore;
   readonly #bodies: BodyReader;
   readonly #writer: AnswerWriter;
@@ -142,7 +141,6 @@ export class DataRoutes {
       () => core.tree.transient.watchParent(),
     );
     this.#trustProxy = options.trustProxy;
-    this.#malformed = countMalformed(metrics);
     this.#core = core;
     this.#bodies = bodies;
     this.#writer = writer;
@@ -191,45 +189,34 @@ export class DataRoutes {
   }
 
   async handle(req: IncomingMessage, res: ServerResponse, target: RequestTarget, scope: Scope): Promise<void> {
-    const found = keyOf(res, target);
-    if (!found.ok) return this.#refuse(res, found.detail ?? 'Invalid key');
-    const key = found.value;
+    const key = valid(keyOf(res, target));
     const call = CALL_BY_METHOD.get(req.method ?? '');
     if (call === undefined) return replyMethodNotAllowed(res, ALLOW);
-    const outside = scope.refusalOf(call, key);
-    if (outside !== undefined) return replyRefusal(res, 'out_of_scope', outside);
+    checkScope(scope, call, key);
     if (call.kind === 'read') {
       if (target.query !== '') return this.#readWithQuery(req, res, key, target);
       return this.#read(req, res, key);
     }
     const refusal = refusalOfChange(req.headers);
     if (refusal !== undefined) return replyRefusal(res, refusal.code, refusal.text);
-    const asked = conditionOf(req.headers);
-    if (!asked.ok) return this.#refuse(res, asked.detail ?? 'Invalid condition');
-    const change = parseChange(call, this.#core.ttl, target.query, String(req.headers[TTL_FIELD] ?? ''), asked.value);
-    if (!change.ok) return this.#refuse(res, change.detail ?? 'Invalid query', change.code);
-    return this.writes.during(() => this.#change(req, res, key, change.value, target.query));
-  }
-
-  #refuse(res: ServerResponse, fault: string, code?: Invalid['code']): void {
-    this.#malformed.inc();
-    replyRefusal(res, code ?? 'invalid_request', fault);
+    const asked = valid(conditionOf(req.headers));
+    const change = valid(parseChange(call, this.#core.ttl, target.query, String(req.headers[TTL_FIELD] ?? ''), asked));
+    return this.writes.during(() => this.#change(req, res, key, change, target.query));
   }
 
   async #readWithQuery(req: IncomingMessage, res: ServerResponse, key: string, target: RequestTarget): Promise<void> {
-    const read = parseRead(target.query);
-    if (!read.ok) return this.#refuse(res, read.detail ?? 'Invalid query');
-    const { isCurrent, wait } = read.value;
-    const isQuorum = needsQuorum(read.value, this.#core);
+    const read = valid(parseRead(target.query));
+    const { isCurrent, wait } = read;
+    const isQuorum = needsQuorum(read, this.#core);
     if (wait === undefined)
       return isQuorum
         ? this.#answerWith(req, res, await this.#core.cluster.calls.read(key))
         : this.#read(req, res, key);
     const seconds = parseDuration(wait) === 0 ? 0 : (parseWholeSeconds(wait) ?? Number.POSITIVE_INFINITY);
-    if (seconds > MAX_WAIT_SECONDS) return this.#refuse(res, `Invalid wait ${quoted(wait)}: expected ${WAIT_FORM}`);
+    if (seconds > MAX_WAIT_SECONDS) throw new RefusedRequest(`Invalid wait ${quoted(wait)}: expected ${WAIT_FORM}`);
     if (!isQuorum) return this.#readLater(req, res, key, seconds, target);
     if (isCurrent) return this.#waitCurrent(req, res, key, seconds, target);
-    return this.#refuse(res, 'Invalid wait: cannot be combined with consistency=quorum; use current=true');
+    throw new RefusedRequest('Invalid wait: cannot be combined with consistency=quorum; use current=true');
   }
 
   #read(req: IncomingMessage, res: ServerResponse, key: string): void | Promise<void> {
@@ -263,14 +250,13 @@ export class DataRoutes {
     target: RequestTarget,
   ): Promise<void> {
     const { cluster, tree } = this.#core;
-    const failover = flagIn(target.query, 'failover');
-    if (!failover.ok) return this.#refuse(res, failover.detail ?? 'Invalid failover');
+    const wantsCutOff = valid(flagIn(target.query, 'failover'));
     let lacked: Entry | undefined;
     if (seconds > 0 && !isNews(req, this.waits.currentEntry(key))) {
       const address = clientAddress(req, this.#trustProxy);
       const refusal = this.waits.refusalOf(address);
       if (refusal !== undefined) return replyUnavailable(res, busy(refusal));
-      const waiter = { key, address, isNews: isNews.bind(undefined, req), wantsCutOff: failover.value };
+      const waiter = { key, address, isNews: isNews.bind(undefined, req), wantsCutOff };
       countAsWait(res);
       lacked = await this.waits.hold(waiter, seconds * 1000, (end) => onceGone(res, end));
       markCutOff(res, tree.sendsClientsAway);
@@ -321,9 +307,7 @@ export class DataRoutes {
     if (entry === undefined) return reply(res, 404, EMPTY, ABSENT.headers);
     const tag = entityTag(entry);
     const facts = this.#headersOf(entry, tag);
-    const matched = isMatched(req.headers['if-match'], tag);
-    if (!matched.ok) return this.#refuse(res, matched.detail ?? 'Invalid If-Match');
-    if (!matched.value) return replyText(res, 412, unmetText({ tag }), facts);
+    if (!valid(isMatched(req.headers['if-match'], tag))) return replyText(res, 412, unmetText({ tag }), facts);
     const headers = [...BASE_HEADERS, ...facts];
     const { origin } = req.headers;
     if (origin !== undefined) headers.push(...corsHeaders(origin));
@@ -344,10 +328,7 @@ export class DataRoutes {
     { call, ttl, condition, isForced }: ParsedChange,
     query: string,
   ): Promise<void> {
-    const deadline = req.headers[DEADLINE_FIELD] ?? encodedValuesIn(query, 'deadline')[0];
-    const parsed = parseAttempt(deadline, requestIdOf(req.headers, query));
-    if (!parsed.ok) return this.#refuse(res, parsed.detail ?? 'Invalid header');
-    const attempt = { ...parsed.value, mayFailOver: mayFailOverIn(query) };
+    const attempt = { ...attemptOf(req.headers, query), mayFailOver: mayFailOverIn(query) };
     const address = clientAddress(req, this.#trustProxy);
     let value = NO_VALUE;
     if (call.takesValue) {

@@ -28,6 +28,7 @@ import { type Arguments, parseArguments } from '../calls/job-parameters.js';
 import { hasLock } from '../calls/lock-guard.js';
 import { runMany } from '../calls/many-tasks.js';
 import { idInList } from '../calls/queue-ids.js';
+import { valid } from '../calls/refusals.js';
 import { requestIdOf } from '../calls/repeats.js';
 import { type Checked, readTtl } from '../calls/ttls.js';
 import type { Core } from '../parts/core.js';
@@ -103,11 +104,7 @@ export class JobRoutes {
     if (!methods.includes(req.method ?? '')) return replyMethodNotAllowed(res, [...methods, 'OPTIONS'].join(', '));
     const sent = await this.#bodies.read(req, MAX_TASK_BYTES, 'clients');
     if (!sent.ok && sent.reason !== 'too-large') return replyToBadBody(res, sent.reason, MAX_TASK_BYTES);
-    const attempt = parseAttempt(req.headers[DEADLINE_FIELD], requestIdOf(req.headers, query));
-    if (!attempt.ok) {
-      this.#malformed.inc();
-      return replyText(res, 400, attempt.detail ?? 'Invalid header');
-    }
+    const attempt = valid(parseAttempt(req.headers[DEADLINE_FIELD], requestIdOf(req.headers, query)));
     const address = clientAddress(req, this.#config.trustProxy);
     const onGone = (end: () => void): void => {
       onceHalfClosed(res, end);
@@ -118,7 +115,7 @@ export class JobRoutes {
       scope,
       query,
       ttlHeader: String(req.headers[TTL_FIELD] ?? ''),
-      ...attempt.value,
+      ...attempt,
       data: sent.ok ? sent.bytes : undefined,
       address,
       onGone,

@@ -6,13 +6,12 @@ import type { AnswerWriter, BodyParts } from '../../network/http/answers.js';
 import {
   BASE_HEADERS,
   corsHeaders,
+  isRead,
   type RawHeaders,
+  READ_METHODS,
   replyMethodNotAllowed,
-  replyRefusal,
-  replyText,
 } from '../../network/http/replies.js';
-import { countMalformed, flagIn, parameterIn, type RequestTarget } from '../../network/http/request-target.js';
-import type { Metrics } from '../../ports/ports.js';
+import { flagIn, parameterIn, type RequestTarget } from '../../network/http/request-target.js';
 import type { KeyQuery, Store } from '../../ports/store.js';
 import type { ListedKey } from '../../ports/uplink.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
@@ -20,11 +19,11 @@ import { factsOf } from '../../store/entry-facts.js';
 import type { EntryFacts } from '../../store/key-json.js';
 import { inlineEntry, valuesIn } from '../calls/inline-values.js';
 import { LOCKS_PATH } from '../calls/paths.js';
+import { checkScope, valid } from '../calls/refusals.js';
 import type { Core } from '../parts/core.js';
 import { entriesOf, type KeySource, pagesOf, replyUnsure, sourceOf } from './key-sources.js';
 import { lockList } from './lock-list.js';
 
-const ALLOW = 'GET, HEAD, OPTIONS';
 const HEADERS: RawHeaders = [...BASE_HEADERS, 'Content-Type', 'application/json'];
 
 type KeyCore = Pick<Core, 'clock' | 'store' | 'cluster' | 'jobs'>;
@@ -36,12 +35,10 @@ export class KeyRoutes {
   readonly names = 'key-prefix';
   readonly #core: KeyCore;
   readonly #answers: AnswerWriter;
-  readonly #malformed;
 
-  constructor(metrics: Metrics, core: KeyCore, answers: AnswerWriter) {
+  constructor(core: KeyCore, answers: AnswerWriter) {
     this.#core = core;
     this.#answers = answers;
-    this.#malformed = countMalformed(metrics);
   }
 
   handle(
@@ -50,28 +47,21 @@ export class KeyRoutes {
     { path, query }: RequestTarget,
     scope: Scope,
   ): void | Promise<void> {
-    if (req.method !== 'GET' && req.method !== 'HEAD') return replyMethodNotAllowed(res, ALLOW);
-    const details = flagIn(query, 'details');
-    const wanted = keyQuery(query);
-    const values = valuesIn(query);
-    const current = flagIn(query, CURRENT_PARAMETER);
-    if (!details.ok || !wanted.ok || !values.ok || !current.ok) {
-      this.#malformed.inc();
-      const fault = [details, wanted, values, current].find((parsed) => !parsed.ok);
-      return replyText(res, 400, fault?.detail ?? 'Bad request');
-    }
-    const { prefix = '' } = wanted.value;
-    const outside = scope.refusalOf(this, prefix);
-    if (outside !== undefined) return replyRefusal(res, 'out_of_scope', outside);
-    const maxBytes = values.value;
+    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
+    const wantsDetails = valid(flagIn(query, 'details'));
+    const wanted = valid(keyQuery(query));
+    const maxBytes = valid(valuesIn(query));
+    const isCurrent = valid(flagIn(query, CURRENT_PARAMETER));
+    const { prefix = '' } = wanted;
+    checkScope(scope, this, prefix);
     const prefixes = scope.within(this.names, prefix);
     const itemOf =
-      details.value || maxBytes !== undefined ? (entry: Entry) => this.#detailsOf(entry, maxBytes) : undefined;
-    const source = sourceOf(this.#core, current.value);
+      wantsDetails || maxBytes !== undefined ? (entry: Entry) => this.#detailsOf(entry, maxBytes) : undefined;
+    const source = sourceOf(this.#core, isCurrent);
     const parts =
       path === LOCKS_PATH
-        ? lockList(this.#core, source, prefixes, wanted.value)
-        : source && fetchedList(source, prefixes, wanted.value, itemOf, maxBytes);
+        ? lockList(this.#core, source, prefixes, wanted)
+        : source && fetchedList(source, prefixes, wanted, itemOf, maxBytes);
     if (parts !== undefined) {
       return parts.next().then(
         (first) => this.#send(req, res, first, parts),
@@ -83,7 +73,7 @@ export class KeyRoutes {
       const entry = store.get(key);
       return entry && itemOf?.(entry);
     };
-    const list = keyList(keysUnder(store, prefixes), wanted.value, itemOf && storedItemOf, maxBytes);
+    const list = keyList(keysUnder(store, prefixes), wanted, itemOf && storedItemOf, maxBytes);
     this.#send(req, res, list.next(), list);
   }
 

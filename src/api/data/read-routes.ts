@@ -4,20 +4,13 @@ import { CURRENT_PARAMETER } from '../../client/http-api.js';
 import type { Scope } from '../../config/scope.js';
 import type { AnswerWriter } from '../../network/http/answers.js';
 import type { BodyReader } from '../../network/http/bodies.js';
-import {
-  BASE_HEADERS,
-  corsHeaders,
-  replyMethodNotAllowed,
-  replyRefusal,
-  replyRemoved,
-  replyText,
-} from '../../network/http/replies.js';
-import { countMalformed, flagIn, parameterIn, type RequestTarget } from '../../network/http/request-target.js';
-import type { Metrics } from '../../ports/ports.js';
+import { BASE_HEADERS, corsHeaders, replyMethodNotAllowed, replyRemoved } from '../../network/http/replies.js';
+import { flagIn, parameterIn, type RequestTarget } from '../../network/http/request-target.js';
 import { accept, type Parsed, refuse } from '../../runtime/text.js';
 import { factsOf } from '../../store/entry-facts.js';
 import { isClientKey } from '../../wire/fields.js';
 import { inlineEntry, maxValueSizeIn } from '../calls/inline-values.js';
+import { checkScope, RefusedRequest, valid } from '../calls/refusals.js';
 import { INVALID_KEY } from '../calls/value-checks.js';
 import type { Core } from '../parts/core.js';
 import { replyToBadBody } from './data-routes.js';
@@ -40,44 +33,31 @@ export class ReadRoutes {
   readonly #core: Core;
   readonly #bodies: BodyReader;
   readonly #answers: AnswerWriter;
-  readonly #malformed;
 
-  constructor(metrics: Metrics, core: Core, bodies: BodyReader, answers: AnswerWriter) {
+  constructor(core: Core, bodies: BodyReader, answers: AnswerWriter) {
     this.#core = core;
     this.#bodies = bodies;
     this.#answers = answers;
-    this.#malformed = countMalformed(metrics);
   }
 
   async handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): Promise<void> {
     if (req.method !== 'POST') return replyMethodNotAllowed(res, 'POST, OPTIONS');
     const search = new URLSearchParams(query);
-    const current = flagIn(query, CURRENT_PARAMETER);
-    if (!current.ok) return this.#refuse(res, current.detail);
-    if (search.has('wait')) return this.#refuse(res, 'Invalid parameter: only a read of one key can wait');
-    if (!current.value && (parameterIn(search, 'consistency') ?? 'one') !== 'one')
-      return this.#refuse(res, 'Invalid parameter: to read many keys through a quorum, use current=true');
-    const maxBytes = maxValueSizeIn(search);
-    if (!maxBytes.ok) return this.#refuse(res, maxBytes.detail);
+    const isCurrent = valid(flagIn(query, CURRENT_PARAMETER));
+    if (search.has('wait')) throw new RefusedRequest('Invalid parameter: only a read of one key can wait');
+    if (!isCurrent && (parameterIn(search, 'consistency') ?? 'one') !== 'one')
+      throw new RefusedRequest('Invalid parameter: to read many keys through a quorum, use current=true');
+    const maxBytes = valid(maxValueSizeIn(search));
     const body = await this.#bodies.read(req, MAX_BODY_BYTES, 'clients');
     if (!body.ok) return replyToBadBody(res, body.reason, MAX_BODY_BYTES);
     // The node may have been removed while the body was arriving.
     if (this.#core.state.now.removal !== undefined) return replyRemoved(res);
-    const keys = keysIn(body.bytes);
-    if (!keys.ok) return this.#refuse(res, keys.detail);
-    for (const key of keys.value) {
-      const outside = scope.refusalOf(this, key);
-      if (outside !== undefined) return replyRefusal(res, 'out_of_scope', outside);
-    }
-    try {
-      await this.#answer(req, res, keys.value, maxBytes.value, sourceOf(this.#core, current.value));
-    } catch (error) {
-      replyUnsure(res, error);
-    }
+    const keys = valid(keysIn(body.bytes));
+    for (const key of keys) checkScope(scope, this, key);
+    await this.#answer(res, keys, maxBytes, sourceOf(this.#core, isCurrent)).catch((error) => replyUnsure(res, error));
   }
 
   async #answer(
-    req: IncomingMessage,
     res: ServerResponse,
     keys: readonly string[],
     maxBytes: number,
@@ -100,13 +80,8 @@ export class ReadRoutes {
     }
     const body = Buffer.from(JSON.stringify({ max_value_size: maxBytes, keys: items, missing }));
     const content = ['Content-Type', 'application/json', 'Content-Length', String(body.length)];
-    res.writeHead(200, [...BASE_HEADERS, ...content, ...corsHeaders(req.headers.origin)]);
+    res.writeHead(200, [...BASE_HEADERS, ...content, ...corsHeaders(res.req.headers.origin)]);
     this.#answers.endWithValue(res, body, false);
-  }
-
-  #refuse(res: ServerResponse, fault = 'Bad request'): void {
-    this.#malformed.inc();
-    replyText(res, 400, fault);
   }
 }
 

@@ -8,10 +8,8 @@ import {
   isRead,
   READ_METHODS,
   replyMethodNotAllowed,
-  replyRefusal,
-  replyText,
 } from '../../network/http/replies.js';
-import { countMalformed, flagIn, type RequestTarget } from '../../network/http/request-target.js';
+import { flagIn, type RequestTarget } from '../../network/http/request-target.js';
 import { budgetsOf } from '../../ports/budgets.js';
 import type { Ports, Timer } from '../../ports/ports.js';
 import { Ticker } from '../../ports/timers.js';
@@ -19,6 +17,7 @@ import { entityTag } from '../../store/entry-facts.js';
 import type { KeyChange } from '../../store/key-json.js';
 import { EncodedOnce } from '../../wire/encoded-once.js';
 import { type InlineValue, inlineValue, valuesIn } from '../calls/inline-values.js';
+import { checkScope, RefusedRequest, valid } from '../calls/refusals.js';
 import type { GapEvent } from '../events/node-event.js';
 import type { Core } from '../parts/core.js';
 import { EventStreams, MAX_BACKLOG_BYTES, positionOf, RETRY_MS, type StreamOptions } from './event-streams.js';
@@ -76,7 +75,6 @@ export class WatchRoutes {
   readonly #tree: Pick<Core['tree'], 'transient'>;
   /** Runs while clients are watching. */
   readonly #notices: Ticker;
-  readonly #malformed;
   readonly #streamBytes: Allowance;
   readonly #pollBytes: Allowance;
   readonly #changes: KeyChanges;
@@ -107,7 +105,6 @@ export class WatchRoutes {
     this.#streamBytes = new Allowance(clock, budgetsOf(ports).unread);
     this.#pollBytes = new Allowance(clock, budgetsOf(ports).sessions);
     this.#notices = new Ticker(clock, CUT_OFF_NOTICE_MS, () => this.#tellIfCutOff());
-    this.#malformed = countMalformed(ports.metrics);
     this.#changes = new KeyChanges(
       clock,
       ports.metrics,
@@ -142,24 +139,20 @@ export class WatchRoutes {
     if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
     const search = new URLSearchParams(query);
     const [prefix = '', ...others] = new Set(search.getAll('prefix'));
-    if (others.length > 0) return this.#refuse(res, 'Invalid prefix: only one prefix can be watched per request');
-    const since = positionOf(req, search);
-    if (!since.ok) return this.#refuse(res, since.detail ?? 'Invalid since');
-    const failover = flagIn(query, 'failover');
-    if (!failover.ok) return this.#refuse(res, failover.detail ?? 'Invalid failover');
-    const values = valuesIn(query);
-    if (!values.ok) return this.#refuse(res, values.detail ?? 'Invalid values');
-    const outside = scope.refusalOf(this, prefix);
-    if (outside !== undefined) return replyRefusal(res, 'out_of_scope', outside);
+    if (others.length > 0) throw new RefusedRequest('Invalid prefix: only one prefix can be watched per request');
+    const since = valid(positionOf(req, search));
+    const wantsCutOff = valid(flagIn(query, 'failover'));
+    const maxValueBytes = valid(valuesIn(query));
+    checkScope(scope, this, prefix);
     const prefixes = scope.within(this.names, prefix);
-    const reader = { prefixes, wantsCutOff: failover.value, since: 0, maxValueBytes: values.value };
+    const reader = { prefixes, wantsCutOff, since: 0, maxValueBytes };
     this.#streams.serve(req, res, reader, () => {
       // A stream's ids are public, and may be used to resume any prefix.
       this.#changes.begin();
-      const events = this.#missed(prefixes, since.value, values.value);
+      const events = this.#missed(prefixes, since, maxValueBytes);
       reader.since = this.#changes.lastId;
       // The notice comes first, so that the client can leave before it relies on this node's keys.
-      const notice = reader.wantsCutOff && this.#state.now.isCutOff ? [this.#cutOff(since.value ?? reader.since)] : [];
+      const notice = reader.wantsCutOff && this.#state.now.isCutOff ? [this.#cutOff(since ?? reader.since)] : [];
       return Buffer.concat([formatRetry(RETRY_MS), ...notice, ...events]);
     });
   }
@@ -255,11 +248,6 @@ export class WatchRoutes {
   #cutOff(id: number): Buffer {
     const event = { id, at: this.#now(), kind: 'cut-off' };
     return formatEvent(event);
-  }
-
-  #refuse(res: ServerResponse, fault: string): void {
-    this.#malformed.inc();
-    replyText(res, 400, fault);
   }
 
   #missed(prefixes: readonly string[], since: number | undefined, maxValueBytes?: number): readonly Buffer[] {

@@ -1,17 +1,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { itemsOf } from '../../config/value-types.js';
 import type { MemberTable } from '../../gossip/peers/member-table.js';
-import {
-  formatEvent,
-  formatRetry,
-  isRead,
-  READ_METHODS,
-  replyMethodNotAllowed,
-  replyText,
-} from '../../network/http/replies.js';
-import { countMalformed } from '../../network/http/request-target.js';
+import { formatEvent, formatRetry, isRead, READ_METHODS, replyMethodNotAllowed } from '../../network/http/replies.js';
 import type { Ports } from '../../ports/ports.js';
-import { quoted } from '../../runtime/text.js';
+import type { Parsed } from '../../runtime/text.js';
+import { accept, quoted, refuse } from '../../runtime/text.js';
+import { valid } from '../calls/refusals.js';
 import { EventStreams, positionOf, RETRY_MS, type StreamOptions } from '../data/event-streams.js';
 import type { EventLog } from '../events/event-log.js';
 import { eventMember } from '../events/member-events.js';
@@ -30,8 +24,6 @@ export const MAX_EVENT_STREAMS = 64;
 /** Maximum number of concurrent streams from one address. */
 export const MAX_EVENT_STREAMS_PER_ADDRESS = 16;
 
-type ValidEventQuery = Extract<EventQuery, { readonly ok: true }>;
-
 /**
  * Handles `GET /v1/events`, which streams this node's events as server-sent events. It uses node:http directly because
  * streams need backpressure.
@@ -40,7 +32,6 @@ export class EventRoutes {
   readonly #nodeId: string;
   readonly #members: Pick<MemberTable, 'live'>;
   readonly #events: EventLog;
-  readonly #malformed;
   readonly #streams: EventStreams<KindFilter>;
 
   constructor(
@@ -53,7 +44,6 @@ export class EventRoutes {
     this.#nodeId = nodeId;
     this.#members = members;
     this.#events = events;
-    this.#malformed = countMalformed(ports.metrics);
     this.#streams = new EventStreams(ports, { readers: 'events', metric: 'repram_event_streams' }, options);
     this.#streams.limit(MAX_EVENT_STREAMS, MAX_EVENT_STREAMS_PER_ADDRESS);
     events.subscribe((event) => this.#broadcast(event));
@@ -61,11 +51,7 @@ export class EventRoutes {
 
   handle(req: IncomingMessage, res: ServerResponse, query: string): void {
     if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
-    const parsed = eventQuery(req, query);
-    if (!parsed.ok) {
-      this.#malformed.inc();
-      return replyText(res, 400, parsed.fault);
-    }
+    const parsed = valid(eventQuery(req, query));
     this.#streams.serve(req, res, parsed.kinds, () => this.#opening(parsed));
   }
 
@@ -77,7 +63,7 @@ export class EventRoutes {
   /**
    * Builds the first bytes of a stream. Each event carries the id to resume from if the stream breaks right after it.
    */
-  #opening({ kinds, since }: ValidEventQuery): Buffer {
+  #opening({ kinds, since }: EventQuery): Buffer {
     const events = this.#events;
     const members = this.#members.live().map(eventMember);
     const at = events.timestamp();
@@ -103,27 +89,24 @@ export class EventRoutes {
   }
 }
 
-/** The parsed query of an events request, or an error message. */
-export type EventQuery =
-  | { readonly ok: true; readonly kinds: KindFilter; readonly since: number | undefined }
-  | { readonly ok: false; readonly fault: string };
+interface EventQuery {
+  readonly kinds: KindFilter;
+  readonly since: number | undefined;
+}
 
 /** The event kinds that a client wants, or `undefined` for all. */
 export type KindFilter = ReadonlySet<NodeEventKind> | undefined;
 
 /** Parses `?kinds=a,b` and `?since=id`. */
-export function eventQuery(req: IncomingMessage, query: string): EventQuery {
+export function eventQuery(req: IncomingMessage, query: string): Parsed<EventQuery> {
   const search = new URLSearchParams(query);
   const names = search.getAll('kinds').flatMap(itemsOf);
   if (!names.every(isNodeEventKind)) {
     const unknown = names.find((kind) => !isNodeEventKind(kind)) ?? '';
-    return {
-      ok: false,
-      fault: `Invalid kinds: unknown kind ${quoted(unknown)}; allowed: ${NODE_EVENT_KINDS.join(', ')}`,
-    };
+    return refuse(`Invalid kinds: unknown kind ${quoted(unknown)}; allowed: ${NODE_EVENT_KINDS.join(', ')}`);
   }
   const since = positionOf(req, search);
-  if (!since.ok) return { ok: false, fault: since.detail ?? 'Invalid since' };
+  if (!since.ok) return since;
   const kinds = names.length === 0 ? undefined : new Set<NodeEventKind>(names);
-  return { ok: true, kinds, since: since.value };
+  return accept({ kinds, since: since.value });
 }

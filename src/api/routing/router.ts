@@ -25,6 +25,7 @@ import {
   preflightHeaders,
   type RawHeaders,
   redirect,
+  replyRefusal,
   replyRemoved,
   replyText,
   withDefaultCode,
@@ -62,6 +63,7 @@ import {
   STATUS_PATH,
   WATCH_PATH,
 } from '../calls/paths.js';
+import { RefusedRequest } from '../calls/refusals.js';
 import { CALL_BY_METHOD } from '../calls/value-calls.js';
 import { ChangeListRoutes } from '../data/change-list-routes.js';
 import { DataRoutes, PlainRoutes } from '../data/data-routes.js';
@@ -165,8 +167,8 @@ export class Router {
     this.#peers = new PeerRoutes(ports, peers, this.admission, this.#bodies, this.#unread);
     const answers = new AnswerWriter(ports, this.#unread);
     this.data = new DataRoutes(ports.metrics, core, config, this.#bodies, answers);
-    const keys = new KeyRoutes(ports.metrics, core, answers);
-    const reads = new ReadRoutes(ports.metrics, core, this.#bodies, answers);
+    const keys = new KeyRoutes(core, answers);
+    const reads = new ReadRoutes(core, this.#bodies, answers);
     this.#isReady = () => readinessOf(core).ready;
     this.#state = core.state;
     this.#tree = core.tree;
@@ -203,7 +205,7 @@ export class Router {
       [KEYS_PATH, keys],
       [LOCKS_PATH, keys],
       [READ_PATH, reads],
-      [CHANGE_PATH, new ChangeListRoutes(ports.metrics, { core, bodies: this.#bodies, data, admission, counts })],
+      [CHANGE_PATH, new ChangeListRoutes({ core, bodies: this.#bodies, data, admission, counts })],
       [WATCH_PATH, watch],
       [EVENTS_PATH, { names: 'none', handle: (req, res, { query }) => stream.handle(req, res, query) }],
     ]);
@@ -278,8 +280,7 @@ export class Router {
     const startedMs = awakeMs();
     const count = (): void => this.#counts.countRequest(req.method ?? '', meant.path, res, startedMs);
     this.#dispatch(req, res, meant).then(count, (error: unknown) => {
-      logFailure(this.#log, req, error);
-      replyText(res, 500, 'Internal error');
+      this.#failed(res, error);
       count();
     });
   };
@@ -344,6 +345,15 @@ export class Router {
     if (this.#page.serves(req, target.path)) await this.#page.handle(req, res, target, scope);
     else await this.#control.handle(req, res, target, scope);
     this.#unread.count(res, 'clients');
+  }
+
+  #failed(res: ServerResponse, error: unknown): void {
+    if (error instanceof RefusedRequest) {
+      if (error.code !== 'out_of_scope') this.#malformed.inc();
+      return replyRefusal(res, error.code, error.message);
+    }
+    logFailure(this.#log, res.req, error);
+    replyText(res, 500, 'Internal error');
   }
 
   #refuse(res: ServerResponse, fault: string, headers: RawHeaders = []): void {

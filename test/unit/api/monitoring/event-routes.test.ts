@@ -23,7 +23,7 @@ describe('event query', () => {
       // A browser reconnects with its original URL, so the header must win.
       ['since=7', '9', undefined, 9],
     ])('parses %j with Last-Event-ID %j', (query, lastEventId, kinds, since) => {
-      expect(asked(query, lastEventId)).toEqual({ ok: true, kinds: kinds && new Set(kinds), since });
+      expect(asked(query, lastEventId)).toEqual({ ok: true, value: { kinds: kinds && new Set(kinds), since } });
     });
 
     test.each([
@@ -39,7 +39,7 @@ describe('event query', () => {
       ['since=7', 'x', 'Invalid Last-Event-ID'],
     ])('rejects %j with Last-Event-ID %j', (query, lastEventId, fault) => {
       const answer = asked(query, lastEventId);
-      expect(answer.ok ? '' : answer.fault).toContain(fault);
+      expect(answer.ok ? '' : answer.detail).toContain(fault);
     });
   });
 });
