@@ -1,110 +1,33 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MAX_ID_BYTES } from '../../basics/limits.js';
 import { isName } from '../../basics/text.js';
-import {
-  BEGIN_PATH,
-  DRAIN_PATH,
-  GROUPS_PATH,
-  JOIN_PATH,
-  JOIN_TOKEN_PATH,
-  MERGE_PATH,
-  MIGRATIONS_PATH,
-  NEXT_PATH,
-  NODES_PATH,
-  OPERATIONS_PATH,
-  pathSegment,
-} from '../../network/envelope/paths.js';
+import { DRAIN_PATH, NODES_PATH, OPERATIONS_PATH, pathSegment } from '../../network/envelope/paths.js';
 import { AdminAccess } from '../../network/http/admin-access.js';
-import {
-  isRead,
-  READ_METHODS,
-  replyJson,
-  replyMethodNotAllowed,
-  replyRemoved,
-  replyText,
-} from '../../network/http/replies.js';
-import { countMalformed, flagIn, percentDecode, type RequestTarget } from '../../network/http/request-target.js';
-import type { NodeReport, Operations, RemovalAnswer } from '../../operations/operations.js';
-import type { Metrics } from '../../ports/ports.js';
+import { isRead, replyJson, replyMethodNotAllowed, replyRemoved, replyText } from '../../network/http/replies.js';
+import { flagIn, percentDecode, type RequestTarget } from '../../network/http/request-target.js';
+import type { NodeReport, RemovalAnswer } from '../../operations/operations.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 import type { Operation } from '../../wire/message.js';
+import { valid } from '../calls/refusals.js';
 import type { ClusterNode } from '../client/answers.js';
 import { vitalsOf } from '../status/vitals.js';
-import type { GroupRoutes } from './group-routes.js';
-import type { InvitationRoutes } from './invitation-routes.js';
-import { type MigrationRoutes, type OperationTiming, operationJson } from './migration-routes.js';
-import type { RolloutRoutes } from './rollout-routes.js';
-import type { RootRelay } from './root-relay.js';
+import type { AdminParts, AdminRoutes } from './admin-routes.js';
+import { groupRoutes } from './group-routes.js';
+import { invitationRoutes } from './invitation-routes.js';
+import { migrationRoutes, operationJson } from './migration-routes.js';
+import { rolloutRoutes } from './rollout-routes.js';
 
-/** Handles a request. `id` is the value of the route's path parameter. */
-type ClusterRouteHandler = (
-  req: IncomingMessage,
-  res: ServerResponse,
-  query: string,
-  id: string,
-) => void | Promise<void>;
-
-/**
- * The admin API, with which operators inspect and manage the cluster. This class checks admin access for every request
- * and handles nodes, operations and drain itself. It delegates the other paths to their own route classes.
- */
+/** The admin API, with which operators inspect and manage the cluster. This class checks access for every request. */
 export class ClusterRoutes {
-  /** The first matching pattern wins. */
-  readonly #routes: readonly {
-    readonly route: string;
-    readonly pattern: RegExp;
-    readonly answer: ClusterRouteHandler;
-  }[];
-  readonly #timing: OperationTiming;
-  readonly #malformed;
+  readonly #routes;
   readonly #access: AdminAccess;
-  readonly #operations: Operations;
-  readonly #relay: RootRelay;
 
-  constructor(
-    ports: { readonly timing: OperationTiming; readonly metrics: Metrics },
-    { adminToken }: { readonly adminToken?: string | undefined },
-    operations: Operations,
-    {
-      invitations,
-      groups,
-      migrations,
-      rollout,
-      relay,
-    }: {
-      readonly invitations: InvitationRoutes;
-      readonly groups: GroupRoutes;
-      readonly migrations: MigrationRoutes;
-      readonly rollout: RolloutRoutes;
-      readonly relay: RootRelay;
-    },
-  ) {
-    this.#timing = ports.timing;
-    this.#malformed = countMalformed(ports.metrics);
+  constructor(parts: AdminParts, adminToken: string | undefined) {
     this.#access = new AdminAccess(adminToken);
-    this.#operations = operations;
-    this.#relay = relay;
-    const answers: readonly (readonly [string, ClusterRouteHandler])[] = [
-      [NODES_PATH, (req, res) => this.#nodes(req, res)],
-      [`${NODES_PATH}/{id}`, (req, res, query, id) => this.#node(req, res, id, query)],
-      [DRAIN_PATH, (req, res, query) => this.#drain(req, res, query)],
-      [NEXT_PATH, (req, res) => rollout.next(req, res)],
-      [BEGIN_PATH, (req, res) => rollout.begin(req, res)],
-      [MERGE_PATH, (req, res, query) => rollout.merge(req, res, query)],
-      [JOIN_TOKEN_PATH, (req, res, query) => invitations.create(req, res, query)],
-      [JOIN_PATH, (req, res) => invitations.accept(req, res)],
-      [GROUPS_PATH, (req, res) => groups.list(req, res)],
-      [`${GROUPS_PATH}/{name}/plan`, (req, res, _, name) => groups.plan(req, res, name)],
-      [`${GROUPS_PATH}/{name}/pause`, (req, res, _, name) => groups.order(req, res, name, 'pause')],
-      [`${GROUPS_PATH}/{name}/resume`, (req, res, _, name) => groups.order(req, res, name, 'resume')],
-      [`${GROUPS_PATH}/{name}`, (req, res, _, name) => groups.one(req, res, name)],
-      [MIGRATIONS_PATH, (req, res) => migrations.all(req, res)],
-      [`${MIGRATIONS_PATH}/{id}/cancel`, (req, res, _, id) => migrations.cancel(req, res, id)],
-      [`${MIGRATIONS_PATH}/{id}`, (req, res, _, id) => migrations.one(req, res, id)],
-      [OPERATIONS_PATH, (req, res) => this.#listOperations(req, res)],
-      [`${OPERATIONS_PATH}/{id}`, (req, res, _, id) => this.#showOperation(req, res, id)],
-    ];
-    this.#routes = answers.map(([route, answer]) => ({ route, pattern: patternOf(route), answer }));
+    const tables = [nodeRoutes, rolloutRoutes, invitationRoutes, groupRoutes, migrationRoutes, operationRoutes];
+    this.#routes = tables
+      .flatMap((table) => Object.entries(table(parts)))
+      .map(([route, methods]) => ({ route, pattern: patternOf(route), methods }));
   }
 
   /** All routes, with path parameters in braces. */
@@ -117,77 +40,66 @@ export class ClusterRoutes {
     // Dropping Origin suppresses the CORS headers, so other web pages can't read the response.
     delete req.headers.origin;
     if (refusal !== undefined) return replyText(res, refusal.status, refusal.text, refusal.headers);
-    for (const { pattern, answer } of this.#routes) {
-      const match = pattern.exec(path);
-      if (match === null) continue;
-      const [, encoded] = match;
-      if (encoded === undefined) return answer(req, res, query, '');
-      const id = idOf(encoded);
-      return id.ok ? answer(req, res, query, id.value) : this.#refuse(res, id.detail);
-    }
-    replyText(res, 404, 'Not found');
+    const { pattern, methods } = this.#routes.find((route) => route.pattern.test(path)) ?? {};
+    if (methods === undefined) return replyText(res, 404, 'Not found');
+    const encoded = pattern?.exec(path)?.[1];
+    const id = encoded === undefined ? '' : valid(idOf(encoded));
+    const handler = (isRead(req) && methods.READ) || methods[req.method as keyof typeof methods];
+    if (handler !== undefined) return handler({ req, res, query, id });
+    replyMethodNotAllowed(res, [...Object.keys(methods), 'OPTIONS'].join(', ').replace('READ', 'GET, HEAD'));
   }
+}
 
-  #refuse(res: ServerResponse, fault = 'Bad request'): void {
-    this.#malformed.inc();
-    replyText(res, 400, fault);
-  }
-
-  async #nodes(req: IncomingMessage, res: ServerResponse): Promise<void> {
-    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
-    replyJson(res, 200, { nodes: (await this.#operations.nodes()).map(nodeJson) });
-  }
-
-  async #node(req: IncomingMessage, res: ServerResponse, id: string, query: string): Promise<void> {
-    if (req.method === 'DELETE') return this.#remove(req, res, id, query);
-    if (!isRead(req)) return replyMethodNotAllowed(res, 'GET, HEAD, DELETE, OPTIONS');
-    const report = await this.#operations.node(id);
-    if (report === undefined) return replyText(res, 404, unknownNode(id));
-    replyJson(res, 200, nodeJson(report));
-  }
-
-  async #remove(req: IncomingMessage, res: ServerResponse, id: string, query: string): Promise<void> {
-    const force = flagIn(query, 'force');
-    if (!force.ok) return this.#refuse(res, force.detail);
-    const answer = await this.#operations.remove(id, { force: force.value });
-    if (answer.kind === 'accepted') return this.#accepted(res, answer.operation);
-    if (answer.kind === 'needs-root') return this.#relay.pass(req, res, { subject: id });
-    if (answer.kind === 'outside') return replyRemoved(res);
-    if (answer.kind === 'already-removed') return replyJson(res, 200, { status: 'already_removed' });
-    const [status, text] = refusalOf(id, answer);
-    replyText(res, status, text);
-  }
-
-  #listOperations(req: IncomingMessage, res: ServerResponse): void {
-    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
-    replyJson(res, 200, {
-      tasks: this.#operations.all().map((operation) => operationJson(this.#timing, operation)),
-    });
-  }
-
-  async #showOperation(req: IncomingMessage, res: ServerResponse, id: string): Promise<void> {
-    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
-    if (await this.#relay.follow(req, res, id)) return;
-    const operation = this.#operations.get(id);
-    if (operation === undefined) return replyText(res, 404, `Operation ${quoted(id)} not found`);
-    replyJson(res, 200, operationJson(this.#timing, operation));
-  }
-
-  async #drain(req: IncomingMessage, res: ServerResponse, query: string): Promise<void> {
-    if (req.method !== 'POST') return replyMethodNotAllowed(res, 'POST, OPTIONS');
-    const wait = flagIn(query, 'wait');
-    if (!wait.ok) return this.#refuse(res, wait.detail);
-    const operation = this.#operations.drain();
-    if (!wait.value) return this.#accepted(res, operation);
-    replyJson(res, 200, operationJson(this.#timing, await this.#operations.drained));
-  }
-
-  #accepted(res: ServerResponse, operation: Operation): void {
-    replyJson(res, 202, operationJson(this.#timing, operation), [
+function nodeRoutes(parts: AdminParts): AdminRoutes {
+  const { operations } = parts.core;
+  const accepted = (res: ServerResponse, operation: Operation): void =>
+    replyJson(res, 202, operationJson(parts, operation), [
       'Location',
       `${OPERATIONS_PATH}/${pathSegment(operation.id)}`,
     ]);
-  }
+  return {
+    [NODES_PATH]: { READ: async ({ res }) => replyJson(res, 200, { nodes: (await operations.nodes()).map(nodeJson) }) },
+    [`${NODES_PATH}/{id}`]: {
+      async READ({ res, id }) {
+        const report = await operations.node(id);
+        if (report === undefined) return replyText(res, 404, unknownNode(id));
+        replyJson(res, 200, nodeJson(report));
+      },
+      async DELETE({ req, res, query, id }) {
+        const answer = await operations.remove(id, { force: valid(flagIn(query, 'force')) });
+        if (answer.kind === 'accepted') return accepted(res, answer.operation);
+        if (answer.kind === 'needs-root') return parts.relay.pass(req, res, { subject: id });
+        if (answer.kind === 'outside') return replyRemoved(res);
+        if (answer.kind === 'already-removed') return replyJson(res, 200, { status: 'already_removed' });
+        replyText(res, ...refusalOf(id, answer));
+      },
+    },
+    [DRAIN_PATH]: {
+      async POST({ res, query }) {
+        const waits = valid(flagIn(query, 'wait'));
+        const operation = operations.drain();
+        if (!waits) return accepted(res, operation);
+        replyJson(res, 200, operationJson(parts, await operations.drained));
+      },
+    },
+  };
+}
+
+function operationRoutes(parts: AdminParts): AdminRoutes {
+  const { operations } = parts.core;
+  return {
+    [OPERATIONS_PATH]: {
+      READ: ({ res }) => replyJson(res, 200, { tasks: operations.all().map((each) => operationJson(parts, each)) }),
+    },
+    [`${OPERATIONS_PATH}/{id}`]: {
+      async READ({ req, res, id }) {
+        if (await parts.relay.follow(req, res, id)) return;
+        const operation = operations.get(id);
+        if (operation === undefined) return replyText(res, 404, `Operation ${quoted(id)} not found`);
+        replyJson(res, 200, operationJson(parts, operation));
+      },
+    },
+  };
 }
 
 /** Builds a regex that matches the route and captures its path parameter. */

@@ -1,58 +1,38 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
-import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyText } from '../../network/http/replies.js';
-import type { GroupPlan, GroupReport, Groups } from '../../operations/healing/cluster-groups.js';
+import { GROUPS_PATH } from '../../network/envelope/paths.js';
+import { replyJson, replyText } from '../../network/http/replies.js';
+import type { GroupPlan, GroupReport } from '../../operations/healing/cluster-groups.js';
 import { quoted } from '../../runtime/text.js';
 import type { ClusterGroup, ClusterGroupPlan } from '../client/answers.js';
-import type { RootRelay } from './root-relay.js';
+import type { AdminParts, AdminRequest, AdminRoutes } from './admin-routes.js';
 
-/**
- * Admin routes to inspect manager groups and to pause or resume healing. `ClusterRoutes` has already checked access.
- */
-export class GroupRoutes {
-  readonly #groups: Groups;
-  readonly #relay: RootRelay;
-
-  constructor(groups: Groups, relay: RootRelay) {
-    this.#relay = relay;
-    this.#groups = groups;
-  }
-
-  list(req: IncomingMessage, res: ServerResponse): void {
-    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
-    replyJson(res, 200, this.#groups.all().map(groupJson));
-  }
-
-  one(req: IncomingMessage, res: ServerResponse, name: string): void {
-    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
-    this.#report(res, name);
-  }
-
-  async plan(req: IncomingMessage, res: ServerResponse, name: string): Promise<void> {
-    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
-    if (this.#relay.isNeededForGroup(name)) return this.#relay.pass(req, res);
-    const plan = this.#groups.plan(name);
-    if (plan === undefined) return this.#unknown(res, name);
-    replyJson(res, 200, planJson(plan));
-  }
-
-  async order(req: IncomingMessage, res: ServerResponse, name: string, order: 'pause' | 'resume'): Promise<void> {
-    if (req.method !== 'POST') return replyMethodNotAllowed(res, 'POST, OPTIONS');
-    if (this.#relay.isNeededForGroup(name)) return this.#relay.pass(req, res);
-    if (!(await this.#groups[order](name))) return this.#unknown(res, name);
-    this.#report(res, name);
-  }
-
-  #report(res: ServerResponse, name: string): void {
-    const group = this.#groups.all().find((known) => known.name === name);
-    if (group === undefined) return this.#unknown(res, name);
-    replyJson(res, 200, groupJson(group));
-  }
-
-  #unknown(res: ServerResponse, name: string): void {
-    const known = this.#groups.all().map((group) => quoted(group.name));
+/** Admin routes to inspect manager groups and to pause or resume healing. */
+export function groupRoutes({ core: { groups }, relay }: AdminParts): AdminRoutes {
+  const unknown = ({ res, id }: AdminRequest): void => {
+    const known = groups.all().map((group) => quoted(group.name));
     const others = known.length === 0 ? 'there are no groups' : `known groups: ${known.join(', ')}`;
-    replyText(res, 404, `Group ${quoted(name)} not found; ${others}`);
-  }
+    replyText(res, 404, `Group ${quoted(id)} not found; ${others}`);
+  };
+  const report = (request: AdminRequest): void => {
+    const group = groups.all().find(({ name }) => name === request.id);
+    return group === undefined ? unknown(request) : replyJson(request.res, 200, groupJson(group));
+  };
+  const order = async (request: AdminRequest, what: 'pause' | 'resume'): Promise<void> => {
+    if (relay.isNeededForGroup(request.id)) return relay.pass(request.req, request.res);
+    return (await groups[what](request.id)) ? report(request) : unknown(request);
+  };
+  return {
+    [GROUPS_PATH]: { READ: ({ res }) => replyJson(res, 200, groups.all().map(groupJson)) },
+    [`${GROUPS_PATH}/{name}/plan`]: {
+      READ(request) {
+        if (relay.isNeededForGroup(request.id)) return relay.pass(request.req, request.res);
+        const plan = groups.plan(request.id);
+        return plan === undefined ? unknown(request) : replyJson(request.res, 200, planJson(plan));
+      },
+    },
+    [`${GROUPS_PATH}/{name}/pause`]: { POST: (request) => order(request, 'pause') },
+    [`${GROUPS_PATH}/{name}/resume`]: { POST: (request) => order(request, 'resume') },
+    [`${GROUPS_PATH}/{name}`]: { READ: report },
+  };
 }
 
 function groupJson({ name, size, quorum, leader, isPaused, members }: GroupReport): ClusterGroup {

@@ -1,36 +1,21 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MAX_ID_BYTES } from '../../basics/limits.js';
 import { isName } from '../../basics/text.js';
 import { didYouMean } from '../../config/similar-names.js';
 import { MIGRATIONS_PATH, pathSegment } from '../../network/envelope/paths.js';
-import type { BodyReader } from '../../network/http/bodies.js';
-import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyText } from '../../network/http/replies.js';
+import { replyJson, replyText } from '../../network/http/replies.js';
 import { saysTargetIsDown } from '../../operations/migration/away-targets.js';
-import type {
-  CancelAnswer,
-  MigrationAnswer,
-  Migrations,
-  MigrationWish,
-} from '../../operations/migration/migrations.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
+import type { CancelAnswer, MigrationAnswer, MigrationWish } from '../../operations/migration/migrations.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 import { type JsonObject, parseJsonObject } from '../../wire/fields.js';
 import type { Operation } from '../../wire/message.js';
 import type { ClusterMigration, ClusterOperation } from '../client/answers.js';
 import { migrationOf } from '../client/migration.js';
 import { replyToBadBody } from '../data/data-routes.js';
-import type { RootRelay } from './root-relay.js';
-
-export interface OperationTiming {
-  /** Converts operation timestamps from cluster time to this machine's wall clock. */
-  readonly clock: Pick<ClusterClock, 'ownAt' | 'wallAt'>;
-  /** How long a migration's target may be down. */
-  readonly abortAfterMs: number;
-}
+import type { AdminParts, AdminRequest, AdminRoutes } from './admin-routes.js';
 
 /** Converts an operation to its JSON form for clients. */
 export function operationJson(
-  { clock, abortAfterMs }: OperationTiming,
+  { core: { clock }, abortAfterMs }: AdminParts,
   { id, kind, target, state, steps, by, beganMs, changedMs }: Operation,
 ): ClusterOperation {
   const isoTime = (clusterMs: number, laterMs = 0): string =>
@@ -50,9 +35,6 @@ export function operationJson(
   };
 }
 
-/** The migration operations that the admin API uses. */
-export type MigrationControl = Pick<Migrations, 'all' | 'get' | 'begin' | 'cancel'>;
-
 /** Maximum request body size. It fits two ids even if every character is escaped. */
 const MAX_WISH_BYTES = 4096;
 const FIELDS = ['source', 'target', 'dry_run'] as const;
@@ -66,68 +48,44 @@ const REFUSAL_STATUS: Readonly<
   'no-answer': 504,
 };
 
-/** Admin routes for migrations, in which one node replaces another. `ClusterRoutes` has already checked access. */
-export class MigrationRoutes {
-  readonly #timing: OperationTiming;
-  readonly #migrations: MigrationControl;
-  readonly #bodies: Pick<BodyReader, 'read'>;
-  readonly #relay: RootRelay;
-
-  constructor(
-    timing: OperationTiming,
-    migrations: MigrationControl,
-    bodies: Pick<BodyReader, 'read'>,
-    relay: RootRelay,
-  ) {
-    this.#timing = timing;
-    this.#migrations = migrations;
-    this.#bodies = bodies;
-    this.#relay = relay;
-  }
-
-  async all(req: IncomingMessage, res: ServerResponse): Promise<void> {
-    if (req.method === 'POST') return this.#begin(req, res);
-    if (!isRead(req)) return replyMethodNotAllowed(res, 'GET, HEAD, POST, OPTIONS');
-    replyJson(res, 200, { migrations: this.#migrations.all().map((operation) => this.#json(operation)) });
-  }
-
-  async one(req: IncomingMessage, res: ServerResponse, id: string): Promise<void> {
-    if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
-    if (await this.#relay.follow(req, res, id)) return;
-    const operation = this.#migrations.get(id);
+/** Admin routes for migrations, in which one node replaces another. */
+export function migrationRoutes(parts: AdminParts): AdminRoutes {
+  const { core, bodies, relay } = parts;
+  const json = (operation: Operation): ClusterMigration => migrationOf(operationJson(parts, operation));
+  const list = ({ res }: AdminRequest): void => replyJson(res, 200, { migrations: core.migrations.all().map(json) });
+  const show = async ({ req, res, id }: AdminRequest): Promise<void> => {
+    if (await relay.follow(req, res, id)) return;
+    const operation = core.migrations.get(id);
     if (operation === undefined) return replyText(res, 404, unknownMigration(id));
-    replyJson(res, 200, this.#json(operation));
-  }
-
-  async #begin(req: IncomingMessage, res: ServerResponse): Promise<void> {
-    const body = await this.#bodies.read(req, MAX_WISH_BYTES, 'clients');
+    replyJson(res, 200, json(operation));
+  };
+  const begin = async ({ req, res }: AdminRequest): Promise<void> => {
+    const body = await bodies.read(req, MAX_WISH_BYTES, 'clients');
     if (!body.ok) return replyToBadBody(res, body.reason, MAX_WISH_BYTES);
     const wish = wishIn(body.bytes);
     if (!wish.ok) return replyText(res, 400, wish.detail ?? 'Bad request');
     const { source, target, dryRun } = wish.value;
-    const answer = await this.#migrations.begin({ source, target }, { dryRun });
-    if (answer.kind === 'needs-root') return this.#relay.pass(req, res, { body: body.bytes, subject: source });
+    const answer = await core.migrations.begin({ source, target }, { dryRun });
+    if (answer.kind === 'needs-root') return relay.pass(req, res, { body: body.bytes, subject: source });
     if (answer.kind === 'possible') return replyJson(res, 200, { status: 'possible', source, target });
     if (answer.kind !== 'accepted')
       return replyText(res, REFUSAL_STATUS[answer.kind], `Cannot migrate: ${answer.reason}`);
     const { operation } = answer;
-    replyJson(res, 202, this.#json(operation), ['Location', `${MIGRATIONS_PATH}/${pathSegment(operation.id)}`]);
-  }
-
-  async cancel(req: IncomingMessage, res: ServerResponse, id: string): Promise<void> {
-    if (req.method !== 'POST') return replyMethodNotAllowed(res, 'POST, OPTIONS');
-    const answer = this.#relay.hasStarted(id) ? 'needs-root' : await this.#migrations.cancel(id);
-    if (answer === 'needs-root') return this.#relay.pass(req, res);
-    const operation = this.#migrations.get(id);
+    replyJson(res, 202, json(operation), ['Location', `${MIGRATIONS_PATH}/${pathSegment(operation.id)}`]);
+  };
+  const cancel = async ({ req, res, id }: AdminRequest): Promise<void> => {
+    const answer = relay.hasStarted(id) ? 'needs-root' : await core.migrations.cancel(id);
+    if (answer === 'needs-root') return relay.pass(req, res);
+    const operation = core.migrations.get(id);
     if (answer === 'unknown' || operation === undefined) return replyText(res, 404, unknownMigration(id));
-    if (answer === 'cancelled') return replyJson(res, 202, this.#json(operation));
-    const [status, text] = cancelRefusal(answer, operation);
-    replyText(res, status, text);
-  }
-
-  #json(operation: Operation): ClusterMigration {
-    return migrationOf(operationJson(this.#timing, operation));
-  }
+    if (answer === 'cancelled') return replyJson(res, 202, json(operation));
+    replyText(res, ...cancelRefusal(answer, operation));
+  };
+  return {
+    [MIGRATIONS_PATH]: { READ: list, POST: begin },
+    [`${MIGRATIONS_PATH}/{id}/cancel`]: { POST: cancel },
+    [`${MIGRATIONS_PATH}/{id}`]: { READ: show },
+  };
 }
 
 function unknownMigration(id: string): string {

@@ -39,10 +39,6 @@ import type { Log } from '../../ports/ports.js';
 import type { PrometheusMetrics } from '../../runtime/metrics.js';
 import { awakeMs } from '../../runtime/real-time.js';
 import { ClusterRoutes } from '../admin/cluster-routes.js';
-import { GroupRoutes } from '../admin/group-routes.js';
-import { InvitationRoutes } from '../admin/invitation-routes.js';
-import { MigrationRoutes } from '../admin/migration-routes.js';
-import { RolloutRoutes } from '../admin/rollout-routes.js';
 import { RootRelay } from '../admin/root-relay.js';
 import { CallCounts } from '../calls/call-counts.js';
 import { ClientAccess } from '../calls/client-access.js';
@@ -230,15 +226,9 @@ export class Router {
         void mcp.close();
       },
     };
-    const { clock, operations } = core;
-    const invitations = new InvitationRoutes(core.invitations, this.#bodies);
     const relay = new RootRelay(ports.metrics, core.cluster.members, ports.dialTls);
-    const groups = new GroupRoutes(core.groups, relay);
-    const timing = { clock, abortAfterMs: config.migrationAbortAfterMs ?? ABORT_AFTER_MS };
-    const migrations = new MigrationRoutes(timing, core.migrations, this.#bodies, relay);
-    const rollout = new RolloutRoutes(core, relay);
-    const routes = { invitations, groups, migrations, rollout, relay };
-    this.#cluster = new ClusterRoutes({ ...ports, timing }, config, operations, routes);
+    const abortAfterMs = config.migrationAbortAfterMs ?? ABORT_AFTER_MS;
+    this.#cluster = new ClusterRoutes({ core, bodies: this.#bodies, relay, abortAfterMs }, config.adminToken);
     this.#page = new PageRoutes({
       metrics: ports.metrics,
       askNode: ports.askNode,

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { afterEach, expect, test } from 'vitest';
-import { RolloutRoutes } from '../../../src/api/admin/rollout-routes.js';
+import { rolloutRoutes } from '../../../src/api/admin/rollout-routes.js';
 import { ApiClient } from '../../../src/api/client/api-client.js';
 import { createHttpRequest } from '../../../src/network/requests/http.js';
 import { ask } from '../support/ask.js';
@@ -72,12 +72,13 @@ test('`next` is not ok while the node is stopping or the cluster is merging', as
     ...{ id, isSelf: id === 'a', address: { host: id, port: 1 }, enclave: 'default', state: 'alive', strikes: 0 },
     answer: { role: 'substrate', children: [], peers: ['a', 'b'] },
   }));
-  const routes = new RolloutRoutes({
+  const core = {
     self: { identity: { id: 'c1', epoch: 0 } },
     cluster: { state: { now }, repair, replication: 3 },
     operations: { nodes: async () => nodes, all: () => [] },
-  });
-  const server = createServer((req, res) => routes.next(req, res)).listen(0, '127.0.0.1');
+  };
+  const { READ } = rolloutRoutes({ core })['/v1/cluster/next'];
+  const server = createServer((req, res) => READ({ req, res })).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const next = async () => JSON.parse((await ask(server.address().port, 'GET', '/')).body.toString());
   expect(await next()).toMatchObject({ ok: true });
