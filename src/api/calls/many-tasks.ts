@@ -5,13 +5,12 @@ import { accept, type Parsed, refuse } from '../../runtime/text.js';
 import { isJsonObject, type JsonObject } from '../../wire/fields.js';
 import { type JobAnswer, refusal } from './job-answers.js';
 import { type Arguments, parseFields, type Signature } from './job-parameters.js';
+import { listIn } from './json-lists.js';
 
 export const LIST_LIMITS: string = `${MAX_TASKS_PER_REQUEST} tasks and ${MAX_TASK_BYTES} bytes`;
 const TOO_LARGE = `Too many tasks: the limit is ${LIST_LIMITS} per request. Nothing was changed`;
 const BODY_FORM = 'Invalid body: expected JSON such as {"tasks":[{"value":"text"},{"value_base64":"AAE="}]}';
 const BASE64 = /^[A-Za-z\d+/]*={0,2}$/;
-
-const decoder = new TextDecoder('utf-8', { fatal: true });
 
 /** Runs the call for the task at a position in the list. */
 type RunTask = (task: Parsed<ListedCall>, at: number) => Promise<JobAnswer>;
@@ -36,21 +35,12 @@ export async function runMany(
   body: Uint8Array | undefined,
   run: RunTask,
 ): Promise<JobAnswer> {
-  const tasks = body && tasksIn(body);
+  const tasks = body && listIn(body, 'tasks');
   if (body === undefined || (tasks?.length ?? 0) > MAX_TASKS_PER_REQUEST) return refusal('too_large', TOO_LARGE);
   if (tasks === undefined) return refusal('invalid_request', BODY_FORM);
   const signature = signatureOfTask(call);
   const answers = await Promise.all(tasks.map((task, at) => run(callOf(task, signature, shared), at)));
   return { status: 200, body: `{"results":[${answers.map(resultOf).join()}]}`, isJson: true };
-}
-
-function tasksIn(body: Uint8Array): readonly unknown[] | undefined {
-  try {
-    const { tasks, ...others } = JSON.parse(decoder.decode(body)) as JsonObject;
-    return Array.isArray(tasks) && Object.keys(others).length === 0 ? tasks : undefined;
-  } catch {
-    return undefined;
-  }
 }
 
 function callOf(task: unknown, signature: Signature, shared: Partial<Arguments>): Parsed<ListedCall> {

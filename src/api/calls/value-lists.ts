@@ -4,6 +4,7 @@ import type { TtlRange } from '../../replication/ttl-limits.js';
 import { accept, refuse } from '../../runtime/text.js';
 import { type Condition, IF_ABSENT } from '../../wire/conditional-change.js';
 import { isClientKey, isJsonObject, type JsonObject } from '../../wire/fields.js';
+import { listIn } from './json-lists.js';
 import { type Checked, readTtl, TTL_RULES } from './ttls.js';
 import { type ChangeRequest, VALUE_CALLS } from './value-calls.js';
 import { NO_VALUE } from './value-changes.js';
@@ -17,12 +18,10 @@ const INVALID_BODY: string = `Invalid body: expected JSON such as {"changes":[{"
 /** Other fields are errors, because a misspelled `if_match` would make a delete unconditional. */
 const FIELDS = { create: ['create', 'value', 'value_base64', 'ttl', 'hold'], delete: ['delete', 'if_match', 'hold'] };
 
-const UTF8 = new TextDecoder('utf-8', { fatal: true });
-
 export type ListedChange = Pick<ChangeRequest, 'call' | 'key' | 'value' | 'ttl' | 'condition'>;
 
 export function changesIn(body: Uint8Array, range: TtlRange): Checked<readonly ListedChange[]> {
-  const items = itemsIn(body);
+  const items = listIn(body, 'changes');
   if (items === undefined || items.length > MAX_LIST_CHANGES) return refuse(INVALID_BODY);
   const changes = new Map<string, ListedChange>();
   for (const [at, item] of items.entries()) {
@@ -32,15 +31,6 @@ export function changesIn(body: Uint8Array, range: TtlRange): Checked<readonly L
     changes.set(change.value.key, change.value);
   }
   return accept([...changes.values()]);
-}
-
-function itemsIn(body: Uint8Array): readonly unknown[] | undefined {
-  try {
-    const { changes, ...others } = JSON.parse(UTF8.decode(body)) as JsonObject;
-    return Array.isArray(changes) && Object.keys(others).length === 0 ? changes : undefined;
-  } catch {
-    return undefined;
-  }
 }
 
 function changeIn(item: JsonObject, range: TtlRange): Checked<ListedChange> {

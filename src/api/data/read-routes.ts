@@ -10,6 +10,7 @@ import { accept, type Parsed, refuse } from '../../runtime/text.js';
 import { factsOf } from '../../store/entry-facts.js';
 import { isClientKey } from '../../wire/fields.js';
 import { inlineEntry, maxValueSizeIn } from '../calls/inline-values.js';
+import { listIn } from '../calls/json-lists.js';
 import { checkScope, RefusedRequest, valid } from '../calls/refusals.js';
 import { INVALID_KEY } from '../calls/value-checks.js';
 import type { Core } from '../parts/core.js';
@@ -24,8 +25,6 @@ const MAX_BODY_BYTES = 1024 * 1024;
 const MAX_VALUES_BYTES = 1024 * 1024;
 
 const INVALID_BODY: string = `Invalid body: expected JSON such as {"keys":["a","b"]}, with at most ${MAX_READ_KEYS} keys and no other fields`;
-
-const UTF8 = new TextDecoder('utf-8', { fatal: true });
 
 /** Handles `POST /v1/read`, which reads many keys at once. The keys wouldn't fit into a URL. */
 export class ReadRoutes {
@@ -87,14 +86,8 @@ export class ReadRoutes {
 
 /** Returns the requested keys, without repeats. */
 function keysIn(body: Uint8Array): Parsed<readonly string[]> {
-  let json: { readonly keys?: unknown };
-  try {
-    json = JSON.parse(UTF8.decode(body)) ?? {};
-  } catch {
-    return refuse(INVALID_BODY);
-  }
-  const { keys } = json;
-  if (!Array.isArray(keys) || keys.length > MAX_READ_KEYS || Object.keys(json).length > 1) return refuse(INVALID_BODY);
+  const keys = listIn(body, 'keys');
+  if (keys === undefined || keys.length > MAX_READ_KEYS) return refuse(INVALID_BODY);
   const invalid = keys.findIndex((key) => !isClientKey(key));
-  return invalid < 0 ? accept([...new Set<string>(keys)]) : refuse(`${INVALID_KEY}; see keys[${invalid}]`);
+  return invalid < 0 ? accept([...new Set(keys as string[])]) : refuse(`${INVALID_KEY}; see keys[${invalid}]`);
 }
