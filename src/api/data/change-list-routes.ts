@@ -2,30 +2,21 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Entry } from '../../basics/entry.js';
 import type { Scope } from '../../config/scope.js';
 import type { Attempt } from '../../network/http/attempts.js';
-import type { BodyReader } from '../../network/http/bodies.js';
 import { answerToChange, type ChangeAnswer, refusedChange } from '../../network/http/conditions.js';
 import { isMissed, timeHeaders } from '../../network/http/deadlines.js';
 import { reply, replyJson, replyMethodNotAllowed, replyRemoved } from '../../network/http/replies.js';
-import type { RequestAdmission } from '../../network/http/request-admission.js';
 import type { RequestTarget } from '../../network/http/request-target.js';
 import { awakeMs } from '../../runtime/real-time.js';
 import { factsOf, isoTime } from '../../store/entry-facts.js';
-import type { CallCounts } from '../calls/call-counts.js';
 import { checkScope, valid } from '../calls/refusals.js';
 import { attemptOf } from '../calls/repeats.js';
 import { changesIn, type ListedChange, MAX_LIST_BYTES } from '../calls/value-lists.js';
-import type { Core } from '../parts/core.js';
 import { type DataRoutes, replyToBadBody } from './data-routes.js';
+import type { RouteParts } from './route-parts.js';
 
 const LIMITED = refusedChange('rate_limited', 'Rate limit exceeded');
 
-interface ListParts {
-  readonly core: Core;
-  readonly bodies: BodyReader;
-  readonly data: Pick<DataRoutes, 'changes' | 'writes' | 'replyTo'>;
-  readonly admission: Pick<RequestAdmission, 'addressOf' | 'admitCall'>;
-  readonly counts: Pick<CallCounts, 'count'>;
-}
+type ListParts = RouteParts & { readonly data: DataRoutes };
 
 /** Handles `POST /v1/change`, which creates and deletes many keys. Each key is limited and counted like a single call. */
 export class ChangeListRoutes {
@@ -39,7 +30,7 @@ export class ChangeListRoutes {
   async handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): Promise<void> {
     if (req.method !== 'POST') return replyMethodNotAllowed(res, 'POST, OPTIONS');
     const attempt = attemptOf(req.headers, query);
-    return this.#parts.data.writes.during(() => this.#answer(req, res, attempt, scope));
+    return this.#parts.writes.during(() => this.#answer(req, res, attempt, scope));
   }
 
   async #answer(req: IncomingMessage, res: ServerResponse, attempt: Attempt, scope: Scope): Promise<void> {
@@ -60,7 +51,7 @@ export class ChangeListRoutes {
 
   /** Starts all changes in one tick, so that they share vote messages. Receipts are per key, so they can share the id. */
   #run(changes: readonly ListedChange[], attempt: Attempt, address: string): Promise<readonly object[]> {
-    const { data, admission, counts } = this.#parts;
+    const { admission, counts } = this.#parts;
     const startedMs = awakeMs();
     const results = new Array<object>(changes.length);
     let open = changes.length;
@@ -75,7 +66,7 @@ export class ChangeListRoutes {
       for (const [at, { call, key, value, ttl, condition }] of changes.entries()) {
         // The request itself has paid for the first key.
         if (at > 0 && !admission.admitCall(address)) end(LIMITED, undefined, at);
-        else data.changes.start({ call, key, value, ttl, condition, attempt, address }, at, end);
+        else this.#parts.changes.start({ call, key, value, ttl, condition, attempt, address }, at, end);
       }
     });
   }

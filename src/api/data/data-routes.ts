@@ -23,9 +23,9 @@ import {
 import type { Scope } from '../../config/scope.js';
 import { LIFETIME_FORM, parseWholeSeconds } from '../../config/value-types.js';
 import { whyNotServing } from '../../gossip/state/node-state.js';
-import type { AnswerWriter, UnreadAnswers } from '../../network/http/answers.js';
+import type { UnreadAnswers } from '../../network/http/answers.js';
 import { mayFailOverIn } from '../../network/http/attempts.js';
-import type { BodyFault, BodyReader } from '../../network/http/bodies.js';
+import type { BodyFault } from '../../network/http/bodies.js';
 import {
   type ChangeAnswer,
   conditionOf,
@@ -33,7 +33,7 @@ import {
   refusalOfChange,
   unmetText,
 } from '../../network/http/conditions.js';
-import { InFlight, onceClosed, onceHalfClosed } from '../../network/http/connections.js';
+import { onceGone } from '../../network/http/connections.js';
 import { type Deadline, timeHeaders } from '../../network/http/deadlines.js';
 import type { OnAnswer, PlainHandler } from '../../network/http/fast-lane.js';
 import { type PlainRequest, TTL_FIELD } from '../../network/http/plain-requests.js';
@@ -53,7 +53,7 @@ import {
   replyRemoved,
   replyText,
 } from '../../network/http/replies.js';
-import { clientAddress, networkOf, type RequestAdmission } from '../../network/http/request-admission.js';
+import { networkOf } from '../../network/http/request-admission.js';
 import {
   encodedValuesIn,
   flagIn,
@@ -62,7 +62,7 @@ import {
   percentDecode,
   type RequestTarget,
 } from '../../network/http/request-target.js';
-import type { Log, Metrics } from '../../ports/ports.js';
+import type { Log } from '../../ports/ports.js';
 import type { ReadOutcome } from '../../replication/read-outcome.js';
 import type { TtlRange } from '../../replication/ttl-limits.js';
 import { awakeMs } from '../../runtime/real-time.js';
@@ -71,13 +71,13 @@ import { entityTag, hasNews, isoTime, remainingSeconds, valueIn } from '../../st
 import { type Condition, KEEP_TTL } from '../../wire/conditional-change.js';
 import { isClientKey } from '../../wire/fields.js';
 import { readRequestId } from '../../wire/request-id.js';
-import { type CallCounts, countAs, countAsWait, UNTIMED } from '../calls/call-counts.js';
+import { countAs, countAsWait, UNTIMED } from '../calls/call-counts.js';
 import type { ClientAccess } from '../calls/client-access.js';
 import { checkScope, RefusedRequest, valid } from '../calls/refusals.js';
 import { attemptOf, requestIdIn } from '../calls/repeats.js';
 import { type Checked, readTtl } from '../calls/ttls.js';
 import { CACHE_PUT, CALL_BY_METHOD, type ChangeCall, type ReadCall, type Ttl } from '../calls/value-calls.js';
-import { NO_VALUE, ValueChanges } from '../calls/value-changes.js';
+import { NO_VALUE } from '../calls/value-changes.js';
 import {
   type AnyRead,
   busy,
@@ -90,7 +90,7 @@ import {
 } from '../calls/value-checks.js';
 import type { Core } from '../parts/core.js';
 import { waitCurrent } from './current-wait.js';
-import { Waits } from './waits.js';
+import type { RouteParts } from './route-parts.js';
 
 const ALLOW: string = [...CALL_BY_METHOD.keys(), 'OPTIONS'].join(', ');
 export const WAIT_FORM: string = `whole seconds from 0 to ${MAX_WAIT_SECONDS}, such as 30, 30s or 5m`;
@@ -108,42 +108,17 @@ const KEY_IN_QUERY = [KEY_HEADER, 'query'] as const;
 
 const ABSENT: HttpReply = { status: 404, headers: codeHeader('no_value'), body: EMPTY };
 
-type DataCore = Pick<Core, 'clock' | 'store' | 'cluster' | 'jobs' | 'thaw' | 'state' | 'tree' | 'ttl'>;
-
 /**
  * Serves `VALUE_CALLS` at `/v1/data/{key}`. This is the hot path, so it uses node:http directly. The fast lane shares
  * `answerTo` and `replyTo` through `PlainRoutes`.
  */
 export class DataRoutes {
-  /** Client writes in progress, counted from the start of the request until the response. */
-  readonly writes: InFlight = new InFlight();
-  readonly changes: ValueChanges;
-  readonly waits: Waits;
-  readonly #core: DataCore;
-  readonly #bodies: BodyReader;
-  readonly #writer: AnswerWriter;
-  readonly #trustProxy: boolean;
+  readonly #parts: RouteParts;
+  readonly #core: Core;
 
-  constructor(
-    metrics: Metrics,
-    core: DataCore,
-    options: { readonly trustProxy: boolean },
-    bodies: BodyReader,
-    writer: AnswerWriter,
-  ) {
-    this.changes = new ValueChanges(core, this.writes);
-    this.waits = new Waits(
-      { clock: core.clock, metrics },
-      core.store,
-      { lookups: core.cluster.calls.lookups, missedWrites: core.cluster.repair.missedWrites },
-      () => whyNotServing(core.state.now) !== undefined,
-      () => core.state.now.isCutOff,
-      () => core.tree.transient.watchParent(),
-    );
-    this.#trustProxy = options.trustProxy;
-    this.#core = core;
-    this.#bodies = bodies;
-    this.#writer = writer;
+  constructor(parts: RouteParts) {
+    this.#parts = parts;
+    this.#core = parts.core;
   }
 
   /** Builds the response to an unconditional read. */
@@ -201,7 +176,7 @@ export class DataRoutes {
     if (refusal !== undefined) return replyRefusal(res, refusal.code, refusal.text);
     const asked = valid(conditionOf(req.headers));
     const change = valid(parseChange(call, this.#core.ttl, target.query, String(req.headers[TTL_FIELD] ?? ''), asked));
-    return this.writes.during(() => this.#change(req, res, key, change, target.query));
+    return this.#parts.writes.during(() => this.#change(req, res, key, change, target.query));
   }
 
   async #readWithQuery(req: IncomingMessage, res: ServerResponse, key: string, target: RequestTarget): Promise<void> {
@@ -214,8 +189,8 @@ export class DataRoutes {
         : this.#read(req, res, key);
     const seconds = parseDuration(wait) === 0 ? 0 : (parseWholeSeconds(wait) ?? Number.POSITIVE_INFINITY);
     if (seconds > MAX_WAIT_SECONDS) throw new RefusedRequest(`Invalid wait ${quoted(wait)}: expected ${WAIT_FORM}`);
-    if (!isQuorum) return this.#readLater(req, res, key, seconds, target);
-    if (isCurrent) return this.#waitCurrent(req, res, key, seconds, target);
+    if (!isQuorum) return this.#readLater(res, key, seconds, target);
+    if (isCurrent) return this.#waitCurrent(res, key, seconds, target);
     throw new RefusedRequest('Invalid wait: cannot be combined with consistency=quorum; use current=true');
   }
 
@@ -228,55 +203,40 @@ export class DataRoutes {
 
   #answerWith(req: IncomingMessage, res: ServerResponse, outcome: AnyRead): void {
     markCutOff(res, this.#core.tree.sendsClientsAway);
-    switch (outcome.kind) {
-      case 'found':
-        return this.#answer(req, res, outcome.entry, this.#isStored(outcome.entry));
-      case 'absent':
-        return this.#answer(req, res, undefined);
-      default:
-        return replyUnavailable(res, failedRead(outcome));
-    }
+    if (outcome.kind === 'found') return this.#answer(req, res, outcome.entry, this.#isStored(outcome.entry));
+    if (outcome.kind === 'absent') return this.#answer(req, res, undefined);
+    replyUnavailable(res, failedRead(outcome));
   }
 
   /**
    * Long poll. Responds when the key has a value that is new to the client, the client's value is deleted, or the wait
    * times out.
    */
-  async #readLater(
-    req: IncomingMessage,
-    res: ServerResponse,
-    key: string,
-    seconds: number,
-    target: RequestTarget,
-  ): Promise<void> {
+  async #readLater(res: ServerResponse, key: string, seconds: number, target: RequestTarget): Promise<void> {
+    const { req } = res;
     const { cluster, tree } = this.#core;
     const wantsCutOff = valid(flagIn(target.query, 'failover'));
     let lacked: Entry | undefined;
-    if (seconds > 0 && !isNews(req, this.waits.currentEntry(key))) {
-      const address = clientAddress(req, this.#trustProxy);
-      const refusal = this.waits.refusalOf(address);
+    if (seconds > 0 && !isNews(req, this.#parts.waits.currentEntry(key))) {
+      const address = this.#parts.admission.addressOf(req);
+      const refusal = this.#parts.waits.refusalOf(address);
       if (refusal !== undefined) return replyUnavailable(res, busy(refusal));
       const waiter = { key, address, isNews: isNews.bind(undefined, req), wantsCutOff };
       countAsWait(res);
-      lacked = await this.waits.hold(waiter, seconds * 1000, (end) => onceGone(res, end));
+      lacked = await this.#parts.waits.hold(waiter, seconds * 1000, (end) => onceGone(res, end));
       markCutOff(res, tree.sendsClientsAway);
     }
     if (lacked !== undefined) return this.#answer(req, res, valueIn(lacked), false);
-    if (!isNews(req, valueIn(this.waits.currentEntry(key))) && this.#sendsAway(res, target)) return;
+    if (!isNews(req, valueIn(this.#parts.waits.currentEntry(key))) && this.#sendsAway(res, target)) return;
     return this.#answerWith(req, res, await cluster.calls.lookups.findCurrent(key));
   }
 
-  async #waitCurrent(
-    req: IncomingMessage,
-    res: ServerResponse,
-    key: string,
-    seconds: number,
-    target: RequestTarget,
-  ): Promise<void> {
+  async #waitCurrent(res: ServerResponse, key: string, seconds: number, target: RequestTarget): Promise<void> {
+    const { req } = res;
     if (seconds > 0) countAsWait(res);
-    const outcome = await waitCurrent(this.#core, this.waits, {
+    const outcome = await waitCurrent(this.#core, this.#parts.waits, {
       key,
-      address: clientAddress(req, this.#trustProxy),
+      address: this.#parts.admission.addressOf(req),
       known: req.headers['if-none-match'],
       ms: seconds * 1000,
       onGone: (end) => onceGone(res, end),
@@ -318,7 +278,7 @@ export class DataRoutes {
     if (req.method === 'HEAD') headers.push(SIZE_HEADER, size);
     res.writeHead(200, headers);
     if (req.method === 'HEAD') res.end();
-    else this.#writer.endWithValue(res, entry.bytes, isStored);
+    else this.#parts.answers.endWithValue(res, entry.bytes, isStored);
   }
 
   async #change(
@@ -329,25 +289,22 @@ export class DataRoutes {
     query: string,
   ): Promise<void> {
     const attempt = { ...attemptOf(req.headers, query), mayFailOver: mayFailOverIn(query) };
-    const address = clientAddress(req, this.#trustProxy);
+    const address = this.#parts.admission.addressOf(req);
     let value = NO_VALUE;
     if (call.takesValue) {
-      const body = await this.#bodies.read(req, MAX_VALUE_BYTES, 'clients');
+      const body = await this.#parts.bodies.read(req, MAX_VALUE_BYTES, 'clients');
       if (!body.ok) return replyToBadBody(res, body.reason, MAX_VALUE_BYTES);
       // The node may have been removed while the body was arriving. It is then already handing its data over.
       if (this.#core.state.now.removal !== undefined) return replyRemoved(res);
       value = body.bytes;
     }
+    const asked = { call, key, value, ttl, condition, isForced, attempt, address };
     const { status, body, headers } = await new Promise<HttpReply>((resolve, reject) => {
-      this.changes.start(
-        { call, key, value, ttl, condition, isForced, attempt, address },
-        undefined,
-        (answer, written) => {
-          if (answer.status === 500) return reject(answer.error);
-          if (answer.outcome !== undefined) countAs(res, answer.outcome);
-          resolve(this.replyTo(answer, written, attempt.deadline));
-        },
-      );
+      this.#parts.changes.start(asked, undefined, (answer, written) => {
+        if (answer.status === 500) return reject(answer.error);
+        if (answer.outcome !== undefined) countAs(res, answer.outcome);
+        resolve(this.replyTo(answer, written, attempt.deadline));
+      });
     });
     // A write may have waited for its quorum until the node found that it is cut off.
     if (call.takesValue) markCutOff(res, this.#core.tree.sendsClientsAway);
@@ -368,12 +325,6 @@ function keyOf(res: ServerResponse, { path, query }: RequestTarget): Parsed<stri
 /** Returns true if the entry differs from what the client says it has in `If-None-Match`. */
 function isNews(req: IncomingMessage, entry: Entry | undefined): boolean {
   return hasNews(req.headers['if-none-match'], entry);
-}
-
-/** A half-close almost always means that the client is gone. Otherwise we'd only notice when a write fails. */
-function onceGone(res: ServerResponse, end: () => void): void {
-  onceHalfClosed(res, end);
-  onceClosed(res, end);
 }
 
 function replyUnavailable(res: ServerResponse, why: Unavailable, more: RawHeaders = []): void {
@@ -523,14 +474,11 @@ const USUAL_READS: ReadonlyMap<string, Parsed<ParsedRead>> = new Map(
   ),
 );
 
-interface PlainRouteParts {
+interface PlainRouteParts extends RouteParts {
   readonly log: Log;
-  readonly core: Pick<Core, 'store' | 'state' | 'cluster' | 'tree' | 'ttl'>;
-  readonly admission: RequestAdmission;
   readonly guard: { admitsPlain(socket: Socket): boolean };
   readonly access: ClientAccess;
   readonly data: DataRoutes;
-  readonly counts: CallCounts;
   readonly unread: UnreadAnswers;
 }
 
@@ -640,20 +588,21 @@ export class PlainRoutes implements PlainHandler {
     socket: Socket,
     onAnswer: OnAnswer,
   ): boolean {
-    const { access, admission, data } = this.#parts;
+    const { access, admission, changes, data } = this.#parts;
     const { fields, token } = request;
     const change = parseChange(call, this.#parts.core.ttl, query, fields.ttl, fields.condition);
     const idText = fields.requestId ? undefined : requestIdIn(query);
     const requestId = fields.requestId ?? readRequestId(idText);
     const isValid = idText === undefined || requestId !== undefined;
-    if (!change.ok || !isValid || query.includes('deadline=') || !admission.admitsPlain(socket)) return false;
+    const needsRouter = !isValid || query.includes('deadline=');
+    if (!change.ok || needsRouter || !admission.admitsPlain(socket)) return false;
     const attempt = { deadline: fields.deadline, requestId, mayFailOver: mayFailOverIn(query) };
     const { call: variant, ttl, condition, isForced } = change.value;
     const address = networkOf(socket);
     const startedMs = awakeMs();
     access.follow(socket, token, socket);
     const asked = { call: variant, key, value: body, ttl, condition, isForced, attempt, address };
-    data.changes.start(asked, undefined, (answer, written) => {
+    changes.start(asked, undefined, (answer, written) => {
       access.unfollow(socket);
       if (answer.status === 500) return onAnswer(this.failed(request, answer.error));
       this.#parts.counts.count(call, answer.status, startedMs, answer.outcome);

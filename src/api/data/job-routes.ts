@@ -1,7 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { RESERVED_PREFIX } from '../../basics/reserved-keys.js';
 import type { RefusalCode } from '../../client/error-codes.js';
-import type { NodeConfig } from '../../config/node-config.js';
 import type { Scope } from '../../config/scope.js';
 import { whyNotServing } from '../../gossip/state/node-state.js';
 import { type CallOf, type JobOutcome, LATE, MAX_TASK_BYTES } from '../../jobs/calls.js';
@@ -9,20 +8,19 @@ import type { TaskName } from '../../jobs/queues/task.js';
 import type { Waiting } from '../../jobs/waiting/outcomes.js';
 import type { Taken } from '../../jobs/waiting/takes.js';
 import { type Attempt, parseAttempt } from '../../network/http/attempts.js';
-import type { BodyReader } from '../../network/http/bodies.js';
 import { LOCK_TEXT } from '../../network/http/conditions.js';
-import { onceClosed, onceHalfClosed } from '../../network/http/connections.js';
+import { onceGone } from '../../network/http/connections.js';
 import { DEADLINE_FIELD, isMissed, timeHeaders } from '../../network/http/deadlines.js';
 import { TTL_FIELD } from '../../network/http/plain-requests.js';
 import { codeHeader, markCutOff, reply, replyMethodNotAllowed, replyText } from '../../network/http/replies.js';
-import { clientAddress } from '../../network/http/request-admission.js';
 import { countMalformed, type RequestTarget } from '../../network/http/request-target.js';
 import type { Metrics } from '../../ports/ports.js';
 import { awakeMs } from '../../runtime/real-time.js';
 import { accept } from '../../runtime/text.js';
 import { type RequestId, readRequestId } from '../../wire/request-id.js';
-import { type CallCounts, countAsWait } from '../calls/call-counts.js';
+import { countAsWait } from '../calls/call-counts.js';
 import { failure, type JobAnswer, refusal } from '../calls/job-answers.js';
+import type { JobContext } from '../calls/job-calls.js';
 import { JOB_BY_PATH, type JobRoute, jobAt, type SingleRoute } from '../calls/job-calls.js';
 import { type Arguments, parseArguments } from '../calls/job-parameters.js';
 import { hasLock } from '../calls/lock-guard.js';
@@ -32,7 +30,8 @@ import { valid } from '../calls/refusals.js';
 import { requestIdOf } from '../calls/repeats.js';
 import { type Checked, readTtl } from '../calls/ttls.js';
 import type { Core } from '../parts/core.js';
-import { type DataRoutes, replyToBadBody } from './data-routes.js';
+import { replyToBadBody } from './data-routes.js';
+import type { RouteParts } from './route-parts.js';
 
 /** A call on a counter or a queue, from HTTP or a session. */
 export interface JobRequest extends Partial<Attempt> {
@@ -59,40 +58,17 @@ interface CallInput {
   readonly requestId: RequestId | undefined;
 }
 
-interface TurnRequest {
-  readonly key: string;
-  readonly requestId: string;
-  readonly waitMs: number;
-  readonly waitedMs: number;
-}
-
-type JobCore = Pick<Core, 'clock' | 'cluster' | 'jobs' | 'state' | 'store' | 'tree' | 'ttl'>;
-type JobConfig = Pick<NodeConfig, 'trustProxy'>;
-
 const NO_BODY = 'This call takes no body: pass its parameters in the query string';
 
 /** Serves `JOB_CALLS`. `handle` reads an HTTP request, and sessions use `answer` directly. */
 export class JobRoutes {
-  readonly #core: JobCore;
-  readonly #config: JobConfig;
-  readonly #bodies: BodyReader;
-  readonly #data: Pick<DataRoutes, 'writes' | 'waits'>;
-  readonly #counts: Pick<CallCounts, 'count'>;
+  readonly #parts: RouteParts;
+  readonly #core: Core;
   readonly #malformed;
 
-  constructor(
-    metrics: Metrics,
-    core: JobCore,
-    config: JobConfig,
-    bodies: BodyReader,
-    data: Pick<DataRoutes, 'writes' | 'waits'>,
-    counts: Pick<CallCounts, 'count'>,
-  ) {
-    this.#core = core;
-    this.#config = config;
-    this.#bodies = bodies;
-    this.#data = data;
-    this.#counts = counts;
+  constructor(metrics: Metrics, parts: RouteParts) {
+    this.#parts = parts;
+    this.#core = parts.core;
     this.#malformed = countMalformed(metrics);
   }
 
@@ -102,14 +78,9 @@ export class JobRoutes {
       return replyText(res, 404, `Not found. The calls are ${[...JOB_BY_PATH.keys()].join(', ')}`);
     const methods = call.method === 'GET' ? ['GET', 'HEAD'] : [call.method];
     if (!methods.includes(req.method ?? '')) return replyMethodNotAllowed(res, [...methods, 'OPTIONS'].join(', '));
-    const sent = await this.#bodies.read(req, MAX_TASK_BYTES, 'clients');
+    const sent = await this.#parts.bodies.read(req, MAX_TASK_BYTES, 'clients');
     if (!sent.ok && sent.reason !== 'too-large') return replyToBadBody(res, sent.reason, MAX_TASK_BYTES);
     const attempt = valid(parseAttempt(req.headers[DEADLINE_FIELD], requestIdOf(req.headers, query)));
-    const address = clientAddress(req, this.#config.trustProxy);
-    const onGone = (end: () => void): void => {
-      onceHalfClosed(res, end);
-      onceClosed(res, end);
-    };
     const request: JobRequest = {
       subject,
       scope,
@@ -117,8 +88,8 @@ export class JobRoutes {
       ttlHeader: String(req.headers[TTL_FIELD] ?? ''),
       ...attempt,
       data: sent.ok ? sent.bytes : undefined,
-      address,
-      onGone,
+      address: this.#parts.admission.addressOf(req),
+      onGone: (end) => onceGone(res, end),
     };
     const answer = await this.answer(call, request);
     if (request.hasWaited) countAsWait(res);
@@ -147,14 +118,14 @@ export class JobRoutes {
     if (!ttl.ok) return this.#invalid(ttl.detail, ttl.code);
     if (call.isChange && isMissed(request.deadline, this.#core.clock)) return failure(LATE);
     const [given, requestId] = [args.value, request.requestId ?? readRequestId(args.value.request)];
-    this.#data.writes.begin();
+    this.#parts.writes.begin();
     try {
       if (call.each !== undefined) return await this.#runMany(call.each, { args: given, data, requestId }, request);
       const answer = await this.#run(call, { args: given, data, requestId }, ttl.value, request);
       const isLock = answer.code === 'not_a_number' && hasLock(this.#core.store, given.key ?? '');
       return isLock ? refusal('key_is_lock', LOCK_TEXT) : answer;
     } finally {
-      this.#data.writes.end();
+      this.#parts.writes.end();
     }
   }
 
@@ -174,7 +145,7 @@ export class JobRoutes {
       const answer = task.ok
         ? await run({ args: task.value.args, data: task.value.data, requestId: idInList(requestId, at) })
         : this.#invalid(task.detail);
-      this.#counts.count(each, answer.status, startedMs);
+      this.#parts.counts.count(each, answer.status, startedMs);
       return answer;
     });
   }
@@ -194,8 +165,7 @@ export class JobRoutes {
       take: (taking, waitMs) => this.#take(taking, waitMs, request),
       waitForEnd: (name, waitMs) => this.#waitForEnd(name, waitMs, request),
       hasTasks: this.#hasTasks,
-      waitForTurn: (key, requestId, waitMs, waitedMs) =>
-        this.#waitForTurn({ key, requestId, waitMs, waitedMs }, request),
+      waitForTurn: (...turn) => this.#waitForTurn(request, ...turn),
     });
   }
 
@@ -225,7 +195,7 @@ export class JobRoutes {
       void result.then(end);
     };
     const waiter = { key: RESERVED_PREFIX, address: request.address, isNews: () => false, wantsCutOff: true };
-    await this.#data.waits.hold(waiter, waitMs, onEnd);
+    await this.#parts.waits.hold(waiter, waitMs, onEnd);
     stopWaiting();
     return result;
   }
@@ -238,7 +208,7 @@ export class JobRoutes {
     const wait: Waiting<JobOutcome> = jobs.outcomes.begin(name, () => {
       const leftMs = endMs - clock.monotonicMs();
       if (Math.round(leftMs) <= 1) return false;
-      why = this.#data.waits.refusalOf(request.address);
+      why = this.#parts.waits.refusalOf(request.address);
       if (why === undefined) void this.#hold(wait, leftMs, request);
       return why === undefined;
     });
@@ -248,19 +218,17 @@ export class JobRoutes {
   }
 
   async #waitForTurn(
-    { key, requestId, waitMs, waitedMs }: TurnRequest,
     request: JobRequest,
+    ...[key, requestId, waitMs, waitedMs]: Parameters<JobContext['waitForTurn']>
   ): Promise<boolean | string> {
     const { turns } = this.#core.jobs;
-    const early = waitMs === 0 ? false : this.#data.waits.refusalOf(request.address);
+    const early = waitMs === 0 ? false : this.#parts.waits.refusalOf(request.address);
     if (early !== undefined) {
       turns.leave(key, requestId);
       return early;
     }
-    return (
-      (await this.#hold(turns.begin(key, requestId, waitedMs), waitMs, request, request.onGone)) ||
-      (this.#whyUnsure ?? false)
-    );
+    const hasTurn = await this.#hold(turns.begin(key, requestId, waitedMs), waitMs, request, request.onGone);
+    return hasTurn || (this.#whyUnsure ?? false);
   }
 
   /** A take counts as a wait only once it has found the queue empty. */
@@ -268,7 +236,7 @@ export class JobRoutes {
     let why: string | undefined;
     const take: Waiting<Taken> = this.#core.jobs.takes.begin(call, () => {
       if (waitMs === 0) return false;
-      why = this.#data.waits.refusalOf(request.address);
+      why = this.#parts.waits.refusalOf(request.address);
       if (why === undefined) void this.#hold(take, waitMs, request);
       return why === undefined;
     });

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Entry } from '../../basics/entry.js';
 import { CURRENT_PARAMETER } from '../../client/http-api.js';
 import type { Scope } from '../../config/scope.js';
-import type { AnswerWriter, BodyParts } from '../../network/http/answers.js';
+import type { BodyParts } from '../../network/http/answers.js';
 import {
   BASE_HEADERS,
   corsHeaders,
@@ -20,25 +20,21 @@ import type { EntryFacts } from '../../store/key-json.js';
 import { inlineEntry, valuesIn } from '../calls/inline-values.js';
 import { LOCKS_PATH } from '../calls/paths.js';
 import { checkScope, valid } from '../calls/refusals.js';
-import type { Core } from '../parts/core.js';
 import { entriesOf, type KeySource, pagesOf, replyUnsure, sourceOf } from './key-sources.js';
 import { lockList } from './lock-list.js';
+import type { RouteParts } from './route-parts.js';
 
 const HEADERS: RawHeaders = [...BASE_HEADERS, 'Content-Type', 'application/json'];
-
-type KeyCore = Pick<Core, 'clock' | 'store' | 'cluster' | 'jobs'>;
 
 /**
  * Handles `GET /v1/keys` and `GET /v1/locks`. It uses node:http directly because long lists need backpressure.
  */
 export class KeyRoutes {
   readonly names = 'key-prefix';
-  readonly #core: KeyCore;
-  readonly #answers: AnswerWriter;
+  readonly #parts: RouteParts;
 
-  constructor(core: KeyCore, answers: AnswerWriter) {
-    this.#core = core;
-    this.#answers = answers;
+  constructor(parts: RouteParts) {
+    this.#parts = parts;
   }
 
   handle(
@@ -57,10 +53,10 @@ export class KeyRoutes {
     const prefixes = scope.within(this.names, prefix);
     const itemOf =
       wantsDetails || maxBytes !== undefined ? (entry: Entry) => this.#detailsOf(entry, maxBytes) : undefined;
-    const source = sourceOf(this.#core, isCurrent);
+    const source = sourceOf(this.#parts.core, isCurrent);
     const parts =
       path === LOCKS_PATH
-        ? lockList(this.#core, source, prefixes, wanted)
+        ? lockList(this.#parts.core, source, prefixes, wanted)
         : source && fetchedList(source, prefixes, wanted, itemOf, maxBytes);
     if (parts !== undefined) {
       return parts.next().then(
@@ -68,7 +64,7 @@ export class KeyRoutes {
         (error: unknown) => replyUnsure(res, error),
       );
     }
-    const { store } = this.#core;
+    const { store } = this.#parts.core;
     const storedItemOf = (key: string): object | undefined => {
       const entry = store.get(key);
       return entry && itemOf?.(entry);
@@ -81,11 +77,11 @@ export class KeyRoutes {
     const length = first.done ? ['Content-Length', String(first.value.byteLength)] : [];
     res.writeHead(200, [...HEADERS, ...length, ...corsHeaders(req.headers.origin)]);
     if (req.method === 'HEAD') res.end();
-    else this.#answers.endWithParts(res, first, rest);
+    else this.#parts.answers.endWithParts(res, first, rest);
   }
 
   #detailsOf(entry: Entry, maxValueBytes: number | undefined): EntryFacts {
-    const { clock } = this.#core;
+    const { clock } = this.#parts.core;
     return maxValueBytes === undefined ? factsOf(entry, clock.nowMs()) : inlineEntry(entry, maxValueBytes, clock);
   }
 }

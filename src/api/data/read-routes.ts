@@ -2,8 +2,6 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Entry } from '../../basics/entry.js';
 import { CURRENT_PARAMETER } from '../../client/http-api.js';
 import type { Scope } from '../../config/scope.js';
-import type { AnswerWriter } from '../../network/http/answers.js';
-import type { BodyReader } from '../../network/http/bodies.js';
 import { BASE_HEADERS, corsHeaders, replyMethodNotAllowed, replyRemoved } from '../../network/http/replies.js';
 import { flagIn, parameterIn, type RequestTarget } from '../../network/http/request-target.js';
 import { accept, type Parsed, refuse } from '../../runtime/text.js';
@@ -13,9 +11,9 @@ import { inlineEntry, maxValueSizeIn } from '../calls/inline-values.js';
 import { listIn } from '../calls/json-lists.js';
 import { checkScope, RefusedRequest, valid } from '../calls/refusals.js';
 import { INVALID_KEY } from '../calls/value-checks.js';
-import type { Core } from '../parts/core.js';
 import { replyToBadBody } from './data-routes.js';
 import { entriesOf, type KeySource, replyUnsure, sourceOf } from './key-sources.js';
+import type { RouteParts } from './route-parts.js';
 
 export const MAX_READ_KEYS = 1000;
 
@@ -29,14 +27,10 @@ const INVALID_BODY: string = `Invalid body: expected JSON such as {"keys":["a","
 /** Handles `POST /v1/read`, which reads many keys at once. The keys wouldn't fit into a URL. */
 export class ReadRoutes {
   readonly names = 'key';
-  readonly #core: Core;
-  readonly #bodies: BodyReader;
-  readonly #answers: AnswerWriter;
+  readonly #parts: RouteParts;
 
-  constructor(core: Core, bodies: BodyReader, answers: AnswerWriter) {
-    this.#core = core;
-    this.#bodies = bodies;
-    this.#answers = answers;
+  constructor(parts: RouteParts) {
+    this.#parts = parts;
   }
 
   async handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): Promise<void> {
@@ -47,13 +41,15 @@ export class ReadRoutes {
     if (!isCurrent && (parameterIn(search, 'consistency') ?? 'one') !== 'one')
       throw new RefusedRequest('Invalid parameter: to read many keys through a quorum, use current=true');
     const maxBytes = valid(maxValueSizeIn(search));
-    const body = await this.#bodies.read(req, MAX_BODY_BYTES, 'clients');
+    const body = await this.#parts.bodies.read(req, MAX_BODY_BYTES, 'clients');
     if (!body.ok) return replyToBadBody(res, body.reason, MAX_BODY_BYTES);
     // The node may have been removed while the body was arriving.
-    if (this.#core.state.now.removal !== undefined) return replyRemoved(res);
+    if (this.#parts.core.state.now.removal !== undefined) return replyRemoved(res);
     const keys = valid(keysIn(body.bytes));
     for (const key of keys) checkScope(scope, this, key);
-    await this.#answer(res, keys, maxBytes, sourceOf(this.#core, isCurrent)).catch((error) => replyUnsure(res, error));
+    await this.#answer(res, keys, maxBytes, sourceOf(this.#parts.core, isCurrent)).catch((error) =>
+      replyUnsure(res, error),
+    );
   }
 
   async #answer(
@@ -62,7 +58,7 @@ export class ReadRoutes {
     maxBytes: number,
     source: KeySource | undefined,
   ): Promise<void> {
-    const { clock, store } = this.#core;
+    const { clock, store } = this.#parts.core;
     const [items, missing]: [object[], string[]] = [[], []];
     let room = MAX_VALUES_BYTES;
     const add = (entry: Entry | undefined): void => {
@@ -80,7 +76,7 @@ export class ReadRoutes {
     const body = Buffer.from(JSON.stringify({ max_value_size: maxBytes, keys: items, missing }));
     const content = ['Content-Type', 'application/json', 'Content-Length', String(body.length)];
     res.writeHead(200, [...BASE_HEADERS, ...content, ...corsHeaders(res.req.headers.origin)]);
-    this.#answers.endWithValue(res, body, false);
+    this.#parts.answers.endWithValue(res, body, false);
   }
 }
 

@@ -476,54 +476,48 @@ const MAX_BYTES: Readonly<Record<PeerPath, number>> = {
   [REPLICA_PATH]: MAX_REPLICA_BYTES,
 };
 
+interface PeerRouteParts extends Pick<Ports, 'clock' | 'log'> {
+  readonly handler: PeerHandler;
+  readonly admission: RequestAdmission;
+  readonly bodies: BodyReader;
+  readonly unread: UnreadAnswers;
+}
+
 /**
  * Serves the peer routes over node:http. It admits each request, reads the body and sends the reply from `PeerHandler`.
  */
 export class PeerRoutes {
-  readonly #ports: Pick<Ports, 'clock' | 'log'>;
-  readonly #handler: PeerHandler;
-  readonly #admission: RequestAdmission;
-  readonly #bodies: BodyReader;
-  readonly #unread: UnreadAnswers;
+  readonly #parts: PeerRouteParts;
   #warnedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(
-    ports: Pick<Ports, 'clock' | 'log'>,
-    handler: PeerHandler,
-    admission: RequestAdmission,
-    bodies: BodyReader,
-    unread: UnreadAnswers,
-  ) {
-    this.#ports = ports;
-    this.#handler = handler;
-    this.#admission = admission;
-    this.#bodies = bodies;
-    this.#unread = unread;
+  constructor(parts: PeerRouteParts) {
+    this.#parts = parts;
   }
 
   async handle(req: IncomingMessage, res: ServerResponse, path: PeerPath): Promise<void> {
+    const { handler, admission, bodies } = this.#parts;
     if (req.method !== 'POST') return replyMethodNotAllowed(res, ALLOW);
-    if (!this.#admission.admitCertificate(req, res, path === BOOTSTRAP_PATH)) return;
+    if (!admission.admitCertificate(req, res, path === BOOTSTRAP_PATH)) return;
     const signature = signatureIn(req.headers);
-    const refusal = this.#handler.refusalOf(signature);
+    const refusal = handler.refusalOf(signature);
     if (refusal !== undefined) {
       this.#warnOfJoiner(req, path, refusal);
       return this.#answer(req, res, refusal);
     }
-    if (!this.#admission.admitPeer(req, res)) return;
+    if (!admission.admitPeer(req, res)) return;
     const sinceMs = performance.now();
     const stopReports = reportProgress(req, res);
-    const expected = VALUE_HEADER in req.headers ? await this.#handler.expect(req.headers[VALUE_HEADER]) : undefined;
+    const expected = VALUE_HEADER in req.headers ? await handler.expect(req.headers[VALUE_HEADER]) : undefined;
     try {
       if (typeof expected === 'object') return this.#answer(req, res, expected);
       // The peer may have disconnected during the wait. Reading would then never end.
       if (req.socket.destroyed) return;
       const maxBytes = MAX_BYTES[path];
-      const body = await this.#bodies.read(req, maxBytes, 'peers');
+      const body = await bodies.read(req, maxBytes, 'peers');
       if (!body.ok) return replyToBadBody(res, body.reason, maxBytes);
-      const ip = path === BOOTSTRAP_PATH ? this.#admission.ipOf(req) : undefined;
-      const origin = { address: this.#admission.addressOf(req), ip, headers: req.headers };
-      const answer = await this.#handler.answer(path, body.bytes, signature, performance.now() - sinceMs, origin);
+      const ip = path === BOOTSTRAP_PATH ? admission.ipOf(req) : undefined;
+      const origin = { address: admission.addressOf(req), ip, headers: req.headers };
+      const answer = await handler.answer(path, body.bytes, signature, performance.now() - sinceMs, origin);
       this.#warnOfJoiner(req, path, answer);
       this.#answer(req, res, answer, path === MESSAGE_PATH && answer.status === 200 ? MUX_OFFER : undefined);
     } finally {
@@ -533,18 +527,18 @@ export class PeerRoutes {
   }
 
   #warnOfJoiner(req: IncomingMessage, path: PeerPath, answer: PeerReply): void {
-    const { clock, log } = this.#ports;
+    const { clock, log, admission } = this.#parts;
     const fault = path === BOOTSTRAP_PATH ? SECRET_FAULTS.get(answer) : undefined;
     if (fault === undefined || clock.monotonicMs() - this.#warnedMs < WARNING_MS) return;
     this.#warnedMs = clock.monotonicMs();
-    log.warn(`rejected a joining node: ${fault}`, { address: this.#admission.ipOf(req) ?? 'unknown' });
+    log.warn(`rejected a joining node: ${fault}`, { address: admission.ipOf(req) ?? 'unknown' });
   }
 
   /** Sends the reply. A sender without a valid signature isn't a peer, so the client rate limit applies to it. */
   #answer(req: IncomingMessage, res: ServerResponse, answer: PeerReply, extraHeaders: RawHeaders = []): void {
-    if (refusesUnsigned(answer) && !this.#admission.admitClient(req, res)) return;
+    if (refusesUnsigned(answer) && !this.#parts.admission.admitClient(req, res)) return;
     reply(res, answer.status, answer.body, [...rawHeaders(answer.headers), ...extraHeaders]);
-    this.#unread.count(res, 'peers');
+    this.#parts.unread.count(res, 'peers');
   }
 }
 

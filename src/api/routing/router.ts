@@ -5,6 +5,7 @@ import { SESSION_PATH } from '../../client/session-format.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import { type Names, Scope } from '../../config/scope.js';
 import type { Self } from '../../gossip/peers/self.js';
+import { whyNotServing } from '../../gossip/state/node-state.js';
 import type { Omega } from '../../host/omega-io/create-omega.js';
 import type { Contact } from '../../mcp/contact.js';
 import {
@@ -16,7 +17,7 @@ import {
 } from '../../network/envelope/paths.js';
 import { AnswerWriter, UnreadAnswers } from '../../network/http/answers.js';
 import { BodyReader } from '../../network/http/bodies.js';
-import type { ClientTokens } from '../../network/http/client-tokens.js';
+import { InFlight } from '../../network/http/connections.js';
 import type { RequestHandler } from '../../network/http/http-server.js';
 import {
   BASE_HEADERS,
@@ -61,12 +62,15 @@ import {
 } from '../calls/paths.js';
 import { RefusedRequest } from '../calls/refusals.js';
 import { CALL_BY_METHOD } from '../calls/value-calls.js';
+import { ValueChanges } from '../calls/value-changes.js';
 import { ChangeListRoutes } from '../data/change-list-routes.js';
 import { DataRoutes, PlainRoutes } from '../data/data-routes.js';
 import { JobRoutes } from '../data/job-routes.js';
 import { KeyRoutes } from '../data/key-routes.js';
 import { McpRoutes } from '../data/mcp-routes.js';
 import { ReadRoutes } from '../data/read-routes.js';
+import type { RouteParts } from '../data/route-parts.js';
+import { Waits } from '../data/waits.js';
 import { WatchRoutes } from '../data/watch-routes.js';
 import type { EventLog } from '../events/event-log.js';
 import { type ControlRoutes, controlRoutes, type Handler } from '../monitoring/control-routes.js';
@@ -122,7 +126,7 @@ export interface RouterPorts extends GuardPorts {
 export class Router {
   readonly admission: RequestAdmission;
   readonly guard: PortGuard;
-  readonly data: DataRoutes;
+  readonly data: RouteParts;
   readonly plain: PlainRoutes;
   /** Closes the long-lived connections: event streams and sessions. */
   readonly events: { close(): void };
@@ -138,9 +142,8 @@ export class Router {
   readonly #peers: PeerRoutes;
   /** Client routes other than `/v1/data`, by path. */
   readonly #routes: ReadonlyMap<string, ClientRoute>;
-  readonly #isReady: () => boolean;
-  readonly #state: Core['state'];
-  readonly #tree: Core['tree'];
+  readonly #core: Core;
+  readonly #values: DataRoutes;
   readonly #access: ClientAccess;
   readonly #cluster: ClusterRoutes;
   readonly #page: PageRoutes;
@@ -149,102 +152,80 @@ export class Router {
   readonly #control: ControlRoutes;
 
   constructor(ports: RouterPorts, config: NodeConfig, self: Self, core: Core, events: EventLog, omega?: Omega) {
-    this.#log = ports.log;
-    this.#malformed = countMalformed(ports.metrics);
-    const counts = new CallCounts(ports.metrics);
-    this.#counts = counts;
+    const { log, metrics } = ports;
+    this.#log = log;
+    this.#core = core;
+    this.#malformed = countMalformed(metrics);
+    this.#counts = new CallCounts(metrics);
     this.#bodies = new BodyReader(ports, config);
     this.#unread = new UnreadAnswers(ports, config);
-    core.store.onRelease((entry) => this.#unread.releasedByStore(entry));
     this.admission = new RequestAdmission(ports, config, core.state, ports.peerCertificates);
     this.guard = new PortGuard(ports, config, core);
-    const peers = new PeerHandler(ports.metrics, core, omega && (() => omega.admitsJoiners()));
-    this.muxes = new MuxServer(ports, peers, this.admission, config);
-    this.#peers = new PeerRoutes(ports, peers, this.admission, this.#bodies, this.#unread);
-    const answers = new AnswerWriter(ports, this.#unread);
-    this.data = new DataRoutes(ports.metrics, core, config, this.#bodies, answers);
-    const keys = new KeyRoutes(core, answers);
-    const reads = new ReadRoutes(core, this.#bodies, answers);
-    this.#isReady = () => readinessOf(core).ready;
-    this.#state = core.state;
-    this.#tree = core.tree;
-    this.#access = new ClientAccess(ports.clientTokens, config, () => {
+    const [counts, bodies, unread, admission] = [this.#counts, this.#bodies, this.#unread, this.admission];
+    core.store.onRelease((entry) => unread.releasedByStore(entry));
+
+    const handler = new PeerHandler(metrics, core, omega && (() => omega.admitsJoiners()));
+    this.muxes = new MuxServer(ports, handler, admission, config);
+    this.#peers = new PeerRoutes({ clock: ports.clock, log, handler, admission, bodies, unread });
+
+    const waits = new Waits(
+      { clock: core.clock, metrics },
+      core.store,
+      { lookups: core.cluster.calls.lookups, missedWrites: core.cluster.repair.missedWrites },
+      () => whyNotServing(core.state.now) !== undefined,
+      () => core.state.now.isCutOff,
+      () => core.tree.transient.watchParent(),
+    );
+    const [answers, writes] = [new AnswerWriter(ports, unread), new InFlight()];
+    const parts = { core, bodies, answers, admission, counts, changes: new ValueChanges(core, writes), writes, waits };
+    this.data = parts;
+    const access = new ClientAccess(ports.clientTokens, config, () => {
       this.sessions.endRevokedWaits();
       mcp.forgetRevoked();
     });
-    const mayNameQueues = (): boolean =>
-      config.protectMetrics || this.#access.refusalOf(undefined, 'read') === undefined;
-    registerQueueGauges(ports.metrics, core.jobs.index, mayNameQueues);
-    const { admission, data } = this;
-    this.plain = new PlainRoutes({
-      log: ports.log,
-      core,
-      admission,
-      guard: this.guard,
-      access: this.#access,
-      data,
-      counts,
-      unread: this.#unread,
-    });
-    const streaming = { trustProxy: config.trustProxy, unread: this.#unread };
+    this.#access = access;
+    const mayNameQueues = (): boolean => config.protectMetrics || access.refusalOf(undefined, 'read') === undefined;
+    registerQueueGauges(metrics, core.jobs.index, mayNameQueues);
+    this.#values = new DataRoutes(parts);
+    this.plain = new PlainRoutes({ ...parts, log, guard: this.guard, access, data: this.#values, unread });
+
+    const streaming = { trustProxy: config.trustProxy, unread };
     const stream = new EventRoutes(ports, self.id, core.cluster.members, events, streaming);
-    const watch = new WatchRoutes(ports, self.id, core, streaming);
-    this.#watch = watch;
-    const mcp = new McpRoutes({
-      ...ports,
-      counts,
-      access: this.#access,
-      bodies: this.#bodies,
-    });
+    this.#watch = new WatchRoutes(ports, self.id, core, streaming);
+    const mcp = new McpRoutes({ ...ports, counts, access, bodies });
+    const keys = new KeyRoutes(parts);
     this.#routes = new Map<string, ClientRoute>([
       ...(config.noMcp ? [] : [[MCP_PATH, mcp] as const]),
       [KEYS_PATH, keys],
       [LOCKS_PATH, keys],
-      [READ_PATH, reads],
-      [CHANGE_PATH, new ChangeListRoutes({ core, bodies: this.#bodies, data, admission, counts })],
-      [WATCH_PATH, watch],
+      [READ_PATH, new ReadRoutes(parts)],
+      [CHANGE_PATH, new ChangeListRoutes({ ...parts, data: this.#values })],
+      [WATCH_PATH, this.#watch],
       [EVENTS_PATH, { names: 'none', handle: (req, res, { query }) => stream.handle(req, res, query) }],
     ]);
-    this.#jobs = new JobRoutes(ports.metrics, core, config, this.#bodies, data, counts);
-    const parts = {
-      jobs: this.#jobs,
-      counts,
-      core,
-      admission: this.admission,
-      access: this.#access,
-      changes: data.changes,
-      waits: data.waits,
-      watch,
-    };
-    this.sessions = new SessionServer({ ...ports, clock: core.clock }, parts, config);
+    this.#jobs = new JobRoutes(metrics, parts);
+    const sessionParts = { ...parts, access, jobs: this.#jobs, watch: this.#watch };
+    this.sessions = new SessionServer({ ...ports, clock: core.clock }, sessionParts, config);
     this.events = {
       close: () => {
         stream.close();
-        watch.close();
+        this.#watch.close();
         this.#page.close();
         this.sessions.leave();
         void mcp.close();
       },
     };
-    const relay = new RootRelay(ports.metrics, core.cluster.members, ports.dialTls);
+
+    const relay = new RootRelay(metrics, core.cluster.members, ports.dialTls);
     const abortAfterMs = config.migrationAbortAfterMs ?? ABORT_AFTER_MS;
-    this.#cluster = new ClusterRoutes({ core, bodies: this.#bodies, relay, abortAfterMs }, config.adminToken);
-    this.#page = new PageRoutes({
-      metrics: ports.metrics,
-      askNode: ports.askNode,
-      config,
-      self,
-      core,
-    });
+    this.#cluster = new ClusterRoutes({ core, bodies, relay, abortAfterMs }, config.adminToken);
+    this.#page = new PageRoutes({ metrics, askNode: ports.askNode, config, self, core });
     const description = descriptionRoute(config, () => this.#paths);
-    this.#control = controlRoutes(
-      { ...ports, compareTokens: (req) => this.#compareTokens(req, ports.clientTokens) },
-      config,
-      self,
-      core,
-      description,
-      omega,
-    );
+    const compareTokens = (req: IncomingMessage): boolean | undefined =>
+      hasSameTokens(req, ports.clientTokens.hash, (guess) =>
+        admission.countGuessOf(admission.addressOf(req), guess, allowanceOf(TOPOLOGY_PATH)),
+      );
+    this.#control = controlRoutes({ ...ports, compareTokens }, config, self, core, description, omega);
   }
 
   /** Keeps requests that wait from using up the node's connections. */
@@ -302,20 +283,13 @@ export class Router {
       this.admission.countGuess(req, res, 'operators');
       return this.#unread.count(res, 'clients');
     }
-    markCutOff(res, this.#tree.sendsClientsAway);
+    markCutOff(res, this.#core.tree.sendsClientsAway);
     return PROBES.has(path) ? this.#toControl(req, res, target, Scope.ALL) : this.#toClient(req, res, target);
-  }
-
-  #compareTokens(req: IncomingMessage, { hash }: ClientTokens): boolean | undefined {
-    const { admission } = this;
-    return hasSameTokens(req, hash, (guess) =>
-      admission.countGuessOf(admission.addressOf(req), guess, allowanceOf(TOPOLOGY_PATH)),
-    );
   }
 
   async #toClient(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
     const { path } = target;
-    const successor = isSharedPath(path) ? this.#state.now.successor : undefined;
+    const successor = isSharedPath(path) ? this.#core.state.now.successor : undefined;
     // Redirect clients even during a drain, because the successor can serve them.
     const isAdmitted = successor
       ? this.admission.admitEvenIfDraining(req, res, 'clients')
@@ -324,8 +298,9 @@ export class Router {
     const scope = this.#access.admit(req, res, path);
     if (scope === undefined) return this.admission.countGuess(req, res, allowanceOf(path));
     if (successor !== undefined) return redirect(res, successor, target);
-    if (this.#state.now.removal !== undefined && isSharedPath(path) && path !== EVENTS_PATH) return replyRemoved(res);
-    if (path.startsWith(DATA_PREFIX)) return this.data.handle(req, res, target, scope);
+    if (this.#core.state.now.removal !== undefined && isSharedPath(path) && path !== EVENTS_PATH)
+      return replyRemoved(res);
+    if (path.startsWith(DATA_PREFIX)) return this.#values.handle(req, res, target, scope);
     if (isJobPath(path)) return this.#jobs.handle(req, res, target, scope);
     const route = this.#routes.get(path);
     return route === undefined ? this.#toControl(req, res, target, scope) : route.handle(req, res, target, scope);
@@ -362,7 +337,7 @@ export class Router {
     const isPreflight = req.headers['access-control-request-method'] !== undefined;
     const path = target === undefined ? READY_PATH : (MEANT.get(target.path) ?? target.path);
     if (isPreflight || PROBES.has(path)) {
-      const isFailing = !isPreflight && path === READY_PATH && !this.#isReady();
+      const isFailing = !isPreflight && path === READY_PATH && !readinessOf(this.#core).ready;
       return this.#replyOptions(req, res, isFailing ? 503 : 200, target);
     }
     if (this.admission.admitClient(req, res, allowanceOf(path))) this.#replyOptions(req, res, 200, target);

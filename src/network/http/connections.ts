@@ -168,6 +168,12 @@ export function onceHalfClosed(res: ServerResponse, callback: () => void): void 
   res.once('close', () => socket.off('end', callback));
 }
 
+/** A half-close almost always means that the client is gone. Otherwise we'd only notice when a write fails. */
+export function onceGone(res: ServerResponse, end: () => void): void {
+  onceHalfClosed(res, end);
+  onceClosed(res, end);
+}
+
 /** Counts operations in progress, so that shutdown can wait for them. Bounded by the number of connections. */
 export class InFlight {
   #count = 0;
