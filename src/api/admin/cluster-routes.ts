@@ -10,6 +10,7 @@ import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 import type { Operation } from '../../wire/message.js';
 import { valid } from '../calls/refusals.js';
 import type { ClusterNode } from '../client/answers.js';
+import { placeOf } from '../events/member-events.js';
 import { vitalsOf } from '../status/vitals.js';
 import type { AdminParts, AdminRoutes } from './admin-routes.js';
 import { groupRoutes } from './group-routes.js';
@@ -149,10 +150,7 @@ function refusalOf(
 
 function nodeJson({ answer, ...report }: NodeReport): ClusterNode {
   return {
-    id: report.id,
-    address: report.address.host,
-    http_port: report.address.port,
-    enclave: report.enclave,
+    ...placeOf(report),
     state: report.state,
     incarnation: report.incarnation,
     last_heard_ms: report.silentMs,

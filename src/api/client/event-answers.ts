@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { time, whole } from '../../runtime/schema-parts.js';
+import { parseJsonText } from '../../wire/fields.js';
 import { DETAILS } from '../events/event-json.js';
 import { isNodeEventKind, NODE_EVENT_KINDS, NODE_EVENTS, type StreamEvent } from '../events/node-event.js';
 
@@ -23,17 +24,9 @@ function subjectOf(kind: string): keyof typeof DETAILS | undefined {
   return isNodeEventKind(kind) ? NODE_EVENTS[kind] : undefined;
 }
 
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-}
-
 /** Parses an event's data. Returns `unknown` for a kind added by a later release, and `malformed` for invalid data. */
 export function readEvent(data: string): StreamEvent | 'unknown' | 'malformed' {
-  const event = base.safeParse(parsed(data));
+  const event = base.safeParse(parseJsonText(data, Number.POSITIVE_INFINITY));
   if (!event.success) return 'malformed';
   const subject = subjectOf(event.data.kind);
   if (subject === undefined) return 'unknown';

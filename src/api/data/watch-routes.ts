@@ -62,6 +62,8 @@ interface Poll extends EventSubscription {
   readonly end: () => void;
 }
 
+type WatchCore = Pick<Core, 'clock' | 'store' | 'state' | 'tree' | 'cluster'>;
+
 /**
  * Handles `GET /v1/watch`, which streams changes to this node's keys as server-sent events. Sessions get the same
  * events through `poll`. Changes are only recorded while clients are watching.
@@ -69,10 +71,7 @@ interface Poll extends EventSubscription {
 export class WatchRoutes {
   readonly names = 'key-prefix';
   readonly #nodeId: string;
-  readonly #clock: Core['clock'];
-  readonly #store: Pick<Core['store'], 'get'>;
-  readonly #state: Core['state'];
-  readonly #tree: Pick<Core['tree'], 'transient'>;
+  readonly #core: WatchCore;
   /** Runs while clients are watching. */
   readonly #notices: Ticker;
   readonly #streamBytes: Allowance;
@@ -94,31 +93,22 @@ export class WatchRoutes {
   constructor(
     ports: Pick<Ports, 'clock' | 'metrics' | 'budgets'>,
     nodeId: string,
-    { clock, store, state, tree, cluster }: Pick<Core, 'clock' | 'store' | 'state' | 'tree' | 'cluster'>,
+    core: WatchCore,
     options: StreamOptions,
   ) {
+    const { clock, store, state, cluster } = core;
     this.#nodeId = nodeId;
-    this.#clock = clock;
-    this.#store = store;
-    this.#state = state;
-    this.#tree = tree;
+    this.#core = core;
     this.#streamBytes = new Allowance(clock, budgetsOf(ports).unread);
     this.#pollBytes = new Allowance(clock, budgetsOf(ports).sessions);
     this.#notices = new Ticker(clock, CUT_OFF_NOTICE_MS, () => this.#tellIfCutOff());
-    this.#changes = new KeyChanges(
-      clock,
-      ports.metrics,
-      store,
-      () => this.#isRead && this.#gather(),
-      () => state.now.isCache,
-      {
-        isCatchingUp: () =>
-          cluster.lag.hasJustStalled ||
-          state.now.parent === 'ahead' ||
-          (cluster.calls.lookups.asksAlways && !state.now.isCache),
-        isCutOff: () => state.now.isCutOff,
-      },
-    );
+    const isCache = (): boolean => state.now.isCache;
+    const isBehind = (): boolean => cluster.lag.hasJustStalled || state.now.parent === 'ahead';
+    const doubts = {
+      isCatchingUp: () => isBehind() || (cluster.calls.lookups.asksAlways && !isCache()),
+      isCutOff: () => state.now.isCutOff,
+    };
+    this.#changes = new KeyChanges(clock, ports.metrics, store, () => this.#isRead && this.#gather(), isCache, doubts);
     const { refusals, expiries, gaps } = cluster.repair.missedWrites;
     refusals.subscribe((entry) => this.#changes.refused(entry));
     expiries.subscribe((key) => this.#changes.removed(key, 'expired'));
@@ -152,7 +142,7 @@ export class WatchRoutes {
       const events = this.#missed(prefixes, since, maxValueBytes);
       reader.since = this.#changes.lastId;
       // The notice comes first, so that the client can leave before it relies on this node's keys.
-      const notice = reader.wantsCutOff && this.#state.now.isCutOff ? [this.#cutOff(since ?? reader.since)] : [];
+      const notice = reader.wantsCutOff && this.#core.state.now.isCutOff ? [this.#cutOff(since ?? reader.since)] : [];
       return Buffer.concat([formatRetry(RETRY_MS), ...notice, ...events]);
     });
   }
@@ -177,23 +167,17 @@ export class WatchRoutes {
       return Promise.resolve(this.#answerOf(events));
     }
     return new Promise((resolve) => {
-      const poll: Poll = {
-        prefixes,
-        wantsCutOff,
-        since: this.#changes.lastId,
-        end: () => this.#endPoll(poll, timer, resolve),
+      const end = (): void => {
+        if (!this.#polls.delete(poll)) return;
+        timer.cancel();
+        resolve(this.#answerOf(this.#eventsAfter(prefixes, poll.since)));
+        this.#endIfUnread();
       };
-      const timer = this.#clock.setTimer(ms, poll.end);
+      const poll: Poll = { prefixes, wantsCutOff, since: this.#changes.lastId, end };
+      const timer = this.#core.clock.setTimer(ms, end);
       this.#polls.add(poll);
-      onGone(poll.end);
+      onGone(end);
     });
-  }
-
-  #endPoll(poll: Poll, timer: Timer, resolve: (events: Buffer) => void): void {
-    if (!this.#polls.delete(poll)) return;
-    timer.cancel();
-    resolve(this.#answerOf(this.#eventsAfter(poll.prefixes, poll.since)));
-    this.#endIfUnread();
   }
 
   /** Joins as many events as a poll may get now. The client asks for the rest with the last id. */
@@ -239,7 +223,7 @@ export class WatchRoutes {
   /** Sends a `cut-off` event to streams, and ends polls, whose answers carry the mark. */
   #tellIfCutOff(): void {
     if (!this.#isRead) return this.#notices.stop();
-    if (!this.#state.now.isCutOff) return;
+    if (!this.#core.state.now.isCutOff) return;
     this.#streams.broadcast(({ wantsCutOff, since }) => (wantsCutOff ? this.#cutOff(since) : undefined));
     for (const { wantsCutOff, end } of this.#polls) if (wantsCutOff) end();
   }
@@ -252,7 +236,7 @@ export class WatchRoutes {
 
   #missed(prefixes: readonly string[], since: number | undefined, maxValueBytes?: number): readonly Buffer[] {
     this.#changes.begin(prefixes);
-    this.#stopWatchingParent ??= this.#tree.transient.watchParent();
+    this.#stopWatchingParent ??= this.#core.tree.transient.watchParent();
     this.#notices.start();
     return this.#eventsAfter(prefixes, since, maxValueBytes);
   }
@@ -298,21 +282,22 @@ export class WatchRoutes {
   #valueOf({ key, size, etag }: KeyChange & { readonly kind: 'written' }, maxBytes: number): InlineValue {
     // Sizes are checked first, because an ETag may need a checksum of the whole value.
     if (size > maxBytes) return { value_omitted: 'too_large' };
-    const entry = this.#store.get(key);
-    if (entry?.bytes.byteLength === size && entityTag(entry) === etag) return inlineValue(entry, maxBytes, this.#clock);
+    const entry = this.#core.store.get(key);
+    if (entry?.bytes.byteLength === size && entityTag(entry) === etag)
+      return inlineValue(entry, maxBytes, this.#core.clock);
     // If the value was evicted or didn't fit, no later event follows. `too_large` makes clients read the key.
-    return { value_omitted: this.#state.now.hasMissedWrites ? 'too_large' : 'changed' };
+    return { value_omitted: this.#core.state.now.hasMissedWrites ? 'too_large' : 'changed' };
   }
 
   #gather(): void {
     if (this.#gathering !== undefined) return;
-    const restMs = this.#nextRoundMs - this.#clock.monotonicMs();
+    const restMs = this.#nextRoundMs - this.#core.clock.monotonicMs();
     const ms = Math.max(restMs, (this.#streams.size + this.#polls.size) * SUBSCRIBER_MS);
-    this.#gathering = this.#clock.setTimer(Math.min(Math.round(ms), GATHER_MS), () => this.#send());
+    this.#gathering = this.#core.clock.setTimer(Math.min(Math.round(ms), GATHER_MS), () => this.#send());
   }
 
   #gatherLater(): void {
-    this.#retry ??= this.#clock.setTimer(GATHER_MS, () => {
+    this.#retry ??= this.#core.clock.setTimer(GATHER_MS, () => {
       this.#retry = undefined;
       this.#gather();
     });
@@ -341,7 +326,7 @@ export class WatchRoutes {
         poll.since = lastId;
       }
     }
-    this.#nextRoundMs = this.#clock.monotonicMs() + Math.min(batches * BATCH_MS, GATHER_MS);
+    this.#nextRoundMs = this.#core.clock.monotonicMs() + Math.min(batches * BATCH_MS, GATHER_MS);
   }
 
   /**
@@ -384,7 +369,7 @@ export class WatchRoutes {
   }
 
   #now(): string {
-    return new Date(this.#clock.wallMs()).toISOString();
+    return new Date(this.#core.clock.wallMs()).toISOString();
   }
 }
 

@@ -40,13 +40,17 @@ const TRANSLATIONS: Readonly<Record<MemberEventKind, Translation>> = {
   mute: () => [],
 };
 
+/** The fields with which every description of a node starts. */
+export function placeOf({ id, address, enclave }: Pick<Member, 'id' | 'address' | 'enclave'>): NodePlace {
+  return { id, address: address.host, http_port: address.port, enclave };
+}
+
+type NodePlace = Pick<EventMember, 'id' | 'address' | 'http_port' | 'enclave'>;
+
 /** Converts a member to the format used in events and snapshots. */
 export function eventMember(member: Member): EventMember {
   return {
-    id: member.id,
-    address: member.address.host,
-    http_port: member.address.port,
-    enclave: member.enclave,
+    ...placeOf(member),
     ...(member.extension && { incarnation: member.extension.incarnation }),
     state: member.state,
   };

@@ -8,9 +8,9 @@ import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../../network/envelope/paths
 import { timeHeaders } from '../../network/http/deadlines.js';
 import {
   isRead,
-  type RawHeaders,
   READ_METHODS,
   reply,
+  replyJson,
   replyMethodNotAllowed,
   replyText,
   TO_WEBSOCKET,
@@ -24,6 +24,7 @@ import type { PrometheusMetrics } from '../../runtime/metrics.js';
 import type { TreeManager } from '../../tree/tree-manager.js';
 import { LIVE_PATH, METRICS_PATH, OPENAPI_PATH, STATUS_PATH } from '../calls/paths.js';
 import type { Topology, TopologyPeer } from '../client/answers.js';
+import { placeOf } from '../events/member-events.js';
 import type { Core } from '../parts/core.js';
 import { askOthers, type ClusterView, viewFor } from '../status/cluster-view.js';
 import { valuesOf } from '../status/field.js';
@@ -33,8 +34,6 @@ import { readinessOf } from '../status/readiness.js';
 import { parentJson, STATUS_FIELDS, storageOf } from '../status/status-fields.js';
 import { Survey } from '../status/survey.js';
 import { reportFor } from '../status/usage.js';
-
-const JSON_TYPE: RawHeaders = ['Content-Type', 'application/json'];
 
 export type Handler = (
   req: IncomingMessage,
@@ -88,61 +87,36 @@ export function controlRoutes(
     const own = { storage: storageOf(core.store), ...reportFor(scope, reportOf(core)) };
     return { node_id: nodeId, enclave, ...known, ...treeTopology(tree), ...own, lag_ms: Math.round(cluster.lag.ms) };
   };
-  const json =
-    (body: (target: RequestTarget, scope: Scope) => object): Handler =>
-    (_req, res, target, scope) =>
-      reply(res, 200, Buffer.from(JSON.stringify(body(target, scope))), JSON_TYPE);
   // A proxy that doesn't forward upgrades turns a WebSocket handshake into a plain GET request.
   const upgradeRequired: Handler = (_req, res) => replyText(res, 426, 'Upgrade required: WebSocket', TO_WEBSOCKET);
 
+  const ready: Handler = (_req, res, { query }) => {
+    const report = readinessOf(core);
+    replyText(res, report.ready ? 200 : 503, isVerbose(query) ? report.text : report.summary);
+  };
+  const status: Handler = async (req, res, { query }, scope) => {
+    const view = isVerbose(query) ? await surveyed(scope) : undefined;
+    const [uptimeMs, rateLimit] = [clock.monotonicMs() - startedMs, rateLimitFor(req, config)];
+    replyJson(res, 200, { ...health(), ...valuesOf(STATUS_FIELDS, { core, scope, uptimeMs, rateLimit, omega, view }) });
+  };
+  const peers: Handler = async (req, res, target, scope) => {
+    if (!new URLSearchParams(target.query).has('children')) {
+      const tokens = { ...core.askedTokens, same: compareTokens(req) };
+      return replyJson(res, 200, { ...topologyOf(target, scope), tokens });
+    }
+    askOthers(core, survey);
+    await survey.answered();
+    replyJson(res, 200, withChildren(topologyOf(target, scope), survey));
+  };
+  const scrape: Handler = async (_req, res, _target, scope) =>
+    reply(res, 200, Buffer.from(metricsFor(scope, await metrics.text())), ['Content-Type', metrics.contentType]);
   const routes = new Map<string, Handler>([
     [LIVE_PATH, (_req, res) => replyText(res, 200, 'ok')],
-    [
-      READY_PATH,
-      (_req, res, { query }) => {
-        const report = readinessOf(core);
-        replyText(res, report.ready ? 200 : 503, isVerbose(query) ? report.text : report.summary);
-      },
-    ],
-    [
-      HEALTH_PATH,
-      (_req, res) => reply(res, 200, Buffer.from(JSON.stringify(health())), [...JSON_TYPE, ...timeHeaders(core)]),
-    ],
-    [
-      STATUS_PATH,
-      async (req, res, target, scope) => {
-        const view = isVerbose(target.query) ? await surveyed(scope) : undefined;
-        const uptimeMs = clock.monotonicMs() - startedMs;
-        const status = valuesOf(STATUS_FIELDS, {
-          core,
-          scope,
-          uptimeMs,
-          rateLimit: rateLimitFor(req, config),
-          omega,
-          view,
-        });
-        return json(() => ({ ...health(), ...status }))(req, res, target, scope);
-      },
-    ],
-    [
-      TOPOLOGY_PATH,
-      async (req, res, target, scope) => {
-        if (!new URLSearchParams(target.query).has('children')) {
-          const tokens = { ...core.askedTokens, same: compareTokens(req) };
-          return json(() => ({ ...topologyOf(target, scope), tokens }))(req, res, target, scope);
-        }
-        askOthers(core, survey);
-        await survey.answered();
-        return json(() => withChildren(topologyOf(target, scope), survey))(req, res, target, scope);
-      },
-    ],
-    [
-      METRICS_PATH,
-      async (_req, res, _target, scope) => {
-        const text = metricsFor(scope, await metrics.text());
-        reply(res, 200, Buffer.from(text), ['Content-Type', metrics.contentType]);
-      },
-    ],
+    [READY_PATH, ready],
+    [HEALTH_PATH, (_req, res) => replyJson(res, 200, health(), timeHeaders(core))],
+    [STATUS_PATH, status],
+    [TOPOLOGY_PATH, peers],
+    [METRICS_PATH, scrape],
     [OPENAPI_PATH, description],
   ]);
   const paths = [...routes.keys()];
@@ -181,10 +155,7 @@ function withChildren(known: Topology, survey: Survey): Topology {
 
 function topology(cluster: Cluster, verbose: boolean): TopologyPeer[] {
   return cluster.members.live().map((member) => ({
-    id: member.id,
-    address: member.address.host,
-    http_port: member.address.port,
-    enclave: member.enclave,
+    ...placeOf(member),
     ...(verbose && {
       x: {
         state: member.state,
@@ -202,9 +173,10 @@ function topology(cluster: Cluster, verbose: boolean): TopologyPeer[] {
  */
 function deadOf({ members }: Cluster): TopologyPeer[] {
   const counted = members.dead().filter(({ verified }) => verified);
-  return counted.map(({ id, address, enclave, extension }) => {
+  return counted.map((member) => {
+    const { extension } = member;
     const process = extension && { x: { incarnation: extension.incarnation, instance: extension.instance } };
-    return { id, address: address.host, http_port: address.port, enclave, ...process };
+    return { ...placeOf(member), ...process };
   });
 }
 

@@ -22,17 +22,16 @@ interface PageAsset {
   readonly headers: RawHeaders;
 }
 
-/** Serves the cluster status page and its data. Both are loaded on first use. */
+/** Serves the cluster status page and its data. The page is loaded on first use. */
 export class PageRoutes {
   readonly #parts: OverviewParts;
-  readonly #startedMs: number;
   readonly #backlogs: Backlogs;
   #page: Promise<PageAsset> | undefined;
-  #overview: ClusterOverview | undefined;
+  readonly #overview: ClusterOverview;
 
   constructor(parts: OverviewParts) {
     this.#parts = parts;
-    this.#startedMs = parts.core.clock.monotonicMs();
+    this.#overview = new ClusterOverview(parts);
     this.#backlogs = new Backlogs(parts.core.clock, parts.core.jobs.index);
     if (!parts.config.noPage) parts.core.store.observeReserved(this.#backlogs);
   }
@@ -57,7 +56,6 @@ export class PageRoutes {
     // Dropping Origin suppresses the CORS headers, so cross-origin pages can't read the response.
     delete req.headers.origin;
     if (!isRead(req)) return replyMethodNotAllowed(res, READ_METHODS);
-    this.#overview ??= new ClusterOverview(this.#parts, this.#startedMs);
     const name = new URLSearchParams(query).get('queue');
     const outside = name && scope.refusalOf({ names: 'queue' }, name);
     if (outside) return replyRefusal(res, 'out_of_scope', outside);

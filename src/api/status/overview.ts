@@ -12,6 +12,7 @@ import { VERSION } from '../../runtime/version.js';
 import type { Candidate } from '../../tree/frame.js';
 import { callTotals } from '../calls/call-counts.js';
 import { statsJson } from '../calls/job-answers.js';
+import { placeOf } from '../events/member-events.js';
 import type { Core } from '../parts/core.js';
 import { askOthers, viewFor } from './cluster-view.js';
 import { valuesOf } from './field.js';
@@ -45,9 +46,9 @@ export class ClusterOverview {
   readonly #startedMs: number;
   readonly #survey: Survey;
 
-  constructor(parts: OverviewParts, startedMs: number) {
+  constructor(parts: OverviewParts) {
     this.#parts = parts;
-    this.#startedMs = startedMs;
+    this.#startedMs = parts.core.clock.monotonicMs();
     this.#survey = new Survey(parts.core.clock, parts.askNode, POLL_TIMEOUT_MS);
   }
 
@@ -121,10 +122,7 @@ export class ClusterOverview {
     const { self, core } = this.#parts;
     const answer = answerOf(core);
     return {
-      id: self.id,
-      address: self.address.host,
-      http_port: self.address.port,
-      enclave: self.enclave,
+      ...placeOf(self),
       state: core.state.now.removal === undefined ? 'alive' : 'removed',
       last_heard_ms: 0,
       failed_probes: 0,
@@ -135,16 +133,13 @@ export class ClusterOverview {
   }
 
   #memberNode(member: Member): OverviewNode {
-    const { id, address, enclave, state, strikes, sinceMs } = member;
+    const { id, state, strikes, sinceMs } = member;
     const { clock, cluster } = this.#parts.core;
     const answer = this.#survey.answerOf(id);
     const nowMs = clock.monotonicMs();
     const lastMs = lastSignMs(member);
     return {
-      id,
-      address: address.host,
-      http_port: address.port,
-      enclave,
+      ...placeOf(member),
       state,
       ...(sinceMs > Number.NEGATIVE_INFINITY && { since_ms: Math.round(nowMs - sinceMs) }),
       ...(lastMs > Number.NEGATIVE_INFINITY && { last_heard_ms: Math.round(nowMs - lastMs) }),
