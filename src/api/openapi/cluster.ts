@@ -12,7 +12,19 @@ import {
   NODES_PATH,
   OPERATIONS_PATH,
 } from '../../network/envelope/paths.js';
-import { type ApiOperation, type ApiResponse, FLAG, inPath, json, optional, type Paths, text } from './elements.js';
+import {
+  type ApiOperation,
+  type ApiResponse,
+  BAD_BODY,
+  FLAG,
+  inPath,
+  json,
+  jsonBody,
+  type Paths,
+  query,
+  readOnly,
+  text,
+} from './elements.js';
 import { refTo } from './json.js';
 import type { SchemaName } from './schemas.js';
 
@@ -22,7 +34,6 @@ const GROUP = inPath('name', 'Name of the manager group.', MAX_ID_BYTES, 'manage
 const MIGRATION = inPath('id', 'Migration id.', MAX_ID_BYTES, 'move-5f2a9c01b7de');
 
 const BAD_NAME = text('Invalid name or id.');
-const BAD_BODY = { 408: text('The request body arrived too slowly.'), 413: text('The request body is too large.') };
 const BUSY = text('Too many concurrent uploads.', 'Retry-After');
 /** The responses of a volunteer that passes a command on to a root. */
 const RELAYED = {
@@ -48,20 +59,18 @@ function onGroup(operationId: string, summary: string, schema: SchemaName): ApiO
 
 /** The admin API. */
 export const CLUSTER_PATHS: Paths = {
-  [NODES_PATH]: {
-    get: {
-      operationId: 'listNodes',
-      summary: 'List the nodes in the cluster',
-      responses: { 200: json('All nodes, starting with the one that handled the request.', 'Nodes') },
-    },
-  },
+  [NODES_PATH]: readOnly(
+    'listNodes',
+    'List the nodes in the cluster',
+    json('All nodes, starting with the one that handled the request.', 'Nodes'),
+  ),
   [`${NODES_PATH}/{id}`]: {
     get: one('getNode', 'Get a node', NODE, 'Node'),
     delete: {
       operationId: 'removeNode',
       summary: 'Remove a dead node from the cluster',
       description: 'To take a running node out of the cluster, drain it instead.',
-      parameters: [NODE, optional('query', 'force', 'Skip the safety checks that return 409.', FLAG)],
+      parameters: [NODE, query('force', 'Skip the safety checks that return 409.', FLAG)],
       responses: {
         200: json('The node was already removed.', 'AlreadyRemoved'),
         202: begun('Removal has started.', 'Task'),
@@ -77,7 +86,7 @@ export const CLUSTER_PATHS: Paths = {
     post: {
       operationId: 'drainNode',
       summary: 'Stop this node gracefully',
-      parameters: [optional('query', 'wait', 'Delay the response until just before the node shuts down.', FLAG)],
+      parameters: [query('wait', 'Delay the response until just before the node shuts down.', FLAG)],
       responses: {
         200: json('The result of the drain.', 'Task'),
         202: begun('The node has started draining.', 'Task'),
@@ -85,13 +94,11 @@ export const CLUSTER_PATHS: Paths = {
       },
     },
   },
-  [NEXT_PATH]: {
-    get: {
-      operationId: 'getNext',
-      summary: 'Check whether it is safe to stop the next node',
-      responses: { 200: json('The verdict and its reason.', 'Next', { ok: true, detail: 'all nodes are up' }) },
-    },
-  },
+  [NEXT_PATH]: readOnly(
+    'getNext',
+    'Check whether it is safe to stop the next node',
+    json('The verdict and its reason.', 'Next', { ok: true, detail: 'all nodes are up' }),
+  ),
   [BEGIN_PATH]: {
     post: {
       operationId: 'beginCluster',
@@ -103,7 +110,7 @@ export const CLUSTER_PATHS: Paths = {
     post: {
       operationId: 'mergeClusters',
       summary: 'Merge this cluster into another one',
-      parameters: [{ ...optional('query', 'with', 'The `host:port` of a node in the other cluster.'), required: true }],
+      parameters: [{ ...query('with', 'The `host:port` of a node in the other cluster.'), required: true }],
       responses: {
         200: json(
           '`merged`, or `same_cluster` if both nodes were already in the same cluster. If `complete` is false, some nodes may still grant claims on their own, so repeat the request.',
@@ -121,8 +128,8 @@ export const CLUSTER_PATHS: Paths = {
       operationId: 'createJoinToken',
       summary: 'Create a join token',
       parameters: [
-        optional('query', 'ttl', `How long the token is valid: ${LIFETIME_FORM}.`),
-        optional('query', 'once', 'Allow only one process to join with the token.', FLAG),
+        query('ttl', `How long the token is valid: ${LIFETIME_FORM}.`),
+        query('once', 'Allow only one process to join with the token.', FLAG),
       ],
       responses: {
         200: json('The token. Anyone who has it can join the cluster.', 'JoinToken'),
@@ -150,13 +157,7 @@ export const CLUSTER_PATHS: Paths = {
       },
     },
   },
-  [GROUPS_PATH]: {
-    get: {
-      operationId: 'listGroups',
-      summary: 'List manager groups',
-      responses: { 200: json('All manager groups.', 'Groups') },
-    },
-  },
+  [GROUPS_PATH]: readOnly('listGroups', 'List manager groups', json('All manager groups.', 'Groups')),
   [`${GROUPS_PATH}/{name}`]: { get: one('getGroup', 'Get a manager group', GROUP, 'Group') },
   [`${GROUPS_PATH}/{name}/plan`]: {
     get: onGroup('getGroupPlan', 'Show which managers would be started next, and by whom', 'GroupPlan'),
@@ -176,15 +177,7 @@ export const CLUSTER_PATHS: Paths = {
     post: {
       operationId: 'beginMigration',
       summary: 'Start a migration that replaces one node with another',
-      requestBody: {
-        required: true,
-        content: {
-          'application/json': {
-            schema: refTo('schemas', 'MigrationWish'),
-            example: { source: 'node-2', target: 'node-3', dry_run: true },
-          },
-        },
-      },
+      requestBody: jsonBody('MigrationWish', { source: 'node-2', target: 'node-3', dry_run: true }),
       responses: {
         200: json('The dry run succeeded: the migration can start.', 'MigrationPossible'),
         202: begun('The migration has started.', 'Migration'),
@@ -213,12 +206,6 @@ export const CLUSTER_PATHS: Paths = {
       },
     },
   },
-  [OPERATIONS_PATH]: {
-    get: {
-      operationId: 'listTasks',
-      summary: 'List operations',
-      responses: { 200: json('All operations, newest first.', 'Tasks') },
-    },
-  },
+  [OPERATIONS_PATH]: readOnly('listTasks', 'List operations', json('All operations, newest first.', 'Tasks')),
   [`${OPERATIONS_PATH}/{id}`]: { get: one('getTask', 'Get the progress of an operation', OPERATION, 'Task') },
 };

@@ -81,8 +81,22 @@ export function withHeaders(names: readonly HeaderName[]): Pick<ApiResponse, 'he
   return { headers: Object.fromEntries(names.map((name) => [name, refTo('headers', name)])) };
 }
 
-export function optional(place: 'query' | 'header', name: string, description: string, schema: Json = TEXT): Json {
-  return { name, in: place, description, schema };
+export function query(name: string, description: string, schema: Json = TEXT): Json {
+  return { name, in: 'query', description, schema };
+}
+
+export function header(name: string, description: string): Json {
+  return { name, in: 'header', description, schema: TEXT };
+}
+
+export function jsonBody(schema: SchemaName | Json, example: Json): Json {
+  const body = { schema: typeof schema === 'string' ? refTo('schemas', schema) : schema, example };
+  return { required: true, content: { 'application/json': body } };
+}
+
+/** A path that is only read, and has one response. */
+export function readOnly(operationId: string, summary: string, answer: ApiResponse): PathItem {
+  return { get: { operationId, summary, responses: { 200: answer } } };
 }
 
 /** A path parameter. */
@@ -146,23 +160,25 @@ export const REFUSALS = {
   Failed: text('Internal error. See the node’s log for details.', ERROR_HEADER),
 };
 
-export const DEADLINE: Json = optional(
-  'header',
+export const DEADLINE: Json = header(
   DEADLINE_HEADER,
   `${DEADLINE_FORM}. Outside this span, the node returns 408. Wait for its end before you repeat an unanswered call.`,
 );
 
 export const REQUEST_IDS: readonly Json[] = [
-  optional(
-    'header',
+  header(
     REQUEST_ID_HEADER,
     `Makes the call safe to repeat for 10 s, unless it is a plain write. Must be ${REQUEST_ID_FORM}.`,
   ),
-  optional(
-    'header',
+  header(
     IDEMPOTENCY_KEY_HEADER,
     'Alternative to the request id header. It may hold any text. Any other id takes precedence.',
   ),
 ];
 
 export const REUSED_ID: ApiResponse = text('A different request has used the request id. Nothing was changed.');
+
+export const BAD_BODY: Answers = {
+  408: text('The request body arrived too slowly.'),
+  413: text('The request body is too large.'),
+};

@@ -7,8 +7,9 @@ import { REPEATS } from '../calls/repeats.js';
 import {
   type ApiOperation,
   DEADLINE,
+  header,
   json,
-  optional,
+  jsonBody,
   type Paths,
   REQUEST_IDS,
   REUSED_ID,
@@ -35,7 +36,7 @@ function listBody(each: JobRoute, example: Json): Json {
   };
   const items = { type: 'object', properties, required: needs.slice(1) };
   const schema = { type: 'object', properties: { tasks: { type: 'array', items } }, required: ['tasks'] };
-  return { required: true, content: { 'application/json': { schema, example: { tasks: [example] } } } };
+  return jsonBody(schema, { tasks: [example] });
 }
 
 const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
@@ -207,7 +208,7 @@ function described(
     parameters: [
       ...needs.map((name) => parameterOf(name, true)),
       ...takes.map((name) => parameterOf(name, false)),
-      ...(ttl ? [optional('header', TTL_HEADER, `Alternative to the \`${ttl.name}\` parameter.`)] : []),
+      ...(ttl ? [header(TTL_HEADER, `Alternative to the \`${ttl.name}\` parameter.`)] : []),
       ...(isChange ? [DEADLINE] : []),
       ...(repeat === 'first result' ? REQUEST_IDS : []),
     ],

@@ -12,24 +12,20 @@ import {
   STATUS_PATH,
 } from '../calls/paths.js';
 import { NODE_EVENT_KINDS } from '../events/node-event.js';
-import { type ApiOperation, json, optional, type Paths, stream, text } from './elements.js';
+import { json, type Paths, query, readOnly, stream, text } from './elements.js';
 import type { Json } from './json.js';
 import { POSITION } from './values.js';
 
-/** Only the presence of the parameter matters, not its value. */
-const verbose = (description: string): Json =>
-  optional('query', 'verbose', description, { type: 'boolean', const: true });
+/** Only the presence of such a parameter matters, not its value. */
+const PRESENT = { type: 'boolean', const: true };
+const verbose = (description: string): Json => query('verbose', description, PRESENT);
 
 const READY_ANSWERS = {
   200: text('The node is ready.'),
   503: text('The node is not ready. Do not send it requests yet.'),
 };
 
-const metrics = (operationId: string, summary: string): ApiOperation => ({
-  operationId,
-  summary,
-  responses: { 200: text('Metrics in the Prometheus text format.') },
-});
+const METRICS = text('Metrics in the Prometheus text format.');
 
 const JOINED = `id: 12
 event: joined
@@ -39,13 +35,7 @@ data: {"id":12,"at":"2026-01-01T12:00:00.000Z","kind":"joined","member":{"id":"n
 
 /** Routes that report the state of a node and its cluster. */
 export const STATE_PATHS: Paths = {
-  [LIVE_PATH]: {
-    get: {
-      operationId: 'getLiveness',
-      summary: 'Check whether the node is alive',
-      responses: { 200: text('The node is alive.') },
-    },
-  },
+  [LIVE_PATH]: readOnly('getLiveness', 'Check whether the node is alive', text('The node is alive.')),
   [READY_PATH]: {
     get: {
       operationId: 'getReadiness',
@@ -99,10 +89,7 @@ export const STATE_PATHS: Paths = {
       summary: 'List the peers that this node knows',
       parameters: [
         verbose('Include each peer’s state in `x`.'),
-        optional('query', 'children', 'Ask each peer for its attached nodes. Waits up to a second.', {
-          type: 'boolean',
-          const: true,
-        }),
+        query('children', 'Ask each peer for its attached nodes. Waits up to a second.', PRESENT),
       ],
       responses: { 200: json('The node’s peers and its position in the cluster.', 'Topology') },
     },
@@ -113,19 +100,19 @@ export const STATE_PATHS: Paths = {
       summary: 'Get the data shown on the status page',
       description:
         'Data reported by other nodes may be a few seconds old. Cross-origin pages cannot read this response.',
-      parameters: [optional('query', 'queue', 'Adds the backlog and the tasks of this queue.')],
+      parameters: [query('queue', 'Adds the backlog and the tasks of this queue.')],
       responses: { 200: json('The cluster as this node sees it.', 'Overview') },
     },
   },
-  [METRICS_PATH]: { get: metrics('getMetrics', 'Get the node’s metrics') },
-  '/metrics': { get: metrics('scrapeMetrics', 'Get the node’s metrics at the default Prometheus path') },
+  [METRICS_PATH]: readOnly('getMetrics', 'Get the node’s metrics', METRICS),
+  '/metrics': readOnly('scrapeMetrics', 'Get the node’s metrics at the default Prometheus path', METRICS),
   [EVENTS_PATH]: {
     get: {
       operationId: 'watchEvents',
       summary: 'Stream cluster membership events',
       parameters: [
         {
-          ...optional('query', 'kinds', 'Only send events of these kinds. `hello` and `gap` are always sent.', {
+          ...query('kinds', 'Only send events of these kinds. `hello` and `gap` are always sent.', {
             type: 'array',
             items: { type: 'string', enum: NODE_EVENT_KINDS },
           }),
@@ -148,13 +135,8 @@ export const STATE_PATHS: Paths = {
     description: 'A Model Context Protocol (MCP) server. Connect to it with an MCP client.',
   },
   [`${MCP_PATH}/`]: { summary: 'Tools for agents', description: `The same as \`${MCP_PATH}\`.` },
-  [OPENAPI_PATH]: {
-    get: {
-      operationId: 'getDescription',
-      summary: 'Get the OpenAPI description',
-      responses: {
-        200: { description: 'OpenAPI 3.1.', content: { 'application/json': { schema: { type: 'object' } } } },
-      },
-    },
-  },
+  [OPENAPI_PATH]: readOnly('getDescription', 'Get the OpenAPI description', {
+    description: 'OpenAPI 3.1.',
+    content: { 'application/json': { schema: { type: 'object' } } },
+  }),
 };

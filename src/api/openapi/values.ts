@@ -25,19 +25,22 @@ import { MAX_LOCKS } from '../data/lock-list.js';
 import {
   type ApiOperation,
   type ApiResponse,
+  BAD_BODY,
   DEADLINE,
   FLAG,
+  header,
   inPath,
   json,
-  optional,
+  jsonBody,
   type Paths,
+  query,
   REQUEST_IDS,
   REUSED_ID,
   stream,
   text,
   withHeaders,
 } from './elements.js';
-import { type Json, refTo } from './json.js';
+import type { Json } from './json.js';
 
 type KeyCall = Extract<(typeof VALUE_CALLS)[keyof typeof VALUE_CALLS], { readonly method: string }>;
 
@@ -65,41 +68,34 @@ const VALUE_HEADERS = ['ETag', CREATED_AT_HEADER, ORIGINAL_TTL_HEADER, REMAINING
 
 const ATTEMPT = [
   DEADLINE,
-  optional('query', 'deadline', 'Alternative to the deadline header.'),
+  query('deadline', 'Alternative to the deadline header.'),
   ...REQUEST_IDS,
-  optional('query', 'request', 'Alternative to the request id header.'),
+  query('request', 'Alternative to the request id header.'),
 ];
 
 const CONDITIONS = [
-  optional(
-    'header',
+  header(
     'If-Match',
     'Only proceed if the current value has this `ETag`, or one from a comma-separated list. `*` matches any value.',
   ),
-  optional('header', 'If-None-Match', 'With `*`, only proceed if the key has no value.'),
-  optional('query', 'hold', 'With `false`, the key is data rather than a lock, so a loss of voters doesn’t block it.', {
+  header('If-None-Match', 'With `*`, only proceed if the key has no value.'),
+  query('hold', 'With `false`, the key is data rather than a lock, so a loss of voters doesn’t block it.', {
     type: 'boolean',
     default: true,
   }),
-  optional('query', 'force', 'Change the key even if it is a lock.', FLAG),
+  query('force', 'Change the key even if it is a lock.', FLAG),
   ...ATTEMPT,
 ];
 
-const UNCONFIRMED = optional(
-  'query',
+const UNCONFIRMED = query(
   UNCONFIRMED_PARAMETER,
   `The remaining TTL of your write to this key that got 202 or no answer: ${LIFETIME_FORM}. ` +
     'The delete then outranks that write, even if it returns 404.',
 );
 
-const KNOWN = optional(
-  'header',
-  'If-None-Match',
-  'The `ETag` of the value you already have. Returns 304 if it is unchanged.',
-);
+const KNOWN = header('If-None-Match', 'The `ETag` of the value you already have. Returns 304 if it is unchanged.');
 
-const CURRENT = optional(
-  'query',
+const CURRENT = query(
   CURRENT_PARAMETER,
   'See every change that was confirmed before the call, or get 503. Overrides `consistency`. ' +
     'A node with upstream peers, `--replication` below 3 or `--write-timeout 0` reads its own copy instead.',
@@ -109,8 +105,7 @@ const CURRENT = optional(
 const READ = [
   KEY,
   CURRENT,
-  optional(
-    'query',
+  query(
     'consistency',
     '`one` reads this node’s copy, or another node’s if this node may lack the key. `quorum` returns the newest value from a quorum of replicas.',
     {
@@ -119,19 +114,17 @@ const READ = [
       default: CONSISTENCIES[0],
     },
   ),
-  optional(
-    'query',
+  query(
     'wait',
     `How long to wait for a value that you do not have yet: ${WAIT_FORM}. Not with \`consistency=quorum\`, unless \`current\` is set.`,
   ),
-  optional(
-    'query',
+  query(
     'failover',
     `With \`wait\`: wait at most 2 s while the node is cut off from its cluster. The response then has the header \`${CUT_OFF_HEADER}\`.`,
     FLAG,
   ),
   KNOWN,
-  optional('header', 'If-Match', 'Only return the value if it has this `ETag`, or one from a comma-separated list.'),
+  header('If-Match', 'Only return the value if it has this `ETag`, or one from a comma-separated list.'),
 ];
 
 const READ_ANSWERS = {
@@ -165,22 +158,16 @@ function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): KeyOp
       'With `ttl=keep`, the reported TTL is the time that was left, rounded up.',
     parameters: [
       KEY,
-      optional('query', 'ttl', ttl),
-      optional('header', TTL_HEADER, 'Alternative to the `ttl` parameter.'),
-      optional('query', 'cache', 'Return 507 above 80% of the storage cap, to leave room for other values.', FLAG),
-      optional(
-        'query',
+      query('ttl', ttl),
+      header(TTL_HEADER, 'Alternative to the `ttl` parameter.'),
+      query('cache', 'Return 507 above 80% of the storage cap, to leave room for other values.', FLAG),
+      query(
         'failover',
         'Say that you may repeat this plain write on another node. If it gets no quorum, it then can’t undo a delete of the repeat.',
         FLAG,
       ),
-      optional('query', 'in_line', 'With `If-None-Match: *`, also return 412 if others wait for their turn.', FLAG),
-      optional(
-        'query',
-        'lock',
-        'With a condition: mark the value as a lock, for at most a day. Other changes then get 409.',
-        FLAG,
-      ),
+      query('in_line', 'With `If-None-Match: *`, also return 412 if others wait for their turn.', FLAG),
+      query('lock', 'With a condition: mark the value as a lock, for at most a day. Other changes then get 409.', FLAG),
       ...CONDITIONS,
     ],
     requestBody: {
@@ -204,17 +191,13 @@ function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): KeyOp
   };
 }
 
-const MAX_VALUE_SIZE = optional(
-  'query',
+const MAX_VALUE_SIZE = query(
   'max_value_size',
   `Leave out values of more than this many bytes. Defaults to ${MAX_INLINE_BYTES}.`,
   { type: 'integer', minimum: 0, maximum: MAX_INLINE_BYTES },
 );
 
-const WITH_VALUES = [
-  optional('query', 'values', 'Include the values. Required for `max_value_size`.', FLAG),
-  MAX_VALUE_SIZE,
-];
+const WITH_VALUES = [query('values', 'Include the values. Required for `max_value_size`.', FLAG), MAX_VALUE_SIZE];
 
 const READ_VALUES: ApiOperation = {
   operationId: 'readValues',
@@ -222,17 +205,11 @@ const READ_VALUES: ApiOperation = {
   description:
     'Reads this node’s copy by default. A node that may lack a key asks other nodes, and returns 503 if none can tell.',
   parameters: [CURRENT, MAX_VALUE_SIZE],
-  requestBody: {
-    required: true,
-    content: {
-      'application/json': { schema: refTo('schemas', 'ReadRequest'), example: { keys: ['notes/1', 'notes/2'] } },
-    },
-  },
+  requestBody: jsonBody('ReadRequest', { keys: ['notes/1', 'notes/2'] }),
   responses: {
     200: json('The values and the missing keys, in the order of the request and without repeats.', 'ReadResult'),
     400: text('Invalid body, key or parameter.'),
-    408: text('The request body arrived too slowly.'),
-    413: text('The request body is too large.'),
+    ...BAD_BODY,
   },
 };
 
@@ -241,15 +218,9 @@ const CHANGE_VALUES: ApiOperation = {
   summary: 'Create and delete many keys',
   description: 'Each key succeeds or fails by itself, and counts against the rate limit.',
   parameters: ATTEMPT,
-  requestBody: {
-    required: true,
-    content: {
-      'application/json': {
-        schema: refTo('schemas', 'ChangeRequest'),
-        example: { changes: [{ create: 'notes/3', value: 'hello', ttl: '10m' }, { delete: 'notes/2' }] },
-      },
-    },
-  },
+  requestBody: jsonBody('ChangeRequest', {
+    changes: [{ create: 'notes/3', value: 'hello', ttl: '10m' }, { delete: 'notes/2' }],
+  }),
   responses: {
     200: json('One result for each change, in order.', 'ChangeResult'),
     400: text('Invalid body or change. Nothing was changed.'),
@@ -259,28 +230,24 @@ const CHANGE_VALUES: ApiOperation = {
 };
 
 const PAGING = [
-  optional('query', 'prefix', 'Only list keys that start with this prefix.'),
-  optional('query', 'cursor', 'The `next_cursor` from the previous response.'),
+  query('prefix', 'Only list keys that start with this prefix.'),
+  query('cursor', 'The `next_cursor` from the previous response.'),
 ];
 const POSITIVE = { type: 'integer', minimum: 1 };
 const KEY_PAGING = [
   ...PAGING,
-  optional('query', 'limit', 'Maximum number of keys to return. Defaults to all.', POSITIVE),
-  optional('query', 'details', 'Include each key’s size, TTL and `ETag`, and `lock: true` for a lock.', FLAG),
+  query('limit', 'Maximum number of keys to return. Defaults to all.', POSITIVE),
+  query('details', 'Include each key’s size, TTL and `ETag`, and `lock: true` for a lock.', FLAG),
 ];
 
 /** Parameters for resuming an event stream. */
 export const POSITION: readonly Json[] = [
-  optional('query', 'since', 'Resume after this event id. Use 0 to replay all retained events.', {
+  query('since', 'Resume after this event id. Use 0 to replay all retained events.', {
     type: 'integer',
     minimum: 0,
   }),
-  optional(
-    'header',
-    'Last-Event-ID',
-    'The header that browsers send to resume a stream. Takes precedence over `since`.',
-  ),
-  optional('query', 'lastEventId', 'The same as `Last-Event-ID`, for `EventSource` polyfills.'),
+  header('Last-Event-ID', 'The header that browsers send to resume a stream. Takes precedence over `since`.'),
+  query('lastEventId', 'The same as `Last-Event-ID`, for `EventSource` polyfills.'),
 ];
 
 const WATCHED = `id: 7
@@ -356,7 +323,7 @@ export function valuePaths(config: NodeConfig): Paths {
         description:
           `Lists the keys that are marked as locks, in order and at most ${MAX_LOCKS} at a time. ` +
           'Continue while the response has a `next_cursor`: among many other keys, a page may be short or empty.',
-        parameters: [...PAGING, optional('query', 'limit', 'Maximum number of locks to return.', POSITIVE), CURRENT],
+        parameters: [...PAGING, query('limit', 'Maximum number of locks to return.', POSITIVE), CURRENT],
         responses: { 200: json('The locks.', 'LockPage', { locks: [] }), 400: text('Invalid parameter.') },
       },
     },
@@ -367,13 +334,8 @@ export function valuePaths(config: NodeConfig): Paths {
         operationId: 'watchKeys',
         summary: 'Stream changes to keys',
         parameters: [
-          optional('query', 'prefix', 'Only watch keys that start with this prefix.'),
-          optional(
-            'query',
-            'failover',
-            'Send a `cut-off` event every 2 s while the node is cut off from its cluster.',
-            FLAG,
-          ),
+          query('prefix', 'Only watch keys that start with this prefix.'),
+          query('failover', 'Send a `cut-off` event every 2 s while the node is cut off from its cluster.', FLAG),
           ...WITH_VALUES,
           ...POSITION,
         ],
