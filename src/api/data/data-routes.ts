@@ -52,6 +52,7 @@ import {
   replyRefusal,
   replyRemoved,
   replyText,
+  UTF8_TEXT,
 } from '../../network/http/replies.js';
 import { networkOf } from '../../network/http/request-admission.js';
 import {
@@ -99,7 +100,6 @@ export const CONSISTENCIES = ['one', 'quorum'] as const;
 const EMPTY = new Uint8Array(0);
 
 const TEXT: RawHeaders = ['Content-Type', 'text/plain'];
-const UTF8_TEXT: RawHeaders = ['Content-Type', 'text/plain; charset=utf-8'];
 const CLOSE: RawHeaders = ['Connection', 'close'];
 const VALUE_TYPE = 'application/octet-stream';
 

@@ -187,18 +187,13 @@ export class UnreadAnswers {
   count(res: ServerResponse, reader: AnswerAudience): void {
     const bytes = res.writableLength;
     if (bytes === 0 || res.destroyed) return;
-    const share = this.#budgets[reader].open(this.#addressOf(res), bytes, () =>
-      cut(res.req.socket, this.#counters.repram_answers_displaced_total),
-    );
-    onceClosed(res, share.release);
+    onceClosed(res, this.#open(reader, res.req.socket, this.#addressOf(res), bytes).release);
   }
 
   /** Writes a part of a client's stream, which counts against the budget until the client has read it. */
   write(res: ServerResponse, bytes: Buffer): void {
     if (res.req.socket.destroyed) return;
-    const share = this.#budgets.clients.open(this.#addressOf(res), bytes.byteLength, () =>
-      cut(res.req.socket, this.#counters.repram_answers_displaced_total),
-    );
+    const share = this.#open('clients', res.req.socket, this.#addressOf(res), bytes.byteLength);
     // The callback also runs if the connection closes first, but not if it is closed already.
     if (res.req.socket.destroyed) share.release();
     else res.write(bytes, share.release);
@@ -209,37 +204,36 @@ export class UnreadAnswers {
    * `memory` is either the store's buffer that it is sent from, or the size of its own buffer in bytes.
    */
   follow(res: ServerResponse, memory: ArrayBufferLike | number): UnreadShare {
-    const { clients } = this.#budgets;
-    const address = this.#addressOf(res);
-    const onDisplaced = (): void => cut(res.req.socket, this.#counters.repram_answers_displaced_total);
-    const share =
-      typeof memory === 'number'
-        ? clients.open(address, memory, onDisplaced)
-        : clients.openStored(address, memory, onDisplaced);
     const { socket } = res.req;
-    const readBytes = (): number => socket.bytesWritten - socket.writableLength;
-    const endWatch = this.#watch.begin(readBytes, () => cut(res.req.socket, this.#counters.repram_answers_slow_total));
-    onceClosed(res, () => {
-      endWatch();
-      share.release();
-    });
+    const share = this.#watched(socket, this.#open('clients', socket, this.#addressOf(res), memory));
+    onceClosed(res, share.release);
     return share;
   }
 
   /** Like `follow`, for a response that was copied and written directly to the socket. */
   followWritten(socket: Socket): void {
-    const address = networkOf(socket);
-    const bytes = socket.writableLength;
-    const share = this.#budgets.clients.open(address, bytes, () =>
-      cut(socket, this.#counters.repram_answers_displaced_total),
-    );
+    const share = this.#watched(socket, this.#open('clients', socket, networkOf(socket), socket.writableLength));
+    // The callback runs once all earlier writes are flushed or the connection closes.
+    socket.write('', share.release);
+  }
+
+  #open(reader: AnswerAudience, socket: Socket, address: string, memory: ArrayBufferLike | number): UnreadShare {
+    const budget = this.#budgets[reader];
+    const onDisplaced = (): void => cut(socket, this.#counters.repram_answers_displaced_total);
+    return typeof memory === 'number'
+      ? budget.open(address, memory, onDisplaced)
+      : budget.openStored(address, memory, onDisplaced);
+  }
+
+  /** Closes the connection if the client stops reading before the share is released. */
+  #watched(socket: Socket, share: UnreadShare): UnreadShare {
     const readBytes = (): number => socket.bytesWritten - socket.writableLength;
     const endWatch = this.#watch.begin(readBytes, () => cut(socket, this.#counters.repram_answers_slow_total));
-    // The callback runs once all earlier writes are flushed or the connection closes.
-    socket.write('', () => {
+    const release = (): void => {
       endWatch();
       share.release();
-    });
+    };
+    return { progressed: share.progressed, release };
   }
 
   #addressOf(res: ServerResponse): string {

@@ -39,10 +39,6 @@ function isAnswered({ unanswered, lastRequest }: Connection): boolean {
   return unanswered === 0 || (unanswered === 1 && lastRequest?.complete === false);
 }
 
-export function isUpgraded(connection: Connection): boolean {
-  return connection.isUpgraded;
-}
-
 /**
  * Tracks open connections and their unanswered requests, so that pipelined requests run in order and shutdown can close
  * each connection when it is idle. Bounded by the server's `maxConnections`.
@@ -243,7 +239,8 @@ export class Response<Req extends IncomingMessage = IncomingMessage> extends Ser
   /** A client that is waiting for 100 Continue sends no body after a final response. */
   #isBodyComing(): boolean {
     const { complete, destroyed, headers } = this.req;
-    if (complete || destroyed || (headers.expect !== undefined && !this.#hasAskedForBody)) return false;
+    const awaitsContinue = headers.expect !== undefined && !this.#hasAskedForBody;
+    if (complete || destroyed || awaitsContinue) return false;
     return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
   }
 }

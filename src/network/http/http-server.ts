@@ -7,7 +7,7 @@ import { RepramError } from '../../basics/error.js';
 import { KEEP_ALIVE_MS } from '../../config/keep-alive.js';
 import { clearTimeout, endOfTurn, setTimeout } from '../../runtime/real-time.js';
 import type { NodeTls } from '../tls/node-tls.js';
-import { Connections, isUpgraded, Response } from './connections.js';
+import { Connections, Response } from './connections.js';
 import { FastLane, type PlainHandler } from './fast-lane.js';
 import { rawResponse } from './replies.js';
 import { type TlsEvents, TlsServer } from './tls-server.js';
@@ -256,7 +256,7 @@ export class HttpServer {
     const closed = new Promise<void>((resolve) => this.#door.close(() => resolve()));
     this.#connections.close();
     this.#tls?.destroy();
-    const timer = setTimeout(() => this.#connections.destroy(isUpgraded), LINGER_MS);
+    const timer = setTimeout(() => this.#connections.destroy(({ isUpgraded }) => isUpgraded), LINGER_MS);
     return closed.finally(() => {
       clearTimeout(timer);
       this.#http.close();
@@ -349,20 +349,15 @@ function cannotBind(port: number, host: string | undefined, cause: Error): Repra
 const NO_TUNNELS = rawResponse(405, 'Method not allowed', ['Allow', 'GET, HEAD, PUT, POST, DELETE, OPTIONS']);
 
 /** Returns the response to a request that node:http couldn't parse, or `undefined` if the client is gone. */
-function answerToFault(code: string | undefined): string | undefined {
-  switch (code) {
-    case 'ECONNRESET':
-      return undefined;
-    case 'HPE_HEADER_OVERFLOW':
-      return rawResponse(431, 'Request header fields too large');
-    case 'HPE_CHUNK_EXTENSIONS_OVERFLOW':
-      return rawResponse(413, 'Chunk extensions too large');
-    case 'ERR_HTTP_REQUEST_TIMEOUT':
-      return rawResponse(408, 'Request timeout');
-    default:
-      return rawResponse(400, 'Bad request');
-  }
+function answerToFault(code = ''): string | undefined {
+  return code === 'ECONNRESET' ? undefined : (FAULTS[code] ?? rawResponse(400, 'Bad request'));
 }
+
+const FAULTS: Readonly<Record<string, string>> = {
+  HPE_HEADER_OVERFLOW: rawResponse(431, 'Request header fields too large'),
+  HPE_CHUNK_EXTENSIONS_OVERFLOW: rawResponse(413, 'Chunk extensions too large'),
+  ERR_HTTP_REQUEST_TIMEOUT: rawResponse(408, 'Request timeout'),
+};
 
 const NOT_FOUND = rawResponse(404, 'Not found');
 const FAILED = rawResponse(500, 'Internal error');

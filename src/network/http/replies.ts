@@ -36,6 +36,8 @@ export interface HttpReply {
   readonly body: Uint8Array;
 }
 
+export const UTF8_TEXT: RawHeaders = ['Content-Type', 'text/plain; charset=utf-8'];
+
 export const RETRY: RawHeaders = ['Retry-After', '1'];
 
 /** A response to a peer, with lowercase header names. Replies are shared between requests, so don't modify them. */
@@ -148,16 +150,8 @@ export function linesOf(headers: RawHeaders): string {
 
 /** Builds a complete text response with `Connection: close`, for sockets that node:http no longer manages. */
 export function rawResponse(status: number, text: string, more: RawHeaders = []): string {
-  const lines = linesOf([
-    ...BASE_HEADERS,
-    ...withDefaultCode(status, more),
-    'Content-Type',
-    'text/plain; charset=utf-8',
-    'Content-Length',
-    String(Buffer.byteLength(text)),
-    'Connection',
-    'close',
-  ]);
+  const content = [...UTF8_TEXT, 'Content-Length', String(Buffer.byteLength(text))];
+  const lines = linesOf([...BASE_HEADERS, ...withDefaultCode(status, more), ...content, 'Connection', 'close']);
   return `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n${lines}\r\n${text}`;
 }
 
@@ -188,13 +182,6 @@ export function formatRetry(ms: number): Buffer {
   return Buffer.from(`retry: ${ms}\n\n`);
 }
 
-/** Builds a complete stream that only tells the client to reconnect later. */
-function formatRefusal(reason: string, retryMs: number): Buffer {
-  return Buffer.concat([Buffer.from(`: ${reason}\n`), formatRetry(retryMs)]);
-}
-
-const TEXT: RawHeaders = ['Content-Type', 'text/plain; charset=utf-8'];
-
 /**
  * Sends a plain-text response. Does nothing if the headers were already sent or the client is gone.
  *
@@ -204,12 +191,10 @@ const TEXT: RawHeaders = ['Content-Type', 'text/plain; charset=utf-8'];
 export function replyText(res: ServerResponse, status: number, text: string, headers: RawHeaders = []): void {
   const isRetryable = status === 429 || status >= 500;
   if (isRetryable && res.req.method === 'GET' && res.req.headers.accept === EVENT_STREAM_TYPE) {
-    return reply(res, 200, formatRefusal(`${status} ${text}`, retryMs(headers)), [
-      ...STREAM_HEADERS,
-      ...withDefaultCode(status, headers),
-    ]);
+    const stream = Buffer.concat([Buffer.from(`: ${status} ${text}\n`), formatRetry(retryMs(headers))]);
+    return reply(res, 200, stream, [...STREAM_HEADERS, ...withDefaultCode(status, headers)]);
   }
-  reply(res, status, Buffer.from(text), [...TEXT, ...headers]);
+  reply(res, status, Buffer.from(text), [...UTF8_TEXT, ...headers]);
 }
 
 /** Like `replyText`, for a code that isn't the default of its status. */
