@@ -1,6 +1,6 @@
 import type { LookupAddress, LookupOptions } from 'node:dns';
 import { lookup } from 'node:dns/promises';
-import { BlockList, isIP } from 'node:net';
+import { BlockList, isIP, type LookupFunction } from 'node:net';
 import type { ConnectionOptions, SecureContext } from 'node:tls';
 import { LRUCache } from 'lru-cache';
 import { type HostPort, normaliseHost, type Seed } from '../../basics/address.js';
@@ -99,11 +99,7 @@ export function mayDial(ip: string): boolean {
   return !forbidden.check(ip, family === 6 ? 'ipv6' : 'ipv4');
 }
 
-type LookupCallback = (
-  error: NodeJS.ErrnoException | null,
-  address: string | LookupAddress[],
-  family?: number | undefined,
-) => void;
+type LookupCallback = Parameters<LookupFunction>[2];
 
 /** Resolves a name to the addresses that may be dialled. See `ResolveName`. */
 export async function resolveName(name: string): Promise<readonly string[] | undefined> {
@@ -121,19 +117,15 @@ export async function addressesOf(name: string): Promise<readonly string[]> {
   return addresses.map(({ address }) => address);
 }
 
+type ConnectOptions = { readonly lookup: LookupFunction; readonly autoSelectFamilyAttemptTimeout: number };
+
 /**
  * Returns the `net.connect` options shared by all dialers.
  *
  * @param attemptMs connect timeout per IP address, taken from `ATTEMPT_MS`
  * @param to if its `ip` is set, that address is used instead of resolving the name
  */
-export function connectOptions(
-  attemptMs: number,
-  to?: Seed,
-): {
-  readonly lookup: typeof guardedLookup;
-  readonly autoSelectFamilyAttemptTimeout: number;
-} {
+export function connectOptions(attemptMs: number, to?: Seed): ConnectOptions {
   const ip = to?.ip;
   const lookup: typeof guardedLookup =
     ip === undefined ? guardedLookup : (_, options, callback) => guardedLookup(ip, options, callback);

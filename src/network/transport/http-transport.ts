@@ -127,15 +127,10 @@ export class HttpTransport implements Transport {
     const headers = isForOlder ? withBothSignatures(own) : own;
     const lane = BULK.has(message.type) ? 'bulk' : 'control';
     const replyKind = replyWantedBy(message);
-    const keepBytes = MAX_REPLY_BYTES[replyKind];
     const followsProgress = message.type === 'PUTS';
-    const result = await this.#postInAnyDialect(
-      to,
-      { path: MESSAGE_PATH, body, headers, timeoutMs, lane, followsProgress },
-      keepBytes,
-    );
-    if ('answer' in result) return this.#outcomeOf(to, result.answer, replyKind);
-    return result.failure;
+    const request: PeerRequest = { path: MESSAGE_PATH, body, headers, timeoutMs, lane, followsProgress };
+    const result = await this.#postInAnyDialect(to, request, MAX_REPLY_BYTES[replyKind]);
+    return 'answer' in result ? this.#outcomeOf(to, result.answer, replyKind) : result.failure;
   }
 
   /** Returns `undefined` if the message must be sent as JSON, for example because the peer hasn't answered yet. */

@@ -37,14 +37,9 @@ export const MAX_HELD = 256;
 
 /** Briefly holds messages back while a WebSocket opens. */
 class HoldQueue {
-  readonly #timer: NodeJS.Timeout;
+  readonly #timer = setTimeout(() => this.release(), HOLD_MS).unref();
   #waiting: (() => void)[] = [];
   #isOver = false;
-
-  constructor() {
-    this.#timer = setTimeout(() => this.release(), HOLD_MS);
-    this.#timer.unref();
-  }
 
   /**
    * Whether a request may wait in the queue. It may only wait if at least half of its timeout would remain afterwards.
@@ -145,11 +140,12 @@ export class MuxedLink implements PeerLink {
 
   #postSmall(request: PeerRequest, keepBytes: number): Promise<PeerResult> {
     const mux = this.#mux;
-    const isShort = keepBytes <= MAX_ANSWER_BYTES;
-    if (request.lane === 'control' && !this.#isDoubted && isShort && mux?.isOpen && mux.isIdle)
-      return this.#postProbe(mux, request, keepBytes);
-    const isShared =
-      request.lane !== 'control' && mux?.isOpen && (mux.takesMore || (mux.hasRoom && this.#detours >= MAX_DETOURS));
+    if (!mux?.isOpen) return this.#postDetour(request, keepBytes);
+    if (request.lane === 'control') {
+      const mayProbe = !this.#isDoubted && keepBytes <= MAX_ANSWER_BYTES && mux.isIdle;
+      return mayProbe ? this.#postProbe(mux, request, keepBytes) : this.#postDetour(request, keepBytes);
+    }
+    const isShared = mux.takesMore || (mux.hasRoom && this.#detours >= MAX_DETOURS);
     return isShared ? mux.post(request, keepBytes) : this.#postDetour(request, keepBytes);
   }
 
@@ -196,7 +192,8 @@ export class MuxedLink implements PeerLink {
 }
 
 function isSmallMessage({ lane, path, isQuestion, body, signal }: PeerRequest): boolean {
-  const isShared = isQuestion === true || (path === MESSAGE_PATH && (lane === 'bulk' || lane === 'control'));
+  const isGossip = path === MESSAGE_PATH && (lane === 'bulk' || lane === 'control');
+  const isShared = isQuestion === true || isGossip;
   return isShared && body.byteLength <= MAX_POST_BYTES && signal === undefined;
 }
 
@@ -430,8 +427,7 @@ export async function openMux(
   const connecting = agent === undefined ? { ...connectOptions(attemptMs), ...tls?.dialOptions } : { agent };
   const options = { ...READ_LIMITS, perMessageDeflate: false, followRedirects: false, generateMask: masking.generate };
   const ws = new WebSocket(url, { ...options, ...connecting });
-  const timer = setTimeout(() => ws.terminate(), OPEN_TIMEOUT_MS);
-  timer.unref();
+  const timer = setTimeout(() => ws.terminate(), OPEN_TIMEOUT_MS).unref();
   return new Promise((resolve) => {
     ws.on('error', (error) => {
       tls?.dialFailed(address, error);
@@ -539,11 +535,8 @@ export function decodeFrames(message: Buffer): readonly Frame[] | undefined {
 
 function headersOf(text: string): Frame['headers'] | undefined {
   const headers = parseJsonText(text, MAX_HEADERS);
-  return headers !== undefined && Object.values(headers).every(isText) ? (headers as Frame['headers']) : undefined;
-}
-
-function isText(value: unknown): value is string {
-  return typeof value === 'string';
+  const areTexts = headers !== undefined && Object.values(headers).every((value) => typeof value === 'string');
+  return areTexts ? (headers as Frame['headers']) : undefined;
 }
 
 function headersText(headers: Frame['headers']): string {

@@ -272,8 +272,7 @@ class PeerExchange {
     this.#request = opened;
     this.#keepBytes = keepBytes;
     this.#owner = owner;
-    this.#timer = setTimeout(() => this.#late(timeoutMs), timeoutMs);
-    this.#timer.unref();
+    this.#timer = setTimeout(() => this.#late(timeoutMs), timeoutMs).unref();
     if (patience !== undefined)
       opened.once('socket', (socket) => socket.once('connect', () => this.#wasTaken(patience)));
     this.#followsProgress = followsProgress;

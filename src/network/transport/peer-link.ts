@@ -93,7 +93,7 @@ export interface PeerLink {
  */
 export type DialPeer = (address: HostPort, onLost: () => void) => PeerLink;
 
-const OUTCOME_OF_CODE = {
+const OUTCOME_OF_CODE: Readonly<Record<string, 'refused' | 'timeout' | 'overflow'>> = {
   ECONNREFUSED: 'refused',
   ENOTFOUND: 'refused',
   EHOSTUNREACH: 'refused',
@@ -106,12 +106,11 @@ const OUTCOME_OF_CODE = {
   // This node has too many open files, which says nothing about the peer.
   EMFILE: 'overflow',
   ENFILE: 'overflow',
-} as const;
+};
 
 /** Maps an HTTP client error to a send outcome. Unknown errors count as a reset. */
 export function outcomeOfError(error: unknown): SendOutcome {
-  const code = platformCode(error);
-  const kind = isKnown(code) ? OUTCOME_OF_CODE[code] : 'reset';
+  const kind = OUTCOME_OF_CODE[platformCode(error)] ?? 'reset';
   return kind === 'refused' && !isRefusedByMachine(error) ? { kind, unreachable: true } : { kind };
 }
 
@@ -125,7 +124,3 @@ function isRefusedByMachine(error: unknown): boolean {
 }
 
 const REFUSED_OR_WITHOUT_FAMILY: ReadonlySet<string> = new Set(['ECONNREFUSED', 'ENETUNREACH', 'EADDRNOTAVAIL']);
-
-function isKnown(code: string): code is keyof typeof OUTCOME_OF_CODE {
-  return Object.hasOwn(OUTCOME_OF_CODE, code);
-}

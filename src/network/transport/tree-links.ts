@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import type { WebSocket } from 'ws';
+import type { ClientOptions, ServerOptions, WebSocket } from 'ws';
 import { ownedBytes } from '../../basics/entry.js';
 import { faultOf } from '../../basics/error.js';
 import { budgetsOf } from '../../ports/budgets.js';
@@ -17,12 +17,7 @@ const CLOSE_TIMEOUT_MS = 1000;
 const MAX_REASON_BYTES = 123;
 
 /** WebSocket options for both sides. An oversized frame is discarded and closes the link with code 1009. */
-export const WS_OPTIONS: Readonly<{
-  autoPong: false;
-  perMessageDeflate: false;
-  maxPayload: number;
-  closeTimeout: number;
-}> = {
+export const WS_OPTIONS: ServerOptions & ClientOptions & { readonly closeTimeout: number } = {
   autoPong: false,
   perMessageDeflate: false,
   maxPayload: MAX_FRAME_BYTES,
@@ -87,9 +82,7 @@ class WsLink implements ChildLink {
   readonly #observer: LinkObserver;
   readonly #ws: WebSocket;
   readonly #socket: Socket;
-  readonly #countsRawBytes: boolean;
-  readonly #bytesBefore: number;
-  readonly #maxFirstBytes: number;
+  readonly #options: WsLinkOptions;
   #hasReceived = false;
   #isMessageComplete = false;
   #ignoresMessages = false;
@@ -111,9 +104,7 @@ class WsLink implements ChildLink {
     this.codec = ws.protocol === CBOR_SUBPROTOCOL ? 'cbor' : 'json';
     this.remote = remote;
     this.clientAddress = options.clientAddress;
-    this.#countsRawBytes = options.countsRawBytes ?? false;
-    this.#bytesBefore = options.bytesBefore ?? 0;
-    this.#maxFirstBytes = options.maxFirstBytes ?? Number.POSITIVE_INFINITY;
+    this.#options = options;
     this.#pauseForTurn();
     ws.on('error', () => observer.fault());
     ws.on('message', (data: Buffer, isBinary) => this.#receive(data, isBinary));
@@ -134,7 +125,8 @@ class WsLink implements ChildLink {
   }
 
   get bytesReceived(): number {
-    return (this.#countsRawBytes ? rawStreamOf(this.#socket) : this.#socket).bytesRead - this.#bytesBefore;
+    const { countsRawBytes, bytesBefore = 0 } = this.#options;
+    return (countsRawBytes ? rawStreamOf(this.#socket) : this.#socket).bytesRead - bytesBefore;
   }
 
   get bytesQueued(): number {
@@ -199,7 +191,8 @@ class WsLink implements ChildLink {
     if (!this.#hasFrameEnded) this.#arrivingSinceMs ??= performance.now();
     this.#hasFrameEnded = false;
     this.#observer.read(this, this.#incompleteBytes);
-    if (!this.#ignoresMessages && !this.#hasReceived && this.bytesReceived > this.#maxFirstBytes) {
+    const awaitsFirst = !this.#ignoresMessages && !this.#hasReceived;
+    if (awaitsFirst && this.bytesReceived > (this.#options.maxFirstBytes ?? Number.POSITIVE_INFINITY)) {
       this.#refuse(CLOSE.tooBig, 'first message too long');
       this.#ws.pause();
     } else if (this.#framesSincePause >= FRAMES_PER_TURN) this.#pauseForTurn();
@@ -270,13 +263,6 @@ function truncated(reason: string): string {
   return text;
 }
 
-export interface WsLinksOptions {
-  /**
-   * Maximum total bytes of incomplete messages across all links. Above that, the link that buffers the most is closed.
-   */
-  readonly maxHeldBytes?: number;
-}
-
 /**
  * Tracks a node's open tree links, both dialled and accepted, and limits the memory used by their incomplete messages.
  */
@@ -285,12 +271,13 @@ export class WsLinks {
   readonly #open = new Map<WsLink, number>();
   readonly #observer: LinkObserver;
   readonly #counters;
+  /** Above this many bytes, the link that buffers the most is closed. */
   readonly #maxHeldBytes: number;
   #heldBytes = 0;
 
-  constructor(ports: Pick<Ports, 'log' | 'metrics' | 'budgets'>, options: WsLinksOptions = {}) {
+  constructor(ports: Pick<Ports, 'log' | 'metrics' | 'budgets'>) {
     const { log, metrics } = ports;
-    this.#maxHeldBytes = options.maxHeldBytes ?? budgetsOf(ports).frames;
+    this.#maxHeldBytes = budgetsOf(ports).frames;
     const faults = metrics.counter('repram_link_faults_total', 'Tree links closed because of a protocol violation.');
     const failures = metrics.counter(
       'repram_link_failures_total',

@@ -69,12 +69,9 @@ export class WsAcceptor extends WebSocketEndpoint {
   protected opened({ ws, req, socket, head }: Opened): void {
     const bytesBefore = socket.bytesRead - head.length;
     const options = { bytesBefore, maxFirstBytes: MAX_FIRST_BYTES, clientAddress: this.#limit.addressOf?.(req) };
-    this.#tree.accept(this.#links.open(ws, socket, remoteOf(socket), options));
+    const remote = formatHostPort({ host: socket.remoteAddress ?? '?', port: socket.remotePort ?? 0 });
+    this.#tree.accept(this.#links.open(ws, socket, remote, options));
   }
-}
-
-function remoteOf({ remoteAddress = '?', remotePort = 0 }: Socket): string {
-  return formatHostPort({ host: remoteAddress, port: remotePort });
 }
 
 /**
@@ -190,8 +187,7 @@ export class WsDialer implements LinkDialer {
     ws.on('error', (error) => tls?.dialFailed(address, error));
     // A tunnel's socket has the proxy's address, which says nothing about the rest of the path.
     if (tunnel === undefined) ws.once('upgrade', ({ socket }) => masking.decide(socket));
-    const authority = formatHostPort(address);
-    return new Promise((resolve) => new Dialling(this.#links, ws, authority, resolve).begin(timeoutMs, signal));
+    return awaitLink(this.#links, ws, formatHostPort(address), timeoutMs, signal);
   }
 
   /** Starts TLS inside a tunnel if the link uses TLS. The certificate must match the target, as without a proxy. */
@@ -228,89 +224,57 @@ function rejectionIn({ statusCode = 0, headers }: IncomingMessage): Dialled {
     : { outcome: { kind: 'rejected' }, isNodesAnswer };
 }
 
-/** One attempt to open a link. */
-class Dialling {
-  readonly #links: WsLinks;
-  readonly #ws: WebSocket;
-  readonly #authority: string;
-  readonly #resolve: (dialled: Dialled) => void;
-  #answer: IncomingMessage | undefined;
-  #stopWaiting: () => void = () => undefined;
-  #isOver = false;
-
-  constructor(links: WsLinks, ws: WebSocket, authority: string, resolve: (dialled: Dialled) => void) {
-    this.#links = links;
-    this.#ws = ws;
-    this.#authority = authority;
-    this.#resolve = resolve;
-  }
-
-  begin(timeoutMs: number, signal: AbortSignal): void {
-    const abort = (): void => this.#fail('aborted');
-    const timer = setTimeout(() => this.#fail('timeout'), timeoutMs);
-    timer.unref();
-    signal.addEventListener('abort', abort, { once: true });
-    this.#stopWaiting = () => {
+/** Waits for one attempt to open a link. */
+function awaitLink(
+  links: WsLinks,
+  ws: WebSocket,
+  remote: string,
+  timeoutMs: number,
+  signal: AbortSignal,
+): Promise<Dialled> {
+  return new Promise((resolve) => {
+    let upgrade: IncomingMessage | undefined;
+    let isOver = false;
+    const end = (dialled: Dialled): void => {
+      if (isOver) return;
+      isOver = true;
       clearTimeout(timer);
       signal.removeEventListener('abort', abort);
+      resolve(dialled);
+      if (dialled.outcome.kind !== 'open') ws.terminate();
     };
-    this.#ws.on('upgrade', (answer) => this.#upgraded(answer));
-    this.#ws.on('unexpected-response', (_request, answer) =>
-      this.#failWith({
-        ...rejectionIn(answer),
-        status: answer.statusCode,
-        urlFault: statusFault(answer.statusCode ?? 0),
-      }),
-    );
-    this.#ws.on('error', (error) => {
-      const systemFault = platformCode(error) === 'EHOSTUNREACH' ? localNetworkAdvice() : undefined;
-      const outcome = { kind: this.#kindOf(error), ...(systemFault && { systemFault }) };
-      this.#failWith({ outcome, urlFault: connectionFault(error) });
+    const abort = (): void => end({ outcome: { kind: 'aborted' } });
+    const timer = setTimeout(() => end({ outcome: { kind: 'timeout' } }), timeoutMs).unref();
+    signal.addEventListener('abort', abort);
+    ws.on('upgrade', (answer) => {
+      upgrade = answer;
+      // A server doesn't have to select a subprotocol (RFC 6455 section 4.2.2), and older nodes don't. The library
+      // treats that as an error, so we fill one in. The library still validates any name that a server selects.
+      answer.headers['sec-websocket-protocol'] ??= JSON_SUBPROTOCOL;
     });
-    this.#ws.on('open', () => this.#opened());
+    ws.on('unexpected-response', (_request, answer) =>
+      end({ ...rejectionIn(answer), status: answer.statusCode, urlFault: statusFault(answer.statusCode ?? 0) }),
+    );
+    ws.on('error', (error) => {
+      const systemFault = platformCode(error) === 'EHOSTUNREACH' ? localNetworkAdvice() : undefined;
+      const outcome = { kind: kindOf(error, upgrade !== undefined), ...(systemFault && { systemFault }) };
+      end({ outcome, urlFault: connectionFault(error) });
+    });
+    ws.on('open', () => {
+      if (isOver || upgrade === undefined) return ws.terminate();
+      end({ outcome: { kind: 'open', link: links.open(ws, upgrade.socket, remote, { countsRawBytes: true }) } });
+    });
     if (signal.aborted) abort();
-  }
+  });
+}
 
-  /**
-   * A server doesn't have to select a subprotocol (RFC 6455 section 4.2.2), and older nodes don't. The library treats
-   * that as an error, so we fill in the JSON subprotocol. The library still validates any name that a server selects.
-   */
-  #upgraded(answer: IncomingMessage): void {
-    this.#answer = answer;
-    answer.headers['sec-websocket-protocol'] ??= JSON_SUBPROTOCOL;
-  }
-
-  #opened(): void {
-    const socket = this.#answer?.socket;
-    if (this.#isOver || socket === undefined) return this.#ws.terminate();
-    const link = this.#links.open(this.#ws, socket, this.#authority, { countsRawBytes: true });
-    this.#end({ outcome: { kind: 'open', link } });
-  }
-
-  /**
-   * Classifies a connection error. If the peer responded, but not with a valid WebSocket handshake, the result is
-   * `rejected`. If it didn't respond, it is unreachable.
-   */
-  #kindOf(error: Error): 'refused' | 'timeout' | 'rejected' | 'tls' {
-    if (isTlsFault(error)) return 'tls';
-    const code = 'code' in error ? String(error.code) : '';
-    if (this.#answer !== undefined || code === '' || code.startsWith('HPE_')) return 'rejected';
-    return outcomeOfError(error).kind === 'timeout' ? 'timeout' : 'refused';
-  }
-
-  #fail(kind: Exclude<DialOutcome['kind'], 'open'>): void {
-    this.#failWith({ outcome: { kind } });
-  }
-
-  #failWith(dialled: Dialled): void {
-    if (this.#isOver) return;
-    this.#end(dialled);
-    this.#ws.terminate();
-  }
-
-  #end(dialled: Dialled): void {
-    this.#isOver = true;
-    this.#stopWaiting();
-    this.#resolve(dialled);
-  }
+/**
+ * Classifies a connection error. If the peer responded, but not with a valid WebSocket handshake, the result is
+ * `rejected`. If it didn't respond, it is unreachable.
+ */
+function kindOf(error: Error, hasUpgraded: boolean): 'refused' | 'timeout' | 'rejected' | 'tls' {
+  if (isTlsFault(error)) return 'tls';
+  const code = 'code' in error ? String(error.code) : '';
+  if (hasUpgraded || code === '' || code.startsWith('HPE_')) return 'rejected';
+  return outcomeOfError(error).kind === 'timeout' ? 'timeout' : 'refused';
 }

@@ -24,26 +24,21 @@ export interface UpgradeLimit {
   addressOf?(req: IncomingMessage): string;
 }
 
+type HandshakeCounters = Readonly<Record<'accepted' | 'refused', Counter>>;
+
 /** Accepts WebSockets at one path on the node's port. */
 export abstract class WebSocketEndpoint {
   readonly #path: string;
   readonly #limit: UpgradeLimit;
   readonly #server: WebSocketServer;
-  readonly #accepted: Counter;
-  readonly #refused: Counter;
+  readonly #counters: HandshakeCounters;
   /** The library's error message for the current handshake. */
   #fault: string | undefined;
 
-  constructor(
-    path: string,
-    options: ServerOptions,
-    limit: UpgradeLimit,
-    counters: { readonly accepted: Counter; readonly refused: Counter },
-  ) {
+  constructor(path: string, options: ServerOptions, limit: UpgradeLimit, counters: HandshakeCounters) {
     this.#path = path;
     this.#limit = limit;
-    this.#accepted = counters.accepted;
-    this.#refused = counters.refused;
+    this.#counters = counters;
     this.#server = new WebSocketServer({ ...options, noServer: true, clientTracking: false })
       .on('wsClientError', (error) => {
         this.#fault = error.message;
@@ -71,7 +66,7 @@ export abstract class WebSocketEndpoint {
     await this.started;
     const refusal = this.#refusal(req) ?? this.#handshake(req, socket, head);
     if (refusal === undefined) return 'taken';
-    this.#refused.inc();
+    this.#counters.refused.inc();
     return { refusal };
   };
 
@@ -90,7 +85,7 @@ export abstract class WebSocketEndpoint {
   #handshake(req: IncomingMessage, socket: Socket, head: Buffer): string | undefined {
     this.#fault = undefined;
     this.#server.handleUpgrade(req, socket, head, (ws) => {
-      this.#accepted.inc();
+      this.#counters.accepted.inc();
       this.opened({ ws, req, socket, head });
     });
     return this.#fault === undefined ? undefined : rawResponse(400, this.#fault);

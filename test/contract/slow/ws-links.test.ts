@@ -270,7 +270,7 @@ describe('a message', () => {
 describe('incomplete messages', () => {
   it('share a memory limit across links, and the link that uses the most is closed', async () => {
     await world.close();
-    await open({ maxHeldBytes: 300_000 });
+    await open({ frames: 300_000 });
     const hold = async (bytes: number): Promise<LinkEvents> => {
       const count = world.accepted.length;
       const client = raw([OFFER], frame(BINARY, Buffer.from('hello')));

@@ -2,8 +2,9 @@ import { createServer, type Socket } from 'node:net';
 import { expect } from 'vitest';
 import type { HostPort } from '../../../src/basics/address.js';
 import { HttpServer } from '../../../src/network/http/http-server.js';
-import { WsLinks, type WsLinksOptions } from '../../../src/network/transport/tree-links.js';
+import { WsLinks } from '../../../src/network/transport/tree-links.js';
 import { WsAcceptor, WsDialer } from '../../../src/network/transport/tree-sockets.js';
+import { type Budgets, FULL_BUDGETS } from '../../../src/ports/budgets.js';
 import { systemClock } from '../../../src/runtime/system-clock.js';
 import type { DialOutcome, Link } from '../../../src/tree/ports.js';
 import type { SimListener } from '../../sim/world/links.js';
@@ -78,12 +79,12 @@ export interface WsWorld extends LinksWorld {
 const DESERTED: HostPort = { host: '127.0.0.1', port: 1 };
 
 export async function wsWorld(
-  options: WsLinksOptions = {},
+  budgets: Partial<Budgets> = {},
   host = '127.0.0.1',
   started = Promise.resolve(),
 ): Promise<WsWorld> {
   const [metrics, log] = [new ReadableMetrics(), new RecordingLog()];
-  const links = new WsLinks({ log, metrics }, options);
+  const links = new WsLinks({ log, metrics, budgets: { ...FULL_BUDGETS, ...budgets } });
   const accepted: Link[] = [];
   let reception: Reception = 'accepts';
   let greeting: Uint8Array | undefined;
