@@ -1,4 +1,4 @@
-import { formatHostPort, parseHostPort } from '../basics/address.js';
+import { formatHostPort } from '../basics/address.js';
 import {
   MAX_GROUP_BYTES,
   MAX_GROUP_SIZE,
@@ -15,6 +15,7 @@ import {
 } from '../basics/limits.js';
 import { isName } from '../basics/text.js';
 import { encodeBase64, FieldReader, isCount, isJsonObject, type JsonObject, parseJsonObject } from './fields.js';
+import type { ConsentMessage, LeaveMessage } from './message.js';
 import {
   type AckMessage,
   type AckNotes,
@@ -43,6 +44,7 @@ import {
   nodeInfoJson,
   nodeListText,
   readCluster,
+  readDialed,
   readNodeExtension,
   readNodeInfo,
   readNodeList,
@@ -64,40 +66,18 @@ export function encodeMessage(message: Message): Uint8Array {
  * Returns the fields of a message with their wire names, in wire order. Fields to omit are `undefined`. The value of a
  * write is left as raw bytes for the caller to encode.
  */
-export function messageFields(message: Exclude<Message, PutsMessage>): Readonly<Record<string, unknown>> {
+export function messageFields(message: Exclude<Message, PutsMessage>): JsonObject {
   if (message.type === 'PUT') return putFields(message);
   return message.type === 'ACK' ? ackFields(message) : otherFields(message);
 }
 
-function otherFields(
-  message: Exclude<Message, PutMessage | PutsMessage | AckMessage>,
-): Readonly<Record<string, unknown>> {
-  const base = {
-    type: message.type,
-    from: message.from,
-    timestamp: message.timestampS,
-    message_id: message.messageId,
-  };
+function otherFields(message: Exclude<Message, PutMessage | PutsMessage | AckMessage>): JsonObject {
+  const base = baseFields(message);
   switch (message.type) {
     case 'PING':
-      return {
-        ...base,
-        ...probeFields(message),
-        x: extensionJson({ ...wishJson(message), ...pingJson(message) }, message),
-      };
+      return { ...base, ...probeFields(message), x: extensionJson(pingJson(message), message) };
     case 'PONG':
-      return {
-        ...base,
-        ...probeFields(message),
-        x: extensionJson(
-          {
-            known: nodeExtensionJson(message.known),
-            gone: message.knownIsGone,
-            room: message.room,
-          },
-          message,
-        ),
-      };
+      return { ...base, ...probeFields(message), x: extensionJson(pongJson(message), message) };
     case 'SYNC':
       return {
         ...base,
@@ -120,28 +100,31 @@ function otherFields(
   }
 }
 
-function probeFields(message: PingMessage | PongMessage): Readonly<Record<string, unknown>> {
+function baseFields({ type, from, timestampS, messageId }: Message): JsonObject {
+  return { type, from, timestamp: timestampS, message_id: messageId };
+}
+
+function probeFields(message: PingMessage | PongMessage): JsonObject {
   return { to: message.to || undefined, node_info: message.nodeInfo && nodeInfoJson(message.nodeInfo) };
 }
 
-function wishJson({ wantsReply }: { readonly wantsReply?: true }): { readonly reply: true } | undefined {
-  return wantsReply && { reply: true };
+function pingJson({ wantsReply, accused, room, dialed }: PingMessage): JsonObject {
+  return { reply: wantsReply, accused, room, dialed: dialed && formatHostPort(dialed) };
 }
 
-function pingJson({ accused, room, dialed }: PingMessage): Readonly<Record<string, unknown>> {
-  return { accused, room, dialed: dialed && formatHostPort(dialed) };
+function pongJson({ known, knownIsGone, room }: PongMessage): JsonObject {
+  return { known: nodeExtensionJson(known), gone: knownIsGone, room };
 }
 
-function syncJson(message: SyncMessage): Readonly<Record<string, unknown>> {
-  const { digest, tasks } = message;
-  return { ...wishJson(message), digest: digest && encodeViewDigest(digest), tasks };
+function syncJson({ wantsReply, digest, tasks }: SyncMessage): JsonObject {
+  return { reply: wantsReply, digest: digest && encodeViewDigest(digest), tasks };
 }
 
 /** Builds `x` from the given fields and the membership updates. Returns `undefined` if it would be empty. */
 function extensionJson(
-  fields: Readonly<Record<string, unknown>> | undefined,
+  fields: JsonObject,
   { updates = [] }: { readonly updates?: readonly MembershipUpdate[] },
-): Readonly<Record<string, unknown>> | undefined {
+): JsonObject | undefined {
   const all = { ...fields, ...(updates.length > 0 && { news: updates.map(updateJson) }) };
   return Object.values(all).some((value) => value !== undefined) ? all : undefined;
 }
@@ -188,11 +171,7 @@ type MessageDecoder = (fields: FieldReader) => Message | undefined;
 
 const READERS = {
   PUT: readPut,
-  PUTS: (fields) => {
-    const base = readBase(fields);
-    const extension = fields.required('x', readPutsExtension);
-    return extension && { type: 'PUTS', ...base, ...extension, wantsReply: true };
-  },
+  PUTS: (fields) => extended({ type: 'PUTS', ...readBase(fields), wantsReply: true }, fields, readPutsExtension),
   ACK: (fields) => ({
     type: 'ACK',
     from: fields.id('from'),
@@ -203,56 +182,41 @@ const READERS = {
     ...fields.optional('x', readAckExtension),
   }),
   PING: (fields) => ({ ...readProbe('PING', fields), ...fields.optional('x', readPingExtension) }),
-  PONG: (fields) => {
-    return { ...readProbe('PONG', fields), ...fields.optional('x', readPongExtension) };
-  },
+  PONG: (fields) => ({ ...readProbe('PONG', fields), ...fields.optional('x', readPongExtension) }),
   SYNC: readSync,
   SYNC_REQUEST: (fields) => {
     const sync = readSync(fields);
     return sync && { ...sync, isRequest: true };
   },
-  LEAVE: (fields) => {
-    const base = readBase(fields);
-    const extension = fields.required('x', (x) => ({
-      incarnation: x.count('incarnation', Number.MAX_SAFE_INTEGER),
-      ...readUpdatesOf(x),
-    }));
-    return extension && { type: 'LEAVE', ...base, ...extension };
-  },
-  NEWS: (fields) => {
-    const base = readBase(fields);
-    const extension = fields.required('x', (x) => ({ updates: [], ...readUpdatesOf(x) }));
-    return extension && { type: 'NEWS', ...base, ...extension };
-  },
-  PINGREQ: (fields) => {
-    const base = readBase(fields);
-    const to = fields.id('to');
-    const extension = fields.required('x', readPingReqExtension);
-    return extension && { type: 'PINGREQ', ...base, to, ...extension };
-  },
-  PINGACK: (fields) => {
-    const base = readBase(fields);
-    const to = fields.optionalId('to');
-    const acked = fields.required('x', (x) => x.flag('acked'));
-    return acked === undefined ? undefined : { type: 'PINGACK', ...base, to, acked };
-  },
-  CONSENT: (fields) => {
-    const base = readBase(fields);
-    const wish = fields.required('x', (x) => ({
-      group: x.id('group', MAX_GROUP_BYTES),
-      slot: x.count('place', MAX_GROUP_SIZE),
-    }));
-    return wish && { type: 'CONSENT', ...base, ...wish };
-  },
-  MOVE: (fields) => {
-    const base = readBase(fields);
-    const wish = fields.required('x', readMigration);
-    return wish && { type: 'MOVE', ...base, ...wish };
-  },
+  LEAVE: (fields) => extended({ type: 'LEAVE', ...readBase(fields) }, fields, readLeaveExtension),
+  NEWS: (fields) =>
+    extended({ type: 'NEWS', ...readBase(fields) }, fields, (x) => ({ updates: [], ...readUpdatesOf(x) })),
+  PINGREQ: (fields) =>
+    extended({ type: 'PINGREQ', ...readBase(fields), to: fields.id('to') }, fields, readPingReqExtension),
+  PINGACK: (fields) =>
+    extended({ type: 'PINGACK', ...readBase(fields), to: fields.optionalId('to') }, fields, (x) => ({
+      acked: x.flag('acked'),
+    })),
+  CONSENT: (fields) => extended({ type: 'CONSENT', ...readBase(fields) }, fields, readConsent),
+  MOVE: (fields) => extended({ type: 'MOVE', ...readBase(fields) }, fields, readMigration),
 } as const satisfies Record<Message['type'] | 'SYNC_REQUEST', MessageDecoder>;
 
 function isKnown(type: string): type is keyof typeof READERS {
   return Object.hasOwn(READERS, type);
+}
+
+/** Completes a message that must have an extension. */
+function extended<const Head, Extension>(head: Head, fields: FieldReader, read: (x: FieldReader) => Extension) {
+  const extension = fields.required('x', read);
+  return extension && { ...head, ...extension };
+}
+
+function readLeaveExtension(x: FieldReader): Pick<LeaveMessage, 'incarnation' | 'updates'> {
+  return { incarnation: x.count('incarnation', Number.MAX_SAFE_INTEGER), ...readUpdatesOf(x) };
+}
+
+function readConsent(x: FieldReader): Pick<ConsentMessage, 'group' | 'slot'> {
+  return { group: x.id('group', MAX_GROUP_BYTES), slot: x.count('place', MAX_GROUP_SIZE) };
 }
 
 function readMigration(x: FieldReader): Pick<MigrationMessage, 'ask' | 'move' | 'source'> {
@@ -262,19 +226,14 @@ function readMigration(x: FieldReader): Pick<MigrationMessage, 'ask' | 'move' | 
 
 function readPingExtension(x: FieldReader): WishAndUpdates & Pick<PingMessage, 'accused' | 'room' | 'dialed'> {
   const accused = x.optionalCount('accused', Number.MAX_SAFE_INTEGER);
-  const dialed = x.parsed('dialed', (value) => (typeof value === 'string' ? parseHostPort(value) : undefined));
+  const dialed = readDialed(x);
   return { ...readWishAndUpdates(x), ...(accused !== 0 && { accused }), ...readRoom(x), ...(dialed && { dialed }) };
 }
 
 function readPongExtension(x: FieldReader): Omit<PongMessage, keyof ProbeFields | 'type'> {
   const known = x.optional('known', readNodeExtension);
   const knownIsGone = x.flag('gone');
-  return {
-    ...(known && { known }),
-    ...(knownIsGone && { knownIsGone }),
-    ...readRoom(x),
-    ...readUpdatesOf(x),
-  };
+  return { ...(known && { known }), ...(knownIsGone && { knownIsGone }), ...readRoom(x), ...readUpdatesOf(x) };
 }
 
 function readRoom(x: FieldReader): { readonly room?: number } {
@@ -387,9 +346,9 @@ export function decodeNodesAnswer(bytes: Uint8Array): NodeList | undefined {
   };
 }
 
-function putFields(message: PutMessage): Readonly<Record<string, unknown>> {
+function putFields(message: PutMessage): JsonObject {
   const { wantsReply: reply, enclave, cluster, sentMs: at, ageMs: age } = message;
-  const isPlain = reply === undefined && enclave === undefined && cluster === undefined && at === undefined;
+  const isPlain = (reply ?? enclave ?? cluster ?? at) === undefined;
   return {
     type: message.type,
     from: message.from,
@@ -403,7 +362,7 @@ function putFields(message: PutMessage): Readonly<Record<string, unknown>> {
   };
 }
 
-function ackFields(message: AckMessage): Readonly<Record<string, unknown>> {
+function ackFields(message: AckMessage): JsonObject {
   const { lacking, overtaken, clusterMs: at } = message;
   const witness = message.witness && witnessRow(message.witness);
   return {
@@ -418,20 +377,15 @@ function ackFields(message: AckMessage): Readonly<Record<string, unknown>> {
 }
 
 /** Returns the JSON form of a write. The value is base64, and empty fields are omitted. */
-function putJson(message: PutMessage): Readonly<Record<string, unknown>> {
+function putJson(message: PutMessage): JsonObject {
   const { data, ttlSeconds } = message;
   return { ...putFields(message), data: encodeBase64(data) || undefined, ttl: ttlSeconds || undefined };
 }
 
-function putsJson(message: PutsMessage): Readonly<Record<string, unknown>> {
+function putsJson(message: PutsMessage): JsonObject {
   const { part, sentMs } = message;
-  return {
-    type: message.type,
-    from: message.from,
-    timestamp: message.timestampS,
-    message_id: message.messageId,
-    x: { reply: true, at: sentMs, part: part && [part.from, part.until], puts: message.puts.map(putJson) },
-  };
+  const x = { reply: true, at: sentMs, part: part && [part.from, part.until], puts: message.puts.map(putJson) };
+  return { ...baseFields(message), x };
 }
 
 function readPut(fields: FieldReader): PutMessage {

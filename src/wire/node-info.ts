@@ -1,3 +1,4 @@
+import type { HostPort } from '../basics/address.js';
 import { formatHostPort, normaliseHost, parseHostPort } from '../basics/address.js';
 import {
   MAX_BOOTSTRAP_ANSWER_BYTES,
@@ -41,17 +42,6 @@ import type {
 import { originOf, readRoute } from './sopholeth.js';
 
 export const MAX_MAJORITY_MS = 1000;
-
-/** The JSON form of `node_info`. */
-export interface NodeInfoJson {
-  readonly id: string;
-  readonly address: string;
-  readonly port: number;
-  readonly http_port: number;
-  readonly http_origin: string | undefined;
-  readonly enclave: string;
-  readonly x: JsonObject | undefined;
-}
 
 export function readNodeInfo(fields: FieldReader): NodeInfo {
   const info: NodeInfo = {
@@ -140,7 +130,7 @@ export function readCluster(fields: FieldReader): { readonly cluster?: string } 
   return cluster === '' ? {} : { cluster };
 }
 
-export function nodeInfoJson(info: NodeInfo): NodeInfoJson {
+export function nodeInfoJson(info: NodeInfo): JsonObject {
   return {
     id: info.id,
     address: hostOnTheWire(info.address),
@@ -207,7 +197,7 @@ export interface NodeList {
  * list.
  */
 export function readNodeList(entries: readonly unknown[]): NodeList {
-  const nodes = entries.slice(0, MAX_BOOTSTRAP_PEERS).map(nodeOf).filter(isPresent);
+  const nodes = entries.slice(0, MAX_BOOTSTRAP_PEERS).flatMap((entry) => nodeOf(entry) ?? []);
   return { nodes, skipped: entries.length - nodes.length };
 }
 
@@ -242,10 +232,6 @@ function nodeOf(entry: unknown): NodeInfo | undefined {
   const fields = new FieldReader(entry);
   const info = readNodeInfo(fields);
   return fields.wrongField === undefined && isDialable(info) ? info : undefined;
-}
-
-function isPresent<T>(value: T | undefined): value is T {
-  return value !== undefined;
 }
 
 export type BootstrapRequestResult =
@@ -285,7 +271,7 @@ type JoinerExtension = Pick<
 >;
 
 function readJoinerExtension(x: FieldReader): JoinerExtension {
-  const dialed = x.parsed('dialed', (value) => (typeof value === 'string' ? parseHostPort(value) : undefined));
+  const dialed = readDialed(x);
   return {
     extension: readNodeExtension(x),
     ...(x.flag('reach') && { wantsReach: true }),
@@ -295,6 +281,10 @@ function readJoinerExtension(x: FieldReader): JoinerExtension {
     ...(x.has('token') && { token: x.id('token', MAX_JOIN_TOKEN_BYTES) }),
     ...(x.has('seeds') && { links: readLinks(x) }),
   };
+}
+
+export function readDialed(x: FieldReader): HostPort | undefined {
+  return x.parsed('dialed', (value) => (typeof value === 'string' ? parseHostPort(value) : undefined));
 }
 
 /** Reads the first `most` entries, and skips those that aren't hosts. */

@@ -89,15 +89,8 @@ function positionOf(put: PutMessage, { instance, version: { origin } }: WriteId,
   const { from, enclave = '', cluster = '' } = put;
   for (let at = authors.length - 1; at >= 0; at--) {
     const known = authors[at];
-    if (
-      known?.instance === instance &&
-      known.origin === origin &&
-      known.from === from &&
-      known.enclave === enclave &&
-      known.cluster === cluster
-    ) {
-      return at;
-    }
+    const isSameProcess = known?.instance === instance && known.origin === origin && known.from === from;
+    if (isSameProcess && known.enclave === enclave && known.cluster === cluster) return at;
   }
   return authors.push({ from, enclave, cluster, origin, instance }) - 1;
 }

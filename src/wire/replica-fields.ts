@@ -80,8 +80,9 @@ export const NO_BYTES: Uint8Array = new Uint8Array(0);
 export function readEntry(value: unknown, { entryMs }: Shift): Entry | undefined {
   const { key, data = NO_BYTES, ttl, expires, version: row, until } = isJsonObject(value) ? value : ({} as JsonObject);
   const [bytes, version] = [readValue(data), readVersion(row)];
-  if (!isKey(key) || !bytes || !version || !isCount(ttl, MAX_WIRE_TTL_S) || !isCount(expires, MAX_EXPIRY_MS))
-    return undefined;
+  const isWhole = isKey(key) && bytes !== undefined && version !== undefined;
+  const hasLifetime = isCount(ttl, MAX_WIRE_TTL_S) && isCount(expires, MAX_EXPIRY_MS);
+  if (!isWhole || !hasLifetime) return undefined;
   if (until !== undefined && !isCount(until, MAX_EXPIRY_MS)) return undefined;
   return shiftedEntry(key, bytes, version, ttl, expires, until, entryMs);
 }

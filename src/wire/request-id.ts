@@ -25,11 +25,6 @@ export function requestIdText({ client, serial, oldest, sinceMs }: RequestId): s
   return sinceMs === undefined ? `${client}.${serial}.${oldest}` : `${client}.${serial}.${oldest}.${sinceMs}`;
 }
 
-/** Like `isRepeat`, but much cheaper than parsing the text. */
-export function isRepeatText(text: string | undefined): boolean {
-  return text !== undefined && text.indexOf('.', text.indexOf('.') + 1) < text.lastIndexOf('.');
-}
-
 export function isRepeat(id: RequestId | undefined): boolean {
   return id?.sinceMs !== undefined;
 }

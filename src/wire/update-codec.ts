@@ -7,9 +7,11 @@ import {
   MAX_UPDATES,
 } from '../basics/limits.js';
 import { isName } from '../basics/text.js';
+import type { JsonObject } from './fields.js';
 import { FieldReader, isJsonObject } from './fields.js';
 import type { MembershipUpdate, Operation, OperationState, OperationStep, Tombstone } from './message.js';
 import { nodeInfoJson, readNodeInfo } from './node-info.js';
+import { listOf } from './replica-fields.js';
 
 /** Reads the membership updates of a message, skipping any that are malformed or unknown. Never throws. */
 export function readUpdates(entries: readonly unknown[]): readonly MembershipUpdate[] {
@@ -29,7 +31,7 @@ export function readUpdate(entry: unknown): MembershipUpdate | undefined {
   return fields.wrongField === undefined ? update : undefined;
 }
 
-export function updateJson(update: MembershipUpdate): Readonly<Record<string, unknown>> {
+export function updateJson(update: MembershipUpdate): JsonObject {
   switch (update.kind) {
     case 'alive':
       return { k: update.kind, n: nodeInfoJson(update.info) };
@@ -109,7 +111,7 @@ function readTombstone(fields: FieldReader): Tombstone {
   };
 }
 
-function tombstoneJson(tombstone: Tombstone): Readonly<Record<string, unknown>> {
+function tombstoneJson(tombstone: Tombstone): JsonObject {
   return {
     id: tombstone.id,
     inc: tombstone.incarnation,
@@ -122,7 +124,7 @@ function tombstoneJson(tombstone: Tombstone): Readonly<Record<string, unknown>> 
   };
 }
 
-function operationJson(operation: Operation): Readonly<Record<string, unknown>> {
+function operationJson(operation: Operation): JsonObject {
   return {
     id: operation.id,
     do: operation.kind,
@@ -149,18 +151,12 @@ function readOperation(fields: FieldReader): Operation {
     revision: fields.count('rev', Number.MAX_SAFE_INTEGER),
     beganMs: fields.count('at', MAX_TIMESTAMP_MS),
     changedMs: fields.count('changed', MAX_TIMESTAMP_MS),
-    steps: fields.certain('steps', readSteps) ?? [],
+    steps: fields.certain('steps', listOf(MAX_OPERATION_STEPS, readStep)) ?? [],
   };
 }
 
 function readState(state: unknown): OperationState | undefined {
   return OPERATION_STATES.includes(state) ? (state as OperationState) : undefined;
-}
-
-function readSteps(steps: unknown): readonly OperationStep[] | undefined {
-  if (!Array.isArray(steps) || steps.length > MAX_OPERATION_STEPS) return undefined;
-  const read = steps.map(readStep).filter((step) => step !== undefined);
-  return read.length === steps.length ? read : undefined;
 }
 
 function readStep(step: unknown): OperationStep | undefined {

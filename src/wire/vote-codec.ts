@@ -156,8 +156,9 @@ const results: Field<readonly StepResult[]> = {
 
 /** Unlike a version, the lowest ballot has an empty origin. */
 function readFloor(value: unknown): Ballot | undefined {
-  if (Array.isArray(value) && value[0] === 0 && value[1] === 0 && value[2] === '') return LOWEST;
-  return readVersion(value);
+  const [ms, logical, origin] = Array.isArray(value) ? value : [];
+  const isLowest = ms === 0 && logical === 0 && origin === '';
+  return isLowest ? LOWEST : readVersion(value);
 }
 
 const pageEnd = table<Omit<RegisterPage, 'records' | 'lossMs'>>({

@@ -43,7 +43,8 @@ export function readVoterList(value: unknown): VoterList | undefined {
   const era = readEra(eraOf);
   const voters = listOf(MAX_LISTED_VOTERS, readVoter)(votersOf);
   const former = listOf(MAX_LISTED_VOTERS, readVoter)(formerOf);
-  if (era === undefined || voters === undefined || voters.length === 0 || former === undefined) return undefined;
+  const hasVoters = voters !== undefined && voters.length > 0;
+  if (era === undefined || !hasVoters || former === undefined) return undefined;
   const isWhole = isCount(number, Number.MAX_SAFE_INTEGER) && isCount(longestSeconds, MAX_WIRE_TTL_S);
   const tieBreaker = readVoter(tieBreakerOf);
   const breaksTies = tieBreaker && voters.length % 2 === 0 && !voters.some(({ id }) => id === tieBreaker.id);

@@ -2,7 +2,7 @@ import { fc, test as property } from '@fast-check/vitest';
 import { expect, test } from 'vitest';
 import { Receipts } from '../../../../src/consensus/deciding/receipts.js';
 import { REMEMBERED_MS } from '../../../../src/consensus/memory/retention.js';
-import { isRepeatText, readRequestId, requestIdText } from '../../../../src/wire/request-id.js';
+import { isRepeat as isRepeatId, readRequestId, requestIdText } from '../../../../src/wire/request-id.js';
 import { MAX_RECEIPTS_CHARS } from '../../../../src/wire/votes.js';
 
 const NOW = 1_800_000_000_000;
@@ -103,7 +103,7 @@ test.each([
 ])('%s is an id', (text, isRepeat) => {
   const id = readRequestId(text);
   expect(id && readRequestId(requestIdText(id))).toEqual({ ...id, client: '0123456789abcdef' });
-  expect(isRepeatText(text)).toBe(isRepeat);
+  expect(isRepeatId(readRequestId(text))).toBe(isRepeat);
 });
 
 test.each(['short', '0123456789abcdef.5', '0123456789abcdef.3.5', '0123456789abcdef.1.1.-1', 'a b'.repeat(9), 7])(
