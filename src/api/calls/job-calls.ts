@@ -100,7 +100,6 @@ function route<const Needs extends Signature['needs'], Takes extends ParameterNa
   method: JobRoute['method'],
   path: string,
   call: Pick<JobRoute, 'code' | 'isChange' | 'repeat' | 'takesData' | 'ttl'> & {
-    readonly names: JobRoute['names'] & (Needs extends readonly [] ? 'queue-prefix' : Needs[0]);
     readonly needs: Needs;
     readonly takes?: readonly Takes[];
     run(
@@ -113,16 +112,9 @@ function route<const Needs extends Signature['needs'], Takes extends ParameterNa
   const takes: ParameterName[] = [...(call.takes ?? [])];
   if (call.repeat === 'first result') takes.push('request');
   if (call.ttl) takes.push(call.ttl.name);
-  return {
-    kind: 'job',
-    method,
-    path,
-    permission,
-    isChange: method === 'POST',
-    ...call,
-    takes,
-    run: call.run as SingleRoute['run'],
-  };
+  const [names = 'queue-prefix'] = call.needs;
+  const run = call.run as SingleRoute['run'];
+  return { kind: 'job', method, path, permission, names, isChange: method === 'POST', ...call, takes, run };
 }
 
 /** @param takes the parameters that the tasks can share */
@@ -191,11 +183,8 @@ async function keepLease(
 }
 
 function longDelay(ttlSeconds: number, { maxSeconds }: TtlRange): JobAnswer {
-  const advice = ttlSeconds === maxSeconds ? ", which is the node's --max-ttl" : '';
-  return refusal(
-    'invalid_request',
-    `Invalid delay: must be shorter than the task's TTL of ${ttlSeconds} seconds${advice}`,
-  );
+  const fault = `Invalid delay: must be shorter than the task's TTL of ${ttlSeconds} seconds`;
+  return refusal('invalid_request', ttlSeconds === maxSeconds ? `${fault}, which is the node's --max-ttl` : fault);
 }
 
 /** Only a first attempt may skip the vote. If the client has chosen the id, a proxy may send that attempt twice. */
@@ -225,7 +214,6 @@ const SINGLE_CALLS = {
   increment: route('POST', INCREMENT_PATH, {
     code: OPERATIONS.INCREMENT,
     repeat: 'first result',
-    names: 'key',
     needs: ['key'],
     takes: ['by', 'limit'],
     ttl: TTL_RULES.counter,
@@ -253,7 +241,6 @@ const SINGLE_CALLS = {
     code: OPERATIONS.TURN,
     repeat: 'no change',
     isChange: false,
-    names: 'key',
     needs: ['key'],
     takes: ['wait', 'waited', 'request_id'],
     async run({ key, wait = 0, waited = 0, request_id: requestId = randomUUID() }, { waitForTurn }) {
@@ -264,7 +251,6 @@ const SINGLE_CALLS = {
   add: route('POST', `${QUEUE}/add`, {
     code: OPERATIONS.ADD,
     repeat: 'first result',
-    names: 'queue',
     needs: ['queue'],
     takes: ['delay', 'id', 'max_attempts', 'request_id', 'first', 'result_ttl', 'time_limit'],
     ttl: TTL_RULES.task,
@@ -304,7 +290,6 @@ const SINGLE_CALLS = {
   take: route('POST', `${QUEUE}/take`, {
     code: OPERATIONS.TAKE,
     repeat: 'first result',
-    names: 'queue',
     needs: ['queue'],
     takes: ['wait', 'lease_id', 'worker'],
     ttl: TTL_RULES.lease,
@@ -320,7 +305,6 @@ const SINGLE_CALLS = {
   renew: route('POST', `${QUEUE}/renew`, {
     code: OPERATIONS.RENEW,
     repeat: 'runs again',
-    names: 'queue',
     needs: ['queue', 'id', 'lease_id'],
     ttl: TTL_RULES.lease,
     async run({ queue, id, lease_id: leaseId }, { run, ttlSeconds }) {
@@ -332,7 +316,6 @@ const SINGLE_CALLS = {
   done: route('POST', `${QUEUE}/done`, {
     code: OPERATIONS.DONE,
     repeat: 'no change',
-    names: 'queue',
     needs: ['queue', 'id', 'lease_id'],
     takesData: true,
     takes: ['next', 'worker'],
@@ -352,7 +335,6 @@ const SINGLE_CALLS = {
   retry: route('POST', `${QUEUE}/retry`, {
     code: OPERATIONS.RETRY,
     repeat: 'no change',
-    names: 'queue',
     needs: ['queue', 'id', 'lease_id'],
     takes: ['delay', 'set_aside'],
     takesData: true,
@@ -364,7 +346,6 @@ const SINGLE_CALLS = {
   postpone: route('POST', `${QUEUE}/postpone`, {
     code: OPERATIONS.POSTPONE,
     repeat: 'no change',
-    names: 'queue',
     needs: ['queue', 'id', 'lease_id'],
     takes: ['delay'],
     async run({ queue, id, lease_id: leaseId, delay: delayMs = 0 }, { run }) {
@@ -374,7 +355,6 @@ const SINGLE_CALLS = {
   release: route('POST', `${QUEUE}/release`, {
     code: OPERATIONS.RELEASE,
     repeat: 'no change',
-    names: 'queue',
     needs: ['queue', 'lease_id'],
     async run({ queue, lease_id: leaseId }, { run }) {
       const outcome = await run({ kind: 'release', queue, leaseId });
@@ -385,7 +365,6 @@ const SINGLE_CALLS = {
   restore: route('POST', `${QUEUE}/restore`, {
     code: OPERATIONS.RESTORE,
     repeat: 'no change',
-    names: 'queue',
     needs: ['queue', 'id'],
     ttl: TTL_RULES.task,
     async run({ queue, id }, { run, untilMs, ttlSeconds }) {
@@ -397,7 +376,6 @@ const SINGLE_CALLS = {
   requeue: route('POST', `${QUEUE}/requeue`, {
     code: OPERATIONS.REQUEUE,
     repeat: 'no change',
-    names: 'queue',
     needs: ['queue', 'id', 'attempt_id'],
     async run({ queue, id, attempt_id: attemptId }, { run, untilMs, ttlRange }) {
       const ttlSeconds = Math.min(REQUEUED_TTL_S, ttlRange.maxSeconds);
@@ -409,7 +387,6 @@ const SINGLE_CALLS = {
   task: route('GET', `${QUEUE}/task`, {
     code: OPERATIONS.TASK,
     repeat: 'no change',
-    names: 'queue',
     needs: ['queue', 'id'],
     takes: ['wait'],
     async run({ queue, id, wait = 0 }, { run, waitForEnd }) {
@@ -421,7 +398,6 @@ const SINGLE_CALLS = {
   cancel: route('POST', `${QUEUE}/cancel`, {
     code: OPERATIONS.CANCEL,
     repeat: 'first result',
-    names: 'queue',
     needs: ['queue', 'id'],
     takes: ['request_id'],
     async run({ queue, id, request_id: ownId }, { run, untilMs, requestId: given }) {
@@ -434,7 +410,6 @@ const SINGLE_CALLS = {
   clear: route('POST', `${QUEUE}/clear`, {
     code: OPERATIONS.CLEAR,
     repeat: 'runs again',
-    names: 'queue',
     needs: ['queue'],
     takes: ['cursor'],
     async run({ queue, cursor }, { run, untilMs }) {
@@ -447,7 +422,6 @@ const SINGLE_CALLS = {
   queues: route('GET', QUEUES_PATH, {
     code: OPERATIONS.QUEUES,
     repeat: 'no change',
-    names: 'queue-prefix',
     needs: [],
     takes: ['prefix', 'cursor'],
     async run({ prefix = '', cursor }, { run, scope }) {
@@ -461,7 +435,6 @@ const SINGLE_CALLS = {
   stats: route('GET', QUEUE, {
     code: OPERATIONS.STATS,
     repeat: 'no change',
-    names: 'queue',
     needs: ['queue'],
     async run({ queue }, { run }) {
       const outcome = await run({ kind: 'stats', queue });
@@ -471,7 +444,6 @@ const SINGLE_CALLS = {
   tasks: route('GET', `${QUEUE}/tasks`, {
     code: OPERATIONS.TASKS,
     repeat: 'no change',
-    names: 'queue',
     needs: ['queue'],
     takes: ['state', 'cursor', 'page_size'],
     async run({ queue, state, cursor, page_size: size }, { run }) {
@@ -484,7 +456,6 @@ const SINGLE_CALLS = {
   aside: route('GET', `${QUEUE}/set-aside`, {
     code: OPERATIONS.ASIDE,
     repeat: 'no change',
-    names: 'queue',
     needs: ['queue'],
     takes: ['cursor'],
     async run({ queue, cursor }, { run }) {

@@ -63,16 +63,7 @@ export interface ChangeCall extends Call {
    * Makes the change, with arguments that have passed their checks. It either returns the outcome or passes it to
    * `onWritten`, which saves plain writes a promise. It takes ownership of `value`, and reads `attempt` at once.
    */
-  run(
-    core: CallCore,
-    key: string,
-    value: Uint8Array,
-    ttl: Ttl,
-    condition: Condition | undefined,
-    onWritten: OnWritten,
-    attempt: Attempt,
-    address: string,
-  ): Promise<ChangeOutcome | ChangeAnswer> | undefined;
+  run(core: CallCore, request: ChangeRequest, onWritten: OnWritten): Promise<ChangeOutcome | ChangeAnswer> | undefined;
 }
 
 export interface ChangeRequest {
@@ -137,7 +128,7 @@ export const VALUE_CALLS = {
     repeat: { plain: 'runs again', conditional: 'first result' },
     takesValue: true,
     takesTtl: true,
-    run: ({ cluster, jobs, store }, key, value, ttl, condition, onWritten, attempt, address) => {
+    run: ({ cluster, jobs, store }, { key, value, ttl, condition, attempt, address }, onWritten) => {
       const { deadline, requestId, mayFailOver } = attempt;
       // An earlier attempt may have had its turn, and won.
       if (condition?.isInLine && !isRepeat(requestId) && jobs.turns.mustWait(key, value))
@@ -163,16 +154,7 @@ export const VALUE_CALLS = {
     repeat: { plain: 'first result', conditional: 'first result' },
     takesValue: false,
     takesTtl: false,
-    run: async (
-      { cluster, jobs, store },
-      key,
-      _value,
-      _ttl,
-      condition,
-      _onWritten,
-      { deadline, requestId },
-      address,
-    ) => {
+    run: async ({ cluster, jobs, store }, { key, condition, attempt: { deadline, requestId }, address }) => {
       let refusal: keyof typeof NO_ROOM | undefined;
       const admitsDeletion = (): boolean => {
         refusal = store.hasFairShare ? store.refusalOf(address, key, 0) : undefined;
@@ -188,9 +170,9 @@ export const VALUE_CALLS = {
 /** A put with `cache=true`. Only the receiving node checks the cache limit, so replicas don't diverge. */
 export const CACHE_PUT: ChangeCall = {
   ...VALUE_CALLS.put,
-  run: (core, key, value, ...rest) =>
-    core.store.hasRoomForCache(key, value.byteLength, core.cluster.calls.backend.parent?.parentShare)
-      ? VALUE_CALLS.put.run(core, key, value, ...rest)
+  run: (core, request, onWritten) =>
+    core.store.hasRoomForCache(request.key, request.value.byteLength, core.cluster.calls.backend.parent?.parentShare)
+      ? VALUE_CALLS.put.run(core, request, onWritten)
       : Promise.resolve(CACHE_FULL),
 };
 

@@ -77,11 +77,9 @@ export class ValueChanges {
     );
   }
 
-  #run({ call, key, value, ttl, condition, attempt, address }: ChangeRequest, end: OnEnd): void {
+  #run(request: ChangeRequest, end: OnEnd): void {
     try {
-      void call
-        .run(this.#core, key, value, ttl, condition, end, attempt, address)
-        ?.then(end, (error: unknown) => end(failure(error)));
+      void request.call.run(this.#core, request, end)?.then(end, (error: unknown) => end(failure(error)));
     } catch (error) {
       end(failure(error));
     }
