@@ -29,7 +29,7 @@ import { type PeerReply, type RawHeaders, reply, replyMethodNotAllowed } from '.
 import type { RequestAdmission } from '../../network/http/request-admission.js';
 import { counters, type Metrics, type Ports } from '../../ports/ports.js';
 import type { ReplicaReceipt } from '../../replication/replica-handler.js';
-import type { BootstrapAnswer, BootstrapRequest, DecodedMessage, Message, Receipt } from '../../wire/message.js';
+import type { BootstrapRequest, DecodedMessage, Message, Receipt } from '../../wire/message.js';
 import { decodeMessage, encodeAnswer, encodeNodesAnswer } from '../../wire/message-codec.js';
 import {
   type BootstrapRequestResult,
@@ -85,6 +85,10 @@ const EARLY = textAnswer(503, "The sender's clock is ahead of the roots' time, o
 const SIGNED = textAnswer(403, NO_SECRET);
 const MISSING_SIGNATURE = textAnswer(403, NO_SIGNATURE);
 const INVALID_SIGNATURE = textAnswer(403, 'Invalid signature');
+
+const REFUSED_MESSAGE = { full: FULL, misdirected: MISDIRECTED, declined: DECLINED, early: EARLY };
+const REFUSED_REQUEST = { foreign: FOREIGN, stranger: NOT_A_MEMBER, early: EARLY };
+const REFUSED_JOINER = { self: SELF_REQUEST, 'id-taken': ID_TAKEN, refused: NOT_ADMITTED, busy: BUSY };
 
 /** Where a request comes from. */
 export interface PeerOrigin {
@@ -182,7 +186,8 @@ export class PeerHandler {
     if (path === REPLICA_PATH) return ATTACHED_ONLY;
     if (path === MESSAGE_PATH) {
       const message = addressCheck.isRunning ? decodedOrError(body) : '';
-      return (typeof message !== 'string' && message.type === 'PING' && this.#dialBack(message)) || MISDIRECTED;
+      const isPing = typeof message !== 'string' && message.type === 'PING';
+      return (isPing && this.#dialBack(message)) || MISDIRECTED;
     }
     const decoded = this.#decodeJoin(body);
     if (!decoded.ok) return ATTACHED_ONLY;
@@ -268,23 +273,11 @@ export class PeerHandler {
       return cluster.isMisdirected(message) ? MISDIRECTED : staleAnswer(ageBound);
     if (cluster.state.now.isDraining && (message.type === 'PUT' || message.type === 'PUTS')) return DRAINING;
     const receipt = cluster.receive(message, address);
-    switch (receipt.kind) {
-      case 'ok':
-        if (isCbor && message.type === 'PUTS' && receipt.reply?.type === 'ACK') {
-          return this.#signed(encodeAckCbor(receipt.reply, message.puts.length), CBOR_TYPE);
-        }
-        return this.#accepted(receipt);
-      case 'full':
-        return FULL;
-      case 'misdirected':
-        return MISDIRECTED;
-      case 'declined':
-        return DECLINED;
-      case 'early':
-        return EARLY;
-      case 'too-old':
-        return tooOldAnswer(message.from);
-    }
+    if (receipt.kind === 'too-old') return tooOldAnswer(message.from);
+    if (receipt.kind !== 'ok') return REFUSED_MESSAGE[receipt.kind];
+    if (isCbor && message.type === 'PUTS' && receipt.reply?.type === 'ACK')
+      return this.#signed(encodeAckCbor(receipt.reply, message.puts.length), CBOR_TYPE);
+    return this.#accepted(receipt);
   }
 
   /** If all roots restart without their list, none knows that it is a root. They still admit each other as seeds. */
@@ -323,10 +316,10 @@ export class PeerHandler {
     ageBound.met(request.nodeId, request.clockMs);
     const clock = request.clockMs === undefined ? {} : { clockMs: ageBound.clock.wallMs() };
     const admission = cluster.joinAdmission.receive(request, ip);
-    const answer = (received: JoinDecision): PeerReply => {
-      const { status, headers, body } = answerTo(request, received, clock);
-      return status === 200 ? this.#signed(body, JSON_TYPE) : { status, headers, body };
-    };
+    const answer = (decision: JoinDecision): PeerReply =>
+      decision.kind === 'welcome'
+        ? this.#signed(encodeBootstrapAnswer({ ...decision.answer, ...clock }), JSON_TYPE)
+        : refusalOfJoiner(request, decision);
     return admission instanceof Promise ? admission.then(answer) : answer(admission);
   }
 
@@ -372,16 +365,8 @@ export class PeerHandler {
   }
 
   #replyTo(receipt: ReplicaReceipt): PeerReply {
-    switch (receipt.kind) {
-      case 'ok':
-        return this.#signed(encodeReplicaAnswer(receipt.answer), CBOR_TYPE);
-      case 'foreign':
-        return FOREIGN;
-      case 'stranger':
-        return NOT_A_MEMBER;
-      case 'early':
-        return EARLY;
-    }
+    if (receipt.kind !== 'ok') return REFUSED_REQUEST[receipt.kind];
+    return this.#signed(encodeReplicaAnswer(receipt.answer), CBOR_TYPE);
   }
 
   #accepted({ reply, nodes, updates }: Extract<Receipt, { readonly kind: 'ok' }>): PeerReply {
@@ -430,29 +415,17 @@ function textAnswer(status: number, text: string, headers: PeerReply['headers'] 
   return { status, headers: { ...TEXT, ...headers }, body: Buffer.from(text) };
 }
 
-function answerTo(
-  request: BootstrapRequest,
-  admission: JoinDecision,
-  clock: Pick<BootstrapAnswer, 'clockMs'>,
-): PeerReply {
+function refusalOfJoiner(request: BootstrapRequest, admission: Exclude<JoinDecision, { kind: 'welcome' }>): PeerReply {
   switch (admission.kind) {
-    case 'welcome':
-      return { status: 200, headers: JSON_TYPE, body: encodeBootstrapAnswer({ ...admission.answer, ...clock }) };
-    case 'self':
-      return SELF_REQUEST;
-    case 'id-taken':
-      return ID_TAKEN;
     case 'foreign':
       // Don't change the phrase "another cluster": joining nodes look for it.
       return textAnswer(403, `This node belongs to another cluster: ${admission.cluster}`);
     case 'uninvited':
       return textAnswer(403, TOKEN_REFUSAL + admission.why);
-    case 'refused':
-      return NOT_ADMITTED;
     case 'too-old':
       return tooOldAnswer(request.nodeId);
-    case 'busy':
-      return BUSY;
+    default:
+      return REFUSED_JOINER[admission.kind];
   }
 }
 

@@ -156,12 +156,8 @@ export class SessionCalls {
     if (!deadline.ok) return session.refuse('invalid deadline: expected FROM-UNTIL');
     session.deadline = deadline.value;
     const { core } = this.#parts;
-    session.answer(operation, {
-      id,
-      status: TIME_STATUS,
-      clusterId: clusterIdOf(core),
-      body: Buffer.from(core.cluster.enclave),
-    });
+    const enclave = Buffer.from(core.cluster.enclave);
+    session.answer(operation, { id, status: TIME_STATUS, clusterId: clusterIdOf(core), body: enclave });
   }
 
   /** An invalid id also ends the session. */
@@ -240,11 +236,8 @@ export class SessionCalls {
   }
 
   readonly #endChange = (answer: ChangeAnswer, written: Entry | undefined, call: PendingChange): void => {
-    call.session.end(
-      call.operation,
-      answer.status === 500 ? this.#failed(call, answer.error) : changeAnswer(call.id, answer, written),
-      call.startedMs,
-    );
+    const result = answer.status === 500 ? this.#failed(call, answer.error) : changeAnswer(call.id, answer, written);
+    call.session.end(call.operation, result, call.startedMs);
   };
 
   async #job(session: Session, call: DecodedCall, declared: JobRoute): Promise<void> {
@@ -271,11 +264,8 @@ export class SessionCalls {
       // The token may have been revoked or narrowed while a take waited.
       const refusal = forget && this.#denialOf(session, call, declared, subject);
       const { status, code, retryAfter } = answer;
-      session.end(
-        call.operation,
-        refusal ?? { id, status, code, body: Buffer.from(answer.body), retryAfter },
-        request.hasWaited ? UNTIMED : startedMs,
-      );
+      const result = refusal ?? { id, status, code, body: Buffer.from(answer.body), retryAfter };
+      session.end(call.operation, result, request.hasWaited ? UNTIMED : startedMs);
     } catch (error) {
       session.end(call.operation, this.#failed(call, error), UNTIMED);
     }
@@ -288,13 +278,10 @@ export class SessionCalls {
     const { address, wantsCutOff } = session;
     const { cluster } = core;
     if (call.isQuorum && cluster.calls.weakness === undefined) {
-      return this.#hold(session, call, declared, key, async (ms, onGone) =>
-        answerToRead(
-          call,
-          declared,
-          await waitCurrent(core, waits, { key, address, known: knownBy(call), ms, onGone }),
-        ),
-      );
+      return this.#hold(session, call, declared, key, async (ms, onGone) => {
+        const outcome = await waitCurrent(core, waits, { key, address, known: knownBy(call), ms, onGone });
+        return answerToRead(call, declared, outcome);
+      });
     }
     const isNews = (entry: Entry | undefined): boolean => hasNews(knownBy(call), entry);
     if (isNews(waits.currentEntry(key))) return this.#read(session, call, declared, key);
