@@ -45,6 +45,11 @@ export function setText(element: Element, text: string): void {
   if (element.textContent !== text) element.textContent = text;
 }
 
+/** Sets the texts of the elements in order. */
+export function setTexts(elements: Iterable<Element>, texts: readonly string[]): void {
+  for (const [at, element] of [...elements].entries()) setText(element, texts[at] ?? '');
+}
+
 /**
  * Keeps a parent's children in sync with a list. Each item keeps its element across updates, so moves can be animated.
  */

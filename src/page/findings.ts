@@ -186,14 +186,8 @@ function suspectFindings({ substrates }: DisplayedCluster): readonly HealthFindi
   }
   const { failed_probes: failed } = first;
   const probes = failed === 1 ? 'a probe' : `${failed} probes`;
-  return [
-    {
-      tone: 'warn',
-      text: `${first.id} may be down`,
-      time: failed === 0 ? '.' : `: it missed ${probes}.`,
-      advice: 'slow',
-    },
-  ];
+  const time = failed === 0 ? '.' : `: it missed ${probes}.`;
+  return [{ tone: 'warn', text: `${first.id} may be down`, time, advice: 'slow' }];
 }
 
 function adrift({ transients }: DisplayedCluster): readonly HealthFinding[] {
@@ -209,17 +203,13 @@ function why({ alone }: Overview): readonly HealthFinding[] {
 }
 
 function writes({ pending, refused }: Recent): readonly HealthFinding[] {
-  const of = (number: number) => `${count(number)} recently on this node.`;
-  const findings: readonly (HealthFinding & { readonly number: number })[] = [
-    {
-      ...{ tone: 'bad', text: 'Some writes were rejected because the node is full or overloaded: ', advice: 'full' },
-      number: refused,
-    },
-    { tone: 'warn', text: 'Some writes did not reach a quorum in time: ', advice: 'slow', number: pending },
+  const ifAny = (number: number, finding: HealthFinding) =>
+    number > 0 ? [{ ...finding, time: `${count(number)} recently on this node.` }] : [];
+  const rejected = 'Some writes were rejected because the node is full or overloaded: ';
+  return [
+    ...ifAny(refused, { tone: 'bad', text: rejected, advice: 'full' }),
+    ...ifAny(pending, { tone: 'warn', text: 'Some writes did not reach a quorum in time: ', advice: 'slow' }),
   ];
-  return findings
-    .filter(({ number }) => number > 0)
-    .map(({ number, ...finding }) => ({ ...finding, time: of(number) }));
 }
 
 function storage({ storage: { bytes, max_bytes: max }, nodes }: Overview): readonly HealthFinding[] {

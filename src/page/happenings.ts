@@ -1,5 +1,6 @@
 import type { NodeEvent } from '../api/events/node-event.js';
 import { html, setText } from './dom.js';
+import { timeOfDay } from './format.js';
 import { ShortNames } from './names.js';
 
 const MAX_SHOWN = 60;
@@ -15,7 +16,7 @@ export class Happenings {
 
   add(event: NodeEvent): void {
     const at = new Date(event.at);
-    const time = html('time', '', at.toLocaleTimeString('en-GB'));
+    const time = html('time', '', timeOfDay(at.getTime()));
     time.title = at.toLocaleString();
     time.setAttribute('datetime', event.at);
     const text = html('span', '', this.#names.inText(textOf(event)));

@@ -183,12 +183,16 @@ export function namedTransientsIn(layout: RingLayout): ReadonlySet<string> {
       ? [spot.x - near - length, spot.x - near]
       : [spot.x + near, spot.x + near + length];
     const box = { from, to, above: spot.y - LINE / 2, below: spot.y + LINE / 2 };
-    const isFree = taken.every(
-      (other) => other.to < box.from || other.from > box.to || other.below < box.above || other.above > box.below,
-    );
+    const isFree = taken.every((other) => areApart(other, box));
     if (!spot.item.isSelf && (room < 6 || !isFree)) continue;
     named.add(spot.item.id);
     taken.push(box);
   }
   return named;
+}
+
+type Box = Readonly<Record<'from' | 'to' | 'above' | 'below', number>>;
+
+function areApart(a: Box, b: Box): boolean {
+  return a.to < b.from || a.from > b.to || a.below < b.above || a.above > b.below;
 }

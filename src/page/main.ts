@@ -2,7 +2,7 @@ import type { Overview } from '../api/status/overview-json.js';
 import { commandLine } from '../basics/notice.js';
 import { forgetToken, hasToken, urlOf, useToken } from './call.js';
 import { clusterOf, type DisplayedCluster } from './cluster.js';
-import { byId, html, Keyed, set, setText } from './dom.js';
+import { byId, html, Keyed, set, setText, setTexts } from './dom.js';
 import { Rates, UsagePanel } from './figures.js';
 import { findingsOf, type HealthFinding, type Topic } from './findings.js';
 import { duration, factsText, timeOfDay } from './format.js';
@@ -48,10 +48,7 @@ function newFinding(): HTMLElement {
 function drawFinding(item: HTMLElement, { tone, text, time = '', advice, notice }: HealthFinding): void {
   item.className = tone;
   const command = notice?.command ? commandLine(notice.command, notice.url ?? urlOf('')) : '';
-  for (const [index, part] of [SIGNS[tone], text, time, 'What to do', command].entries()) {
-    const element = item.children[index];
-    if (element !== undefined) setText(element, part);
-  }
+  setTexts(item.children, [SIGNS[tone], text, time, 'What to do', command]);
   const link = item.querySelector('a') as HTMLAnchorElement;
   link.hidden = advice === undefined;
   set(link, { href: `#${advice}` });
@@ -98,21 +95,12 @@ function draw(overview: Overview): void {
   queues.show(overview);
   happenings.useNames(names);
   figures.show(overview, rates);
-  const {
-    node_id: id,
-    role,
-    network,
-    cluster: name,
-    cluster_id: clusterId,
-    enclave,
-    version,
-    uptime_ms: uptimeMs,
-  } = overview;
-  setText(byId('self'), id);
+  const { role, network, cluster: name, cluster_id: clusterId, enclave, version } = overview;
+  setText(byId('self'), overview.node_id);
   const kind = role === 'transient' ? 'attached node' : 'member';
   const place = [kind, `enclave ${enclave}`, name === null ? `${network} network` : `cluster ${name}`];
   if (clusterId !== null) place.push(`cluster id ${clusterId}`);
-  const facts = [...place, `version ${version}`, `up ${duration(uptimeMs)}`];
+  const facts = [...place, `version ${version}`, `up ${duration(overview.uptime_ms)}`];
   setText(byId('about'), factsText(facts));
   say(findingsOf(overview, cluster, rates.recent).map((found) => ({ ...found, text: names.inText(found.text) })));
 }

@@ -1,6 +1,6 @@
 import type { Overview } from '../api/status/overview-json.js';
 import { conditionOf, type DisplayedCluster, groupsOf, isNotable, transientCondition } from './cluster.js';
-import { Keyed, set, setText, svg } from './dom.js';
+import { Keyed, set, setText, setTexts, svg } from './dom.js';
 import { shortened, stateText, transientText } from './format.js';
 import {
   type Arc,
@@ -31,6 +31,9 @@ function newMark(id: string): SVGGElement {
   return group;
 }
 
+/** The children that `newMark` creates. */
+type MarkParts = [title: Element, halo: Element, disc: Element, stroke: Element, text: Element];
+
 interface Mark {
   readonly x: number;
   readonly y: number;
@@ -46,8 +49,7 @@ interface Mark {
 
 function drawMark(group: SVGGElement, mark: Mark): void {
   const { x, y, size, className, title, label, isNamed, place } = mark;
-  const [name, halo, disc, stroke, text] = group.children;
-  if (!name || !halo || !disc || !stroke || !text) return;
+  const [name, halo, disc, stroke, text] = [...group.children] as MarkParts;
   const before = group.getAttribute('class');
   set(group, { class: className });
   group.style.transform = `translate(${x.toFixed(1)}px, ${y.toFixed(1)}px)`;
@@ -163,8 +165,7 @@ export class Picture {
     const x = width / 2;
     set(this.#quorum, { x, y: height / 2 - 2, class: own && own.live < own.quorum ? 'quorum lost' : 'quorum' });
     for (const [index, caption] of this.#captions.entries()) set(caption, { x, y: height / 2 + 17 + 15 * index });
-    const texts = middleTexts(overview);
-    for (const [index, text] of [this.#quorum, ...this.#captions].entries()) setText(text, texts[index] ?? '');
+    setTexts([this.#quorum, ...this.#captions], middleTexts(overview));
   }
 }
 

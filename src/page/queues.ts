@@ -1,5 +1,5 @@
 import type { Overview } from '../api/status/overview-json.js';
-import { byId, html, Keyed, set, setText } from './dom.js';
+import { byId, html, Keyed, set, setText, setTexts } from './dom.js';
 import { count, duration } from './format.js';
 import { QueuePanel } from './queue-panel.js';
 
@@ -64,12 +64,8 @@ export class QueueTable {
   #newRow(name: string): HTMLElement {
     const head = html('th', '', html('button', '', name));
     head.setAttribute('scope', 'row');
-    const row = html(
-      'tr',
-      '',
-      head,
-      ...['', '', '', 'set-aside', 'expired', ''].map((className) => html('td', className)),
-    );
+    const cells = ['', '', '', 'set-aside', 'expired', ''].map((className) => html('td', className));
+    const row = html('tr', '', head, ...cells);
     row.addEventListener('click', () => this.#toggle(name));
     return row;
   }
@@ -84,8 +80,5 @@ function drawRow(row: HTMLElement, queue: Overview['queues'][number], isOpen: bo
   set(row.querySelector('button') as Element, { 'aria-expanded': String(isOpen) });
   row.classList.toggle('failing', setAside > 0);
   row.classList.toggle('expiring', expired > 0);
-  for (const [index, text] of texts.entries()) {
-    const cell = row.children[index + 1];
-    if (cell !== undefined) setText(cell, text);
-  }
+  setTexts(row.querySelectorAll('td'), texts);
 }

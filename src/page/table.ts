@@ -1,7 +1,7 @@
 import type { OverviewNode } from '../api/status/overview-json.js';
 import { audienceText } from '../basics/reach.js';
 import { conditionOf, type DisplayedCluster, isLive, isNotable, NEARLY_FULL, transientCondition } from './cluster.js';
-import { byId, html, Keyed, setText } from './dom.js';
+import { byId, html, Keyed, setText, setTexts } from './dom.js';
 import type { Transient } from './format.js';
 import { count, milliseconds, stateText, storageText, transientText } from './format.js';
 import type { ShortNames } from './names.js';
@@ -74,10 +74,8 @@ export class NodeTable {
     this.#body.parentElement?.classList.toggle('one-enclave', enclaves.size < 2);
     this.#body.parentElement?.classList.toggle('no-zones', !substrates.some(({ zone }) => zone));
     this.#body.parentElement?.classList.toggle('no-roots', !substrates.some(({ root }) => root));
-    this.#body.parentElement?.classList.toggle(
-      'attached',
-      transients.some(({ isSelf }) => isSelf),
-    );
+    const isAttached = transients.some(({ isSelf }) => isSelf);
+    this.#body.parentElement?.classList.toggle('attached', isAttached);
     const known = new Set(substrates.map(({ id }) => id));
     const others = transients.filter(({ parent }) => parent === undefined || !known.has(parent)).map(rowOfTransient);
     const all = [...others, ...rows].map((row, index) =>
@@ -139,14 +137,9 @@ function newRow(id: string): HTMLElement {
 
 function drawRow(row: HTMLElement, { id, className, cells, node }: NodeRow, names: ShortNames): void {
   if (row.className !== className) row.className = className;
-  for (const [index, text] of names.partsOf(id).entries()) {
-    const part = row.firstElementChild?.children[index];
-    if (part !== undefined) setText(part, text);
-  }
-  for (const [index, column] of COLUMNS.entries()) {
-    const [cell, text = ''] = [row.children[index + 1], cells[column]];
-    if (cell !== undefined) setText(cell, column === 'state' ? names.inText(text) : text);
-  }
+  setTexts(row.querySelectorAll('th > *'), names.partsOf(id));
+  const texts = COLUMNS.map((column) => (column === 'state' ? names.inText(cells.state ?? '') : (cells[column] ?? '')));
+  setTexts(row.querySelectorAll('td'), texts);
   drawLevels(row, node);
 }
 
