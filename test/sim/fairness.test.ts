@@ -244,7 +244,15 @@ test('a waiter that loses its turn to a rival is still first when it asks again'
   const [loser, rival, later] = nodes;
   const [{ turns }, requestId, served] = [loser.core.jobs, newId(), []];
   expect(await site.result(turns.begin('lock', requestId, 0).result)).toBe(true);
-  const put = (core) => VALUE_CALLS.put.run(core, 'lock', Buffer.from('x'), 30, IF_ABSENT, undefined, {}, '');
+  const put = (core) =>
+    VALUE_CALLS.put.run(core, {
+      key: 'lock',
+      value: Buffer.from('x'),
+      ttl: 30,
+      condition: IF_ABSENT,
+      attempt: {},
+      address: '',
+    });
   const writeIf = () => loser.clock.sleep(100).then(() => ({ kind: 'unmet' }));
   void put({ ...loser.core, cluster: { calls: { writeIf } } });
   await site.result(claim(rival));
