@@ -38,8 +38,9 @@ export async function waitCurrent(
   const gone = new Promise<void>((resolve) => onGone(resolve));
   const start = await firstRead(core, key, known);
   if ('kind' in start) return start;
+  const isNewer = ({ version }: Entry): boolean => !start.floor || compareVersions(version, start.floor) > 0;
   const isNews = (entry: Entry | undefined): entry is Entry =>
-    entry !== undefined && (!start.floor || compareVersions(entry.version, start.floor) > 0) && hasNews(known, entry);
+    entry !== undefined && isNewer(entry) && hasNews(known, entry);
   let entry = waits.currentEntry(key);
   if (!isNews(entry)) {
     const why = waits.refusalOf(address);

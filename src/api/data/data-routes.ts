@@ -382,12 +382,16 @@ function parseChange(
   if (!condition.ok) return condition;
   const ttl = ttlIn(call, range, query, ttlField, condition.value);
   if (!ttl.ok) return ttl;
-  const variant = variantOf(call, query);
-  if (!variant.ok) return variant;
+  const cache = call.takesValue ? rareFlagIn(query, 'cache') : UNSET;
+  if (!cache.ok) return cache;
   const force = rareFlagIn(query, 'force');
-  return force.ok
-    ? accept({ call: variant.value, ttl: ttl.value, condition: condition.value, isForced: force.value })
-    : force;
+  if (!force.ok) return force;
+  return accept({
+    call: cache.value ? CACHE_PUT : call,
+    ttl: ttl.value,
+    condition: condition.value,
+    isForced: force.value,
+  });
 }
 
 const UNSET: Parsed<boolean> = accept(false);
@@ -428,12 +432,6 @@ function withUnconfirmed(condition: Condition | undefined, query: string): Parse
   return unconfirmedSeconds === undefined
     ? refuse(`Invalid ${UNCONFIRMED_PARAMETER} ${quoted(text)}: expected ${LIFETIME_FORM}`)
     : accept({ ...condition, unconfirmedSeconds });
-}
-
-function variantOf(call: ChangeCall, query: string): Parsed<ChangeCall> {
-  if (!call.takesValue) return accept(call);
-  const cache = rareFlagIn(query, 'cache');
-  return cache.ok ? accept(cache.value ? CACHE_PUT : call) : cache;
 }
 
 /** The queries that our clients send with plain writes. `URLSearchParams` takes several times as long to read them. */

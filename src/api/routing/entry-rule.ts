@@ -138,7 +138,8 @@ function isAmong(audience: Audience, address: string, { ranges }: EntrySettings,
   const ip = ipOf(address);
   if (ip === undefined) return false;
   const [kind, text] = [ip.range(), ip.toString()];
-  if (kind === 'loopback' || around.own.has(text) || ranges.some((range) => isInRange(ip, range))) return true;
+  const isThisMachine = kind === 'loopback' || around.own.has(text);
+  if (isThisMachine || ranges.some((range) => isInRange(ip, range))) return true;
   return audience === 'private' && (PRIVATE_RANGES.has(kind) || around.peers.has(text));
 }
 

@@ -248,13 +248,9 @@ export class AgeBound {
   /** Compares a peer's wall clock with ours during a join. Large skew is logged once per peer. */
   met(peer: string, wallMs: number | undefined): void {
     const aheadMs = (wallMs ?? this.clock.wallMs()) - this.clock.wallMs();
-    if (
-      Math.abs(aheadMs) < CLOCKS_DIFFER_MS ||
-      this.#wasPaused?.() ||
-      this.#warnedPeers.has(peer) ||
-      this.#warnedPeers.size >= MAX_WARNED_PEERS
-    )
-      return;
+    const isSkewed = Math.abs(aheadMs) >= CLOCKS_DIFFER_MS && !this.#wasPaused?.();
+    const mayWarn = !this.#warnedPeers.has(peer) && this.#warnedPeers.size < MAX_WARNED_PEERS;
+    if (!isSkewed || !mayWarn) return;
     this.#warnedPeers.add(peer);
     this.#log.warn('clock skew with a peer; data is safe, but fix whichever clock is wrong', {
       peer,
