@@ -89,7 +89,7 @@ it('serves neighbours from a cluster that it has started, until it meets the rea
 it('makes neighbours retry while a node without a secret starts, but not once it is in a cluster', () => {
   start({ ...JOINER, clusterSecrets: [] });
   reachability.isOpen = true;
-  const admitted = () => ['192.168.1.9', '192.168.1.2'].map((address) => guard.admitsPlain(socketAt(address)));
+  const admitted = () => ['192.168.1.9', '127.0.0.1'].map((address) => guard.admitsPlain(socketAt(address)));
   expect(admitted()).toEqual([false, true]);
   state.apply({ kind: 'formation', event: 'arrived' });
   expect(admitted()).toEqual([true, true]);
