@@ -3,7 +3,8 @@ import type { FormationStart } from '../gossip/formation/formation.js';
 import type { Self } from '../gossip/peers/self.js';
 import { type JoinTokens, shareTokenUses } from '../gossip/topology/join-tokens.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
-import { Cluster, type ClusterOptions } from './cluster.js';
+import { Cluster } from './cluster.js';
+import type { ClusterOptions } from './options.js';
 
 interface Options extends Omit<ClusterOptions, 'invited'> {
   readonly tokens: JoinTokens;

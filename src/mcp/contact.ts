@@ -17,7 +17,7 @@ export interface NodeOutage extends Outage {
 
 interface ContactParts {
   readonly tree: TreeManager;
-  readonly cluster: Cluster;
+  readonly cluster: Pick<Cluster, 'calls' | 'state'>;
   readonly store: Store;
 }
 

@@ -4,6 +4,7 @@ import { reachOf } from '../api/routing/entry-rule.js';
 import { answerOf } from '../api/status/own-report.js';
 import { USUAL_MAX_TTL_S } from '../basics/limits.js';
 import { buildCluster } from '../cluster/build.js';
+import type { Cluster } from '../cluster/cluster.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { HEAL_AFTER_MS, HEAL_TIMEOUT_MS, OPTIONS } from '../config/options.js';
 import type { ClaimsFile } from '../consensus/memory/claims-record.js';
@@ -60,8 +61,11 @@ interface CoreOptions {
   readonly isCertified?: AddressFacts['isCertified'];
 }
 
+/** Only `node` sees the whole `Cluster`. It hands each layer the fields that the layer lists. */
+export type WholeCore = Core & { readonly cluster: Cluster };
+
 /** Builds the core from the bottom layer up. Each layer subscribes to the layers that were built before it. */
-export function createCore(config: NodeConfig, self: Self, platform: CorePorts, options: CoreOptions): Core {
+export function createCore(config: NodeConfig, self: Self, platform: CorePorts, options: CoreOptions): WholeCore {
   const dataPlane = buildDataPlane(config, self, platform, options);
   const controlPlane = buildOperations(
     platform,
@@ -82,7 +86,7 @@ function buildDataPlane(
   self: Self,
   platform: CorePorts,
   { localHealth, isFixture = false, sources, boundIp, isCertified = () => true }: CoreOptions,
-): DataPlane {
+): DataPlane & Pick<WholeCore, 'cluster'> {
   const clock = new ClusterClock(platform.clock);
   const ports = { ...platform, clock };
   const seeds = new Seeds(config.peers, sources, platform.resolveName && { clock, resolve: platform.resolveName });

@@ -473,7 +473,7 @@ function run(config: NodeConfig, node: NodeParts, { tokensPollMs, detectsThaw = 
   const url = `${scheme}://${formatHostPort({ ...self.address, host })}`;
   logWarnings(config, log, omega !== undefined);
   store.start();
-  cluster.start();
+  cluster.life.start();
   openFiles.start();
   node.collector.start(config.maxStorageBytes);
   if (detectsThaw) thaw.start();

@@ -53,7 +53,7 @@ export interface Drainable {
   readonly jobs?: Stoppable;
   readonly seeds: Stoppable;
   readonly autoRemoval: Stoppable;
-  readonly cluster: Pick<Cluster, 'formation' | 'state' | 'stop' | 'leave' | 'members' | 'repair' | 'listChanger'>;
+  readonly cluster: Pick<Cluster, 'formation' | 'state' | 'life' | 'members' | 'repair' | 'listChanger'>;
   readonly server: { close(): Promise<void>; destroy(): void };
   readonly transport: { close(): void };
   readonly store: Stoppable;
@@ -120,8 +120,8 @@ export async function drainAndStop(
     unshared = data.countLeft();
     steps.end('data', data.end(unshared));
     tree.stop();
-    cluster.stop();
-    const told = await cluster.leave();
+    cluster.life.stop();
+    const told = await cluster.life.leave();
     steps.end('goodbye', { state: 'done', detail: `acknowledged by ${counted(told, 'member')}` });
     router.muxes.close();
     await Promise.all([server.close(), cluster.formation.saved, cluster.listChanger.saveForRestart()]);
@@ -136,7 +136,7 @@ export async function drainAndStop(
   // Yield so that clients waiting for the outcome get their response before the connections close.
   if (ending === 'cut off') await clock.sleep(0);
   tree.stop();
-  cluster.stop();
+  cluster.life.stop();
   server.destroy();
   transport.close();
   node.jobs?.stop();

@@ -23,7 +23,7 @@ export class RootWatch {
     if (list !== cluster.members.roots.list) cluster.members.setRootList(list);
     const rootListS = cluster.members.roots.includesSelf ? list.expiresS : undefined;
     const maxTtlSeconds = rootListS === undefined ? undefined : cluster.ttl.ownSeconds;
-    if (rootListS !== self.rootListS) cluster.become({ rootListS, maxTtlSeconds });
+    if (rootListS !== self.rootListS) cluster.roster.become({ rootListS, maxTtlSeconds });
   }
 
   /**

@@ -3,24 +3,19 @@ import type { Cluster } from '../cluster/cluster.js';
 /** All that operations may use of the `Cluster`. */
 export type ClusterForOperations = Pick<
   Cluster,
-  | 'become'
-  | 'disconnect'
   | 'formation'
   | 'joiner'
   | 'latency'
-  | 'makeRemovalFinal'
   | 'members'
   | 'notices'
   | 'older'
-  | 'onConsent'
-  | 'onMigration'
   | 'operations'
   | 'presence'
   | 'quorums'
-  | 'remove'
   | 'repair'
+  | 'roster'
   | 'state'
   | 'voterTable'
   | 'listChanger'
   | 'writer'
->;
+> & { readonly inbox: Pick<Cluster['inbox'], 'onConsent' | 'onMigration'> };

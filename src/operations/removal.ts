@@ -112,10 +112,10 @@ export class Removal {
     const { cluster } = this.#parts;
     const { force, isAutomatic = false } = this.#options;
     this.#keptBefore = cluster.older.hints.keptFor(this.#id);
-    if (this.#isBarred && force && !isAutomatic) cluster.makeRemovalFinal(this.#id);
+    if (this.#isBarred && force && !isAutomatic) cluster.roster.makeRemovalFinal(this.#id);
     const tombstone = this.#isBarred
       ? cluster.members.tombstones.get(this.#id)
-      : cluster.remove(this.#id, this.#member, isAutomatic);
+      : cluster.roster.remove(this.#id, this.#member, isAutomatic);
     if (tombstone === undefined) return { state: 'failed', detail: 'the node is no longer known' };
     let detail = '';
     const lacking = await this.#untilNone(async () => {
@@ -137,7 +137,7 @@ export class Removal {
     const { cluster } = this.#parts;
     const address = this.#member?.address;
     if (address === undefined) return { state: 'skipped', detail: 'the node is no longer known' };
-    const open = await this.#untilNone(async () => (cluster.disconnect(address) ? [this.#id] : []));
+    const open = await this.#untilNone(async () => (cluster.roster.disconnect(address) ? [this.#id] : []));
     if (open.length > 0) return { state: 'failed', detail: 'a connection to the node is still open' };
     return { state: 'done', detail: 'no connections to the node remain' };
   }

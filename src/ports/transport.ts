@@ -99,6 +99,6 @@ export interface Transport {
   keepConnected(address: HostPort): void;
   /** Closes the connections to an address that no member uses. Returns whether there were any. */
   forget(address: HostPort): boolean;
-  /** Called when an established connection to a peer is lost. Set by the `Cluster`. */
+  /** Called when an established connection to a peer is lost. Set by the `Roster`. */
   onConnectionLost: ((address: HostPort) => void) | undefined;
 }

@@ -12,7 +12,7 @@ import { Transient, type TransientOptions } from './transient/transient.js';
  */
 export type Role = 'substrate' | 'transient';
 
-export type ClusterForTree = ClusterForParent & ClusterForChild & Pick<Cluster, 'lag' | 'writes' | 'resign' | 'rejoin'>;
+export type ClusterForTree = ClusterForParent & ClusterForChild & Pick<Cluster, 'lag' | 'life'>;
 
 export type TreeOptions = SubstrateOptions & TransientOptions;
 
@@ -32,7 +32,7 @@ export class TreeManager {
     this.#cluster = cluster;
     this.substrate = new Substrate(ports, self, options, cluster);
     this.transient = new Transient(ports, self, options, cluster, seeds);
-    cluster.writes.subscribe((put) => this.substrate.sendDown(put));
+    cluster.applier.writes.subscribe((put) => this.substrate.sendDown(put));
     cluster.members.subscribe((event) => this.substrate.memberChanged(event));
     this.#checkMajorityOnceSettled();
     cluster.voterTable.changes.subscribe(() => this.substrate.checkMajority());
@@ -71,7 +71,7 @@ export class TreeManager {
     this.transient.start();
     this.#cluster.formation.undialable();
     void this.#releaseChildren(MOVE_MS);
-    void this.#cluster.resign(this.transient);
+    this.#cluster.life.attach(this.transient);
   }
 
   /** Leaves the parent and becomes a member again. Repair spreads the writes that were still waiting in the outbox. */
@@ -81,7 +81,7 @@ export class TreeManager {
     this.substrate.acceptChildren();
     this.#announceRoom();
     this.#checkMajorityOnceSettled();
-    this.#cluster.rejoin();
+    this.#cluster.life.rejoin();
   }
 
   /**

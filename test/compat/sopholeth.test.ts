@@ -17,7 +17,7 @@ test.each([
   ['https://proxy.test', 'proxy.test', 443, 'https://proxy.test:443'],
 ])('a member with the origin "%s" is passed on at %s:%i', (origin, address, port, passedOn) => {
   const bench = new ClusterBench();
-  bench.cluster.receive(syncWith(origin).message);
+  bench.cluster.inbox.receive(syncWith(origin).message);
   expect(nodeInfoJson(memberInfo(bench.member('s0')))).toMatchObject({
     address,
     http_port: port,
@@ -53,7 +53,7 @@ test.each([
 ])('in a large enclave, a write with %s hops is stored, and forwarded with %j', async (hops, forwarded) => {
   const bench = new ClusterBench();
   await bench.verify(...Array.from({ length: 12 }, (_, index) => infoOf(`s${index}`)));
-  bench.cluster.receive(decode({ type: 'PUT', key: 'k', ttl: 600, hops }).message);
+  bench.cluster.inbox.receive(decode({ type: 'PUT', key: 'k', ttl: 600, hops }).message);
   await bench.clock.run(0);
   const sent = bench.transport.of('PUT').map(({ message }) => JSON.parse(String(encodeMessage(message))).hops);
   expect([...new Set(sent)]).toEqual(forwarded);
@@ -65,7 +65,7 @@ test('a disputed member does not end the answer to a SYNC_REQUEST', async () => 
   await bench.verify(infoOf('disputed'), infoOf('other'));
   bench.transport.onSend = (_, { nodeInfo }) =>
     nodeInfo?.id === 'disputed' ? { kind: 'rejected', status: 500 } : { kind: 'ok' };
-  bench.cluster.receive(syncWith('').message);
+  bench.cluster.inbox.receive(syncWith('').message);
   await bench.clock.run(0);
   expect(bench.transport.of('SYNC').map(({ message }) => message.nodeInfo.id)).toEqual(['disputed', 'other', 'self']);
 });

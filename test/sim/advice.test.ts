@@ -154,7 +154,9 @@ test.each([
   await site.kill(most.slice(0, dead));
   const leaver = site.world.nodes[0] as SimNode;
   const { operations } = leaver.core;
-  expect(stopWarning(await site.result(operations.nodes()), leaver.core.cluster.replication) ?? '').toMatch(warning);
+  expect(stopWarning(await site.result(operations.nodes()), leaver.core.cluster.quorums.replication) ?? '').toMatch(
+    warning,
+  );
   await site.stop(leaver);
   await site.run(15);
   expect(await site.put(asked, 'key')).toBe(code);

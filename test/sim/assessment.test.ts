@@ -25,7 +25,7 @@ test('after two machines are replaced, old and new nodes agree on the state unti
     const nodes = await result(core.operations.nodes());
     const answerOf = (id: string) => nodes.find((node) => node.id === id)?.answer;
     const { state, detail } = viewOf(core, {}, { answerOf }).assessment;
-    return [`${state}: ${detail}`, nextNode(nodes, [], core.cluster.replication).detail];
+    return [`${state}: ${detail}`, nextNode(nodes, [], core.cluster.quorums.replication).detail];
   };
   await replace(b);
   const newest = await replace(c);

@@ -204,7 +204,8 @@ test.each([1, 2])('with a dead voter, nothing is purged while voter %i lacks val
 
 test('a purge outlasts a renewal of the same voters', async () => {
   const { site, nodes, voters, churn, until } = await setUp();
-  const { purges, listChanger } = voters[0].core.cluster;
+  const { applier, listChanger } = voters[0].core.cluster;
+  const { purges } = applier;
   await churn();
   await until(() => purges.stamp.checkedMs > 0);
   const { number } = listChanger.list;
@@ -275,7 +276,7 @@ test('a member that was removed while it was away hands over only what it wrote 
   await site.put(away, 'k');
   await isolate(3);
   await site.put(away, 'meanwhile');
-  first.core.cluster.remove('n3');
+  first.core.cluster.roster.remove('n3');
   await purge('k', [first, second]);
   site.heal();
   await staysGone('k', [first, second]);
@@ -445,7 +446,7 @@ test('a removed member that waits for room takes part in the purge, and then han
   const { site, nodes, remove, until } = await setUp(4, (machine) => (machine === 4 ? { maxStorageBytes: 0 } : {}));
   const keys = times(170, (at) => `k${at}`);
   for (const key of [...keys, 'k0', 'k0']) await site.put(nodes[3], key);
-  nodes[0].core.cluster.remove('n4');
+  nodes[0].core.cluster.roster.remove('n4');
   await site.run(10);
   expect(keys.slice(120).map((key) => site.holders(key))).toContain('n4');
   for (const key of keys.slice(0, 120)) await remove(key);
@@ -502,7 +503,8 @@ async function split(site, nodes) {
   const halves = [nodes.slice(0, 2), nodes.slice(2)];
   site.cut([1, 2]);
   await site.run(40);
-  for (const [at, half] of halves.entries()) for (const { id } of halves[1 - at]) half[0].core.cluster.remove(id);
+  for (const [at, half] of halves.entries())
+    for (const { id } of halves[1 - at]) half[0].core.cluster.roster.remove(id);
   await site.run(10);
   for (const [node] of halves) node.begin();
   await site.run(5);

@@ -19,7 +19,7 @@ test('without a majority, unrelated changes cause no requests for the voter list
   await world.run(30_000);
   const asked = () => second.metrics.value('repram_replica_questions_total', { op: 'voters' });
   const before = asked();
-  first.core.cluster.become({});
+  first.core.cluster.roster.become({});
   await world.run(5000);
   expect(asked()).toBe(before);
 });

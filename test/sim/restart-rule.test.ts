@@ -132,7 +132,7 @@ describe('without proof', () => {
     for (const [at, way] of ['remembers', second, third].entries()) site.bringBack(at + 1, way);
     await site.run(90);
     const learner = site.start('learner', 4, { seeds: [1], config: { inbound: 'true' }, disk: new SimDisk() });
-    learner.core.cluster.become({ learner: true });
+    learner.core.cluster.roster.become({ learner: true });
     await site.run(30);
     expect(blockedText(site.blocked(1))).toMatch(reason);
     expect(blockedText(learner.core.cluster.listChanger.blocked)).toMatch(/an unknown holder$/);

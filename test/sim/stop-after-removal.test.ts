@@ -15,7 +15,7 @@ test.each([
   await world.run(10_000);
   world.clients.put(removed, 'k', 600);
   await world.run(1000);
-  first.core.cluster.remove(removed.id);
+  first.core.cluster.roster.remove(removed.id);
   await world.run(agoMs);
   void world.leave(removed);
   expect(await world.runUntil(() => removed.process.hasEnded, PROMPT_MS)).toBe(true);

@@ -1,5 +1,6 @@
 import type { HostPort } from '../../src/basics/address.js';
-import { Cluster, type ClusterOptions } from '../../src/cluster/cluster.js';
+import { Cluster } from '../../src/cluster/cluster.js';
+import type { ClusterOptions } from '../../src/cluster/options.js';
 import type { FormationStart } from '../../src/gossip/formation/formation.js';
 import { PROFILES } from '../../src/gossip/membership/timing.js';
 import type { Member, MemberEventKind } from '../../src/gossip/peers/member.js';

@@ -70,7 +70,11 @@ export class FakeCluster {
         Number(enclave === SELF.enclave) + this.members.filter((member) => member.enclave === enclave).length,
       roots: { isOpen: false },
       rootAddressOf: () => undefined,
-    } satisfies Calls<'members', 'get' | 'live' | 'dead' | 'replicaCount' | 'roots' | 'rootAddressOf'>,
+      otherClusters: { keptOut: ({ id }) => void this.foreigners.push(id) },
+    } satisfies Calls<
+      'members',
+      'get' | 'live' | 'dead' | 'replicaCount' | 'roots' | 'rootAddressOf' | 'otherClusters'
+    >,
     volunteers: {
       ofAttached: (request) => request,
       hasRoomFor: () => true,
@@ -84,8 +88,7 @@ export class FakeCluster {
     rooms: {
       of: (id) => (this.members.some((member) => member.id === id) ? this.rooms.get(id) : undefined),
     } satisfies Calls<'rooms', 'of'>,
-    purges: { stamp: NO_PURGES, unconfirmed: { exposeAll: () => undefined } },
-    otherClusters: { keptOut: ({ id }) => void this.foreigners.push(id) } satisfies Calls<'otherClusters', 'keptOut'>,
+    applier: { purges: { stamp: NO_PURGES, unconfirmed: { exposeAll: () => undefined } } },
     proxyWriter: {
       write: (put, source) => {
         const end: Proxied['end'] = (outcome, holders = 'self', lossWarning = undefined) =>

@@ -279,14 +279,15 @@ export class TransientBench {
     const purges = new Purges(ports, { state, voterTable: { list: undefined } });
     const cluster: ClusterForChild = {
       state,
-      purges,
       members: { tooOld: this.tooOld },
       ttl: { parentSeconds: undefined },
       repair: { stalls: new Stalls(ports), missedWrites } as ClusterForChild['repair'],
       formation: formation as Formation,
-      receive: (message) => {
-        if (message.type === 'PUT') this.received.push(message);
-        return { kind: 'ok' };
+      inbox: {
+        receive: (message) => {
+          if (message.type === 'PUT') this.received.push(message);
+          return { kind: 'ok' };
+        },
       },
       applier: {
         missedWrites,

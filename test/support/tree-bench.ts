@@ -112,7 +112,7 @@ export class TreeBench {
 
   stop(): void {
     this.tree.stop();
-    this.bench.cluster.stop();
+    this.bench.cluster.life.stop();
   }
 
   #welcomeOf(id: string): Readonly<Record<string, unknown>> {

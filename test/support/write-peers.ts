@@ -21,7 +21,7 @@ export function holdAcks(bench: ClusterBench): (from: string) => Promise<void> {
     const ack = { type: 'ACK', from, to: SELF.id, messageId, timestampS, key: '' } as const;
     const hold = (send: () => void): void => void held.set(from, [...(held.get(from) ?? []), send]);
     if (message.type === 'PUT') {
-      hold(() => bench.cluster.receive({ ...ack, key: message.key }));
+      hold(() => bench.cluster.inbox.receive({ ...ack, key: message.key }));
       return { kind: 'ok' };
     }
     const { list } = bench.cluster.voterTable;

@@ -26,10 +26,11 @@ export function rolloutRoutes({ core, relay }: AdminParts): AdminRoutes {
   const next = async ({ res }: AdminRequest): Promise<void> => {
     const { self, cluster, operations, groups } = core;
     const nodes = withHealing(await operations.nodes(), groups);
-    const ofNodes = nextNode(nodes, operations.all(), cluster.replication);
+    const ofNodes = nextNode(nodes, operations.all(), cluster.quorums.replication);
     const answer = cluster.state.now.isDraining ? STOPPING : ofNodes.ok && cluster.repair.isMerging ? MERGING : ofNodes;
     // A transient's copies don't count towards a quorum, so stopping it can't break one.
-    const warning = nodes[0]?.answer?.role === 'transient' ? undefined : stopWarning(nodes, cluster.replication);
+    const warning =
+      nodes[0]?.answer?.role === 'transient' ? undefined : stopWarning(nodes, cluster.quorums.replication);
     replyJson(res, 200, { ...answer, cluster_id: self.identity.id || undefined, stop_warning: warning });
   };
   const begin = async ({ req, res }: AdminRequest): Promise<void> => {

@@ -1,6 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { HEALTH_PATH, READY_PATH } from '../../client/http-api.js';
-import type { Cluster } from '../../cluster/cluster.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import type { Scope } from '../../config/scope.js';
 import type { Self } from '../../gossip/peers/self.js';
@@ -25,6 +24,7 @@ import type { TreeManager } from '../../tree/tree-manager.js';
 import { LIVE_PATH, METRICS_PATH, OPENAPI_PATH, STATUS_PATH } from '../calls/paths.js';
 import type { Topology, TopologyPeer } from '../client/answers.js';
 import { placeOf } from '../events/member-events.js';
+import type { ClusterForApi } from '../parts/cluster-for-api.js';
 import type { Core } from '../parts/core.js';
 import { askOthers, type ClusterView, viewFor } from '../status/cluster-view.js';
 import { valuesOf } from '../status/field.js';
@@ -153,7 +153,7 @@ function withChildren(known: Topology, survey: Survey): Topology {
   return { ...known, peers };
 }
 
-function topology(cluster: Cluster, verbose: boolean): TopologyPeer[] {
+function topology(cluster: ClusterForApi, verbose: boolean): TopologyPeer[] {
   return cluster.members.live().map((member) => ({
     ...placeOf(member),
     ...(verbose && {
@@ -171,7 +171,7 @@ function topology(cluster: Cluster, verbose: boolean): TopologyPeer[] {
  * Lists dead members that still count towards the quorum. A restarted node needs this list to learn about members that
  * died before its restart.
  */
-function deadOf({ members }: Cluster): TopologyPeer[] {
+function deadOf({ members }: ClusterForApi): TopologyPeer[] {
   const counted = members.dead().filter(({ verified }) => verified);
   return counted.map((member) => {
     const { extension } = member;

@@ -1,5 +1,4 @@
 import type { Reach } from '../../basics/reach.js';
-import type { Cluster } from '../../cluster/cluster.js';
 import type { Formation } from '../../gossip/formation/formation.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { OwnState } from '../../gossip/state/own-state.js';
@@ -16,6 +15,7 @@ import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { TtlRange } from '../../replication/ttl-limits.js';
 import type { MemoryStore } from '../../store/memory-store.js';
 import type { TreeManager } from '../../tree/tree-manager.js';
+import type { ClusterForApi } from './cluster-for-api.js';
 import type { RefusedNode } from './refused-node.js';
 
 /** The parts that store values and keep the node in its cluster. They don't depend on the control plane. */
@@ -28,7 +28,7 @@ export interface DataPlane {
   readonly store: MemoryStore;
   readonly ttl: TtlRange;
   readonly transport: HttpTransport;
-  readonly cluster: Cluster;
+  readonly cluster: ClusterForApi;
   readonly jobs: Jobs;
   readonly state: OwnState;
   readonly search: SeedSearch;

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { formatHostPort, type HostPort, sameHostPort } from '../../basics/address.js';
 import { MAX_BOOTSTRAP_REQUEST_BYTES, MAX_MESSAGE_BYTES, MAX_REPLICA_BYTES } from '../../basics/limits.js';
+import { isMisdirected } from '../../cluster/routing.js';
 import { DIAL_BACK_MS } from '../../gossip/topology/dial-backs.js';
 import type { JoinDecision } from '../../gossip/topology/join-admission.js';
 import { TOKEN_REFUSAL } from '../../gossip/topology/join-tokens.js';
@@ -106,7 +107,7 @@ type PeerCore = Pick<Core, 'self' | 'cluster' | 'keys' | 'ageBound' | 'tree' | '
 
 /**
  * Handles peer requests regardless of transport: gossip messages, join requests and replica requests. It verifies and
- * decodes each one, passes it to the `Cluster` and encodes the reply. `PeerRoutes` calls it for HTTP, and
+ * decodes each one, passes it to the `Inbox` and encodes the reply. `PeerRoutes` calls it for HTTP, and
  * `MuxServer` for WebSockets. If the cluster has a secret, every request must be signed. On an open network,
  * a request in a root's name must have that root's pass.
  */
@@ -124,7 +125,7 @@ export class PeerHandler {
     this.#core = core;
     this.#admitsJoiners = admitsJoiners;
     this.#passes = new PassChecker(core.ageBound.clock, (root) =>
-      core.transport.askForPass(root, core.self.address, core.cluster.emptyPing(), DIAL_BACK_MS),
+      core.transport.askForPass(root, core.self.address, core.cluster.inbox.emptyPing(), DIAL_BACK_MS),
     );
     this.#counters = counters(metrics, {
       repram_signature_failures_total: 'Gossip rejected because of a missing or invalid signature.',
@@ -204,7 +205,7 @@ export class PeerHandler {
   }
 
   #dialBack(message: Message): PeerReply | undefined {
-    const receipt = this.#core.cluster.receiveDialBack(message);
+    const receipt = this.#core.cluster.inbox.receiveDialBack(message);
     return receipt && (receipt.kind === 'ok' ? this.#accepted(receipt) : MISDIRECTED);
   }
 
@@ -270,9 +271,9 @@ export class PeerHandler {
     // If a PING was meant for another node, say so even if the PING is stale. Otherwise the sender would think that it
     // reached the intended node. The reply reveals nothing secret.
     if (!ageBound.admits(message, arrivingMs))
-      return cluster.isMisdirected(message) ? MISDIRECTED : staleAnswer(ageBound);
+      return isMisdirected(message, this.#core.self) ? MISDIRECTED : staleAnswer(ageBound);
     if (cluster.state.now.isDraining && (message.type === 'PUT' || message.type === 'PUTS')) return DRAINING;
-    const receipt = cluster.receive(message, address);
+    const receipt = cluster.inbox.receive(message, address);
     if (receipt.kind === 'too-old') return tooOldAnswer(message.from);
     if (receipt.kind !== 'ok') return REFUSED_MESSAGE[receipt.kind];
     if (isCbor && message.type === 'PUTS' && receipt.reply?.type === 'ACK')

@@ -60,7 +60,7 @@ const NO_BODY = Buffer.alloc(0);
 const WATCH_QUERY = /^(\d{0,15})\n(.*)$/s;
 
 export interface CallParts {
-  readonly core: Pick<Core, 'store' | 'cluster' | 'state' | 'tree' | 'ttl'>;
+  readonly core: Pick<Core, 'self' | 'store' | 'cluster' | 'state' | 'tree' | 'ttl'>;
   readonly admission: Pick<RequestAdmission, 'admitCall' | 'countGuessOf' | 'retryAfterSeconds'>;
   readonly access: Pick<ClientAccess, 'refusalOf' | 'revision' | 'holderOf' | 'isNarrowed'>;
   readonly changes: Pick<ValueChanges, 'start'>;
@@ -156,7 +156,7 @@ export class SessionCalls {
     if (!deadline.ok) return session.refuse('invalid deadline: expected FROM-UNTIL');
     session.deadline = deadline.value;
     const { core } = this.#parts;
-    const enclave = Buffer.from(core.cluster.enclave);
+    const enclave = Buffer.from(core.self.enclave);
     session.answer(operation, { id, status: TIME_STATUS, clusterId: clusterIdOf(core), body: enclave });
   }
 

@@ -55,7 +55,7 @@ export function observe(core: Core): Observation {
   // These states hide the other nodes, so a change there would repeat the same line.
   const isAboutSelf = assessment.state !== 'degraded' && assessment.state !== 'no quorum';
   if (isAboutSelf) return { ...seen, causes: unready };
-  const absent = relevantNodes(facts, core.cluster.replication)
+  const absent = relevantNodes(facts, core.cluster.quorums.replication)
     .filter((node) => isMissing(node) || node.state === 'suspect')
     .map(({ id, state }) => `${id} ${state}`);
   return { ...seen, causes: [...absent, ...OWN_PROBLEMS.filter((name) => own[name])] };

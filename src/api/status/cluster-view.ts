@@ -74,7 +74,7 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Reports)
         ({ id, address: host, httpPort: port }) => id === parent?.id || cluster.members.roots.trusts({ host, port }),
       )
       .map(({ id }) => id);
-    const { tips = [], ...assessment } = assess([own], cluster.replication, attachment);
+    const { tips = [], ...assessment } = assess([own], cluster.quorums.replication, attachment);
     return {
       members: [],
       candidates: tree.transient.members.toSorted(byId),
@@ -102,7 +102,7 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Reports)
     };
   });
   const facts = withVoters([{ ...own, answer: { ...answer, voters: cluster.listChanger.report } }, ...others], cluster);
-  const assessed = assess(withHealing(facts, core.groups), cluster.replication);
+  const assessed = assess(withHealing(facts, core.groups), cluster.quorums.replication);
   // A node that is too old looks dead, but it runs. Going on without it could lose values, or grant a lock twice.
   const refused = cluster.members.tooOld.recent.find(({ id }) => facts.some((node) => node.id === id));
   const { tips = [], ...assessment } =

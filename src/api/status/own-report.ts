@@ -101,7 +101,7 @@ export const REPORT_FIELDS = {
   replication: field({
     description: "The node's `--replication`.",
     schema: ({ whole }) => whole,
-    value: ({ core }) => core.cluster.replication,
+    value: ({ core }) => core.cluster.quorums.replication,
   }),
   weak: field({
     description: "True if the node can't promise current reads and confirmed writes.",

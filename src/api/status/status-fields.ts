@@ -84,7 +84,7 @@ export const STATUS_FIELDS = {
       'The number of copies a write needs, and the number of live replicas (of live voters, if those are too few).',
     schema: ({ object, whole }) => object({ needed: whole, live: whole }),
     value: ({ core, view }) => {
-      const [own] = enclavesOf(factsOf(core, view), core.cluster.replication);
+      const [own] = enclavesOf(factsOf(core, view), core.cluster.quorums.replication);
       return own && { needed: own.quorum, live: own.live };
     },
   }),

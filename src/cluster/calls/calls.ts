@@ -48,7 +48,7 @@ interface CallsParts extends LookupsParts {
  * way on every node, and leaves the rest to the `Backend` for the node's role.
  */
 export class Calls {
-  /** `Cluster` replaces it when the role changes. */
+  /** Replaced when this node attaches or rejoins. */
   backend: Backend;
   /** Answers plain reads and listings while this node may lack values. */
   readonly lookups: Lookups;

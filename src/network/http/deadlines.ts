@@ -5,7 +5,6 @@ import {
   ENCLAVE_HEADER,
   REPEATS_HEADER,
 } from '../../client/http-api.js';
-import type { Cluster } from '../../cluster/cluster.js';
 import { type ClusterClock, LATEST_MS } from '../../ports/cluster-clock.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 
@@ -37,17 +36,23 @@ export function isMissed(deadline: Deadline | undefined, clock: ClusterClock): b
   return nowMs < deadline.fromMs || nowMs > deadline.untilMs;
 }
 
+interface Origin {
+  readonly clock: ClusterClock;
+  readonly self: { readonly enclave: string };
+  readonly cluster: { readonly formation: { readonly clusterId: string } };
+}
+
 /** Returns the cluster's id, or an empty string if it is missing or unsafe in a header. A peer may have chosen it. */
-export function clusterIdOf({ cluster }: { readonly cluster: Cluster }): string {
+export function clusterIdOf({ cluster }: Pick<Origin, 'cluster'>): string {
   const id = cluster.formation.clusterId;
   return /^[\w-]+$/.test(id) ? id : '';
 }
 
 /** Returns what a client must know to repeat a call: the cluster's time and id, the enclave, and that ids work. */
-export function timeHeaders(core: { readonly clock: ClusterClock; readonly cluster: Cluster }): readonly string[] {
+export function timeHeaders(core: Origin): readonly string[] {
   const [headers, id] = [[CLUSTER_TIME_HEADER, String(core.clock.clusterMs())], clusterIdOf(core)];
   if (id !== '') headers.push(CLUSTER_ID_HEADER, id);
-  headers.push(ENCLAVE_HEADER, encodeURIComponent(core.cluster.enclave));
+  headers.push(ENCLAVE_HEADER, encodeURIComponent(core.self.enclave));
   headers.push(REPEATS_HEADER, 'true');
   return headers;
 }

@@ -57,7 +57,7 @@ export class Healer {
     this.#consents = new Consents(parts.clock, parts.healAfterMs);
     this.#ticker = new Ticker(parts.clock, TICK_MS, () => this.#reconcile());
     parts.cluster.state.reconcilers.add(() => this.#reconcile());
-    parts.cluster.onConsent = (message) => this.#consentsTo(message);
+    parts.cluster.inbox.onConsent = (message) => this.#consentsTo(message);
     const { metrics } = parts;
     metrics.gauge('repram_group_size', "Target number of managers in this node's group.", () => own.size);
     metrics.gauge('repram_group_managers', "Live managers in this node's group.", () => this.#group?.holders.size ?? 0);
@@ -67,7 +67,7 @@ export class Healer {
   start(): void {
     const { clock, cluster } = this.#parts;
     const { group, size, slot } = this.#own;
-    if (slot === SPARE) cluster.become({ heldSlot: { group, size, slot, since: clock.clusterMs() } });
+    if (slot === SPARE) cluster.roster.become({ heldSlot: { group, size, slot, since: clock.clusterMs() } });
     this.#isRunning = true;
     this.#ticker.start();
   }
@@ -91,7 +91,7 @@ export class Healer {
   /** Takes a slot that another node has released. `heldSlot` is that node's. */
   takeOver(heldSlot: HeldSlot): void {
     this.#own = { ...this.#own, slot: heldSlot.slot };
-    this.#parts.cluster.become({ heldSlot: handedOver(heldSlot) });
+    this.#parts.cluster.roster.become({ heldSlot: handedOver(heldSlot) });
   }
 
   /** Reclaims the slot that this node held before a restart. */
@@ -103,7 +103,7 @@ export class Healer {
   giveUp(): void {
     this.#own = { ...this.#own, slot: SPARE };
     const { cluster, self } = this.#parts;
-    if (self.heldSlot !== undefined) cluster.become({ heldSlot: { ...self.heldSlot, slot: SPARE } });
+    if (self.heldSlot !== undefined) cluster.roster.become({ heldSlot: { ...self.heldSlot, slot: SPARE } });
   }
 
   get #group(): GroupNow | undefined {
@@ -160,7 +160,7 @@ export class Healer {
     const { clock, cluster, log } = this.#parts;
     const { group, size, slot, start } = this.#own;
     const since = clock.clusterMs();
-    cluster.become({ heldSlot: { group, size, slot, since, ...(start !== undefined && { start }) } });
+    cluster.roster.become({ heldSlot: { group, size, slot, since, ...(start !== undefined && { start }) } });
     log.info('this node became a manager', { group, size, logicalId: logicalIdOf(slot) });
     // A surplus manager must not step down before the others have heard this, or nobody would destroy its machine.
     await clock.sleep(TICK_MS);

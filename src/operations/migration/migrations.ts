@@ -87,7 +87,7 @@ export class Migrations {
     this.#parts = { ...parts, memory: parts.memory && new OwnRecord(parts.memory, parts) };
     this.#startedMs = parts.clock.monotonicMs();
     new AwayTargets(parts);
-    parts.cluster.onMigration = (message) => this.#does(message);
+    parts.cluster.inbox.onMigration = (message) => this.#does(message);
     parts.cluster.state.reconcilers.add(() => this.#reconcile());
   }
 

@@ -109,7 +109,7 @@ export class MigrationSource {
     log.warn('this node was replaced and is stopping; it can rejoin after a restart', {
       by,
     });
-    cluster.become({ learner: true });
+    cluster.roster.become({ learner: true });
     clock.setTimer(GRACE_MS, () => void this.#stopOnceSpare());
   }
 

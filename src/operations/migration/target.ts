@@ -114,7 +114,7 @@ export class MigrationTarget {
     const { phase } = this.#record;
     // The cutover can only fail before the source has started it, so the slot goes back then too.
     if (PHASES.indexOf(phase) >= PHASES.indexOf('LeadershipTransfer')) healer?.giveUp();
-    cluster.become({ learner: undefined });
+    cluster.roster.become({ learner: undefined });
     log.warn('migration aborted', { move: this.#record.id, phase });
     await memory.forget();
   }
@@ -128,7 +128,7 @@ export class MigrationTarget {
     if (!this.#isResumed && cluster.state.now.hasCaughtUp) {
       return { state: 'skipped', detail: "the new node already has the enclave's data" };
     }
-    cluster.become({ learner: true });
+    cluster.roster.become({ learner: true });
     return { state: 'done', detail: 'the new node receives all writes but does not count towards quorums' };
   }
 
@@ -163,7 +163,7 @@ export class MigrationTarget {
   }
 
   async #promote(): Promise<StepResult> {
-    this.#parts.cluster.become({ learner: undefined });
+    this.#parts.cluster.roster.become({ learner: undefined });
     return { state: 'done', detail: 'the new node counts towards quorums' };
   }
 

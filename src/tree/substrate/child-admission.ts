@@ -132,7 +132,7 @@ export class ChildAdmission {
 
   #verdictOn({ nodeId: id, address, httpPort, enclave, extension }: HelloFrame): AdmissionResult {
     if (isForeign(this.#parts.self, extension)) {
-      this.#parts.cluster.otherClusters.keptOut({ id, address, httpPort, ...(extension && { extension }) });
+      this.#parts.cluster.members.otherClusters.keptOut({ id, address, httpPort, ...(extension && { extension }) });
       return 'foreign';
     }
     const [{ tooOld }, where] = [this.#parts.cluster.members, formatHostPort({ host: address, port: httpPort })];

@@ -64,7 +64,7 @@ export class ChildWrites {
     const others = this.#parts.children.size - (origin !== undefined && this.#parts.children.get(origin) ? 1 : 0);
     // New tasks can share a version, and so a message id.
     if (others === 0 || !this.#sent.add(`${put.messageId} ${put.key}`)) return;
-    this.#parts.cluster.purges.unconfirmed.exposeAll();
+    this.#parts.cluster.applier.purges.unconfirmed.exposeAll();
     const { enclave = this.#parts.self.enclave } = put;
     const holders = [origin, versionOf(put).version.origin];
     // On a WebSocket, an ACK is always a separate frame.

@@ -11,9 +11,7 @@ export type ClusterForParent = Pick<
   | 'filter'
   | 'formation'
   | 'members'
-  | 'otherClusters'
   | 'proxyWriter'
-  | 'purges'
   | 'quorums'
   | 'receiver'
   | 'replica'
@@ -23,7 +21,7 @@ export type ClusterForParent = Pick<
   | 'ttl'
   | 'volunteers'
   | 'voterTable'
->;
+> & { readonly applier: Pick<Cluster['applier'], 'purges'> };
 
 /** What the classes of a parent share. */
 export interface ParentParts extends Omit<TreePorts, 'store' | 'dialer'> {

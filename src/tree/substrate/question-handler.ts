@@ -184,7 +184,10 @@ export class QuestionHandler {
       outcome.kind === 'found'
         ? { op: 'read', entry: outcome.entry }
         : { op: 'read', ...(outcome.version && { version: outcome.version }) };
-    return { status: 'ok', body: this.#encoded<'read'>({ ...reply, purges: this.#parts.cluster.purges.stamp }) };
+    return {
+      status: 'ok',
+      body: this.#encoded<'read'>({ ...reply, purges: this.#parts.cluster.applier.purges.stamp }),
+    };
   }
 
   async #keys(child: ChildSocket, id: number, { prefix, cursor, limit, isCurrent }: QuestionOf<'keys'>): Promise<void> {
@@ -238,7 +241,7 @@ export class QuestionHandler {
     this.#send(child, {
       type: 'results',
       ...this.#parts.clock.sent(),
-      purges: this.#parts.cluster.purges.stamp,
+      purges: this.#parts.cluster.applier.purges.stamp,
       results,
     });
   }

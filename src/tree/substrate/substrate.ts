@@ -231,7 +231,7 @@ export class Substrate implements ChildListener {
     if (!isOurs) return welcome;
     const extension: FrameExtension = {
       ...extensionOf(self, clock),
-      purges: cluster.purges.stamp,
+      purges: cluster.applier.purges.stamp,
       ...(self.access && { asksForTokens: self.access === 'tokens' }),
       ...(cluster.members.roots.isOpen && { isTimeBinding: true }),
       ...this.#view.terms,

@@ -93,7 +93,7 @@ export class Cache implements EvictionPolicy {
     if (!hasSource) return this.#end();
     if (!this.isOn) return;
     this.dropCopies();
-    this.#parts.cluster.purges.leaveEra();
+    this.#parts.cluster.applier.purges.leaveEra();
   }
 
   /** Called if this node may have missed changes. It can't compare, and would serve deleted values once it is offline. */
@@ -145,9 +145,9 @@ export class Cache implements EvictionPolicy {
 
   /** A node with all the data does this at the start of a comparison. */
   async #settleWrites(reply: ReplicaReply<'digest'>, ask: AskReplica): Promise<void> {
-    if (this.#isSettling || !this.#parts.cluster.purges.mayCatchUpWith(reply)) return;
+    if (this.#isSettling || !this.#parts.cluster.applier.purges.mayCatchUpWith(reply)) return;
     this.#isSettling = true;
-    await settleOwnWrites(this.#parts.cluster.purges, ask<'list'>);
+    await settleOwnWrites(this.#parts.cluster.applier.purges, ask<'list'>);
     this.#isSettling = false;
   }
 
@@ -155,7 +155,7 @@ export class Cache implements EvictionPolicy {
   async #sendExpired(ask: AskReplica): Promise<void> {
     const { expiredWrites } = this.#outbox;
     const [expired] = batches(expiredWrites.values(), ({ key }) => entryCost(key, 0));
-    const { stamp } = this.#parts.cluster.purges;
+    const { stamp } = this.#parts.cluster.applier.purges;
     // They have no values, so they can bring nothing back.
     const purges = { ...stamp, checkedMs: stamp.ms };
     if (expired === undefined || (await ask({ op: 'give', entries: [], expired, purges })) === undefined) return;

@@ -106,7 +106,7 @@ export class Transient implements Uplink, AttachmentListener {
     const parts = { ...ports, self, cluster, seeds, replication: options.replication };
     this.#parts = parts;
     this.#timeoutMs = options.writeTimeoutMs || SEND_TIMEOUT_MS;
-    this.#outbox = new Outbox(ports, options, cluster.purges.unconfirmed);
+    this.#outbox = new Outbox(ports, options, cluster.applier.purges.unconfirmed);
     this.#acks = new AckCounter(parts, this.#outbox);
     this.#sender = new OutboxSender(ports.clock, self, this.#outbox, () => this.#attachment.isOffline);
     this.#cache = new Cache(parts, this.#outbox);
@@ -119,7 +119,7 @@ export class Transient implements Uplink, AttachmentListener {
     });
     this.#attachment = new Attachment(parts, this);
     cluster.state.reconcilers.add(() => this.#report());
-    cluster.purges.unconfirmed.onSettled = () => {
+    cluster.applier.purges.unconfirmed.onSettled = () => {
       this.#outbox.reopen();
       this.#sender.send();
     };
@@ -285,7 +285,7 @@ export class Transient implements Uplink, AttachmentListener {
     const reply = answer?.status === 'ok' ? replyIn(answer, key, own, clock) : undefined;
     if (reply === undefined) return UNREACHED;
     const { entry, version = entry?.version, purges } = reply;
-    this.#parts.cluster.purges.hear(purges);
+    this.#parts.cluster.applier.purges.hear(purges);
     if (entry === undefined || clock.nowMs() >= entry.expiresAtMs) return { kind: 'absent', version };
     return entry.key === key ? { kind: 'found', entry } : UNREACHED;
   }
@@ -408,7 +408,7 @@ export class Transient implements Uplink, AttachmentListener {
     });
     this.#remember(identityOf(welcome));
     this.#cache.setSource(this.#isAskable(info));
-    if (this.#isAskable(info)) this.#parts.cluster.purges.hear(welcome.extension?.purges);
+    if (this.#isAskable(info)) this.#parts.cluster.applier.purges.hear(welcome.extension?.purges);
     this.#sender.setParent(parent);
     this.#repair.setParent(this.#isAskable(info) ? parent : undefined);
     this.#report();
@@ -455,10 +455,10 @@ export class Transient implements Uplink, AttachmentListener {
     const isFormer = parent !== this.#attachment.parent;
     switch (frame.type) {
       case 'put':
-        this.#parts.cluster.receive(frame.message);
+        this.#parts.cluster.inbox.receive(frame.message);
         break;
       case 'puts':
-        for (const put of frame.message.puts) this.#parts.cluster.receive(put);
+        for (const put of frame.message.puts) this.#parts.cluster.inbox.receive(put);
         break;
       case 'outcome':
         if (!isFormer) this.#ended(frame);

@@ -157,7 +157,7 @@ export class UpstreamRepair implements Partners {
   ): Promise<ReplicaReply<Op> | undefined> {
     const { id: from, enclave } = this.#parts.self;
     const request = {
-      purges: this.#parts.cluster.purges.stamp,
+      purges: this.#parts.cluster.applier.purges.stamp,
       ...question,
       from,
       enclave,
@@ -180,7 +180,7 @@ export class UpstreamRepair implements Partners {
     if ('entries' in answer && body.byteLength > LARGE_VALUE_BYTES)
       this.#parts.cluster.repair.stalls.succeeded(ANY_PARENT);
     this.#parts.clock.follow({ ms: answer.clusterMs, logical: 0 });
-    this.#parts.cluster.purges.hear(answer.purges);
+    this.#parts.cluster.applier.purges.hear(answer.purges);
     if ('expired' in answer)
       for (const expired of answer.expired ?? []) this.#parts.cluster.applier.mergeExpired(expired);
     if ('bytes' in answer) this.parentStorage = answer;

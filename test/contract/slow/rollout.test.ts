@@ -74,7 +74,7 @@ test('`next` is not ok while the node is stopping or the cluster is merging', as
   }));
   const core = {
     self: { identity: { id: 'c1', epoch: 0 } },
-    cluster: { state: { now }, repair, replication: 3 },
+    cluster: { state: { now }, repair, quorums: { replication: 3 } },
     operations: { nodes: async () => nodes, all: () => [] },
   };
   const { READ } = rolloutRoutes({ core })['/v1/cluster/next'];

@@ -43,7 +43,7 @@ function introduce(node: SimNode, others: readonly SimNode[]): void {
     members.learn(selfInfo(other.self), 'direct');
     members.answered(other.id);
   }
-  cluster.stop();
+  cluster.life.stop();
 }
 
 /** By this time, the all-to-all connections opened at startup have closed. */

@@ -1,7 +1,7 @@
 // Deliberate bugs in what `status` says, and in how a network recovers.
 
 import { Calls } from '../../../src/cluster/calls/calls.js';
-import { Cluster } from '../../../src/cluster/cluster.js';
+import { Roster } from '../../../src/cluster/roster.js';
 import { ListChanger } from '../../../src/consensus/list/list-changer.js';
 import { MemberTable } from '../../../src/gossip/peers/member-table.js';
 import { Roots } from '../../../src/gossip/peers/roots.js';
@@ -52,7 +52,7 @@ export const OPERATIONS: readonly Mutation[] = [
     caughtBy: INVARIANTS.rootsStay,
     scenario: 'replayed-list',
     seed: 38,
-    plant: method(Cluster, 'become', (_, become, change) => become(change.rootListS ? { rootListS: 1 } : change)),
+    plant: method(Roster, 'become', (_, become, change) => become(change.rootListS ? { rootListS: 1 } : change)),
   },
   {
     name: 'a-claim-ignores-the-holder',

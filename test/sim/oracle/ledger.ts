@@ -165,7 +165,7 @@ export class Ledger {
   #dropping(node: SimNode, key: string): void {
     const copy = this.copy(node, key);
     const { cluster, state } = node.core;
-    const isDoubted = copy && isDoubtedBy({ key, version: copy.version }, cluster.purges.stamp);
+    const isDoubted = copy && isDoubtedBy({ key, version: copy.version }, cluster.applier.purges.stamp);
     if (isDoubted && state.now.isBehind) this.#holdings.get(node)?.delete(key);
   }
 

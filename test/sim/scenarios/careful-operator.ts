@@ -166,7 +166,7 @@ function nodeOf(seat: Seat | undefined): SimNode {
 export async function nextAt({
   core: { operations, cluster },
 }: SimNode): Promise<{ readonly ok: boolean; readonly detail: string }> {
-  return nextNode(await operations.nodes(), operations.all(), cluster.replication);
+  return nextNode(await operations.nodes(), operations.all(), cluster.quorums.replication);
 }
 
 async function play(world: World, oracle: Oracle): Promise<void> {

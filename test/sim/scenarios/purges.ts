@@ -178,6 +178,6 @@ function checkAtRest(world: World, { deleted, kept }: Users, { id, core, isTrans
   const [returned, lost] = [deleted.find(entryOf), kept.find((key) => !entryOf(key))];
   if (returned !== undefined) world.violated(STAYS_DELETED, `${id} has ${returned}`);
   if (lost !== undefined && store.capacity > 0) world.violated(STAYS_STORED, `${id} lacks ${lost}`);
-  if (cluster.purges.stamp.ms === 0 || (!isTransient && store.bytesByKind.deletions > CAP / 4))
+  if (cluster.applier.purges.stamp.ms === 0 || (!isTransient && store.bytesByKind.deletions > CAP / 4))
     world.violated(MAKES_ROOM, `${id} has ${store.bytesByKind.deletions} bytes of deletions`);
 }

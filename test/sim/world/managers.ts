@@ -95,8 +95,8 @@ export class SimManagers {
       ...(disk && { disk }),
     });
     const { cluster } = node.core;
-    const { onConsent } = cluster;
-    cluster.onConsent = (message) => {
+    const { onConsent } = cluster.inbox;
+    cluster.inbox.onConsent = (message) => {
       const isGiven = onConsent?.(message) ?? false;
       if (isGiven) this.observer.consented?.(node, message);
       return isGiven;

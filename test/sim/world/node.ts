@@ -1,5 +1,4 @@
 import { grantTtl, TTL_RULES } from '../../../src/api/calls/ttls.js';
-import type { Core } from '../../../src/api/parts/core.js';
 import { PeerHandler } from '../../../src/api/peers/peer-handler.js';
 import { waitingOf } from '../../../src/api/status/readiness.js';
 import type { HostPort } from '../../../src/basics/address.js';
@@ -21,7 +20,7 @@ import { createOmega, type Omega } from '../../../src/host/omega-io/create-omega
 import { signatureIn } from '../../../src/network/envelope/older-signature.js';
 import { BOOTSTRAP_PATH, MESSAGE_PATH, REPLICA_PATH } from '../../../src/network/envelope/paths.js';
 import { InFlight } from '../../../src/network/http/connections.js';
-import { createCore } from '../../../src/node/core.js';
+import { createCore, type WholeCore } from '../../../src/node/core.js';
 import { createSelf } from '../../../src/node/identity.js';
 import { drainAndStop, type StepListener } from '../../../src/node/shutdown.js';
 import type { Provisioner } from '../../../src/operations/healing/provisioner.js';
@@ -206,7 +205,7 @@ export class SimNode implements SimHost {
   readonly config: SimConfig;
   readonly disk: SimDisk | undefined;
   readonly self: Self;
-  readonly core: Core;
+  readonly core: WholeCore;
   /** Set if a root list is configured. */
   readonly omega: Omega | undefined;
   readonly metrics: ReadableMetrics = new ReadableMetrics();
@@ -315,9 +314,9 @@ export class SimNode implements SimHost {
   /** For a voter, whether it has finished learning under its list. Asks the node as a peer would. */
   get hasLearned(): boolean {
     const { id: from, enclave } = this;
-    const { replica, purges } = this.core.cluster;
+    const { replica, applier } = this.core.cluster;
     // A real asker could go on to read the offline writes. Asking must not change their fate.
-    purges.unconfirmed.exposeAll = () => undefined;
+    applier.purges.unconfirmed.exposeAll = () => undefined;
     const receipt = replica.receiveOfAttached({
       op: 'voters',
       gone: [],
@@ -326,7 +325,7 @@ export class SimNode implements SimHost {
       sentMs: 0,
       clusterMs: 0,
     });
-    Reflect.deleteProperty(purges.unconfirmed, 'exposeAll');
+    Reflect.deleteProperty(applier.purges.unconfirmed, 'exposeAll');
     return receipt.kind === 'ok' && receipt.answer.op === 'voters' && receipt.answer.isReady;
   }
 
@@ -340,7 +339,7 @@ export class SimNode implements SimHost {
   start(): void {
     const { store, cluster, search, tree, healer } = this.core;
     store.start();
-    cluster.start();
+    cluster.life.start();
     const listed = this.omega?.start();
     if (this.isTransient) return tree.becomeTransient();
     if (listed === undefined) void search.start();
@@ -383,7 +382,7 @@ export class SimNode implements SimHost {
 
   /** Removes a member, as an operator would. Returns `undefined` if the id is unknown. */
   remove(memberId: string): Tombstone | undefined {
-    return this.core.cluster.remove(memberId);
+    return this.core.cluster.roster.remove(memberId);
   }
 
   /** Runs the operator's `begin` command. Returns false if the node wasn't waiting for anything. */

@@ -88,7 +88,7 @@ export class Site {
 
   async next(node: SimNode): Promise<NextAnswer> {
     const { operations, cluster } = node.core;
-    return nextNode(await this.result(operations.nodes()), operations.all(), cluster.replication);
+    return nextNode(await this.result(operations.nodes()), operations.all(), cluster.quorums.replication);
   }
 
   /**

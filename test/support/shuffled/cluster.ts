@@ -63,7 +63,7 @@ export class ShuffledCluster {
   async start(): Promise<void> {
     for (const { cluster, self } of this.nodes) {
       for (const other of this.nodes) if (other.self !== self) cluster.members.learn(selfInfo(other.self), 'direct');
-      cluster.start();
+      cluster.life.start();
     }
     await this.run(this.time.sleep(10_000));
   }
@@ -112,7 +112,7 @@ export class ShuffledCluster {
   #send(to: ShuffledNode, message: Message, timeoutMs: number): Promise<SendOutcome> {
     const ofWrites = this.behind.includes(to) ? BEHIND : this.disorder;
     return this.#exchange(message.type === 'PUTS' ? ofWrites : CALM, timeoutMs, (): SendOutcome => {
-      const receipt = to.cluster.receive(message);
+      const receipt = to.cluster.inbox.receive(message);
       return receipt.kind === 'ok' ? receipt : { kind: 'rejected', status: 409 };
     });
   }

@@ -12,7 +12,7 @@ beforeEach(async () => {
   await bench.verify(ours('a'), ours('b'), infoOf('old'));
 });
 
-afterEach(() => bench.cluster.stop());
+afterEach(() => bench.cluster.life.stop());
 
 function tombstoneOf(id: string, incarnation: number): Tombstone {
   const removedAtMs = bench.clock.nowMs();
@@ -36,7 +36,7 @@ const toldTo = (host: string) => bench.transport.of('NEWS', host).flatMap(({ mes
 
 describe('Removal', () => {
   it('is announced to the removed member and the other members, but not to older nodes', async () => {
-    const tombstone = bench.cluster.remove('a');
+    const tombstone = bench.cluster.roster.remove('a');
     await bench.clock.run(1000);
     const nowMs = bench.clock.nowMs() - 1000;
     expect(tombstone).toEqual({
@@ -63,7 +63,7 @@ describe('Removal', () => {
       if (to.host === 'a.test' && message.type === 'NEWS') forgottenAtSend.push(bench.transport.forgotten.length);
       return answerOf(to, message);
     };
-    bench.cluster.remove('a');
+    bench.cluster.roster.remove('a');
     await bench.clock.run(0);
     expect([forgottenAtSend, bench.transport.forgotten]).toEqual([
       [1],
@@ -72,42 +72,45 @@ describe('Removal', () => {
   });
 
   it('stops SYNC replies to a removed older node', async () => {
-    bench.cluster.remove('old');
-    bench.cluster.receive({ type: 'SYNC', from: 'old', timestampS: 1, messageId: '', nodeInfo: infoOf('old') });
+    bench.cluster.roster.remove('old');
+    bench.cluster.inbox.receive({ type: 'SYNC', from: 'old', timestampS: 1, messageId: '', nodeInfo: infoOf('old') });
     await bench.clock.run(0);
     expect(bench.transport.of('SYNC', 'old.test')).toEqual([]);
   });
 
   it('records no instance for an older node, even if it replaced a repram-node process', () => {
     bench.cluster.members.learn(infoOf('a', { address: 'elsewhere.test' }), 'direct');
-    expect([bench.cluster.remove('old')?.instance, bench.cluster.remove('a')?.instance]).toEqual([
+    expect([bench.cluster.roster.remove('old')?.instance, bench.cluster.roster.remove('a')?.instance]).toEqual([
       undefined,
       undefined,
     ]);
   });
 
   it('does nothing for an unknown node or this node itself', () => {
-    expect([bench.cluster.remove('nobody'), bench.cluster.remove(SELF.id)]).toEqual([undefined, undefined]);
+    expect([bench.cluster.roster.remove('nobody'), bench.cluster.roster.remove(SELF.id)]).toEqual([
+      undefined,
+      undefined,
+    ]);
   });
 
   it('is reported to a removed member that keeps probing', () => {
-    const tombstone = bench.cluster.remove('a');
-    const other = bench.cluster.remove('old');
-    expect(replyOf(bench.cluster.receive(pingOf(ours('a'))))).toMatchObject({
+    const tombstone = bench.cluster.roster.remove('a');
+    const other = bench.cluster.roster.remove('old');
+    expect(replyOf(bench.cluster.inbox.receive(pingOf(ours('a'))))).toMatchObject({
       updates: [
         { kind: 'removed', tombstone: other },
         { kind: 'removed', tombstone },
         { kind: 'alive', info: ours('b') },
       ],
     });
-    expect(bench.cluster.receive(pingOf(infoOf('old'), { from: 'x' }))).toEqual({ kind: 'ok' });
+    expect(bench.cluster.inbox.receive(pingOf(infoOf('old'), { from: 'x' }))).toEqual({ kind: 'ok' });
   });
 
   it('makes this node ignore updates from the removed member', () => {
-    bench.cluster.remove('a');
+    bench.cluster.roster.remove('a');
     const updates = [{ kind: 'left', id: 'b', incarnation: 5 } as const];
-    bench.cluster.receive({ type: 'NEWS', from: 'a', timestampS: 1, messageId: '', updates });
-    bench.cluster.receive(pingOf(ours('a'), { updates }));
+    bench.cluster.inbox.receive({ type: 'NEWS', from: 'a', timestampS: 1, messageId: '', updates });
+    bench.cluster.inbox.receive(pingOf(ours('a'), { updates }));
     expect(bench.member('b').state).toBe('alive');
   });
 
@@ -116,7 +119,7 @@ describe('Removal', () => {
     bench.cluster.members.remove(tombstone);
     const behind = infoOf('stranger', { extension: { incarnation: 4, instance: 'next' } });
     const known = { incarnation: 50, instance: 'former' };
-    expect(replyOf(bench.cluster.receive(pingOf(behind)))).toMatchObject({ known });
+    expect(replyOf(bench.cluster.inbox.receive(pingOf(behind)))).toMatchObject({ known });
     const { id: nodeId, address, port: gossipPort, httpPort, enclave, extension } = behind;
     const request = { nodeId, address, gossipPort, httpPort, enclave, extension };
     expect(bench.cluster.joinAdmission.receive(request)).toMatchObject({
@@ -129,11 +132,11 @@ describe('Removal', () => {
   it('at the largest incarnation does not lock out the next process', () => {
     const largest = Number.MAX_SAFE_INTEGER;
     const as = (instance: string, incarnation: number) => infoOf('a', { extension: { incarnation, instance } });
-    bench.cluster.receive(pingOf(as('former', largest)));
-    bench.cluster.remove('a');
-    const reply = replyOf(bench.cluster.receive(pingOf(as('next', 5))));
+    bench.cluster.inbox.receive(pingOf(as('former', largest)));
+    bench.cluster.roster.remove('a');
+    const reply = replyOf(bench.cluster.inbox.receive(pingOf(as('next', 5))));
     expect(reply).toMatchObject({ known: { incarnation: largest, instance: 'former' } });
-    bench.cluster.receive(pingOf(as('next', largest)));
+    bench.cluster.inbox.receive(pingOf(as('next', largest)));
     expect(bench.member('a').state).toBe('alive');
   });
 
@@ -143,11 +146,11 @@ describe('Removal', () => {
     beforeEach(() => {
       removals = [];
       bench.cluster.state.removals.subscribe((tombstone) => void removals.push(tombstone));
-      bench.cluster.start();
+      bench.cluster.life.start();
     });
 
     const learn = (tombstone: Tombstone): void => {
-      bench.cluster.receive({
+      bench.cluster.inbox.receive({
         ...{ type: 'NEWS', from: 'b', timestampS: 1, messageId: '' },
         updates: [{ kind: 'removed', tombstone }],
       });
@@ -159,7 +162,7 @@ describe('Removal', () => {
       learn(tombstone);
       await bench.clock.run(0);
       bench.transport.sent.length = 0;
-      bench.cluster.receive(pingOf(ours('newcomer')));
+      bench.cluster.inbox.receive(pingOf(ours('newcomer')));
       await bench.clock.run(120_000);
       expect([removals, bench.cluster.state.now.removal, bench.transport.sent]).toEqual([[tombstone], tombstone, []]);
       expect(bench.log.messages('error')).toHaveLength(1);
@@ -167,14 +170,14 @@ describe('Removal', () => {
 
     it('does not stop it from answering probes', () => {
       learn(tombstoneOf(SELF.id, SELF.incarnation));
-      expect(replyOf(bench.cluster.receive(pingOf(ours('b'))))).toMatchObject({ type: 'PONG', to: 'b' });
+      expect(replyOf(bench.cluster.inbox.receive(pingOf(ours('b'))))).toMatchObject({ type: 'PONG', to: 'b' });
     });
   });
 });
 
 it('an eviction is logged with its cause', async () => {
   bench.transport.onSend = (to, message) => (to.host === 'a.test' ? { kind: 'refused' } : answerOf(to, message));
-  bench.cluster.start();
+  bench.cluster.life.start();
   await bench.clock.run(30_000);
   expect(bench.log.lines).toContainEqual({
     level: 'info',

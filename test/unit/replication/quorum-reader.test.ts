@@ -35,7 +35,7 @@ beforeEach(() => {
 });
 
 afterEach(() => {
-  bench.cluster.stop();
+  bench.cluster.life.stop();
   vi.restoreAllMocks();
 });
 
@@ -232,7 +232,7 @@ describe.each([
       const answer = { kind: 'absent', version: deletion(1000).version } as const;
       bench.store.put(made(3000, 'old'));
       const uplink = { hasCapacity: true, write: vi.fn(), change: vi.fn(), read: () => Promise.resolve(answer) };
-      void bench.cluster.resign(uplink);
+      bench.cluster.life.attach(uplink);
       expect(await textRead()).toBe('absent');
       // No majority has this write yet, so another node would still read the deletion afterwards.
       bench.store.put(made(500, 'unsent'));

@@ -20,7 +20,7 @@ describe('ReplicaHandler', () => {
     await bench.verify(infoOf('a', { incarnation: 1 }), infoOf('foreign', { enclave: 'other', incarnation: 1 }));
   });
 
-  afterEach(() => bench.cluster.stop());
+  afterEach(() => bench.cluster.life.stop());
 
   const nowMs = (): number => bench.clock.nowMs();
 

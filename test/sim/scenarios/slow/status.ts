@@ -49,5 +49,5 @@ async function nextOn(world: World, { core }: SimNode): Promise<NextAnswer> {
     const node = world.nodes.find(({ id }) => id === report.id);
     return node && report.answer ? { ...report, answer: { ...report.answer, ...reportOf(node.core) } } : report;
   });
-  return nextNode(withProblems, core.operations.all(), core.cluster.replication);
+  return nextNode(withProblems, core.operations.all(), core.cluster.quorums.replication);
 }

@@ -23,7 +23,7 @@ let bench: ClusterBench;
 beforeEach(() => {
   bench = new ClusterBench();
 });
-afterEach(() => bench.cluster.stop());
+afterEach(() => bench.cluster.life.stop());
 
 function handler(...secrets: string[]): PeerHandler {
   const guards = peerGuards(secrets, {
@@ -32,7 +32,7 @@ function handler(...secrets: string[]): PeerHandler {
     metrics: bench.metrics,
     maxAgeMs: secrets.length === 0 ? 0 : 300_000,
   });
-  return new PeerHandler(bench.metrics, { cluster: bench.cluster, ...guards });
+  return new PeerHandler(bench.metrics, { self: SELF, cluster: bench.cluster, ...guards });
 }
 
 /** A member's "give" request, sent `agoMs` milliseconds ago. */

@@ -121,7 +121,7 @@ describe('a restarted voter', () => {
     const envelope = { from: 'a', enclave: 'default', sentMs: bench.clock.nowMs(), clusterMs: bench.clock.nowMs() };
     await bench.cluster.replica.receive({ op: 'voters', list, gone: [], ...envelope });
     const { answer } = await bench.cluster.replica.receive({ ...accept(4), ...envelope });
-    bench.cluster.stop();
+    bench.cluster.life.stop();
     expect(answer).toEqual(
       expect.toBeOneOf([
         expect.objectContaining({ promised: ballot(5) }),

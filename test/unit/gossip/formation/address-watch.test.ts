@@ -46,7 +46,7 @@ async function open({ isFixed = false, seen }: Setting = {}): Promise<void> {
   };
   await bench.verify(...Object.keys(reach).map((id) => infoOf(id, { incarnation: 5 })));
   bench.cluster.formation.look();
-  bench.cluster.start();
+  bench.cluster.life.start();
   await run(1);
 }
 
@@ -56,7 +56,7 @@ async function run(seconds: number): Promise<void> {
     const from = Object.keys(reach).find((id) => reach[id].includes(SELF.address.host));
     const envelope = { from, timestampS: 0, messageId: 'm', to: SELF.id };
     const nodeInfo = infoOf(from, { incarnation: 5 });
-    if (from) bench.cluster.receive({ type: 'PING', ...envelope, dialed: SELF.address, nodeInfo });
+    if (from) bench.cluster.inbox.receive({ type: 'PING', ...envelope, dialed: SELF.address, nodeInfo });
     await bench.clock.run(1000);
   }
 }
@@ -68,7 +68,7 @@ function allReach(...hosts: string[]): void {
 const problem = () => bench.cluster.addressWatch.problem;
 const NOTICED_S = SILENT_PERIODS + LOOK_PERIODS;
 
-afterEach(() => bench.cluster.stop());
+afterEach(() => bench.cluster.life.stop());
 
 describe('a member that chooses its address', () => {
   test('asks nobody while PINGs arrive, even if other interfaces come and go', async () => {
@@ -105,7 +105,7 @@ describe('a member that chooses its address', () => {
     allReach('public.test');
     await run(NOTICED_S);
     expect(SELF.address.host).toBe('public.test');
-    bench.cluster.stop();
+    bench.cluster.life.stop();
 
     await open({ seen: 'localhost' });
     allReach('localhost');
@@ -181,7 +181,7 @@ test('older nodes rarely probe and run no checks, so they cause none', async () 
   bench = new ClusterBench();
   bench.transport.onSend = answerOf;
   await bench.verify(infoOf('old'));
-  bench.cluster.start();
+  bench.cluster.life.start();
   await bench.clock.run(300_000);
   expect([bench.transport.asked, problem()]).toEqual([[], undefined]);
 });

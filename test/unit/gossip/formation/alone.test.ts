@@ -12,7 +12,7 @@ beforeEach(() => {
   bench = new ClusterBench({ start: { seeds } });
 });
 
-afterEach(() => bench.cluster.stop());
+afterEach(() => bench.cluster.life.stop());
 
 const report = () => bench.cluster.formation.alone;
 const note = (id: string, finding: SeedFinding): void => bench.cluster.formation.book.note(seedOf(id), finding);

@@ -70,7 +70,7 @@ it('warns once about an unwritable disk, and retries after each round until the 
   expect(bench.log.lines.filter(({ level }) => level === 'warn')).toMatchObject([
     { message: expect.stringContaining('cannot save the member list'), fields: { reason: 'the disk is full' } },
   ]);
-  bench.cluster.stop();
+  bench.cluster.life.stop();
 });
 
 it('warns again if the disk fails a second time', async () => {

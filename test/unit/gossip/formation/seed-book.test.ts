@@ -17,7 +17,7 @@ beforeEach(() => {
   book = bench.cluster.formation.book;
 });
 
-afterEach(() => bench.cluster.stop());
+afterEach(() => bench.cluster.life.stop());
 
 it('knows nothing about a seed before the first answer, unless the seed is this node', () => {
   expect([A, SELF.address].map((seed) => book.stateOf(seed))).toEqual([undefined, 'itself']);
@@ -75,7 +75,7 @@ describe('a seed in backoff', () => {
   it.each([
     ['evicted', () => void evict(bench.cluster.members, 'b')],
     ['reported to have left', () => bench.cluster.members.leave('b')],
-    ['removed', () => bench.cluster.remove('b')],
+    ['removed', () => bench.cluster.roster.remove('b')],
   ])('is contacted again when a member is %s, because the seed may be an alias of that member', async (_, lose) => {
     const [alias, own] = [seedOf('alias'), seedOf('me')];
     await meet(bench.cluster.members, infoOf('b'));

@@ -36,7 +36,7 @@ function open(former?: Omit<ClusterRecord, 'network' | 'seeds'>): void {
 }
 
 beforeEach(() => open());
-afterEach(() => bench.cluster.stop());
+afterEach(() => bench.cluster.life.stop());
 
 function seedsAre(known: SeedFindings): void {
   seeds.list = Object.keys(known).map(seedOf);

@@ -10,7 +10,7 @@ beforeEach(() => {
   bench = new ClusterBench();
 });
 
-afterEach(() => bench.cluster.stop());
+afterEach(() => bench.cluster.life.stop());
 
 const silence = (timeoutMs: number): Promise<SendOutcome> =>
   bench.clock.sleep(timeoutMs).then(() => ({ kind: 'timeout' as const }));
@@ -32,7 +32,7 @@ describe('FailureDetector', () => {
   it('evicts a member after three consecutive refusals, half a period apart', async () => {
     await bench.verify(infoOf('a'));
     probesOfAEnd({ kind: 'refused' });
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(1900);
     expect(bench.member('a').state).toBe('suspect');
     await bench.clock.run(100);
@@ -46,7 +46,7 @@ describe('FailureDetector', () => {
     await bench.verify(infoOf('a'), ...others);
     bench.transport.onSend = (to, message, timeoutMs) =>
       to.host === 'a.test' ? silence(timeoutMs) : answerOf(to, message);
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(13_000);
     const [first = 0, ...later] = pingsOf('a.test');
     expect(later.slice(0, 2)).toEqual([first + 1000, first + 2000]);
@@ -55,7 +55,7 @@ describe('FailureDetector', () => {
   it('probes one member every other period, in rotation, while all are healthy', async () => {
     await bench.verify(infoOf('a'), infoOf('b'), infoOf('c'));
     bench.transport.onSend = answerOf;
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(11_999);
     for (const id of ['a', 'b', 'c']) expect(pingsOf(`${id}.test`)).toHaveLength(2);
   });
@@ -64,7 +64,7 @@ describe('FailureDetector', () => {
     await bench.verify(infoOf('a'));
     const busy: SendOutcome = { kind: 'busy', retryAfterMs: undefined };
     probesOfAEnd({ kind: 'refused' }, busy, { kind: 'refused' }, busy, { kind: 'refused' });
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(5000);
     expect(bench.member('a').state).toBe('dead');
   });
@@ -83,7 +83,7 @@ describe('FailureDetector', () => {
       bench.clock.setTimer(1, () => bench.transport.onConnectionLost?.(to));
       return answerOf(to, message);
     };
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(10_500);
     expect(pingsOf('a.test').length).toBeLessThanOrEqual(2 * 10);
     expect(pingsOf('a.test').length).toBeGreaterThanOrEqual(10);
@@ -92,7 +92,7 @@ describe('FailureDetector', () => {
   it('probes on the next tick if a connection drops twice in one period', async () => {
     await bench.verify(...Array.from({ length: 20 }, (_, i) => infoOf(`n${i}`)), infoOf('a'));
     probesOfAEnd(answerOf({ host: 'a.test', port: 8080 }, { ...PING }), { kind: 'refused' });
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(1100);
     for (const atMs of [1100, 1500]) {
       await bench.clock.run(atMs - bench.clock.monotonicMs());
@@ -118,7 +118,10 @@ describe('FailureDetector', () => {
   it('waits for a PONG that arrives later in a separate request', async () => {
     await bench.verify(infoOf('a'));
     bench.transport.onSend = () => {
-      bench.clock.setTimer(400, () => void bench.cluster.receive({ ...PING, type: 'PONG', from: 'a', to: 'self' }));
+      bench.clock.setTimer(
+        400,
+        () => void bench.cluster.inbox.receive({ ...PING, type: 'PONG', from: 'a', to: 'self' }),
+      );
       return { kind: 'ok' };
     };
     bench.transport.onConnectionLost?.({ host: 'a.test', port: 8080 });
@@ -129,7 +132,7 @@ describe('FailureDetector', () => {
   it('replaces a member and shrinks the quorum after another node answers at its address three times', async () => {
     await bench.verify(infoOf('a', { incarnation: 5 }));
     probesOfAEnd({ kind: 'misdirected' });
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(1900);
     expect(bench.member('a').state).toBe('suspect');
     await bench.clock.run(100);
@@ -140,7 +143,7 @@ describe('FailureDetector', () => {
     await bench.verify(infoOf('a', { incarnation: 5 }));
     const refused: SendOutcome = { kind: 'refused' };
     probesOfAEnd(refused, refused, refused, refused, { kind: 'misdirected' });
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(3000);
     expect([bench.member('a').state, bench.cluster.members.replicaCount()]).toEqual(['dead', 2]);
     await bench.clock.run(1000);
@@ -168,14 +171,14 @@ describe('FailureDetector', () => {
       await bench.clock.run(10);
       bench.transport.onSend = answers;
       bench.cluster.members.learn(successor, 'direct');
-      bench.cluster.start();
+      bench.cluster.life.start();
       await expectItToLeaveAfterAMinute();
     });
 
     it("is marked as left even if the successor's replies clear a suspicion", async () => {
       await bench.verify(infoOf('a'));
       probesOfAEnd({ kind: 'refused' });
-      bench.cluster.start();
+      bench.cluster.life.start();
       await bench.clock.run(1100);
       expect(bench.member('a').state).toBe('suspect');
       bench.transport.onSend = answers;
@@ -188,21 +191,21 @@ describe('FailureDetector', () => {
       bench.cluster.members.learn(successor, 'direct');
       await bench.clock.run(10);
       bench.cluster.members.learn(infoOf('a'), 'hearsay');
-      bench.cluster.start();
+      bench.cluster.life.start();
       await expectItToLeaveAfterAMinute();
     });
   });
 
   it('rejects a PING addressed to another node, and learns nothing from it', () => {
     const nodeInfo = infoOf('a', { incarnation: 1 });
-    expect(bench.cluster.receive({ ...PING, from: 'a', to: 'somebody-else', nodeInfo })).toEqual({
+    expect(bench.cluster.inbox.receive({ ...PING, from: 'a', to: 'somebody-else', nodeInfo })).toEqual({
       kind: 'misdirected',
     });
     expect(bench.cluster.members.get('a')).toBeUndefined();
   });
 
   it('sends no PONG to an unknown node that includes no node info', () => {
-    expect(bench.cluster.receive({ ...PING, from: 'a' })).toEqual({ kind: 'ok' });
+    expect(bench.cluster.inbox.receive({ ...PING, from: 'a' })).toEqual({ kind: 'ok' });
     expect(bench.transport.sent).toEqual([]);
   });
 
@@ -235,7 +238,7 @@ describe('FailureDetector', () => {
     beforeEach(async () => {
       clock = new StallingClock();
       bench = new ClusterBench({ clock });
-      bench.cluster.start();
+      bench.cluster.life.start();
       clock.standStill(100);
       await clock.run(1000);
     });
@@ -270,7 +273,7 @@ describe('FailureDetector', () => {
   it('probes a long-dead member about every ten seconds', async () => {
     await bench.verify(infoOf('a'));
     probesOfAEnd({ kind: 'refused' });
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(3_600_000);
     bench.transport.sent.length = 0;
     await bench.clock.run(1_000_000);
@@ -286,7 +289,7 @@ describe('FailureDetector', () => {
     beforeEach(async () => {
       for (const id of ids) await bench.verify(infoOf(id, { incarnation: 5 }));
       bench.transport.onSend = () => ({ kind: 'refused' });
-      bench.cluster.start();
+      bench.cluster.life.start();
       await bench.clock.run(200_000);
       bench.transport.sent.length = 0;
     });
@@ -311,7 +314,7 @@ describe('FailureDetector', () => {
     await bench.verify(infoOf('a'));
     probesOfAEnd({ kind: 'refused' });
     bench.transport.onConnectionLost?.({ host: 'a.test', port: 8080 });
-    bench.cluster.stop();
+    bench.cluster.life.stop();
     bench.cluster.members.learn(infoOf('b', { incarnation: 1 }), 'direct');
     await bench.clock.run(10_000);
     expect([pingsOf('a.test'), pingsOf('b.test'), bench.clock.pendingTimers]).toEqual([[0], [], 0]);

@@ -13,7 +13,7 @@ describe('IndirectProbes', () => {
     bench = new ClusterBench();
   });
 
-  afterEach(() => bench.cluster.stop());
+  afterEach(() => bench.cluster.life.stop());
 
   const silence = (timeoutMs: number): Promise<SendOutcome> =>
     bench.clock.sleep(timeoutMs).then(() => ({ kind: 'timeout' as const }));
@@ -25,7 +25,7 @@ describe('IndirectProbes', () => {
       if (message.type === 'PINGREQ' && acked !== undefined) {
         bench.clock.setTimer(
           100,
-          () => void bench.cluster.receive(pingAck(message, to.host.replace('.test', ''), acked)),
+          () => void bench.cluster.inbox.receive(pingAck(message, to.host.replace('.test', ''), acked)),
         );
       }
       return answerOf(to, message);
@@ -93,13 +93,13 @@ describe('IndirectProbes', () => {
         if (to.host === TARGET.host) return silence(timeoutMs);
         if (message.type === 'PINGREQ') {
           request = message;
-          bench.cluster.receive(pingAck(message, 'stranger', true));
+          bench.cluster.inbox.receive(pingAck(message, 'stranger', true));
         }
         return answerOf(to, message);
       };
       await probeA();
       expect(bench.member('a').strikes).toBe(1);
-      if (request !== undefined) bench.cluster.receive(pingAck(request, 'b', true));
+      if (request !== undefined) bench.cluster.inbox.receive(pingAck(request, 'b', true));
       expect([request?.to, bench.member('a').strikes]).toEqual(['a', 1]);
     });
   });
@@ -120,7 +120,7 @@ describe('IndirectProbes', () => {
     ])('reports the result for a target that %s', async (_what, outcome, acked) => {
       await bench.verify(...ours('a', 'b'));
       bench.transport.onSend = (to, message) => (to.host === TARGET.host ? outcome : answerOf(to, message));
-      bench.cluster.receive(requestOf('b'));
+      bench.cluster.inbox.receive(requestOf('b'));
       await bench.clock.run(0);
       expect(answers()).toEqual([['b.test', 'm-a', acked]]);
       expect(bench.transport.of('PING', 'a.test')[0]).toMatchObject({ timeoutMs: 400, message: { to: 'a' } });
@@ -129,7 +129,7 @@ describe('IndirectProbes', () => {
 
     it('nacks a PINGREQ for an unknown target', async () => {
       await bench.verify(...ours('b'));
-      bench.cluster.receive(requestOf('b', 'nowhere'));
+      bench.cluster.inbox.receive(requestOf('b', 'nowhere'));
       await bench.clock.run(0);
       expect([answers(), bench.transport.of('PING')]).toEqual([[['b.test', 'm-nowhere', false]], []]);
     });
@@ -137,8 +137,8 @@ describe('IndirectProbes', () => {
     it('ignores a PINGREQ from an unknown node or a member that left', async () => {
       await bench.verify(...ours('a', 'b'));
       bench.cluster.members.leave('b');
-      bench.cluster.receive(requestOf('b'));
-      bench.cluster.receive(requestOf('stranger'));
+      bench.cluster.inbox.receive(requestOf('b'));
+      bench.cluster.inbox.receive(requestOf('stranger'));
       await bench.clock.run(1000);
       expect([answers(), bench.transport.of('PING')]).toEqual([[], []]);
     });
@@ -147,12 +147,12 @@ describe('IndirectProbes', () => {
       await bench.verify(...ours('a', 'b'));
       bench.transport.onSend = (to, message, timeoutMs) =>
         to.host === TARGET.host ? silence(timeoutMs) : answerOf(to, message);
-      for (let favour = 0; favour <= MAX_INDIRECT_PROBES; favour++) bench.cluster.receive(requestOf('b'));
+      for (let favour = 0; favour <= MAX_INDIRECT_PROBES; favour++) bench.cluster.inbox.receive(requestOf('b'));
       await bench.clock.run(0);
       expect([answers().length, bench.transport.of('PING', 'a.test').length]).toEqual([1, MAX_INDIRECT_PROBES]);
       await bench.clock.run(1000);
       expect(answers()).toHaveLength(MAX_INDIRECT_PROBES + 1);
-      bench.cluster.receive(requestOf('b'));
+      bench.cluster.inbox.receive(requestOf('b'));
       await bench.clock.run(0);
       expect(bench.transport.of('PING', 'a.test')).toHaveLength(MAX_INDIRECT_PROBES + 1);
     });

@@ -13,7 +13,7 @@ beforeEach(async () => {
 });
 
 afterEach(() => {
-  bench.cluster.stop();
+  bench.cluster.life.stop();
   SELF.incarnation = incarnation;
   delete SELF.leaving;
   SELF.conflicts.clear();
@@ -57,7 +57,7 @@ describe('Membership', () => {
         nodeInfo,
         wantsReply: true,
       } as const;
-      const receipt = bench.cluster.receive(ping);
+      const receipt = bench.cluster.inbox.receive(ping);
       const reply = receipt.kind === 'ok' ? receipt.reply : undefined;
       expect(reply?.type === 'PONG' ? reply.known : 'no PONG').toEqual(known && { ...known, protocol: PROTOCOL });
       expect(bench.member('a').state).toBe(known === undefined ? 'alive' : 'left');
@@ -69,7 +69,7 @@ describe('Membership', () => {
     bench.cluster.members.leave('a', 5000);
     const nodeInfo = infoOf('a', { extension: { incarnation: 7, instance: 'a7' } });
     const ping = { type: 'PING', from: 'a', timestampS: 1, messageId: '', to: SELF.id, wantsReply: true } as const;
-    const receipt = bench.cluster.receive({ ...ping, nodeInfo });
+    const receipt = bench.cluster.inbox.receive({ ...ping, nodeInfo });
     const reply = receipt.kind === 'ok' ? receipt.reply : undefined;
     expect(reply?.type === 'PONG' ? reply.known : 'no PONG').toEqual({
       incarnation: 5000,
@@ -134,7 +134,7 @@ describe('Membership', () => {
   });
 
   it('does not raise its incarnation for an unsolicited PONG', async () => {
-    for (let i = 0; i < 100; i++) bench.cluster.receive(pong(5000 + i));
+    for (let i = 0; i < 100; i++) bench.cluster.inbox.receive(pong(5000 + i));
     await bench.clock.run(100);
     expect([SELF.incarnation, bench.transport.of('PING')]).toEqual([incarnation, []]);
   });
@@ -144,7 +144,7 @@ describe('Membership', () => {
     ['an earlier incarnation that was already refuted', -1, incarnation],
   ])('refutes an accusation in a PING only if it is current: %s', (_name, age, expected) => {
     const ping = { type: 'PING', from: 'a', timestampS: 1, messageId: '', to: SELF.id, wantsReply: true } as const;
-    const receipt = bench.cluster.receive({ ...ping, accused: incarnation + age });
+    const receipt = bench.cluster.inbox.receive({ ...ping, accused: incarnation + age });
     expect(SELF.incarnation).toBe(expected);
     const told = receipt.kind === 'ok' && receipt.reply?.type === 'PONG' ? receipt.reply.nodeInfo : undefined;
     expect(told?.extension?.incarnation).toBe(expected);
@@ -152,7 +152,7 @@ describe('Membership', () => {
 
   it('ignores an accusation in a PING from an unknown node', () => {
     const ping = { type: 'PING', from: 'stranger', timestampS: 1, messageId: '', to: SELF.id } as const;
-    bench.cluster.receive({ ...ping, accused: incarnation });
+    bench.cluster.inbox.receive({ ...ping, accused: incarnation });
     expect(SELF.incarnation).toBe(incarnation);
   });
 
@@ -161,15 +161,15 @@ describe('Membership', () => {
     await bench.verify(infoOf('taken', { incarnation: 5 }), infoOf('b', { incarnation: 1 }));
     const introduce = (incarnation?: number) => {
       const nodeInfo = infoOf('taken', incarnation === undefined ? {} : { incarnation });
-      bench.cluster.receive({ type: 'SYNC', from: 'taken', timestampS: 1, messageId: '', nodeInfo });
+      bench.cluster.inbox.receive({ type: 'SYNC', from: 'taken', timestampS: 1, messageId: '', nodeInfo });
       bench.transport.sent.length = 0;
       bench.transport.questions.length = 0;
     };
-    bench.cluster.start();
+    bench.cluster.life.start();
     const tellSomething = async () => {
       for (const id of ['x', 'y']) {
         bench.cluster.members.learn(infoOf(id, { incarnation: 1 }), 'direct');
-        bench.cluster.remove(id);
+        bench.cluster.roster.remove(id);
       }
       await bench.clock.run(40_000);
     };

@@ -11,7 +11,7 @@ beforeEach(() => {
   bench.cluster.members.learn(infoOf('a', { incarnation: 1 }), 'direct');
 });
 
-afterEach(() => bench.cluster.stop());
+afterEach(() => bench.cluster.life.stop());
 
 describe('RoomTable', () => {
   it("forgets a member's room when it leaves, and ignores later reports", async () => {

@@ -14,7 +14,7 @@ beforeEach(async () => {
 });
 
 afterEach(() => {
-  bench.cluster.stop();
+  bench.cluster.life.stop();
   SELF.incarnation = incarnation;
   delete SELF.leaving;
   SELF.conflicts.clear();
@@ -22,7 +22,7 @@ afterEach(() => {
 
 /** Delivers membership updates to this node, with `from` as the sender. */
 function tell(from: string, ...updates: readonly MembershipUpdate[]): void {
-  bench.cluster.receive({ type: 'NEWS', from, timestampS: 1, messageId: '', updates });
+  bench.cluster.inbox.receive({ type: 'NEWS', from, timestampS: 1, messageId: '', updates });
 }
 
 const claim = (kind: 'suspect' | 'dead', by: string, incarnation = 5, id = 'a'): MembershipUpdate => {

@@ -17,7 +17,7 @@ beforeEach(async () => {
   await bench.verify(infoOf('a', { incarnation: 1 }), infoOf('b', { incarnation: 1 }));
 });
 
-afterEach(() => bench.cluster.stop());
+afterEach(() => bench.cluster.life.stop());
 
 const base = { timestampS: 0, messageId: 'm' };
 
@@ -32,16 +32,22 @@ const isKnown = (id: string): boolean => bench.cluster.members.get(id) !== undef
 describe('a node that no member knows', () => {
   const stranger = infoOf('new', { incarnation: 5 });
   const tell = (from: string): void =>
-    void bench.cluster.receive({ type: 'NEWS', from, updates: [{ kind: 'alive', info: stranger }], ...base });
+    void bench.cluster.inbox.receive({ type: 'NEWS', from, updates: [{ kind: 'alive', info: stranger }], ...base });
 
   test.each([
     ['a join request', () => void join(stranger)],
-    ['PING', () => void bench.cluster.receive({ type: 'PING', from: 'new', to: 'self', nodeInfo: stranger, ...base })],
-    ['PONG', () => void bench.cluster.receive({ type: 'PONG', from: 'new', to: 'self', nodeInfo: stranger, ...base })],
-    ['SYNC', () => void bench.cluster.receive({ type: 'SYNC', from: 'new', nodeInfo: stranger, ...base })],
+    [
+      'PING',
+      () => void bench.cluster.inbox.receive({ type: 'PING', from: 'new', to: 'self', nodeInfo: stranger, ...base }),
+    ],
+    [
+      'PONG',
+      () => void bench.cluster.inbox.receive({ type: 'PONG', from: 'new', to: 'self', nodeInfo: stranger, ...base }),
+    ],
+    ['SYNC', () => void bench.cluster.inbox.receive({ type: 'SYNC', from: 'new', nodeInfo: stranger, ...base })],
     [
       'a SYNC from another unknown node',
-      () => void bench.cluster.receive({ type: 'SYNC', from: 'other', nodeInfo: stranger, ...base }),
+      () => void bench.cluster.inbox.receive({ type: 'SYNC', from: 'other', nodeInfo: stranger, ...base }),
     ],
     ['an update from another unknown node', () => tell('other')],
   ])('is not admitted through %s', (_, introduce) => {
@@ -63,7 +69,7 @@ describe('a node that no member knows', () => {
   });
 
   test.each([
-    ['SYNC', () => void bench.cluster.receive({ type: 'SYNC', from: 'a', nodeInfo: stranger, ...base })],
+    ['SYNC', () => void bench.cluster.inbox.receive({ type: 'SYNC', from: 'a', nodeInfo: stranger, ...base })],
     ['an update', () => tell('a')],
   ])('is admitted if a member reports it in %s', (_, introduce) => {
     introduce();
@@ -88,12 +94,12 @@ describe('a new process with a removed id', () => {
   const again = (incarnation = 7): NodeInfo => infoOf('a', { incarnation });
   const later = () => again(bench.clock.nowMs() + 1);
 
-  beforeEach(() => void bench.cluster.remove('a'));
+  beforeEach(() => void bench.cluster.roster.remove('a'));
 
   test("is not admitted without a token, whatever its clock shows, even at a configured peer's address", () => {
     expect([join(again()).kind, join(later()).kind]).toEqual(['uninvited', 'uninvited']);
     expect(join({ ...later(), address: 'peer.test' }).kind).toBe('uninvited');
-    bench.cluster.receive({ type: 'PING', from: 'a', to: 'self', nodeInfo: later(), ...base });
+    bench.cluster.inbox.receive({ type: 'PING', from: 'a', to: 'self', nodeInfo: later(), ...base });
     expect(bench.member('a').state).toBe('removed');
   });
 });
@@ -106,6 +112,6 @@ test('a single-use token is not consumed by a join that fails for another reason
 });
 
 test('a removed process is rejected even with a token', () => {
-  bench.cluster.remove('a');
+  bench.cluster.roster.remove('a');
   expect(join(infoOf('a', { incarnation: 1 }), tokenOf(tokens)).kind).toBe('refused');
 });

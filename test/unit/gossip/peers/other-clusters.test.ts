@@ -42,8 +42,8 @@ describe('a node with a cluster name', () => {
   it.each(words)('rejects a node with a different cluster name that is introduced by %s', async (_what, message) => {
     const bench = blue();
     await bench.verify(of('a', 'blue'));
-    bench.cluster.receive(message);
-    bench.cluster.receive(message);
+    bench.cluster.inbox.receive(message);
+    bench.cluster.inbox.receive(message);
     expect(liveOf(bench)).toEqual(['a']);
     expect(warningsOf(bench)).toEqual(['rejected a node from another cluster']);
   });
@@ -58,7 +58,7 @@ describe('a node with a cluster name', () => {
   it("rejects writes and requests from another cluster, even under a member's id", async () => {
     const bench = blue();
     await bench.verify(of('a', 'blue'));
-    bench.cluster.receive(putOf('a', 'm1', { cluster: 'green' }));
+    bench.cluster.inbox.receive(putOf('a', 'm1', { cluster: 'green' }));
     expect(bench.store.get('k')).toBeUndefined();
     const question = {
       op: 'digest',
@@ -70,14 +70,14 @@ describe('a node with a cluster name', () => {
     } as const;
     expect(bench.cluster.replica.receive({ ...question, cluster: 'green' })).toEqual({ kind: 'foreign' });
     expect(bench.cluster.replica.receive(question)).toMatchObject({ kind: 'ok' });
-    bench.cluster.receive(putOf('a', 'm2', { cluster: 'blue' }));
+    bench.cluster.inbox.receive(putOf('a', 'm2', { cluster: 'blue' }));
     expect(bench.store.get('k')).toBeDefined();
   });
 
   it('drops a member whose cluster name changed, and reports its own name in the PONG', async () => {
     const bench = blue();
     await bench.verify(of('g'), of('a', 'blue'));
-    const receipt = bench.cluster.receive(pingOf(of('g', 'green', 6)));
+    const receipt = bench.cluster.inbox.receive(pingOf(of('g', 'green', 6)));
     expect(receipt).toMatchObject({ reply: { type: 'PONG', nodeInfo: { extension: { cluster: 'blue' } } } });
     expect(bench.member('g').state).toBe('left');
     expect(bench.cluster.members.replicaCount()).toBe(2);

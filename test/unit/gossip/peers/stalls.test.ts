@@ -31,7 +31,7 @@ beforeEach(() => {
   };
 });
 
-afterEach(() => bench.cluster.stop());
+afterEach(() => bench.cluster.life.stop());
 
 const stalled = (): readonly string[] => bench.cluster.repair.stalls.peers;
 const warnings = () => bench.log.lines.filter(({ level, message }) => level === 'warn' && message.includes('MTU'));

@@ -13,7 +13,7 @@ beforeEach(() => {
   bench = new ClusterBench();
 });
 
-afterEach(() => bench.cluster.stop());
+afterEach(() => bench.cluster.life.stop());
 
 function request(nodeId: string, parts: Partial<BootstrapRequest> = {}): BootstrapRequest {
   return { nodeId, address: `${nodeId}.test`, gossipPort: 9090, httpPort: 8080, enclave: 'default', ...parts };
@@ -37,7 +37,7 @@ describe('JoinAdmission', () => {
 
   it('sends a joiner a time later than every write, unless it is an older node', async () => {
     const ms = bench.clock.nowMs() + 30_000;
-    bench.cluster.receive(
+    bench.cluster.inbox.receive(
       putOf('a', formatMessageId({ ms, logical: 7, origin: 'a' }, 'ab'), { timestampS: Math.floor(ms / 1000) }),
     );
     const toldAt = (parts: Partial<BootstrapRequest>) => {
@@ -95,7 +95,7 @@ describe('JoinAdmission', () => {
 
   it('evicts a joiner that never answers, and never counts it toward a quorum', async () => {
     bench.transport.onSend = () => ({ kind: 'refused' });
-    bench.cluster.start();
+    bench.cluster.life.start();
     bench.cluster.joinAdmission.receive(request('joiner'));
     expect(await bench.cluster.calls.write('k', new Uint8Array(1), 600)).toBe('quorum');
     await bench.clock.run(3000);

@@ -15,7 +15,7 @@ describe('Joiner', () => {
     bench = new ClusterBench();
   });
 
-  afterEach(() => bench.cluster.stop());
+  afterEach(() => bench.cluster.life.stop());
 
   const seed = (name: string): HostPort => ({ host: `${name}.test`, port: 8080 });
 
@@ -270,7 +270,7 @@ describe('Joiner', () => {
       bench.transport.onBootstrap = (_seed, { wantsReach }) => answer(wantsReach === true ? false : undefined);
       const joining = bench.cluster.joiner.join([seed('a')]);
       await bench.clock.run(DIAL_AGAIN_MS - 1);
-      bench.cluster.receive({
+      bench.cluster.inbox.receive({
         type: 'PING',
         from: 'late',
         timestampS: 1,

@@ -15,7 +15,7 @@ beforeEach(() => {
   bench = new ClusterBench();
 });
 
-afterEach(() => bench.cluster.stop());
+afterEach(() => bench.cluster.life.stop());
 
 function sync(nodeInfo: NodeInfo, from = nodeInfo.id): SyncMessage {
   return { type: 'SYNC', from, timestampS: 1, messageId: '', nodeInfo };
@@ -45,7 +45,7 @@ const answered = () => bench.transport.of('SYNC').map(({ to, message }) => `${to
 
 async function receive(message: SyncMessage): Promise<string[]> {
   bench.transport.sent.length = 0;
-  bench.cluster.receive(message);
+  bench.cluster.inbox.receive(message);
   await bench.clock.run(0);
   return answered();
 }
@@ -60,7 +60,7 @@ describe('TopologySync', () => {
 
   it('replies with itself first and without the requester, then sends a request back', async () => {
     await bench.verify(infoOf('a'), infoOf('b'));
-    const receipt = bench.cluster.receive(asking(infoOf('c', { incarnation: 1 })));
+    const receipt = bench.cluster.inbox.receive(asking(infoOf('c', { incarnation: 1 })));
     const [first, ...others] = listed(receipt) ?? [];
     expect([first, others.sort()]).toEqual(['self', ['a', 'b']]);
     await bench.clock.run(0);
@@ -73,7 +73,9 @@ describe('TopologySync', () => {
     await bench.verify(infoOf('a'), infoOf('b', { incarnation: 1 }));
     const asker = { ...SELF, id: 'b', address: { host: 'b.test', port: 8080 }, incarnation: 1, instance: 'b1' };
     const digest = viewOf(asker, [infoOf('a'), selfInfo(SELF)]).digest();
-    expect(bench.cluster.receive({ ...asking(infoOf('b', { incarnation: 1 })), digest })).toMatchObject({ nodes: [] });
+    expect(bench.cluster.inbox.receive({ ...asking(infoOf('b', { incarnation: 1 })), digest })).toMatchObject({
+      nodes: [],
+    });
     await bench.clock.run(0);
     expect(answered()).toEqual([]);
   });
@@ -85,7 +87,7 @@ describe('TopologySync', () => {
     bench.transport.sent.length = 0;
     const asker = { ...SELF, id: 'b', address: { host: 'b.test', port: 8080 }, incarnation: 1, instance: 'b1' };
     const digest = viewOf(asker, [...infos.slice(1), selfInfo(SELF)]).digest();
-    const told = listed(bench.cluster.receive({ ...asking(infoOf('b', { incarnation: 1 })), digest })) ?? [];
+    const told = listed(bench.cluster.inbox.receive({ ...asking(infoOf('b', { incarnation: 1 })), digest })) ?? [];
     expect(told[0]).toBe('self');
     expect(told).toContain('n0');
     expect(told.length).toBeLessThan(25);
@@ -99,7 +101,7 @@ describe('TopologySync', () => {
     await bench.verify(infoOf('b', { incarnation: 1 }));
     const asker = { ...SELF, id: 'b', address: { host: 'b.test', port: 8080 }, incarnation: 1, instance: 'b1' };
     const digest = viewOf(asker, [infoOf('more'), selfInfo(SELF)]).digest();
-    const receipt = bench.cluster.receive({ ...asking(infoOf('b', { incarnation: 1 })), digest });
+    const receipt = bench.cluster.inbox.receive({ ...asking(infoOf('b', { incarnation: 1 })), digest });
     expect(listed(receipt)).toEqual(['self']);
     await bench.clock.run(0);
     expect(answered()).toEqual(['b.test self']);
@@ -114,7 +116,7 @@ describe('TopologySync', () => {
     bench.transport.sent.length = 0;
     bench.transport.onSend = (to, message) =>
       message.type === 'SYNC' ? { kind: 'ok', nodes: [b, infoOf('a')] } : answerOf(to, message);
-    bench.cluster.receive(asking(b));
+    bench.cluster.inbox.receive(asking(b));
     await bench.clock.run(0);
     expect(bench.transport.of('PING').map(({ to }) => to.host)).toEqual(['c.test']);
   });
@@ -128,7 +130,7 @@ describe('TopologySync', () => {
     }
     const toldTo = (id: string, tasks: number) => {
       const message = { ...asking(infoOf(id, { incarnation: 1 })), tasks };
-      const receipt = bench.cluster.receive(message);
+      const receipt = bench.cluster.inbox.receive(message);
       return receipt.kind === 'ok' ? receipt.updates?.length : undefined;
     };
     expect([toldTo('b', operations.hash()), toldTo('c', 0)]).toEqual([0, 20]);
@@ -139,7 +141,7 @@ describe('TopologySync', () => {
     bench.cluster.members.tombstones.set(removalOf('gone'));
     const asker = { ...SELF, id: 'b', address: { host: 'b.test', port: 8080 }, incarnation: 1, instance: 'b1' };
     const digest = viewOf(asker, [infoOf('gone', { incarnation: 1 }), selfInfo(SELF)]).digest();
-    const receipt = bench.cluster.receive({ ...asking(infoOf('b', { incarnation: 1 })), digest });
+    const receipt = bench.cluster.inbox.receive({ ...asking(infoOf('b', { incarnation: 1 })), digest });
     expect(receipt).toMatchObject({ updates: [{ kind: 'removed', tombstone: removalOf('gone') }] });
   });
 
@@ -148,7 +150,7 @@ describe('TopologySync', () => {
     const updates = [{ kind: 'removed', tombstone: removalOf('gone') }] as const;
     bench.transport.onSend = (_to, { type }) => (type === 'SYNC' ? { kind: 'ok', nodes, updates } : BUSY);
     bench.cluster.members.learn(infoOf('a', { incarnation: 1 }), 'hearsay');
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(30_000);
     expect(bench.transport.of('SYNC')).not.toEqual([]);
     expect(bench.cluster.members.live().map(({ id }) => id)).toEqual(['a']);
@@ -158,7 +160,7 @@ describe('TopologySync', () => {
   it('does not verify a member on an empty reply', async () => {
     bench.transport.onSend = (_to, { type }) => (type === 'SYNC' ? { kind: 'ok', nodes: [] } : BUSY);
     bench.cluster.members.learn(infoOf('a', { incarnation: 1 }), 'hearsay');
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(30_000);
     expect(bench.transport.of('SYNC')).not.toEqual([]);
     expect(bench.member('a')).toMatchObject({ introduced: false, reachable: false });
@@ -168,7 +170,7 @@ describe('TopologySync', () => {
     await bench.verify(infoOf('a', { incarnation: 1 }));
     const times: number[] = [];
     for (let second = 0; second < 90; second++) {
-      const receipt = bench.cluster.receive(asking(infoOf('a', { incarnation: 1 })));
+      const receipt = bench.cluster.inbox.receive(asking(infoOf('a', { incarnation: 1 })));
       if (listed(receipt) !== undefined) times.push(second);
       await bench.clock.run(1000);
     }
@@ -180,22 +182,22 @@ describe('TopologySync', () => {
   it('sends no return request to a peer it has already asked in this interval', async () => {
     await bench.verify(infoOf('a', { incarnation: 1 }));
     bench.transport.onSend = answerOf;
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(30_000);
     expect(answered()).toEqual(['a.test self']);
-    expect(listed(bench.cluster.receive(asking(infoOf('a', { incarnation: 1 }))))).toEqual(['self']);
+    expect(listed(bench.cluster.inbox.receive(asking(infoOf('a', { incarnation: 1 }))))).toEqual(['self']);
     await bench.clock.run(0);
     expect(answered()).toEqual(['a.test self']);
   });
 
   it('does not reply to hearsay', async () => {
     await bench.verify(infoOf('a', { incarnation: 1 }));
-    expect(bench.cluster.receive({ ...asking(infoOf('x')), from: 'a' })).toEqual({ kind: 'ok' });
+    expect(bench.cluster.inbox.receive({ ...asking(infoOf('x')), from: 'a' })).toEqual({ kind: 'ok' });
   });
 
   it('requests a reply and sends a digest only if the peer is not an older node', async () => {
     await bench.verify(infoOf('old'), infoOf('ours', { incarnation: 1 }));
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(300_000);
     const wishes = bench.transport.of('SYNC').map(({ to, message }) => `${to.host} ${message.wantsReply ?? false}`);
     expect([...new Set(wishes)].sort()).toEqual(['old.test false', 'ours.test true']);
@@ -207,7 +209,7 @@ describe('TopologySync', () => {
     const nodes = [infoOf('a', { incarnation: 1 }), infoOf('b'), selfInfo(SELF)];
     bench.transport.onSend = (_to, { type }) => (type === 'SYNC' ? { kind: 'ok', nodes } : BUSY);
     bench.cluster.members.learn(infoOf('a', { incarnation: 1 }), 'hearsay');
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(30_000);
     expect(bench.member('a')).toMatchObject({ introduced: true, reachable: true, verified: true });
     expect(bench.member('b')).toMatchObject({ introduced: false, reachable: false });
@@ -219,7 +221,7 @@ describe('TopologySync', () => {
     bench.transport.onSend = (_to, { type }) => (type === 'SYNC' ? { kind: 'ok', nodes } : BUSY);
     bench.cluster.members.learn(infoOf('a', { incarnation: 1 }), 'hearsay');
     await bench.clock.run(0);
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(30_000);
     for (const id of ['a', 'b']) expect(bench.member(id)).toMatchObject({ introduced: false, reachable: false });
   });
@@ -232,7 +234,7 @@ describe('TopologySync', () => {
   });
 
   it('syncs soon after new members arrive, then backs off, with a different peer each time', async () => {
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(10_000);
     for (const id of ['a', 'b', 'c', 'd', 'e', 'f']) bench.cluster.members.learn(infoOf(id), 'direct');
     const startMs = bench.clock.monotonicMs();
@@ -267,7 +269,7 @@ describe('TopologySync', () => {
 
   it('syncs with one random member per interval', async () => {
     await bench.verify(infoOf('a'), infoOf('b'), infoOf('c'));
-    bench.cluster.start();
+    bench.cluster.life.start();
     await bench.clock.run(299_999);
     const times = bench.transport.of('SYNC').filter(({ message }) => message.nodeInfo.id === 'self');
     expect(new Set(times.map(({ atMs }) => atMs)).size).toBeGreaterThanOrEqual(9);

@@ -231,7 +231,7 @@ describe('a running node', () => {
     replica('b').put('only/b');
     const { onAsk } = bench.transport;
     bench.transport.onAsk = (to, request, timeoutMs) => {
-      if (request.op === 'pull' || request.op === 'fetch') bench.cluster.remove(to.host.replace('.test', ''));
+      if (request.op === 'pull' || request.op === 'fetch') bench.cluster.roster.remove(to.host.replace('.test', ''));
       return onAsk(to, request, timeoutMs);
     };
     await bench.clock.run(QUIET_PERIOD_MS + 1000);

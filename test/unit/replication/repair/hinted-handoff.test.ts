@@ -129,7 +129,7 @@ describe('hinted handoff to an older node', () => {
     const { cluster, clock } = bench;
     await write('k');
     const removed = bench.member('old');
-    cluster.remove('old');
+    cluster.roster.remove('old');
     await clock.run(0);
     expect(cluster.older.hints.keptFor('old')).toBe(0);
     cluster.repair.missed(removed, 'k');
@@ -159,7 +159,7 @@ describe('hinted handoff to an older node', () => {
     addFor('last');
     expect(kept()).toBeGreaterThan(4000);
     expect(cluster.older.hints.keptFor('last')).toBe(0);
-    cluster.remove('old');
+    cluster.roster.remove('old');
     await clock.run(0);
     addFor('last');
     expect(cluster.older.hints.keptFor('last')).toBe(1);

@@ -28,7 +28,7 @@ async function open(
   ackFrom = holdAcks(bench);
 }
 
-afterEach(() => bench.cluster.stop());
+afterEach(() => bench.cluster.life.stop());
 
 const write = (put: PutMessage, enclave = 'default') =>
   bench.cluster.proxyWriter.write(put, {
@@ -102,7 +102,7 @@ describe.each([
     write(putOf('child', 'm1'));
     expect(acks).toEqual([]);
     await sending();
-    bench.cluster.receive(ackOf('a', 'm1'));
+    bench.cluster.inbox.receive(ackOf('a', 'm1'));
     expect([outcomes, acks.length, new Set(acks).size]).toEqual([['quorum'], 2, 2]);
   });
 
@@ -150,7 +150,7 @@ describe.each([
   });
 
   it('keeps the version of a write that already arrived from a member', () => {
-    bench.cluster.receive(putOf('a', 'm1'));
+    bench.cluster.inbox.receive(putOf('a', 'm1'));
     const before = bench.store.get('k');
     expect(write(putOf('child', 'm1'))).toBe('held');
     expect(bench.store.get('k')).toEqual(before);
@@ -166,7 +166,7 @@ describe.each([
     const base = { from: 'a', timestampS: put.timestampS, messageId: 'm1', sentMs: version.ms };
     const stored: string[] = [];
     bench.store.observe({ stored: ({ key }) => stored.push(key), removed: () => undefined });
-    bench.cluster.receive({ type: 'PUTS', ...base, puts: [put], wantsReply: true });
+    bench.cluster.inbox.receive({ type: 'PUTS', ...base, puts: [put], wantsReply: true });
     const { writeId: _, ...fromChild } = put;
     expect(write({ ...fromChild, from: 'child' })).toBe('held');
     expect(stored).toEqual(['k']);

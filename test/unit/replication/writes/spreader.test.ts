@@ -31,7 +31,7 @@ const told = () =>
     return `${to.host.replace('.test', '')} ${keys}${part === undefined ? '' : ` ${part.from}-${part.until}`}`;
   });
 const passOn = (part, keys = ['k'], from = 'r') =>
-  bench.cluster.receive({
+  bench.cluster.inbox.receive({
     ...{
       type: 'PUTS',
       from,
@@ -99,7 +99,7 @@ describe('in an enclave with one group', () => {
     await bench.clock.run(10);
     expect(told().sort()).toEqual(['a a', 'b a', 'x a', 'y a']);
     decide('b');
-    bench.cluster.stop();
+    bench.cluster.life.stop();
     expect(told().filter((text) => text.endsWith(' b'))).toHaveLength(4);
   });
 
@@ -264,7 +264,7 @@ describe('in an enclave with several groups', () => {
       sentMs: 0,
       wantsReply: true,
     };
-    expect(bench.cluster.receive({ ...message, part: { from: 'r', until: 'r' } })).toEqual({ kind: 'ok' });
+    expect(bench.cluster.inbox.receive({ ...message, part: { from: 'r', until: 'r' } })).toEqual({ kind: 'ok' });
     await bench.clock.run(1000);
     expect([told(), bench.store.get('k')]).toEqual([[], undefined]);
   });
@@ -290,7 +290,7 @@ describe('in an enclave with several groups', () => {
 
   it('flushes queued writes when it stops', async () => {
     for (let at = 0; at < 100; at++) passOn({ from: 's', until: 't' }, [`k${at}`]);
-    bench.cluster.stop();
+    bench.cluster.life.stop();
     const keys = bench.transport.of('PUTS', 's.test').flatMap(({ message }) => message.puts.map(({ key }) => key));
     expect(new Set(keys).size).toBe(100);
   });

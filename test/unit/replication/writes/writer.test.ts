@@ -18,7 +18,7 @@ describe('Writer', () => {
     bench = new ClusterBench();
   });
 
-  afterEach(() => bench.cluster.stop());
+  afterEach(() => bench.cluster.life.stop());
 
   const bytes = () => Uint8Array.from(Buffer.from('value'));
 
@@ -39,7 +39,7 @@ describe('Writer', () => {
   function ack(from: string): void {
     const put = bench.transport.of('PUT').at(-1)?.message as PutMessage;
     const { messageId, key, timestampS } = put;
-    bench.cluster.receive({ type: 'ACK', from, to: 'self', messageId, key, timestampS });
+    bench.cluster.inbox.receive({ type: 'ACK', from, to: 'self', messageId, key, timestampS });
   }
 
   const putHosts = () =>
@@ -162,7 +162,7 @@ describe('Writer', () => {
   it.each<[string, string, () => void]>([
     ['ignores an ACK from this node', 'self', () => undefined],
     ['ignores an ACK from a member that has left', 'b', () => bench.cluster.members.leave('b')],
-    ['ignores an ACK from a removed member', 'b', () => void bench.cluster.remove('b')],
+    ['ignores an ACK from a removed member', 'b', () => void bench.cluster.roster.remove('b')],
   ])('%s', async (_name, from, prepare) => {
     await bench.verify(infoOf('a'), infoOf('b'), infoOf('c'));
     prepare();
@@ -235,8 +235,8 @@ describe('Writer', () => {
   it('shrinks the quorum as members leave, down to the last node', async () => {
     await bench.verify(infoOf('a', { incarnation: 1 }), infoOf('b', { incarnation: 2 }));
     const leave = { type: 'LEAVE', timestampS: 1, messageId: 'x' } as const;
-    bench.cluster.receive({ ...leave, from: 'a', incarnation: 1 });
-    bench.cluster.receive({ ...leave, from: 'b', incarnation: 2 });
+    bench.cluster.inbox.receive({ ...leave, from: 'a', incarnation: 1 });
+    bench.cluster.inbox.receive({ ...leave, from: 'b', incarnation: 2 });
     expect(await bench.cluster.calls.write('k', bytes(), 600)).toBe('quorum');
   });
 
@@ -297,7 +297,7 @@ describe('Writer', () => {
       before: () => void,
       after: ReturnType<typeof next>,
     ): Promise<WriteOutcome | undefined> {
-      bench.cluster.stop();
+      bench.cluster.life.stop();
       bench = new ClusterBench({ replication: 5 });
       await bench.verify(...['a', 'b', 'c', 'd'].map((id) => infoOf(id, { incarnation: 5 })));
       bench.cluster.voterTable.foundNone();
