@@ -93,7 +93,7 @@ test('every metric name in the source is on the page', () => {
     .join('\n');
   const listed = metrics.map(({ name }) => name);
   // Some parts take a prefix, and add their own endings.
-  const prefixes = matchesOf(source, /(?:metric(?::| =)|new Dedup\(ports,) '(repram_\w+)'/g);
+  const prefixes = matchesOf(source, /(?:metric(?::| =)|new Dedup\(\w+,) '(repram_\w+)'/g);
   const isListed = (name: string): boolean =>
     listed.some((each) => each === name || (prefixes.includes(name) && each.startsWith(`${name}_`)));
   const names = matchesOf(source, /\b(repram_\w+)/g);

@@ -85,7 +85,8 @@ test.each(['', 'é'.repeat(33), 'a\nb', '\ud800', 7, true, null])('the name %j i
 
 test('pages pass over other keys', async () => {
   const client = clientOf();
-  await Promise.all(Array.from({ length: 1100 }, (_, at) => client.put(`page/b${at}`, 'x')));
+  for (let batch = 0; batch < 22; batch++)
+    await Promise.all(Array.from({ length: 50 }, (_, at) => client.put(`page/b${batch}-${at}`, 'x')));
   for (const key of ['page/a', 'page/c', 'page/d']) await client.claim(key);
   const first = await page('prefix=page/&limit=2');
   expect(first.locks).toMatchObject([{ key: 'page/a' }, { key: 'page/c' }]);
