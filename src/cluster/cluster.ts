@@ -125,7 +125,7 @@ export class Cluster {
     const local = new LocalReplica(ports, applier, options);
     const client = new ReplicaClient(ports, peers, applier, options.timing);
     const hints = new HintedHandoff(ports, peers);
-    const repair = new Repair(ports, peers, local, client, hints, options.replication);
+    const repair = new Repair(ports, { peers, local, client, hints, replication: options.replication });
     const voting = new Voting(ports, peers, client, formation, repair, {
       timeoutMs,
       tagOf: options.tagOf,
@@ -140,9 +140,9 @@ export class Cluster {
     const own = new PurgeAnswers(ports, peers, applier, voting);
     const purger = new Purger(ports, peers, { client, own, repair, quorums, minAgeMs: idleMsFor(timeoutMs) });
     purges.onCaughtUp = (ms) => voting.registers.table.dropMissedVotes(ms);
-    this.replica = new ReplicaHandler(ports, peers, applier, local, voting, volunteers, purger);
+    this.replica = new ReplicaHandler(ports, { peers, applier, local, voting, volunteers, purger });
 
-    const reader = new QuorumReader(ports, timeoutMs, { peers, quorums }, client, applier, voting, formation);
+    const reader = new QuorumReader(ports, { timeoutMs, peers, quorums, client, applier, voting, formation });
     const receiver = new Receiver(ports, peers, applier, voting.adopter);
     const older = new OlderNodes(ports, peers, receiver, repair, hints, timeoutMs);
     const spreader = new Spreader(ports, peers, repair, older, quorums, timeoutMs);

@@ -3,7 +3,6 @@ import { majorityOf } from '../basics/majority.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 import type { Formation } from '../gossip/formation/formation.js';
 import { countsForQuorum, isOlder, isOurs, type Member } from '../gossip/peers/member.js';
-import type { MemberTable } from '../gossip/peers/member-table.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import { forwards, readQuorumSize } from '../gossip/peers/quorum.js';
 import { FOUNDING_ADVICE } from '../gossip/peers/voter-table.js';
@@ -64,6 +63,17 @@ interface ReadRound {
   open: number;
 }
 
+interface ReaderParts {
+  readonly timeoutMs: number;
+  readonly peers: Peers;
+  readonly quorums: Quorums;
+  readonly client: ReplicaClient;
+  readonly applier: Applier;
+  readonly voting: ReadVoting;
+  /** Delays reads on a starting node, so that the node doesn't mistake itself for the only replica. */
+  readonly formation: Arrival;
+}
+
 /**
  * Reads the newest version of a key from a quorum of replicas, so that the read sees every write that returned 201. It
  * returns a version only once a majority has it, so that no later read returns an older one.
@@ -74,37 +84,15 @@ interface ReadRound {
  */
 export class QuorumReader {
   readonly #ports: ClusterPorts;
-  readonly #timeoutMs: number;
-  readonly #peers: Peers;
-  readonly #quorums: Quorums;
-  readonly #members: MemberTable;
-  readonly #client: ReplicaClient;
-  readonly #applier: Applier;
-  readonly #voting: ReadVoting;
-  readonly #formation: Arrival;
+  readonly #parts: ReaderParts;
   readonly #voters: VoterSurvey;
   readonly #writeBack: WriteBack;
   readonly #lister: QuorumLister;
 
-  /** @param formation delays reads on a starting node, so that the node doesn't mistake itself for the only replica */
-  constructor(
-    ports: ClusterPorts,
-    timeoutMs: number,
-    { peers, quorums }: { readonly peers: Peers; readonly quorums: Quorums },
-    client: ReplicaClient,
-    applier: Applier,
-    voting: ReadVoting,
-    formation: Arrival,
-  ) {
+  constructor(ports: ClusterPorts, parts: ReaderParts) {
     this.#ports = ports;
-    this.#timeoutMs = timeoutMs;
-    this.#peers = peers;
-    this.#quorums = quorums;
-    this.#members = peers.members;
-    this.#client = client;
-    this.#applier = applier;
-    this.#voting = voting;
-    this.#formation = formation;
+    this.#parts = parts;
+    const { peers, client, voting, timeoutMs } = parts;
     this.#voters = new VoterSurvey(ports.clock, peers, client, voting.adopter, timeoutMs);
     this.#writeBack = new WriteBack(ports, client, this.#voters, timeoutMs);
     this.#lister = new QuorumLister(ports, this.#voters, voting.openVotes, (key) => this.read(key));
@@ -117,16 +105,16 @@ export class QuorumReader {
 
   /** Returns `undefined` if reads don't go through the voters. Never rejects. */
   async list(query: PageQuery): Promise<ListOutcome | undefined> {
-    return (await this.#findVoters()) ?? (this.#quorums.readsAskVoters ? this.#lister.page(query) : undefined);
+    return (await this.#findVoters()) ?? (this.#parts.quorums.readsAskVoters ? this.#lister.page(query) : undefined);
   }
 
   /** Returns a failure unless this node knows the voters, or knows that there are none. */
   async #findVoters(): Promise<Unreached | undefined> {
-    const { isSettled, mayBeAlone, settled } = this.#formation;
+    const { isSettled, mayBeAlone, settled } = this.#parts.formation;
     // A node without seeds waits briefly to be contacted, because it may be a restarted member of a cluster.
-    if (!isSettled && mayBeAlone) await within(this.#ports.clock, settled, this.#timeoutMs);
-    const { voterTable } = this.#peers;
-    const search = voterTable.list === undefined ? await this.#voting.changer.search() : 'found';
+    if (!isSettled && mayBeAlone) await within(this.#ports.clock, settled, this.#parts.timeoutMs);
+    const { voterTable } = this.#parts.peers;
+    const search = voterTable.list === undefined ? await this.#parts.voting.changer.search() : 'found';
     const { whyUnfounded } = voterTable;
     if (whyUnfounded) return { kind: 'unreached', answered: 0, needed: 1, why: `${whyUnfounded}; ${FOUNDING_ADVICE}` };
     return search === 'unknown' ? NO_LIST : undefined;
@@ -137,12 +125,12 @@ export class QuorumReader {
    * the batches of votes. The voters are asked for their values if the copies differ, or if they can't tell.
    */
   async #readOwnFirst(key: string): Promise<ReadOutcome> {
-    const [{ clock }, { voterTable }] = [this.#ports, this.#peers];
-    const deadlineMs = clock.monotonicMs() + this.#timeoutMs;
-    for (let attempts = 0; this.#quorums.readsAskVoters && voterTable.hasVoters; attempts++) {
+    const [{ clock }, { voterTable }] = [this.#ports, this.#parts.peers];
+    const deadlineMs = clock.monotonicMs() + this.#parts.timeoutMs;
+    for (let attempts = 0; this.#parts.quorums.readsAskVoters && voterTable.hasVoters; attempts++) {
       const needed = majorityOf(voterTable.list?.voters.length ?? 1);
       const copy = new CopyCheck(this.#ports, key, needed);
-      const replies = await this.#voting.polls.look(key, copy.wantsMore);
+      const replies = await this.#parts.voting.polls.look(key, copy.wantsMore);
       if (replies !== 'silent' && replies !== 'lacking')
         return (replies && copy.outcomeOf(replies)) ?? this.#fetch(key, replies);
       // The voters may only be overloaded, and a request for each read would make that worse.
@@ -150,7 +138,7 @@ export class QuorumReader {
       if (clock.monotonicMs() < deadlineMs) continue;
       return {
         kind: 'unreached',
-        answered: Number(this.#voting.adopter.mayRead),
+        answered: Number(this.#parts.voting.adopter.mayRead),
         needed,
         why: replies === 'lacking' ? LACKING_VOTERS : LEARNING,
       };
@@ -164,14 +152,14 @@ export class QuorumReader {
    * @param looked what a majority has replied to a `look` of this read
    */
   async #fetch(key: string, looked?: readonly Told[]): Promise<ReadOutcome> {
-    const { lapses } = this.#applier.purges;
-    const outcome = await (this.#quorums.readsAskVoters ? this.#askVoters(key, looked) : this.#askBoth(key));
+    const { lapses } = this.#parts.applier.purges;
+    const outcome = await (this.#parts.quorums.readsAskVoters ? this.#askVoters(key, looked) : this.#askBoth(key));
     // If this node has just learned that it is behind, the read has counted its old copy.
-    return this.#applier.purges.lapses === lapses ? outcome : this.#fetch(key);
+    return this.#parts.applier.purges.lapses === lapses ? outcome : this.#fetch(key);
   }
 
   async #askBoth(key: string): Promise<ReadOutcome> {
-    return combined(...(await Promise.all([this.#askReplicas(key), this.#voting.writer.recall(key)])));
+    return combined(...(await Promise.all([this.#askReplicas(key), this.#parts.voting.writer.recall(key)])));
   }
 
   async #askVoters(key: string, looked: readonly Told[] | undefined): Promise<ReadOutcome> {
@@ -186,7 +174,7 @@ export class QuorumReader {
     const stored = this.#conclude(key, reading);
     const isNewest = stored.kind === 'found' && looked !== undefined && showsNoVoteBeyond(looked, stored.entry.version);
     // The recall comes second, because it needs no vote if this node has the newest value by then.
-    const outcome = isNewest ? stored : combined(stored, await this.#voting.writer.recall(key));
+    const outcome = isNewest ? stored : combined(stored, await this.#parts.voting.writer.recall(key));
     const finding = this.#findingOf(key, outcome, reading);
     return (finding && (await this.#writeBack.spread(finding, survey))) ?? outcome;
   }
@@ -199,7 +187,7 @@ export class QuorumReader {
     const copies = [this.#ports.store.entry(key), reading.entry];
     const deletion = isDeletion(version) ? copies.find((copy) => isSame(copy?.version)) : undefined;
     const isBorrowed = isSame(reading.entry?.version) && !isSame(this.#ownVersion(key));
-    const purges = isBorrowed ? reading.holder : this.#applier.purges.stamp;
+    const purges = isBorrowed ? reading.holder : this.#parts.applier.purges.stamp;
     return { key, version, entry: outcome.kind === 'found' ? outcome.entry : deletion, purges };
   }
 
@@ -208,13 +196,13 @@ export class QuorumReader {
    * random subset large enough for the quorum. Older nodes can't be queried and don't count.
    */
   async #askReplicas(key: string): Promise<ReadOutcome> {
-    const members = this.#members;
-    const [{ replication }, timeoutMs] = [this.#quorums, this.#timeoutMs];
+    const members = this.#parts.peers.members;
+    const [{ replication }, timeoutMs] = [this.#parts.quorums, this.#parts.timeoutMs];
     const peers = members.enclavePeers();
     const others = readQuorumSize(members.replicaCount(), replication) - members.ownCopies;
-    const needed = members.ownCopies + (this.#formation.mayBeAlone ? others : Math.max(1, others));
+    const needed = members.ownCopies + (this.#parts.formation.mayBeAlone ? others : Math.max(1, others));
     const askable = peers.filter((member) => countsForQuorum(member) && isOurs(member));
-    const reading = new ReadTally(this.#ownVersion(key), members.ownCopies, this.#peers.state.now.hasCaughtUp);
+    const reading = new ReadTally(this.#ownVersion(key), members.ownCopies, this.#parts.peers.state.now.hasCaughtUp);
     if (needed === members.ownCopies) return this.#conclude(key, reading);
     const available = askable.length + members.ownCopies;
     if (available < needed) return this.#tooFew(reading, needed, available);
@@ -275,7 +263,7 @@ export class QuorumReader {
    * @param available the replicas that have answered or still could
    */
   #tooFew({ answered, replicas }: ReadTally, needed: number, available: number): ReadOutcome {
-    const members = this.#members;
+    const members = this.#parts.peers.members;
     const live = members.enclavePeers().filter(({ verified }) => verified);
     const hasDead = Math.max(replicas, members.replicaCount()) > live.length + 1;
     const hasOlder = live.some(isOlder);
@@ -294,10 +282,10 @@ export class QuorumReader {
     if (remainingMs <= 0) return false;
     const held = reading.known;
     const question = { op: 'read', key, ...(held && { held }) } as const;
-    const outcome = await this.#client.ask(member, question, Math.min(remainingMs, round.askTimeoutMs));
+    const outcome = await this.#parts.client.ask(member, question, Math.min(remainingMs, round.askTimeoutMs));
     if (outcome.kind !== 'ok') return false;
     reading.add(member, outcome.answer);
-    round.needed = Math.max(round.needed, readQuorumSize(reading.replicas, this.#quorums.replication));
+    round.needed = Math.max(round.needed, readQuorumSize(reading.replicas, this.#parts.quorums.replication));
     return true;
   }
 
@@ -313,16 +301,16 @@ export class QuorumReader {
   /** A copy that this node doubts takes no part in a read. */
   #ownVersion(key: string): Version | undefined {
     const version = this.#ports.store.lastVersion(key);
-    return version && !this.#applier.purges.doubts({ key, version }) ? version : undefined;
+    return version && !this.#parts.applier.purges.doubts({ key, version }) ? version : undefined;
   }
 
   /** Returns the entry with the newest known version, or `undefined` if there is none or it has expired. */
   #newestOf(key: string, reading: ReadTally): Entry | undefined {
     const { newest, entry: found, expiredMs } = reading;
     const { store, clock } = this.#ports;
-    if (found !== undefined) this.#applier.merge(found, reading.holder);
+    if (found !== undefined) this.#parts.applier.merge(found, reading.holder);
     else if (newest !== undefined && expiredMs !== undefined)
-      this.#applier.mergeExpired({ key, version: newest, expiresAtMs: expiredMs });
+      this.#parts.applier.mergeExpired({ key, version: newest, expiresAtMs: expiredMs });
     const held = this.#ownVersion(key) && store.entry(key);
     if (newest === undefined || held === undefined) return stillAlive(found, clock.nowMs());
     return compareVersions(held.version, newest) >= 0 ? held : stillAlive(found, clock.nowMs());

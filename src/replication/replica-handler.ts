@@ -65,6 +65,15 @@ export type ReplicaReceipt =
   | { readonly kind: 'ok'; readonly answer: ReplicaAnswer }
   | { readonly kind: 'foreign' | 'stranger' | 'early' };
 
+interface HandlerParts {
+  readonly peers: Peers;
+  readonly applier: Applier;
+  readonly local: LocalReplica;
+  readonly voting: { readonly adopter: VoteAnswers; readonly openVotes: OpenVotes };
+  readonly volunteers: VolunteerRequests;
+  readonly purger: Purger;
+}
+
 /**
  * Serves the replica channel. It checks that the sender is a member of the enclave, answers `read` and `give` itself,
  * and passes other requests to `RepairAnswers` or the voters.
@@ -74,38 +83,18 @@ export class ReplicaHandler {
   onJob: ((request: ReplicaRequest<'job'>, isAttached: boolean) => Promise<ReplicaReply<'job'>>) | undefined;
   readonly #clock: ClusterClock;
   readonly #store: Store;
-  readonly #peers: Peers;
-  readonly #applier: Applier;
-  readonly #local: LocalReplica;
-  readonly #votes: VoteAnswers;
-  readonly #openVotes: OpenVotes;
-  readonly #volunteers: VolunteerRequests;
-  readonly #purge: Purger;
+  readonly #parts: HandlerParts;
   readonly #repair: RepairAnswers;
   readonly #unsent: UnsentChanges;
   readonly #asked;
   readonly #counters;
 
-  constructor(
-    ports: ClusterPorts,
-    peers: Peers,
-    applier: Applier,
-    local: LocalReplica,
-    { adopter: votes, openVotes }: { readonly adopter: VoteAnswers; readonly openVotes: OpenVotes },
-    volunteers: VolunteerRequests,
-    purge: Purger,
-  ) {
-    this.#purge = purge;
-    this.#volunteers = volunteers;
+  constructor(ports: ClusterPorts, parts: HandlerParts) {
     this.#clock = ports.clock;
     this.#store = ports.store;
-    this.#peers = peers;
-    this.#applier = applier;
-    this.#local = local;
-    this.#votes = votes;
-    this.#openVotes = openVotes;
-    this.#repair = new RepairAnswers(ports.clock, local);
-    this.#unsent = new UnsentChanges(ports, applier);
+    this.#parts = parts;
+    this.#repair = new RepairAnswers(ports.clock, parts.local);
+    this.#unsent = new UnsentChanges(ports, parts.applier);
     this.#asked = countersBy(ports.metrics, {
       name: 'repram_replica_questions_total',
       help: 'Requests from other replicas that were answered.',
@@ -140,7 +129,7 @@ export class ReplicaHandler {
    * @param address the client address that the request came from
    */
   receive(request: ReplicaRequest, address = ''): ReplicaReceipt | Promise<ReplicaReceipt> {
-    const { self, members } = this.#peers;
+    const { self, members } = this.#parts.peers;
     const { enclave } = self;
     const asker = members.get(request.from);
     const isElsewhere = request.enclave !== enclave || (asker !== undefined && asker.enclave !== enclave);
@@ -153,26 +142,27 @@ export class ReplicaHandler {
     members.heard(request.from);
     const isTrusted = !members.roots.isOpen || asker?.isRoot;
     const mayVote = isMember && !asker.isNonVoting;
-    const { purges } = this.#applier;
+    const { purges } = this.#parts.applier;
     if (mayVote) purges.hear(request.purges);
     purges.unconfirmed.exposeAll();
     const reply = isTrusted
       ? this.#dispatch(request)
-      : this.#volunteers.receive(request, { address, mayVote }, (allowed) => this.#dispatch(allowed));
+      : this.#parts.volunteers.receive(request, { address, mayVote }, (allowed) => this.#dispatch(allowed));
     if (reply === 'early') return { kind: reply };
     return reply instanceof Promise ? reply.then((later) => this.#answer(later)) : this.#answer(reply);
   }
 
   #dispatch(request: ReplicaRequest): LaterReply {
     if (request.op === 'job' && this.onJob) return this.onJob(request, false);
-    if (request.op === 'purge') return this.#purge.receive(request);
-    if (request.op === 'vote') return this.#isUnaware(request) ? { op: 'vote' } : this.#votes.receiveVote(request);
-    return request.op === 'succeed' ? this.#votes.receiveSuccession(request) : this.#replyTo(request);
+    if (request.op === 'purge') return this.#parts.purger.receive(request);
+    if (request.op === 'vote')
+      return this.#isUnaware(request) ? { op: 'vote' } : this.#parts.voting.adopter.receiveVote(request);
+    return request.op === 'succeed' ? this.#parts.voting.adopter.receiveSuccession(request) : this.#replyTo(request);
   }
 
   /** A proposer that doesn't know that it has missed a purge may build on a deleted value. The reply tells it. */
   #isUnaware({ purges }: ReplicaRequest): boolean {
-    return purges !== undefined && !isBehind(purges) && isBehind(purges, this.#applier.purges.stamp);
+    return purges !== undefined && !isBehind(purges) && isBehind(purges, this.#parts.applier.purges.stamp);
   }
 
   /**
@@ -180,16 +170,16 @@ export class ReplicaHandler {
    * tombstone.
    */
   #isParting({ from, op }: ReplicaRequest): boolean {
-    return this.#peers.members.isRemoved(from) && OF_REMOVED.has(op);
+    return this.#parts.peers.members.isRemoved(from) && OF_REMOVED.has(op);
   }
 
   /** Answers an attached node, which may send requests although it isn't a member. Never throws. */
   receiveOfAttached(request: ReplicaRequest): ReplicaReceipt {
-    if (request.enclave !== this.#peers.self.enclave) {
+    if (request.enclave !== this.#parts.peers.self.enclave) {
       this.#counters.repram_replica_questions_refused_total.inc();
       return { kind: 'foreign' };
     }
-    this.#applier.purges.unconfirmed.exposeAll();
+    this.#parts.applier.purges.unconfirmed.exposeAll();
     if (request.op === 'digest') return this.#answer(this.#digestForAttached(request));
     return this.#answer(request.op === 'give' ? this.#giveOfAttached(request) : this.#replyTo(request));
   }
@@ -218,15 +208,15 @@ export class ReplicaHandler {
   }
 
   #answer(reply: ReplicaReply): ReplicaReceipt {
-    const { id, instance } = this.#peers.self;
-    const purges = this.#applier.purges.stamp;
+    const { id, instance } = this.#parts.peers.self;
+    const purges = this.#parts.applier.purges.stamp;
     this.#asked[reply.op].inc();
     return { kind: 'ok', answer: Object.assign(this.#clock.sent(), { from: id, instance, purges }, reply) };
   }
 
   #read(question: ReplicaRequest<'read'>): ReplicaReply<'read'> {
-    const [{ members, voterTable }, { cover }] = [this.#peers, this.#votes];
-    const newer = this.#applier.missedWrites.newerVersionOf(question.key);
+    const [{ members, voterTable }, { cover }] = [this.#parts.peers, this.#parts.voting.adopter];
+    const newer = this.#parts.applier.missedWrites.newerVersionOf(question.key);
     return {
       ...this.#admission,
       ...this.#copyOf(question),
@@ -239,23 +229,23 @@ export class ReplicaHandler {
   }
 
   get #progress(): { readonly isCatchingUp?: true } {
-    return this.#peers.state.now.hasCaughtUp ? {} : { isCatchingUp: true };
+    return this.#parts.peers.state.now.hasCaughtUp ? {} : { isCatchingUp: true };
   }
 
   get #admission(): { readonly mayLack?: true } {
-    const { now } = this.#peers.state;
+    const { now } = this.#parts.peers.state;
     return maySayAbsent(now) && !now.isBehind ? {} : { mayLack: true };
   }
 
   #keys(question: QuestionOf<'keys'>): ReplicaReply<'keys'> {
-    const { cover } = this.#votes;
+    const { cover } = this.#parts.voting.adopter;
     const own = {
       op: 'keys',
-      witness: this.#peers.voterTable.witness,
+      witness: this.#parts.peers.voterTable.witness,
       ...(cover && { cover }),
       ...this.#admission,
     } as const;
-    if (question.isCurrent) return { ...own, ...voterPage(this.#store, this.#openVotes, question) };
+    if (question.isCurrent) return { ...own, ...voterPage(this.#store, this.#parts.voting.openVotes, question) };
     const { keys, nextCursor: cursor } = ownKeys(this.#store, question);
     return { ...own, keys, ...(cursor !== undefined && { cursor }) };
   }
@@ -271,12 +261,12 @@ export class ReplicaHandler {
   }
 
   #give({ entries, expired: told = [], purges = NO_PURGES }: QuestionOf<'give'>): ReplicaReply<'give'> {
-    for (const version of told) this.#applier.mergeExpired(version, purges);
-    const outcomes = entries.map((entry) => this.#applier.merge(entry, purges));
+    for (const version of told) this.#parts.applier.mergeExpired(version, purges);
+    const outcomes = entries.map((entry) => this.#parts.applier.merge(entry, purges));
     const taken = outcomes.filter((outcome) => outcome !== 'full').length;
     const stored = outcomes.filter((outcome) => outcome === 'stored').length;
-    const expired = this.#local.expiredSince(entries);
-    const pauseMs = this.#local.took(entries);
+    const expired = this.#parts.local.expiredSince(entries);
+    const pauseMs = this.#parts.local.took(entries);
     return { op: 'give', taken, stored, ...(expired.length > 0 && { expired }), ...(pauseMs > 0 && { pauseMs }) };
   }
 
@@ -293,7 +283,7 @@ export class ReplicaHandler {
       case 'change':
         return { op: 'change', outcome: { kind: 'undecided', why: 'members must contact the voters directly' } };
       case 'voters':
-        return this.#votes.receiveList(question);
+        return this.#parts.voting.adopter.receiveList(question);
       case 'job':
       case 'purge':
       case 'vote':
@@ -301,7 +291,7 @@ export class ReplicaHandler {
         // Attached nodes neither propose values nor have a say in the list or in purges.
         return { op: question.op };
       case 'learn':
-        return this.#votes.receiveLearner(question);
+        return this.#parts.voting.adopter.receiveLearner(question);
       default:
         return this.#repair.answer(question);
     }

@@ -1,9 +1,6 @@
-import type { Peers } from '../../gossip/peers/peers.js';
-import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { FIRST_LONGEST_S } from '../../wire/voter-list.js';
 import { BEGIN_ADVICE, blockedText } from '../memory/blocks.js';
-import type { CandidatePicker } from './candidate-picker.js';
-import type { ListAdopter } from './list-adopter.js';
+import type { ListParts } from './list-parts.js';
 import type { ListSearch } from './list-search.js';
 import { type Finding, LOST_MS } from './review.js';
 
@@ -20,10 +17,7 @@ const ALONE_MS = 3000;
 
 /** Creates a list that has no predecessor: the enclave's first, or the one that an operator starts with `begin`. */
 export class FirstList {
-  readonly #ports: ClusterPorts;
-  readonly #peers: Peers;
-  readonly #adopter: ListAdopter;
-  readonly #picker: CandidatePicker;
+  readonly #parts: ListParts;
   readonly #search: ListSearch;
   readonly #isFirstRun: boolean;
   /** Monotonic time at which a review may next search for a first list. */
@@ -32,29 +26,19 @@ export class FirstList {
   #startedMs: number | undefined;
   #hasWarned = false;
 
-  constructor(
-    ports: ClusterPorts,
-    peers: Peers,
-    adopter: ListAdopter,
-    picker: CandidatePicker,
-    search: ListSearch,
-    isFirstRun: boolean,
-  ) {
-    this.#ports = ports;
-    this.#peers = peers;
-    this.#adopter = adopter;
-    this.#picker = picker;
+  constructor(parts: ListParts, search: ListSearch, isFirstRun: boolean) {
+    this.#parts = parts;
     this.#search = search;
     this.#isFirstRun = isFirstRun;
   }
 
   start(): void {
-    this.#startedMs ??= this.#ports.clock.monotonicMs();
+    this.#startedMs ??= this.#parts.clock.monotonicMs();
   }
 
   /** Asks the members for a list. Returns the delay if it is too early for that. */
   async look(): Promise<number | undefined> {
-    const { clock } = this.#ports;
+    const { clock } = this.#parts;
     const leftMs = this.#searchMs - clock.monotonicMs();
     if (leftMs > 0) return leftMs;
     await this.#search.lookForFirst();
@@ -64,33 +48,33 @@ export class FirstList {
 
   /** Proposes the first list, unless a node with a lower id is responsible for it. */
   async propose(): Promise<Finding> {
-    const { self, members, voterTable } = this.#peers;
+    const { self, members, voterTable } = this.#parts.peers;
     if (this.lowerIds > 0 || members.ownCopies === 0 || voterTable.whyUnfounded !== undefined) return { kind: 'retry' };
     const waitMs = this.#firstWaitMs;
     if (waitMs > 0) return { kind: 'later', ms: waitMs };
-    const era = { losses: 0, sinceMs: this.#ports.clock.clusterMs(), by: self.instance };
-    const next = { era, number: 1, voters: this.#picker.first(), former: [], longestSeconds: FIRST_LONGEST_S };
-    const election = await this.#adopter.succession.decide(undefined, next);
+    const era = { losses: 0, sinceMs: this.#parts.clock.clusterMs(), by: self.instance };
+    const next = { era, number: 1, voters: this.#parts.picker.first(), former: [], longestSeconds: FIRST_LONGEST_S };
+    const election = await this.#parts.adopter.succession.decide(undefined, next);
     if (election.kind === 'decided') this.#search.announce(election.list);
     return { kind: 'retry' };
   }
 
   /** Number of members that could propose a list and have a lower id than this node. */
   get lowerIds(): number {
-    return this.#search.capable.filter((member) => member.id < this.#peers.self.id).length;
+    return this.#search.capable.filter((member) => member.id < this.#parts.peers.self.id).length;
   }
 
   /** Time until this node may create the first list, or until it should check again. */
   get #firstWaitMs(): number {
-    const [{ hasFormerVoters }, { leftMs: savedWaitMs, isNew }] = [this.#adopter, this.#adopter.memory];
+    const [{ hasFormerVoters }, { leftMs: savedWaitMs, isNew }] = [this.#parts.adopter, this.#parts.adopter.memory];
     if (savedWaitMs > 0 && !this.#hasWarned) {
       this.#hasWarned = true;
       const seconds = Math.ceil(savedWaitMs / 1000);
-      this.#ports.log.warn(`${blockedText({ seconds })}; ${BEGIN_ADVICE}`, { seconds, command: 'repram-node begin' });
+      this.#parts.log.warn(`${blockedText({ seconds })}; ${BEGIN_ADVICE}`, { seconds, command: 'repram-node begin' });
     }
     if (savedWaitMs > 0 || !hasFormerVoters) return Math.min(savedWaitMs || LOST_MS, LOST_MS);
-    if (isNew || this.#isFirstRun || this.#peers.members.votingPeers().length > 0) return 0;
-    return Math.max(0, (this.#startedMs ?? 0) + ALONE_MS - this.#ports.clock.monotonicMs());
+    if (isNew || this.#isFirstRun || this.#parts.peers.members.votingPeers().length > 0) return 0;
+    return Math.max(0, (this.#startedMs ?? 0) + ALONE_MS - this.#parts.clock.monotonicMs());
   }
 
   /**
@@ -98,28 +82,28 @@ export class FirstList {
    * operator guarantees that all claims have ended and all absent voters have stopped. Returns whether it did.
    */
   beginNow(): boolean {
-    const [{ list, memory }, { members, self }] = [this.#adopter, this.#peers];
+    const [{ list, memory }, { members, self }] = [this.#parts.adopter, this.#parts.peers];
     const isStuck = list === undefined ? this.#waitsToBegin : this.#waitsToGrant;
     if (!isStuck || members.isNonVoting) return false;
     memory.forget();
-    const era = { losses: (list?.era.losses ?? 0) + 1, sinceMs: this.#ports.clock.clusterMs(), by: self.instance };
+    const era = { losses: (list?.era.losses ?? 0) + 1, sinceMs: this.#parts.clock.clusterMs(), by: self.instance };
     const longestSeconds = list?.longestSeconds ?? FIRST_LONGEST_S;
     const limits = { longestSeconds, leaseSeconds: list?.leaseSeconds };
-    this.#search.announce({ era, number: 1, voters: this.#picker.first(list?.voters), former: [], ...limits });
+    this.#search.announce({ era, number: 1, voters: this.#parts.picker.first(list?.voters), former: [], ...limits });
     return true;
   }
 
   get #waitsToBegin(): boolean {
-    const [{ memory, hasFormerVoters, isSettled }, { voterTable, members }] = [this.#adopter, this.#peers];
+    const [{ memory, hasFormerVoters, isSettled }, { voterTable, members }] = [this.#parts.adopter, this.#parts.peers];
     const waitsForPast = memory.leftMs > 0 || !hasFormerVoters;
     const waitsForDead = isSettled && !voterTable.isUnlisted && members.dead().length > 0;
     return waitsForPast || waitsForDead || voterTable.whyUnfounded !== undefined;
   }
 
   get #waitsToGrant(): boolean {
-    const { news, rightToVote } = this.#adopter;
+    const { news, rightToVote } = this.#parts.adopter;
     const waitsForClaims = rightToVote.blocked !== undefined || news.isAnyWaiting;
-    const waitsForVoters = !this.#peers.voterTable.hasVoters || news.isLost || rightToVote.awaited.length > 0;
+    const waitsForVoters = !this.#parts.peers.voterTable.hasVoters || news.isLost || rightToVote.awaited.length > 0;
     return waitsForClaims || waitsForVoters;
   }
 }

@@ -1,13 +1,10 @@
 import { incarnationOf, isAvailable, isLive, isOlder, isOurs, type Member } from '../../gossip/peers/member.js';
-import type { Peers } from '../../gossip/peers/peers.js';
 import { FULL_FAN_OUT } from '../../gossip/peers/quorum.js';
-import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { sample } from '../../ports/ports.js';
 import type { ReplicaOutcome } from '../../ports/transport.js';
 import { MAX_VOTERS, type VoterList } from '../../wire/voter-list.js';
 import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
-import type { CandidatePicker } from './candidate-picker.js';
-import type { ListAdopter } from './list-adopter.js';
+import type { ListParts } from './list-parts.js';
 
 import { AGAIN_MS } from './review.js';
 
@@ -21,20 +18,14 @@ export const PATIENCE_MS = 10_000;
 
 /** Asks the members for their voter lists, and tells them about this node's. */
 export class ListSearch {
-  readonly #ports: ClusterPorts;
-  readonly #peers: Peers;
-  readonly #adopter: ListAdopter;
-  readonly #picker: CandidatePicker;
+  readonly #parts: ListParts;
   /** Monotonic time at which this node found that its enclave has no list. */
   unlistedMs: number | undefined;
   /** Ids of the members that are being asked for their list. Bounded by the size of the enclave. */
   readonly #asking = new Set<string>();
 
-  constructor(ports: ClusterPorts, peers: Peers, adopter: ListAdopter, picker: CandidatePicker) {
-    this.#ports = ports;
-    this.#peers = peers;
-    this.#adopter = adopter;
-    this.#picker = picker;
+  constructor(parts: ListParts) {
+    this.#parts = parts;
   }
 
   /**
@@ -42,10 +33,10 @@ export class ListSearch {
    * started or its list may be outdated. Never rejects.
    */
   async search(): Promise<'found' | 'none' | 'unknown'> {
-    if (this.#adopter.areThere) return 'found';
-    const { list, hasFormerVoters } = this.#adopter;
+    if (this.#parts.adopter.areThere) return 'found';
+    const { list, hasFormerVoters } = this.#parts.adopter;
     const isSure = list === undefined ? (await this.lookForFirst()) && hasFormerVoters : await this.askAround();
-    if (this.#adopter.areThere) return 'found';
+    if (this.#parts.adopter.areThere) return 'found';
     return isSure ? 'none' : 'unknown';
   }
 
@@ -55,37 +46,37 @@ export class ListSearch {
    */
   async unite(signal: AbortSignal): Promise<boolean> {
     while (!signal.aborted) {
-      const { list } = this.#adopter;
-      const members = this.#peers.members.votingPeers().filter(isOurs);
+      const { list } = this.#parts.adopter;
+      const members = this.#parts.peers.members.votingPeers().filter(isOurs);
       const haveAgreed = (await this.#askAt(members)).every(agrees);
-      if (haveAgreed && this.#adopter.list === list && !this.#adopter.handOvers.hasRival) return true;
-      await this.#ports.clock.sleep(AGAIN_MS, signal);
+      if (haveAgreed && this.#parts.adopter.list === list && !this.#parts.adopter.handOvers.hasRival) return true;
+      await this.#parts.clock.sleep(AGAIN_MS, signal);
     }
     return false;
   }
 
   /** The members that could vote on a list. */
   get capable(): readonly Member[] {
-    return this.#peers.members.votingPeers().filter(isAvailable);
+    return this.#parts.peers.members.votingPeers().filter(isAvailable);
   }
 
   /** Adopts a list and announces it to the enclave. */
   announce(list: VoterList): void {
-    this.#adopter.heard(list);
-    const { members } = this.#peers;
+    this.#parts.adopter.heard(list);
+    const { members } = this.#parts.peers;
     if (!members.isNonVoting) void this.#askAt(members.enclavePeers().filter(isAvailable));
   }
 
   /** Asks a few members for a later list. */
   askSome(): void {
-    void this.#askAt(sample(this.#ports.rng, this.capable, MAX_VOTERS));
+    void this.#askAt(sample(this.#parts.rng, this.capable, MAX_VOTERS));
   }
 
   async askOnce(member: Member): Promise<void> {
     const canAnswer = isLive(member) && !isOlder(member);
-    if (this.#adopter.isStopped || this.#asking.has(member.id) || !canAnswer) return;
+    if (this.#parts.adopter.isStopped || this.#asking.has(member.id) || !canAnswer) return;
     this.#asking.add(member.id);
-    await this.#picker.exchange(member, VOTE_TIMEOUT_MS);
+    await this.#parts.picker.exchange(member, VOTE_TIMEOUT_MS);
     this.#asking.delete(member.id);
   }
 
@@ -99,11 +90,11 @@ export class ListSearch {
     const mayHaveMoved = ({ state, saidGoodbye }: Member): boolean => isAlone && state === 'left' && !saidGoodbye;
     const mayKnowMore = (member: Member): boolean =>
       member.verified ? member.state !== 'alive' : (isLive(member) && member.strikes === 0) || mayHaveMoved(member);
-    const isComplete = this.#adopter.isSettled && !this.likelyVoters.some(mayKnowMore);
+    const isComplete = this.#parts.adopter.isSettled && !this.likelyVoters.some(mayKnowMore);
     const oldest = oldestOf(this.capable, ASKED);
     const outcomes = await this.#askAt(oldest);
     const hasAsked = isComplete && outcomes.every(isAnswer);
-    this.#adopter.hasAsked ||= hasAsked;
+    this.#parts.adopter.hasAsked ||= hasAsked;
     // A member that has just joined may not have heard of the list yet.
     const isStillAsking = (member: Member, at: number): boolean => {
       const outcome = outcomes[at];
@@ -111,14 +102,14 @@ export class ListSearch {
     };
     const isSure = hasAsked && !oldest.some(isStillAsking);
     if (!isSure) return false;
-    this.unlistedMs ??= this.#ports.clock.monotonicMs();
-    this.#peers.voterTable.foundNone();
+    this.unlistedMs ??= this.#parts.clock.monotonicMs();
+    this.#parts.peers.voterTable.foundNone();
     return true;
   }
 
   /** The longest-running nodes become voters, so a list would have some of these members. */
   get likelyVoters(): readonly Member[] {
-    const { self, members } = this.#peers;
+    const { self, members } = this.#parts.peers;
     const mayVote = (member: Member): boolean =>
       member.enclave === self.enclave && hasFoundCluster(member) && !member.isNonVoting;
     return oldestOf([...members.all()].filter(mayVote), MAX_VOTERS);
@@ -126,12 +117,12 @@ export class ListSearch {
 
   /** Asks up to ten members for their list, including suspects. Returns whether all of them answered. */
   async askAround(): Promise<boolean> {
-    const askable = this.#peers.members.votingPeers().filter((member) => member.verified && isOurs(member));
-    return (await this.#askAt(sample(this.#ports.rng, askable, FULL_FAN_OUT))).every(isAnswer);
+    const askable = this.#parts.peers.members.votingPeers().filter((member) => member.verified && isOurs(member));
+    return (await this.#askAt(sample(this.#parts.rng, askable, FULL_FAN_OUT))).every(isAnswer);
   }
 
   #askAt(members: readonly Member[]): Promise<readonly ReplicaOutcome<'voters'>[]> {
-    return Promise.all(members.map((member) => this.#picker.exchange(member, VOTE_TIMEOUT_MS)));
+    return Promise.all(members.map((member) => this.#parts.picker.exchange(member, VOTE_TIMEOUT_MS)));
   }
 }
 

@@ -1,10 +1,7 @@
 import { isAvailable, type Member } from '../../gossip/peers/member.js';
-import type { Peers } from '../../gossip/peers/peers.js';
-import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { compareEras, type Era, isLater, type Origin, type Testimony, type VoterList } from '../../wire/voter-list.js';
 import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
-import type { CandidatePicker } from './candidate-picker.js';
-import type { ListAdopter } from './list-adopter.js';
+import type { ListParts } from './list-parts.js';
 import { judgeTestimonies } from './restart-rule.js';
 import { LOST_MS } from './review.js';
 
@@ -22,22 +19,16 @@ interface Inquiry {
 
 /** While the list is unproven, asks each member what it knew before, until the answers rule out an unknown holder. */
 export class ProofSearch {
-  readonly #ports: ClusterPorts;
-  readonly #peers: Peers;
-  readonly #adopter: ListAdopter;
-  readonly #picker: CandidatePicker;
+  readonly #parts: ListParts;
   readonly #giveUpMs: number;
   #inquiry: Inquiry | undefined;
   /** Ids of the members that are being asked. */
   readonly #asking = new Set<string>();
 
   /** @param giveUpMs how long locks wait for a proof before they go on without one */
-  constructor(ports: ClusterPorts, peers: Peers, adopter: ListAdopter, picker: CandidatePicker, giveUpMs: number) {
-    this.#ports = ports;
+  constructor(parts: ListParts, giveUpMs: number) {
+    this.#parts = parts;
     this.#giveUpMs = giveUpMs;
-    this.#peers = peers;
-    this.#adopter = adopter;
-    this.#picker = picker;
   }
 
   /** Returns 0 if the next list may allow locks again, and otherwise the time until it is worth another call. */
@@ -46,7 +37,7 @@ export class ProofSearch {
       this.#inquiry = undefined;
       return Number.POSITIVE_INFINITY;
     }
-    const nowMs = this.#ports.clock.monotonicMs();
+    const nowMs = this.#parts.clock.monotonicMs();
     if (
       this.#inquiry === undefined ||
       compareEras(this.#inquiry.era, era) !== 0 ||
@@ -58,7 +49,7 @@ export class ProofSearch {
 
   /** Returns the monotonic time of the next step. */
   #judge(inquiry: Inquiry, nowMs: number): number {
-    const { rightToVote } = this.#adopter;
+    const { rightToVote } = this.#parts.adopter;
     const haveAllAnswered = this.#collect(inquiry);
     const proof = judgeTestimonies(inquiry.origin, inquiry.answers);
     if (proof.kind === 'open' && nowMs < inquiry.endMs) {
@@ -67,7 +58,7 @@ export class ProofSearch {
       return haveAllAnswered ? inquiry.endMs : nowMs + LOST_MS;
     }
     if (proof.kind === 'open')
-      this.#ports.log.warn(
+      this.#parts.log.warn(
         '--remove-dead-after has passed, so claims go on although a lock may have an unknown holder',
       );
     inquiry.freeMs = nowMs + (proof.kind === 'proven' ? proof.waitSeconds * 1000 : 0);
@@ -77,8 +68,8 @@ export class ProofSearch {
 
   /** Asks the processes that haven't answered yet. Returns true if there are none. */
   #collect({ answers }: Inquiry): boolean {
-    const { self, members } = this.#peers;
-    const { testimony } = this.#adopter;
+    const { self, members } = this.#parts.peers;
+    const { testimony } = this.#parts.adopter;
     for (const id of answers.keys()) if (members.get(id) === undefined) answers.delete(id);
     if (testimony !== undefined) answers.set(self.id, { ...testimony, instance: self.instance });
     const unasked = members
@@ -91,7 +82,7 @@ export class ProofSearch {
 
   async #ask(member: Member, answers: Inquiry['answers']): Promise<void> {
     this.#asking.add(member.id);
-    const outcome = await this.#picker.exchange(member, VOTE_TIMEOUT_MS);
+    const outcome = await this.#parts.picker.exchange(member, VOTE_TIMEOUT_MS);
     this.#asking.delete(member.id);
     if (outcome.kind !== 'ok') return;
     const { testimony, instance } = outcome.answer;

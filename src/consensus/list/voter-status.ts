@@ -1,8 +1,6 @@
 import { formatHostPort } from '../../basics/address.js';
-import type { Peers } from '../../gossip/peers/peers.js';
-import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { isIn, MAX_VOTERS, type VoterList } from '../../wire/voter-list.js';
-import type { ListAdopter } from './list-adopter.js';
+import type { ListParts } from './list-parts.js';
 import { type ListSearch, PATIENCE_MS } from './list-search.js';
 
 /** One node's view of its enclave's voters. */
@@ -18,21 +16,17 @@ export interface VotersReport {
 
 /** Says what this node still waits for before it counts as a voter. Readiness and `status` report that. */
 export class VoterStatus {
-  readonly #ports: ClusterPorts;
-  readonly #peers: Peers;
-  readonly #adopter: ListAdopter;
+  readonly #parts: ListParts;
   readonly #search: ListSearch;
 
-  constructor(ports: ClusterPorts, peers: Peers, adopter: ListAdopter, search: ListSearch) {
-    this.#ports = ports;
-    this.#peers = peers;
-    this.#adopter = adopter;
+  constructor(parts: ListParts, search: ListSearch) {
+    this.#parts = parts;
     this.#search = search;
   }
 
   /** Brings the node's state up to date with the list and the members. */
   update(): void {
-    const { self, state, voterTable } = this.#peers;
+    const { self, state, voterTable } = this.#parts.peers;
     const { list, isMixed } = voterTable;
     const isVoteDue =
       !isMixed && (list === undefined ? this.#isListDue : voterTable.hasVoters && this.#awaitsVoteOn(list));
@@ -46,8 +40,8 @@ export class VoterStatus {
   }
 
   #awaitsVoteOn(list: VoterList): boolean {
-    const { self, voterTable } = this.#peers;
-    if (isIn(list.voters, self)) return this.#adopter.isLearning;
+    const { self, voterTable } = this.#parts.peers;
+    if (isIn(list.voters, self)) return this.#parts.adopter.isLearning;
     if (!voterTable.isEligible(formatHostPort(self.address))) return false;
     const taken = list.voters.filter(({ address }) => voterTable.isEligible(address));
     return taken.length < MAX_VOTERS || voterTable.nodesOf(list.voters).includes('self');
@@ -55,24 +49,25 @@ export class VoterStatus {
 
   /** Whether this node is about to hear of a list, or its enclave is about to elect the first one. */
   get #isListDue(): boolean {
-    if (this.#peers.voterTable.whyUnfounded !== undefined) return false;
+    if (this.#parts.peers.voterTable.whyUnfounded !== undefined) return false;
     const isLate =
-      this.#ports.clock.monotonicMs() - (this.#search.unlistedMs ?? Number.POSITIVE_INFINITY) >= PATIENCE_MS;
-    const isAlone = this.#peers.members.votingPeers().length === 0 && this.#adopter.memory.leftMs === 0;
+      this.#parts.clock.monotonicMs() - (this.#search.unlistedMs ?? Number.POSITIVE_INFINITY) >= PATIENCE_MS;
+    const isAlone = this.#parts.peers.members.votingPeers().length === 0 && this.#parts.adopter.memory.leftMs === 0;
     return (this.#search.capable.length > 0 || isAlone) && !isLate;
   }
 
   /** Ids of the absent nodes that this node needs. They have the values, or may know a list if this node knows none. */
   get awaited(): readonly string[] {
-    if (this.#adopter.list !== undefined || this.#peers.voterTable.isUnlisted) return this.#adopter.rightToVote.awaited;
+    if (this.#parts.adopter.list !== undefined || this.#parts.peers.voterTable.isUnlisted)
+      return this.#parts.adopter.rightToVote.awaited;
     return this.#search.likelyVoters.filter(({ verified, state }) => verified && state === 'dead').map(({ id }) => id);
   }
 
   get report(): VotersReport {
-    const { list, mayGrant } = this.#adopter;
-    if (list === undefined || !this.#adopter.areThere) return { list: '', seats: 0, running: [], canVote: false };
+    const { list, mayGrant } = this.#parts.adopter;
+    if (list === undefined || !this.#parts.adopter.areThere) return { list: '', seats: 0, running: [], canVote: false };
     const { era, number, voters } = list;
-    const running = voters.filter((voter) => this.#adopter.news.isRunning(voter)).map(({ id }) => id);
+    const running = voters.filter((voter) => this.#parts.adopter.news.isRunning(voter)).map(({ id }) => id);
     return { list: `${era.by}-${era.losses}-${number}`, seats: voters.length, running, canVote: mayGrant };
   }
 }

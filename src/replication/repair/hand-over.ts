@@ -7,7 +7,6 @@ import {
   isOurs,
   type Member,
 } from '../../gossip/peers/member.js';
-import type { MemberTable } from '../../gossip/peers/member-table.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { quorumSize } from '../../gossip/peers/quorum.js';
 import { ceilingMs } from '../../ports/backoff.js';
@@ -61,6 +60,15 @@ interface Recipient {
   session?: AntiEntropySession | undefined;
 }
 
+export interface RepairParts {
+  readonly peers: Peers;
+  readonly local: LocalReplica;
+  readonly client: ReplicaClient;
+  readonly hints: HintedHandoff;
+  /** The value of `--replication`. */
+  readonly replication: number;
+}
+
 /**
  * Copies a stopping node's values to a quorum of the remaining nodes, so that an acknowledged write survives even if
  * another node fails right afterwards. It runs send-only anti-entropy sessions with several members in parallel, and
@@ -68,12 +76,7 @@ interface Recipient {
  */
 export class HandOver {
   readonly #ports: ClusterPorts;
-  readonly #local: LocalReplica;
-  readonly #peers: Peers;
-  readonly #members: MemberTable;
-  readonly #client: ReplicaClient;
-  readonly #hints: HintedHandoff;
-  readonly #replication: number;
+  readonly #parts: RepairParts;
   /** Keyed by member id. Bounded by the size of the enclave. */
   readonly #recipients = new Map<string, Recipient>();
   /** Whether all writes have finished, so that this node's data is final. */
@@ -86,22 +89,9 @@ export class HandOver {
   /** Number of writes missed by whichever older node has missed the fewest. */
   #missed = Number.POSITIVE_INFINITY;
 
-  /** @param replication the value of `--replication` */
-  constructor(
-    ports: ClusterPorts,
-    local: LocalReplica,
-    peers: Peers,
-    client: ReplicaClient,
-    hints: HintedHandoff,
-    replication: number,
-  ) {
+  constructor(ports: ClusterPorts, parts: RepairParts) {
     this.#ports = ports;
-    this.#local = local;
-    this.#peers = peers;
-    this.#members = peers.members;
-    this.#client = client;
-    this.#hints = hints;
-    this.#replication = replication;
+    this.#parts = parts;
     this.#held = this.#count('entries');
     this.#values = this.#count('values');
   }
@@ -115,8 +105,8 @@ export class HandOver {
 
   get copies(): Copies {
     const members = this.#staying().filter(countsForQuorum);
-    const older = this.#members.enclavePeers().filter((member) => member.verified && isOlder(member));
-    const quorum = quorumSize(members.length + older.length, this.#replication);
+    const older = this.#parts.peers.members.enclavePeers().filter((member) => member.verified && isOlder(member));
+    const quorum = quorumSize(members.length + older.length, this.#parts.replication);
     const holders = members.filter((member) => this.#lackedBy(member) === 0).length;
     return { values: this.#values, holders, wanted: Math.min(quorum, members.length) };
   }
@@ -144,7 +134,7 @@ export class HandOver {
     }
     this.#held = this.#count('entries');
     this.#values = this.#count('values');
-    const flushed = this.#hints.flush().then((missed) => {
+    const flushed = this.#parts.hints.flush().then((missed) => {
       this.#missed = missed;
     });
     await this.#share(signal);
@@ -153,9 +143,9 @@ export class HandOver {
 
   /** Tries the dead members. Any that answers is marked alive and receives values like the others. */
   async #askDead(): Promise<void> {
-    const { enclave } = this.#peers.self;
-    const dead = this.#members.dead().filter((member) => member.enclave === enclave && isOurs(member));
-    await Promise.all(dead.map((member) => this.#client.ask(member, OFFER, STAYS_MS)));
+    const { enclave } = this.#parts.peers.self;
+    const dead = this.#parts.peers.members.dead().filter((member) => member.enclave === enclave && isOurs(member));
+    await Promise.all(dead.map((member) => this.#parts.client.ask(member, OFFER, STAYS_MS)));
     this.#hasAskedDead = true;
   }
 
@@ -182,7 +172,7 @@ export class HandOver {
   /** Live members that are not stopping. */
   #staying(): readonly Member[] {
     const isStaying = (member: Member): boolean => isOurs(member) && !this.#recipientOf(member).isLeaving;
-    return this.#members.enclavePeers().filter(isStaying);
+    return this.#parts.peers.members.enclavePeers().filter(isStaying);
   }
 
   /**
@@ -219,7 +209,7 @@ export class HandOver {
   async #give(member: Member, recipient: Recipient, signal: AbortSignal): Promise<void> {
     // First check whether the member is stopping too, in which case it answers `busy`. A stopping member must not count
     // as a copy, even if it is already in sync.
-    const offer = await this.#client.ask(member, OFFER, STAYS_MS);
+    const offer = await this.#parts.client.ask(member, OFFER, STAYS_MS);
     if (offer.kind === 'busy') recipient.isLeaving = true;
     if (offer.kind === 'busy' || signal.aborted) return;
     if (offer.kind === 'ok' && (await this.#compare(member, recipient, signal))) return;
@@ -230,8 +220,8 @@ export class HandOver {
   async #compare(member: Member, recipient: Recipient, signal: AbortSignal): Promise<boolean> {
     const session = new AntiEntropySession(
       this.#ports,
-      this.#local,
-      (question, bytes) => this.#client.askForRepair(member, question, bytes),
+      this.#parts.local,
+      (question, bytes) => this.#parts.client.askForRepair(member, question, bytes),
       // Skip writes that may still be in flight. Once this node's data is final, send everything.
       { signal, settlingMs: this.#isSettled ? 0 : SETTLING_MS, only: 'give', ignoresPurges: member.isNonVoting },
     );
@@ -262,11 +252,11 @@ export class HandOver {
   }
 
   #count(what: 'entries' | 'values'): number {
-    const { inventory } = this.#local.store;
+    const { inventory } = this.#parts.local.store;
     let count = 0;
     for (let leaf = 0; leaf < LEAVES; leaf++) count += inventory.count(leaf, what);
     // Nothing is lost with a place in a waiting line.
-    return what === 'values' ? Math.max(0, count - this.#local.store.countValues(PLACE_PREFIX)) : count;
+    return what === 'values' ? Math.max(0, count - this.#parts.local.store.countValues(PLACE_PREFIX)) : count;
   }
 }
 

@@ -39,9 +39,7 @@ import {
 } from './anti-entropy-session.js';
 import type { Arrivals } from './arrivals.js';
 import { CatchUp, type CatchUpWait } from './catch-up.js';
-import { HandOver, RemovalHandOver } from './hand-over.js';
-import type { HintedHandoff } from './hinted-handoff.js';
-import type { LocalReplica } from './local-replica.js';
+import { HandOver, RemovalHandOver, type RepairParts } from './hand-over.js';
 
 /** Member events after which a member may have missed writes. */
 const ALARMING: ReadonlySet<MemberEventKind> = new Set(['suspected', 'cleared', 'evicted', 'returned', 'restarted']);
@@ -73,40 +71,25 @@ export class Repair {
   readonly purges: Purges;
   readonly stalls: Stalls;
   readonly #ports: ClusterPorts;
-  readonly #peers: Peers;
-  readonly #local: LocalReplica;
-  readonly #client: ReplicaClient;
-  readonly #hints: HintedHandoff;
+  readonly #parts: RepairParts;
   readonly #partners: MemberPartners;
   readonly #antiEntropy: AntiEntropy;
   readonly #catchUp: CatchUp;
-  readonly #replication: number;
   #removalHandOver: RemovalHandOver | undefined;
   #isStopping = false;
   #mergedMs = Number.NEGATIVE_INFINITY;
 
-  /** @param replication the value of `--replication` */
-  constructor(
-    ports: ClusterPorts,
-    peers: Peers,
-    local: LocalReplica,
-    client: ReplicaClient,
-    hints: HintedHandoff,
-    replication: number,
-  ) {
+  constructor(ports: ClusterPorts, parts: RepairParts) {
     this.#ports = ports;
-    this.#peers = peers;
-    this.#local = local;
+    this.#parts = parts;
+    const { peers, local, client } = parts;
     this.arrivals = local.arrivals;
     this.missedWrites = local.missedWrites;
     this.purges = local.purges;
     this.stalls = peers.stalls;
-    this.#client = client;
-    this.#replication = replication;
     this.#partners = new MemberPartners(ports, peers, client, local.missedWrites);
     this.#catchUp = new CatchUp(ports, peers.state, this.#partners);
     this.#antiEntropy = new AntiEntropy(ports, local, this.#partners, this.#catchUp);
-    this.#hints = hints;
     ports.metrics.gauge(
       'repram_repair_ranges_left',
       'Key ranges that the current anti-entropy session has yet to compare.',
@@ -165,7 +148,7 @@ export class Repair {
 
   /** The version of the value that this node stores for a key. */
   versionOf(key: string): Version | undefined {
-    return this.#local.store.entry(key)?.version;
+    return this.#parts.local.store.entry(key)?.version;
   }
 
   /**
@@ -191,10 +174,13 @@ export class Repair {
 
   #sessionWith(member: Member, instance: string, options: SessionOptions): AntiEntropySession {
     const ask: AskReplica = async (question, bytes) => {
-      const answer = await this.#client.askForRepair(member, question, bytes);
+      const answer = await this.#parts.client.askForRepair(member, question, bytes);
       return answer?.instance === instance ? answer : undefined;
     };
-    return new AntiEntropySession(this.#ports, this.#local, ask, { ...options, ignoresPurges: member.isNonVoting });
+    return new AntiEntropySession(this.#ports, this.#parts.local, ask, {
+      ...options,
+      ignoresPurges: member.isNonVoting,
+    });
   }
 
   /**
@@ -202,7 +188,7 @@ export class Repair {
    * soon.
    */
   hasAskedRootsFor({ ms }: Version): boolean {
-    const hasAsked = this.#peers.state.now.majority !== 'lost' && ms < this.#partners.comparedWithRootsMs;
+    const hasAsked = this.#parts.peers.state.now.majority !== 'lost' && ms < this.#partners.comparedWithRootsMs;
     if (hasAsked) return true;
     this.#partners.awaitRoots(ms);
     this.#antiEntropy.hurry();
@@ -217,7 +203,7 @@ export class Repair {
   /** Called when an enclave member missed a write. A member without anti-entropy gets a hint instead. */
   missed(member: Member, key: string): void {
     if (isOurs(member)) this.#antiEntropy.missed(member.id);
-    else this.#hints.add(member, key);
+    else this.#parts.hints.add(member, key);
   }
 
   /** Stops anti-entropy and returns the handover for a node that is shutting down. */
@@ -245,7 +231,7 @@ export class Repair {
   #handOver(): HandOver {
     this.#catchUp.stop();
     void this.#antiEntropy.stop();
-    return new HandOver(this.#ports, this.#local, this.#peers, this.#client, this.#hints, this.#replication);
+    return new HandOver(this.#ports, this.#parts);
   }
 
   start(): void {
@@ -263,13 +249,13 @@ export class Repair {
   #memberChanged(event: MemberEvent): void {
     const { kind, member } = event;
     if (!isLive(member)) this.stalls.forget(member.id);
-    if (member.enclave !== this.#peers.self.enclave) return;
+    if (member.enclave !== this.#parts.peers.self.enclave) return;
     const ageMs = Math.min(this.#antiEntropy.ageMs, this.#ports.clock.monotonicMs() - this.#mergedMs);
     this.#partners.memberChanged(event, ageMs < YOUNG_MS);
     if (kind === 'evicted' || isGone(member)) this.#antiEntropy.forget(member.id);
     if (ALARMING.has(kind)) this.#antiEntropy.hurry();
     if (kind !== 'returned') return;
-    const spreadMs = SPREAD_MS * this.#peers.members.enclavePeers().length;
+    const spreadMs = SPREAD_MS * this.#parts.peers.members.enclavePeers().length;
     this.#antiEntropy.compareWithin(SOON_MS + this.#ports.rng.next() * spreadMs, member.id);
   }
 }
