@@ -228,15 +228,25 @@ export class Client implements Repram {
   }
 
   create(key: string, value: unknown, options: CreateOptions = {}): Promise<Decided | undefined> {
-    return this.#create(key, value, options, false);
+    return this.#create(key, value, options);
   }
 
   /** Like `create`, but the calls of one tick share requests. For `import`. */
   createInList(key: string, value: unknown, options: CreateOptions): Promise<Decided | undefined> {
-    return this.#create(key, value, options, true);
+    return this.#create(key, value, options, { isListed: true });
   }
 
-  async #create(key: string, value: unknown, options: CreateOptions, isListed: boolean): Promise<Decided | undefined> {
+  /** Like `create`, but marks the value as a lock. For `import`. */
+  createLock(key: string, value: unknown, options: CreateOptions): Promise<Decided | undefined> {
+    return this.#create(key, value, options, { isLock: true });
+  }
+
+  async #create(
+    key: string,
+    value: unknown,
+    options: CreateOptions,
+    marks: Pick<ChangeCall, 'isListed' | 'isLock'> = {},
+  ): Promise<Decided | undefined> {
     this.#waits.checkCall('create', options, ['ttl', 'exactTtl', 'hold', 'signal']);
     const ttl = askedTtl('ttl', options.ttl, this.#wantsExact(options));
     return this.#change(value, {
@@ -244,7 +254,7 @@ export class Client implements Repram {
       ttl,
       condition: IF_ABSENT,
       signal: options.signal,
-      isListed,
+      ...marks,
       ...marksOf(options),
     });
   }
@@ -339,7 +349,7 @@ export class Client implements Repram {
       throw new BadUsage("a counter can't be encrypted, because the nodes must read it; use a client without a secret");
     const exactTtl = this.#wantsExact(options);
     const count = () => increment(this.#nodes, this.#increments, this.#ttlWarnings, key, options, exactTtl);
-    return this.#waits.finish(withTimeLeft(this.#nodes, key, count));
+    return this.#waits.finish(withTimeLeft(this.#nodes, { key, signal: options.signal }, count));
   }
 
   queue(name: string, options: QueueOptions = {}): TaskQueue {

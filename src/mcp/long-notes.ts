@@ -21,8 +21,9 @@ export async function readNote(key: string, offset: number, context: ToolContext
   const [earlier] = [...downloads].find(([entry, of]) => entry.key === key && of.notes === notes) ?? [];
   if (earlier !== undefined) {
     const info = offset > 0 ? await copy.getInfo(key, { signal }) : undefined;
-    if (info?.version === earlier.version) return Object.assign(earlier, { expiresIn: info.expiresIn });
-    forget(earlier);
+    const isSame = info?.version === earlier.version;
+    if (!isSame || offset + PART_BYTES >= earlier.size) forget(earlier);
+    if (isSame) return Object.assign(earlier, { expiresIn: info.expiresIn });
   }
   const entry = await copy.getEntry(key, { signal });
   // An upstream node's version is the time of the write, which two writes may share.

@@ -58,11 +58,14 @@ function runOnce(contact: Contact, call: ToolCall, mayBeLocal: boolean): Promise
     offline: isLocal || isPlainRead(call) ? LOCAL_MS : 0,
     'no-majority': call.tool.isReadOnly ? NO_MAJORITY_MS : Number.POSITIVE_INFINITY,
   };
+  // The patience starts anew with each kind of outage.
+  let last = { kind: contact.outage?.kind, sinceMs: 0 };
   const look = (overdueMs: number): void => {
     const { outage } = contact;
+    if (outage?.kind !== last.kind) last = { kind: outage?.kind, sinceMs: overdueMs };
     if (mayBeLocal && isPlainRead(call) && isLocal !== isOffline(outage)) throw CONTACT_CHANGED;
     if (outage?.kind !== 'offline' && outage?.kind !== 'no-majority') return;
-    if (overdueMs >= patienceMs[outage.kind]) throw interrupted(call, outage);
+    if (overdueMs - last.sinceMs >= patienceMs[outage.kind]) throw interrupted(call, outage);
   };
   return runWatched(call, (watched) => runMarked(contact, watched, isLocal), look);
 }

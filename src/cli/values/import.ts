@@ -5,6 +5,7 @@ import { commandLine, urlHint } from '../../basics/notice.js';
 import { printable } from '../../basics/text.js';
 import type { Client } from '../../client/client.js';
 import { Full, hasCode, OutcomeUnknown } from '../../client/errors.js';
+import type { Decided } from '../../client/types.js';
 import { type Blocked, beginAdvice, blockedText } from '../../consensus/memory/blocks.js';
 import { platformCode } from '../../runtime/platform-code.js';
 import { counted, quoted, reasonOf } from '../../runtime/text.js';
@@ -167,8 +168,7 @@ class Importer {
     }
     // Text is cheaper to send in a list than bytes.
     const value = isUtf8(bytes) ? Buffer.from(bytes).toString() : bytes;
-    // Without a hold, the write doesn't wait for the locks from before a restart.
-    const written = await this.#client.createInList(key, value, { ttl, hold: false }).catch(async (error: unknown) => {
+    const written = await this.#write(key, value, ttl, isLock).catch(async (error: unknown) => {
       // A node checks its room and the TTL before the condition, but an existing key needs neither.
       const mayExist = error instanceof Full || hasCode(error, 'ttl_too_long');
       if (mayExist && (await this.#client.exists(key))) return undefined;
@@ -176,13 +176,15 @@ class Importer {
     });
     this.counts[written === undefined ? 'existing' : 'imported']++;
     if (written !== undefined && written.ttl < ttl) this.counts.shortened++;
-    if (written !== undefined && isLock) await this.#markAsLock(key, value, written.version);
   }
 
-  /** This is a second write, because nodes reject a lock on a blocked key. The plain value then keeps the key taken. */
-  async #markAsLock(key: string, value: unknown, etag: string): Promise<void> {
-    await this.#client.replaceLock(key, value, { etag, ttl: 'keep' }).catch((error: unknown) => {
+  async #write(key: string, value: unknown, ttl: number, isLock = false): Promise<Decided | undefined> {
+    // Without a hold, the write doesn't wait for the locks from before a restart.
+    if (!isLock) return this.#client.createInList(key, value, { ttl, hold: false });
+    return this.#client.createLock(key, value, { ttl }).catch(async (error: unknown) => {
       if (!hasCode(error, 'blocked')) throw error;
+      await this.#say(`the lock ${quoted(key)} is blocked after a restart, so a plain value keeps it taken`);
+      return this.#write(key, value, ttl);
     });
   }
 

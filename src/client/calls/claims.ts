@@ -90,7 +90,7 @@ export class Claimant {
     const taking = this.#context.turns
       .take(this.#key, (isInLine) => this.#attempt(isInLine), patience)
       .finally(() => {
-        const freeing = this.#mayHold && this.#free(stopwatch());
+        const freeing = this.#mayHold && this.#context.closers.finish(this.#free(stopwatch()));
         return signal?.aborted && freeing;
       });
     try {

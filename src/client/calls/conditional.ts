@@ -60,7 +60,7 @@ export class Changes {
   write(call: ChangeCall): Promise<Decided | undefined> {
     const write = async () => this.resultOf(call, await this.ask(call));
     // A lease keeps its own time.
-    return call.isLock ? write() : withTimeLeft(this.#nodes, call.key, write);
+    return call.isLock ? write() : withTimeLeft(this.#nodes, call, write);
   }
 
   /** Reads the answer to a write, and warns if the node has adjusted its TTL. */

@@ -72,7 +72,9 @@ export async function keyPage(
   const page = jsonIn<KeyListPage>(await nodes.ask(request, urls), 'keys');
   if (after && page.next_cursor === after) throw new Refused('the node returned the same page of keys twice', 200);
   // The Go implementation sends null for an empty list.
-  return { ...page, keys: page.keys ?? [] };
+  const keys = page.keys ?? [];
+  if (!Array.isArray(keys)) throw new Refused('the server is not a REPRAM node: it did not return a list of keys', 200);
+  return { ...page, keys };
 }
 
 export function infoOf({

@@ -10,6 +10,10 @@
 // | checking, sending | failed    | recovering; failed if the error outweighs a doubt              |
 // | recovering        | recovered | the next turn; failed or exhausted if the policy ends the call |
 //
+// A turn is one node's place in the call's route. `retry-policy.ts` says whether to check or skip that node, and when to
+// return to it after a fault. A call is in doubt once an attempt may have taken effect. `outweighsDoubt` picks the
+// errors that end it even then.
+//
 // The next turn is `waiting` while nodes and time are left. Otherwise it is `exhausted`, or `failed` for a call in
 // doubt. A retry that is due after the timeout ends in the same way. An abort ends the call in any state.
 

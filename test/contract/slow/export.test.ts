@@ -143,6 +143,7 @@ test('keeps a lock taken even if its key is blocked', async () => {
   const blocking = (call: HttpCall) => (call.path.includes('lock=true') ? refusal : world.answer(call));
   const ran = await run({ ...world, answer: blocking, stdin: headerLine(0) + line + endLine(1) }, 'import');
   expect([ran.code, await client.get('job'), await client.locks()]).toEqual([0, 'ann', []]);
+  expect(ran.stderr).toContain('is blocked after a restart');
 });
 
 test('shortens no value unless it is told to', async () => {

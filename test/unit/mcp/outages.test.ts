@@ -44,3 +44,14 @@ describe.each(
     expect(await start('repram_exists', { key: 'k' }, 1500)(2500)).toMatchObject({ exists: false });
   });
 });
+
+test('a slow read gets its whole patience from the start of an outage', async () => {
+  answerWith(({ path }) => new Response('{}', { status: path === '/v1/health' ? 200 : 503, headers: CUT_OFF }));
+  const [contact, tool, ended] = [{ ...member, outage: undefined } as Contact, TOOLS['repram_exists'], vi.fn()];
+  const context = { notes: createClient('a'), signal: new AbortController().signal };
+  runOnNode(contact, { name: 'repram_exists', tool, args: tool.check({ key: 'k' }), context }).catch(ended);
+  await vi.advanceTimersByTimeAsync(5000);
+  Object.assign(contact, member);
+  const failuresAfter = (ms: number) => vi.advanceTimersByTimeAsync(ms).then(() => ended.mock.calls.length);
+  expect([await failuresAfter(2000), await failuresAfter(1500)]).toEqual([0, 1]);
+});
