@@ -48,7 +48,7 @@ export class LifeCycle {
     this.#ports = ports;
     this.#peers = peers;
     this.#parts = parts;
-    peers.state.removals.subscribe(() => this.#handle('removed'));
+    peers.state.removals.subscribe(() => this.#handle('removal'));
   }
 
   start(): void {

@@ -10,13 +10,15 @@
  */
 export type Phase = 'new' | 'member' | 'attached' | 'handing-off' | 'removed' | 'stopped';
 
-export type LifeEvent = 'start' | 'attach' | 'rejoin' | 'removed' | 'handed-off' | 'stop';
+export type LifeEvent = 'start' | 'attach' | 'rejoin' | 'removal' | 'handed-off' | 'stop';
 
 /**
+ * - `start-parts`: start the member's parts and the watchers. `stop-member-parts` and `stop-watchers` stop each group.
  * - `call-parent`, `call-replicas`: change where reads and writes go.
  * - `resign`: say goodbye to the members, and then forget them.
  * - `come-back`: catch up, and announce an incarnation that outranks the goodbye.
  * - `hand-off`: stop the parts that a removed node doesn't need, and give away the values that no other node has.
+ * - `report-handed-off`: log that the operator may stop this node.
  */
 export type LifeEffect =
   | 'start-parts'
@@ -42,7 +44,7 @@ const START: Step = { to: 'member', effects: ['start-parts'] };
 const attach = (to: Phase): Step => ({ to, effects: ['call-parent', 'stop-member-parts', 'resign'] });
 
 const IN_ANY_PHASE: Steps = {
-  removed: { to: 'handing-off', effects: ['hand-off'] },
+  removal: { to: 'handing-off', effects: ['hand-off'] },
   stop: { to: 'stopped', effects: ['stop-member-parts', 'stop-watchers'] },
 };
 

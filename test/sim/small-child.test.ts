@@ -236,3 +236,20 @@ test('an offline node that has all the data lists from its memory', async () => 
   expect(await own.calls.lookups.keys({ prefix: '', limit: 9 })).toEqual({ kind: 'listed', keys: ['note'] });
   expect(state.now.isCutOff).toBe(true);
 });
+
+test("a cache's waiter keeps its place if that was withdrawn between two parents", async () => {
+  const { site, nodes, core, put } = await laptop();
+  await put(nodes[0], 'lock', 'held');
+  void core.jobs.turns.begin('lock', 'request', 0);
+  await site.run(2);
+  const parent = nodes.find(({ id }) => id === core.tree.transient.status.parent.id);
+  const listed = () => nodes.filter((node) => node !== parent).map((node) => node.core.jobs.turns.hasWaiters('lock'));
+  site.cut([4]);
+  parent.core.jobs.places.withdrawChild(core.self.instance);
+  await site.run(1.2);
+  expect(listed()).not.toContain(true);
+  site.world.kill(parent);
+  site.heal();
+  await site.run(20);
+  expect(listed()).not.toContain(false);
+});

@@ -54,6 +54,7 @@ export function verdictOn(list: VoterList, own: VoterList | undefined, sight: Si
   // A non-voting volunteer follows the roots, also if they have all forgotten its list and started anew.
   const wins = isRelated && !sight.isNonVoting ? isLater : isStronger(list, own, sight);
   if (!wins) return isLater ? 'unmet' : 'outdated';
+  // An era that follows a loss has a higher count, and keeps a node of the lost list. Only an operator's has no `former`.
   if (list.era.losses <= own.era.losses || !haveNodeInCommon(list, own)) return 'rival';
   return list.former.length === 0 ? 'begun' : 'replacement';
 }

@@ -317,8 +317,8 @@ export class Formation {
     if (!isStarting(this.#now) || members.isNonVoting) return false;
     const hasSettledPeer = members.live().some((member) => member.verified && !member.extension?.seeking);
     this.#startOwn(hasSettledPeer ? 'an enclave' : 'a cluster');
-    if (members.enclavePeers().every(({ extension }) => extension?.seeking && !extension.returning))
-      voterTable.skipSearch();
+    const isNew = ({ extension }: Member) => extension?.seeking && !extension.returning && !extension.identity;
+    if (members.enclavePeers().every(isNew)) voterTable.skipSearch();
     return true;
   }
 

@@ -141,11 +141,11 @@ export class Sender {
     const deadlineMs = clock.monotonicMs() + withinMs;
     let first = patience && (await this.#sendFirst(member, message, patience));
     let remainingMs = deadlineMs - clock.monotonicMs();
-    if (first?.kind === 'timeout') {
+    if (patience && first?.kind === 'timeout') {
       // This process was paused past the deadline. Don't retry, because the message's age field doesn't include the
       // pause.
       if (remainingMs <= 0) return this.#conclude(first);
-      first = undefined;
+      first = await this.#sendSecond(member, message, remainingMs, 2 * patience.ms);
     }
     let resets = 0;
     for (let attempt = 0; ; attempt++) {
@@ -162,13 +162,18 @@ export class Sender {
   }
 
   async #sendFirst(member: Member, message: Message, { ms, onLate }: FirstAttemptTimeout): Promise<SendOutcome> {
-    const { clock } = this.#ports;
-    const sentMs = clock.monotonicMs();
     const outcome = await this.once(member, message, ms);
     if (outcome.kind !== 'ok') onLate();
-    // The second attempt may wait for the whole deadline. That is too late to tell the clients of a partition.
-    if (outcome.kind === 'timeout')
-      clock.setTimer(ms, () => this.#parts.silent.record(member, outcome, sentMs, 2 * ms));
+    return outcome;
+  }
+
+  /** This attempt may last until the deadline. That is too late to tell clients of a partition, so silence counts earlier. */
+  async #sendSecond(member: Member, message: Message, timeoutMs: number, silentMs: number): Promise<SendOutcome> {
+    const [{ clock }, { silent }] = [this.#ports, this.#parts];
+    const sentMs = clock.monotonicMs();
+    const silence = clock.setTimer(silentMs, () => silent.record(member, { kind: 'timeout' }, sentMs, silentMs));
+    const outcome = await this.once(member, message, timeoutMs);
+    silence.cancel();
     return outcome;
   }
 

@@ -51,17 +51,16 @@ export class TaskKeys {
   /** @param kind `fenced` if the new version becomes a fencing number, `rare` if the step usually keeps the task */
   async change(name: TaskName & Pick<Update, 'untilMs'>, step: Step, kind?: 'fenced' | 'rare'): Promise<UpdateOutcome> {
     let former: Task | undefined;
-    let next: ReturnType<Step> = 'keep';
     const plan: Update['plan'] = (present, _wasUsed, heldMs) => {
       const nowMs = this.#clock.nowMs();
       former = decodeTask(present);
-      next = former && present ? step(former, nowMs, present) : 'keep';
-      return isTask(next) ? this.encode(next, nowMs, heldMs) : next;
+      const next = former && present ? step(former, nowMs, present) : 'keep';
+      return typeof next === 'object' && 'order' in next ? this.encode(next, nowMs, heldMs) : next;
     };
     const update = { plan, isUnfenced: kind !== 'fenced', isLikelyKept: kind === 'rare', untilMs: name.untilMs };
     const outcome = await this.writer.update(keyOfTask(name), update);
     if (outcome.kind !== 'changed' || former?.failure === undefined) return outcome;
-    if (isTask(next)) await this.#extendMessage(keyOfMessage(name, former), outcome.entry);
+    if (decodeTask(outcome.entry)) await this.#extendMessage(keyOfMessage(name, former), outcome.entry);
     else await this.writer.update(keyOfMessage(name, former), { plan: () => 'nothing', isUnfenced: true });
     return outcome;
   }
@@ -89,10 +88,6 @@ export class TaskKeys {
     if (task.failure !== 'error') return undefined;
     return entryIn(await this.writer.update(keyOfMessage(name, task), READ))?.bytes ?? this.storedMessage(name, task);
   }
-}
-
-function isTask(next: ReturnType<Step>): next is Task {
-  return typeof next === 'object' && 'order' in next;
 }
 
 /** Returns the key's value or deletion after an update, if the outcome is known. */

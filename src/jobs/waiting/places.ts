@@ -44,6 +44,15 @@ export class Places implements StoreObserver {
       if (!DEPARTURES.has(event.kind) && !isAnotherProcess(event)) return;
       for (const entry of this.#withdrawals(event.member.id)) parts.cluster.writer.keep(entry);
     });
+    // A cache doesn't hear of a withdrawal while it is between two parents.
+    parts.cluster.repair.missedWrites.gaps.subscribe(() => {
+      for (const [key, line] of [...this.#own]) this.#lose(key, line);
+    });
+  }
+
+  #lose(key: string, line: string): void {
+    this.#own.delete(key);
+    this.onLost?.(line);
   }
 
   /**
@@ -127,7 +136,7 @@ export class Places implements StoreObserver {
   /** @param why `deleted` if the place was only replaced, or if a cache has evicted its copy */
   removed(key: string, why: 'expired' | 'deleted'): void {
     const [ownLine, place] = [this.#own.get(key), this.#known.get(key)];
-    if (ownLine !== undefined && why === 'expired') this.onLost?.(ownLine);
+    if (ownLine !== undefined && why === 'expired') this.#lose(key, ownLine);
     if (place === undefined) return;
     this.#known.delete(key);
     const { origin } = place.version;

@@ -5,7 +5,7 @@ const EFFECTS: Record<LifeEvent, string[]> = {
   start: ['start-parts'],
   attach: ['call-parent', 'stop-member-parts', 'resign'],
   rejoin: ['call-replicas', 'start-parts', 'come-back'],
-  removed: ['hand-off'],
+  removal: ['hand-off'],
   'handed-off': ['stop-member-parts', 'report-handed-off'],
   stop: ['stop-member-parts', 'stop-watchers'],
 };

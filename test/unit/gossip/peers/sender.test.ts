@@ -16,6 +16,7 @@ describe('Sender', () => {
   let transport: ScriptedTransport;
   let members: MemberTable;
   let sender: Sender;
+  let silent: Peers['silent'];
   let replies: Message[];
 
   beforeEach(() => {
@@ -24,7 +25,10 @@ describe('Sender', () => {
     // Minimum jitter, so each backoff is half its maximum.
     const rng = { next: () => 0 };
     const world = { clock: new ClusterClock(clock), transport, rng };
-    ({ members, sender } = new Peers({ ...world, log: new RecordingLog(), metrics: new ReadableMetrics() }, SELF));
+    ({ members, sender, silent } = new Peers(
+      { ...world, log: new RecordingLog(), metrics: new ReadableMetrics() },
+      SELF,
+    ));
     members.learn(infoOf('a'), 'direct');
     replies = [];
     sender.replies.subscribe((reply) => void replies.push(reply));
@@ -70,6 +74,20 @@ describe('Sender', () => {
     expect(await send([{ kind: 'reset' }, { kind: 'ok' }])).toMatchObject({ kind: 'ok', triedMs: [0, 20] });
     transport.sent.length = 0;
     expect(await send([{ kind: 'reset' }])).toMatchObject({ kind: 'reset', triedMs: [60_000, 60_020] });
+  });
+
+  it.each([
+    ['is silent a second into the second attempt', 5000, 5000, [false, true]],
+    ['is not silent if it only answers slowly', 600, 5000, [false, false]],
+    ['is not silent if there was no second attempt', 600, 500, [false, false]],
+  ])('a member that misses the first attempt %s', async (_, answerMs, withinMs, expected) => {
+    transport.onSend = (_to, _message, ms) =>
+      clock.sleep(Math.min(ms, answerMs)).then(() => ({ kind: ms > answerMs ? 'ok' : 'timeout' }));
+    const member = members.get('a');
+    if (member === undefined) throw new Error('no member a');
+    void sender.send(member, putOf('self', 'm'), withinMs, { ms: 500, onLate: () => undefined });
+    const isSilentAfter = (ms: number) => clock.run(ms).then(() => silent.has(member));
+    expect([await isSilentAfter(1050), await isSilentAfter(500)]).toEqual(expected);
   });
 
   it('does not resend a stale message after stalling past the deadline', async () => {
