@@ -317,7 +317,7 @@ export class Formation {
     if (!isStarting(this.#now) || members.isNonVoting) return false;
     const hasSettledPeer = members.live().some((member) => member.verified && !member.extension?.seeking);
     this.#startOwn(hasSettledPeer ? 'an enclave' : 'a cluster');
-    const isNew = ({ extension }: Member) => extension?.seeking && !extension.returning && !extension.identity;
+    const isNew = ({ extension }: Member) => extension?.seeking && !extension.returning && !extension.identity?.id;
     if (members.enclavePeers().every(isNew)) voterTable.skipSearch();
     return true;
   }
