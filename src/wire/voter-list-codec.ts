@@ -113,6 +113,6 @@ export function readWitness(row: unknown): Witness | undefined {
   if (eraOf === undefined) return { instance, list: undefined };
   const era = readEra(eraOf);
   return era !== undefined && isCount(number, Number.MAX_SAFE_INTEGER)
-    ? { instance, list: { era, number }, ...(isCount(listSize, MAX_LISTED_VOTERS) && { listSize }) }
+    ? { instance, list: { era, number }, ...(isCount(listSize, MAX_LISTED_VOTERS) && listSize > 0 && { listSize }) }
     : undefined;
 }

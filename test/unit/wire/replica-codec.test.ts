@@ -16,6 +16,7 @@ import {
   encodeReplicaAnswer,
   encodeReplicaRequest,
 } from '../../../src/wire/replica-codec.js';
+import { readWitness, witnessRow } from '../../../src/wire/voter-list-codec.js';
 import { entry } from '../../support/entries.js';
 import { timeOf } from '../../support/virtual-clock.js';
 
@@ -180,4 +181,9 @@ describe('replica codec', () => {
   test('rejects an answer that does not identify its sender', () => {
     expect(decodeReplicaAnswer(encodeCbor({ op: 'give', taken: 1 }), 'give', timeOf(NOW_MS))).toBeUndefined();
   });
+});
+
+test('reads a list size of 0 in a witness as none, which is how it is written', () => {
+  const witness = { instance: 'aaaa', list: { era: { losses: 0, sinceMs: 1, by: 'aaaa' }, number: 1 } };
+  expect(readWitness([...witnessRow(witness), 0])).toEqual(witness);
 });
