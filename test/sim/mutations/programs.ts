@@ -32,7 +32,7 @@ export const PROGRAMS: readonly Mutation[] = [
     name: 'a-cut-off-node-keeps-its-clients',
     caughtBy: "a minority's failure makes no call throw",
     scenario: 'minority',
-    seed: 6,
+    seed: 7,
     plant: method(SilentPeers, 'record', () => undefined),
   },
   {

@@ -17,6 +17,7 @@ export const PURGES: readonly Mutation[] = [
     name: 'members-take-old-copies-from-anybody',
     caughtBy: STAYS_DELETED,
     scenario: 'purges',
+    seed: 51,
     plant: method(Purges, 'refuses', () => false),
   },
   {
