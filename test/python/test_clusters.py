@@ -149,6 +149,20 @@ class StandIns(unittest.TestCase):
         first.status, ours.cluster = 503, "c"
         self.assertEqual((client.get("a"), foreign.calls), (ours.url, []))
 
+    def test_repeats_a_write_that_a_node_leaves_unconfirmed_before_it_knows_that_it_is_cut_off(self):
+        puts = []
+
+        def node(status):
+            def respond(method, _):
+                if method == "PUT":
+                    puts.append(status)
+                return status if method == "PUT" else 200, {"X-Original-TTL": 60}, ""
+
+            return served(stand_in(respond))
+
+        with node(202) as unaware, node(201) as well, connect([unaware, well]) as client:
+            self.assertEqual([client.put("k", "v").quorum, puts], [True, [202, 201]])
+
     def test_keeps_the_answer_of_a_cut_off_node_if_the_better_node_is_busy(self):
         answers = [(200, {}, "second"), (429, {"Retry-After": 1}, "")]
         with served(stand_in(lambda *_: (200, {"X-REPRAM-Cut-Off": "true"}, "first"))) as cut_off:

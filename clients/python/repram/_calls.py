@@ -180,8 +180,7 @@ class Calls:
         if answer.is_upstream_write != was_upstream and asked is not None and self.exact_ttl is None:
             with unconfirmed_if(lambda: True, key):
                 answer = told = await self._put(key, body, asked, cache, answer.is_upstream_write)
-        is_weak = answer.is_upstream_write or "x-repram-weak" in answer.headers
-        if answer.status == 202 and (not is_weak if self.quorum is None else self.quorum):
+        if answer.status == 202 and (not answer.is_weak if self.quorum is None else self.quorum):
             raise Unconfirmed(f"no majority has confirmed the write of {key!r}; it may still take effect")
         if answer.is_upstream_write:
             with unconfirmed_if(lambda: True, key):

@@ -295,9 +295,11 @@ class Nodes:
         # A late answer from the node that we preferred at the start must not undo a move that happened since.
         if url != preferred or url in retries.errors:
             self._prefer(url)
-        if answer.is_cut_off and urls is None:
+        is_cut_off = answer.is_cut_off
+        # A node whose peers refuse connections answers 202 before it knows that it is cut off.
+        if (is_cut_off or (answer.status == 202 and not answer.is_weak)) and urls is None:
             answer = await self._leave(url, call, answer, retries.end)
-            if self.urls[0] == url:
+            if is_cut_off and self.urls[0] == url:
                 self._warn_of_cut_off(url, call)
         return answer
 

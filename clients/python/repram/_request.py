@@ -70,6 +70,11 @@ class Answer:
         return "x-original-ttl" not in self.headers
 
     @property
+    def is_weak(self) -> bool:
+        """For a 202: whether the node's cluster can't promise confirmed writes."""
+        return self.is_upstream_write or "x-repram-weak" in self.headers
+
+    @property
     def words(self) -> str:
         return self.body[:600].decode(errors="replace").strip()
 

@@ -215,9 +215,9 @@ export class Nodes {
       this.cluster.answered(this.linkTo(url));
       // A late answer from the node that we preferred at the start must not undo a move that happened since.
       if (url !== preferred) this.#prefer(url);
-      if (!answer.isCutOff || urls !== undefined) return answer;
+      if (!mayLackMajority(answer) || urls !== undefined) return answer;
       answer = await this.#leave(end, request);
-      if (this.#urls[0] === url) this.cutOffWarning.answered(url, request);
+      if (end.answer.isCutOff && this.#urls[0] === url) this.cutOffWarning.answered(url, request);
       return answer;
     } finally {
       for (const observe of this.observers) observe(request, answer);
@@ -244,6 +244,12 @@ export class Nodes {
       return answer;
     }
   }
+}
+
+/** A node whose peers refuse connections answers 202 before it knows that it is cut off. Upstream nodes send no TTL. */
+function mayLackMajority({ isCutOff, status, isWeak, facts }: ClientAnswer): boolean {
+  const isUnconfirmed = status === 202 && !isWeak && facts.ttl !== undefined;
+  return isCutOff || isUnconfirmed;
 }
 
 /**

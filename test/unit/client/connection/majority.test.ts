@@ -33,6 +33,15 @@ function nodesAre(scripts: Readonly<Record<string, Script>>): void {
 }
 
 describe('if its node is cut off, a client', () => {
+  test('repeats a write that the node leaves unconfirmed before it knows that', async () => {
+    const unaware: Script = (call) =>
+      call.method === 'PUT' ? new Response(null, { status: 202, headers: VALUE }) : well(call);
+    nodesAre({ a: unaware, b: well });
+    expect(await connect(['a', 'b']).put('k', 'v')).toMatchObject({ quorum: true });
+    const puts = asked.filter(({ method }) => method === 'PUT');
+    expect(puts.map(({ host }) => host[0])).toEqual(['a', 'b']);
+  });
+
   test('repeats reads, listings and writes on a node that is not, and stays there', async () => {
     nodesAre({ a: cutOff, b: cutOff, c: well });
     const urls = ['a', 'b', 'c'];
