@@ -1,4 +1,4 @@
-// What a node does when it hears of a voter list. `ListAdopter` runs the effects.
+// Which of two voter lists wins. `ListAdopter` acts on the verdict.
 
 import { holdsForMajority } from '../../basics/majority.js';
 import { compareEras, compareLists, haveNodeInCommon, type Voter, type VoterList } from '../../wire/voter-list.js';
@@ -14,25 +14,6 @@ import { compareEras, compareLists, haveNodeInCommon, type Voter, type VoterList
  * - `rival`: it comes from another era, which may have decided things at the same time.
  */
 export type Verdict = 'outdated' | 'unmet' | 'next' | 'replacement' | 'begun' | 'rival';
-
-/**
- * - `doubt`: ask the other nodes again.
- * - `adopt`: use the list from now on.
- * - `forget`: drop the previous process's blocks.
- * - `follow`, `merge`: earn the right to vote under it. To merge is to learn from the rival's voters too.
- * - `warn`: tell the operator if both lists could decide.
- * - `hand-over`: tell the new voters of the list that this node has given up.
- */
-export type AdoptionEffect = 'doubt' | 'adopt' | 'forget' | 'follow' | 'merge' | 'warn' | 'hand-over';
-
-export const EFFECTS: Readonly<Record<Verdict, readonly AdoptionEffect[]>> = {
-  outdated: [],
-  unmet: ['doubt'],
-  next: ['adopt', 'follow'],
-  replacement: ['adopt', 'follow', 'warn', 'hand-over'],
-  begun: ['adopt', 'forget', 'follow', 'hand-over'],
-  rival: ['adopt', 'merge', 'warn', 'hand-over'],
-};
 
 /** What this node knows about the voters of any list. */
 export interface Sight {

@@ -32,7 +32,7 @@ import type { Blocked, KeyHash } from '../memory/blocks.js';
 import type { ClaimsMemory } from '../memory/claims-memory.js';
 import type { FormerVoter } from '../memory/claims-record.js';
 import type { Registers } from '../memory/registers.js';
-import { type AdoptionEffect, EFFECTS, type Verdict, verdictOn } from './adoption.js';
+import { type Verdict, verdictOn } from './adoption.js';
 import { HandOvers } from './hand-overs.js';
 import { type ElectorView, Succession } from './succession.js';
 import { VoterNews } from './voter-news.js';
@@ -227,17 +227,14 @@ export class ListAdopter implements VotersView, ElectorView {
     this.#restore();
     const before = this.list;
     const verdict = verdictOn(list, before, this.news);
-    const effects: Record<AdoptionEffect, () => unknown> = {
-      doubt: () => this.doubted(),
-      adopt: () => this.#adopt(list, verdict),
-      forget: () => this.memory.forget(),
-      follow: () => this.rightToVote.follow(list, false),
-      merge: () => this.rightToVote.follow(list, true),
-      warn: () => before && this.#warnIfActive(before),
-      'hand-over': () => before && this.handOvers.run(before, list),
-    };
-    if (EFFECTS[verdict].includes('adopt') && !this.#goesForward(list)) return;
-    for (const effect of EFFECTS[verdict]) effects[effect]();
+    if (verdict === 'unmet') this.doubted();
+    if (verdict === 'outdated' || verdict === 'unmet' || !this.#goesForward(list)) return;
+    this.#adopt(list, verdict);
+    if (verdict === 'begun') this.memory.forget();
+    this.rightToVote.follow(list, verdict === 'rival');
+    if (before === undefined || verdict === 'next') return;
+    if (verdict !== 'begun') this.#warnIfActive(before);
+    this.handOvers.run(before, list);
   }
 
   #goesForward({ era, number }: VoterList): boolean {
