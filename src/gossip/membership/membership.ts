@@ -81,9 +81,10 @@ export class Membership {
     this.#peers = peers;
     this.rooms = new RoomTable(members);
     this.updateSender = new UpdateSender(ports, timing, peers, this.rooms);
-    this.#watch = new SuspicionWatch(ports, timing, members, health, this.updateSender);
     this.#indirect = new IndirectProbes(ports, timing, peers);
-    const round = new ProbeRound(ports.clock, timing, peers, health, this.#indirect, this.updateSender);
+    const parts = { ...ports, timing, peers, members, health, indirect: this.#indirect, updates: this.updateSender };
+    this.#watch = new SuspicionWatch(parts);
+    const round = new ProbeRound(parts);
     this.detector = new FailureDetector(ports, timing, peers, { round, watch: this.#watch, health });
     // Subscribe after the detector, which probes a member as soon as it changes. That probe then goes out before the
     // update about the member is queued, and doesn't carry it.
@@ -91,7 +92,7 @@ export class Membership {
     peers.silent.doubts.subscribe((id) => this.detector.hint(id));
     peers.filter.rumours.subscribe((id) => this.detector.hint(id));
     this.operations = new OperationBook(ports);
-    this.presence = new PresenceCheck(ports.clock, timing, peers, this.#indirect);
+    this.presence = new PresenceCheck(parts);
     this.reunion = new Reunion(ports, peers, this.updateSender);
     this.updateReceiver = new UpdateReceiver(ports.clock, timing, peers, this.#watch, this);
   }

@@ -1,9 +1,7 @@
-import type { Clock } from '../../ports/ports.js';
 import type { SendOutcome } from '../../ports/transport.js';
 import { isLive, type Member } from '../peers/member.js';
-import type { Peers } from '../peers/peers.js';
-import type { HelperProbes, IndirectResult } from './indirect-probes.js';
-import type { DetectorTiming } from './timing.js';
+import type { IndirectResult } from './indirect-probes.js';
+import type { ProbeParts } from './probe-parts.js';
 
 /**
  * - `available`: the member answers this node or another node.
@@ -26,31 +24,26 @@ export interface PresenceFinding {
 
 /** Checks on demand whether a member is up, by probing it directly and indirectly in parallel. */
 export class PresenceCheck {
-  readonly #clock: Clock;
-  readonly #timing: DetectorTiming;
-  readonly #peers: Peers;
-  readonly #indirect: HelperProbes;
+  readonly #parts: ProbeParts;
 
-  constructor(clock: Clock, timing: DetectorTiming, peers: Peers, indirect: HelperProbes) {
-    this.#clock = clock;
-    this.#timing = timing;
-    this.#peers = peers;
-    this.#indirect = indirect;
+  constructor(parts: ProbeParts) {
+    this.#parts = parts;
   }
 
   async find(member: Member, withinMs: number): Promise<PresenceFinding> {
-    const { composer, sender } = this.#peers;
-    const helpers = this.#indirect.helpersFor(member);
-    const others = helpers.length === 0 ? undefined : this.#indirect.ask(member, helpers, withinMs);
-    const startedMs = this.#clock.monotonicMs();
+    const { clock, timing, indirect } = this.#parts;
+    const { composer, sender } = this.#parts.peers;
+    const helpers = indirect.helpersFor(member);
+    const others = helpers.length === 0 ? undefined : indirect.ask(member, helpers, withinMs);
+    const startedMs = clock.monotonicMs();
     const outcome = await sender.once(member, composer.ping(member), withinMs);
-    const tookMs = Math.round(this.#clock.monotonicMs() - startedMs);
-    return known(outcome, tookMs, this.#timing.timeoutMs) ?? judged(member, outcome, await others, helpers.length);
+    const tookMs = Math.round(clock.monotonicMs() - startedMs);
+    return known(outcome, tookMs, timing.timeoutMs) ?? judged(member, outcome, await others, helpers.length);
   }
 
   /** Probes the members and returns how many answer. */
   async countAnswering(members: readonly Member[], withinMs: number): Promise<number> {
-    const { composer, sender } = this.#peers;
+    const { composer, sender } = this.#parts.peers;
     const outcomes = await Promise.all(members.map((member) => sender.once(member, composer.ping(member), withinMs)));
     return outcomes.filter(({ kind }) => kind === 'ok' || kind === 'busy' || kind === 'stale').length;
   }
@@ -61,14 +54,14 @@ export class PresenceCheck {
    * @param onWait receives the interim result before each retry
    */
   async findForCertain(member: Member, withinMs: number, onWait: (detail: string) => void): Promise<PresenceFinding> {
-    const { periodMs, maxSilencePeriods } = this.#timing;
-    const untilMs = this.#clock.monotonicMs() + maxSilencePeriods * periodMs;
+    const { periodMs, maxSilencePeriods } = this.#parts.timing;
+    const untilMs = this.#parts.clock.monotonicMs() + maxSilencePeriods * periodMs;
     for (;;) {
       const finding = await this.find(member, withinMs);
-      const isOver = !isLive(member) || this.#clock.monotonicMs() >= untilMs;
+      const isOver = !isLive(member) || this.#parts.clock.monotonicMs() >= untilMs;
       if (finding.presence !== 'unknown' || isOver) return finding;
       onWait(finding.detail);
-      await this.#clock.sleep(periodMs / 2);
+      await this.#parts.clock.sleep(periodMs / 2);
     }
   }
 }

@@ -1,12 +1,8 @@
 import { MAX_PROBE_TIMEOUT_MS } from '../../basics/limits.js';
-import type { Clock } from '../../ports/ports.js';
 import { showsPause, within } from '../../ports/timers.js';
 import type { SendOutcome } from '../../ports/transport.js';
 import { isLive, isOurs, type Member } from '../peers/member.js';
-import type { Peers } from '../peers/peers.js';
-import type { HelperProbes } from './indirect-probes.js';
-import type { DetectorTiming, LocalHealth } from './timing.js';
-import type { UpdateSender } from './update-sender.js';
+import type { ProbeParts } from './probe-parts.js';
 
 /**
  * The outcome of a probe round.
@@ -26,27 +22,10 @@ export type RoundResult = 'answered' | 'vouched' | 'refused' | 'misdirected' | '
  * 2002, section 3.1). The direct request stays open during the indirect probes, and a late reply still counts.
  */
 export class ProbeRound {
-  readonly #clock: Clock;
-  readonly #timing: DetectorTiming;
-  readonly #peers: Peers;
-  readonly #health: LocalHealth;
-  readonly #indirect: HelperProbes;
-  readonly #updates: Pick<UpdateSender, 'along'>;
+  readonly #parts: ProbeParts;
 
-  constructor(
-    clock: Clock,
-    timing: DetectorTiming,
-    peers: Peers,
-    health: LocalHealth,
-    indirect: HelperProbes,
-    updates: Pick<UpdateSender, 'along'>,
-  ) {
-    this.#clock = clock;
-    this.#timing = timing;
-    this.#peers = peers;
-    this.#health = health;
-    this.#indirect = indirect;
-    this.#updates = updates;
+  constructor(parts: ProbeParts) {
+    this.#parts = parts;
   }
 
   /**
@@ -54,29 +33,30 @@ export class ProbeRound {
    * the member can refute it
    */
   async run(member: Member, isAccused: boolean): Promise<RoundResult> {
+    const { clock, timing, health, indirect } = this.#parts;
     // An unverified member may have just started on a machine that is busy starting other nodes. Use the longest
     // timeout, because retries would only add load.
     const timeoutMs = member.verified
-      ? Math.min(MAX_PROBE_TIMEOUT_MS, this.#timing.timeoutMs * this.#health.timeoutFactor)
+      ? Math.min(MAX_PROBE_TIMEOUT_MS, timing.timeoutMs * health.timeoutFactor)
       : MAX_PROBE_TIMEOUT_MS;
-    const helpers = isExpected(member) ? this.#indirect.helpersFor(member) : [];
-    const startedMs = this.#clock.monotonicMs();
+    const helpers = isExpected(member) ? indirect.helpersFor(member) : [];
+    const startedMs = clock.monotonicMs();
     const allowedMs = helpers.length === 0 ? timeoutMs : 2 * timeoutMs;
     const direct = this.#ask(member, isAccused, allowedMs);
-    const first = await within(this.#clock, direct, timeoutMs);
+    const first = await within(clock, direct, timeoutMs);
     const result = first === undefined ? await this.#askOthers(member, helpers, direct, timeoutMs) : resultOf(first);
-    if (result === 'answered' || result === 'vouched') this.#health.answered();
+    if (result === 'answered' || result === 'vouched') health.answered();
     if (result !== 'silent' && result !== 'absent') return result;
-    const lateMs = this.#clock.monotonicMs() - startedMs - allowedMs;
-    if (!this.#health.isConsidered || !showsPause(lateMs, allowedMs)) return result;
-    this.#health.degrade();
+    const lateMs = clock.monotonicMs() - startedMs - allowedMs;
+    if (!health.isConsidered || !showsPause(lateMs, allowedMs)) return result;
+    health.degrade();
     return 'open';
   }
 
   #ask(member: Member, isAccused: boolean, timeoutMs: number): Promise<SendOutcome> {
-    const { composer, sender } = this.#peers;
+    const { composer, sender } = this.#parts.peers;
     const accused = isAccused && isOurs(member) && { accused: member.extension.incarnation };
-    return sender.once(member, composer.ping(member, { ...accused, ...this.#updates.along(member) }), timeoutMs);
+    return sender.once(member, composer.ping(member, { ...accused, ...this.#parts.updates.along(member) }), timeoutMs);
   }
 
   async #askOthers(
@@ -86,10 +66,10 @@ export class ProbeRound {
     timeoutMs: number,
   ): Promise<RoundResult> {
     if (helpers.length === 0) {
-      if (isExpected(member)) this.#health.degrade();
+      if (isExpected(member)) this.#parts.health.degrade();
       return 'silent';
     }
-    const others = this.#indirect.ask(member, helpers, timeoutMs);
+    const others = this.#parts.indirect.ask(member, helpers, timeoutMs);
     const late = direct.then(resultOf);
     const vouched = others.then((found) => (found.acked ? 'vouched' : late));
     const answer = late.then((result) => (result === 'silent' ? vouched : result));
@@ -97,7 +77,7 @@ export class ProbeRound {
     if (result !== 'silent') return result;
     const found = await others;
     if (found.acked) return 'vouched';
-    this.#health.degrade(found.missing);
+    this.#parts.health.degrade(found.missing);
     return found.missing === 0 ? 'absent' : 'silent';
   }
 }

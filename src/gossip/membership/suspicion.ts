@@ -1,17 +1,15 @@
-import type { Clock, Ports, Timer } from '../../ports/ports.js';
+import type { Clock, Timer } from '../../ports/ports.js';
 import { setMeasuredTimer, showsPause } from '../../ports/timers.js';
 import { isOurs, lastSignMs, type Member } from '../peers/member.js';
-import type { MemberTable } from '../peers/member-table.js';
 import type { RoundResult } from './probe.js';
+import type { ProbeParts } from './probe-parts.js';
 import {
   type DetectorTiming,
   expectedConfirmations,
-  type LocalHealth,
   STRIKES_WITHOUT_HEALTH,
   silenceMs,
   volunteerChance,
 } from './timing.js';
-import type { UpdateSender } from './update-sender.js';
 
 /**
  * Three-strike eviction: a suspect is evicted only after three strikes. Each probe of this node that fails is a strike,
@@ -264,28 +262,14 @@ interface Outlook {
  */
 export class SuspicionWatch {
   readonly suspicions: Suspicions;
-  readonly #ports: Pick<Ports, 'clock' | 'rng'>;
-  readonly #timing: DetectorTiming;
-  readonly #members: MemberTable;
-  readonly #health: LocalHealth;
-  readonly #updates: Pick<UpdateSender, 'accuse'>;
+  readonly #parts: ProbeParts;
   #timer: Timer | undefined;
   #stopped = false;
   #taken: Outlook = { atMs: Number.NEGATIVE_INFINITY, isCutOff: false, able: 0 };
 
-  constructor(
-    ports: Pick<Ports, 'clock' | 'rng'>,
-    timing: DetectorTiming,
-    members: MemberTable,
-    health: LocalHealth,
-    updates: Pick<UpdateSender, 'accuse'>,
-  ) {
-    this.#ports = ports;
-    this.#timing = timing;
-    this.#members = members;
-    this.#health = health;
-    this.#updates = updates;
-    this.suspicions = new Suspicions(ports.clock, timing);
+  constructor(parts: ProbeParts) {
+    this.#parts = parts;
+    this.suspicions = new Suspicions(parts.clock, parts.timing);
   }
 
   start(): void {
@@ -300,22 +284,23 @@ export class SuspicionWatch {
 
   /** Handles another node's report that `member` is unresponsive. */
   accuse(member: Member): void {
-    if (this.#members.accuse(member.id) === 'suspected') this.#open(member);
+    if (this.#parts.members.accuse(member.id) === 'suspected') this.#open(member);
   }
 
   probeFailed(member: Member, failure: ProbeFailure): void {
-    if (this.#members.probeFailed(member.id, failure === 'refused') === 'suspected') this.#open(member);
+    const { members, health, updates } = this.#parts;
+    if (members.probeFailed(member.id, failure === 'refused') === 'suspected') this.#open(member);
     if (member.state !== 'suspect') return;
     const isTold = this.#isWorthTelling(member, failure) && this.suspicions.tell(member.id);
-    if (isTold) this.#updates.accuse('suspect', member);
-    const isEnough = !this.#health.isConsidered && member.strikes >= STRIKES_WITHOUT_HEALTH;
-    if (isEnough) this.#members.markDead(member.id);
+    if (isTold) updates.accuse('suspect', member);
+    const isEnough = !health.isConsidered && member.strikes >= STRIKES_WITHOUT_HEALTH;
+    if (isEnough) members.markDead(member.id);
     else this.judge(member);
   }
 
   /** Lowers this node's local health when another member suspects it, because the problem may be on this node. */
   selfAccused(): void {
-    this.#health.degrade();
+    this.#parts.health.degrade();
   }
 
   /** Whether the member is dead, or is a suspect that other nodes know about. */
@@ -325,7 +310,7 @@ export class SuspicionWatch {
 
   /** Marks the suspect dead if there is enough evidence. */
   judge(member: Member): void {
-    if (this.suspicions.isDue(member.id, member, this.#circumstances(member))) this.#members.markDead(member.id);
+    if (this.suspicions.isDue(member.id, member, this.#circumstances(member))) this.#parts.members.markDead(member.id);
   }
 
   /**
@@ -336,13 +321,14 @@ export class SuspicionWatch {
    * once before an eviction.
    */
   wantsProbe(member: Member): boolean {
-    if (member.strikes > 0) return this.#ports.rng.next() * this.#health.silenceFactor(member.id) < 1;
+    const { clock, rng, timing, members, health } = this.#parts;
+    if (member.strikes > 0) return rng.next() * health.silenceFactor(member.id) < 1;
     if (this.suspicions.isHeldForDead(member.id)) return true;
     const circumstances = this.#circumstances(member);
     const lacksConfirmations = this.suspicions.confirmations(member.id) < expectedConfirmations(circumstances.able);
-    if (lacksConfirmations && this.#ports.rng.next() < volunteerChance(this.#members.live().length)) return true;
+    if (lacksConfirmations && rng.next() < volunteerChance(members.live().length)) return true;
     const lastLookMs = this.suspicions.deadlineMs(member.id, member, circumstances);
-    return this.#ports.clock.monotonicMs() >= lastLookMs - LAST_LOOK_PERIODS * this.#timing.periodMs;
+    return clock.monotonicMs() >= lastLookMs - LAST_LOOK_PERIODS * timing.periodMs;
   }
 
   /**
@@ -352,15 +338,15 @@ export class SuspicionWatch {
    */
   #isWorthTelling({ id, strikes }: Member, failure: ProbeFailure): boolean {
     if (failure === 'refused') return true;
-    const needed = STRIKES_TO_TELL + (this.#health.silenceFactor(id) > 1 ? 1 : 0);
+    const needed = STRIKES_TO_TELL + (this.#parts.health.silenceFactor(id) > 1 ? 1 : 0);
     return strikes + (failure === 'absent' ? 1 : 0) + (this.suspicions.isPublic(id) ? 1 : 0) >= needed;
   }
 
   #circumstances(member: Member): Circumstances {
     const { able, isCutOff } = this.#outlook();
     if (isCutOff) return { able: 0, stretch: 1 };
-    const stretch = this.#health.silenceFactor(member.id);
-    return { able: member.isRoot ? this.#members.witnessesOf(member).filter(isAble).length : able, stretch };
+    const stretch = this.#parts.health.silenceFactor(member.id);
+    return { able: member.isRoot ? this.#parts.members.witnessesOf(member).filter(isAble).length : able, stretch };
   }
 
   /**
@@ -369,11 +355,11 @@ export class SuspicionWatch {
    * gossip interval.
    */
   #outlook(): Outlook {
-    const nowMs = this.#ports.clock.monotonicMs();
-    if (nowMs - this.#taken.atMs < this.#timing.gossipIntervalMs) return this.#taken;
-    const live = this.#members.live();
+    const nowMs = this.#parts.clock.monotonicMs();
+    if (nowMs - this.#taken.atMs < this.#parts.timing.gossipIntervalMs) return this.#taken;
+    const live = this.#parts.members.live();
     const lastMs = live.reduce((ms, member) => Math.max(ms, lastSignMs(member)), 0);
-    const isCutOff = nowMs - lastMs >= silenceMs(this.#timing, 0, 0);
+    const isCutOff = nowMs - lastMs >= silenceMs(this.#parts.timing, 0, 0);
     this.#taken = { atMs: nowMs, isCutOff, able: live.filter(isAble).length };
     return this.#taken;
   }
@@ -384,20 +370,20 @@ export class SuspicionWatch {
   }
 
   #schedule(): Timer {
-    return setMeasuredTimer(this.#ports.clock, this.#timing.gossipIntervalMs, (lateMs) => this.#look(lateMs));
+    return setMeasuredTimer(this.#parts.clock, this.#parts.timing.gossipIntervalMs, (lateMs) => this.#look(lateMs));
   }
 
   #look(lateMs: number): void {
     this.#timer = undefined;
-    if (showsPause(lateMs) && this.#health.isConsidered) {
-      this.#health.degrade();
+    if (showsPause(lateMs) && this.#parts.health.isConsidered) {
+      this.#parts.health.degrade();
       this.suspicions.postpone(lateMs);
     }
     for (const id of [...this.suspicions.ids()]) {
-      const member = this.#members.get(id);
+      const member = this.#parts.members.get(id);
       if (member?.state !== 'suspect') this.suspicions.close(id);
       else this.judge(member);
-      if (member !== undefined && this.suspicions.isOverdue(id, member)) this.#members.markOverdue(id);
+      if (member !== undefined && this.suspicions.isOverdue(id, member)) this.#parts.members.markOverdue(id);
     }
     if (this.suspicions.size > 0 && !this.#stopped) this.#timer = this.#schedule();
   }

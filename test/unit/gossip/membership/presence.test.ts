@@ -34,7 +34,7 @@ async function find(outcome, afterMs, helpers, found, isDead = false) {
   transport.onSend = () => clock.sleep(afterMs).then(() => outcome);
   if (isDead) for (let i = 0; i < 3; i++) peers.members.probeFailed('a', true);
   const indirect = { helpersFor: () => Array(helpers).fill(SELF), ask: () => clock.sleep(WITHIN_MS).then(() => found) };
-  const check = new PresenceCheck(clock, PROFILES.lan, peers, indirect);
+  const check = new PresenceCheck({ clock, timing: PROFILES.lan, peers, indirect });
   const finding = check.find(peers.members.get('a'), WITHIN_MS);
   await clock.run(WITHIN_MS);
   return finding;

@@ -56,7 +56,7 @@ describe('ProbeRound', () => {
       ask: (_target, _helpers, timeoutMs) => clock.sleep(timeoutMs).then(() => found),
     };
     const updates: Pick<UpdateSender, 'along'> = { along: (to) => (to.protocol > 0 ? { updates: [NEWS] } : {}) };
-    return new ProbeRound(clock, PROFILES.lan, peers, health, indirect, updates);
+    return new ProbeRound({ clock, timing: PROFILES.lan, peers, health, indirect, updates });
   }
 
   /** Probes a member once, and returns the result and the duration in milliseconds. */

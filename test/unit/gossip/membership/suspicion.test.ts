@@ -206,7 +206,8 @@ describe('SuspicionWatch', () => {
     health = new LocalHealth({ metrics }, { enabled: localHealth });
     told = [];
     const accuse = (_kind: string, { id, strikes }: Member) => void told.push(`${id} ${strikes}`);
-    watch = new SuspicionWatch({ clock, rng: new SeededRng(1) }, TIMING, members, health, { accuse });
+    const rng = new SeededRng(1);
+    watch = new SuspicionWatch({ clock, rng, timing: TIMING, members, health, updates: { accuse } });
     suspicions = watch.suspicions;
   }
 
