@@ -52,11 +52,6 @@ export class ExpiryIndex {
     return this.#seconds.get(second)?.head ?? NONE;
   }
 
-  /** The number of one-second buckets that contain entries. */
-  get seconds(): number {
-    return this.#seconds.size;
-  }
-
   #setHead(second: number, head: number): void {
     const bucket = this.#seconds.get(second);
     if (head === NONE) this.#seconds.delete(second);

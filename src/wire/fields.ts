@@ -216,13 +216,13 @@ export class FieldReader {
   }
 
   /**
-   * Reads up to `maxBytes` bytes, which are base64 in JSON and raw in CBOR. The result doesn't share memory with the
+   * Reads up to `MAX_VALUE_BYTES`, which are base64 in JSON and raw in CBOR. The result doesn't share memory with the
    * message, and is empty if the field is absent.
    */
-  value(field: string, maxBytes: number = MAX_VALUE_BYTES): Uint8Array {
+  value(field: string): Uint8Array {
     const value = this.#isAbsent(field, '') ? '' : this.#object[field];
-    if (value instanceof Uint8Array && value.byteLength <= maxBytes) return value;
-    const bytes = typeof value === 'string' ? decodeBase64(value, maxBytes) : undefined;
+    if (value instanceof Uint8Array && value.byteLength <= MAX_VALUE_BYTES) return value;
+    const bytes = typeof value === 'string' ? decodeBase64(value, MAX_VALUE_BYTES) : undefined;
     return bytes ?? this.#wrong(field, new Uint8Array(0));
   }
 

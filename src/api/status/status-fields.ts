@@ -10,6 +10,7 @@ import type { Core } from '../parts/core.js';
 import { type ClusterView, viewOf } from './cluster-view.js';
 import { fieldOf } from './field.js';
 import { noticesOf, WARNINGS } from './notices.js';
+import { REPORT_FIELDS } from './own-report.js';
 import { readinessOf } from './readiness.js';
 import { contentsFor, usageOf } from './usage.js';
 
@@ -154,11 +155,7 @@ export const STATUS_FIELDS = {
     schema: ({ text }) => text,
     value: ({ core }) => readinessOf(core).failed.join('; ') || undefined,
   }),
-  stalled: field({
-    description: 'Present while transfers to or from a peer keep timing out.',
-    schema: ({ text }) => text,
-    value: ({ core }) => core.cluster.repair.stalls.report,
-  }),
+  stalled: REPORT_FIELDS.stalled,
   rate_limit: field({
     description: 'Requests per second that the asking client may send. Null means no limit.',
     schema: ({ number }) => number.nullable(),
