@@ -1,7 +1,6 @@
 import type { Overview, OverviewNode } from '../api/status/overview-json.js';
 import { groupBy } from '../basics/group-by.js';
-import type { Transient } from './format.js';
-import { inOrder } from './format.js';
+import { inOrder, type Transient } from './format.js';
 
 /** Fraction of the storage limit at which the page shows a warning. */
 export const NEARLY_FULL = 0.9;

@@ -2,8 +2,7 @@ import type { OverviewNode } from '../api/status/overview-json.js';
 import { audienceText } from '../basics/reach.js';
 import { conditionOf, type DisplayedCluster, isLive, isNotable, NEARLY_FULL, transientCondition } from './cluster.js';
 import { byId, html, Keyed, setText, setTexts } from './dom.js';
-import type { Transient } from './format.js';
-import { count, milliseconds, stateText, storageText, transientText } from './format.js';
+import { count, milliseconds, stateText, storageText, type Transient, transientText } from './format.js';
 import type { ShortNames } from './names.js';
 
 /** The columns after the id. Those that show a fault come first, because a narrow window cuts off the last ones. */

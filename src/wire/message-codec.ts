@@ -15,11 +15,12 @@ import {
 } from '../basics/limits.js';
 import { isName } from '../basics/text.js';
 import { encodeBase64, FieldReader, isCount, isJsonObject, type JsonObject, parseJsonObject } from './fields.js';
-import type { ConsentMessage, LeaveMessage } from './message.js';
 import {
   type AckMessage,
   type AckNotes,
+  type ConsentMessage,
   type DecodedMessage,
+  type LeaveMessage,
   type MembershipUpdate,
   type Message,
   MIGRATION_ASKS,

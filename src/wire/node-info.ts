@@ -1,5 +1,4 @@
-import type { HostPort } from '../basics/address.js';
-import { formatHostPort, normaliseHost, parseHostPort } from '../basics/address.js';
+import { formatHostPort, type HostPort, normaliseHost, parseHostPort } from '../basics/address.js';
 import {
   MAX_BOOTSTRAP_ANSWER_BYTES,
   MAX_BOOTSTRAP_ANSWER_VALUES,

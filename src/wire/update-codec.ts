@@ -7,8 +7,7 @@ import {
   MAX_UPDATES,
 } from '../basics/limits.js';
 import { isName } from '../basics/text.js';
-import type { JsonObject } from './fields.js';
-import { FieldReader, isJsonObject } from './fields.js';
+import { FieldReader, isJsonObject, type JsonObject } from './fields.js';
 import type { MembershipUpdate, Operation, OperationState, OperationStep, Tombstone } from './message.js';
 import { nodeInfoJson, readNodeInfo } from './node-info.js';
 import { listOf } from './replica-fields.js';

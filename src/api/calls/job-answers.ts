@@ -1,7 +1,14 @@
 import type { Entry } from '../../basics/entry.js';
 import { type RefusalCode, statusOfCode } from '../../client/error-codes.js';
-import type { AsideTask, Failure, JobOutcome, ListedTask, OutcomeOf, QueueStats } from '../../jobs/calls.js';
-import { MAX_TASK_BYTES } from '../../jobs/calls.js';
+import {
+  type AsideTask,
+  type Failure,
+  type JobOutcome,
+  type ListedTask,
+  MAX_TASK_BYTES,
+  type OutcomeOf,
+  type QueueStats,
+} from '../../jobs/calls.js';
 import { decodeTask, nameOfTask, type Task } from '../../jobs/queues/task.js';
 import { OVER_SHARE_TEXT, retryAfterOf, undecidedCode } from '../../network/http/conditions.js';
 import { LATE_TEXT } from '../../network/http/deadlines.js';

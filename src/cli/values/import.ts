@@ -10,8 +10,7 @@ import { type Blocked, beginAdvice, blockedText } from '../../consensus/memory/b
 import { platformCode } from '../../runtime/platform-code.js';
 import { counted, quoted, reasonOf } from '../../runtime/text.js';
 import { clientsOf } from '../api-clients.js';
-import type { ClientFlags } from '../client-options.js';
-import { printResult } from '../client-options.js';
+import { type ClientFlags, printResult } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
 import { usageError } from '../errors.js';
 import { type CliIo, say } from '../io.js';

@@ -17,8 +17,7 @@ import {
   type Voter,
   type VoterList,
 } from '../../wire/voter-list.js';
-import type { Ballot } from '../../wire/votes.js';
-import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
+import { type Ballot, VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import type { TtlLimit } from '../deciding/ttl-limit.js';
 import type { ClaimsMemory } from '../memory/claims-memory.js';
 import { type Promised, provenProposalOf } from '../memory/claims-record.js';

@@ -16,8 +16,13 @@ import { decodeAckCbor, encodePutsCbor } from '../../wire/puts-cbor.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../wire/replica-codec.js';
 import type { ReplicaOp, ReplicaQuestion, ReplicaRequest } from '../../wire/requests.js';
 import { ATTACHED_ELSEWHERE, ATTACHED_TO_YOU } from '../envelope/attached-answers.js';
-import type { ClusterKeys } from '../envelope/authentication.js';
-import { type AgeBound, NO_SECRET, SIGNATURE_HEADER, TIME_HEADER } from '../envelope/authentication.js';
+import {
+  type AgeBound,
+  type ClusterKeys,
+  NO_SECRET,
+  SIGNATURE_HEADER,
+  TIME_HEADER,
+} from '../envelope/authentication.js';
 import { NO_SIGNATURE, withBothSignatures } from '../envelope/older-signature.js';
 import { OwnPasses, PASS_FOR_HEADER, PASS_HASH_HEADER, PASS_HEADER, type PassAnswer } from '../envelope/passes.js';
 import { BOOTSTRAP_PATH, MESSAGE_PATH, REPLICA_PATH, TLS_HEADER } from '../envelope/paths.js';
