@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { orElse } from '../../basics/error.js';
 import { HEALTH_PATH, READY_PATH } from '../../client/http-api.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import type { Scope } from '../../config/scope.js';
@@ -133,11 +134,7 @@ export function controlRoutes(
 
 /** Leaves encoded slashes encoded (RFC 3986 section 2.2). Otherwise `%2F` could bypass a proxy's path rules. */
 function decodedPath(path: string): string {
-  try {
-    return decodeURI(path);
-  } catch {
-    return path;
-  }
+  return orElse(() => decodeURI(path), path);
 }
 
 function isVerbose(query: string): boolean {

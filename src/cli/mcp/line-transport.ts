@@ -6,6 +6,7 @@ import {
   type RequestId,
   type Transport,
 } from '@modelcontextprotocol/server';
+import { orElse } from '../../basics/error.js';
 import { withoutEmptyFields } from '../../mcp/placeholders.js';
 import { MAX_MESSAGE_BYTES, parseMessage, TOO_MANY_VALUES } from '../../network/http/mcp-message.js';
 import type { CliIo } from '../io.js';
@@ -185,11 +186,7 @@ export class LineTransport implements Transport {
 }
 
 function messageIn(json: unknown): JSONRPCMessage | undefined {
-  try {
-    return parseJSONRPCMessage(withoutEmptyFields(json));
-  } catch {
-    return undefined;
-  }
+  return orElse(() => parseJSONRPCMessage(withoutEmptyFields(json)), undefined);
 }
 
 /** The response to an invalid message. It has no id if none could be read. */

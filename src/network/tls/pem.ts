@@ -1,4 +1,5 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
+import { orElse } from '../../basics/error.js';
 import { commandToPem } from '../../runtime/openssl.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 
@@ -62,11 +63,7 @@ function certificateIn(text: string): X509Certificate | undefined {
   const [, body = '', ...others] = text.split(BEGIN);
   const base64 = body.replace(/\s/g, '');
   if (others.length > 0 || !BASE64.test(base64)) return undefined;
-  try {
-    return new X509Certificate(Buffer.from(base64, 'base64'));
-  } catch {
-    return undefined;
-  }
+  return orElse(() => new X509Certificate(Buffer.from(base64, 'base64')), undefined);
 }
 
 /** Names the first PEM label in the text, for an error message. */
