@@ -81,7 +81,9 @@ function waitForPods(counts) {
     /** @type {Pod[]} */
     const pods = JSON.parse(await kubectl('get pods -o json')).items;
     for (const pod of pods) await actAsKubelet(pod);
-    assert.deepEqual(pods.map(stateOf).sort(), expected.sort());
+    const states = pods.map(stateOf).sort();
+    const conditions = JSON.stringify(pods.map(({ status }) => status?.conditions));
+    assert.deepEqual(states, expected.sort(), `the pods are ${states}, not ${expected}: ${conditions}`);
     return pods;
   });
 }

@@ -56,7 +56,8 @@ export class ControlPlane {
     await retry(() => this.kubectl('get --raw /readyz'));
     // Port 0 turns the listener off.
     const client = { kubeconfig: 'config', 'secure-port': 0, 'leader-elect': false };
-    await this.#serve('kube-scheduler', client);
+    // The scheduler can miss that a pod's volume has been bound (Kubernetes issue 73216), and would then wait 5 minutes.
+    await this.#serve('kube-scheduler', { ...client, 'pod-max-in-unschedulable-pods-duration': '1s' });
     await this.#serve('kube-controller-manager', {
       ...client,
       controllers: 'statefulset,disruption,nodelifecycle,serviceaccount,persistentvolume-binder',

@@ -14,8 +14,8 @@ describe.skipIf(chromium === undefined)('the page of a node that requires a clie
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const file = join(folder, 'tokens');
     writeFileSync(file, `${WRITER} writer read,write\n${READER} reader read\n`, { mode: 0o600 });
-    const node = await startNode('guarded', { REPRAM_CLIENT_TOKENS_FILE: file });
     const headers = { authorization: `Bearer ${WRITER}` };
+    const node = await startNode('guarded', { REPRAM_CLIENT_TOKENS_FILE: file }, headers);
     await node.request('/v1/data/private-key', { method: 'PUT', body: 'private-value', headers });
     return { node, file, tab: await open(`${node.url}/#/keys`) };
   }

@@ -77,14 +77,24 @@ export function useBrowser(): (url: string) => Promise<Tab> {
   };
 }
 
-/** Starts a node process for the current test. */
-export async function startNode(id: string, env: Readonly<Record<string, string>> = {}): Promise<NodeProcess> {
+/**
+ * Starts a node process for the current test.
+ *
+ * @param headers have a token that may write, if the node requires one
+ */
+export async function startNode(
+  id: string,
+  env: Readonly<Record<string, string>> = {},
+  headers: Readonly<Record<string, string>> = {},
+): Promise<NodeProcess> {
   const [port = 0] = await freePorts(1);
   const node = new NodeProcess(id, port, { REPRAM_PROFILE: 'local', ...env });
   onTestFinished(() => node.kill());
   await node.start();
   // A new node returns 503 until it has chosen its voters.
-  await expect.poll(async () => (await node.read('none', 'DELETE')).status, WITHIN).not.toBe(503);
+  const remove = async (): Promise<number> =>
+    (await node.request('/v1/data/none', { method: 'DELETE', headers })).status;
+  await expect.poll(remove, WITHIN).toBe(404);
   return node;
 }
 
