@@ -82,7 +82,7 @@ export class ConditionalWriter {
   #arrivals = 0;
   /** The queued `CONCLUDE` proposal for each key. Bounded by `MAX_PENDING_WRITES`. */
   readonly #conclusions = new Map<string, Promise<ProposalResult>>();
-  readonly #registers: Pick<RegisterTable, 'unsharedBytes' | 'unsharedKeys'>;
+  readonly #registers: Pick<RegisterTable, 'unsharedBytes' | 'unsharedKeys' | 'hasOpenLock'>;
   readonly #maxUnsharedBytes: number;
 
   constructor(
@@ -91,7 +91,7 @@ export class ConditionalWriter {
     adopter: Pick<ListAdopter, 'blocked'>,
     changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'whyUnfounded' | 'cannotSave'>,
     decider: Decider,
-    registers: Pick<RegisterTable, 'unsharedBytes' | 'unsharedKeys'>,
+    registers: Pick<RegisterTable, 'unsharedBytes' | 'unsharedKeys' | 'hasOpenLock'>,
   ) {
     this.#ports = ports;
     this.#options = options;
@@ -139,6 +139,11 @@ export class ConditionalWriter {
   /** A voter keeps a value until it reaches its store, even after its write has been answered or has timed out. */
   get isBacklogged(): boolean {
     return this.#registers.unsharedBytes() > this.#maxUnsharedBytes;
+  }
+
+  /** A lock's holder may hear of its success before this voter gets the commit. */
+  hasAcceptedLock(key: string): boolean {
+    return this.#registers.hasOpenLock(key);
   }
 
   /** Returns the voters' newest state of a key, for a quorum read. Never rejects. */

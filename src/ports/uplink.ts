@@ -13,7 +13,7 @@ import type { KeyPage } from './store.js';
 export type Lineage = (key: string) => Promise<readonly Version[] | undefined>;
 
 /** How a write ends once the replicas have been asked. See `WriteOutcome`. */
-export type WriteEnd = 'quorum' | 'pending' | 'full';
+export type WriteEnd = 'quorum' | 'pending' | 'full' | 'locked';
 
 /** The result of a write that a transient forwards to the cluster. */
 export type UplinkWrite = WriteEnd | 'overloaded';
@@ -69,7 +69,7 @@ export interface Uplink {
   /**
    * Forwards a write to the cluster. Calls `done` once, possibly synchronously.
    *
-   * @param isDraft true if this node hasn't stored the write. Only then can it end as `full`
+   * @param isDraft true if this node hasn't stored the write. Only then can it end as `full` or `locked`
    */
   write(message: PutMessage, entry: Entry, done: OnUplinkWrite, isDraft: boolean): void;
   /** Asks the cluster what the voters have decided for a key. Never rejects. */

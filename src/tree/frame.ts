@@ -184,7 +184,7 @@ export type PutsFrame = MessageFrame<'puts', PutsMessage>;
 export const MAX_BATCH_WRITES = 256;
 
 /** `held` isn't final: the parent has the write, and still waits for its quorum. */
-export const OUTCOMES: readonly OutcomeFrame['outcome'][] = ['quorum', 'pending', 'full', 'held'];
+export const OUTCOMES: readonly OutcomeFrame['outcome'][] = ['quorum', 'pending', 'full', 'locked', 'held'];
 
 /** Tells a child how some of its writes have ended. */
 export interface OutcomeFrame {

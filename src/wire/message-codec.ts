@@ -359,7 +359,7 @@ function putFields(message: PutMessage): JsonObject {
     data: message.data,
     ttl: message.ttlSeconds,
     hops: message.hops,
-    x: isPlain ? undefined : { reply, enclave, cluster, at, age, new: message.isNew },
+    x: isPlain ? undefined : { reply, enclave, cluster, at, age, new: message.isNew, force: message.isForced },
   };
 }
 
@@ -447,7 +447,7 @@ function readPositions(positions: unknown): readonly number[] | undefined {
 
 function readPutExtension(
   x: FieldReader,
-): Pick<PutMessage, 'wantsReply' | 'enclave' | 'cluster' | 'sentMs' | 'ageMs' | 'isNew'> {
+): Pick<PutMessage, 'wantsReply' | 'enclave' | 'cluster' | 'sentMs' | 'ageMs' | 'isNew' | 'isForced'> {
   const enclave = x.optionalId('enclave');
   return {
     ...(enclave !== '' && { enclave }),
@@ -455,6 +455,7 @@ function readPutExtension(
     ...(x.has('at') && { sentMs: x.count('at', MAX_TIMESTAMP_MS) }),
     ...(x.has('age') && { ageMs: x.count('age', MAX_WIRE_TTL_S * 1000) }),
     ...(x.flag('new') && { isNew: true }),
+    ...(x.flag('force') && { isForced: true }),
     ...(x.flag('reply') && { wantsReply: true }),
   };
 }

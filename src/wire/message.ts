@@ -209,6 +209,8 @@ export interface PutMessage extends MessageBase {
    * it even if it is older than the last purge.
    */
   readonly isNew?: true;
+  /** Set by an attached node if its parent must let the write break a lock (`x.force`). */
+  readonly isForced?: true;
   /** The enclave that the value belongs to (`x.enclave`). Absent if an older node created or forwarded the write. */
   readonly enclave?: string;
   /** The name of the cluster in which the write was made, if it has one (`x.cluster`). */

@@ -28,7 +28,7 @@ import type { Witness } from './voter-list.js';
  *     list = [] or [losses, since, by, number]
  *
  * A write's id is rebuilt from its author, `ms` and `logical`. Writes from older nodes have a different id format and
- * are sent as JSON. So are the rare writes with `isNew`.
+ * are sent as JSON. So are the rare writes with `isNew` or `isForced`.
  */
 
 /** The fields that all writes by one author share. */
@@ -46,7 +46,7 @@ const FIELDS = { message: 6, part: 2, author: 5, put: 8, ack: 2, warningAck: 4, 
 
 /** Whether this format can represent the write. */
 export function fitsPutsCbor(put: PutMessage): boolean {
-  return put.sentMs !== undefined && writeIdOf(put) !== undefined && !put.isNew;
+  return put.sentMs !== undefined && writeIdOf(put) !== undefined && !put.isNew && !put.isForced;
 }
 
 /** Returns `undefined` if any of the writes can't be represented in this format. */
@@ -56,7 +56,7 @@ export function encodePutsCbor(message: PutsMessage): Uint8Array | undefined {
   let size = maxTextBytes(from, messageId) + 8 * HEAD_BYTES;
   for (const put of puts) {
     const id = writeIdOf(put);
-    if (id === undefined || put.sentMs === undefined || put.isNew) return undefined;
+    if (id === undefined || put.sentMs === undefined || put.isNew || put.isForced) return undefined;
     positionOf(put, id, authors);
     size += MAX_PUT_HEADS + put.key.length * MAX_UNIT_BYTES + put.data.byteLength;
   }

@@ -72,7 +72,9 @@ test('a client that is still waiting when the node attaches gets the version tha
   const { core } = site.start('n4', 4, { config: { ...ATTACHED, writeTimeoutMs: 60_000 } });
   await site.world.runUntil(() => core.tree.transient.isUsed, 10_000);
   const written = new Promise((resolve) =>
-    core.cluster.calls.begin('key', Buffer.from('x'), 600, (outcome, entry) => resolve([outcome, entry?.version])),
+    core.cluster.calls.begin({ key: 'key', bytes: Buffer.from('x'), ttlSeconds: 600 }, (outcome, entry) =>
+      resolve([outcome, entry?.version]),
+    ),
   );
   await site.run(1.1);
   expect(core.store.lastVersion('key').ms).toBeGreaterThan(site.world.trueMs + HOUR_MS / 2);

@@ -128,7 +128,7 @@ export const VALUE_CALLS = {
     repeat: { plain: 'runs again', conditional: 'first result' },
     takesValue: true,
     takesTtl: true,
-    run: ({ cluster, jobs, store }, { key, value, ttl, condition, attempt, address }, onWritten) => {
+    run: ({ cluster, jobs, store }, { key, value, ttl, condition, isForced, attempt, address }, onWritten) => {
       const { deadline, requestId, mayFailOver } = attempt;
       // An earlier attempt may have had its turn, and won.
       if (condition?.isInLine && !isRepeat(requestId) && jobs.turns.mustWait(key, value))
@@ -140,7 +140,8 @@ export const VALUE_CALLS = {
         jobs.turns.tried(key, outcome);
         return outcome;
       }
-      cluster.calls.begin(key, value, ttl, onWritten, deadline?.untilMs, mayFailOver);
+      const untilMs = deadline?.untilMs;
+      cluster.calls.begin({ key, bytes: value, ttlSeconds: ttl, untilMs, mayFailOver, isForced }, onWritten);
       return undefined;
     },
   },

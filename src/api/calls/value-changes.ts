@@ -5,7 +5,6 @@ import type { InFlight } from '../../network/http/connections.js';
 import { isMissed } from '../../network/http/deadlines.js';
 import type { WriteOutcome } from '../../replication/writes/writer.js';
 import { type ChangeOutcome, KEEP_TTL } from '../../wire/conditional-change.js';
-import { hasLock, isStillLocked, mayBreakLock } from './lock-guard.js';
 import type { CallCore, ChangeRequest } from './value-calls.js';
 
 /** The value of a change that takes none. */
@@ -52,29 +51,14 @@ export class ValueChanges {
     if (isMissed(attempt.deadline, this.#core.clock)) return end('late');
     // Its sender may have repeated it elsewhere, so long ago that the id is forgotten.
     if (attempt.requestId && !attempt.deadline && this.#core.thaw?.isActive) return end(THAWING);
-    if (!mayBreakLock(request)) return this.#run(request, end);
-    const { call, key, ttl, condition } = request;
-    // The voters check a change that they decide. A plain write asks nobody, so only this node's copy can stop it.
-    if (condition !== undefined || ttl === KEEP_TTL || !call.takesValue)
-      this.#run({ ...request, condition: { ...condition, sparesLock: true } }, end);
-    else if (hasLock(this.#core.store, key)) this.#runUnlessLocked(request, end);
-    else this.#run(request, end);
+    if (!needsLockCheck(request)) return this.#run(request, end);
+    this.#run({ ...request, condition: { ...request.condition, sparesLock: true } }, end);
   }
 
   #answerTo(outcome: Ending): ChangeAnswer {
     if (typeof outcome === 'object' && 'status' in outcome) return outcome;
     const weakness = outcome === 'pending' ? this.#core.cluster.calls.weakness : undefined;
     return weakness === undefined ? answerToChange(outcome) : { ...answerToChange(outcome), weakness };
-  }
-
-  #runUnlessLocked(request: ChangeRequest, end: OnEnd): void {
-    // A session reuses its attempt for the next call.
-    const { deadline, requestId, mayFailOver = false } = request.attempt;
-    const kept = { ...request, attempt: { deadline, requestId, mayFailOver } };
-    isStillLocked(this.#core, kept.key).then(
-      (isLocked) => (isLocked ? end({ kind: 'locked' }) : this.#run(kept, end)),
-      (error: unknown) => end(failure(error)),
-    );
   }
 
   #run(request: ChangeRequest, end: OnEnd): void {
@@ -84,6 +68,18 @@ export class ValueChanges {
       end(failure(error));
     }
   }
+}
+
+/**
+ * Whether the voters must check that the change spares a lock. `LockGuard` checks plain writes. A creation can't replace
+ * a value. A holder names its version, and keeps the mark unless it deletes the key.
+ */
+function needsLockCheck({ call, ttl, condition, isForced }: ChangeRequest): boolean {
+  if (isForced) return false;
+  if (condition === undefined) return ttl === KEEP_TTL || !call.takesValue;
+  const { ifMatch = '*', ifNoneMatch, isLock: keepsMark } = condition;
+  const isByHolder = ifMatch !== '*' && (keepsMark || !call.takesValue);
+  return !isByHolder && ifNoneMatch !== '*';
 }
 
 function failure(error: unknown): ChangeAnswer {

@@ -22,7 +22,6 @@ import { countAsWait } from '../calls/call-counts.js';
 import { failure, type JobAnswer, refusal } from '../calls/job-answers.js';
 import { JOB_BY_PATH, type JobContext, type JobRoute, jobAt, type SingleRoute } from '../calls/job-calls.js';
 import { type Arguments, parseArguments } from '../calls/job-parameters.js';
-import { hasLock } from '../calls/lock-guard.js';
 import { runMany } from '../calls/many-tasks.js';
 import { idInList } from '../calls/queue-ids.js';
 import { valid } from '../calls/refusals.js';
@@ -121,7 +120,7 @@ export class JobRoutes {
     try {
       if (call.each !== undefined) return await this.#runMany(call.each, { args: given, data, requestId }, request);
       const answer = await this.#run(call, { args: given, data, requestId }, ttl.value, request);
-      const isLock = answer.code === 'not_a_number' && hasLock(this.#core.store, given.key ?? '');
+      const isLock = answer.code === 'not_a_number' && this.#core.cluster.calls.locks.knowsLock(given.key ?? '');
       return isLock ? refusal('key_is_lock', LOCK_TEXT) : answer;
     } finally {
       this.#parts.writes.end();

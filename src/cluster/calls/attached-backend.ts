@@ -63,14 +63,19 @@ export class AttachedBackend implements Backend {
     if (!isDraft) this.#applier.apply(write.entry);
     const onEnd: OnUplinkWrite = (outcome, lossWarning, wasSent = false) => {
       store.countBeside(-reservedBytes);
-      if (outcome === 'full' || outcome === 'overloaded') return done(outcome, undefined);
+      if (outcome !== 'quorum' && outcome !== 'pending') return done(outcome, undefined);
       const entry = restamped(clock, write.entry, restamp);
       if (isDraft) this.#applier.apply(entry);
       if (outcome === 'pending')
         this.#applier.purges.unconfirmed.add(entry, write.replaced, wasSent || value.mayFailOver === true);
       done(outcome, entry, lossWarning);
     };
-    this.parent.write(write.message, write.entry, onEnd, isDraft);
+    this.parent.write(
+      value.isForced ? { ...write.message, isForced: true } : write.message,
+      write.entry,
+      onEnd,
+      isDraft,
+    );
   }
 
   #growthFor(put: PutMessage): number {

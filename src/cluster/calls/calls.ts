@@ -14,7 +14,7 @@ import type { ReadOutcome } from '../../replication/read-outcome.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import type { TtlRange } from '../../replication/ttl-limits.js';
 import { PendingValues } from '../../replication/writes/pending-values.js';
-import type { WriteOutcome, WriterOptions } from '../../replication/writes/writer.js';
+import type { PlainValue, WriteOutcome, WriterOptions } from '../../replication/writes/writer.js';
 import {
   type ChangeOutcome,
   type Condition,
@@ -25,6 +25,7 @@ import {
 import type { RequestId } from '../../wire/request-id.js';
 import { MIN_TOLERANT_VOTERS } from '../../wire/voter-list.js';
 import type { Backend } from './backend.js';
+import { LockGuard, type LockGuardParts } from './lock-guard.js';
 import { Lookups, type LookupsParts, type Unsure } from './lookups.js';
 import { type OnWritten, PlainWrites } from './plain-writes.js';
 import { SharedReads } from './shared-reads.js';
@@ -38,9 +39,9 @@ interface CallsOptions extends WriterOptions, ReplicationOptions {
   readonly ttl: TtlRange;
 }
 
-interface CallsParts extends LookupsParts {
+interface CallsParts extends LookupsParts, LockGuardParts {
   readonly formation: Pick<Formation, 'arrival'>;
-  readonly conditional: Pick<ConditionalWriter, 'isBacklogged'>;
+  readonly conditional: Pick<ConditionalWriter, 'isBacklogged' | 'hasAcceptedLock'>;
 }
 
 /**
@@ -52,6 +53,7 @@ export class Calls {
   backend: Backend;
   /** Answers plain reads and listings while this node may lack values. */
   readonly lookups: Lookups;
+  readonly locks: LockGuard;
   readonly #store: ClusterPorts['store'];
   readonly #options: CallsOptions;
   readonly #parts: CallsParts;
@@ -67,10 +69,11 @@ export class Calls {
     const { metrics } = ports;
     this.backend = backend;
     this.lookups = new Lookups(ports, parts, this);
+    this.locks = new LockGuard(ports, parts, this);
     this.#store = ports.store;
     this.#options = options;
     this.#parts = parts;
-    this.#writes = new PlainWrites(ports, options, parts.formation, this);
+    this.#writes = new PlainWrites(ports, options, parts.formation, this, this.locks);
     this.#sharedReads = new SharedReads(ports.clock, (key) => this.backend.read(key));
     this.#changeBytes = new PendingValues(ports);
     this.#readOutcomes = countersBy(metrics, {
@@ -111,20 +114,13 @@ export class Calls {
   }
 
   /** Starts a plain write. See `PlainWrites.begin`. */
-  begin(
-    key: string,
-    bytes: Uint8Array,
-    ttlSeconds: number,
-    onDone: OnWritten,
-    untilMs?: number,
-    mayFailOver = false,
-  ): void {
-    this.#writes.begin(key, bytes, ttlSeconds, onDone, untilMs, mayFailOver);
+  begin(value: PlainValue, onDone: OnWritten): void {
+    this.#writes.begin(value, onDone);
   }
 
   /** Promise version of `begin`, for callers off the hot path. Never rejects. */
   write(key: string, bytes: Uint8Array, ttlSeconds: number): Promise<WriteOutcome> {
-    return new Promise((resolve) => this.begin(key, bytes, ttlSeconds, resolve));
+    return new Promise((resolve) => this.begin({ key, bytes, ttlSeconds }, resolve));
   }
 
   /** Reads from a quorum. Never rejects. */

@@ -1,7 +1,7 @@
 import type { Entry } from '../../basics/entry.js';
 import { faultOf } from '../../basics/error.js';
 import { textBytes } from '../../basics/text.js';
-import { compareVersions } from '../../basics/version.js';
+import { compareVersions, isLock } from '../../basics/version.js';
 import type { Formation } from '../../gossip/formation/formation.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
@@ -9,17 +9,18 @@ import { counters, countersBy, type Log } from '../../ports/ports.js';
 import { within } from '../../ports/timers.js';
 import type { Lineage } from '../../ports/uplink.js';
 import { PendingValues } from '../../replication/writes/pending-values.js';
-import type { OnAttempt, PlainValue, WriteOutcome, WriterOptions } from '../../replication/writes/writer.js';
+import type { PlainValue, WriteOutcome, WriterOptions } from '../../replication/writes/writer.js';
 import type { LossWarning } from '../../wire/loss-warnings.js';
 import { MIN_FORMER } from '../../wire/votes.js';
 import type { HasBackend } from './backend.js';
+import type { LockGuard } from './lock-guard.js';
 
 /** @param entry the stored entry, or `undefined` if nothing was written */
 export type OnWritten = (outcome: WriteOutcome, entry: Entry | undefined) => void;
 
 /**
- * Takes clients' plain writes to the backend. It limits them, and holds them back while the node starts. If an ACK has
- * a `LossWarning`, it confirms that the write wasn't lost before it answers the client.
+ * Takes clients' plain writes to the backend. It limits them, refuses them for locks, and holds them back while the node
+ * starts. If an ACK has a `LossWarning`, it confirms that the write wasn't lost before it answers the client.
  */
 export class PlainWrites {
   readonly #clock: ClusterClock;
@@ -27,13 +28,21 @@ export class PlainWrites {
   readonly #options: WriterOptions;
   readonly #formation: Pick<Formation, 'arrival'>;
   readonly #node: HasBackend;
+  readonly #locks: LockGuard;
   readonly #values: PendingValues;
-  /** Number of writes that are waiting for this node to find its peers, or are being checked for loss. */
+  /** Number of writes that are waiting for this node to find its peers, or are being checked for a lock or for loss. */
   #held = 0;
   readonly #outcomes;
   readonly #counters;
 
-  constructor(ports: ClusterPorts, options: WriterOptions, formation: Pick<Formation, 'arrival'>, node: HasBackend) {
+  constructor(
+    ports: ClusterPorts,
+    options: WriterOptions,
+    formation: Pick<Formation, 'arrival'>,
+    node: HasBackend,
+    locks: LockGuard,
+  ) {
+    this.#locks = locks;
     this.#clock = ports.clock;
     this.#log = ports.log;
     this.#options = options;
@@ -44,7 +53,7 @@ export class PlainWrites {
       name: 'repram_writes_total',
       help: 'Client writes, by outcome.',
       label: 'outcome',
-      values: ['quorum', 'pending', 'full', 'overloaded', 'late'],
+      values: ['quorum', 'pending', 'full', 'overloaded', 'late', 'locked'],
     });
     this.#counters = counters(ports.metrics, {
       repram_writes_rewritten_total:
@@ -57,17 +66,9 @@ export class PlainWrites {
    * `ttlSeconds` is cut to this node's maximum. The caller applies any minimum.
    *
    * @param onDone called once, possibly synchronously
-   * @param untilMs the write gets no version after this cluster time
-   * @param mayFailOver see `PlainValue`
    */
-  begin(
-    key: string,
-    bytes: Uint8Array,
-    ttlSeconds: number,
-    onDone: OnWritten,
-    untilMs?: number,
-    mayFailOver = false,
-  ): void {
+  begin(value: PlainValue, onDone: OnWritten): void {
+    const { key, bytes } = value;
     const totalBytes = textBytes(key) + bytes.byteLength;
     const hasRoom = this.#values.take(totalBytes, bytes.byteLength);
     let takenBytes = hasRoom ? totalBytes : 0;
@@ -84,7 +85,7 @@ export class PlainWrites {
     };
     if (!hasRoom) return done('overloaded', undefined);
     try {
-      this.#begin({ key, bytes, ttlSeconds, untilMs, mayFailOver }, done);
+      this.#begin(value, done);
     } catch (error) {
       // A failed allocation must not use up the budget for good.
       this.#values.release(takenBytes);
@@ -95,18 +96,43 @@ export class PlainWrites {
 
   #begin(value: PlainValue, done: OnWritten): void {
     if (!this.#node.backend.hasCapacity(this.#held)) return done('overloaded', undefined);
-    const onAttempt: OnAttempt = (outcome, entry, lossWarning) => {
-      if (outcome === 'quorum' && entry !== undefined && lossWarning !== undefined)
+    const arrival = this.#formation.arrival(this.#options.writeTimeoutMs);
+    if (arrival === undefined) this.#spareLock(value, done);
+    else void this.#holdFor(arrival, done, () => this.#spareLock(value, done));
+  }
+
+  #spareLock(value: PlainValue, done: OnWritten): void {
+    const isKnownLock = !value.isForced && this.#locks.knowsLock(value.key);
+    if (isKnownLock || (!value.isForced && this.#locks.isInDoubt)) this.#writeUnlessLocked(value, isKnownLock, done);
+    else this.#write(value, done);
+  }
+
+  /** If a lock was likely, but has been released, the write is forced. A parent may not have heard of the release. */
+  #writeUnlessLocked(value: PlainValue, isLikely: boolean, done: OnWritten): void {
+    void this.#holdFor(this.#locks.isLocked(value.key, isLikely), done, (isLocked) =>
+      isLocked ? done('locked', undefined) : this.#write({ ...value, isForced: isLikely }, done),
+    );
+  }
+
+  #write(value: PlainValue, done: OnWritten): void {
+    this.#node.backend.write(value, (outcome, entry, lossWarning) => {
+      if (outcome === 'locked' && !value.isForced) this.#writeUnlessLocked(value, true, done);
+      else if (outcome === 'quorum' && entry !== undefined && lossWarning !== undefined)
         void this.#confirm(value, entry, lossWarning, done);
       else done(outcome, entry);
-    };
-    const arrival = this.#formation.arrival(this.#options.writeTimeoutMs);
-    if (arrival === undefined) return this.#node.backend.write(value, onAttempt);
-    this.#held++;
-    void arrival.then(() => {
-      this.#held--;
-      this.#node.backend.write(value, onAttempt);
     });
+  }
+
+  async #holdFor<Result>(waiting: Promise<Result>, done: OnWritten, next: (result: Result) => void): Promise<void> {
+    this.#held++;
+    const result = await waiting;
+    this.#held--;
+    try {
+      next(result);
+    } catch (error) {
+      this.#log.error('a delayed write failed', faultOf(error));
+      done('overloaded', undefined);
+    }
   }
 
   /**
@@ -118,7 +144,7 @@ export class PlainWrites {
     const repeating = this.#repeatIfLost(value, entry, lossWarning, deadlineMs);
     this.#held++;
     const confirmed = await within(this.#clock, repeating, deadlineMs - this.#clock.nowMs());
-    if (confirmed === 'late') done('late', undefined);
+    if (typeof confirmed === 'string') done(confirmed, undefined);
     else done(confirmed === undefined ? 'pending' : 'quorum', confirmed ?? entry);
     await repeating;
     this.#held--;
@@ -130,14 +156,15 @@ export class PlainWrites {
     entry: Entry,
     lossWarning: LossWarning,
     deadlineMs: number,
-  ): Promise<Entry | 'late' | undefined> {
+  ): Promise<Entry | 'late' | 'locked' | undefined> {
     const fate = await fateOf(this.#clock, entry, lossWarning, (key) => this.#node.backend.lineage(key));
     if (fate === 'stands') return entry;
+    if (fate === 'locked' && !value.isForced) return fate;
     if (fate === 'unknown' || this.#clock.nowMs() >= deadlineMs || !this.#node.backend.hasCapacity(0)) return undefined;
     this.#counters.repram_writes_rewritten_total.inc();
     return new Promise((resolve) => {
       this.#node.backend.write(value, (outcome, next, nextWarning) => {
-        if (outcome === 'late') resolve(outcome);
+        if (outcome === 'late' || outcome === 'locked') resolve(outcome);
         else if (outcome !== 'quorum' || next === undefined) resolve(undefined);
         else resolve(nextWarning === undefined ? next : this.#repeatIfLost(value, next, nextWarning, deadlineMs));
       });
@@ -151,9 +178,10 @@ const ROUNDING_MS = 2;
 /**
  * - `stands`: the write is correctly ordered.
  * - `lost`: the write must be repeated.
+ * - `locked`: it was lost to a lock, which a repeat would break.
  * - `unknown`: the voters didn't answer, or their history no longer reaches back to the write.
  */
-type Fate = 'stands' | 'lost' | 'unknown';
+type Fate = 'stands' | 'lost' | 'locked' | 'unknown';
 
 /**
  * Determines whether a write with a loss warning was really lost. Advances the clock past any version that
@@ -170,5 +198,6 @@ async function fateOf(clock: ClusterClock, entry: Entry, lossWarning: LossWarnin
   const later = lineage.filter((each) => compareVersions(each, version) > 0);
   if (later[0] === undefined) return wasBehind ? 'lost' : 'stands';
   clock.follow(later[0]);
-  return later.length === lineage.length && later.length > MIN_FORMER ? 'unknown' : 'lost';
+  if (later.length === lineage.length && later.length > MIN_FORMER) return 'unknown';
+  return isLock(later[0]) ? 'locked' : 'lost';
 }

@@ -1,5 +1,5 @@
 import { majorityOf } from '../../basics/majority.js';
-import { compareVersions } from '../../basics/version.js';
+import { compareVersions, isLock } from '../../basics/version.js';
 import { isAvailable } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
@@ -373,11 +373,14 @@ export class Polls {
     const isCheapToTell = (link: VoterLink): boolean => holders.includes(link) || (isSmall && !link.isStillSilent);
     const told = this.#links.filter((link) => this.#isAvailable(link) && isCheapToTell(link));
     for (const link of told) link.ask({ step: holders.includes(link) ? short : whole, isOver: false, add });
+    // A voter must know a lock before its holder does, or it would let a plain write break it.
+    if (isLock(decided.version))
+      void Promise.resolve().then(() => hurry(told.filter((link) => !holders.includes(link))));
     return told.map(({ voter }) => voter.id);
   }
 
   hurryCommits(): void {
-    for (const link of this.#links) link.hurry?.();
+    hurry(this.#links);
   }
 
   #isAvailable({ voter }: VoterLink): boolean {
@@ -432,6 +435,10 @@ export class Polls {
 }
 
 const NO_BYTES = new Uint8Array(0);
+
+function hurry(links: readonly VoterLink[]): void {
+  for (const link of links) link.hurry?.();
+}
 
 function acceptOf({ key, ballot, decided, keepsExpiry }: VoteStep): VoteStep {
   return { kind: 'accept', key, ballot, decided, keepsExpiry };

@@ -1,7 +1,7 @@
 import { BTree } from '../../basics/btree.js';
 import type { Entry } from '../../basics/entry.js';
 import { isReservedKey } from '../../basics/reserved-keys.js';
-import { compareReadings, compareVersions, isDeletion, type Version } from '../../basics/version.js';
+import { compareReadings, compareVersions, isDeletion, isLock, type Version } from '../../basics/version.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import type { Timer } from '../../ports/ports.js';
@@ -123,6 +123,12 @@ export class RegisterTable {
   /** Returns the keys whose accepted value hasn't reached the store. */
   unsharedKeys(isSelected: (key: string) => boolean): readonly string[] {
     return this.#unshared.filter((each) => isSelected(each.key) && this.#isOpen(each)).map(({ key }) => key);
+  }
+
+  /** Whether the accepted value is a lock that hasn't reached the store. */
+  hasOpenLock(key: string): boolean {
+    const register = this.get(key);
+    return register?.decided !== undefined && isLock(register.decided.version) && this.#isOpen(register);
   }
 
   isReplaced({ key, decided }: RegisterRecord): boolean {

@@ -35,6 +35,8 @@ export const REUSED_TEXT =
 
 export const OVER_SHARE_TEXT = 'Node storage capacity exceeded: this address has used its share';
 
+export const LOCK_TEXT = 'Nothing was changed: the key is a lock, and this change would take it from its holder';
+
 /** The texts for 201, 202 and 507 are part of wire v1 and must not change. */
 const WRITE_ANSWERS: Readonly<Record<WriteOutcome, ChangeAnswer>> = {
   quorum: { status: 201, text: Buffer.from('OK') },
@@ -42,6 +44,10 @@ const WRITE_ANSWERS: Readonly<Record<WriteOutcome, ChangeAnswer>> = {
   full: refusedChange('storage_full', 'Node storage capacity exceeded'),
   overloaded: refusedChange('unavailable', 'Too many writes are waiting for a quorum'),
   late: refusedChange('deadline_passed', LATE_TEXT),
+  locked: refusedChange(
+    'key_is_lock',
+    `${LOCK_TEXT}. Use another key for data, or break the lock with force=true (--force)`,
+  ),
 };
 
 export function answerToChange(outcome: WriteOutcome | ChangeOutcome): ChangeAnswer {
@@ -60,17 +66,13 @@ export function answerToChange(outcome: WriteOutcome | ChangeOutcome): ChangeAns
         ...refusedChange(undecidedCode(outcome), `Nothing was changed: ${outcome.why}`),
         retryAfter: retryAfterOf(outcome),
       };
-    case 'locked':
-      return refusedChange(
-        'key_is_lock',
-        `${LOCK_TEXT}. Use another key for data, or break the lock with force=true (--force)`,
-      );
     case 'reused':
       return refusedChange('request_id_reused', REUSED_TEXT);
     case 'unknown':
       return refusedChange('outcome_unknown', UNKNOWN);
     case 'full':
     case 'late':
+    case 'locked':
     case 'overloaded':
       return WRITE_ANSWERS[outcome.kind];
   }
@@ -84,8 +86,6 @@ export function undecidedCode({ blockedMs }: { readonly blockedMs?: number | und
 export function retryAfterOf({ blockedMs = 0 }: { readonly blockedMs?: number | undefined }): number {
   return Math.max(1, Math.ceil(blockedMs / 1000));
 }
-
-export const LOCK_TEXT = 'Nothing was changed: the key is a lock, and this change would take it from its holder';
 
 const UNKNOWN = 'Outcome unknown: read the key with ?consistency=quorum to see whether the change was applied';
 

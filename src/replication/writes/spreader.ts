@@ -1,4 +1,5 @@
 import { majorityOf } from '../../basics/majority.js';
+import { isLock, versionOf } from '../../basics/version.js';
 import { isAvailable, isLive, isOlder, isOurs, type Member, type MemberEvent } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { FULL_FAN_OUT } from '../../gossip/peers/quorum.js';
@@ -130,7 +131,7 @@ export class Spreader implements BatchListener {
 
   /**
    * Sends a write that the voters have decided to the members that lack it. If those are too many for one node, it goes
-   * through the relays, which reach every member.
+   * through the relays, which reach every member. Otherwise a lock goes at once, so that they refuse to overwrite it.
    *
    * @param isSpare see `Urgency`
    */
@@ -140,8 +141,9 @@ export class Spreader implements BatchListener {
     if (lacking.length === 0) return;
     const writes = [{ message }];
     if (lacking.length > FULL_FAN_OUT) return this.#start(writes, 0);
+    const urgent = isLock(versionOf(message).version) ? lacking.length : 0;
     if (isSpare) this.#sendSpare(lacking, writes);
-    else this.#sendTo(lacking, writes, 0, this.#quorums.replication - 1 - (members.length - lacking.length));
+    else this.#sendTo(lacking, writes, urgent, this.#quorums.replication - 1 - (members.length - lacking.length));
     this.#older.send(lacking, writes);
   }
 

@@ -25,6 +25,7 @@ export interface WriterOptions {
  * - `quorum`: the value has its quorum (see `Quorums`).
  * - `pending`: this node has the value, but a quorum wasn't reached in time or is impossible.
  * - `full`: the store has no room. Nothing was written.
+ * - `locked`: the key is a lock. Nothing was written.
  * - `overloaded`: too many writes, or too many bytes, are pending. Nothing was written.
  * - `late`: the deadline passed before the write took effect. The client should send it again.
  */
@@ -38,7 +39,10 @@ export interface PlainValue {
   readonly key: string;
   readonly bytes: Uint8Array;
   readonly ttlSeconds: number;
-  readonly untilMs: number | undefined;
+  /** The write gets no version after this cluster time. */
+  readonly untilMs?: number | undefined;
+  /** The write may break a lock. */
+  readonly isForced?: boolean | undefined;
   /** Set if the client may send the same write to another node. It may then be deleted without ever leaving this one. */
   readonly mayFailOver?: boolean | undefined;
 }

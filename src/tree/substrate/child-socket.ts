@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../../ports/ports.js';
 import type { Silence } from '../../ports/questions.js';
 import { fullBucket, type TokenBucket, takeToken } from '../../ports/timers.js';
+import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
 import {
   BATCHED_BYTES_PER_SECOND,
   type Candidate,
@@ -157,6 +158,11 @@ export class ChildSocket {
   /** See `FrameExtension.rebalances`. */
   get rebalances(): boolean {
     return this.#hello?.extension?.rebalances === true;
+  }
+
+  /** A child of 0.9.0 knows neither the outcome `locked`, nor how to force a write. */
+  get sparesLocks(): boolean {
+    return (this.#hello?.extension?.protocol ?? 0) > PREVIOUS_PROTOCOL;
   }
 
   get takesBatches(): boolean {

@@ -17,7 +17,7 @@ import { WriteRounds } from './write-rounds.js';
 /**
  * - `held`: this node has stored the write, or has a newer version of the key.
  * - `passed`: the write was forwarded without being stored first. See `ProxyOutcome`.
- * - `dropped`: the write has expired, is too old or too new to accept, or exceeds the room that the child may use.
+ * - `dropped`: the write has expired, is too old or too new to accept, would break a lock, or exceeds the room that the child may use.
  * - `misplaced`: the write was dropped because its enclave differs from the child's.
  */
 type ChildWriteResult = 'held' | 'passed' | 'dropped' | 'misplaced';
@@ -103,11 +103,15 @@ export class ChildWrites {
   }
 
   /** This node forwards the write under its own name, so nobody else can check it. */
-  #isAllowed({ enclave, clientAddress, id }: ChildSocket, put: PutMessage, source: WriteSource): boolean {
-    const { members, filter, volunteers } = this.#parts.cluster;
+  #isAllowed({ enclave, clientAddress, id, sparesLocks }: ChildSocket, put: PutMessage, source: WriteSource): boolean {
+    const { members, filter, volunteers, calls, proxyWriter } = this.#parts.cluster;
     if (members.roots.isOpen && !filter.admitsTime(latestInPuts([put]))) return false;
     if (enclave !== this.#parts.self.enclave) return true;
     if (!volunteers.mayForward(put, id, true)) return false;
+    if (sparesLocks && !put.isForced && calls.locks.knowsLock(put.key) && !proxyWriter.isOutdated(put)) {
+      source.ended(put, 'locked');
+      return false;
+    }
     const hasRoom = volunteers.takesPut(clientAddress, put, id);
     if (!hasRoom) source.ended(put, 'full');
     return hasRoom;

@@ -183,8 +183,9 @@ export class Outbox {
     const write = this.#writes.get(messageId);
     if (write === undefined) return;
     write.lossWarning = bothWarnings(write.lossWarning, lossWarning);
-    if (outcome === 'full' && write.hasLeftOnce) this.#unconfirmed.takeBack(copyOf(write));
-    const isFinal = outcome === 'quorum' || (outcome === 'full' && write.mayBeRefused);
+    const isRefusal = outcome === 'full' || outcome === 'locked';
+    if (isRefusal && write.hasLeftOnce) this.#unconfirmed.takeBack(copyOf(write));
+    const isFinal = outcome === 'quorum' || (isRefusal && write.mayBeRefused);
     if (isFinal) this.#remove(messageId, write);
     this.#answer(write, isFinal ? outcome : 'pending');
   }
@@ -266,6 +267,7 @@ export class Outbox {
     write.mayBeRefused &&= !write.wasSent;
     const message = forwarded(write.message);
     const copy = copyOf(write);
+    if (write.message.isForced) message.isForced = true;
     if (this.#unconfirmed.vouchesFor(copy)) message.isNew = true;
     write.hasLeftOnce = this.#unconfirmed.expose(copy);
     this.#open.delete(message.messageId);

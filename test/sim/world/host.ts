@@ -15,7 +15,7 @@ export interface HeldValue {
 }
 
 /** The HTTP status of a client write. */
-export type PutStatus = 201 | 202 | 503 | 507;
+export type PutStatus = 201 | 202 | 409 | 503 | 507;
 
 /** A simulated repram-node or older node: a process on a machine that serves peers and clients. */
 export interface SimHost extends SimListener {

@@ -152,6 +152,7 @@ const STATUS: Readonly<Record<WriteOutcome, PutStatus>> = {
   full: 507,
   overloaded: 503,
   late: 503,
+  locked: 409,
 };
 
 /** There is no server to close, because the simulated machine drops connections when the process exits. */

@@ -1,0 +1,62 @@
+import { isLock } from '../../basics/version.js';
+import type { ConditionalWriter } from '../../consensus/conditional-writer.js';
+import type { MemberTable } from '../../gossip/peers/member-table.js';
+import type { OwnState } from '../../gossip/state/own-state.js';
+import type { ClusterPorts } from '../../ports/cluster-ports.js';
+import { within } from '../../ports/timers.js';
+import type { ReadOutcome } from '../../replication/read-outcome.js';
+import type { Lookups } from './lookups.js';
+
+/** How long a node that may lack values looks for a lock before it writes. A client's first attempt has 0.9 s. */
+const DOUBT_MS = 500;
+
+interface Reads {
+  readonly lookups: Pick<Lookups, 'isSure'>;
+  read(key: string): Promise<ReadOutcome>;
+}
+
+export interface LockGuardParts {
+  readonly members: Pick<MemberTable, 'votingPeers'>;
+  readonly state: OwnState;
+  readonly conditional: Pick<ConditionalWriter, 'hasAcceptedLock'>;
+}
+
+/** Finds the locks that plain writes must spare. Such a write has no vote, so only its first member can stop it. */
+export class LockGuard {
+  readonly #ports: Pick<ClusterPorts, 'clock' | 'store'>;
+  readonly #parts: LockGuardParts;
+  readonly #calls: Reads;
+
+  constructor(ports: Pick<ClusterPorts, 'clock' | 'store'>, parts: LockGuardParts, calls: Reads) {
+    this.#ports = ports;
+    this.#parts = parts;
+    this.#calls = calls;
+  }
+
+  /** Whether this node has stored a lock for the key, or has voted for one. Every plain write asks this. */
+  knowsLock(key: string): boolean {
+    const { store } = this.#ports;
+    const version = store.lastVersion(key);
+    const isStored = version !== undefined && isLock(version) && store.get(key) !== undefined;
+    return isStored || this.#parts.conditional.hasAcceptedLock(key);
+  }
+
+  /** Whether this member may lack locks, and can ask for them. An attached node's parent checks its writes. */
+  get isInDoubt(): boolean {
+    if (this.#calls.lookups.isSure) return false;
+    const { role, list, majority, isCutOff } = this.#parts.state.now;
+    const hasPeers = role === 'member' && this.#parts.members.votingPeers().length > 0;
+    return hasPeers && list !== 'mixed' && majority === 'held' && !isCutOff;
+  }
+
+  /**
+   * Asks a quorum, because a known lock may just have been released. Never rejects.
+   *
+   * @param isLikely the result if the quorum doesn't answer
+   */
+  async isLocked(key: string, isLikely: boolean): Promise<boolean> {
+    const reading = this.#calls.read(key);
+    const now = await (isLikely ? reading : within(this.#ports.clock, reading, DOUBT_MS));
+    return now?.kind === 'found' ? isLock(now.entry.version) : isLikely && now?.kind !== 'absent';
+  }
+}

@@ -1,0 +1,107 @@
+import { describe, expect, it } from 'vitest';
+import { running, SimCluster } from './scenarios/cluster.js';
+import { recovered } from './scenarios/jobs/jobs.js';
+import { Program } from './scenarios/programs/program.js';
+import { finish } from './scenarios/programs/programs.js';
+import { World } from './world/world.js';
+
+const REFUSED = 'key_is_lock';
+const takes = (ms: number) => ({ delay: { kind: 'uniform', minMs: ms, maxMs: ms } }) as const;
+const outcomeOf = (call: Promise<unknown>) =>
+  call.then(
+    () => 'written',
+    (error) => error.code,
+  );
+
+/** Starts members and one attached node. Each client knows one node, and the last client has the attached one. */
+async function start(size: number) {
+  const world = new World(1);
+  const cluster = await running(new SimCluster(world), size);
+  await recovered(cluster);
+  const [child] = cluster.addTransients(1, 'default', {}, [cluster.seats[0].address]);
+  cluster.start(child);
+  await world.run(10_000);
+  world.network.setBase(takes(0.2));
+  const program = new Program(cluster, 'program');
+  program.wall.offsetMs = 0;
+  const clients = cluster.seats.map((seat) => program.connect([seat], true));
+  await finish(world, Promise.all(clients.map((client) => client.put('first', 'x'))));
+  const slow = (from: number, to: number, ms: number) =>
+    world.network.setLink(cluster.machine(cluster.seats[from]), cluster.machine(cluster.seats[to]), takes(ms));
+  async function run<T>(work: () => Promise<T>): Promise<T> {
+    const result = work();
+    await finish(world, result);
+    return result;
+  }
+  return { world, cluster, clients, slow, run };
+}
+
+describe('a plain write spares a lock', () => {
+  it.each([3, 5, 9])('on each of %i busy members, as soon as the claim has returned', async (size) => {
+    const { clients, run } = await start(size);
+    const outcomes = new Set();
+    await run(async () => {
+      for (let round = 0; round < 120; round++) {
+        const lock = await clients[0].claim(`lock-${round}`);
+        outcomes.add(await outcomeOf(clients[round % size].put(`lock-${round}`, 'data')));
+        await lock.release();
+      }
+    });
+    expect([...outcomes]).toEqual([REFUSED]);
+  });
+
+  it('through an attached node that lacks it, unless the write is forced', async () => {
+    const { clients, slow, run } = await start(3);
+    slow(0, 3, 100);
+    const outcomes = await run(async () => {
+      await Promise.all([clients[0].claim('spared'), clients[0].claim('forced')]);
+      const puts = [clients[3].put('spared', 'data'), clients[3].put('forced', 'data', { force: true })];
+      return Promise.all(puts.map(outcomeOf));
+    });
+    expect(outcomes).toEqual([REFUSED, 'written']);
+    for (const client of [clients[0], clients[3]]) {
+      const values = await run(() => client.getMany(['spared', 'forced'], { quorum: false }));
+      expect([...values.values()].map((entry) => entry.text() === 'data')).toEqual([false, true]);
+    }
+  });
+
+  it('but not a released one, which only the parent still has', async () => {
+    const { clients, slow, run } = await start(3);
+    slow(0, 3, 100);
+    slow(1, 0, 50);
+    slow(2, 0, 50);
+    const outcome = await run(async () => {
+      const lock = await clients[1].claim('lock');
+      await clients[0].wait('lock', { quorum: false });
+      await lock.release();
+      return outcomeOf(clients[3].put('lock', 'data'));
+    });
+    expect(outcome).toBe('written');
+  });
+
+  it('on a member that has just restarted', async () => {
+    const { world, cluster, clients, run } = await start(3);
+    await run(() => clients[0].claim('lock', { ttl: 600 }));
+    const seat = cluster.seats[2];
+    world.kill(seat.node);
+    cluster.start(seat);
+    const { store, cluster: restarted } = seat.node.core;
+    expect(store.get('lock')).toBeUndefined();
+    const writes = ['lock', 'free'].map((key) => restarted.calls.write(key, Buffer.from('data'), 600));
+    expect(await run(() => Promise.all(writes))).toEqual(['locked', 'quorum']);
+  });
+
+  it('that was granted while the write was on its way', async () => {
+    const { world, clients, slow, run } = await start(3);
+    slow(2, 0, 100);
+    slow(2, 1, 100);
+    const [outcome, lock] = await run(() =>
+      Promise.all([
+        outcomeOf(clients[2].put('lock', 'data')),
+        world.clock.sleep(20).then(() => clients[0].claim('lock')),
+      ]),
+    );
+    await world.run(10_000);
+    expect([outcome, lock.signal.aborted]).toEqual([REFUSED, false]);
+  });
+});
