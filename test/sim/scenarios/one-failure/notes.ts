@@ -89,14 +89,15 @@ export class Notes {
   }
 
   /** Returns whether the write was confirmed, or `undefined` if the call threw. */
-  put(user: User, note: Note, { bytes = 0, mustArrive = false } = {}): Promise<boolean | undefined> {
+  put(user: User, note: Note, { bytes = 0, isLocal = false, mustArrive = false } = {}): Promise<boolean | undefined> {
     return this.#writing(note, async () => {
       const [value, { client }] = [user.newValue(), user];
       const seat = user.onlySeat;
       const former = seat && note.storedOn(seat);
       const newTo = former === ABSENT || note.contents.get(former ?? '')?.newTo ? seat : undefined;
       note.contents.set(value, { untilMs: Infinity });
-      const put = async () => (await client.put(note.key, value.padEnd(bytes))).quorum;
+      const put = async () =>
+        (await client.put(note.key, value.padEnd(bytes), isLocal ? { quorum: false } : {})).quorum;
       const { result } = await user.call(`put ${note.name} ${value}`, put);
       if (result) this.#confirm(note, value, PROMISES.kept);
       else note.contents.set(value, { untilMs: Infinity, newTo, pendingFor: result === false ? client : undefined });

@@ -19,6 +19,8 @@ const SENT_MS = 50;
 const POLL_MS = 500;
 /** A member needs about 15 s to find that all others are dead. */
 const ALONE_MS = 25_000;
+/** A default write would wait for the failure to end. */
+const LOCAL = { isLocal: true };
 
 /** Writes a note for each purpose, and waits until the node has read them all. */
 export async function prepare<Purpose extends string>(
@@ -49,7 +51,7 @@ export async function missDeletions(stage: Stage, seat: Seat): Promise<void> {
   const { unansweredEdit, copy } = await prepare(stage, seat, 'unansweredEdit', 'copy');
   const hearAgain = fleet.deafen(seat);
   for (const note of [unansweredEdit, notes.add(`unansweredNew-${seat.id}`)])
-    users.spawn(notes.put(users.at(seat), note).then(() => notes.delete(roaming[1], note)));
+    users.spawn(notes.put(users.at(seat), note, LOCAL).then(() => notes.delete(roaming[1], note)));
   await world.run(SENT_MS);
   hearAgain();
   users.spawn(world.clock.sleep(POLL_MS).then(() => notes.delete(roaming[1], copy)));
@@ -63,9 +65,9 @@ export async function offlineWork(stage: Stage, seat: Seat): Promise<() => Promi
   const { world, fleet, users } = stage;
   const { notes, roaming } = users;
   const keys = await prepare(stage, seat, 'earlyEdit', 'earlyLogout', 'lateEdit', 'lateLogout');
-  const write = (note: Note) => notes.put(users.at(seat), note, { mustArrive: true });
+  const write = (note: Note) => notes.put(users.at(seat), note, { ...LOCAL, mustArrive: true });
   const loseToLogout = async (note: Note): Promise<void> => {
-    await notes.put(users.at(seat), note);
+    await notes.put(users.at(seat), note, LOCAL);
     await notes.delete(roaming[1], note);
   };
   const whenAlone = async (): Promise<unknown> => {
@@ -87,7 +89,7 @@ export async function deleteOwnWrite({ fleet, users }: Stage, seat: Seat): Promi
   for (const other of fleet.members.filter((member) => member !== seat))
     traveller.links.faults.set(fleet.cluster.machine(other), { direction: 'requests', delayMs: () => Infinity });
   traveller.expectsSuccess = false;
-  await notes.put(traveller, note);
+  await notes.put(traveller, note, LOCAL);
   traveller.links.faults.clear();
   traveller.expectsSuccess = true;
   await notes.delete(traveller, note);
