@@ -1,5 +1,5 @@
 import { durationText } from '../basics/duration.js';
-import { NotReachable, OutcomeUnknown, type Repram, type Written } from '../client/index.js';
+import { NotReachable, OutcomeUnknown, type Repram, Unconfirmed, type Written } from '../client/index.js';
 import { afterSilence } from '../client/time.js';
 
 /** A visitor can't wait for the client's timeout. A cut-off node may hold a write for 5 s, and a failover takes 2 s. */
@@ -31,7 +31,7 @@ export class Patience {
 
   /** Runs a plain write. Some clusters and clients let it succeed without a majority. */
   put(call: Call<Written>): Promise<Written> {
-    return this.#run(call, SILENCE_MS, OutcomeUnknown, ({ quorum }) => quorum);
+    return this.#run(call, SILENCE_MS, Unconfirmed, ({ quorum }) => quorum);
   }
 
   /** Runs a write that needs a vote. */

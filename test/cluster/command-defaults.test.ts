@@ -46,7 +46,7 @@ describe('without a majority', () => {
 
   test.concurrent('put fails, unless it may be pending', async () => {
     const stderr = expect.stringMatching(/may still take effect.*\n{"code":"unconfirmed"}\n$/);
-    expect(await cli('put new v --json')).toMatchObject({ code: 5, stdout: '', stderr });
+    expect(await cli('put new v --json --timeout 6s')).toMatchObject({ code: 5, stdout: '', stderr });
     expect(await cli('put new v --consistency one')).toMatchObject({ code: 0, stdout: 'pending\n' });
   });
 

@@ -182,7 +182,7 @@ class NoMajority(Case):
             self.assertFalse((await result(offline.put(key, 2))).quorum)
             patient = client(URLS[0])
             self.assertFalse((await result(patient.put(key, 3, quorum=False))).quorum)
-            error = await self.error_of("unconfirmed", patient.put, key, 4)
+            error = await self.error_of("unconfirmed", client(URLS[0], timeout=7).put, key, 4)
             self.assertIsInstance(error, repram.OutcomeUnknown)
             self.assertIn("may still take effect", str(error))
         self.assertIsNotNone(await result(patient.wait(key, 60)))

@@ -4,6 +4,7 @@ import asyncio
 import threading
 import unittest
 from contextlib import contextmanager
+from math import inf
 from unittest import mock
 
 from repram import ClientError, Unconfirmed, _unconfirmed, connect, connect_async
@@ -46,6 +47,19 @@ class Repeats(unittest.TestCase):
                 client.put(key, "v")
         self.assertEqual(["failover=true" in path for path in paths], [False, False, True, False])
 
+    def test_an_unconfirmed_write_waits_for_a_majority_and_is_repeated_only_then(self):
+        methods, answers = [], iter([PENDING, (503, {"Retry-After": 1}, ""), (404, {}, ""), CONFIRMED])
+        handler = stand_in(lambda method, _: methods.append(method) or next(answers))
+        with patience(), served(handler) as url, connect(url) as client:
+            self.assertTrue(client.put("k", "v").quorum)
+        self.assertEqual(methods, ["PUT", "HEAD", "HEAD", "PUT"])
+
+    def test_it_raises_unconfirmed_if_no_majority_comes_within_the_timeout(self):
+        handler = stand_in(lambda method, _: PENDING if method == "PUT" else (503, {"Retry-After": 60}, ""))
+        with patience(), served(handler) as url, connect(url) as client, self.assertRaises(Unconfirmed) as raised:
+            client.put("k", "v")
+        self.assertEqual(raised.exception.__cause__.status, 503)
+
 
 class Deletes(unittest.TestCase):
     def test_is_ordinary_after_a_confirmed_or_refused_write(self):
@@ -57,7 +71,8 @@ class Deletes(unittest.TestCase):
 
     def test_names_the_ttl_even_after_later_writes_and_deletes(self):
         with node(iter([PENDING, CONFIRMED]).__next__) as (url, deletes), connect(url) as client:
-            self.assertRaises(Unconfirmed, client.put, "k", "v", ttl=600)
+            with mock.patch("repram._calls.AGAIN", inf):
+                self.assertRaises(Unconfirmed, client.put, "k", "v", ttl=600)
             self.assertFalse(client.delete("k"))
             client.put("k", "v", ttl=600)
             client.delete("k", etag='"a-b"')

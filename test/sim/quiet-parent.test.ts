@@ -129,11 +129,11 @@ it.each([
 });
 
 describe('a transient keeps its parent', () => {
-  it('if the only member stalls, and only the writes that it could not confirm throw', async () => {
+  it('if the only member stalls, and no call throws', async () => {
     const stage = await attached(1, 1);
     const { failed } = await callThrough(stage, () => stage.world.stall(stage.members[0], 3000));
     // After 2 s the node is offline, and answers writes with 202.
-    expect([[...new Set(failed)], stage.moves()]).toEqual([['put: Unconfirmed'], 0]);
+    expect([failed, stage.moves()]).toEqual([[], 0]);
   });
 
   it('if the transient itself stalls', async () => {

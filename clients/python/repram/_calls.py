@@ -26,7 +26,17 @@ from typing import (
 from ._arguments import KEEP, AskedTtl, path_of, utf8
 from ._cipher import Cipher
 from ._clock import now
-from ._errors import BadUsage, NotReadable, OutcomeUnknown, Refused, Unconfirmed, timed_out, unconfirmed_if, with_code
+from ._errors import (
+    BadUsage,
+    ClientError,
+    NotReadable,
+    OutcomeUnknown,
+    Refused,
+    Unconfirmed,
+    timed_out,
+    unconfirmed_if,
+    with_code,
+)
 from ._io import Limits
 from ._lines import Line, Turn
 from ._nodes import Nodes
@@ -35,13 +45,21 @@ from ._pool import MAX_CALLS
 from ._renewal import Renewal
 from ._request import CURRENT, QUORUM, Answer, Call, with_parameter
 from ._results import Decided, Entry, KeyInfo, UnreadableEntry, Written
+from ._retry_policy import AGAIN
 from ._ttls import TtlWarnings, adjustment
 from ._unconfirmed import assumed_ttl
 
 _T = TypeVar("_T")
 
+# The longest pause before an unconfirmed write is repeated, in seconds.
+_MAX_PAUSE = 1
+
 # What a write to a lock is for. A waiter is a claim that repeats the write itself.
 Role = Literal["", "claim", "waiter", "renewal"]
+
+
+def _unconfirmed(key: str) -> Unconfirmed:
+    return Unconfirmed(f"no majority has confirmed the write of {key!r}; it may still take effect")
 
 
 class Calls:
@@ -175,20 +193,45 @@ class Calls:
         if not isinstance(cache, bool):
             raise BadUsage("option 'cache' must be True or False")
         # An upstream node takes its default instead of an exact TTL, and only an answer shows the kind of node.
-        was_upstream = self.nodes.is_upstream
-        answer = told = await self._put(key, body, asked, cache, was_upstream)
+        was_upstream, began = self.nodes.is_upstream, now()
+        answer = await self._put(key, body, asked, cache, was_upstream)
+        if self.quorum is not False and answer.is_unconfirmed:
+            answer, was_upstream = await self._repeat(key, body, asked, cache, began), False
         if answer.is_upstream_write != was_upstream and asked is not None and self.exact_ttl is None:
             with unconfirmed_if(lambda: True, key):
-                answer = told = await self._put(key, body, asked, cache, answer.is_upstream_write)
+                answer = await self._put(key, body, asked, cache, answer.is_upstream_write)
         if answer.status == 202 and (not answer.is_weak if self.quorum is None else self.quorum):
-            raise Unconfirmed(f"no majority has confirmed the write of {key!r}; it may still take effect")
+            raise _unconfirmed(key)
+        told = answer
         if answer.is_upstream_write:
             with unconfirmed_if(lambda: True, key):
                 told = await self.nodes.ask(Call("HEAD", path_of(key), self.open))
         given = told.whole("x-original-ttl", asked or 0)
         return Written(key, given, self._adjusted(key, asked, given, warns), answer.status == 201, told.version)
 
-    async def _put(self, key: str, body: bytes, asked: Optional[int], cache: bool, for_upstream: bool) -> Answer:
+    async def _repeat(self, key: str, body: bytes, asked: Optional[int], cache: bool, began: float) -> Answer:
+        """
+        Repeats a write until a majority confirms it. Each repeat follows a current read, which waits for a majority.
+        Otherwise the repeats would fill an offline node's outbox.
+        """
+        pause = AGAIN
+        try:
+            while now() + pause < began + self.nodes.timeout:
+                await self.open.pause(pause)
+                await self.nodes.ask(Call("HEAD", self.read_path(key), self.open, spent=now() - began))
+                answer = await self._put(key, body, asked, cache, False, now() - began)
+                if not answer.is_unconfirmed:
+                    return answer
+                pause = min(2 * pause, _MAX_PAUSE)
+        except ClientError as error:
+            if self.open.stop.is_set():
+                raise
+            raise _unconfirmed(key) from error
+        raise _unconfirmed(key)
+
+    async def _put(
+        self, key: str, body: bytes, asked: Optional[int], cache: bool, for_upstream: bool, spent: float = 0
+    ) -> Answer:
         is_exact = not for_upstream if self.exact_ttl is None else self.exact_ttl
         path = path_of(key) + ("" if asked is None else f"?ttl={self.ttl_text(asked) if is_exact else asked}")
         if cache:
@@ -198,7 +241,7 @@ class Calls:
         if self.nodes.can_fail_over:
             # A cut-off node must know that this write may be repeated, and then deleted, elsewhere.
             path = with_parameter(path, "failover=true")
-        call = Call("PUT", path, self.open, body=self.encrypted(key, body))
+        call = Call("PUT", path, self.open, body=self.encrypted(key, body), spent=spent)
         call.stores, call.assumed_ttl = key, assumed_ttl(asked, is_exact)
         answer = await self.nodes.ask(call)
         self.nodes.is_upstream = answer.is_upstream_write

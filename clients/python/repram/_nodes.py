@@ -297,7 +297,7 @@ class Nodes:
             self._prefer(url)
         is_cut_off = answer.is_cut_off
         # A node whose peers refuse connections answers 202 before it knows that it is cut off.
-        if (is_cut_off or (answer.status == 202 and not answer.is_weak)) and urls is None:
+        if (is_cut_off or answer.is_unconfirmed) and urls is None:
             answer = await self._leave(url, call, answer, retries.end)
             if is_cut_off and self.urls[0] == url:
                 self._warn_of_cut_off(url, call)

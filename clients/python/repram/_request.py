@@ -75,6 +75,11 @@ class Answer:
         return self.is_upstream_write or "x-repram-weak" in self.headers
 
     @property
+    def is_unconfirmed(self) -> bool:
+        """Whether this write lacks its quorum on a node that promises confirmed writes."""
+        return self.status == 202 and not self.is_weak
+
+    @property
     def words(self) -> str:
         return self.body[:600].decode(errors="replace").strip()
 
@@ -134,7 +139,7 @@ class Call:
     """The call ends once it has been sent, because the caller has its own way to go on."""
     earlier: Optional[EarlierAttempt] = None
     spent: float = 0
-    """The seconds of the timeout that a list has used for this call."""
+    """The seconds of the timeout that earlier requests have used for this call."""
     deadline: Optional[Deadline] = None
     """The deadline of the last request that was sent."""
     may_check: bool = True

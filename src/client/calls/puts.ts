@@ -1,11 +1,16 @@
 import { dataPath, type RequestBody } from '../arguments.js';
 import { unconfirmedAfter } from '../connection/faults.js';
-import { type NodeRequest, withQuery } from '../connection/node-request.js';
+import { isUnconfirmed, type NodeRequest, withQuery } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
+import { AGAIN_MS } from '../connection/retry-policy.js';
 import type { ClientAnswer } from '../entry.js';
-import { Unconfirmed } from '../errors.js';
+import { ClientError, Unconfirmed } from '../errors.js';
+import { pause } from '../time.js';
 import { type AskedTtl, askedTtl, checkExact } from '../ttls.js';
 import type { Written } from '../types.js';
+
+/** The longest pause before an unconfirmed write is repeated. */
+const MAX_PAUSE_MS = 1000;
 
 export interface PlainPut extends Pick<NodeRequest, 'signal' | 'timeoutMs'> {
   readonly key: string;
@@ -30,7 +35,9 @@ export class Puts {
 
   async write(put: PlainPut, body: RequestBody): Promise<Written> {
     const { key, ttl: asked, signal, timeoutMs } = put;
+    const endMs = performance.now() + (timeoutMs ?? this.#nodes.timeoutMs);
     let [sent, answer] = await this.#send(put, body);
+    if (put.quorum !== false && isUnconfirmed(answer)) [sent, answer] = await this.#repeat(put, body, endMs);
     const failAfterStoring = (error: unknown): never => {
       throw signal?.aborted ? error : unconfirmedAfter(key, error);
     };
@@ -46,6 +53,27 @@ export class Puts {
     checkExact(key, sent, ttl);
     const written = { key, ttl, quorum, version };
     return asked === undefined || asked === ttl ? written : { ...written, adjusted: ttl > asked ? 'raised' : 'cut' };
+  }
+
+  /**
+   * Repeats a write until a majority confirms it. Each repeat follows a current read, which waits for a majority.
+   * Otherwise the repeats would fill an offline node's outbox.
+   */
+  async #repeat(put: PlainPut, body: RequestBody, endMs: number): Promise<[AskedTtl, ClientAnswer]> {
+    const { key, signal } = put;
+    const read = { method: 'HEAD', path: dataPath(key), value: { key }, isCurrent: true, signal } as const;
+    const leftMs = (): number => endMs - performance.now();
+    try {
+      for (let pauseMs = AGAIN_MS; pauseMs < leftMs(); pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+        await pause(pauseMs, signal);
+        await this.#nodes.ask({ ...read, timeoutMs: leftMs() });
+        const [sent, answer] = await this.#send({ ...put, timeoutMs: leftMs() }, body);
+        if (!isUnconfirmed(answer)) return [sent, answer];
+      }
+    } catch (cause) {
+      throw cause instanceof ClientError && !signal?.aborted ? unconfirmed(key, { cause }) : cause;
+    }
+    throw unconfirmed(key);
   }
 
   #ttlFor({ ttl, exactTtl }: PlainPut, isForUpstream: boolean): AskedTtl {
@@ -69,6 +97,6 @@ function isUpstream({ facts }: ClientAnswer): boolean {
   return facts.ttl === undefined;
 }
 
-function unconfirmed(key: string): Unconfirmed {
-  return new Unconfirmed(`no majority of the nodes confirmed the write of '${key}'; it may still take effect`);
+function unconfirmed(key: string, options?: { readonly cause: unknown }): Unconfirmed {
+  return new Unconfirmed(`no majority of the nodes confirmed the write of '${key}'; it may still take effect`, options);
 }

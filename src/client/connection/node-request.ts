@@ -1,4 +1,5 @@
 import type { RequestBody } from '../arguments.js';
+import type { ClientAnswer } from '../entry.js';
 import { CURRENT_PARAMETER } from '../http-api.js';
 import { OPERATIONS } from '../session-format.js';
 import type { Stopwatch } from '../time.js';
@@ -153,6 +154,11 @@ export function isExpected({ method, value, job }: NodeRequest, status: number, 
   if (job !== undefined) return EXPECTED_OF_JOB.includes(status) && code !== 'key_is_lock';
   const isConditional = method === 'PUT' && value?.condition !== undefined;
   return (isConditional ? EXPECTED_OF_CHANGE : (EXPECTED[method] as readonly number[])).includes(status);
+}
+
+/** Whether a write lacks its quorum on a node that promises confirmed writes. Upstream nodes send no TTL. */
+export function isUnconfirmed({ status, isWeak, facts }: ClientAnswer): boolean {
+  return status === 202 && !isWeak && facts.ttl !== undefined;
 }
 
 export function withQuery(path: string, query: string | undefined): string {

@@ -12,7 +12,7 @@ import { type Exchange, exchangeOver, fetchOf } from './exchange.js';
 import { Link } from './link.js';
 import { LEAVE_MS, type Reach } from './liveness.js';
 import { firstToPass, MajoritySearch } from './majority.js';
-import type { NodeRequest } from './node-request.js';
+import { isUnconfirmed, type NodeRequest } from './node-request.js';
 import { OwnCluster } from './own-cluster.js';
 import { RequestIds } from './request-ids.js';
 import { UnconfirmedWrites } from './unconfirmed-writes.js';
@@ -215,7 +215,8 @@ export class Nodes {
       this.cluster.answered(this.linkTo(url));
       // A late answer from the node that we preferred at the start must not undo a move that happened since.
       if (url !== preferred) this.#prefer(url);
-      if (!mayLackMajority(answer) || urls !== undefined) return answer;
+      // A node whose peers refuse connections answers 202 before it knows that it is cut off.
+      if (!(answer.isCutOff || isUnconfirmed(answer)) || urls !== undefined) return answer;
       answer = await this.#leave(end, request);
       if (end.answer.isCutOff && this.#urls[0] === url) this.cutOffWarning.answered(url, request);
       return answer;
@@ -244,12 +245,6 @@ export class Nodes {
       return answer;
     }
   }
-}
-
-/** A node whose peers refuse connections answers 202 before it knows that it is cut off. Upstream nodes send no TTL. */
-function mayLackMajority({ isCutOff, status, isWeak, facts }: ClientAnswer): boolean {
-  const isUnconfirmed = status === 202 && !isWeak && facts.ttl !== undefined;
-  return isCutOff || isUnconfirmed;
 }
 
 /**

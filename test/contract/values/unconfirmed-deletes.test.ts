@@ -27,10 +27,16 @@ async function expectDeletion(key: string, seconds: number, work: () => Promise<
   await expect.poll(() => stored()?.ttlSeconds).toBeCloseTo(seconds, -2);
 }
 
-/** Makes plain writes return 202. */
+/** Makes the next plain write return 202. */
 function loseQuorum(): void {
   const { begin } = Calls.prototype;
-  const spy = vi.spyOn(Calls.prototype, 'begin').mockImplementation(function (this: Calls, key, bytes, ttl, onDone) {
+  const spy = vi.spyOn(Calls.prototype, 'begin').mockImplementationOnce(function (
+    this: Calls,
+    key,
+    bytes,
+    ttl,
+    onDone,
+  ) {
     begin.call(this, key, bytes, ttl, (_, entry) => onDone('pending', entry));
   });
   onTestFinished(() => spy.mockRestore());
@@ -62,10 +68,10 @@ test.each(['', '0', '-1', 'soon', '1&unconfirmed=2'])('unconfirmed=%s is rejecte
   expect([status, String(body)]).toEqual([400, expect.stringMatching(/^Invalid unconfirmed .*positive duration/)]);
 });
 
-test("a node's own client remembers its write", async () => {
+test("a node's own client remembers its write, even if a repeat is confirmed", async () => {
   loseQuorum();
   await expectDeletion('own', 600, async () => {
-    await expect(nodes.member.client.put('own', 'v', { ttl: 600 })).rejects.toMatchObject({ code: 'unconfirmed' });
+    expect(await nodes.member.client.put('own', 'v', { ttl: 600 })).toMatchObject({ quorum: true });
     expect(await nodes.member.client.delete('own')).toBe(true);
   });
 });

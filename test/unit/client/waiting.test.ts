@@ -128,7 +128,8 @@ describe.each(
   });
 });
 
-const unconfirmed: Script = () => new Response('', { status: 202, headers: HEADERS });
+const unconfirmed: Script = ({ method }) =>
+  new Response('', { status: method === 'PUT' ? 202 : 404, headers: HEADERS });
 const noMajority: Script = () => new Response('No majority', { status: 504 });
 
 describe.each(

@@ -154,7 +154,7 @@ describe('put', () => {
     [['--consistency', 'quorum'], WEAK, FAILED],
   ])('with %j, handles a 202 with the headers %j', async (flags, headers, { stderr, ...result }) => {
     const world = { answer: () => answer(202, 'Accepted (quorum pending)', { ...VALUE_HEADERS, ...headers }) };
-    const ran = await run(world, 'put', 'k', 'v', ...flags);
+    const ran = await run(world, 'put', 'k', 'v', '--timeout', '200ms', ...flags);
     expect(ran).toMatchObject({ ...result, stderr: expect.stringMatching(stderr) });
   });
 
@@ -363,7 +363,7 @@ describe('bench', () => {
     const status = { status: 'healthy', node_id: 'a', network: 'private', enclave: 'e', rate_limit: limit };
     const world = {
       answer: ({ method, path }: HttpCall) =>
-        path === '/v1/status' ? jsonAnswer(status) : answer(method === 'PUT' ? 202 : 200, '', VALUE_HEADERS),
+        path === '/v1/status' ? jsonAnswer(status) : answer(method === 'PUT' ? 201 : 200, '', VALUE_HEADERS),
     };
     const ran = await run(world, 'bench', '--count', '1', '--json', '--url', '127.0.0.1:1');
     expect(ran.stderr).toContain(`http://127.0.0.1:1 ${text}`);

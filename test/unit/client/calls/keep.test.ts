@@ -122,12 +122,16 @@ test('keep warns of an outage only once the value has expired', async () => {
 });
 
 test('keep repeats a renewal that no majority has confirmed, and reports it', async () => {
-  answerWith(({ ms }) =>
-    ms > 0 && ms < 8000 ? new Response('', { status: 202, headers: stored(6).headers }) : stored(6),
-  );
+  answerWith(({ method, ms }) => {
+    if (method === 'HEAD') return new Response(null, { status: 404 });
+    return ms > 0 && ms < 8000 ? new Response('', { status: 202, headers: stored(6).headers }) : stored(6);
+  });
   const { onWarning } = await start(6);
   await vi.advanceTimersByTimeAsync(9000);
-  expect(asked.map(({ ms }) => ms)).toEqual([0, ...Array.from({ length: 13 }, (_, at) => 2000 + 500 * at)]);
+  const putTimes = asked.filter(({ method }) => method === 'PUT').map(({ ms }) => ms);
+  expect(putTimes).toEqual([
+    0, 2000, 2200, 2600, 3400, 3900, 4100, 4500, 5300, 5800, 6000, 6400, 7200, 7700, 7900, 8300,
+  ]);
   expect(onWarning.mock.calls).toEqual([[expect.stringContaining('still trying: Unconfirmed')]]);
 });
 

@@ -12,6 +12,14 @@ function answerPuts(status: number, headers: Record<string, string>): void {
   answerWith(({ method }) => new Response(null, method === 'PUT' ? { status, headers } : { headers: OURS }));
 }
 
+/** Returns the call's result or error, if it has one after this time. */
+async function settled(call: Promise<unknown>, ms = 30_000): Promise<unknown> {
+  const ended = vi.fn();
+  call.then(ended, ended);
+  await vi.advanceTimersByTimeAsync(ms);
+  return ended.mock.lastCall?.[0];
+}
+
 const ttlsSent = () => asked.filter(({ method }) => method === 'PUT').map(({ path }) => path.split('ttl=')[1]);
 
 test.each([
@@ -24,8 +32,49 @@ test.each([
   answerPuts(202, headers);
   for (const put of [() => connect('a').put('k', 'v', { quorum }), () => connect('a', { quorum }).put('k', 'v')]) {
     if (outcome === 'accepted') expect(await put()).toMatchObject({ quorum: false });
-    else await expect(put()).rejects.toMatchObject({ code: outcome, message: expect.stringMatching(/may still take/) });
+    else
+      expect(await settled(put())).toMatchObject({ code: outcome, message: expect.stringMatching(/may still take/) });
   }
+});
+
+/** An attached node that is offline until then. */
+function offlineUntil(endMs: number): void {
+  answerWith(({ method, ms }) => {
+    if (method === 'PUT') return new Response(null, { status: ms < endMs ? 202 : 201, headers: OURS });
+    return new Response(null, { status: ms < endMs ? 503 : 404, headers: { 'retry-after': '1' } });
+  });
+}
+
+const putTimes = () => asked.filter(({ method }) => method === 'PUT').map(({ ms }) => ms);
+
+test('an unconfirmed write waits for a majority, and is repeated only then', async () => {
+  offlineUntil(20_000);
+  expect(await settled(connect('a').put('k', 'v'))).toMatchObject({ quorum: true });
+  expect(putTimes()).toEqual([0, 20_200]);
+});
+
+test('it throws Unconfirmed within the timeout, with the reason as its cause', async () => {
+  offlineUntil(Number.POSITIVE_INFINITY);
+  const error = await settled(connect('a', { timeout: 5 }).put('k', 'v'), 5000);
+  expect([error, putTimes()]).toMatchObject([{ code: 'unconfirmed', cause: { status: 503 } }, [0]]);
+});
+
+test('its repeats slow down if only writes lack a majority', async () => {
+  answerPuts(202, OURS);
+  expect(await settled(connect('a', { timeout: 4 }).put('k', 'v'), 4000)).toBeInstanceOf(Unconfirmed);
+  expect(putTimes()).toEqual([0, 200, 600, 1400, 2400, 3400]);
+});
+
+test('its wait ends with its signal', async () => {
+  offlineUntil(Number.POSITIVE_INFINITY);
+  const abort = new AbortController();
+  setTimeout(() => abort.abort('enough'), 3000);
+  expect(await settled(connect('a').put('k', 'v', { signal: abort.signal }), 3000)).toBe('enough');
+});
+
+test('a node that cannot promise confirmed writes gets no repeat', async () => {
+  answerPuts(202, WEAK);
+  await expect(connect('a').put('k', 'v', { quorum: true })).rejects.toThrow(Unconfirmed);
 });
 
 test('Unconfirmed is an OutcomeUnknown, but not the other way round', () => {

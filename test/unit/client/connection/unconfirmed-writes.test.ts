@@ -47,7 +47,7 @@ test.each<[string, Script]>([
 
 test('after a 202, each delete of the key names the remaining TTL, whatever has been written since', async () => {
   answerPuts(() => stored(202));
-  const repram = connect(A);
+  const repram = connect(A, { timeout: 0.1 });
   await expect(repram.put('k', 'v')).rejects.toThrow(Unconfirmed);
   expect([await secondsSent(repram), await secondsSent(repram, 'other')]).toEqual([600, undefined]);
   for (const status of [201, 202]) {
@@ -62,7 +62,7 @@ test('after a 202, each delete of the key names the remaining TTL, whatever has 
 
 test('a delete of any version drops its condition, and a delete of one version keeps it', async () => {
   answerPuts(() => stored(202));
-  const repram = connect(A);
+  const repram = connect(A, { timeout: 0.1 });
   await expect(repram.put('k', 'v')).rejects.toThrow(Unconfirmed);
   for (const etag of ['*', '"a-b"']) await repram.delete('k', { etag });
   const deletes = asked.filter(({ method }) => method === 'DELETE');
