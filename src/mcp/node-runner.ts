@@ -1,4 +1,3 @@
-import { Unconfirmed } from '../client/errors.js';
 import { pause } from '../client/time.js';
 import type { Contact, NodeOutage } from './contact.js';
 import { explained, interrupted, marked, NO_MAJORITY_MS, needsCluster, runWatched, withWarning } from './outages.js';
@@ -19,8 +18,6 @@ const SEARCH_MS = { ownCopy: 3000, cluster: 30_000 } as const;
 const MINORITY_MS = 5000;
 
 const INCOMPLETE = 'This node has only a part of the notes, so the cluster may have more keys.';
-
-const UNCONFIRMED = 'no majority has confirmed this note. It may still take effect';
 
 /** Ends a read that must start again, because the node has gone offline or is back. */
 const CONTACT_CHANGED = Symbol('contact changed');
@@ -74,13 +71,14 @@ async function runMarked(contact: Contact, call: ToolCall, isLocal: boolean): Pr
   // An outage may end between the read and its result.
   const before = contact.outage;
   const copy = isLocal ? new OwnCopy(contact, call.context) : undefined;
+  const acceptsUnconfirmed = (): boolean => {
+    const kind = (contact.outage ?? before)?.kind;
+    return kind === 'offline' || kind === 'searching' || contact.isWeak;
+  };
   try {
-    const answer = await runTool(call, { copy, acceptsUnconfirmed: isLocal });
+    const answer = await runTool(call, { copy, ...(isLocal && { acceptsUnconfirmed }) });
     if (!isLocal && !contact.isWeak) return answer;
-    const outage = contact.outage ?? before;
-    const hasParent = outage?.kind !== 'offline' && outage?.kind !== 'searching';
-    if (Object(answer).quorum === false && hasParent && !contact.isWeak) throw new Unconfirmed(UNCONFIRMED);
-    const result = marked(call, answer, outage, contact.needsParent);
+    const result = marked(call, answer, contact.outage ?? before, contact.needsParent);
     return copy?.isIncomplete ? withWarning(result, INCOMPLETE, { incomplete: true }) : result;
   } catch (error) {
     throw explained(error, contact.outage);

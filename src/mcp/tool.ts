@@ -20,8 +20,8 @@ export interface ToolContext {
   readonly notes: Client;
   /** If set, it answers the plain reads instead of `notes`. */
   readonly copy?: Reader | undefined;
-  /** Lets a plain store return although no majority has confirmed it. */
-  readonly acceptsUnconfirmed?: boolean;
+  /** If set, a plain store first needs only one node. It then waits for a majority, unless this returns true. */
+  readonly acceptsUnconfirmed?: () => boolean;
   /** The prefixes that the caller's token is limited to, if the server knows them. */
   readonly scope?: Prefixes | undefined;
   /** What a generated key starts with, so that the caller's token may use it. */

@@ -149,8 +149,9 @@ async function storePlainly(
   context: ToolContext,
 ): Promise<ToolAnswer> {
   const { notes, signal, acceptsUnconfirmed } = context;
-  const options = { ttl: asked, signal, ...(acceptsUnconfirmed && { quorum: false }) };
-  const { ttl, quorum } = await notes.put(key, data, options).catch(advise);
+  const put = (quorum?: false) => notes.put(key, data, { ttl: asked, signal, quorum }).catch(advise);
+  const local = acceptsUnconfirmed && (await put(false));
+  const { ttl, quorum } = local && (local.quorum || acceptsUnconfirmed()) ? local : await put();
   return { key, ...expiryOf(ttl, asked), ...(!quorum && NO_QUORUM) };
 }
 
