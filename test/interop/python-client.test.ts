@@ -71,6 +71,7 @@ test.concurrent.for(
     'test_errors.Codes',
     'test_clusters.StandIns',
     'test_clusters.Choice',
+    'test_clusters.Growth',
     'test_clusters.Enclaves',
     'test_clusters.Tokens',
     'test_repeats.Serials',

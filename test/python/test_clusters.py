@@ -5,6 +5,7 @@ import json
 import logging
 import queue
 import socket
+import sys
 import threading
 import unittest
 from contextlib import ExitStack, contextmanager, suppress
@@ -15,6 +16,7 @@ import repram
 from repram import connect, connect_async
 from repram._identities import Identities
 from repram._request import Answer
+from repram._survey import Survey
 from support import URLS, Silent, dead_node, patience, relay, result, run_program, served, stand_in
 
 
@@ -223,6 +225,68 @@ class Choice(unittest.IsolatedAsyncioTestCase):
             urls = [Node(self.stack, cluster).url for _ in range(2)]
             with mock.patch("repram._survey._PREFERRED", 0), connect([frozen, *urls], timeout=600) as client:
                 self.assertEqual(client.get("a"), urls[0])
+
+
+class Growth(unittest.TestCase):
+    def assert_linear(self, work):
+        """Counts the lines of Python that run, because time would depend on the machine's load."""
+
+        def cost(count):
+            lines = 0
+
+            def trace(*_):
+                nonlocal lines
+                lines += 1
+                return trace
+
+            sys.settrace(trace)
+            try:
+                work([f"http://n{at}" for at in range(count)])
+            finally:
+                sys.settrace(None)
+            return lines
+
+        cost(2)
+        self.assertLess(cost(200), 5 * cost(50))
+
+    def test_hears_and_uses_each_node(self):
+        def work(urls):
+            identities = Identities(urls)
+            for at, url in enumerate(urls):
+                identities.heard(url, Answer(200, {"x-repram-cluster-id": "ab"[at % 2], "x-repram-enclave": "e"}))
+                identities.use(url)
+                self.assertEqual(identities.is_foreign(url), at % 2 == 1)
+
+        self.assert_linear(work)
+
+    def test_surveys_the_nodes(self):
+        class Place(str):
+            def __hash__(self):
+                """Makes the work of a `Counter` count."""
+                return 0
+
+        def work(urls):
+            with mock.patch("repram._survey.in_background", lambda run: run() or True):
+                dead = set(urls[: len(urls) // 2])
+                self.assertTrue(Survey(urls, lambda url: None if url in dead else Place(), 30).has_ended)
+
+        self.assert_linear(work)
+
+    def test_a_watch_tries_each_dead_node_in_order(self):
+        def work(urls):
+            tried = []
+
+            async def refuse(url, *_):
+                tried.append(url)
+                raise repram.NotReachable("refused")
+
+            with connect(urls) as client, mock.patch("repram._watch._ROUND", 600):
+                nodes = client._calls.nodes
+                nodes.identities.is_chosen, nodes.vet = True, refuse
+                self.assertRaises(repram.NotReachable, next, client.watch())
+                self.assertEqual(tried, list(nodes.urls))
+
+        self.assert_linear(work)
 
 
 class Enclaves(unittest.TestCase):

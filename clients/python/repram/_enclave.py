@@ -29,6 +29,7 @@ class OwnEnclave:
         if name != self.of[url]:
             self.of[url] = name
             self._update()
+            self._warn_of([url])
 
     def heard_health(self, url: str, body: bytes) -> None:
         """Upstream nodes name their enclave only in this body."""
@@ -42,6 +43,7 @@ class OwnEnclave:
         """Without this, the first node that is used sets the enclave."""
         self._ours.setdefault(0, name)
         self._update()
+        self._warn_of(self.of)
 
     def use(self, url: str) -> None:
         if url != self._used:
@@ -61,13 +63,17 @@ class OwnEnclave:
         )
 
     def _update(self) -> None:
-        used = self._used
+        used, before = self._used, self._ours.get(0)
         name = self.of.get(used)
         if name and self._ours.setdefault(0, name) != name and all(map(self.is_outside, self.of)):
             change = f"{used} now leads to the enclave {name!r} instead of {self._ours[0]!r}"
             self._ours[0] = name
             self._warn_once(used, f"{change}, so this client sees other values and locks")
-        for url in filter(self.is_outside, self.of):
+        if self._ours.get(0) != before:
+            self._warn_of(self.of)
+
+    def _warn_of(self, urls: Iterable[str]) -> None:
+        for url in filter(self.is_outside, urls):
             self._warn_once(url, str(self.rejection(url)))
 
     def _warn_once(self, url: str, message: str) -> None:

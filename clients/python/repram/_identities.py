@@ -60,7 +60,7 @@ class Identities:
         if enclave := answer.headers.get("x-repram-enclave"):
             self.enclave.heard(url, urllib.parse.unquote(enclave))
         if cluster != before:
-            self._update()
+            self._update(url)
 
     def heard_too_old(self, url: str, error: ClientError) -> None:
         """Warns if calls can fail over, because the program then sees no error."""
@@ -86,8 +86,7 @@ class Identities:
         if enclave:
             self.enclave.choose(enclave)
         if 2 * len(named) >= len(answered):
-            self._ours.add(self._first.setdefault(0, next(url for url in in_cluster if ids[url])))
-            self._update()
+            self._adopt(self._first.setdefault(0, next(url for url in in_cluster if ids[url])))
         self.is_chosen = True
         # This warns at once.
         for url in filter(self.is_foreign, answered):
@@ -97,14 +96,22 @@ class Identities:
         self.enclave.use(url)
         if url not in self._used:
             self._used.add(url)
-            self._update()
+            self._update(url)
 
-    def _update(self) -> None:
-        named = {url: identity.cluster for url, identity in self.of.items() if identity.cluster}
-        for url in named.keys() & self._used:
-            self._ours.add(self._first.setdefault(0, url))
-        self._our_ids.update([cluster for url, cluster in named.items() if url in self._ours])
-        self._ours.update([url for url, cluster in named.items() if cluster in self._our_ids])
+    def _update(self, url: str) -> None:
+        cluster = self.of[url].cluster
+        if cluster and url in self._used:
+            self._adopt(self._first.setdefault(0, url))
+        if url in self._ours or cluster in self._our_ids:
+            self._adopt(url)
+
+    def _adopt(self, url: str) -> None:
+        """Only a new id needs a look at the other URLs."""
+        self._ours.add(url)
+        cluster = self.of[url].cluster
+        if cluster and cluster not in self._our_ids:
+            self._our_ids.add(cluster)
+            self._ours.update([other for other, identity in self.of.items() if identity.cluster == cluster])
 
     def needs_check(self, url: str) -> bool:
         """Whether the node must say who it is before it gets a call."""
@@ -121,7 +128,8 @@ class Identities:
         if url in self._ours or not self._first or not self.of[url].cluster:
             return False
         # Another thread may be in the middle of an update.
-        self._update()
+        self._adopt(self._first[0])
+        self._update(url)
         return url not in self._ours
 
     def compare_peers(self, url: str, topology: bytes) -> None:
@@ -133,8 +141,7 @@ class Identities:
             return
         places = map(urllib.parse.urlsplit, self._ours.copy())
         if any((place.hostname, place.port or (443 if place.scheme == "https" else 80)) in peers for place in places):
-            self._ours.add(url)
-            self._update()
+            self._adopt(url)
 
     def rejection(self, url: str) -> NotReachable:
         """Returns the error for a foreign node, and warns the first time."""

@@ -7,13 +7,11 @@ import threading
 from collections import Counter
 from functools import partial
 from math import inf
-from typing import Callable, Dict, Hashable, List, Optional, Sequence, Set, TypeVar
+from typing import Callable, Dict, Hashable, List, Optional, Sequence, Set
 
 from ._clock import now
 from ._io import POLL, Limits, in_background
 from ._liveness import LEAVE
-
-_T = TypeVar("_T", bound=Hashable)
 
 # Once the result is clear, the first URL gets this many seconds more, because the program prefers that node.
 _PREFERRED = 0.25
@@ -22,9 +20,9 @@ _PREFERRED = 0.25
 _STEP = 0.002
 
 
-def majority_of(names: Sequence[_T], total: int = 0) -> Optional[_T]:
-    """Returns the name that makes up more than half of `total`, or of all names."""
-    return next((name for name, count in Counter(names).items() if 2 * count > max(total, len(names))), None)
+def majority_of(names: Sequence[str]) -> Optional[str]:
+    """Returns the name that makes up more than half of all names."""
+    return next((name for name, count in Counter(names).items() if 2 * count > len(names)), None)
 
 
 class Survey:
@@ -37,8 +35,11 @@ class Survey:
 
     def __init__(self, urls: Sequence[str], ask: Callable[[str], Optional[Hashable]], timeout: float):
         self._urls, self._ask = urls, ask
-        # A node that answers enters `_places` before `_done`, so other threads never take it for dead.
-        self._places: Dict[str, Hashable] = {}
+        # A node that answers enters `_answered` before `_done`, so other threads never take it for dead.
+        self._answered: Set[str] = set()
+        self._by_place: Dict[Hashable, List[str]] = {}
+        # All URLs before this index are dead. A thread may set it back, which only repeats some work.
+        self._first_alive = 0
         self._done: Set[str] = set()
         self._began, self._patience = now(), min(LEAVE, timeout / 3)
         self._until = inf
@@ -58,7 +59,7 @@ class Survey:
 
     @property
     def answered(self) -> List[str]:
-        return [url for url in self._urls if url in self._places]
+        return [url for url in self._urls if url in self._answered]
 
     async def wait(self, limits: Limits, until: float) -> None:
         """Waits until the survey ends, or until the given time."""
@@ -73,20 +74,27 @@ class Survey:
     def _run(self, url: str) -> None:
         try:
             if (place := self._ask(url)) is not None:
-                self._places[url] = place
+                self._answered.add(url)
+                self._by_place.setdefault(place, []).append(url)
         finally:
             self._done.add(url)
             self._update()
 
     def _update(self) -> None:
         pending, moment = len(self._urls) - len(self._done), now()
-        places = list(self._places.copy().values())
-        is_clear = majority_of(places, len(places) + pending) is not None
-        # The nodes that have answered, or still may.
-        alive = (url for url in self._urls if url not in self._done or url in self._places)
-        if pending == 0 or (is_clear and next(alive) in self._places):
+        most = max(map(len, self._by_place.copy().values()), default=0)
+        is_clear = 2 * most > len(self._answered) + pending
+        if pending == 0 or (is_clear and self._preferred() in self._answered):
             self._until = -inf
             self._is_complete.set()
-        elif places:
+        elif most:
             stragglers = max(self._began + self._patience, 2 * moment - self._began)
             self._until = min(self._until, stragglers, moment + _PREFERRED if is_clear else inf)
+
+    def _preferred(self) -> str:
+        """Returns the first node that has answered, or still may. There must be one."""
+        at = self._first_alive
+        while self._urls[at] in self._done and self._urls[at] not in self._answered:
+            at += 1
+        self._first_alive = at
+        return self._urls[at]

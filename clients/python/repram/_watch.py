@@ -42,6 +42,41 @@ _MAX_FIRST_KEYS = 10_000
 _CONFIRM = 5
 
 
+class _Turns:
+    """Chooses the node that a watch connects to next, and spaces out the attempts."""
+
+    def __init__(self) -> None:
+        # The earliest time to retry each node.
+        self.ready: Dict[str, float] = {}
+        # `_urls` in the order in which they are ready, last one first. Holds until a node that was tried is ready again.
+        self._plan: List[str] = []
+        self._plan_end = inf
+        self._urls: Tuple[str, ...] = ()
+
+    def next(self, urls: Tuple[str, ...], previous: Optional[str] = None) -> str:
+        """Picks the node that can be retried soonest. On a tie, prefers `previous`, which can replay missed events."""
+        moment = now()
+
+        def start(url: str) -> float:
+            return max(moment, self.ready.get(url, 0))
+
+        if not self._plan or urls is not self._urls or start(self._plan[-1]) >= self._plan_end:
+            self._plan, self._plan_end, self._urls = sorted(urls, key=start)[::-1], inf, urls
+        return previous if previous and start(previous) <= start(self._plan[-1]) else self._plan[-1]
+
+    async def take(self, url: str, limits: Limits) -> None:
+        """Waits until the node may be tried, and counts the attempt."""
+        await limits.pause(self.ready.get(url, 0) - now())
+        self.ready[url] = now() + _ROUND
+        self._plan_end = min(self._plan_end, self.ready[url])
+        if self._plan and self._plan.pop() != url:
+            self._plan.clear()
+
+    def give_back(self, url: str) -> None:
+        del self.ready[url]
+        self._plan.clear()
+
+
 class _Watch:
     """
     Reports each change under a prefix at least once, across reconnects. On the same node it resumes from the last event
@@ -69,6 +104,7 @@ class _Watch:
         self._failure: Optional[ClientError] = None
         # Each node's latest error since a connection last worked.
         self._errors: Dict[str, ClientError] = {}
+        self._was_denied = False
         # The node to move to, because the previous node is cut off.
         self._better: Optional[str] = None
         # The node's wall clock minus `now()`, which gives each event's age. In doubt, it is too high.
@@ -89,8 +125,8 @@ class _Watch:
             raise self._failure from None
 
     async def _reconnecting(self) -> AsyncGenerator[Change, None]:
-        # The earliest time to retry each node.
-        ready: Dict[str, float] = {}
+        turns = _Turns()
+        ready = turns.ready
         # The nodes that are busy and want a retry before the call's timeout.
         busy: Set[str] = set()
         end = min(now() + self._nodes.timeout, self._limits.until)
@@ -98,22 +134,18 @@ class _Watch:
         if not self._nodes.identities.is_chosen:
             await self._nodes.choose_cluster(self._limits)
         while True:
-            # Pick the node that can be retried soonest. On a tie, prefer the previous node, which can replay missed
-            # events.
-            urls = list(self._nodes.urls)
-            if self._last and not self._nodes.liveness[self._last[0]].was_left:
-                urls.insert(0, self._last[0])
+            urls = self._nodes.urls
+            previous = self._last[0] if self._last and not self._nodes.liveness[self._last[0]].was_left else None
             better, self._better = self._better, None
-            url = better or min(urls, key=lambda one: max(0, ready.get(one, 0) - now()))
-            await self._limits.pause(ready.get(url, 0) - now())
-            ready[url] = now() + _ROUND
+            url = better or turns.next(urls, previous)
+            await turns.take(url, self._limits)
             try:
                 async with closing(self._follow(url, ready)) as changes:
                     async for change in changes:
                         yield change
                 if self._better is not None:
                     # The node didn't fail, so we may return to it at once if the better node does.
-                    del ready[url]
+                    turns.give_back(url)
             except ClientError as error:
                 if url == better and not (self._last and self._last[0] == url):
                     self._nodes.was_no_better()
@@ -123,21 +155,22 @@ class _Watch:
                     ready[url] = max(ready[url], now() + error.retry_after)
                     if ready[url] < end:
                         busy.add(url)
-                if self._has_answer or busy or any(one not in ready for one in urls):
+                if self._has_answer or busy or len(ready) < len(urls):
                     continue
-                if min(ready.values()) >= contact_end or not self._nodes.awaits_contact(error):
+                if ready[turns.next(urls)] >= contact_end or not self._nodes.awaits_contact(error):
                     raise
 
     async def _note_failure(self, url: str, error: ClientError) -> None:
         """Raises if no other attempt can help."""
         self._failure = self._errors[url] = error
         if is_denial(error):
+            self._was_denied = True
             await self._nodes.denied_by(url, self._limits)
         # Older nodes have no `/v1/watch` and return 404, so try the next node.
         elif not (is_passing(error) or is_unsuitable(error) or (isinstance(error, Refused) and error.status == 404)):
             raise error
-        denial = final_denial(self._errors, self._last[0] if self._last else None)
-        if denial and len(self._errors) == len(self._nodes.urls):
+        may_be_final = self._was_denied and len(self._errors) == len(self._nodes.urls)
+        if may_be_final and (denial := final_denial(self._errors, self._last[0] if self._last else None)):
             raise denial
 
     async def snapshot(self) -> AsyncGenerator[Change, None]:
@@ -179,6 +212,7 @@ class _Watch:
                     yield Change(kind, event["key"])
                 self._last = (url, event["id"])
                 self._errors.clear()
+                self._was_denied = False
 
     async def _current(self, url: str, event: Mapping[str, Any]) -> Optional[Mapping[str, Any]]:
         """
