@@ -1,4 +1,4 @@
-import { ChildProcess, type StdioOptions } from 'node:child_process';
+import type { ChildProcess, StdioOptions } from 'node:child_process';
 import { once } from 'node:events';
 import { constants } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -6,6 +6,7 @@ import spawn from 'cross-spawn';
 import { printable } from '../../basics/text.js';
 import { platformCode } from '../../runtime/platform-code.js';
 import { guardTree, HAS_SIGNALS, isTreeLeft, signalTree } from '../../runtime/process-tree.js';
+import { spawnKeepingBytes } from '../../runtime/raw-variables.js';
 import { quoted, reasonOf } from '../../runtime/text.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, say } from '../io.js';
@@ -50,31 +51,13 @@ export async function startCommand(
   try {
     // Use a separate process group, so that a script is killed together with its children and gets Ctrl-C only once,
     // forwarded by us. On Windows a detached process would lose its terminal.
-    const options = { stdio, detached: HAS_SIGNALS };
-    const command = hasRawBytes(io.env)
-      ? spawnInheriting(program, words, options, variables)
-      : spawn(program, words, { ...options, env: { ...io.env, ...variables } });
+    const options = { stdio, detached: HAS_SIGNALS, env: { ...io.env, ...variables } };
+    const command = spawnKeepingBytes(program, words, options) ?? spawn(program, words, options);
     await once(command, 'spawn');
     return command;
   } catch (error) {
     return cannotRun(io, program, error);
   }
-}
-
-/** Node.js shows the bytes of a variable that aren't UTF-8 as U+FFFD. */
-function hasRawBytes(env: CliIo['env']): boolean {
-  return HAS_SIGNALS && Object.getOwnPropertyNames(env).some((name) => `${name}${env[name]}`.includes('\ufffd'));
-}
-
-/**
- * `spawn` always rebuilds the environment from strings, which damages such bytes. The undocumented method below it
- * passes this process's environment on unchanged.
- */
-function spawnInheriting(file: string, words: readonly string[], options: object, variables: object): ChildProcess {
-  Object.assign(process.env, variables);
-  const command = new ChildProcess() as ChildProcess & { spawn(options: object): void };
-  command.spawn({ ...options, file, args: [file, ...words] });
-  return command;
 }
 
 /** Says why a program didn't start, and returns the exit code. */

@@ -1,5 +1,9 @@
 import { execFile } from 'node:child_process';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { build } from 'esbuild';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { RunningNode } from '../../../src/node/node.js';
 import { startTestNode } from '../support/test-node.js';
 
@@ -41,6 +45,23 @@ describe.runIf(process.platform === 'linux')('in a shell', () => {
     const command = `cat; echo " $REPRAM_TASK_ID"; printf %s "$ODD" | od -An -tx1; kill $PPID`;
     const ran = await shell(`export ODD="$(printf '\\374')"; repram work odd -- sh -c '${command}'`);
     expect(ran).toMatchObject({ code: 0, stdout: 'input one\n fc\n' });
+  });
+
+  test("a heal command gets variables that are not UTF-8, and the new manager's settings instead of ours", async () => {
+    const contents = `
+      import { createProvisioner } from './src/host/provisioner/create-provisioner.js';
+      const healCommand = 'printf %s "$ODD" | od -An -tx1; echo "[$REPRAM_NODE_ID] $REPRAM_LOGICAL_ID"';
+      const before = { ...process.env };
+      createProvisioner({ healCommand, clusterSecrets: [] })
+        .run('start', { logicalId: 'L2', peers: [] })
+        .then(({ detail }) => console.log(detail, require('node:util').isDeepStrictEqual({ ...process.env }, before)));`;
+    const folder = await mkdtemp(join(tmpdir(), 'repram-heal-'));
+    onTestFinished(() => rm(folder, { recursive: true }));
+    const outfile = join(folder, 'heal.cjs');
+    await build({ stdin: { contents, resolveDir: '.' }, bundle: true, platform: 'node', outfile });
+    const setup = `export ODD="$(printf 'm\\374')" REPRAM_NODE_ID=own REPRAM_LOGICAL_ID=L1`;
+    const ran = await shell(`${setup}; "$0" '${outfile}'`);
+    expect(ran).toEqual({ code: 0, stdout: 'exit code 0: 6d fc [] L2 start true\n', stderr: '' });
   });
 
   test('a real U+FFFD is kept, and ls takes a bare prefix', async () => {
