@@ -1,7 +1,9 @@
+import { dataPath } from './arguments.js';
 import { POLL_MS } from './connection/node-request.js';
 import type { Nodes } from './connection/nodes.js';
 import { ERROR_CODES } from './error-codes.js';
 import { blocksUntil, type ClientError, hasCode, isBlock, isPassing, isUnsuitable, Refused } from './errors.js';
+import { HEALTH_PATH } from './http-api.js';
 import { pause } from './time.js';
 
 /** Minimum interval between polls. A poll ends at once if it fails, finds no connection, or reaches an older node. */
@@ -101,6 +103,23 @@ export class Wait {
       Number.isFinite(this.#limit.endMs) || performance.now() + 2 * ROUND_MS < this.#startMs + nodes.timeoutMs;
     if (!hasTime || ERROR_CODES[error.code].repeat !== 'yes') return false;
     return nodes.awaitsContact(error) || nodes.hasAnswered || error instanceof Refused;
+  }
+}
+
+/**
+ * Resolves once a wait has overrun its deadline, and no node reaches a majority. Time alone would be no proof: a slow
+ * cluster or a failover can delay a request for seconds.
+ */
+export async function untilNoMajority(nodes: Nodes, key: string, endMs: number, signal: AbortSignal): Promise<void> {
+  for (;;) {
+    await pause(Math.max(0, endMs - performance.now()) + ROUND_MS, signal);
+    // A timer can't last longer than a few weeks.
+    if (performance.now() < endMs) continue;
+    // The answer has the mark only if no node is better. But a node that is merely stalling sets the mark too.
+    const health = await nodes.ask({ method: 'GET', path: HEALTH_PATH, signal }).catch(() => undefined);
+    const url = health?.isCutOff && nodes.urls.find((one) => nodes.linkTo(one).liveness.isCutOff);
+    const read = { method: 'HEAD', path: dataPath(key), value: { key }, isCurrent: true, isOptional: true } as const;
+    if (url && hasCode(await nodes.ask({ ...read, signal }, [url]).catch((error) => error), 'unavailable')) return;
   }
 }
 

@@ -109,6 +109,31 @@ class Outages(unittest.TestCase):
                     self.assertRaises(repram.ClientError, call, client)
                     self.assertLess(time.monotonic() - began, 15)
 
+    def test_a_claim_that_overruns_its_wait_gives_up_only_without_a_majority(self):
+        mark, written = {"X-REPRAM-Cut-Off": "true"}, {"X-Fencing-Number": 1, "X-Original-TTL": 600, "ETag": '"1"'}
+
+        def run(read_status):
+            reads, freed, over = threading.Semaphore(0), threading.Event(), threading.Event()
+
+            def respond(method, _):
+                if method == "PUT":
+                    # A stalling node answers once the client has checked it twice.
+                    if read_status == 404 and reads.acquire(timeout=60) and reads.acquire(timeout=60):
+                        return 201, {**mark, **written}, ""
+                    over.wait()
+                (freed.set if method == "DELETE" else reads.release)()
+                return read_status, mark, ""
+
+            with served(stand_in(respond, lambda: (200, mark, "{}"))) as url, connect(url, timeout=600) as client:
+                try:
+                    return client.claim("k", 600, wait=0.01).held
+                except repram.OutcomeUnknown as error:
+                    return "no majority" in str(error) and freed.wait(60) and "freed"
+                finally:
+                    over.set()
+
+        self.assertEqual([run(503), run(404)], ["freed", True])
+
     def test_calls_keep_trying_before_the_first_contact_and_warn_once(self):
         name = secrets.token_hex(8)
         with connect(URLS[0]) as other:

@@ -24,7 +24,7 @@ from ._renewal import Handle
 from ._request import Call
 from ._results import Decided, Entry
 from ._wait import value_poll
-from ._waiting import LEAST_WAIT, WAIT, Next, Wait
+from ._waiting import LEAST_WAIT, WAIT, MajorityCheck, Next, Wait
 
 _T = TypeVar("_T")
 
@@ -153,7 +153,7 @@ async def acquire(
     """After any exception, the caller must abandon the lease."""
     end, seconds = end_after("wait", wait), lifetime(ttl) or _DEFAULT_TTL
     path_of(lease.key)
-    lease.is_waited_for = not is_zero(wait)
+    lease.wait_end = None if is_zero(wait) else end
     waiter = _Waiter(calls.using(exact_ttl=False) if ttl is None else calls, lease, seconds, end)
     try:
         return await (waiter.try_first(in_line=False) if is_zero(wait) else waiter.take_in_order())
@@ -354,11 +354,12 @@ async def _take_in_thread(calls: Calls, lease: ClaimLease, ttl: int, in_line: bo
 
 async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:
     condition, end = {"If-None-Match": "*"}, inf
-    role: Role = "waiter" if lease.is_waited_for else "claim"
+    role: Role = "claim" if lease.wait_end is None else "waiter"
+    patient = replace(calls.open, gives_up=MajorityCheck(calls, lease.key, lease.wait_end or inf).has_failed)
     # After an error, we may hold the claim. Only the same text then gets past the other waiters.
     lease.text = lease.text or b'%s,"since":%d}' % (lease.opening, time.time() * 1000)
     while True:
-        began, limits = now(), replace(calls.open, grace=_GRACE)
+        began, limits = now(), replace(patient, grace=_GRACE)
         written = await calls.write(lease.key, lease.text, ttl, condition, limits, in_line, role)
         lease.may_hold = True
         # The program may be exiting, and then Python 3.12 can't start the renewal thread.
@@ -372,7 +373,7 @@ async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool)
             return claim
         end = min(end, now() + max(ttl, _MIN_REWRITING))
         # The value may be ours. Without a request id, we may have seen the rejection of our own repeat, or a proxy's.
-        there = await calls.using(quorum=True).read_stored(lease.key)
+        there = await calls.using(quorum=True).read_stored(lease.key, patient)
         if there is not None and calls.is_own_claim(there, lease.opening):
             condition = {"If-Match": there.version}
         elif there is None and (written is not None or "If-Match" in condition) and now() < end:

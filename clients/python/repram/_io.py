@@ -30,6 +30,7 @@ from typing import (
     Generator,
     Hashable,
     List,
+    Optional,
     Protocol,
     TypeVar,
     Union,
@@ -240,6 +241,8 @@ class Limits:
     grace: float = 0
     """A request that has started may run for this many seconds before these limits apply to it."""
     io: Io = _Blocking()
+    gives_up: Optional[Callable[[], bool]] = None
+    """Once this returns true, the attempt in flight times out, and no repeat follows."""
 
     def before(self, end: float) -> Limits:
         return replace(self, until=min(self.until, end))

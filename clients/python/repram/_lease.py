@@ -131,7 +131,8 @@ class ClaimLease(Lease):
         self.text = b""
         # Whether the key may have our value, although no attempt has returned the claim.
         self.may_hold = False
-        self.is_waited_for = False
+        # When the caller's wait ends. It is `None` if the caller tries only once.
+        self.wait_end: Optional[float] = None
         self._renew_at = 0.0
         self._version = ""
 

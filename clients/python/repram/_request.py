@@ -12,7 +12,7 @@ from ._clock import STALE_ANSWER, CallClock, now
 from ._deadlines import Deadline, Deadlines
 from ._error_codes import code_of_refusal
 from ._errors import ClientError, TimeUp
-from ._io import TICK, Limits
+from ._io import POLL, TICK, Limits
 from ._liveness import CHECK, Liveness
 from ._results import Entry
 from ._retry_policy import REPEAT_ADD, Kind
@@ -284,6 +284,8 @@ class Attempt:
 
     def next_wait(self, waited: float) -> float:
         """Returns how long to wait for data before asking again, or raises if the attempt is over."""
+        if waited >= POLL and (gives_up := self.call.limits.gives_up) and gives_up():
+            raise TimeUp("the wait is over, and no majority of the voters is answering")
         left = min(self.left(), TICK)
         if self.liveness is None:
             return left

@@ -146,7 +146,7 @@ class Retries:
                 await call.limits.pause(at - call.clock.now())
             asked = call.clock.now()
             # The pause can overrun the deadline if this process is busy.
-            if asked >= self.end and self.errors:
+            if self.errors and (asked >= self.end or (call.limits.gives_up and call.limits.gives_up())):
                 break
             call.update_wait()
             # Split the remaining time so that one slow node can't use all of it.

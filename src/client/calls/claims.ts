@@ -8,7 +8,7 @@ import { IF_ABSENT } from '../session-format.js';
 import { later, type Stopwatch, stopwatch, TimeUp, unlessAborted, within } from '../time.js';
 import { askedTtl, lifetime } from '../ttls.js';
 import type { Claim, ClaimOptions, Decided, Entry } from '../types.js';
-import { ROUND_MS } from '../waiting.js';
+import { ROUND_MS, untilNoMajority } from '../waiting.js';
 import type { ChangeCall, Changes } from './conditional.js';
 import { HeldLease, type Leased } from './held-lease.js';
 import { Lease } from './lease.js';
@@ -34,6 +34,8 @@ const CHECK_MS = 5000;
 const NO_VERSION = '"0-0"';
 
 const OTHERS_WAIT = 'others-wait';
+
+const NO_MAJORITY = 'the wait is over, and no majority of the voters is answering';
 
 /** What claims need from their client. They skip its `WriteOrder`, so a renewal never waits behind other callers. */
 export interface ClaimContext {
@@ -82,31 +84,43 @@ export class Claimant {
     this.#waitMs = waitingMs('wait', options.wait);
   }
 
+  /** Rejects when the signal aborts, or if the nodes lack a majority after the wait. */
+  acquire(): Promise<Acquired | undefined> {
+    const [endMs, ended] = [performance.now() + this.#waitMs, new AbortController()];
+    return within(Number.POSITIVE_INFINITY, this.#options.signal, (signal, giveUp) => {
+      if (this.#waitMs > 0 && Number.isFinite(endMs))
+        untilNoMajority(this.#context.nodes, this.#key, endMs, ended.signal).then(
+          () => giveUp(new OutcomeUnknown(`'${this.#key}' may or may not have been written: ${NO_MAJORITY}`)),
+          () => undefined,
+        );
+      return this.#acquireUntil(endMs, signal).finally(() => ended.abort('ended'));
+    });
+  }
+
   /** Rejects when the signal aborts. If the attempt in flight then acquires the claim anyway, releases the claim. */
-  async acquire(): Promise<Acquired | undefined> {
-    const { signal, waitedMs = 0 } = this.#options;
-    const patience = { endMs: performance.now() + this.#waitMs, signal, waitedMs };
-    signal?.throwIfAborted();
-    const taking = this.#context.turns
-      .take(this.#key, (isInLine) => this.#attempt(isInLine), patience)
+  async #acquireUntil(endMs: number, signal: AbortSignal): Promise<Acquired | undefined> {
+    const [{ turns, closers }, { waitedMs = 0 }] = [this.#context, this.#options];
+    const taking = turns
+      .take(this.#key, (isInLine) => this.#attempt(isInLine, signal), { endMs, signal, waitedMs })
       .finally(() => {
-        const freeing = this.#mayHold && this.#context.closers.finish(this.#free(stopwatch()));
-        return signal?.aborted && freeing;
+        const freeing = this.#mayHold && closers.finish(this.#free(stopwatch()));
+        return signal.aborted && freeing;
       });
     try {
       return await unlessAborted(taking, signal);
     } catch (error) {
-      // Release before rejecting, because the program may exit as soon as the call rejects.
       const releasing = taking.then((taken) => taken?.hold().release());
-      await within(LEAVING_MS, undefined, (limited) => unlessAborted(releasing, limited)).catch(() => undefined);
+      // Release before rejecting, because the program may exit as soon as the call rejects. That needs a majority.
+      if (error instanceof OutcomeUnknown) void closers.finish(releasing);
+      else await within(LEAVING_MS, undefined, (limited) => unlessAborted(releasing, limited)).catch(() => undefined);
       throw error;
     }
   }
 
-  async #attempt(isInLine: boolean): Promise<Turn<Acquired>> {
+  async #attempt(isInLine: boolean, signal: AbortSignal): Promise<Turn<Acquired>> {
     // After an error, we may hold the claim. Only the same text then gets past the other waiters.
     this.#text ??= `${this.#start},"since":${Date.now()}}`;
-    const turn = await this.#take(this.#text, isInLine).catch((error: unknown) => {
+    const turn = await this.#take(this.#text, isInLine, signal).catch((error: unknown) => {
       this.#mayHold ||= error instanceof OutcomeUnknown;
       throw error;
     });
@@ -115,21 +129,21 @@ export class Claimant {
   }
 
   /** Acquires the claim. If another client holds it, returns that holder instead. */
-  async #take(text: string, isInLine: boolean): Promise<Turn<Acquired>> {
+  async #take(text: string, isInLine: boolean, lastTry: AbortSignal): Promise<Turn<Acquired>> {
     const settleMs = Math.max(this.#context.nodes.timeoutMs, MIN_SETTLING_MS);
     const endMs = performance.now() + settleMs;
     let own: string | undefined;
     for (let isMarked = isInLine; ; isMarked = false) {
       const lease = new Lease();
       const written = await (own === undefined
-        ? this.#create(text, { isInLine: isMarked, settleMs, isOptional: this.#waitMs > 0 })
-        : this.#renew(text, { condition: tagOf(own), settleMs }));
+        ? this.#create(text, { isInLine: isMarked, settleMs, lastTry, isOptional: this.#waitMs > 0 })
+        : this.#renew(text, { condition: tagOf(own), settleMs, lastTry }));
       if (written === OTHERS_WAIT) return {};
       const isTaken = written !== undefined && lease.age() < written.ttl * 1000;
       this.#mayHold = !isTaken;
       if (isTaken) return { taken: { written, hold: () => new HeldLease(this.#leased(text), written, lease) } };
       // The value may be ours after all: the answer came too late to trust, or a node without request ids rejected a repeat.
-      const there = await this.#readHolder();
+      const there = await this.#readHolder(lastTry);
       // If the key held our own value and is now free, that value has simply expired.
       const hasExpired = (own ?? written) !== undefined && there === undefined && performance.now() < endMs;
       own = this.#ownVersionIn(there);

@@ -13,7 +13,7 @@ import { withTimeLeft } from './time-left.js';
 /** Matches a single ETag, but not a list or `*`. */
 const ONE_TAG = /^"[^"]*"$/;
 
-export interface ChangeCall extends Pick<NodeRequest, 'signal' | 'isRenewal' | 'isOptional' | 'settleMs'> {
+export interface ChangeCall extends Pick<NodeRequest, 'signal' | 'isRenewal' | 'isOptional' | 'settleMs' | 'lastTry'> {
   readonly key: string;
   /** `IF_ABSENT`, an `If-Match` value, or empty for no condition. */
   readonly condition: string;
@@ -97,6 +97,7 @@ function requestOf(call: ChangeCall): NodeRequest {
     signal,
     isRenewal,
     isOptional: call.isOptional,
+    lastTry: call.lastTry,
     settleMs,
     isGuarded: ONE_TAG.test(condition),
     // If other claims are waiting, the node refuses without a vote. That wouldn't settle the first attempt.

@@ -178,7 +178,7 @@ function ended(call: Progress, end: CallState = { phase: 'exhausted', call }): C
 
 function due({ phase, call, turn, others }: Running, node: Due, nowMs: number): CallState {
   // The wait can overrun the timeout if this process is busy.
-  if (call.setback !== 'none' && nowMs >= call.endMs) return ended(call);
+  if (call.setback !== 'none' && (nowMs >= call.endMs || call.request.lastTry?.aborted)) return ended(call);
   const mayCheck = phase === 'waiting' && !node.isInProcess && !call.request.isRenewal;
   const step = mayCheck && node.isRisky ? 'check' : firstStepOf(call, turn, node, mayCheck, nowMs);
   if (step === 'skip') return nextTurn(call, others);

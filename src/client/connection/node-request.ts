@@ -51,6 +51,8 @@ export interface NodeRequest {
   readonly hasGeneratedId?: boolean | undefined;
   /** Set while acquiring a claim: the timeout that starts when an outcome is unknown. */
   readonly settleMs?: number | undefined;
+  /** Once this aborts, the call sends no repeats. Unlike `signal`, it lets the attempt in flight end. */
+  readonly lastTry?: AbortSignal | undefined;
   /** Returns the request to send after an unknown outcome, if that differs. */
   readonly repeat?: (() => NodeRequest) | undefined;
   /** Set if this request may arrive only once. If it may have arrived, the call goes on with `retry`. */

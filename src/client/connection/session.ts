@@ -167,10 +167,10 @@ export class Session {
     this.#sendDeadline();
   }
 
-  /** Also says whether the client can fail over, because a change may need its mode for another option. */
-  #sendDeadline(wantsMarks = false): void {
-    const canFailOver = this.#owner.liveness.failover !== undefined;
-    this.#send(PING_ID, { operation: OPERATIONS.DEADLINE, key: '', body: this.#deadline, canFailOver, wantsMarks });
+  /** Also carries the session's modes, because a change may need its own mode for another option. */
+  #sendDeadline(): void {
+    const modes = { canFailOver: this.#owner.liveness.failover !== undefined, wantsMarks: true };
+    this.#send(PING_ID, { operation: OPERATIONS.DEADLINE, key: '', body: this.#deadline, ...modes });
   }
 
   get canHoldMore(): boolean {
@@ -214,7 +214,7 @@ export class Session {
   #askForMarks(): void {
     if (this.#hasAskedForMarks) return;
     this.#hasAskedForMarks = true;
-    this.#sendDeadline(true);
+    this.#sendDeadline();
   }
 
   /** Under fake timers an idle session may never close, so it must not keep the process alive. */

@@ -215,12 +215,12 @@ describe('a claim that was taken during a stall', () => {
 describe('a claim that ends while the nodes are stalled', () => {
   /** The node accepts the write without answering, and shows it only after another vote. */
   function stallAfterWrite() {
-    const node = { isStalled: true, text: undefined as FetchCall['body'], isDecided: false };
+    const node = { answers: (_: FetchCall) => false, text: undefined as FetchCall['body'], isDecided: false };
     const read = () =>
       node.isDecided ? new Response(node.text, { headers: HEADERS }) : new Response(null, { status: 404 });
     answerCallsWith((call) => {
       if (call.method === 'PUT') node.text = call.body;
-      if (node.isStalled) return hang(call);
+      if (!node.answers(call)) return hang(call);
       if (call.method === 'GET') return read();
       node.isDecided = true;
       if (call.headers['if-match'] !== HEADERS.etag) return new Response('', { status: 412, headers: HEADERS });
@@ -240,9 +240,22 @@ describe('a claim that ends while the nodes are stalled', () => {
     await stateAfter(100);
     if (end === 'enough') abort.abort(end);
     expect([await stateAfter(120_000), node.text]).toEqual([end, expect.stringContaining('holder')]);
-    node.isStalled = false;
+    node.answers = () => true;
     await stateAfter(7000);
     expect(node.text).toBeUndefined();
+  });
+
+  test('frees its lock before close() resolves', async () => {
+    const [node, client] = [stallAfterWrite(), connect('a')];
+    const textAfterClose = client.claim('lock', { ttl: 300, wait: 0 }).catch(async () => {
+      await client.close();
+      return node.text;
+    });
+    await vi.advanceTimersByTimeAsync(100);
+    expect(node.text).toContain('holder');
+    node.answers = ({ method }) => method !== 'PUT';
+    await vi.advanceTimersByTimeAsync(120_000);
+    expect(await textAfterClose).toBeUndefined();
   });
 
   test.each(['the TTL has passed', 'the client is closed'])('stops trying once %s', async (why) => {
@@ -273,6 +286,58 @@ test.each(
   const count = asked.length;
   await stateAfter(60_000);
   expect(asked).toHaveLength(count);
+});
+
+describe('a claim that overruns its wait', () => {
+  const MARK = { 'x-repram-cut-off': 'true' };
+  const refuse = () => new Response('No majority', { status: 503, headers: { ...MARK, 'retry-after': '1' } });
+  const delayed = (ms: number, answer: () => Response | Promise<Response>) =>
+    new Promise((resolve) => setTimeout(resolve, ms)).then(answer);
+  const writes = () => asked.filter(({ method }) => method === 'PUT');
+
+  /** Node `a` marks its answers, and holds each write for 5 s. The other nodes answer like `others`. */
+  function markedNode(write: Script, read: Script = refuse, others: Script = unreached): void {
+    answerWith((call) => {
+      if (call.host !== 'a:8080') return others(call);
+      if (call.path === '/v1/health') return Response.json({}, { headers: MARK });
+      return call.method === 'PUT' ? delayed(5000, () => write(call)) : read(call);
+    });
+  }
+
+  test.each([
+    ['is refused', refuse, ['a']],
+    ['is in doubt', noMajority, ['a']],
+    ['is in doubt, and the other nodes are gone', noMajority, ['a', 'b', 'c']],
+  ])('fails a second later without a majority, if its write %s', async (_, write, urls) => {
+    markedNode(write);
+    const stateAfter = follow(connect(urls).claim('lock', { wait: 1 }));
+    expect([await stateAfter(1900), await stateAfter(200)]).toEqual([
+      'waiting',
+      expect.stringContaining('no majority'),
+    ]);
+    await stateAfter(60_000);
+    expect(writes()).toHaveLength(1);
+  });
+
+  test('releases the lock before close() resolves, if its write succeeds after all', async () => {
+    markedNode(ready, (call) => (call.method === 'HEAD' ? refuse() : ready(call)));
+    const client = connect('a');
+    const failed = client.claim('lock', { wait: 1 }).catch(() => client.close().then(() => asked.at(-1)));
+    await vi.advanceTimersByTimeAsync(6000);
+    expect(await failed).toMatchObject({ method: 'DELETE', headers: { 'if-match': HEADERS.etag } });
+  });
+
+  test('succeeds on a node that is only stalling', async () => {
+    markedNode(ready, () => new Response(null, { status: 404, headers: MARK }));
+    expect(await follow(connect('a').claim('lock', { wait: '1ms' }))(5100)).toBe('came');
+  });
+
+  test('succeeds on another node that has a majority', async () => {
+    skipClusterChoice();
+    markedNode(noMajority, refuse, (call) => (call.method === 'PUT' ? delayed(4000, () => ready(call)) : ready(call)));
+    expect(await follow(connect(['a', 'b']).claim('lock', { wait: '1ms' }))(10_000)).toBe('came');
+    expect(writes().map(({ host }) => host)).toEqual(['b:8080']);
+  });
 });
 
 test('a claim is released when its node is back from a restart', async () => {

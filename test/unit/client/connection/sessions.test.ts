@@ -53,16 +53,16 @@ test('a wait ends on time although its session never opens', async () => {
   expect(ended).toHaveBeenCalledWith(undefined);
 });
 
-test('the deadline of a cache write says that the client can fail over', async () => {
-  const { client, sent, watch } = start(true, ['a', 'b']);
+test.each([
+  ['says that the client can fail over', ['a', 'b'], MODES.FAILOVER],
+  ['asks for the cut-off mark', ['a'], MODES.MARKS],
+])('the deadline of a cache write %s', async (_, urls, mode) => {
+  const { client, sent, watch } = start(true, urls);
   await watch(1);
   const ended = vi.fn();
   client.put('k', 'x', { cache: true }).then(ended, ended);
   await vi.advanceTimersByTimeAsync(1);
-  expect(sent.map((bytes) => [bytes[CALL.operation], bytes[CALL.mode]])).toContainEqual([
-    OPERATIONS.DEADLINE,
-    MODES.FAILOVER,
-  ]);
+  expect(sent.map((bytes) => [bytes[CALL.operation], bytes[CALL.mode]])).toContainEqual([OPERATIONS.DEADLINE, mode]);
   // `close()` waits for the write, which must end while its fake timers still run.
   await vi.advanceTimersByTimeAsync(60_000);
   expect(ended).toHaveBeenCalled();
