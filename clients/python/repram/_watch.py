@@ -48,7 +48,7 @@ class _Turns:
     def __init__(self) -> None:
         # The earliest time to retry each node.
         self.ready: Dict[str, float] = {}
-        # `_urls` in the order in which they are ready, last one first. Holds until a node that was tried is ready again.
+        # `_urls` in the order in which they are ready, last one first. Holds until a tried node is ready again.
         self._plan: List[str] = []
         self._plan_end = inf
         self._urls: Tuple[str, ...] = ()
