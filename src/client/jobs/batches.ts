@@ -54,7 +54,7 @@ export class Batches implements Lists {
         this.#waiting.delete(name);
         for (let at = 0; at < waiting.length; ) {
           const some = waiting.slice(at, at + MAX_TASKS_PER_REQUEST);
-          for (const answer of this.askSome(operation, queue, some)) waiting[at++]?.settle(answer);
+          for (const answer of this.askSome(operation, queue, some, false)) waiting[at++]?.settle(answer);
         }
       });
     }
@@ -62,7 +62,12 @@ export class Batches implements Lists {
     return new Promise((settle) => waiting.push({ request, first, parameters, settle }));
   }
 
-  askSome(operation: ListOperation, queue: string, calls: readonly ListedCall[]): readonly Promise<ClientAnswer>[] {
+  askSome(
+    operation: ListOperation,
+    queue: string,
+    calls: readonly ListedCall[],
+    isOrdered = true,
+  ): readonly Promise<ClientAnswer>[] {
     if (calls.length === 1) return calls.map((call) => this.#askAlone(call));
     const tasks: string[] = [];
     let bytes = 0;
@@ -76,8 +81,12 @@ export class Batches implements Lists {
     }
     if (tasks.length === 0) return calls.slice(0, 1).map((call) => this.#askAlone(call));
     const sent = this.#send(operation, queue, tasks);
+    let before: Promise<unknown> = sent;
     return calls.slice(0, tasks.length).map(({ request }, at) => {
-      const answer = sent.then((goOn) => goOn(request, at));
+      const start = (): Promise<ClientAnswer> => sent.then((goOn) => goOn(request, at));
+      const answer = isOrdered ? before.then(start, start) : start();
+      // After a failure the rest start together, or each would wait for a timeout of its own.
+      if (isOrdered && at + 1 < tasks.length) before = before.then(() => answer);
       return request.signal === undefined ? answer : unlessAborted(answer, request.signal);
     });
   }
@@ -111,14 +120,14 @@ export class Batches implements Lists {
   }
 
   #afterResults(answer: ClientAnswer, results: readonly Result[], age: Stopwatch, endMs: number): Continuation {
-    const { isCutOff, facts, bytes, waitOut } = answer;
+    const [{ isCutOff, facts, bytes, waitOut }, timeoutMs] = [answer, Math.max(1, endMs - performance.now())];
     return (request, at) => {
       const json = results[at];
       const { status = 504, code, error = 'the node gave no result for it' } = json ?? {};
       if (ANSWERED.includes(status)) return { status, code, isCutOff, facts, bytes, json };
       if (IN_DOUBT.includes(status))
         return this.#nodes.ask({ ...request, earlier: { cause: new Error(error), age, waitOut } });
-      return this.#nodes.ask({ ...request, timeoutMs: Math.max(1, endMs - performance.now()) });
+      return this.#nodes.ask({ ...request, timeoutMs });
     };
   }
 }

@@ -26,7 +26,10 @@ export interface ListedCall {
 export interface Lists {
   /** Sends the call together with the others of this tick. */
   ask(operation: ListOperation, queue: string, call: ListedCall): Promise<ClientAnswer>;
-  /** Sends as many of the first calls as fit into one request, and at least one. Pass at most `MAX_TASKS_PER_REQUEST`. */
+  /**
+   * Sends as many of the first calls as fit into one request, and at least one. Pass at most `MAX_TASKS_PER_REQUEST`. The
+   * calls that need a repeat go one at a time, so that they keep their order.
+   */
   askSome(operation: ListOperation, queue: string, calls: readonly ListedCall[]): readonly Promise<ClientAnswer>[];
 }
 

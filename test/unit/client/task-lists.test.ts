@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { BadUsage, connect, Full, NotReachable, OutcomeUnknown, TasksNotAdded } from '../../../src/client/index.js';
-import { answerWith, asked, skipClusterChoice, unreached, useScriptedFetch } from './scripted-fetch.js';
+import { answerWith, asked, hang, skipClusterChoice, unreached, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -43,6 +43,26 @@ test.each([504, 200])('after a %i without results, tasks are repeated singly und
   const [list, ...others] = asked.filter(isList);
   const ids = singles().map(({ path }) => /request_id=([\w-]+)$/.exec(path)?.[1]);
   expect([others, JSON.parse(list.body).tasks.map(({ request_id }) => request_id)]).toEqual([[], ids]);
+});
+
+test.each([503, 504])('addMany repeats its tasks in order after a %i, however long that takes', async (status) => {
+  const [values, added] = [Array.from({ length: 20 }, (_, at) => `${at}`), []];
+  answerWith(async (call) => {
+    if (isList(call)) return results(...values.map(() => status));
+    if (singles().length === 1) return refusal(504);
+    await new Promise((resolve) => setTimeout(resolve, 2000));
+    added.push(Buffer.from(call.body).toString());
+    return Response.json(ADDED, { status: 201 });
+  });
+  await settled(queue().addMany(values.map((value) => ({ value }))));
+  expect(added).toEqual(values);
+});
+
+test('addMany does not wait for a timeout for each task that it repeats', async () => {
+  answerWith((call) => (isList(call) ? results(...Array(20).fill(504)) : hang(call)));
+  const tasks = Array.from({ length: 20 }, (_, at) => ({ value: 'x', id: `${at}` }));
+  const adding = queue().addMany(tasks);
+  await settled(expect(adding).rejects.toThrow(TasksNotAdded), 65_000);
 });
 
 async function resultsOf(adding: Promise<unknown>): Promise<TasksNotAdded['results']> {
