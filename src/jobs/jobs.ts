@@ -33,9 +33,7 @@ import { Tickets } from './forwarding/tickets.js';
 import { Drafts } from './queues/drafts.js';
 import { ExpiredTasks } from './queues/expired-tasks.js';
 import { Queues } from './queues/queues.js';
-import { QueueRoom } from './queues/room.js';
 import { type IndexedStore, TaskIndex } from './queues/task-index.js';
-import { TaskKeys } from './queues/task-keys.js';
 import { ClaimTurns } from './waiting/claim-turns.js';
 import { Lines } from './waiting/lines.js';
 import { Outcomes } from './waiting/outcomes.js';
@@ -101,16 +99,9 @@ export class Jobs {
     this.#thaw = ports.thaw;
     this.#state = cluster.state;
     this.index = new TaskIndex(ports, () => cluster.state.now.isCache);
-    const keys = new TaskKeys(ports, cluster.conditional, cluster.ttl);
     this.#drafts = new Drafts(parts);
-    this.expired = new ExpiredTasks(ports, {
-      writer: cluster.conditional,
-      ttl: cluster.ttl,
-      isCoordinator: () => cluster.latency.votersInOrder[0]?.instance === self.instance,
-      advance: (queue) => this.index.queue(queue),
-    });
-    this.index.onExpiry = (queue, endMs) => this.expired.add(queue, endMs);
-    const queues = new Queues(ports.clock, keys, this.index, new QueueRoom(ports.store), this.#drafts, this.expired);
+    this.expired = new ExpiredTasks(parts, this.index);
+    const queues = new Queues(parts, this.index, this.#drafts, this.expired);
     this.queues = queues;
     this.#coordinator = new Coordinator(parts, this.index, queues);
     this.#forwarding = new Forwarding(parts, this.#coordinator, timeoutMs);

@@ -1,6 +1,6 @@
 // Tasks that expire unfinished are counted once, through every node, and for a day.
 import { expect, test } from 'vitest';
-import { adding, cluster, queue, times } from './world/job-cluster.js';
+import { adding, cluster, drafting, queue, times } from './world/job-cluster.js';
 
 const HOUR_S = 3600;
 
@@ -96,4 +96,51 @@ test('an expiry counts for a day', async () => {
   expect(await expired()).toBe(2);
   await site.run(12 * HOUR_S);
   expect((await run({ kind: 'queues', prefix: '' })).queues).toEqual([]);
+});
+
+test.each([
+  ['the coordinator is cut off too briefly to notice', 0, 2, 2.2, 'cut'],
+  ['the coordinator notices a partition only after the TTL', 0, 2, 12, 'cut'],
+  ['the coordinator is cut off for longer than a receipt lasts', 0, 20, 100, 'cut'],
+  ['another voter is cut off', 2, 20, 30, 'cut'],
+  ['the coordinator is frozen', 0, 20, 30, 'frozen'],
+])('a finished task does not count if %s', async (_, place, ttlSeconds, awaySeconds, how) => {
+  const { site, world, nodes, voters, run, take, addShort } = await setUp();
+  const counts = () => nodes.map(({ core }) => core.jobs.queues.stats(queue).expired);
+  await site.run(20);
+  await run({ ...drafting(voters[1]), ttlSeconds }, voters[1]);
+  await site.run(0.3);
+  if (how === 'cut') site.cut([nodes.indexOf(voters[place]) + 1]);
+  else world.stall(voters[place], awaySeconds * 1000);
+  world.after(awaySeconds * 1000, () => site.heal());
+  expect(await run({ kind: 'done', ...(await take(voters[1])) }, voters[1])).toMatchObject({ state: 'done' });
+  const seen = [];
+  for (let second = 1; second < awaySeconds + 30; second++) {
+    await site.run(1);
+    seen.push(...counts());
+    // A node needs a few seconds to notice that it is cut off.
+    if (second < 5) seen.length = 0;
+  }
+  expect(Math.max(...seen)).toBe(0);
+  await addShort(1);
+  await site.run(30);
+  expect(counts()).toEqual([1, 1, 1]);
+});
+
+test('the majority counts the tasks that do expire during a partition', async () => {
+  const { site, nodes, voters, addShort, expired } = await setUp();
+  await addShort(3);
+  site.cut([nodes.indexOf(voters[0]) + 1]);
+  await site.run(60);
+  site.heal();
+  await site.run(30);
+  expect(await expired(voters[0])).toBe(3);
+});
+
+test('a lone node counts the tasks that expired while it slept', async () => {
+  const { site, world, nodes, addShort, expired } = await setUp(1);
+  await addShort(3);
+  world.stall(nodes[0], 100_000);
+  await site.run(110);
+  expect(await expired()).toBe(3);
 });

@@ -3,20 +3,23 @@
 // Every node notices the expiries in its own index. The coordinator adds them to the queue's **tally**, a key that
 // survives restarts like any other. The tally says up to which second it is complete, so the next coordinator adds only
 // later expiries.
+//
+// A node that misses writes can't tell an expired task from one that the majority has finished. So it counts nothing
+// until it has caught up, and the count can be too low after an outage.
 
 import { dropOldest } from '../../basics/bounded.js';
 import { BTree } from '../../basics/btree.js';
 import type { Entry } from '../../basics/entry.js';
 import { RESERVED_PREFIX } from '../../basics/reserved-keys.js';
-import type { ConditionalWriter, Update } from '../../consensus/conditional-writer.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
+import type { Update } from '../../consensus/conditional-writer.js';
 import { overflowsOf } from '../../ports/overflows.js';
-import type { Counter, Metrics } from '../../ports/ports.js';
-import type { Store, StoreObserver } from '../../ports/store.js';
+import type { Counter } from '../../ports/ports.js';
+import type { StoreObserver } from '../../ports/store.js';
 import { Ticker } from '../../ports/timers.js';
-import type { TtlRange } from '../../replication/ttl-limits.js';
 import { isQueueName } from '../calls.js';
+import type { JobParts } from '../cluster-for-jobs.js';
 import { headOf } from './task.js';
+import type { TaskIndex } from './task-index.js';
 
 const HOUR_S = 3600;
 /** An expiry counts for the rest of its hour, and for 24 more. */
@@ -44,19 +47,9 @@ interface Tally {
 /** The number of expiries in each second of cluster time. */
 type Unsaved = Map<number, number>;
 
-export interface ExpiredTasksParts {
-  readonly writer: Pick<ConditionalWriter, 'update'>;
-  readonly ttl: TtlRange;
-  /** Only the coordinator counts, because another node may have missed that a task was done. */
-  isCoordinator(): boolean;
-  /** Makes the index report the queue's expiries up to now. */
-  advance(queue: string): void;
-}
-
 export class ExpiredTasks implements StoreObserver {
-  readonly #clock: ClusterClock;
-  readonly #store: Pick<Store, 'get'>;
-  readonly #parts: ExpiredTasksParts;
+  readonly #parts: JobParts;
+  readonly #index: TaskIndex;
   readonly #overflows: Counter;
   /** The queues that have a tally in the store. Bounded by the storage cap. */
   readonly #saved = new BTree<string, undefined>();
@@ -64,30 +57,32 @@ export class ExpiredTasks implements StoreObserver {
   #ticker: Ticker | undefined;
   #isSaving = false;
 
-  constructor(
-    ports: { readonly clock: ClusterClock; readonly metrics: Metrics; readonly store: Pick<Store, 'get'> },
-    parts: ExpiredTasksParts,
-  ) {
-    this.#clock = ports.clock;
-    this.#store = ports.store;
+  constructor(parts: JobParts, index: TaskIndex) {
     this.#parts = parts;
-    this.#overflows = overflowsOf(ports.metrics, 'expired_tasks');
-    this.#ticker = new Ticker(ports.clock, SAVE_MS, () => void this.#saveAll());
+    this.#index = index;
+    this.#overflows = overflowsOf(parts.metrics, 'expired_tasks');
+    this.#ticker = new Ticker(parts.clock, SAVE_MS, () => void this.#saveAll());
+    index.onExpiry = (queue, endMs, count) => this.#add(queue, endMs, count);
+    // A node notices a partition only after a few seconds, so its latest expiries may be wrong too.
+    parts.cluster.state.reconcilers.add(() => {
+      if (this.#missesWrites) for (const unsaved of this.#unsaved.values()) unsaved.clear();
+    });
   }
 
-  /** @param endMs the local time at which the task expired */
-  add(queue: string, endMs: number): void {
+  #add(queue: string, endMs: number, count: 1 | -1): void {
+    if (this.#missesWrites) return;
     const unsaved: Unsaved = this.#unsaved.get(queue) ?? new Map();
-    const own = Math.floor((this.#clock.clusterMs() - Math.max(0, this.#clock.nowMs() - endMs)) / 1000);
+    const { clock } = this.#parts;
+    const own = Math.floor((clock.clusterMs() - Math.max(0, clock.nowMs() - endMs)) / 1000);
     const second = unsaved.has(own) || unsaved.size < MAX_SECONDS ? own : Math.max(...unsaved.keys());
-    unsaved.set(second, (unsaved.get(second) ?? 0) + 1);
+    unsaved.set(second, Math.max(0, (unsaved.get(second) ?? 0) + count));
     dropOldest(this.#unsaved.set(queue, unsaved), MAX_QUEUES, this.#overflows);
     this.#ticker?.start();
   }
 
   /** Returns how many of the queue's tasks have expired in the last day. */
   countOf(queue: string): number {
-    const unsaved = this.#unsaved.has(queue) && this.#parts.isCoordinator() ? this.#unsaved.get(queue) : undefined;
+    const unsaved = this.#unsaved.has(queue) && this.#isCoordinator ? this.#unsaved.get(queue) : undefined;
     if (unsaved === undefined && !this.#saved.has(queue)) return 0;
     const { counts } = extended(this.#tallyOf(queue), unsaved, this.#nowS);
     return counts.reduce((sum, count) => sum + count, 0);
@@ -116,19 +111,30 @@ export class ExpiredTasks implements StoreObserver {
     this.#ticker = undefined;
   }
 
+  /** Only the coordinator counts, because another node may have missed that a task was done. */
+  get #isCoordinator(): boolean {
+    return this.#parts.cluster.latency.votersInOrder[0]?.instance === this.#parts.self.instance;
+  }
+
+  /** Whether this node is cut off, or is catching up after a partition or a pause. A lone voter misses nothing. */
+  get #missesWrites(): boolean {
+    const { polls, state, calls } = this.#parts.cluster;
+    return polls.list?.voters.length !== 1 && (state.now.isCutOff || calls.lookups.asksAlways);
+  }
+
   get #nowS(): number {
-    return Math.floor(this.#clock.clusterMs() / 1000);
+    return Math.floor(this.#parts.clock.clusterMs() / 1000);
   }
 
   #tallyOf(queue: string): Tally {
-    return decodeTally(this.#store.get(keyOfTally(queue)));
+    return decodeTally(this.#parts.store.get(keyOfTally(queue)));
   }
 
   async #saveAll(): Promise<void> {
     if (this.#isSaving) return;
     this.#isSaving = true;
     for (const [queue, unsaved] of [...this.#unsaved]) {
-      const isCoordinator = this.#ticker !== undefined && this.#parts.isCoordinator();
+      const isCoordinator = this.#ticker !== undefined && this.#isCoordinator;
       if (isCoordinator) await this.#save(queue, unsaved);
       const keptS = isCoordinator ? KEPT_HOURS * HOUR_S : TAKEOVER_S;
       const lastS = Math.max(this.#tallyOf(queue).throughS, this.#nowS - keptS);
@@ -142,18 +148,19 @@ export class ExpiredTasks implements StoreObserver {
   /** If the write fails, the next tick repeats it. */
   async #save(queue: string, unsaved: Unsaved): Promise<void> {
     const settledS = this.#nowS - SETTLED_S;
-    this.#parts.advance(queue);
+    // This makes the index report the queue's expiries up to now.
+    this.#index.queue(queue);
     const settled = [...unsaved.keys()].filter((second) => second <= settledS);
     if (settled.length === 0) return;
     const throughS = Math.max(...settled);
-    const ttlSeconds = Math.min(KEPT_HOURS * HOUR_S, this.#parts.ttl.maxSeconds);
+    const ttlSeconds = Math.min(KEPT_HOURS * HOUR_S, this.#parts.cluster.ttl.maxSeconds);
     const plan: Update['plan'] = (present) => {
       const tally = decodeTally(present);
       if (tally.throughS >= throughS) return 'keep';
       const { counts } = extended(tally, unsaved, throughS);
       return { bytes: Buffer.from(`expired1 ${throughS} ${counts.join()}\n`), ttlSeconds, holdSeconds: 0 };
     };
-    const outcome = await this.#parts.writer.update(keyOfTally(queue), { plan, isUnfenced: true });
+    const outcome = await this.#parts.cluster.conditional.update(keyOfTally(queue), { plan, isUnfenced: true });
     if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return;
     for (const second of settled) unsaved.delete(second);
   }

@@ -13,12 +13,13 @@ import {
   type QueueStats,
   UNMET,
 } from '../calls.js';
+import type { JobParts } from '../cluster-for-jobs.js';
 import { Attempts } from './attempts.js';
 import type { Drafts } from './drafts.js';
 import type { ExpiredTasks } from './expired-tasks.js';
 import { type Page, type PageQuery, pageOf, progressOf } from './listing.js';
 import { addsIn, decodeReceipt, markOf, receiptOf, remembers } from './receipts.js';
-import type { QueueRoom } from './room.js';
+import { QueueRoom } from './room.js';
 import {
   decodeTask,
   type EncodedTask,
@@ -30,7 +31,7 @@ import {
   withTtl,
 } from './task.js';
 import type { TaskIndex } from './task-index.js';
-import { entryIn, type Step, type TaskKeys } from './task-keys.js';
+import { entryIn, type Step, TaskKeys } from './task-keys.js';
 
 /** `clear` cancels a page of tasks at a time, and returns a cursor after this long. */
 const CLEAR_MS = 1000;
@@ -50,21 +51,14 @@ export class Queues {
   readonly #drafts: Drafts;
   readonly #expired: ExpiredTasks;
 
-  constructor(
-    clock: ClusterClock,
-    keys: TaskKeys,
-    index: TaskIndex,
-    room: QueueRoom,
-    drafts: Drafts,
-    expired: ExpiredTasks,
-  ) {
-    this.#clock = clock;
-    this.#keys = keys;
+  constructor(parts: JobParts, index: TaskIndex, drafts: Drafts, expired: ExpiredTasks) {
+    this.#clock = parts.clock;
+    this.#keys = new TaskKeys(parts, parts.cluster.conditional, parts.cluster.ttl);
     this.#index = index;
-    this.#room = room;
+    this.#room = new QueueRoom(parts.store);
     this.#drafts = drafts;
     this.#expired = expired;
-    this.#attempts = new Attempts(clock, keys, index);
+    this.#attempts = new Attempts(parts.clock, this.#keys, index);
   }
 
   run(call: QueueCall): JobOutcome | Promise<JobOutcome> {

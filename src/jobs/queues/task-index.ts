@@ -253,8 +253,11 @@ export class QueueIndex {
 export class TaskIndex implements StoreObserver {
   /** Called when a task of the queue has changed. The store's write may still be in progress. */
   onChange: ((queue: string) => void) | undefined;
-  /** Called once for each task that expires without being done, cancelled or set aside. `endMs` is local time. */
-  onExpiry: ((queue: string, endMs: number) => void) | undefined;
+  /**
+   * Called with 1 for each task that expires without being done, cancelled or set aside, and with -1 if a late write shows
+   * that it didn't. `endMs` is local time.
+   */
+  onExpiry: ((queue: string, endMs: number, count: 1 | -1) => void) | undefined;
   /** Whether another voter had a task that this node couldn't store, when they last compared. */
   lacksTasks = false;
   readonly #clock: Clock;
@@ -353,6 +356,8 @@ export class TaskIndex implements StoreObserver {
     const state = stateOf(task, this.#clock.nowMs());
     const isUnreported = former !== undefined && former.state !== 'expired';
     if (isUnreported && (isSuccessor || state === 'expired')) this.#reportExpiry(name, isSuccessor ? former : task);
+    if (former?.state === 'expired' && !isSuccessor && reportedStateOf(task, this.#clock.nowMs()) !== 'expired')
+      this.#reportExpiry(name, former, -1);
     queue.set({
       id,
       dataBytes: 'data' in task ? task.data.byteLength : task.dataBytes,
@@ -380,6 +385,7 @@ export class TaskIndex implements StoreObserver {
     const isDue = task.expiresAtMs <= this.#clock.nowMs() + 1000;
     if (why === 'expired' && isDue) this.#expired.inc();
     if (why === 'expired' && isDue && task.state !== 'expired') this.#reportExpiry(name.queue, task);
+    if (why === 'deleted' && task.state === 'expired') this.#reportExpiry(name.queue, task, -1);
     if (queue.tasks.size === 0) {
       this.#queues.delete(name.queue);
       this.#names.delete(name.queue);
@@ -388,9 +394,9 @@ export class TaskIndex implements StoreObserver {
     this.#countBytes(-bytesOf(queue, name.queue, name.id));
   }
 
-  #reportExpiry(queue: string, task: TaskFacts): void {
+  #reportExpiry(queue: string, task: TaskFacts, count: 1 | -1 = 1): void {
     const endMs = Math.max(task.expiresAtMs, task.leaseId === '' ? 0 : task.dueMs);
-    if (reportedStateOf(task, endMs) === 'expired') this.onExpiry?.(queue, endMs);
+    if (reportedStateOf(task, endMs) === 'expired') this.onExpiry?.(queue, endMs, count);
   }
 
   #countBytes(bytes: number): void {
