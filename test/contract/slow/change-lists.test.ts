@@ -28,7 +28,7 @@ describe('the route', () => {
     );
     await using _ = await node.client.claim('r/held');
     const results = await resultsOf([
-      { create: 'r/text', value: 'für', ttl: '10s' },
+      { create: 'r/text', value: 'für', ttl: '10m' },
       { create: 'r/bytes', value_base64: '/w==', hold: false },
       { create: 'r/taken', value: '' },
       { delete: 'r/same', if_match: version },
@@ -40,7 +40,7 @@ describe('the route', () => {
     expect(results.map(({ status }) => status)).toEqual([201, 201, 412, 200, 412, 200, 404, 409]);
     const text = await node.client.getEntry('r/text');
     expect([results[0], results[7]]).toMatchObject([
-      { original_ttl: 10, etag: text?.version },
+      { original_ttl: 600, etag: text?.version },
       { code: 'key_is_lock' },
     ]);
     expect([text?.text(), await node.client.getBytes('r/bytes')]).toEqual(['für', Uint8Array.of(255)]);
@@ -74,7 +74,7 @@ describe('the route', () => {
   });
 
   test('limits and counts each key', async () => {
-    const limited = await startTestNode({ rateLimit: 5 });
+    const limited = await startTestNode({ rateLimit: 1 });
     onTestFinished(() => limited.stop());
     await limited.ready;
     const changes = Array.from({ length: 100 }, (_, at) => ({ delete: `k${at}` }));
@@ -152,12 +152,21 @@ describe('the client', () => {
     ]);
   });
 
-  test('encrypts, splits long lists, and sends large values alone', async () => {
-    const { client, alone } = clientWith((send) => send(), { secret: createSecret() });
-    const values = [...Array.from({ length: 200 }, () => 'x'.repeat(6000)), 'x'.repeat(20_000)];
+  test('splits long lists, and sends large values alone', async () => {
+    const onList = vi.fn((send: Send) => send());
+    const { client, alone } = clientWith(onList);
+    // Ten of the smaller values fill a list.
+    const values = [...Array.from({ length: 22 }, () => 'x'.repeat(6000)), 'x'.repeat(20_000)];
     await Promise.all(values.map((value, at) => client.createInList(`many/${at}`, value, {})));
+    expect(onList.mock.calls.length).toBeGreaterThanOrEqual(3);
     expect(alone).toContain('PUT');
-    expect([await client.get('many/7'), (await node.client.getEntry('many/7'))?.encrypted]).toEqual([values[7], true]);
+    expect(await Promise.all(values.map((_, at) => node.client.get(`many/${at}`)))).toEqual(values);
+  });
+
+  test('encrypts', async () => {
+    const { client } = clientWith((send) => send(), { secret: createSecret() });
+    await Promise.all(['a', 'b'].map((name) => client.createInList(`secret/${name}`, name, {})));
+    expect([await client.get('secret/b'), (await node.client.getEntry('secret/b'))?.encrypted]).toEqual(['b', true]);
   });
 
   test('a store deletes in lists, in the order of its calls, and its mirror knows at once', async () => {
