@@ -81,7 +81,7 @@ export class Cluster {
   readonly formation: Formation;
   readonly joiner: Joiner;
   readonly joinAdmission: JoinAdmission;
-  readonly addressWatch: Pick<AddressWatch, 'problem'>;
+  readonly addressWatch: Pick<AddressWatch, 'problem' | 'isOnProbation'>;
 
   // Replication
   readonly ttl: TtlLimits;

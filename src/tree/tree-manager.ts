@@ -16,7 +16,7 @@ export type ClusterForTree = ClusterForParent & ClusterForChild & Pick<Cluster, 
 
 export type TreeOptions = SubstrateOptions & TransientOptions;
 
-/** How long children have to find another parent when this node becomes a transient or is removed, in milliseconds. */
+/** How long children have to find another parent when this node is removed, in milliseconds. */
 const MOVE_MS = 10_000;
 
 /**
@@ -63,14 +63,14 @@ export class TreeManager {
   }
 
   /**
-   * Switches to the transient role because this node is unreachable. Asks any children to leave, and announces its
-   * departure to the members it has met.
+   * Switches to the transient role because this node is unreachable. Announces its departure to the members it has met.
+   * Drops its children at once, because they must not get the parent's data through it.
    */
   becomeTransient(): void {
     if (this.transient.isUsed) return;
     this.transient.start();
     this.#cluster.formation.undialable();
-    void this.#releaseChildren(MOVE_MS);
+    void this.#releaseChildren(0);
     this.#cluster.life.attach(this.transient);
   }
 

@@ -50,6 +50,11 @@ export class KnownAddresses {
     return this.#ports.clock.monotonicMs() - this.#lookedMs < NAME_FRESH_MS ? this.#known : NOBODY;
   }
 
+  /** This machine's current addresses, and the peers of the last look, however old that is. */
+  get withoutLookup(): Known {
+    return { ...this.#known, own: ipsIn(this.#ports.localNetwork?.addresses() ?? []) };
+  }
+
   /** Resolves once `now` has all seeds and members that the node knew at this call. Never rejects. */
   look(): Promise<void> {
     // Behind NAT, the node's own address is on none of its interfaces. Neighbours share it, so it isn't this machine.
@@ -67,12 +72,11 @@ export class KnownAddresses {
   }
 
   async #find(hosts: readonly string[]): Promise<Known> {
-    const own = this.#ports.localNetwork?.addresses() ?? [];
-    return { peers: await this.#addressesOf(hosts), own: await this.#addressesOf(own) };
-  }
-
-  async #addressesOf(hosts: readonly string[]): Promise<ReadonlySet<string>> {
     const found = await Promise.all(hosts.map((host) => (isIp(host) ? host : this.#names.fetch(host))));
-    return new Set(found.flat().flatMap((address = '') => ipOf(address)?.toString() ?? []));
+    return { ...this.withoutLookup, peers: ipsIn(found.flat()) };
   }
+}
+
+function ipsIn(addresses: readonly (string | undefined)[]): ReadonlySet<string> {
+  return new Set(addresses.flatMap((address = '') => ipOf(address)?.toString() ?? []));
 }

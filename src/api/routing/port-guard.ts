@@ -129,20 +129,17 @@ export class PortGuard {
     return true;
   }
 
-  #refusalOf(visit: Visit): EntryRefusal | undefined {
-    return refusalOf(visit, this.#settings, {
-      ...this.#known.now,
-      isAttached: this.#isAttached,
-      mayAttach: this.#mayAttach,
-    });
+  #refusalOf(visit: Visit, known = this.#known.now): EntryRefusal | undefined {
+    return refusalOf(visit, this.#settings, { ...known, isAttached: this.#isAttached, mayAttach: this.#mayAttach });
   }
 
   /**
    * A node that has started its own cluster has nobody else's data, and no seed may ever come to check it. Without a
-   * secret, the node waits only while it starts, so a check that never ends can't shut out the clients of a ready node.
+   * secret, the first check counts only at the start, so one that never ends can't shut out the clients of a ready node.
    */
   get #mayAttach(): boolean {
-    const { formation, state } = this.#core;
+    const { formation, state, cluster } = this.#core;
+    if (cluster.addressWatch.isOnProbation) return true;
     if (!this.#hasSeeds || !formation.reachability.isOpen) return false;
     return this.#settings.isProtected.peers ? state.now.cluster !== 'provisional' : !isSettled(state.now.cluster);
   }
@@ -182,14 +179,12 @@ export class PortGuard {
     return refusal;
   }
 
-  /** A stream or session from the node's time as a member would otherwise stay open. */
+  /** Closes the connections that are no longer allowed. Any wait would let them see the cluster's data. */
   #reconcile(): void {
     if (!this.#isAttached && !this.#mayAttach) return;
-    const refused = () => [...this.#admitted].filter(([, addresses]) => this.#refusalOf(plainVisit(addresses)));
-    if (refused().length === 0) return;
-    void this.#known.look().then(() => {
-      for (const [socket] of refused()) socket.destroy();
-    });
+    const known = this.#known.withoutLookup;
+    for (const [socket, addresses] of this.#admitted)
+      if (this.#refusalOf(plainVisit(addresses), known)) socket.destroy();
   }
 }
 

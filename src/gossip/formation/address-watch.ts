@@ -80,6 +80,8 @@ export class AddressWatch {
   #awaitedMs: number;
   #nextCheckMs = Number.NEGATIVE_INFINITY;
   #undialableMs: number | undefined;
+  /** A peer must reach this node after this monotonic time. `undefined` once the probation is over. */
+  #probationMs: number | undefined = Number.NEGATIVE_INFINITY;
   /** Number of checks in a row that confirmed nothing. */
   #checks = 0;
   #turn = 0;
@@ -99,6 +101,9 @@ export class AddressWatch {
     });
     parts.formation.actions.subscribe((action) => {
       if (action === 'attach') this.#comeback.attached(ports.clock.monotonicMs(), this.#hasBeenMember);
+      if (action !== 'prove' && action !== 'rejoin') return;
+      this.#probationMs = action === 'prove' ? ports.clock.monotonicMs() : Number.NEGATIVE_INFINITY;
+      peers.state.reconcilers.wake();
     });
   }
 
@@ -112,6 +117,22 @@ export class AddressWatch {
     this.#ticker.stop();
     this.#soon?.cancel();
     this.#soon = undefined;
+  }
+
+  /**
+   * Whether this node has entered a cluster, but may still attach because connections may work only one way. Once it
+   * has passed, failing peers don't put it on probation again.
+   */
+  get isOnProbation(): boolean {
+    const { formation, reachability } = this.#parts;
+    if (this.#probationMs === undefined || !reachability.isChecked) return false;
+    if (!formation.isSettled) return this.#peers.members.live().some(({ extension }) => !extension?.seeking);
+    const { isVoter, hasCaughtUp } = this.#peers.state.now;
+    const hasVote = isVoter && hasCaughtUp && !formation.isOnTrial;
+    const missesMost = !hasVote && this.#missesMost(() => true);
+    if (missesMost || (reachability.isAwaited && reachability.reachedMs < this.#probationMs)) return true;
+    this.#probationMs = undefined;
+    return false;
   }
 
   /** Whether peers can't reach this member, so that it receives none of their writes. */
@@ -263,18 +284,24 @@ export class AddressWatch {
 
   /** Whether this node has no vote, and for a while has been unable to dial most of the members that contact it. */
   #hasFailedToDial(nowMs: number): boolean {
-    const { self, members, voterTable } = this.#peers;
+    const { self, voterTable } = this.#peers;
     const { formation, reachability, periodMs } = this.#parts;
     const isNewcomer = formation.isOnTrial || (voterTable.list !== undefined && !isIn(voterTable.list.voters, self));
-    const counts = (member: Member): boolean =>
-      isOurs(member) && !member.extension.seeking && members.roots.decides(member);
-    const all = isNewcomer && reachability.isChecked ? [...members.all()].filter(counts) : [];
-    const isCalling = (member: Member): boolean =>
-      !member.saidGoodbye && nowMs - member.heardMs < SILENT_PERIODS * periodMs;
-    const isUndialable = (member: Member): boolean => !member.verified && (member.strikes > 0 || !isLive(member));
-    const isFailing = all.filter(isCalling).filter(isUndialable).length > all.filter(({ verified }) => verified).length;
+    const isUndialable = (member: Member): boolean =>
+      nowMs - member.heardMs < SILENT_PERIODS * periodMs && (member.strikes > 0 || !isLive(member));
+    const isFailing = isNewcomer && reachability.isChecked && this.#missesMost(isUndialable);
     this.#undialableMs = isFailing ? (this.#undialableMs ?? nowMs) : undefined;
     return nowMs - (this.#undialableMs ?? nowMs) >= UNDIALABLE_PERIODS * periodMs;
+  }
+
+  /** Whether the members that have never answered this node, and that `counts` selects, outnumber those that have. */
+  #missesMost(counts: (member: Member) => boolean): boolean {
+    const { members } = this.#peers;
+    const all = [...members.all()].filter(
+      (each) => isOurs(each) && !each.extension.seeking && members.roots.decides(each),
+    );
+    const missed = all.filter((each) => !each.verified && !each.saidGoodbye && counts(each));
+    return missed.length > all.filter(({ verified }) => verified).length;
   }
 
   /** Prefers members on other machines, and then those that are alive. */

@@ -102,10 +102,10 @@ const NO_SEEDS: ConfiguredSeeds = {
  */
 export class Formation {
   /**
-   * Emits the changes of role, plus `announce` when this node's description changes, and `compare` when two
-   * clusters have merged and must exchange their values.
+   * Emits the changes of role, plus `announce` when this node's description changes, `compare` when two clusters have
+   * merged and must exchange their values, and `prove` when this node leaves a provisional cluster for another one.
    */
-  readonly actions: EventQueue<'attach' | 'rejoin' | 'announce' | 'compare'>;
+  readonly actions: EventQueue<'attach' | 'rejoin' | 'announce' | 'compare' | 'prove'>;
   readonly book: SeedBook;
   readonly reachability: Reachability;
   readonly addressCheck: AddressCheck;
@@ -584,6 +584,7 @@ export class Formation {
     this.#ports.log.info('joined another cluster', { clusterId: id, previous });
     this.#merges.inc();
     this.#roster.dropAbsent();
+    if (this.#state === 'provisional') this.actions.add('prove');
     this.#handle('switched');
     if (this.#peers.members.live().some(({ verified }) => verified)) this.#handle('verified');
     if (this.isSettled) this.actions.add('announce');

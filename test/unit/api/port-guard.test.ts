@@ -22,7 +22,7 @@ function start(config) {
     self: { address: { host: '203.0.113.1' } },
     state,
     refusedNode: new RefusedNode(clock),
-    cluster: { members: { all: () => members } },
+    cluster: { members: { all: () => members }, addressWatch: {} },
     formation: { reachability, places: [{ host: 'seed.example' }] },
   });
 }
@@ -57,8 +57,10 @@ it('keeps strangers out of the fast lane', () => {
 it("closes its neighbours' connections when the node attaches, but not those of its own machine", async () => {
   const sockets = ['192.168.1.9', '192.168.1.2', '127.0.0.1'].map(socketAt);
   for (const socket of sockets) expect(guard.admitsPlain(socket)).toBe(true);
+  // A slow resolver must not delay that.
+  resolveName.mockReturnValue(new Promise(() => undefined));
   state.apply({ kind: 'formation', event: 'undialable' });
-  await clock.run(200);
+  await state.until(() => true);
   expect(sockets.map(({ destroy }) => destroy.mock.calls.length)).toEqual([1, 0, 0]);
 });
 

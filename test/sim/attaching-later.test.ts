@@ -1,0 +1,128 @@
+import { EventEmitter } from 'node:events';
+import { expect, test } from 'vitest';
+import { PortGuard } from '../../src/api/routing/port-guard.js';
+import { OPTIONS } from '../../src/config/options.js';
+import { PrometheusMetrics } from '../../src/runtime/metrics.js';
+import { NodeLog } from './world/node-log.js';
+import { at, Site } from './world/site.js';
+
+const NO_ADDRESS = OPTIONS.address.fallback;
+const SEEDS = [1, 2, 3];
+const LAPTOP = 9;
+const SECRETS = [undefined, 's'.repeat(32)];
+
+/** Starts a node without tokens. Its neighbour connects whenever it may, and never hangs up. */
+function startLaptop(site, seeds = [1]) {
+  const { network } = site.world;
+  network.addresses.set(network.machineAt(at(LAPTOP)), { interfaces: [at(LAPTOP).host] });
+  const config = { inbound: 'auto', host: undefined, address: NO_ADDRESS, firstGuess: at(LAPTOP).host };
+  const laptop = site.start('laptop', LAPTOP, { seeds, config });
+  const ports = { clock: laptop.clock, log: new NodeLog(undefined), metrics: new PrometheusMetrics() };
+  const guard = new PortGuard(
+    { ...ports, resolveName: () => new Promise(() => undefined) },
+    laptop.config,
+    laptop.core,
+  );
+  let socket = { destroyed: true };
+  const servesNeighbour = () => {
+    if (!socket.destroyed) return true;
+    socket = Object.assign(new EventEmitter(), { remoteAddress: '192.168.1.9', destroyed: false });
+    socket.destroy = () => Object.assign(socket, { destroyed: true });
+    socket.destroyed = !guard.admitsPlain(socket);
+    return !socket.destroyed;
+  };
+  return { laptop, servesNeighbour };
+}
+
+/** Starts a cluster with one value. `block` stops new connections in one direction only, as a firewall does. */
+async function startCluster(secret) {
+  const site = new Site(secret);
+  const [first] = await site.startAll('n', SEEDS, () => ({ seeds: SEEDS }));
+  await site.put(first, 'private');
+  const { network } = site.world;
+  const [route, blocked] = [network.route.bind(network), new Set()];
+  network.route = (from, to) => (blocked.has(`${from.address.host} ${to.host}`) ? undefined : route(from, to));
+  return { site, block: (from, to) => blocked.add(`${at(from).host} ${at(to).host}`) };
+}
+
+/** Runs until the laptop is attached. It must serve no neighbour from the moment it has the cluster's identity. */
+async function expectNoLeak(site, { laptop, servesNeighbour }) {
+  let leaks = 0;
+  const isAttached = () => {
+    if (servesNeighbour() && laptop.self.identity.id === site.world.nodes[0].self.identity.id) leaks++;
+    return laptop.isTransient && laptop.get('private') !== undefined;
+  };
+  expect([await site.world.runUntil(isAttached, 120_000), leaks]).toEqual([true, 0]);
+}
+
+/** The laptop's seed refuses connections until `site.heal`, so the laptop starts its own cluster. */
+async function startAlone(site) {
+  const { network } = site.world;
+  network.partition(
+    [SEEDS, [LAPTOP]].map((group) => group.map((each) => network.machineAt(at(each)))),
+    'refused',
+  );
+  const started = startLaptop(site);
+  await site.run(6);
+  expect([started.laptop.core.state.now.cluster, started.servesNeighbour()]).toEqual(['provisional', true]);
+  return started;
+}
+
+for (const secret of SECRETS) {
+  const name = secret ? 'with a secret' : 'without a secret';
+
+  test(`${name}, a node that the members can't dial never serves their data to a neighbour`, async () => {
+    const { site, block } = await startCluster(secret);
+    const started = await startAlone(site);
+    for (const seed of SEEDS) block(seed, LAPTOP);
+    site.heal();
+    await expectNoLeak(site, started);
+  });
+
+  test(`${name}, nor does it if a former peer could dial it`, async () => {
+    const { site, block } = await startCluster(secret);
+    const started = await startAlone(site);
+    const peer = site.start('peer', 8, { seeds: [LAPTOP] });
+    await site.run(6);
+    await site.stop(peer);
+    for (const seed of SEEDS) block(seed, LAPTOP);
+    site.heal();
+    await expectNoLeak(site, started);
+  });
+
+  test.each([true, false])(`${name}, nor does a node that can dial only its seed (was alone: %s)`, async (wasAlone) => {
+    const { site, block } = await startCluster(secret);
+    for (const member of [2, 3]) block(LAPTOP, member);
+    const started = wasAlone ? await startAlone(site) : startLaptop(site);
+    site.heal();
+    await expectNoLeak(site, started);
+  });
+
+  test.each([true, false])(`${name}, a member serves neighbours once it is ready (was alone: %s)`, async (wasAlone) => {
+    const { site } = await startCluster(secret);
+    const { laptop, servesNeighbour } = wasAlone ? await startAlone(site) : startLaptop(site);
+    site.heal();
+    await site.world.runUntil(() => laptop.get('private') !== undefined && laptop.isReady, 60_000);
+    expect(servesNeighbour()).toBe(true);
+    site.cut([LAPTOP]);
+    expect(await site.world.runUntil(() => !servesNeighbour(), 20_000)).toBe(false);
+  });
+}
+
+test("a child from the node's time alone gets none of the members' data", async () => {
+  const { site, block } = await startCluster(undefined);
+  const { laptop } = await startAlone(site);
+  for (const seed of SEEDS) {
+    block(seed, LAPTOP);
+    block(7, seed);
+  }
+  const child = site.start('child', 7, { seeds: [LAPTOP], config: { inbound: 'false' } });
+  await site.run(6);
+  expect(laptop.core.tree.substrate.children).toHaveLength(1);
+  site.heal();
+  expect(await site.world.runUntil(() => laptop.get('private') !== undefined, 60_000)).toBe(true);
+  expect([(await site.result(child.readOnQuorum('private'))).kind, child.get('private')]).toEqual([
+    'unreached',
+    undefined,
+  ]);
+});
