@@ -53,6 +53,24 @@ test('one `begin` is enough for new nodes that wait for silent seeds', async () 
   ]);
 });
 
+test('`begin` beside a node that is rejoining its cluster creates no second voter list', async () => {
+  const { site, claim } = await startSome([1, 2, 3], [1, 2, 3]);
+  expect((await claim()).kind).toBe('written');
+  const former = site.start('former', 4, { seeds: [1, 2, 3], config: { inbound: 'auto' } });
+  await site.run(6);
+  const { formation } = former.core;
+  formation.reachability.giveUp('inbound');
+  await site.run(6);
+  site.cut([4, 6]);
+  formation.dialable(undefined);
+  const node = site.start('new', 6, { seeds: [1, 2, 3, 4] });
+  // The new node hasn't heard of the voter list yet.
+  await site.world.runUntil(() => node.core.cluster.members.get('former')?.verified === true, 6000);
+  expect([node.isReady, node.begin()]).toEqual([false, true]);
+  await site.run(5);
+  expect([node.core.cluster.listChanger.list.era.losses, (await claim(node)).kind]).toEqual([0, 'undecided']);
+});
+
 test.each([
   ['no seeds', [], {}],
   ['only loopback seeds', [{ host: '127.0.0.1', port: 8081 }], {}],
