@@ -265,6 +265,10 @@ class Values(unittest.TestCase):
             ):
                 self.assertRaisesRegex(repram.Refused, "asked again", call)
 
+    def test_rejects_keys_that_are_not_a_list(self):
+        with served(stand_in(lambda *_: (200, {}, '{"keys": "abc"}'))) as url, connect(url) as client:
+            self.assertRaisesRegex(repram.Refused, "did not return a list of keys", lambda: list(client.keys()))
+
     def test_reports_a_server_that_is_not_a_node(self):
         class Page(Silent):
             def do_GET(self):

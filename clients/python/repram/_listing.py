@@ -42,6 +42,8 @@ async def list_keys(
         path = calls.current(with_query("/v1/keys", prefix=prefix, limit=_KEYS_A_PAGE, **details, **cursor))
         page = json.loads((await calls.nodes.ask(Call("GET", path, limits, is_optional=is_optional), urls)).body)
         items, next_cursor, arrived = page["keys"] or [], page.get("next_cursor"), now()
+        if not isinstance(items, list):
+            raise Refused("the server is not a REPRAM node: it did not return a list of keys", 200)
         for place, item in enumerate(items):
             current = item if place == 0 or isinstance(item, str) else aged(item, now() - arrived)
             if current is None:

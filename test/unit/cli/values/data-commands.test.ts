@@ -243,6 +243,15 @@ describe('ls', () => {
     expect(calls[0]?.path).toBe('/v1/keys?prefix=a%26b&limit=1000&cursor=a%26c&current=true');
   });
 
+  test.each(['abc', 7, { a: 1 }])('fails if the response has %j instead of a list of keys', async (keys) => {
+    const ran = await run({ answer: () => jsonAnswer({ keys }) }, 'ls');
+    expect(ran).toMatchObject({
+      code: 5,
+      stdout: '',
+      stderr: expect.stringContaining('did not return a list of keys'),
+    });
+  });
+
   test("fails instead of looping if the node's cursor does not advance", async () => {
     const stuck = { answer: () => jsonAnswer({ keys: ['a'], next_cursor: 'a' }) };
     const ran = await run(stuck, 'ls', '--all');
