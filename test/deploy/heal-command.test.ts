@@ -35,6 +35,7 @@ it('a manager started in the background by the heal command joins, and outlives 
   await eventually(() => third.isUp(), 'the third manager', 60_000);
   await cluster.complete([first, second, third]);
   await cluster.ready([first, second, third]);
+  await cluster.voting([first, second, third]);
   const managers = () => third.metric('repram_group_managers');
   await eventually(async () => (await managers()) === 3, 'the third manager to claim its slot', 60_000);
   await first.kill();

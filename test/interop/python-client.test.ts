@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
-import { freePort, NodeProcess } from '../../scripts/lib/node-process.js';
+import { eventually, freePort, NodeProcess } from '../../scripts/lib/node-process.js';
 import { isPythonUsable, NO_PYTHON, pythonSucceeds } from '../../scripts/lib/python.mjs';
 import { ERROR_CODES } from '../../src/client/index.js';
 import { startDivided } from '../contract/support/divided-nodes.js';
@@ -129,6 +129,12 @@ test.concurrent.for(classes('test_errors.TooOld'))('%s passes with a node of 0.8
   const node = new NodeProcess('earlier', await freePort(), {});
   try {
     await node.start({ command });
+    // The test reads this queue without retrying, and a lone node has no voters at first.
+    await eventually(
+      async () => (await node.request('/v1/queues/q')).status === 200,
+      'the node to have voters',
+      60_000,
+    );
     await runPythonTests(name, [node, ...cluster.nodes]);
   } finally {
     await node.kill();

@@ -13,7 +13,7 @@ const LEASE = `lease_id=${'a'.repeat(20)}`;
 let node: RunningNode;
 beforeAll(async () => {
   node = await startTestNode();
-  await node.caughtUp;
+  await node.ready;
   await ask(node.port, 'PUT', '/v1/data/text', { body: 'words' });
   for (const call of ['add?id=t', `take?${LEASE}&lease=1h`, 'cancel?id=t'])
     await ask(node.port, 'POST', `/v1/queues/q/${call}`);

@@ -12,6 +12,7 @@ describe('a single node', () => {
   let node: RunningNode;
   beforeAll(async () => {
     node = await startTestNode();
+    await node.ready;
     await put(node, 'k', 'value');
   });
   afterAll(() => node.stop());
@@ -70,7 +71,7 @@ describe('in a cluster of three nodes', () => {
     const peers = [{ host: '127.0.0.1', port: first.port }];
     const others = await Promise.all(['second', 'third'].map((nodeId) => startTestNode({ nodeId, peers, ...common })));
     nodes = [first, ...others];
-    await Promise.all(nodes.map(({ joined }) => joined));
+    await Promise.all(nodes.map(({ ready }) => ready));
   });
   afterAll(async () => {
     await Promise.all(nodes.map((node) => node.stop()));

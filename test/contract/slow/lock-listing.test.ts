@@ -17,7 +17,7 @@ beforeAll(async () => {
   readers.member = await nodes.substrate('member', [node]);
   readers.child = await nodes.child('child', [node]);
   readers.weak = await nodes.start({ replication: 2 });
-  await Promise.all([node, ...Object.values(readers)].map(({ caughtUp }) => caughtUp));
+  await Promise.all([node, ...Object.values(readers)].map(({ ready }) => ready));
   await vi.waitUntil(async () => (await metric(node.port, 'repram_voters')) === 3, 60_000);
   await node.client.create('first-decision', 'x');
 });

@@ -32,7 +32,7 @@ test('a small node tells a second large upload to retry, and still takes small w
 test('small nodes replicate the largest value, write after write', async () => {
   const first = await startSmall();
   const second = await startSmall({ peers: [{ host: '127.0.0.1', port: first.port }] });
-  await second.caughtUp;
+  await Promise.all([first.ready, second.ready]);
   const put = async (headers: string[] = []): Promise<number> =>
     (await ask(second.port, 'PUT', '/v1/data/k', { body: LARGEST, headers })).status;
   expect([await put(), await put()]).toEqual([201, 201]);

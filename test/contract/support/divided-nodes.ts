@@ -16,7 +16,7 @@ export async function startDivided() {
   apply.mockRestore();
   const nodes = [first, await startTestNode()] as const;
   // Clients only move to a node that is ready. The client retries the write until the node can decide it.
-  await Promise.all(nodes.map((node) => node.caughtUp));
+  await Promise.all(nodes.map((node) => node.ready));
   await nodes[1].client.create('first-decision', 'x');
   // Both sides of a partition name the same cluster. Otherwise clients wouldn't move.
   const clusterId = vi.spyOn(Formation.prototype, 'clusterId', 'get').mockReturnValue('divided');

@@ -21,11 +21,12 @@ export class TreeNodes {
     return node;
   }
 
-  /** Starts substrates and waits until each counts all of them for its quorum. */
+  /** Starts substrates and waits until each is ready and counts all of them for its quorum. */
   async substrates(...ids: readonly string[]): Promise<RunningNode[]> {
     const nodes: RunningNode[] = [];
     for (const id of ids) nodes.push(await this.substrate(id, nodes.slice(0, 1)));
     for (const node of nodes) await metricIs(node, 'repram_quorum_basis', ids.length);
+    await Promise.all(nodes.map(({ ready }) => ready));
     return nodes;
   }
 

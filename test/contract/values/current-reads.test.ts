@@ -25,7 +25,7 @@ beforeAll(async () => {
   readers.member = await nodes.substrate('member', [writer]);
   readers.child = await nodes.child('child', [writer]);
   weak = await nodes.start({ replication: 2 });
-  await Promise.all([writer, other, weak, ...Object.values(readers)].map((node) => node.caughtUp));
+  await Promise.all([writer, other, weak, ...Object.values(readers)].map((node) => node.ready));
   await vi.waitUntil(async () => (await metric(writer.port, 'repram_voters')) === 3, 60_000);
   await writer.client.create('first-decision', 'x');
 });

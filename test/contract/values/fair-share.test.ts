@@ -14,6 +14,7 @@ const OTHER = 'X-Forwarded-For: 10.0.2.7';
 async function startFilled(config: Partial<NodeConfig>) {
   const node = await startTestNode({ maxStorageBytes: 1024 * KIB, trustProxy: true, ...config });
   onTestFinished(async () => void (await node.stop()));
+  await node.ready;
   const call = (method: string, path: string, body = '', ...headers: string[]) =>
     ask(node.port, method, `/v1/${path}`, { body, headers });
   let count = 0;
