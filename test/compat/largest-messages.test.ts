@@ -245,7 +245,7 @@ const put = complete({
   data: bytes,
   ...texts('enclave cluster'),
   ...numbers('ttlSeconds sentMs ageMs hops'),
-  ...flags('wantsReply isNew'),
+  ...flags('wantsReply isNew isForced'),
 });
 
 describe('frames', () => {

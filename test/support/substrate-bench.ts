@@ -107,7 +107,10 @@ export class FakeCluster {
       },
     } satisfies Calls<'replica', 'receiveOfAttached'>,
     ttl: { maxSeconds: 600 } satisfies Calls<'ttl', 'maxSeconds'>,
-    calls: { read: (key) => this.readOf(key) } satisfies Calls<'calls', 'read'>,
+    calls: { read: (key) => this.readOf(key), locks: { knowsLock: () => false } } satisfies Calls<
+      'calls',
+      'read' | 'locks'
+    >,
   } as unknown as Cluster;
 
   #live(infos = this.members): Member[] {

@@ -1,5 +1,6 @@
 import { isLock } from '../../basics/version.js';
 import type { ConditionalWriter } from '../../consensus/conditional-writer.js';
+import { isAvailable, isOurs, type Member } from '../../gossip/peers/member.js';
 import type { MemberTable } from '../../gossip/peers/member-table.js';
 import type { OwnState } from '../../gossip/state/own-state.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
@@ -9,6 +10,8 @@ import type { Lookups } from './lookups.js';
 
 /** How long a node that may lack values looks for a lock before it writes. A client's first attempt has 0.9 s. */
 const DOUBT_MS = 500;
+
+const canAnswer = (member: Member): boolean => isOurs(member) && isAvailable(member);
 
 interface Reads {
   readonly lookups: Pick<Lookups, 'isSure'>;
@@ -45,7 +48,7 @@ export class LockGuard {
   get isInDoubt(): boolean {
     if (this.#calls.lookups.isSure) return false;
     const { role, list, majority, isCutOff } = this.#parts.state.now;
-    const hasPeers = role === 'member' && this.#parts.members.votingPeers().length > 0;
+    const hasPeers = role === 'member' && this.#parts.members.votingPeers().some(canAnswer);
     return hasPeers && list !== 'mixed' && majority === 'held' && !isCutOff;
   }
 

@@ -254,7 +254,11 @@ describe('Receiver', () => {
     expect(text()).toBe('theirs');
     bench.clock.advance(10_000);
     bench.cluster.inbox.receive(stamped(0, 'ours'));
-    void bench.cluster.calls.write('k', bytes('own again'), 600);
+    // This node hasn't caught up, so only a forced write is stored at once.
+    bench.cluster.calls.begin(
+      { key: 'k', bytes: bytes('own again'), ttlSeconds: 600, isForced: true },
+      () => undefined,
+    );
     expect(text()).toBe('own again');
   });
 

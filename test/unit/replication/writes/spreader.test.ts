@@ -17,7 +17,9 @@ const ackOf = (to, message) =>
         reply: { ...answerOf(to, { ...message, type: 'PUT', key: '' }).reply, lacking: undefined },
       }
     : answerOf(to, message);
-const begin = (key = 'k', bytes = Buffer.from('value')) => bench.cluster.calls.write(key, bytes, 600);
+/** This node never catches up, so only a forced write starts without a search for a lock. */
+const begin = (key = 'k', bytes = Buffer.from('value')) =>
+  new Promise((resolve) => bench.cluster.calls.begin({ key, bytes, ttlSeconds: 600, isForced: true }, resolve));
 /** Writes are sent after the current events have been handled. */
 const write = async (key) => {
   const written = begin(key);
