@@ -79,6 +79,35 @@ describe('a plain write spares a lock', () => {
     expect(outcome).toBe('written');
   });
 
+  it('of the next holder, even if a quorum has just seen the key free', async () => {
+    const { world, clients, slow, run } = await start(3);
+    for (const other of [0, 1]) {
+      slow(other, 2, 50);
+      slow(2, other, 20);
+    }
+    const [outcome, lock] = await run(async () => {
+      const first = await clients[0].claim('lock');
+      await world.clock.sleep(500);
+      await first.release();
+      const claiming = world.clock.sleep(80).then(() => clients[0].claim('lock'));
+      return Promise.all([outcomeOf(clients[2].put('lock', 'data')), claiming]);
+    });
+    await world.run(10_000);
+    expect([outcome, lock.signal.aborted]).toEqual([REFUSED, false]);
+  });
+
+  it('that a cut-off member still has, without saying that it is held', async () => {
+    const { world, cluster, clients, run } = await start(3);
+    const lock = await run(() => clients[0].claim('lock', { ttl: 600 }));
+    await world.run(1000);
+    const [a, b, c, child] = cluster.seats.map((seat) => cluster.machine(seat));
+    world.network.partition([[a, b, child], [c]]);
+    await run(() => lock.release());
+    expect(await run(() => cluster.seats[2].node.core.cluster.calls.write('lock', Buffer.from('data'), 60))).toBe(
+      'unsure',
+    );
+  });
+
   it('on a member that has just restarted', async () => {
     const { world, cluster, clients, run } = await start(3);
     await run(() => clients[0].claim('lock', { ttl: 600 }));

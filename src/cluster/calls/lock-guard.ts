@@ -55,11 +55,12 @@ export class LockGuard {
   /**
    * Asks a quorum, because a known lock may just have been released. Never rejects.
    *
-   * @param isLikely the result if the quorum doesn't answer
+   * @param isLikely true if a node knows a lock. The write then needs the quorum's answer
    */
-  async isLocked(key: string, isLikely: boolean): Promise<boolean> {
+  async refusalOf(key: string, isLikely: boolean): Promise<'locked' | 'unsure' | undefined> {
     const reading = this.#calls.read(key);
     const now = await (isLikely ? reading : within(this.#ports.clock, reading, DOUBT_MS));
-    return now?.kind === 'found' ? isLock(now.entry.version) : isLikely && now?.kind !== 'absent';
+    if (now?.kind === 'found') return isLock(now.entry.version) ? 'locked' : undefined;
+    return isLikely && now?.kind !== 'absent' ? 'unsure' : undefined;
   }
 }

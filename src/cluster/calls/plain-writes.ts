@@ -53,7 +53,7 @@ export class PlainWrites {
       name: 'repram_writes_total',
       help: 'Client writes, by outcome.',
       label: 'outcome',
-      values: ['quorum', 'pending', 'full', 'overloaded', 'late', 'locked'],
+      values: ['quorum', 'pending', 'full', 'overloaded', 'late', 'locked', 'unsure'],
     });
     this.#counters = counters(ports.metrics, {
       repram_writes_rewritten_total:
@@ -107,16 +107,20 @@ export class PlainWrites {
     else this.#write(value, done);
   }
 
-  /** If a lock was likely, but has been released, the write is forced. A parent may not have heard of the release. */
   #writeUnlessLocked(value: PlainValue, isLikely: boolean, done: OnWritten): void {
-    void this.#holdFor(this.#locks.isLocked(value.key, isLikely), done, (isLocked) =>
-      isLocked ? done('locked', undefined) : this.#write({ ...value, isForced: isLikely }, done),
+    void this.#holdFor(this.#locks.refusalOf(value.key, isLikely), done, (refusal) =>
+      refusal ? done(refusal, undefined) : this.#write(value, done, isLikely),
     );
   }
 
-  #write(value: PlainValue, done: OnWritten): void {
+  /**
+   * @param isReleased true if a quorum has just shown that the key's lock is gone. If a parent then refuses the write, and
+   *   a quorum still sees no lock, the parent's copy is outdated and the write is forced
+   */
+  #write(value: PlainValue, done: OnWritten, isReleased = false): void {
     this.#node.backend.write(value, (outcome, entry, lossWarning) => {
-      if (outcome === 'locked' && !value.isForced) this.#writeUnlessLocked(value, true, done);
+      if (outcome === 'locked' && !value.isForced)
+        this.#writeUnlessLocked({ ...value, isForced: isReleased }, true, done);
       else if (outcome === 'quorum' && entry !== undefined && lossWarning !== undefined)
         void this.#confirm(value, entry, lossWarning, done);
       else done(outcome, entry);

@@ -43,6 +43,7 @@ const WRITE_ANSWERS: Readonly<Record<WriteOutcome, ChangeAnswer>> = {
   pending: { status: 202, text: Buffer.from('Accepted (quorum pending)') },
   full: refusedChange('storage_full', 'Node storage capacity exceeded'),
   overloaded: refusedChange('unavailable', 'Too many writes are waiting for a quorum'),
+  unsure: refusedChange('unavailable', 'Nothing was changed: the key may be a lock, and too few nodes are answering'),
   late: refusedChange('deadline_passed', LATE_TEXT),
   locked: refusedChange(
     'key_is_lock',

@@ -26,10 +26,11 @@ export interface WriterOptions {
  * - `pending`: this node has the value, but a quorum wasn't reached in time or is impossible.
  * - `full`: the store has no room. Nothing was written.
  * - `locked`: the key is a lock. Nothing was written.
+ * - `unsure`: the key may be a lock, and no quorum can tell. Nothing was written.
  * - `overloaded`: too many writes, or too many bytes, are pending. Nothing was written.
  * - `late`: the deadline passed before the write took effect. The client should send it again.
  */
-export type WriteOutcome = WriteEnd | 'overloaded' | 'late';
+export type WriteOutcome = WriteEnd | 'overloaded' | 'late' | 'unsure';
 
 /** Receives the result of one write attempt. */
 export type OnAttempt = (outcome: WriteOutcome, entry: Entry | undefined, lossWarning?: LossWarning) => void;

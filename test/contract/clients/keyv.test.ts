@@ -27,9 +27,9 @@ test('a short TTL is exact, and a long one is cut with a warning', async () => {
 test('set fails if no majority confirms it', async () => {
   const { begin } = Calls.prototype;
   // The node refuses the repeat, which ends the wait.
-  const spy = vi.spyOn(Calls.prototype, 'begin').mockImplementation((_, __, ___, onDone) => onDone('full', undefined));
-  spy.mockImplementationOnce(function (this: Calls, key, bytes, ttl, onDone) {
-    begin.call(this, key, bytes, ttl, (_, entry) => onDone('pending', entry));
+  const spy = vi.spyOn(Calls.prototype, 'begin').mockImplementation((_, onDone) => onDone('full', undefined));
+  spy.mockImplementationOnce(function (this: Calls, value, onDone) {
+    begin.call(this, value, (_, entry) => onDone('pending', entry));
   });
   onTestFinished(() => spy.mockRestore());
   await expect(store().set('unconfirmed', 1)).rejects.toMatchObject({ code: 'unconfirmed' });

@@ -132,7 +132,7 @@ describe('responses match the description for', () => {
 
   test('a write to a full store, and a write with an unknown outcome', async () => {
     const { port } = scripted;
-    answerWith(Calls.prototype, 'begin', (_key, _bytes, _ttl, onDone) => onDone('full'));
+    answerWith(Calls.prototype, 'begin', (_value, onDone) => onDone('full'));
     await api.call(port, 'putValue', 507);
     const unknown: ChangeOutcome = { kind: 'unknown' };
     answerWith(Calls.prototype, 'writeIf', async () => unknown);
@@ -147,8 +147,8 @@ describe('responses match the description for', () => {
     const lonely = await startTestNode({ writeTimeoutMs: 1, replication: 3 });
     onTestFinished(() => lonely.stop());
     const begin = Calls.prototype.begin;
-    answerWith(Calls.prototype, 'begin', function (key, bytes, ttl, onDone) {
-      begin.call(this, key, bytes, ttl, (_outcome, entry) => onDone('pending', entry));
+    answerWith(Calls.prototype, 'begin', function (value, onDone) {
+      begin.call(this, value, (_outcome, entry) => onDone('pending', entry));
     });
     await api.call(lonely.port, 'putValue', 202);
     const weak = await startTestNode({ replication: 2 });

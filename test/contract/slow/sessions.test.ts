@@ -135,7 +135,7 @@ describe('a session', () => {
       ]),
     );
     await waitUntil(() => answers.size === 2);
-    const kept = begin.mock.calls.map(([, bytes]) => [Buffer.from(bytes).toString(), bytes.buffer.byteLength]);
+    const kept = begin.mock.calls.map(([{ bytes }]) => [Buffer.from(bytes).toString(), bytes.buffer.byteLength]);
     // Newer versions of Node.js pad the pool, so it is longer than `Buffer.poolSize`.
     expect(kept).toEqual([['value', Buffer.allocUnsafe(1).buffer.byteLength]]);
     ws.close();

@@ -187,9 +187,7 @@ describe('without a majority', () => {
   });
 
   test('only a weak node marks its 202', async () => {
-    const begin = vi
-      .spyOn(PlainWrites.prototype, 'begin')
-      .mockImplementation((_key, _bytes, _ttl, done) => done('pending'));
+    const begin = vi.spyOn(PlainWrites.prototype, 'begin').mockImplementation((_value, done) => done('pending'));
     onTestFinished(() => begin.mockRestore());
     for (const [node, reason] of [
       [weak, 'replication'],

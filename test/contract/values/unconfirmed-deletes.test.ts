@@ -30,14 +30,8 @@ async function expectDeletion(key: string, seconds: number, work: () => Promise<
 /** Makes the next plain write return 202. */
 function loseQuorum(): void {
   const { begin } = Calls.prototype;
-  const spy = vi.spyOn(Calls.prototype, 'begin').mockImplementationOnce(function (
-    this: Calls,
-    key,
-    bytes,
-    ttl,
-    onDone,
-  ) {
-    begin.call(this, key, bytes, ttl, (_, entry) => onDone('pending', entry));
+  const spy = vi.spyOn(Calls.prototype, 'begin').mockImplementationOnce(function (this: Calls, value, onDone) {
+    begin.call(this, value, (_, entry) => onDone('pending', entry));
   });
   onTestFinished(() => spy.mockRestore());
 }

@@ -262,7 +262,7 @@ test('a conditional write that fails with an internal error returns 500 on every
 });
 
 test('a write that throws and then reaches its quorum is answered once', async () => {
-  const begin = vi.spyOn(Calls.prototype, 'begin').mockImplementation((_key, _bytes, _ttl, onDone) => {
+  const begin = vi.spyOn(Calls.prototype, 'begin').mockImplementation((_value, onDone) => {
     queueMicrotask(() => onDone('quorum', undefined));
     throw new Error('no memory');
   });

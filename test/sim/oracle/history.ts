@@ -14,6 +14,7 @@ import { hasBeenCache } from './replicas.js';
 const OUTCOMES: Readonly<Record<PutStatus, WriteOutcome>> = {
   201: 'quorum',
   202: 'pending',
+  409: 'refused',
   503: 'refused',
   507: 'refused',
 };

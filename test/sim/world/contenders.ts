@@ -194,6 +194,7 @@ const OUTCOMES: Readonly<Record<ChangeOutcome['kind'], RegisterChange['outcome']
 const PLAIN_OUTCOMES: Readonly<Record<PutStatus, RegisterChange['outcome']>> = {
   201: 'done',
   202: 'unknown',
+  409: 'undone',
   503: 'undone',
   507: 'undone',
 };

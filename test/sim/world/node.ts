@@ -153,6 +153,7 @@ const STATUS: Readonly<Record<WriteOutcome, PutStatus>> = {
   overloaded: 503,
   late: 503,
   locked: 409,
+  unsure: 503,
 };
 
 /** There is no server to close, because the simulated machine drops connections when the process exits. */
