@@ -560,25 +560,13 @@ class Selection {
   /** Whether an entry wasn't considered, because it may reach the peer in another way. */
   hasHeldBack = false;
   readonly #clock: ClusterClock;
-  readonly #store: Store;
-  readonly #missedWrites: LocalReplica['missedWrites'];
-  readonly #settlingMs: number;
-  readonly #only: OneWay | undefined;
-  readonly #isUploading: SessionOptions['isUploading'];
-  readonly #onUnheld: SessionOptions['onUnheld'];
+  readonly #local: LocalReplica;
+  readonly #options: SessionOptions;
 
-  constructor(
-    clock: ClusterClock,
-    { store, missedWrites }: LocalReplica,
-    { settlingMs = SETTLING_MS, only, isUploading, onUnheld }: SessionOptions,
-  ) {
+  constructor(clock: ClusterClock, local: LocalReplica, options: SessionOptions) {
     this.#clock = clock;
-    this.#store = store;
-    this.#settlingMs = settlingMs;
-    this.#only = only;
-    this.#missedWrites = missedWrites;
-    this.#isUploading = isUploading;
-    this.#onUnheld = onUnheld;
+    this.#local = local;
+    this.#options = options;
   }
 
   /**
@@ -588,28 +576,28 @@ class Selection {
    */
   wants(item: HeldKey, mayDropOld: boolean): boolean {
     const { key, version, bytes, gone } = item;
-    if (this.#only === 'give') return false;
-    const held = this.#store.entryOrMarker(key);
-    if (gone && compareVersions(version, held?.version ?? version) >= 0) this.#onUnheld?.(item);
+    if (this.#options.only === 'give') return false;
+    const held = this.#local.store.entryOrMarker(key);
+    if (gone && compareVersions(version, held?.version ?? version) >= 0) this.#options.onUnheld?.(item);
     if (gone && held === undefined) return false;
     if (!this.isNewer({ key, version }) || !(this.isSettled(version) || (mayDropOld && held))) return false;
-    const fits = this.#fits(bytes, this.#store.capacity + (held?.bytes.byteLength ?? 0));
+    const fits = this.#fits(bytes, this.#local.store.capacity + (held?.bytes.byteLength ?? 0));
     if (fits) return true;
     this.unheld++;
-    if (held !== undefined) this.#missedWrites.outdate(item);
-    this.#onUnheld?.(item);
+    if (held !== undefined) this.#local.missedWrites.outdate(item);
+    this.#options.onUnheld?.(item);
     return false;
   }
 
   /** Whether the peer's version is newer than any that this node knows. */
   isNewer({ key, version }: KeyVersion): boolean {
-    const known = this.#store.lastVersion(key);
+    const known = this.#local.store.lastVersion(key);
     return known === undefined || compareVersions(version, known) > 0;
   }
 
   /** Whether to send this entry to the peer. `theirs` is the peer's version of the key, if any. */
   gives(entry: Entry, theirs?: HeldKey): boolean {
-    const holdsBack = this.#only === 'take' || this.isPeerCopying || this.#isUploading?.() === true;
+    const holdsBack = this.#options.only === 'take' || this.isPeerCopying || this.#options.isUploading?.() === true;
     this.hasHeldBack ||= holdsBack;
     if (holdsBack) return false;
     const { version, bytes } = entry;
@@ -622,7 +610,7 @@ class Selection {
 
   /** Whether the write is too old to still be in flight. */
   isSettled({ ms }: Version): boolean {
-    return Math.abs(this.#clock.clusterMs() - ms) >= this.#settlingMs;
+    return Math.abs(this.#clock.clusterMs() - ms) >= (this.#options.settlingMs ?? SETTLING_MS);
   }
 
   #fits(bytes: number, capacity: number): boolean {

@@ -11,16 +11,12 @@ import {
   type MemberEventKind,
 } from '../../gossip/peers/member.js';
 import type { MemberTable } from '../../gossip/peers/member-table.js';
-import type { Peers } from '../../gossip/peers/peers.js';
 import { FULL_FAN_OUT } from '../../gossip/peers/quorum.js';
 import type { Stalls } from '../../gossip/peers/stalls.js';
-import type { OwnState } from '../../gossip/state/own-state.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
-import { type Rng, randomInt } from '../../ports/ports.js';
+import { randomInt } from '../../ports/ports.js';
 import type { Purges } from '../purge/purges.js';
 import type { MissedWrites } from '../receiving/missed-writes.js';
-import type { ReplicaClient } from '../replica-client.js';
 import {
   AntiEntropy,
   type Comparison,
@@ -82,12 +78,12 @@ export class Repair {
   constructor(ports: ClusterPorts, parts: RepairParts) {
     this.#ports = ports;
     this.#parts = parts;
-    const { peers, local, client } = parts;
+    const { peers, local } = parts;
     this.arrivals = local.arrivals;
     this.missedWrites = local.missedWrites;
     this.purges = local.purges;
     this.stalls = peers.stalls;
-    this.#partners = new MemberPartners(ports, peers, client, local.missedWrites);
+    this.#partners = new MemberPartners(ports, parts);
     this.#catchUp = new CatchUp(ports, peers.state, this.#partners);
     this.#antiEntropy = new AntiEntropy(ports, local, this.#partners, this.#catchUp);
     ports.metrics.gauge(
@@ -273,12 +269,9 @@ const WITH_NEWCOMER = { periodMs: 1000, only: 'take' } as const;
 
 /** Picks anti-entropy partners from the members of the enclave. */
 class MemberPartners implements Partners {
-  readonly #clock: ClusterClock;
-  readonly #rng: Rng;
+  readonly #ports: ClusterPorts;
+  readonly #parts: RepairParts;
   readonly #members: MemberTable;
-  readonly #state: OwnState;
-  readonly #stalls: Stalls;
-  readonly #client: ReplicaClient;
   /** When each new member may first be picked as a partner, keyed by member id. Bounded by the size of the enclave. */
   readonly #newcomers = new Map<string, number>();
   /** The instance ids of the members that this node has synced with since it started. Holds at most `FULL_FAN_OUT`. */
@@ -288,7 +281,6 @@ class MemberPartners implements Partners {
    */
   readonly #unheld = new Map<string, number>();
   #hasHeldAll = false;
-  readonly #missedWrites: MissedWrites;
   /** By member id: `copiedUpToMs` of the last finished session. Bounded by the size of the enclave. */
   readonly #copiedMs = new Map<string, number>();
   /** By root id: the cluster time before which the last complete session has covered all writes. */
@@ -298,19 +290,10 @@ class MemberPartners implements Partners {
   /** Cluster time of the newest write that waits for a comparison with every root. */
   #awaitedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(
-    ports: Pick<ClusterPorts, 'clock' | 'rng'>,
-    { members, stalls, state }: Peers,
-    client: ReplicaClient,
-    missedWrites: MissedWrites,
-  ) {
-    this.#missedWrites = missedWrites;
-    this.#clock = ports.clock;
-    this.#rng = ports.rng;
-    this.#members = members;
-    this.#state = state;
-    this.#stalls = stalls;
-    this.#client = client;
+  constructor(ports: ClusterPorts, parts: RepairParts) {
+    this.#ports = ports;
+    this.#parts = parts;
+    this.#members = parts.peers.members;
   }
 
   /** The cluster time up to which this node has compared its data with every running root of its enclave. */
@@ -350,9 +333,9 @@ class MemberPartners implements Partners {
 
   /** Picks the member with id `again` if possible, and otherwise a random verified, live member. */
   choose(phase: RepairPhase, again: string | undefined): Partner | undefined {
-    const nowMs = this.#clock.monotonicMs();
+    const nowMs = this.#ports.clock.monotonicMs();
     for (const [id, untilMs] of this.#newcomers) if (untilMs <= nowMs) this.#newcomers.delete(id);
-    this.#chosenMs = this.#clock.clusterMs();
+    this.#chosenMs = this.#ports.clock.clusterMs();
     // A root starts sessions only with nodes that vote. A volunteer sends it what it lacks (see `VolunteerRequests`).
     const peers = this.#members.roots.includesSelf ? this.#members.votingPeers() : this.#members.enclavePeers();
     const isNewcomer = ({ id }: Member): boolean => phase === 'settled' && this.#newcomers.has(id);
@@ -361,12 +344,12 @@ class MemberPartners implements Partners {
     const able = peers
       .filter((member) => isAvailable(member) && (phase !== 'catching-up' || this.#awaits(member)))
       .filter((member) => !isNewcomer(member) || isAwaited(member));
-    const member = able.find(({ id }) => id === again) ?? able[randomInt(this.#rng, able.length)];
+    const member = able.find(({ id }) => id === again) ?? able[randomInt(this.#ports.rng, able.length)];
     if (member?.extension === undefined) return undefined;
     return {
       id: member.id,
       instance: member.extension.instance,
-      ask: (question, bytes, tellWhy) => this.#client.askForRepair(member, question, bytes, tellWhy),
+      ask: (question, bytes, tellWhy) => this.#parts.client.askForRepair(member, question, bytes, tellWhy),
       ignoresPurges: member.isNonVoting,
       ...(phase === 'catching-up' && { rush: CATCH_UP }),
       ...(isNewcomer(member) && { rush: WITH_NEWCOMER }),
@@ -380,10 +363,10 @@ class MemberPartners implements Partners {
   ): void {
     if (outcome === 'failed') return;
     this.#copiedMs.set(id, copiedUpToMs);
-    this.#missedWrites.hasAllUpTo(
+    this.#parts.local.missedWrites.hasAllUpTo(
       partnerMayLack || this.#members.get(id)?.isNonVoting ? this.#copiedFromAllMs : copiedUpToMs,
     );
-    this.#stalls.succeeded(id);
+    this.#parts.peers.stalls.succeeded(id);
     if (this.#members.get(id)?.isRoot) this.#comparedMs.set(id, this.#chosenMs - SETTLING_MS);
     if (this.#through.size < FULL_FAN_OUT) this.#through.add(instance);
     this.#unheld.set(id, unheld);
@@ -392,7 +375,7 @@ class MemberPartners implements Partners {
   }
 
   #reportRoom(): void {
-    this.#state.apply({ kind: 'room', lacksRoom: this.unheld > 0 });
+    this.#parts.peers.state.apply({ kind: 'room', lacksRoom: this.unheld > 0 });
   }
 
   /** If every member may lack values, only all of them together have everything. */
@@ -409,7 +392,8 @@ class MemberPartners implements Partners {
     // a partition, it may have accepted writes, so its first session isn't delayed.
     const hasJustStarted = isAnotherProcess(event) && this.#uptimeMs(member) < YOUNG_MS;
     const isNewcomer = kind === 'joined' || kind === 'restarted' || hasJustStarted;
-    if (!isYoung && isNewcomer) this.#newcomers.set(member.id, this.#clock.monotonicMs() + this.#leftAloneMs(member));
+    const { clock } = this.#ports;
+    if (!isYoung && isNewcomer) this.#newcomers.set(member.id, clock.monotonicMs() + this.#leftAloneMs(member));
     if (kind !== 'evicted' && !isGone(member)) return;
     this.#newcomers.delete(member.id);
     this.#unheld.delete(member.id);
@@ -443,6 +427,6 @@ class MemberPartners implements Partners {
 
   /** Estimates a member's uptime from its incarnation number, which is initially its start time. */
   #uptimeMs(member: Member): number {
-    return Math.max(0, this.#clock.nowMs() - incarnationOf(member));
+    return Math.max(0, this.#ports.clock.nowMs() - incarnationOf(member));
   }
 }
