@@ -126,13 +126,7 @@ export class Cluster {
     const client = new ReplicaClient(ports, peers, applier, options.timing);
     const hints = new HintedHandoff(ports, peers);
     const repair = new Repair(ports, { peers, local, client, hints, replication: options.replication });
-    const voting = new Voting(ports, peers, client, formation, repair, {
-      timeoutMs,
-      tagOf: options.tagOf,
-      hashOf: options.hashOf,
-      claimsFile: options.claimsFile,
-      removeDeadAfterMs: options.removeDeadAfterMs,
-    });
+    const voting = new Voting(ports, { peers, client, formation, repair }, { ...options, timeoutMs });
     const { changer: listChanger, writer: conditional } = voting;
     const volunteers = new VolunteerRequests(ports, peers, repair, listChanger, ttl);
     const quorums = new Quorums(peers, options);

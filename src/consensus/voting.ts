@@ -1,17 +1,14 @@
 import type { Entry } from '../basics/entry.js';
 import { isReservedKey } from '../basics/reserved-keys.js';
-import type { Formation } from '../gossip/formation/formation.js';
-import type { Peers } from '../gossip/peers/peers.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
 import type { OpenVotes } from '../replication/quorum-lister.js';
-import type { ReplicaClient } from '../replication/replica-client.js';
 import { PendingValues } from '../replication/writes/pending-values.js';
 import type { Writer } from '../replication/writes/writer.js';
 import { type ConditionalOptions, ConditionalWriter } from './conditional-writer.js';
 import { Decider } from './deciding/decider.js';
 import { Polls } from './deciding/polls.js';
 import { RECALL, type WonVote } from './deciding/proposal.js';
-import type { Source } from './learning/decision-copier.js';
+import type { VoterParts } from './learning/voter-parts.js';
 import { ListAdopter } from './list/list-adopter.js';
 import { ListChanger } from './list/list-changer.js';
 import type { KeyHash } from './memory/blocks.js';
@@ -24,12 +21,14 @@ import { Registers } from './memory/registers.js';
 const RECALL_BYTES = 8192;
 const OWN_RECALL = { ...RECALL, endsWithList: true } as const;
 
+type OuterParts = Pick<VoterParts, 'peers' | 'client' | 'formation' | 'repair'>;
+
 export interface VotingOptions extends ConditionalOptions {
   readonly timeoutMs: number;
-  readonly claimsFile: ClaimsFile | undefined;
+  readonly claimsFile?: ClaimsFile | undefined;
   readonly hashOf: KeyHash;
   /** The operator vouches that voters which are missing for this long have stopped. */
-  readonly removeDeadAfterMs: number | undefined;
+  readonly removeDeadAfterMs?: number | undefined;
 }
 
 /**
@@ -54,14 +53,8 @@ export class Voting {
     this.registers.table.unsharedKeys((key) => isSelected(key) && !isReservedKey(key));
   readonly #recalls: PendingValues;
 
-  constructor(
-    ports: ClusterPorts,
-    peers: Peers,
-    client: ReplicaClient,
-    formation: Pick<Formation, 'isSameAsBefore' | 'isFirstRun'>,
-    repair: Source,
-    options: VotingOptions,
-  ) {
+  constructor(ports: ClusterPorts, outer: OuterParts, options: VotingOptions) {
+    const { peers } = outer;
     const memory = new ClaimsMemory(ports, options.claimsFile, peers.self.instance, options.hashOf);
     this.#recalls = new PendingValues(ports);
     this.registers = new Registers(
@@ -73,8 +66,9 @@ export class Voting {
       },
       peers.self.instance,
     );
-    this.adopter = new ListAdopter(ports, peers, client, this.registers, memory, formation, repair, options.hashOf);
-    this.changer = new ListChanger(ports, peers, client, this.adopter, formation.isFirstRun, options.removeDeadAfterMs);
+    const parts = { ...ports, ...outer, registers: this.registers, memory, hashOf: options.hashOf };
+    this.adopter = new ListAdopter(parts);
+    this.changer = new ListChanger(parts, this.adopter, options.removeDeadAfterMs);
     this.polls = new Polls(ports.clock, peers, this.adopter);
     const { table } = this.registers;
     const proposing = { ...ports, registers: this.registers };

@@ -1,28 +1,21 @@
 import { MAX_REPLICA_ITEMS } from '../../basics/limits.js';
 import { isAvailable, isOurs, type Member } from '../../gossip/peers/member.js';
-import type { Peers } from '../../gossip/peers/peers.js';
 import { FULL_FAN_OUT } from '../../gossip/peers/quorum.js';
-import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { sample } from '../../ports/ports.js';
 import { within } from '../../ports/timers.js';
 import { GIVE_UP_MS } from '../../replication/repair/catch-up.js';
-import type { CopyOutcome, Repair } from '../../replication/repair/repair.js';
-import type { ReplicaClient } from '../../replication/replica-client.js';
+import type { CopyOutcome } from '../../replication/repair/repair.js';
 import type { QuestionOf, ReplicaReply } from '../../wire/requests.js';
 import { type Cover, isIn, type Voter, type VoterList } from '../../wire/voter-list.js';
 import { type BlockedKey, type Scope, VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import { Blocks } from '../memory/blocks.js';
-import type { ClaimsMemory } from '../memory/claims-memory.js';
-import type { Registers } from '../memory/registers.js';
+import type { VoterParts } from './voter-parts.js';
 
 /** How long a node may take to meet all voters again after a partition. */
 const TURNING_UP_MS = 10_000;
 
 /** An answer that is older than this is discarded. */
 const LATE_MS = 2 * VOTE_TIMEOUT_MS;
-
-/** The part of `Repair` that a learner copies values with. */
-export type Source = Pick<Repair, 'isStopping' | 'takeFrom' | 'missedWrites' | 'purges'>;
 
 /** What a member said when it was asked for its past decisions. */
 export interface VoteHistory {
@@ -49,32 +42,15 @@ export function pageOfBlocks(blocks: Blocks, fromHash: number, nowMs: number): O
 
 /** Copies past decisions and values from other members. The caller decides whom to ask. No method rejects. */
 export class DecisionCopier {
-  readonly #ports: ClusterPorts;
-  readonly #peers: Peers;
-  readonly #client: ReplicaClient;
-  readonly #registers: Registers;
-  readonly #memory: ClaimsMemory;
-  readonly #repair: Source;
+  readonly #parts: VoterParts;
   /** How far this node has read in each process's records, keyed by instance. Pruned when the list changes. */
   readonly #positions = new Map<string, number>();
   /** The monotonic times of each process's latest run of failures, keyed by instance. Holds only recent runs. */
   readonly #failures = new Map<string, { readonly firstMs: number; readonly lastMs: number }>();
 
-  constructor(
-    ports: ClusterPorts,
-    peers: Peers,
-    client: ReplicaClient,
-    registers: Registers,
-    memory: ClaimsMemory,
-    repair: Source,
-  ) {
-    this.#ports = ports;
-    this.#peers = peers;
-    this.#client = client;
-    this.#registers = registers;
-    this.#memory = memory;
-    this.#repair = repair;
-    peers.voterTable.changes.subscribe(() => this.#listChanged());
+  constructor(parts: VoterParts) {
+    this.#parts = parts;
+    parts.peers.voterTable.changes.subscribe(() => this.#listChanged());
   }
 
   /**
@@ -82,16 +58,16 @@ export class DecisionCopier {
    * never finishes its catch-up, but must still learn, or it couldn't vote for its replacement.
    */
   get mayCopyValues(): boolean {
-    return this.#peers.state.now.hasCaughtUp || this.isStopping;
+    return this.#parts.peers.state.now.hasCaughtUp || this.isStopping;
   }
 
   /** Whether this node may lack values because it was full or unreachable. */
   get hasMissedWrites(): boolean {
-    return this.#peers.state.now.hasMissedWrites;
+    return this.#parts.peers.state.now.hasMissedWrites;
   }
 
   get isStopping(): boolean {
-    return this.#repair.isStopping;
+    return this.#parts.repair.isStopping;
   }
 
   /**
@@ -102,7 +78,7 @@ export class DecisionCopier {
     const instance = member.extension?.instance ?? '';
     if (isDone) return void this.#failures.delete(instance);
     this.#forgetOldFailures();
-    const lastMs = this.#ports.clock.monotonicMs();
+    const lastMs = this.#parts.clock.monotonicMs();
     const firstMs = this.#failures.get(instance)?.firstMs ?? lastMs;
     this.#failures.set(instance, { firstMs, lastMs });
     return firstMs + GIVE_UP_MS;
@@ -127,7 +103,7 @@ export class DecisionCopier {
   }
 
   async #records(member: Member, question: QuestionOf<'learn'>): Promise<VoteHistory | undefined> {
-    const { clock } = this.#ports;
+    const { clock } = this.#parts;
     const instance = member.extension?.instance ?? '';
     for (let records = 0; ; ) {
       const position = this.#positions.get(instance);
@@ -135,9 +111,9 @@ export class DecisionCopier {
       if (answer === undefined) return undefined;
       const { page, waitMs = 0, scope, isIntact, cover } = answer;
       if (page === undefined) return { instance, blocks: undefined, cover: undefined, records };
-      this.#registers.learn(page.records, page.floor, page.lossMs);
+      this.#parts.registers.learn(page.records, page.floor, page.lossMs);
       // Save the expiry times here too. The voters that saved them may all be replaced before the values expire.
-      this.#memory.covers(page.records);
+      this.#parts.memory.covers(page.records);
       this.#positions.set(instance, page.next);
       records += page.records.length;
       if (!page.isLast) continue;
@@ -156,7 +132,7 @@ export class DecisionCopier {
       const answer = await this.#ask(member, { ...question, fromHash });
       if (answer?.blocked === undefined) return answer && 'unknown';
       const { blocked, waitMs = 0 } = answer;
-      const nowMs = this.#ports.clock.monotonicMs();
+      const nowMs = this.#parts.clock.monotonicMs();
       if (waitMs > 0) allMs = Math.max(allMs, nowMs + waitMs);
       for (const [hash, leftMs] of blocked) keys.set(hash, nowMs + leftMs);
       const [lastHash = -1] = blocked.at(-1) ?? [];
@@ -168,15 +144,15 @@ export class DecisionCopier {
 
   async #ask(member: Member, question: QuestionOf<'learn'>): Promise<ReplicaReply<'learn'> | undefined> {
     const instance = member.extension?.instance ?? '';
-    const outcome = await this.#client.ask<'learn'>(member, question, VOTE_TIMEOUT_MS);
+    const outcome = await this.#parts.client.ask<'learn'>(member, question, VOTE_TIMEOUT_MS);
     if (outcome.kind !== 'ok' || outcome.answer.instance !== instance) return undefined;
     // If this process was paused since the answer was sent, its values would expire that much too late.
-    return this.#ports.clock.sinceMs(outcome.answer.clusterMs) > LATE_MS ? undefined : outcome.answer;
+    return this.#parts.clock.sinceMs(outcome.answer.clusterMs) > LATE_MS ? undefined : outcome.answer;
   }
 
   /** Records that this voter may lack receipts from before now. */
   markLoss(): void {
-    this.#registers.table.lossMs = this.#ports.clock.clusterMs();
+    this.#parts.registers.table.lossMs = this.#parts.clock.clusterMs();
   }
 
   /**
@@ -187,17 +163,17 @@ export class DecisionCopier {
    */
   async markLostValues(unreached: readonly Voter[], signal: AbortSignal): Promise<boolean> {
     if (unreached.length > 0) {
-      await this.#ports.clock.sleep(TURNING_UP_MS, signal);
-      const running = new Set(this.#peers.members.live().map(({ extension }) => extension?.instance));
+      await this.#parts.clock.sleep(TURNING_UP_MS, signal);
+      const running = new Set(this.#parts.peers.members.live().map(({ extension }) => extension?.instance));
       if (signal.aborted || unreached.every(({ instance }) => running.has(instance))) return false;
     }
-    this.#repair.purges.startEra();
+    this.#parts.repair.purges.startEra();
     return true;
   }
 
   /** Copies the values that the process `instance` has and this node lacks. */
   values(member: Member, instance: string, signal: AbortSignal): Promise<CopyOutcome> {
-    return this.#repair.takeFrom(member, instance, signal);
+    return this.#parts.repair.takeFrom(member, instance, signal);
   }
 
   /**
@@ -205,34 +181,34 @@ export class DecisionCopier {
    * a live member that may vote didn't answer.
    */
   async valuesFromAll(list: VoterList, signal: AbortSignal): Promise<CopyOutcome> {
-    const { members } = this.#peers;
+    const { members } = this.#parts.peers;
     const peers = members.enclavePeers().filter(isAvailable);
     let isPartial = false;
     let hasFailed = members.votingPeers().some((member) => isOurs(member) && !peers.includes(member));
     const copy = async (member: Member): Promise<void> => {
       // Once the member knows the list, it acknowledges no more writes under an earlier one.
-      const outcome = await this.#client.ask(member, { op: 'voters', list, gone: [] }, VOTE_TIMEOUT_MS);
+      const outcome = await this.#parts.client.ask(member, { op: 'voters', list, gone: [] }, VOTE_TIMEOUT_MS);
       const copied = outcome.kind === 'ok' ? await this.values(member, outcome.answer.instance, signal) : 'failed';
       isPartial ||= copied === 'partial';
       hasFailed ||= copied === 'failed' && !member.isNonVoting;
     };
     const voting = peers.filter(({ isNonVoting }) => !isNonVoting);
-    await Promise.all(sample(this.#ports.rng, voting, FULL_FAN_OUT).map(copy));
+    await Promise.all(sample(this.#parts.rng, voting, FULL_FAN_OUT).map(copy));
     // The volunteers come last, because they may have cut their copies short. A slow one can't stop a root.
     const volunteers = peers.filter(({ isNonVoting }) => isNonVoting);
-    const copies = sample(this.#ports.rng, volunteers, FULL_FAN_OUT).map(copy);
-    if (copies.length > 0) await within(this.#ports.clock, Promise.all(copies), GIVE_UP_MS);
+    const copies = sample(this.#parts.rng, volunteers, FULL_FAN_OUT).map(copy);
+    if (copies.length > 0) await within(this.#parts.clock, Promise.all(copies), GIVE_UP_MS);
     if (isPartial) return 'partial';
     return hasFailed ? 'failed' : 'copied';
   }
 
   #forgetOldFailures(): void {
-    const oldestMs = this.#ports.clock.monotonicMs() - GIVE_UP_MS;
+    const oldestMs = this.#parts.clock.monotonicMs() - GIVE_UP_MS;
     for (const [instance, { lastMs }] of this.#failures) if (lastMs < oldestMs) this.#failures.delete(instance);
   }
 
   #listChanged(): void {
-    const { voters = [], former = [] } = this.#peers.voterTable.list ?? {};
+    const { voters = [], former = [] } = this.#parts.peers.voterTable.list ?? {};
     for (const instance of this.#positions.keys()) {
       if (!isIn([...voters, ...former], { instance })) this.#positions.delete(instance);
     }

@@ -1,15 +1,14 @@
 import { overlapOf } from '../../basics/majority.js';
 import { isLive, isOurs, type Member } from '../../gossip/peers/member.js';
-import type { Peers } from '../../gossip/peers/peers.js';
 import { isUp } from '../../gossip/peers/voter-table.js';
 import { ceilingMs } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/ports.js';
 import { isIn, type Voter } from '../../wire/voter-list.js';
 import { Blocks } from '../memory/blocks.js';
 import type { DecisionCopier } from './decision-copier.js';
 import { missingIn, withVotesOf } from './gaps.js';
 import { blocksFrom, judgeValues, type PreviousVoter, type Reach } from './previous-voters.js';
 import { coverOf, type Known, type Term } from './progress.js';
+import type { VoterParts } from './voter-parts.js';
 
 /**
  * How often this node judges the answers while it is learning, and afterwards. The pause between two requests to a
@@ -39,10 +38,9 @@ interface Asked extends PreviousVoter {
   giveUpMs?: number | undefined;
 }
 
-export interface GapFillerParts {
-  readonly clock: Clock;
-  readonly peers: Peers;
+export interface LearnerParts extends VoterParts {
   readonly copier: DecisionCopier;
+  /** Whether a voter's process is known to have exited or left the cluster. */
   hasExited(voter: Voter): boolean;
   onLearned(term: Term): void;
   /**
@@ -66,7 +64,7 @@ export interface GapFillerParts {
 export class GapFiller {
   /** Set if a rival list's values didn't fit. It survives list changes, because previous voters may lack them too. */
   lacksOthers = false;
-  readonly #parts: GapFillerParts;
+  readonly #parts: LearnerParts;
   readonly #signal: AbortSignal;
   readonly #previousVoters: readonly Asked[];
   /** The previous voters, and the voters of earlier lists that could fill a gap. */
@@ -94,7 +92,7 @@ export class GapFiller {
    * @param own what this node knows as a voter of the previous list
    * @param signal aborts when the list changes or the node stops
    */
-  constructor(parts: GapFillerParts, term: Term, own: Known | undefined, signal: AbortSignal) {
+  constructor(parts: LearnerParts, term: Term, own: Known | undefined, signal: AbortSignal) {
     const { former, voters } = term.list;
     const { self } = parts.peers;
     this.#isVoter = isIn(voters, self);

@@ -9,7 +9,6 @@
 
 import { isReservedKey } from '../../basics/reserved-keys.js';
 import type { Peers } from '../../gossip/peers/peers.js';
-import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import {
   type Cover,
   compareEras,
@@ -22,10 +21,9 @@ import {
   type Voter,
   type VoterList,
 } from '../../wire/voter-list.js';
-import { BEGIN_ADVICE, type Blocked, Blocks, blockedText, type KeyHash, LOSS_TEXT } from '../memory/blocks.js';
-import type { ClaimsMemory } from '../memory/claims-memory.js';
-import type { DecisionCopier } from './decision-copier.js';
-import { GapFiller, type GapFillerParts } from './gap-filler.js';
+import { BEGIN_ADVICE, type Blocked, Blocks, blockedText, LOSS_TEXT } from '../memory/blocks.js';
+import { DecisionCopier } from './decision-copier.js';
+import { GapFiller, type LearnerParts } from './gap-filler.js';
 import {
   blocksOf,
   coverOf,
@@ -42,6 +40,7 @@ import {
   worstCaseUnder,
 } from './progress.js';
 import { Rivals } from './rivals.js';
+import type { VoterParts } from './voter-parts.js';
 
 /** An unproven list first waits for the `missing` voters, and then until the monotonic time `freeMs`. */
 interface ProofWait extends Pick<Blocked, 'missing' | 'lost'> {
@@ -58,12 +57,8 @@ export class RightToVote {
   /** A rival that may have unknown holders. The next list must be unproven, and this voter acts as if it were already. */
   doubt: Origin | undefined;
   readonly rivals: Rivals;
-  readonly #ports: ClusterPorts;
   readonly #peers: Peers;
-
-  readonly #memory: ClaimsMemory;
-  readonly #parts: GapFillerParts;
-  readonly #hashOf: KeyHash;
+  readonly #parts: LearnerParts;
   #progress = NEW_NODE;
   /** Caches `blocksOf`, which every vote needs. */
   #blocks = Blocks.NONE;
@@ -73,36 +68,20 @@ export class RightToVote {
   #loggedMs = Number.NEGATIVE_INFINITY;
   #proof: (ProofWait & { readonly era: Era }) | undefined;
 
-  /** @param hasExited whether a voter's process is known to have exited or left the cluster */
-  constructor(
-    ports: ClusterPorts,
-    peers: Peers,
-    copier: DecisionCopier,
-    memory: ClaimsMemory,
-    hasExited: (voter: Voter) => boolean,
-    hashOf: KeyHash,
-  ) {
-    this.#hashOf = hashOf;
-    this.#ports = ports;
-    this.#peers = peers;
-
-    this.#memory = memory;
-    this.rivals = new Rivals(
-      ports,
-      peers,
-      copier,
-      hasExited,
-      (event) => this.#handle(event),
-      () => this.lackValues(),
-    );
+  constructor(parts: VoterParts, hasExited: LearnerParts['hasExited']) {
+    this.#peers = parts.peers;
     this.#parts = {
-      clock: ports.clock,
-      peers,
-      copier,
+      ...parts,
+      copier: new DecisionCopier(parts),
       hasExited,
       onLearned: (term) => this.#handle({ kind: 'learned', term }),
       onLoss: (unreached) => void this.#lost(unreached),
     };
+    this.rivals = new Rivals(
+      this.#parts,
+      (event) => this.#handle(event),
+      () => this.lackValues(),
+    );
   }
 
   get isLearning(): boolean {
@@ -148,7 +127,7 @@ export class RightToVote {
   /** How long somebody may still hold the key through a decision that this voter doesn't know. */
   waitMsOf(key: string): number {
     if (this.#leftUntil(this.#blocks.endMs) === 0 && this.#unprovenMs === 0) return 0;
-    const hash = this.#hashOf(key);
+    const hash = this.#parts.hashOf(key);
     const untilMs = this.#blocks.untilOf(hash);
     if (!isReservedKey(key)) return Math.max(this.#leftUntil(untilMs), this.#unprovenMs);
     // Only a lease can hold a task.
@@ -163,7 +142,7 @@ export class RightToVote {
       return { seconds: Math.max(FIRST_LONGEST_S, Math.ceil(waitMs / 1000)), missing, ...(lost && { lost }) };
     if (waitMs > 0) return { seconds: Math.ceil(waitMs / 1000) };
     if (longestWaitMs === 0) return undefined;
-    return { seconds: Math.ceil(longestWaitMs / 1000), keys: this.#blocks.countAfter(this.#ports.clock.monotonicMs()) };
+    return { seconds: Math.ceil(longestWaitMs / 1000), keys: this.#blocks.countAfter(this.#parts.clock.monotonicMs()) };
   }
 
   /** Called by `ProofSearch` with what the current list waits for. */
@@ -216,7 +195,8 @@ export class RightToVote {
 
   /** Takes over the terms of the previous process. */
   restore(list: VoterList): void {
-    this.#handle({ kind: 'restored', list, entry: this.#entryIn(list.voters), scopes: this.#memory.formerScopes });
+    const scopes = this.#parts.memory.formerScopes;
+    this.#handle({ kind: 'restored', list, entry: this.#entryIn(list.voters), scopes });
   }
 
   /**
@@ -263,17 +243,17 @@ export class RightToVote {
     if (this.#progress.merges > 0) return undefined;
     const known = this.#knownBefore(list);
     if (known === undefined)
-      return { blocks: worstCaseUnder(list, this.#ports.clock.monotonicMs()).guess, cover: undefined };
+      return { blocks: worstCaseUnder(list, this.#parts.clock.monotonicMs()).guess, cover: undefined };
     return { ...known, blocks: known.blocks.or(this.rivalBlocks) };
   }
 
   #handle(event: ProgressEvent): void {
-    const { clock } = this.#ports;
+    const { clock } = this.#parts;
     const { progress, effects } = nextProgress(this.#progress, event, {
       monotonicMs: clock.monotonicMs(),
       clusterMs: clock.clusterMs(),
       instance: this.#peers.self.instance,
-      formerBlocks: this.#memory.formerBlocks,
+      formerBlocks: this.#parts.memory.formerBlocks,
       hasExited: this.#parts.hasExited,
     });
     const awaitedBefore = this.awaited.join();
@@ -281,7 +261,7 @@ export class RightToVote {
     this.#progress = progress;
     const voters = this.awaited.join();
     if (voters !== '' && voters !== awaitedBefore)
-      this.#ports.log.warn('waiting for unreachable voters that may have the only copy of some values', { voters });
+      this.#parts.log.warn('waiting for unreachable voters that may have the only copy of some values', { voters });
     this.#report();
     if (event.kind !== 'learned' || effects.length > 0) this.#blocks = blocksOf(progress);
     for (const effect of effects) {
@@ -302,7 +282,7 @@ export class RightToVote {
 
   #entryIn(voters: readonly Voter[]): ListEntry {
     if (isIn(voters, this.#peers.self)) return 'own';
-    return voters.some((voter) => this.#memory.isOwn(voter)) ? 'inherited' : 'none';
+    return voters.some((voter) => this.#parts.memory.isOwn(voter)) ? 'inherited' : 'none';
   }
 
   #learn(): void {
@@ -320,7 +300,7 @@ export class RightToVote {
     if (known !== undefined) return known;
     // This node has missed the previous list, but it still knows what it has voted for.
     const knowsVotes = this.#entryIn(list.former) !== 'none' && !isLater(this.#peers.voterTable.list, list);
-    return knowsVotes ? { blocks: this.#memory.formerBlocks, scope: 'votes', cover: undefined } : undefined;
+    return knowsVotes ? { blocks: this.#parts.memory.formerBlocks, scope: 'votes', cover: undefined } : undefined;
   }
 
   /** Called if some values of a rival list didn't fit. */
@@ -329,14 +309,14 @@ export class RightToVote {
   }
 
   #leftUntil(monotonicMs: number): number {
-    return Math.max(0, Math.ceil(monotonicMs - this.#ports.clock.monotonicMs()));
+    return Math.max(0, Math.ceil(monotonicMs - this.#parts.clock.monotonicMs()));
   }
 
   async #lost(unreached: readonly Voter[]): Promise<void> {
-    const nowMs = this.#ports.clock.nowMs();
+    const nowMs = this.#parts.clock.nowMs();
     if (!(await this.#parts.copier.markLostValues(unreached, this.#running.signal))) return;
     this.lostAtMs = nowMs;
-    this.#ports.log.warn(`most voters restarted, or were full or unreachable at once; ${LOSS_TEXT}`);
+    this.#parts.log.warn(`most voters restarted, or were full or unreachable at once; ${LOSS_TEXT}`);
   }
 
   #announce(): void {
@@ -351,9 +331,9 @@ export class RightToVote {
   #logBlock(): void {
     const { blocked } = this;
     if (blocked === undefined) return;
-    const keys = this.#blocks.countAfter(this.#ports.clock.monotonicMs());
+    const keys = this.#blocks.countAfter(this.#parts.clock.monotonicMs());
     const fields = { seconds: blocked.seconds, keys, command: 'repram-node begin' };
-    this.#ports.log.warn(`${blockedText(blocked)}; ${BEGIN_ADVICE}`, fields);
+    this.#parts.log.warn(`${blockedText(blocked)}; ${BEGIN_ADVICE}`, fields);
   }
 
   #save(): void {
@@ -368,6 +348,6 @@ export class RightToVote {
         : this.#progress.terms.find((each) => follows(each.list, list));
     const blocks = [term?.blocks, previous?.blocks, this.rivalBlocks].filter((each) => each !== undefined);
     const isWhole = hasLearned && term === this.#term && !this.isLearning;
-    this.#memory.knows(list, blocks, isWhole, { current: term?.scope, previous: previous?.scope });
+    this.#parts.memory.knows(list, blocks, isWhole, { current: term?.scope, previous: previous?.scope });
   }
 }

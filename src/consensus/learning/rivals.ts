@@ -1,12 +1,10 @@
 import { formatHostPort } from '../../basics/address.js';
 import { dropOldest } from '../../basics/bounded.js';
 import { isLive, type Member } from '../../gossip/peers/member.js';
-import type { Peers } from '../../gossip/peers/peers.js';
-import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { overflowsOf } from '../../ports/overflows.js';
 import { GIVE_UP_MS } from '../../replication/repair/catch-up.js';
 import { isIn, type Voter, type VoterList } from '../../wire/voter-list.js';
-import type { DecisionCopier } from './decision-copier.js';
+import type { LearnerParts } from './gap-filler.js';
 import type { ProgressEvent } from './progress.js';
 
 /** Delay before asking a rival's voter again. */
@@ -27,10 +25,7 @@ interface Merge {
 export class Rivals {
   /** Called after copying a rival's decisions. Its blocked keys may be held for `blockedSeconds`, 0 if it has none. */
   onClaims: ((blockedSeconds: number) => void) | undefined;
-  readonly #ports: ClusterPorts;
-  readonly #peers: Peers;
-  readonly #copier: DecisionCopier;
-  readonly #hasExited: (voter: Voter) => boolean;
+  readonly #parts: LearnerParts;
   readonly #report: (event: ProgressEvent) => void;
   readonly #onUnheld: () => void;
   /** The rival voters that this node has tried to learn from, oldest first. Bounded by `MAX_MERGES`. */
@@ -40,21 +35,11 @@ export class Rivals {
   #copying: Promise<unknown> = Promise.resolve();
 
   /** @param onUnheld called if this node had no room for some of a rival's values */
-  constructor(
-    ports: ClusterPorts,
-    peers: Peers,
-    copier: DecisionCopier,
-    hasExited: (voter: Voter) => boolean,
-    report: (event: ProgressEvent) => void,
-    onUnheld: () => void,
-  ) {
-    this.#onUnheld = onUnheld;
-    this.#hasExited = hasExited;
-    this.#ports = ports;
-    this.#overflows = overflowsOf(ports.metrics, 'rival_voters');
-    this.#peers = peers;
-    this.#copier = copier;
+  constructor(parts: LearnerParts, report: (event: ProgressEvent) => void, onUnheld: () => void) {
+    this.#parts = parts;
     this.#report = report;
+    this.#onUnheld = onUnheld;
+    this.#overflows = overflowsOf(parts.metrics, 'rival_voters');
   }
 
   /**
@@ -64,7 +49,7 @@ export class Rivals {
    */
   merge(rival: VoterList, reporter: string | undefined, signal: AbortSignal): void {
     for (const voter of rival.voters) {
-      if (voter.instance === this.#peers.self.instance) continue;
+      if (voter.instance === this.#parts.peers.self.instance) continue;
       const name = `${voter.instance} ${rival.era.by} ${rival.era.losses}`;
       const known = this.#merges.get(name);
       const isFirstOwnReport = voter.instance === reporter && !known?.hasReported;
@@ -82,32 +67,32 @@ export class Rivals {
    * the report is running, even if this node still lists it as dead after a partition.
    */
   async #mergeFrom(voter: Voter, rival: VoterList, merge: Merge, signal: AbortSignal): Promise<void> {
-    const { clock } = this.#ports;
+    const { clock, peers, copier, hasExited } = this.#parts;
     let endMs: number | undefined = clock.monotonicMs() + GIVE_UP_MS;
     let mayReturn = merge.hasReported;
     do {
-      const member = this.#peers.members.get(voter.id);
+      const member = peers.members.get(voter.id);
       if (member?.extension?.instance === voter.instance && isLive(member)) {
         mayReturn = false;
         merge.hasLearned = (await this.#copyFrom(member, rival, signal)) || merge.hasLearned;
-        endMs = this.#copier.attempted(member, merge.hasLearned);
+        endMs = copier.attempted(member, merge.hasLearned);
         if (endMs === undefined) return;
-      } else if ((!mayReturn && (member !== undefined || this.#hasLostAddress(voter))) || this.#hasExited(voter))
-        return;
+      } else if ((!mayReturn && (member !== undefined || this.#hasLostAddress(voter))) || hasExited(voter)) return;
       await clock.sleep(AGAIN_MS, signal);
     } while (!signal.aborted && clock.monotonicMs() < endMs);
   }
 
   /** Whether another member runs at the voter's address. If the voter has only moved, it reports the rival itself. */
   #hasLostAddress({ address }: Voter): boolean {
-    return this.#peers.members.live().some((member) => member.verified && formatHostPort(member.address) === address);
+    const { members } = this.#parts.peers;
+    return members.live().some((member) => member.verified && formatHostPort(member.address) === address);
   }
 
   /** Returns whether this node now has all of a rival voter's decisions, and the values that it has room for. */
   async #copyFrom(member: Member, rival: VoterList, signal: AbortSignal): Promise<boolean> {
-    const { clock, log } = this.#ports;
-    const { list } = this.#peers.voterTable;
-    const history = list && (await this.#copier.decisions(member, list, true));
+    const { clock, log, peers, copier } = this.#parts;
+    const { list } = peers.voterTable;
+    const history = list && (await copier.decisions(member, list, true));
     if (list === undefined || history?.blocks === undefined) return false;
     const { instance, records, blocks } = history;
     this.#report({ kind: 'rival-learned', blocks });
@@ -116,7 +101,7 @@ export class Rivals {
     this.onClaims?.(leftMs > 0 ? Math.max(rival.longestSeconds, Math.floor(leftMs / 1000)) : 0);
     if (records > 0 && !isIn([...list.voters, ...list.former], history))
       log.warn(TWO_LISTS_WARNING, { peer: member.id });
-    const copy = this.#copying.then(() => this.#copier.values(member, instance, signal));
+    const copy = this.#copying.then(() => copier.values(member, instance, signal));
     this.#copying = copy;
     const outcome = await copy;
     if (outcome === 'partial') this.#onUnheld();

@@ -1,13 +1,11 @@
 import { formatHostPort } from '../../basics/address.js';
 import { countsForQuorum, isAvailable, isGone, isLive, isOurs, type Member } from '../../gossip/peers/member.js';
-import type { Peers } from '../../gossip/peers/peers.js';
 import { hasYieldedTo } from '../../gossip/peers/self.js';
 import { type Counted, isAlive, isUp } from '../../gossip/peers/voter-table.js';
-import type { Clock } from '../../ports/ports.js';
 import type { ReplicaOutcome } from '../../ports/transport.js';
-import type { ReplicaClient } from '../../replication/replica-client.js';
 import type { ReplicaReply } from '../../wire/requests.js';
 import { electorsOf, isIn, MAX_VOTERS, type Voter, type VoterList, voterOf, votersFor } from '../../wire/voter-list.js';
+import type { VoterParts } from '../learning/voter-parts.js';
 import type { ListAdopter } from './list-adopter.js';
 import { type Electors, improving, nextElectors, type Roll, spread, type ZoneOf } from './next-list.js';
 
@@ -39,24 +37,20 @@ type Attendance = 'stays' | 'away' | 'out';
 
 /** Finds out which nodes could be voters. `nextElectors` picks among them, and `ListChanger` proposes the change. */
 export class CandidatePicker {
-  readonly #clock: Clock;
-  readonly #peers: Peers;
-  readonly #client: ReplicaClient;
+  readonly #parts: VoterParts;
   readonly #adopter: ListAdopter;
   /** Monotonic time since which each of the last candidates has been ready, by instance. */
   #readyMs: ReadonlyMap<string, number> = new Map();
   /** Monotonic time since which each voter has been away, by instance. */
   #awayMs: ReadonlyMap<string, number> = new Map();
 
-  constructor(clock: Clock, peers: Peers, client: ReplicaClient, adopter: ListAdopter) {
-    this.#clock = clock;
-    this.#peers = peers;
-    this.#client = client;
+  constructor(parts: VoterParts, adopter: ListAdopter) {
+    this.#parts = parts;
     this.#adopter = adopter;
   }
 
   async wanted(list: VoterList): Promise<Wanted> {
-    const table = this.#peers.voterTable;
+    const table = this.#parts.peers.voterTable;
     const attendances = await Promise.all(list.voters.map((voter) => this.#attendanceOf(voter, list)));
     const { voters } = list;
     const those = (attendance: Attendance): readonly Voter[] =>
@@ -113,7 +107,7 @@ export class CandidatePicker {
 
   /** Returns the nodes for a first list, or for the list that an operator starts. Current voters come first. */
   first(voters: readonly Voter[] = []): readonly Voter[] {
-    const { self, voterTable: table } = this.#peers;
+    const { self, voterTable: table } = this.#parts.peers;
     const own = voterOf(self, self);
     if (table.isMixed) return [table.marked(own)];
     const isOther = ({ instance }: Voter): boolean => instance !== self.instance;
@@ -123,13 +117,13 @@ export class CandidatePicker {
 
   /** Returns the voters that no longer count even without a majority, because an operator or the healer said so. */
   writtenOff({ voters }: VoterList): readonly Voter[] {
-    const table = this.#peers.voterTable;
+    const table = this.#parts.peers.voterTable;
     return voters.filter((voter) => table.isWrittenOff(voter) && !isUp(table.nodeOf(voter, voters)));
   }
 
   /** Sends this node's list to a member, and adopts the member's list if that is later. */
   async exchange(member: Member, timeoutMs: number): Promise<ReplicaOutcome<'voters'>> {
-    const outcome = await this.#client.ask(member, this.#adopter.announcement, timeoutMs);
+    const outcome = await this.#parts.client.ask(member, this.#adopter.announcement, timeoutMs);
     if (outcome.kind === 'ok') this.#adopter.heardFrom(outcome.answer);
     return outcome;
   }
@@ -140,7 +134,7 @@ export class CandidatePicker {
    * restarted voters, which are busy copying.
    */
   rankIn(list: VoterList): number | undefined {
-    const [{ voterTable, latency }, electors] = [this.#peers, electorsOf(list)];
+    const [{ voterTable, latency }, electors] = [this.#parts.peers, electorsOf(list)];
     const isLast = (voter: Voter): boolean =>
       !this.#adopter.news.isRunning(voter) || latency.isSlow(voterTable.nodeOf(voter, electors));
     const order = electors.toSorted((a, b) => Number(isLast(a)) - Number(isLast(b)));
@@ -149,7 +143,7 @@ export class CandidatePicker {
   }
 
   async #attendanceOf(voter: Voter, list: VoterList): Promise<Attendance> {
-    const { self, members, voterTable } = this.#peers;
+    const { self, members, voterTable } = this.#parts.peers;
     const node = voterTable.nodeOf(voter, list.voters);
     if (node === 'self') {
       if (this.#adopter.isLeaving || members.ownCopies === 0) return 'out';
@@ -169,12 +163,12 @@ export class CandidatePicker {
     if (this.writtenOff(list).includes(voter)) return true;
     if (node !== undefined) return isGone(node) || node.extension?.learner !== undefined;
     // The node has moved to another enclave.
-    return this.#peers.members.get(voter.id) !== undefined;
+    return this.#parts.peers.members.get(voter.id) !== undefined;
   }
 
   /** Returns the voters that have been away for `DROP_AFTER_MS`, and the time until the next one has. */
   #overdueOf(away: readonly Voter[]): { readonly overdue: readonly Voter[]; readonly dueMs: number } {
-    const nowMs = this.#clock.monotonicMs();
+    const nowMs = this.#parts.clock.monotonicMs();
     const sinceMs = ({ instance }: Voter): number => this.#awayMs.get(instance) ?? nowMs;
     this.#awayMs = new Map(away.map((voter) => [voter.instance, sinceMs(voter)]));
     const leftMs = (voter: Voter): number => sinceMs(voter) + DROP_AFTER_MS - nowMs;
@@ -186,29 +180,29 @@ export class CandidatePicker {
 
   /** Returns the nodes that may get a new vote. */
   #eligible(nodes: readonly Voter[]): readonly Voter[] {
-    return nodes.filter(({ address }) => this.#peers.voterTable.isEligible(address));
+    return nodes.filter(({ address }) => this.#parts.peers.voterTable.isEligible(address));
   }
 
   get #departed(): readonly Voter[] {
-    const { self, members } = this.#peers;
+    const { self, members } = this.#parts.peers;
     return [...members.all()]
       .filter((member) => member.enclave === self.enclave && (member.state === 'left' || member.state === 'dead'))
       .flatMap((member) => (isOurs(member) ? [voterOf(member, member.extension)] : []));
   }
 
   #idAt(voter: Voter, voters: readonly Voter[]): string | undefined {
-    const node = this.#peers.voterTable.nodeOf(voter, voters);
-    return node === 'self' ? this.#peers.self.id : node?.id;
+    const node = this.#parts.peers.voterTable.nodeOf(voter, voters);
+    return node === 'self' ? this.#parts.peers.self.id : node?.id;
   }
 
   readonly #zoneOf: ZoneOf = ({ id }) => {
-    const { self, members } = this.#peers;
+    const { self, members } = this.#parts.peers;
     return id === self.id ? self.zone : members.get(id)?.extension?.zone;
   };
 
   /** Whether a running node could improve the spread over the zones, now or once it is ready. */
   #maySpread(voters: readonly Voter[]): boolean {
-    const free = this.#peers.members
+    const free = this.#parts.peers.members
       .enclavePeers()
       .filter(isOurs)
       .map((member) => voterOf(member, member.extension))
@@ -221,7 +215,7 @@ export class CandidatePicker {
    * have finished learning.
    */
   async #steadyOf(ready: readonly Voter[], staying: readonly Voter[], list: VoterList): Promise<readonly Voter[]> {
-    const nowMs = this.#clock.monotonicMs();
+    const nowMs = this.#parts.clock.monotonicMs();
     const sinceMs = ({ instance }: Voter): number => this.#readyMs.get(instance) ?? nowMs;
     this.#readyMs = new Map(ready.map((voter) => [voter.instance, sinceMs(voter)]));
     const steady = ready.filter((voter) => nowMs - sinceMs(voter) >= STEADY_MS);
@@ -236,7 +230,7 @@ export class CandidatePicker {
    * @param isFull true if a node could get a vote only by improving the spread
    */
   #candidates(voters: readonly Voter[], chosen: readonly Voter[], isFull = false): readonly Voter[] {
-    const { self, members } = this.#peers;
+    const { self, members } = this.#parts.peers;
     const placed = voters.map((voter) => this.#idAt(voter, voters));
     const belongs = (member: Member): boolean => !member.extension?.seeking || placed.includes(member.id);
     const isFit = (member: Member): boolean => isAvailable(member) && countsForQuorum(member) && belongs(member);
@@ -260,9 +254,9 @@ export class CandidatePicker {
 
   /** A verified older node can't become a voter until it restarts. */
   #mayJoin(): readonly string[] {
-    const { self, members } = this.#peers;
+    const { self, members } = this.#parts.peers;
     const isEligible = ({ address }: Pick<Member, 'address'>): boolean =>
-      this.#peers.voterTable.isEligible(formatHostPort(address));
+      this.#parts.peers.voterTable.isEligible(formatHostPort(address));
     const others = members
       .enclavePeers()
       .filter(isEligible)
@@ -273,9 +267,9 @@ export class CandidatePicker {
   }
 
   async #askCandidate(voter: Voter, list: VoterList): Promise<ReplicaReply<'voters'> | undefined> {
-    if (voter.instance === this.#peers.self.instance)
+    if (voter.instance === this.#parts.peers.self.instance)
       return this.#adopter.receiveList({ op: 'voters', list, gone: [] });
-    const member = this.#peers.members.get(voter.id);
+    const member = this.#parts.peers.members.get(voter.id);
     const outcome = member && (await this.exchange(member, READY_MS));
     return outcome?.kind === 'ok' && outcome.answer.instance === voter.instance ? outcome.answer : undefined;
   }

@@ -19,17 +19,15 @@ const ALONE_MS = 3000;
 export class FirstList {
   readonly #parts: ListParts;
   readonly #search: ListSearch;
-  readonly #isFirstRun: boolean;
   /** Monotonic time at which a review may next search for a first list. */
   #searchMs = Number.NEGATIVE_INFINITY;
   /** Monotonic time at which `start` was first called. */
   #startedMs: number | undefined;
   #hasWarned = false;
 
-  constructor(parts: ListParts, search: ListSearch, isFirstRun: boolean) {
+  constructor(parts: ListParts, search: ListSearch) {
     this.#parts = parts;
     this.#search = search;
-    this.#isFirstRun = isFirstRun;
   }
 
   start(): void {
@@ -73,7 +71,7 @@ export class FirstList {
       this.#parts.log.warn(`${blockedText({ seconds })}; ${BEGIN_ADVICE}`, { seconds, command: 'repram-node begin' });
     }
     if (savedWaitMs > 0 || !hasFormerVoters) return Math.min(savedWaitMs || LOST_MS, LOST_MS);
-    if (isNew || this.#isFirstRun || this.#parts.peers.members.votingPeers().length > 0) return 0;
+    if (isNew || this.#parts.formation.isFirstRun || this.#parts.peers.members.votingPeers().length > 0) return 0;
     return Math.max(0, (this.#startedMs ?? 0) + ALONE_MS - this.#parts.clock.monotonicMs());
   }
 

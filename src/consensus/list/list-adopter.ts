@@ -1,13 +1,10 @@
 import { formatHostPort } from '../../basics/address.js';
 import { holdsForMajority } from '../../basics/majority.js';
 import type { Version } from '../../basics/version.js';
-import type { Formation } from '../../gossip/formation/formation.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { isSettled } from '../../gossip/state/formation-states.js';
 import { mayVote, whyNoFirstCopy } from '../../gossip/state/node-state.js';
 import { assertionsOf } from '../../ports/assertions.js';
-import type { ClusterPorts } from '../../ports/cluster-ports.js';
-import type { ReplicaClient } from '../../replication/replica-client.js';
 import type { QuestionOf, ReplicaAnswer, ReplicaReply, ReplicaRequest } from '../../wire/requests.js';
 import {
   type Cover,
@@ -24,14 +21,14 @@ import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import { Acceptor } from '../deciding/acceptor.js';
 import { TtlLimit } from '../deciding/ttl-limit.js';
 import type { VotersView } from '../deciding/voter-links.js';
-import { DecisionCopier, pageOfBlocks, type Source } from '../learning/decision-copier.js';
+import { pageOfBlocks } from '../learning/decision-copier.js';
 import type { Known } from '../learning/progress.js';
 import { RightToVote } from '../learning/right-to-vote.js';
 import { TWO_LISTS_WARNING } from '../learning/rivals.js';
-import type { Blocked, KeyHash } from '../memory/blocks.js';
+import type { VoterParts } from '../learning/voter-parts.js';
+import type { Blocked } from '../memory/blocks.js';
 import type { ClaimsMemory } from '../memory/claims-memory.js';
 import type { FormerVoter } from '../memory/claims-record.js';
-import type { Registers } from '../memory/registers.js';
 import { type Verdict, verdictOn } from './adoption.js';
 import { HandOvers } from './hand-overs.js';
 import { type ElectorView, Succession } from './succession.js';
@@ -68,53 +65,36 @@ export class ListAdopter implements VotersView, ElectorView {
   readonly memory: ClaimsMemory;
   readonly news: VoterNews;
   readonly handOvers: HandOvers;
-  readonly #ports: ClusterPorts;
+  readonly #parts: VoterParts;
   readonly #peers: Peers;
-  readonly #client: ReplicaClient;
-  readonly #registers: Registers;
-  readonly #purges: Source['purges'];
-  readonly #formation: Pick<Formation, 'isSameAsBefore'>;
   /** Monotonic time at which this process last gave up a list that it was on. */
   #listedMs = Number.NEGATIVE_INFINITY;
   /** See `Testimony.hasMerged`. */
   #hasMerged = false;
 
-  constructor(
-    ports: ClusterPorts,
-    peers: Peers,
-    client: ReplicaClient,
-    registers: Registers,
-    memory: ClaimsMemory,
-    formation: Pick<Formation, 'isSameAsBefore'>,
-    repair: Source,
-    hashOf: KeyHash,
-  ) {
-    this.#formation = formation;
-    this.#ports = ports;
+  constructor(parts: VoterParts) {
+    const { clock, metrics, peers, registers, memory } = parts;
+    this.#parts = parts;
     this.#peers = peers;
-    this.#client = client;
-    this.#registers = registers;
-    this.#purges = repair.purges;
     this.memory = memory;
-    this.news = new VoterNews(ports.clock, peers);
-    this.handOvers = new HandOvers(ports.clock, peers, this);
-    this.succession = new Succession(ports, peers, client, memory, this);
-    const copier = new DecisionCopier(ports, peers, client, registers, memory, repair);
-    this.rightToVote = new RightToVote(ports, peers, copier, memory, (voter) => this.news.isGoneForGood(voter), hashOf);
-    this.ttlLimit = new TtlLimit(ports.clock, peers.voterTable, registers.table, this.rightToVote);
+    this.news = new VoterNews(clock, peers);
+    this.handOvers = new HandOvers(clock, peers, this);
+    this.succession = new Succession(parts, this);
+    this.rightToVote = new RightToVote(parts, (voter) => this.news.isGoneForGood(voter));
+    this.ttlLimit = new TtlLimit(clock, peers.voterTable, registers.table, this.rightToVote);
     this.rightToVote.rivals.onClaims = (blockedSeconds) => this.ttlLimit.coverRival(blockedSeconds);
-    this.acceptor = new Acceptor(ports.clock, peers, registers, memory, this);
-    ports.metrics.gauge(
+    this.acceptor = new Acceptor(clock, peers, registers, memory, this);
+    metrics.gauge(
       'repram_voters',
       'Number of nodes on the voter list, or 0 if none is known.',
       () => this.list?.voters.length ?? 0,
     );
-    ports.metrics.gauge(
+    metrics.gauge(
       'repram_claims_blocked_seconds',
       'Time until old claims have expired and this node grants claims again.',
       () => (this.blocked?.keys === undefined ? (this.blocked?.seconds ?? 0) : 0),
     );
-    ports.metrics.gauge(
+    metrics.gauge(
       'repram_claims_blocked_keys',
       'Single keys that are blocked until their old claims expire.',
       () => this.blocked?.keys ?? 0,
@@ -180,7 +160,7 @@ export class ListAdopter implements VotersView, ElectorView {
   }
 
   get lapses(): number {
-    return this.#purges.lapses;
+    return this.#parts.repair.purges.lapses;
   }
 
   /** Like `mayRead`, but false while all keys are blocked. */
@@ -212,12 +192,12 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /** Saves exactly which keys may still be held, so that the others are free at once after a restart. Never rejects. */
   saveForRestart(): Promise<void> {
-    return this.memory.keepOnly(this.#registers.table.current(), [...this.news.gone, ...this.news.stopping]);
+    return this.memory.keepOnly(this.#parts.registers.table.current(), [...this.news.gone, ...this.news.stopping]);
   }
 
   /** Whether a conditional write could get a higher version than this plain write without having seen it. */
   mayOvertake(key: string, version: Version): boolean {
-    return version.ms <= this.rightToVote.votingSinceMs || this.#registers.mayOvertake(key, version);
+    return version.ms <= this.rightToVote.votingSinceMs || this.#parts.registers.mayOvertake(key, version);
   }
 
   /** Adopts a decided list, if it supersedes the current one. */
@@ -240,28 +220,28 @@ export class ListAdopter implements VotersView, ElectorView {
   #goesForward({ era, number }: VoterList): boolean {
     const own = this.list;
     const isLater = own === undefined || compareEras(own.era, era) !== 0 || number > own.number;
-    return assertionsOf(this.#ports).holds(isLater, 'the voter list never goes back within an era');
+    return assertionsOf(this.#parts).holds(isLater, 'the voter list never goes back within an era');
   }
 
   #warnIfActive({ voters }: VoterList): void {
-    if (this.#registers.table.size > 0 && holdsForMajority(voters, (voter) => this.news.isRunning(voter)))
-      this.#ports.log.warn(TWO_LISTS_WARNING);
+    if (this.#parts.registers.table.size > 0 && holdsForMajority(voters, (voter) => this.news.isRunning(voter)))
+      this.#parts.log.warn(TWO_LISTS_WARNING);
   }
 
   #adopt(list: VoterList, verdict: Verdict): void {
     const before = this.list?.voters ?? [];
-    if (isIn(before, this.#peers.self)) this.#listedMs = this.#ports.clock.monotonicMs();
+    if (isIn(before, this.#peers.self)) this.#listedMs = this.#parts.clock.monotonicMs();
     this.#peers.voterTable.set(list);
-    this.#peers.voterTable.listedMs = this.#ports.clock.version('').ms;
+    this.#peers.voterTable.listedMs = this.#parts.clock.version('').ms;
     // The message that brought the list also advanced the clock to the old list's last ballots. Advance it once more,
     // so that the new list's ballots are higher.
-    this.#ports.clock.version('', { ms: this.#ports.clock.clusterMs() + 1, logical: 0 });
+    this.#parts.clock.version('', { ms: this.#parts.clock.clusterMs() + 1, logical: 0 });
     this.handOvers.adopted(list);
-    this.#registers.listChanged(list.longestSeconds);
+    this.#parts.registers.listChanged(list.longestSeconds);
     this.ttlLimit.listChanged();
     this.news.listChanged();
     if (verdict !== 'next') this.#hasMerged = verdict === 'rival' && !this.isLearning;
-    logList(this.#ports.log, before, list);
+    logList(this.#parts.log, before, list);
   }
 
   /** What this node tells another node about the list. */
@@ -297,7 +277,7 @@ export class ListAdopter implements VotersView, ElectorView {
 
   stop(): void {
     this.isStopped = true;
-    this.#registers.table.stop();
+    this.#parts.registers.table.stop();
     this.memory.stop();
     this.rightToVote.stop();
   }
@@ -329,7 +309,7 @@ export class ListAdopter implements VotersView, ElectorView {
 
   receiveSuccession(question: QuestionOf<'succeed'>): Promise<ReplicaReply<'succeed'>> {
     // Review the list later, in case the proposer dies before finishing the change.
-    if (question.next || question.longestSeconds) this.#ports.clock.setTimer(VOTE_TIMEOUT_MS, () => this.doubted());
+    if (question.next || question.longestSeconds) this.#parts.clock.setTimer(VOTE_TIMEOUT_MS, () => this.doubted());
     return this.succession.receive(question);
   }
 
@@ -348,12 +328,12 @@ export class ListAdopter implements VotersView, ElectorView {
     if (history === undefined || this.list === undefined || compareLists(this.list, list) < 0) return { op: 'learn' };
     const { blocks, scope, cover } = history;
     const reply = { op: 'learn', ...(scope && { scope }) } as const;
-    const nowMs = this.#ports.clock.monotonicMs();
+    const nowMs = this.#parts.clock.monotonicMs();
     if (fromHash !== undefined) return { ...reply, ...pageOfBlocks(blocks, fromHash, nowMs) };
     const waitMs = Math.ceil(blocks.endMs - nowMs);
     return {
       ...reply,
-      page: this.#registers.table.page(position),
+      page: this.#parts.registers.table.page(position),
       ...(rightToVote.rivalBlocks.endMs <= nowMs && { isIntact: true }),
       ...(waitMs > 0 && { waitMs }),
       ...(cover && { cover }),
@@ -368,7 +348,7 @@ export class ListAdopter implements VotersView, ElectorView {
   ): Promise<ReplicaAnswer<Op> | undefined> {
     const member = this.#peers.members.get(voter.id);
     if (member === undefined || !this.news.isRunning(voter)) return undefined;
-    const outcome = await this.#client.ask<Op>(member, question, timeoutMs);
+    const outcome = await this.#parts.client.ask<Op>(member, question, timeoutMs);
     return outcome.kind === 'ok' && outcome.answer.instance === voter.instance ? outcome.answer : undefined;
   }
 
@@ -389,7 +369,7 @@ export class ListAdopter implements VotersView, ElectorView {
     const own = voters[this.#peers.voterTable.nodesOf(voters).indexOf('self')];
     if (own === undefined && this.#missesMost(voters)) return false;
     if (own === undefined && voters.length === MAX_VOTERS) {
-      const hasRested = this.#ports.clock.monotonicMs() - this.#listedMs >= DROPPED_MS;
+      const hasRested = this.#parts.clock.monotonicMs() - this.#listedMs >= DROPPED_MS;
       return hasValues && hasRested && this.memory.checkDisk();
     }
     // At another address, a node that is still starting may turn out to be a second node with the voter's id.
@@ -406,20 +386,20 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /** Resumes with the saved list, once it is clear that this node is in the same cluster and enclave as before. */
   #restore(): void {
-    if (this.list !== undefined || !this.#formation.isSameAsBefore) return;
+    if (this.list !== undefined || !this.#parts.formation.isSameAsBefore) return;
     const { list, promised, instances = [], gone = [] } = this.memory.restore();
     this.#peers.voterTable.descendFrom(instances);
     this.succession.restore(promised);
     if (list === undefined) return;
     this.#peers.voterTable.set(list);
-    this.#peers.voterTable.listedMs = this.#ports.clock.version('').ms;
+    this.#peers.voterTable.listedMs = this.#parts.clock.version('').ms;
     this.news.heardGone(gone);
     this.rightToVote.restore(list);
   }
 }
 
 /** A new list often has the same voters, for example because it only changes the TTL limit. */
-function logList(log: ClusterPorts['log'], before: readonly Voter[], { number, voters }: VoterList): void {
+function logList(log: VoterParts['log'], before: readonly Voter[], { number, voters }: VoterList): void {
   const idsOf = (some: readonly Voter[]): string => some.map(({ id }) => id).join(', ');
   const fields = { number, voters: idsOf(voters) };
   const added = voters.filter((voter) => !isIn(before, voter));

@@ -10,13 +10,11 @@
 // If A dies during step 2, B proposes instead. If it finds that A's list was accepted, it proposes that list.
 
 import { holdsForMajority } from '../../basics/majority.js';
-import type { Peers } from '../../gossip/peers/peers.js';
 import { isAlive } from '../../gossip/peers/voter-table.js';
-import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import type { Timer } from '../../ports/ports.js';
-import type { ReplicaClient } from '../../replication/replica-client.js';
 import type { QuestionOf, ReplicaReply } from '../../wire/requests.js';
 import { type Cover, isIn, type VoterList } from '../../wire/voter-list.js';
+import type { VoterParts } from '../learning/voter-parts.js';
 import type { Blocked } from '../memory/blocks.js';
 import { CandidatePicker } from './candidate-picker.js';
 import { FirstList } from './first-list.js';
@@ -33,8 +31,7 @@ import { VoterStatus, type VotersReport } from './voter-status.js';
  * The rules for when to review the list are in `review.ts`. This class passes them the events, and runs their effects.
  */
 export class ListChanger {
-  readonly #ports: ClusterPorts;
-  readonly #peers: Peers;
+  readonly #parts: VoterParts;
   readonly #adopter: ListAdopter;
   readonly #search: ListSearch;
   readonly #first: FirstList;
@@ -48,22 +45,15 @@ export class ListChanger {
   #outage: string | undefined;
 
   /** @param giveUpMs see `ProofSearch` */
-  constructor(
-    ports: ClusterPorts,
-    peers: Peers,
-    client: ReplicaClient,
-    adopter: ListAdopter,
-    isFirstRun: boolean,
-    giveUpMs: number = Number.POSITIVE_INFINITY,
-  ) {
-    this.#ports = ports;
-    this.#peers = peers;
+  constructor(shared: VoterParts, adopter: ListAdopter, giveUpMs: number = Number.POSITIVE_INFINITY) {
+    const { peers } = shared;
+    this.#parts = shared;
     this.#adopter = adopter;
-    const picker = new CandidatePicker(ports.clock, peers, client, adopter);
-    const parts = { ...ports, peers, adopter, picker };
+    const picker = new CandidatePicker(shared, adopter);
+    const parts = { ...shared, adopter, picker };
     const search = new ListSearch(parts);
     this.#search = search;
-    this.#first = new FirstList(parts, search, isFirstRun);
+    this.#first = new FirstList(parts, search);
     const proofs = new ProofSearch(parts, giveUpMs);
     this.#proposer = new ListProposer(parts, search, this.#first, proofs);
     this.#leaving = new Leaving(parts, search, this.#proposer);
@@ -106,7 +96,7 @@ export class ListChanger {
 
   /** See `VoterTable.whyUnfounded`. */
   get whyUnfounded(): string | undefined {
-    return this.#peers.voterTable.whyUnfounded;
+    return this.#parts.peers.voterTable.whyUnfounded;
   }
 
   /** See `VoterStatus`, also for `report`. */
@@ -178,10 +168,10 @@ export class ListChanger {
 
   /** Records which dead managers the healer has replaced. They no longer count, even without a majority. */
   replace(ids: readonly string[]): void {
-    const { replaced } = this.#peers.voterTable;
+    const { replaced } = this.#parts.peers.voterTable;
     const hasChanged = ids.length !== replaced.length || ids.some((id) => !replaced.includes(id));
-    this.#peers.voterTable.replaced = ids;
-    if (hasChanged) this.#peers.state.reconcilers.wake();
+    this.#parts.peers.voterTable.replaced = ids;
+    if (hasChanged) this.#parts.peers.state.reconcilers.wake();
   }
 
   /** See `Leaving.leave`. */
@@ -194,7 +184,7 @@ export class ListChanger {
    * if `isWanted` has turned false in the meantime.
    */
   async giveUpVote(signal: AbortSignal, isWanted: () => boolean): Promise<boolean> {
-    const { self, voterTable, state } = this.#peers;
+    const { self, voterTable, state } = this.#parts.peers;
     await this.leave(signal, 0);
     const nodes = voterTable.nodesOf(this.list?.voters ?? []);
     const isSpare =
@@ -207,11 +197,11 @@ export class ListChanger {
 
   /** The monotonic time of the next review, or Infinity if only a change will cause one. */
   get reviewDueMs(): number {
-    return this.#review.phase === 'resting' ? this.#review.dueMs : this.#ports.clock.monotonicMs();
+    return this.#review.phase === 'resting' ? this.#review.dueMs : this.#parts.clock.monotonicMs();
   }
 
   #reconcile(): void {
-    const { list, hasVoters } = this.#peers.voterTable;
+    const { list, hasVoters } = this.#parts.peers.voterTable;
     this.#status.update();
     // The missing voters may have handed their votes on without telling this node.
     // Ask again when the list or the running members change.
@@ -223,7 +213,7 @@ export class ListChanger {
 
   /** @param plan what to propose if this node's turn has come */
   #handle(event: ReviewEvent, plan?: Plan): void {
-    const { clock } = this.#ports;
+    const { clock } = this.#parts;
     const [before, nowMs] = [this.#review, clock.monotonicMs()];
     const { review, effects } = nextReview(before, event, nowMs);
     this.#review = review;
@@ -242,7 +232,7 @@ export class ListChanger {
     this.#timer?.cancel();
     if (this.#isStopped || !Number.isFinite(ms)) return;
     // Round up, or a fractional delay could make the timer fire immediately in a loop.
-    this.#timer = this.#ports.clock.setTimer(Math.ceil(ms), () =>
+    this.#timer = this.#parts.clock.setTimer(Math.ceil(ms), () =>
       this.#handle({ kind: 'due', hasList: this.list !== undefined }),
     );
   }

@@ -1,11 +1,9 @@
-import type { Peers } from '../../gossip/peers/peers.js';
-import type { ClusterPorts } from '../../ports/cluster-ports.js';
+import type { VoterParts } from '../learning/voter-parts.js';
 import type { CandidatePicker } from './candidate-picker.js';
 import type { ListAdopter } from './list-adopter.js';
 
 /** What the helpers of `ListChanger` share. */
-export interface ListParts extends ClusterPorts {
-  readonly peers: Peers;
+export interface ListParts extends VoterParts {
   readonly adopter: ListAdopter;
   readonly picker: CandidatePicker;
 }

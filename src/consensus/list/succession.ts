@@ -1,11 +1,8 @@
 import { holdsForMajority } from '../../basics/majority.js';
 import { compareVersions } from '../../basics/version.js';
 import { isOlder, isOurs } from '../../gossip/peers/member.js';
-import type { Peers } from '../../gossip/peers/peers.js';
 import { type Counted, isUp } from '../../gossip/peers/voter-table.js';
 import { assertionsOf } from '../../ports/assertions.js';
-import type { ClusterPorts } from '../../ports/cluster-ports.js';
-import type { ReplicaClient } from '../../replication/replica-client.js';
 import type { QuestionOf, ReplicaReply } from '../../wire/requests.js';
 import {
   compareEras,
@@ -19,7 +16,7 @@ import {
 } from '../../wire/voter-list.js';
 import { type Ballot, VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import type { TtlLimit } from '../deciding/ttl-limit.js';
-import type { ClaimsMemory } from '../memory/claims-memory.js';
+import type { VoterParts } from '../learning/voter-parts.js';
 import { type Promised, provenProposalOf } from '../memory/claims-record.js';
 import { type Allowed, judgeRestart, type WayBack } from './restart-rule.js';
 
@@ -126,10 +123,7 @@ const FAILED: Election = { kind: 'failed' };
  * `judgeRestart` decides whether it may grant locks.
  */
 export class Succession {
-  readonly #ports: ClusterPorts;
-  readonly #peers: Peers;
-  readonly #client: ReplicaClient;
-  readonly #memory: ClaimsMemory;
+  readonly #parts: VoterParts;
   readonly #view: ElectorView;
   /** The promise about the current list's successor. */
   #next: Promised | undefined;
@@ -138,11 +132,8 @@ export class Succession {
   /** The promise about a first list. */
   #first: Promised | undefined;
 
-  constructor(ports: ClusterPorts, peers: Peers, client: ReplicaClient, memory: ClaimsMemory, view: ElectorView) {
-    this.#ports = ports;
-    this.#peers = peers;
-    this.#client = client;
-    this.#memory = memory;
+  constructor(parts: VoterParts, view: ElectorView) {
+    this.#parts = parts;
     this.#view = view;
   }
 
@@ -154,12 +145,12 @@ export class Succession {
 
   /** Whether this node has taken part in the election of a first list, and hasn't heard the result. */
   get isElectingFirst(): boolean {
-    return this.#peers.voterTable.list === undefined && this.#first !== undefined;
+    return this.#parts.peers.voterTable.list === undefined && this.#first !== undefined;
   }
 
   /** True once this node has accepted a successor to its list. It then stops voting under the current list. */
   get isClosed(): boolean {
-    const { list } = this.#peers.voterTable;
+    const { list } = this.#parts.peers.voterTable;
     if (list === undefined) return false;
     return this.#next?.accepted !== undefined && compareLists(this.#next.after, list) === 0;
   }
@@ -167,7 +158,7 @@ export class Succession {
   /** Handles a prepare or accept request for the successor of `after`. Never rejects. */
   async receive(question: Question): Promise<SuccessionReply> {
     const { after, ballot } = question;
-    const { list } = this.#peers.voterTable;
+    const { list } = this.#parts.peers.voterTable;
     if (!this.#mayElect(after)) return { op: 'succeed', ...(list && { list }) };
     const isFirst = after.number === 0;
     const known = isFirst ? this.#first : this.#next;
@@ -189,14 +180,14 @@ export class Succession {
   }
 
   #remembers(list: VoterList | undefined): boolean {
-    return list !== undefined && electorsOf(list).some((voter) => this.#memory.isOwn(voter));
+    return list !== undefined && electorsOf(list).some((voter) => this.#parts.memory.isOwn(voter));
   }
 
   /** Proposes `next` as the successor of `before`. A proposal that was already accepted takes precedence. */
   async decide(before: VoterList | undefined, next: VoterList, options: ElectionOptions = {}): Promise<Election> {
     const { writtenOff = [], isForced = false } = options;
-    const { clock } = this.#ports;
-    const { self } = this.#peers;
+    const { clock } = this.#parts;
+    const { self } = this.#parts.peers;
     const after = before ?? { era: { losses: 0, sinceMs: 0, by: '' }, number: 0 };
     const ballot = clock.version(self.instance, this.#next?.ballot);
     const promises = await this.#ask(before, { op: 'succeed', after, ballot, ...lowering(before, next) });
@@ -222,8 +213,8 @@ export class Succession {
     if (!isInEra(proposal) && this.#mayStart(before, proposal, promises, writtenOff)) return proposal;
     const era = {
       losses: before.era.losses + 1,
-      sinceMs: this.#ports.clock.clusterMs(),
-      by: this.#peers.self.instance,
+      sinceMs: this.#parts.clock.clusterMs(),
+      by: this.#parts.peers.self.instance,
     };
     // The other voters may have elected a proposal that one of these has accepted. A removal vouches that they haven't.
     const mayBeElected = writtenOff.length === 0 && promises.replies.some(({ next }) => isInEra(next));
@@ -248,26 +239,26 @@ export class Succession {
 
   /** Without data directories, a new era trusts that it knows the latest list. */
   #needsProof(before: VoterList, { hasReplaced }: Votes): boolean {
-    const { voterTable } = this.#peers;
+    const { voterTable } = this.#parts.peers;
     return hasReplaced || voterTable.haveDirectories(electorsOf(before));
   }
 
   /** Returns false if the promise can't be saved. An unsaved proposal is dropped, so that this node keeps voting. */
   async #save(promised: Promised, isNew: boolean): Promise<boolean> {
     const isKept = isNew || !this.#next || compareVersions(promised.ballot, this.#next.ballot) >= 0;
-    if (!assertionsOf(this.#ports).holds(isKept, 'a promise never falls')) return false;
+    if (!assertionsOf(this.#parts).holds(isKept, 'a promise never falls')) return false;
     if (isNew) this.#saved = undefined;
     this.#next = promised;
-    const isSaved = await this.#memory.promises(promised);
+    const isSaved = await this.#parts.memory.promises(promised);
     if (compareLists(this.#next.after, promised.after) !== 0) return isSaved;
     if (isSaved) this.#saved = promised.accepted;
     else this.#next = { ...this.#next, accepted: this.#saved };
-    if (!isSaved) void this.#memory.promises(this.#next);
+    if (!isSaved) void this.#parts.memory.promises(this.#next);
     return isSaved;
   }
 
   #mayElect(after: ListName): boolean {
-    const { list } = this.#peers.voterTable;
+    const { list } = this.#parts.peers.voterTable;
     if (after.number > 0) return list !== undefined && compareLists(list, after) === 0 && !this.#view.isLearning;
     if (list !== undefined) return false;
     // A stopping node stays only for an election that it has already joined.
@@ -276,7 +267,7 @@ export class Succession {
 
   /** Resolves as soon as a majority agrees, a node reports a later list, or all nodes have answered. */
   #ask(before: VoterList | undefined, question: Question): Promise<Votes> {
-    const { self, voterTable } = this.#peers;
+    const { self, voterTable } = this.#parts.peers;
     const electors = before === undefined ? [] : electorsOf(before);
     const nodes = before === undefined ? voterTable.replicasIn(self.enclave) : voterTable.nodesOf(electors);
     const replacements = electors.map((voter) => voterTable.replacementOf(voter, electors));
@@ -287,7 +278,7 @@ export class Succession {
     let open = running.length;
     return new Promise((resolve) => {
       const count = (elector: Elector, reply: SuccessionReply | undefined): void => {
-        if (reply?.promised) this.#ports.clock.follow(reply.promised);
+        if (reply?.promised) this.#parts.clock.follow(reply.promised);
         votes.add(elector, reply);
         if (--open === 0 || votes.known !== undefined || votes.isMajority) resolve(votes);
       };
@@ -299,7 +290,7 @@ export class Succession {
   async #askOne(node: Counted, question: Question): Promise<SuccessionReply | undefined> {
     if (node === 'self') return this.receive(question);
     if (node === undefined || isOlder(node)) return undefined;
-    const outcome = await this.#client.ask<'succeed'>(node, question, VOTE_TIMEOUT_MS);
+    const outcome = await this.#parts.client.ask<'succeed'>(node, question, VOTE_TIMEOUT_MS);
     return outcome.kind === 'ok' ? outcome.answer : undefined;
   }
 }

@@ -104,7 +104,7 @@ const TABLES = [
     64,
     (ports) => {
       const peers = { self: { instance: 'self' }, members: { get: () => ({ state: 'dead' }) } };
-      const rivals = new Rivals(ports, peers, {}, () => true, ignore, ignore);
+      const rivals = new Rivals({ ...ports, peers, hasExited: () => true }, ignore, ignore);
       return (id) => rivals.merge({ era: { by: 'a', losses: 0 }, voters: [{ id, instance: id }] });
     },
   ],

@@ -50,7 +50,7 @@ function choosing(peers, { isLeaving = false } = {}) {
     receiveList: () => ({ isReady: true }),
   };
   const [clock, table] = [new VirtualClock(), new VoterTable(new RecordingLog(), self, members)];
-  const choice = new CandidatePicker(clock, { self, latency, members, voterTable: table }, client, voters);
+  const choice = new CandidatePicker({ clock, peers: { self, latency, members, voterTable: table }, client }, voters);
   /** `names` has the instances of the wanted voters, and is `undefined` if the list stays. */
   const wanted = async (names) => {
     const { electors, isLater } = await choice.wanted(listOf(names));

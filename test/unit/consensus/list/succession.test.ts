@@ -28,7 +28,7 @@ function starting(instance = 'aaaa', former?: ClaimsRecord) {
     ask: async ({ id }, question) =>
       replies[id] ? { kind: 'ok', answer: replies[id](question) } : { kind: 'refused' },
   };
-  const succession = new Succession(bench.ports, bench.peers, client, memory, view);
+  const succession = new Succession({ ...bench.ports, peers: bench.peers, client, memory }, view);
   succession.restore(memory.restore().promised);
   bench.peers.voterTable.set(LIST);
   return { bench, file, view, replies, succession };
