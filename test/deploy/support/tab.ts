@@ -103,5 +103,10 @@ export async function startThree(): Promise<readonly [NodeProcess, NodeProcess, 
   const env = { REPRAM_PEERS: new URL(first.url).host };
   const nodes = [first, await startNode('n2', env), await startNode('n3', env)] as const;
   await untilComplete(nodes);
+  for (const node of nodes) {
+    const standing = () =>
+      Promise.all([node.metric('repram_quorum_basis'), node.metric('repram_voters'), node.isReady()]);
+    await expect.poll(standing, WITHIN).toEqual([3, 3, true]);
+  }
   return nodes;
 }
