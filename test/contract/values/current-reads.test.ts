@@ -3,9 +3,11 @@ import { PlainRoutes } from '../../../src/api/data/data-routes.js';
 import type { SessionCall } from '../../../src/client/connection/session-frames.js';
 import { CURRENT_READ, OPERATIONS } from '../../../src/client/session-format.js';
 import { Calls } from '../../../src/cluster/calls/calls.js';
+import { Lookups } from '../../../src/cluster/calls/lookups.js';
 import { PlainWrites } from '../../../src/cluster/calls/plain-writes.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { MemoryStore } from '../../../src/store/memory-store.js';
+import { TreeManager } from '../../../src/tree/tree-manager.js';
 import { ask, json, metric } from '../support/ask.js';
 import { callBySession } from '../support/session-calls.js';
 import { get, holds, metricIs, put, TreeNodes } from '../support/tree-nodes.js';
@@ -206,14 +208,26 @@ describe('without a majority', () => {
 
 const LANE_QUERIES = [CURRENT, '?current=true', '?consistency=quorum', '?current=true&consistency=one'];
 
+/**
+ * Returns a function that says whether the fast lane served the last read. Also hides stalls of this process, after
+ * which a node marks its answers and leaves reads to the router.
+ */
+function watchLane(): () => unknown {
+  const lane = vi.spyOn(PlainRoutes.prototype, 'answer');
+  const trusts = vi.spyOn(Lookups.prototype, 'trusts').mockReturnValue(true);
+  const mark = vi.spyOn(TreeManager.prototype, 'sendsClientsAway', 'get').mockReturnValue(false);
+  for (const spy of [lane, trusts, mark]) onTestFinished(() => spy.mockRestore());
+  // The spy also sees the requests between the nodes.
+  return () => lane.mock.results[lane.mock.calls.findLastIndex(([{ url }]) => url.startsWith('/v1/data/'))]?.value;
+}
+
 test.each(LANE_QUERIES)('the fast lane serves and counts a read of a small value with %s', async (query) => {
   await put(writer, 'small', 'x');
   const counted = () => metric(writer.port, 'repram_calls_total{call="get",outcome="ok"}');
   const before = await counted();
-  const lane = vi.spyOn(PlainRoutes.prototype, 'answer');
-  onTestFinished(() => lane.mockRestore());
+  const laneServed = watchLane();
   expect(textOf(await get(writer, 'small', query))).toBe('x');
-  expect(lane).toHaveReturnedWith(true);
+  expect(laneServed()).toBe(true);
   expect(await counted()).toBe(before + 1);
 });
 
@@ -224,12 +238,12 @@ test.each([
   ['an overload', 'small', { kind: 'overloaded' } as const],
 ])('the fast lane and the router give the same answer for %s', async (_name, key, failure) => {
   await put(writer, 'small', 'x');
-  const [lane, read] = [vi.spyOn(PlainRoutes.prototype, 'answer'), vi.spyOn(Calls.prototype, 'read')];
-  for (const spy of [lane, read]) onTestFinished(() => spy.mockRestore());
+  const [laneServed, read] = [watchLane(), vi.spyOn(Calls.prototype, 'read')];
+  onTestFinished(() => read.mockRestore());
   if (failure) read.mockResolvedValue(failure);
   const answerTo = async (query: string, headers: string[]) => {
     const answer = await ask(writer.port, 'GET', `/v1/data/${key}${query}`, { headers });
-    expect(lane).toHaveLastReturnedWith(headers.length === 0);
+    expect(laneServed()).toBe(headers.length === 0);
     return [answer.status, textOf(answer), { ...answer.headers, date: '', 'x-remaining-ttl': '' }];
   };
   for (const query of LANE_QUERIES) expect(await answerTo(query, [])).toEqual(await answerTo(query, ['X-Odd: 1']));
