@@ -134,6 +134,21 @@ class Outages(unittest.TestCase):
 
         self.assertEqual([run(503), run(404)], ["freed", True])
 
+    def test_a_take_gives_up_without_a_majority_and_releases_its_task_afterwards(self):
+        mark, is_back, released = {"X-REPRAM-Cut-Off": "true"}, threading.Event(), threading.Event()
+
+        def respond(_, path):
+            if is_back.is_set() and "/release" in path:
+                released.set()
+                return 200, {}, "{}"
+            return 504 if "/take" in path else 503, mark, ""
+
+        with served(stand_in(respond, lambda: (200, mark, "{}"))) as url, connect(url, timeout=600) as client:
+            with self.assertRaisesRegex(repram.OutcomeUnknown, "no majority"):
+                client.queue("q").take(wait=0.01)
+            is_back.set()
+            self.assertTrue(released.wait(60))
+
     def test_calls_keep_trying_before_the_first_contact_and_warn_once(self):
         name = secrets.token_hex(8)
         with connect(URLS[0]) as other:

@@ -21,7 +21,7 @@ from ._lease import ClaimLease
 from ._lines import Claimants
 from ._listing import with_query
 from ._renewal import Handle
-from ._request import Call
+from ._request import QUORUM, Call
 from ._results import Decided, Entry
 from ._wait import value_poll
 from ._waiting import LEAST_WAIT, WAIT, MajorityCheck, Next, Wait
@@ -355,7 +355,8 @@ async def _take_in_thread(calls: Calls, lease: ClaimLease, ttl: int, in_line: bo
 async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:
     condition, end = {"If-None-Match": "*"}, inf
     role: Role = "claim" if lease.wait_end is None else "waiter"
-    patient = replace(calls.open, gives_up=MajorityCheck(calls, lease.key, lease.wait_end or inf).has_failed)
+    check = MajorityCheck(calls, lambda: Call("HEAD", path_of(lease.key) + QUORUM, calls.open), lease.wait_end or inf)
+    patient = replace(calls.open, gives_up=check.has_failed)
     # After an error, we may hold the claim. Only the same text then gets past the other waiters.
     lease.text = lease.text or b'%s,"since":%d}' % (lease.opening, time.time() * 1000)
     while True:

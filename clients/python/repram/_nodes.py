@@ -213,10 +213,8 @@ class Nodes:
         # A shared search may have been started because of another node.
         return None if search.found == url else search.found
 
-    def stranded_on(self) -> Optional[str]:
-        """Returns a node that has just said that it is cut off, if no node is better. Sends no request."""
-        if self.can_fail_over and now() - self._search_failed >= _DOUBT:
-            return None
+    def cut_off_node(self) -> Optional[str]:
+        """Returns a node that has just said that it is cut off. Sends no request."""
         since = now() - _READY
         return next((url for url, node in self.liveness.items() if node.is_cut_off and node.heard_at > since), None)
 

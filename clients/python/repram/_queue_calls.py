@@ -163,6 +163,10 @@ class QueueCalls:
         path = with_query(f"/v1/queues/{self.name}/task", id=id)
         return Call("GET", path, self.calls.open, feature="queues")
 
+    def probe(self) -> Call:
+        """See `MajorityCheck`. A node holds this read while its coordinator is frozen, so a new read is quicker."""
+        return Call("GET", f"/v1/queues/{self.name}/task?id=0", self.calls.open.before(now() + 1))
+
     async def get(self, id: str) -> Any:
         return json.loads((await self.calls.nodes.ask(self._status_call(id))).body)["task"]
 

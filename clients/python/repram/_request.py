@@ -20,6 +20,8 @@ from ._retry_policy import REPEAT_ADD, Kind
 # Compressing proxies turn the ETag "a-b" into W/"a-b" or "a-b-gzip".
 _ALTERED_TAG = re.compile(r'(?:W/)?"([0-9a-z]+-[0-9a-z]+)(?:[-;][^"]*)?"')
 
+NO_MAJORITY = "the wait is over, and no majority of the voters is answering"
+
 # The query string of a quorum read.
 QUORUM = "?consistency=quorum"
 
@@ -285,7 +287,7 @@ class Attempt:
     def next_wait(self, waited: float) -> float:
         """Returns how long to wait for data before asking again, or raises if the attempt is over."""
         if waited >= POLL and (gives_up := self.call.limits.gives_up) and gives_up():
-            raise TimeUp("the wait is over, and no majority of the voters is answering")
+            raise TimeUp(NO_MAJORITY)
         left = min(self.left(), TICK)
         if self.liveness is None:
             return left

@@ -14,22 +14,25 @@ from typing import Any, Callable, Mapping, Optional, Tuple, TypeVar
 from ._arguments import Duration, end_after, lifetime, milliseconds
 from ._batches import ask_together
 from ._clock import now
-from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, is_block, is_passing, with_code
+from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, is_block, is_passing, may_pass_soon, with_code
 from ._failures import refusal
 from ._halt import Halt, Overdue
-from ._io import Asyncio, Limits, in_thread, run_blocking
+from ._io import Asyncio, Limits, in_background, in_thread, run_blocking
 from ._lease import Lease
 from ._listing import with_query
 from ._outcomes import Failure, error_body
 from ._queue_calls import Ask, QueueCalls
-from ._request import Answer, Call
+from ._request import NO_MAJORITY, Answer, Call
 from ._retry_policy import AGAIN
-from ._waiting import Next, Wait, until_contact
+from ._waiting import PAUSE, MajorityCheck, Next, Wait, until_contact
 
 _T = TypeVar("_T")
 
 # How long to try to give a task back, in seconds. If that fails, the task returns when its lease ends.
 _GRACE = 2
+
+# The lease that nodes grant by default, in seconds.
+_DEFAULT_LEASE = 30
 
 # A take fails once this many leases have run out on their way to us. Each may have cost a task an attempt.
 _MAX_LATE = 2
@@ -141,7 +144,9 @@ class TaskLease(Lease):
         self.abandon()
         io = self._calls.open.io
         if isinstance(cause, Exception) or not isinstance(io, Asyncio):
-            await self._release(Limits(self._overdue, io=io))
+            is_settled = await self._release(Limits(self._overdue, io=io))
+            if not (is_settled or self._is_for_work) and isinstance(cause, (NotReachable, OutcomeUnknown)):
+                in_background(self._release_after_outage)
         else:
             # Cancelling ends a call at once. The program doesn't exit before this thread has ended.
             in_thread(lambda: run_blocking(self._release(Limits())), daemon=False, or_here=True)
@@ -176,6 +181,8 @@ class TaskLease(Lease):
     async def _await_task(self, end: float, limits: Limits) -> Any:
         if self._delivered is not None and now() < self._end:
             return self._delivered
+        if now() < end < inf and not self._is_for_work:
+            limits = replace(limits, gives_up=MajorityCheck(self._calls, self.queue.probe, end).has_failed)
         # `work` reports errors itself, and only one of its takes waits.
         waiting = Wait(self._calls, end, limits, fails_fast=self._is_for_work)
         if self._is_for_work:
@@ -214,6 +221,8 @@ class TaskLease(Lease):
             except ClientError as error:
                 # A lost response may have carried a task, so even a take that doesn't wait asks again.
                 is_open = call.is_in_doubt and is_passing(error) and not is_block(error)
+                if is_open and waiting.limits.gives_up and waiting.limits.gives_up():
+                    raise OutcomeUnknown(f"a task may or may not have been taken: {NO_MAJORITY}") from error
                 if not (is_open and waiting.end <= now() < settles_until):
                     raise
                 await waiting.limits.pause(AGAIN)
@@ -237,13 +246,25 @@ class TaskLease(Lease):
             NotReachable(f"the lease of {self.ttl} s ran out before the task arrived; use a longer lease"), "timed_out"
         )
 
-    async def _release(self, limits: Limits) -> None:
-        """Starts with the node that got the take, because only that node can stop it from waiting."""
+    async def _release(self, limits: Limits) -> bool:
+        """
+        Starts with the node that got the take, because only that node can stop it from waiting. Returns `False` if it
+        is worth trying again.
+        """
         if self._url:
             nodes = self._calls.nodes
             urls = sorted(nodes.urls, key=lambda url: url != self._url)
-            with suppress(ClientError):
+            try:
                 await nodes.ask(self._call("release", limits.before(now() + _GRACE)), urls)
+            except ClientError as error:
+                return not (may_pass_soon(error) or isinstance(error, Ended))
+        return True
+
+    def _release_after_outage(self) -> None:
+        end = now() + self._calls.nodes.timeout + (self._asked or _DEFAULT_LEASE)
+        while now() < end and not self._calls.open.stop.wait(PAUSE):
+            if run_blocking(self._release(Limits())):
+                return
 
     def _call(self, verb: str, limits: Limits, body: bytes = b"", /, **parameters: object) -> Call:
         return self.queue.post(verb, limits, body, lease_id=self._lease_id, **parameters)

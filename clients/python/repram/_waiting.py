@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import enum
 import random
+from dataclasses import replace
 from math import inf
 from typing import Awaitable, Callable, Optional, TypeVar, Union
 
-from ._arguments import path_of
 from ._calls import Calls
 from ._clock import now
 from ._error_codes import ERROR_CODES
@@ -16,7 +16,7 @@ from ._io import TICK, Limits, in_background, run_blocking
 from ._liveness import LEAVE
 from ._nodes import Nodes
 from ._pool import MAX_CALLS
-from ._request import QUORUM, Answer, Call
+from ._request import Answer, Call
 from ._retry_policy import AGAIN
 from ._sessions import NoSession
 
@@ -68,25 +68,25 @@ async def until_contact(nodes: Nodes, limits: Limits, call: Callable[[float], Aw
 class MajorityCheck:
     """
     Tells whether a wait has overrun its `end`, and no node reaches a majority. Time alone would be no proof: a slow
-    cluster or a failover can delay a request for seconds.
+    cluster or a failover can delay a request for seconds. `probe` returns a read that needs a majority.
     """
 
-    def __init__(self, calls: Calls, key: str, end: float):
-        self._calls, self._key = calls, key
+    def __init__(self, calls: Calls, probe: Callable[[], Call], end: float):
+        self._calls, self._probe = calls, probe
         self._due = end + PAUSE
         self._has_failed = False
 
     def has_failed(self) -> bool:
-        if not self._has_failed and now() >= self._due and (url := self._calls.nodes.stranded_on()):
+        if not self._has_failed and now() >= self._due and (url := self._calls.nodes.cut_off_node()):
             self._due = inf
             in_background(lambda: self._read(url))
         return self._has_failed
 
     def _read(self, url: str) -> None:
         """A node that is merely stalling also says that it is cut off, but it can still read from a majority."""
-        read = Call("HEAD", path_of(self._key) + QUORUM, self._calls.open, is_optional=True)
         try:
-            run_blocking(self._calls.nodes.ask(read, [url]))
+            if run_blocking(self._calls.nodes.better_than(url, self._calls.open)) is None:
+                run_blocking(self._calls.nodes.ask(replace(self._probe(), is_optional=True), [url]))
         except ClientError as error:
             self._has_failed = error.code == "unavailable"
         self._due = now() + PAUSE

@@ -8,12 +8,13 @@ import { IF_ABSENT } from '../session-format.js';
 import { later, type Stopwatch, stopwatch, TimeUp, unlessAborted, within } from '../time.js';
 import { askedTtl, lifetime } from '../ttls.js';
 import type { Claim, ClaimOptions, Decided, Entry } from '../types.js';
-import { ROUND_MS, untilNoMajority } from '../waiting.js';
+import { ROUND_MS, whileMajority } from '../waiting.js';
 import type { ChangeCall, Changes } from './conditional.js';
 import { HeldLease, type Leased } from './held-lease.js';
 import { Lease } from './lease.js';
 import { knownOf, type Turn, type Turns } from './turns.js';
 import type { Values } from './values.js';
+import { probeOf } from './wait.js';
 
 /**
  * The default TTL is a trade-off. It lets two renewals fail, each with enough time to try another node. It is also how
@@ -34,8 +35,6 @@ const CHECK_MS = 5000;
 const NO_VERSION = '"0-0"';
 
 const OTHERS_WAIT = 'others-wait';
-
-const NO_MAJORITY = 'the wait is over, and no majority of the voters is answering';
 
 /** What claims need from their client. They skip its `WriteOrder`, so a renewal never waits behind other callers. */
 export interface ClaimContext {
@@ -86,25 +85,25 @@ export class Claimant {
 
   /** Rejects when the signal aborts, or if the nodes lack a majority after the wait. */
   acquire(): Promise<Acquired | undefined> {
-    const [endMs, ended] = [performance.now() + this.#waitMs, new AbortController()];
-    return within(Number.POSITIVE_INFINITY, this.#options.signal, (signal, giveUp) => {
-      if (this.#waitMs > 0 && Number.isFinite(endMs))
-        untilNoMajority(this.#context.nodes, this.#key, endMs, ended.signal).then(
-          () => giveUp(new OutcomeUnknown(`'${this.#key}' may or may not have been written: ${NO_MAJORITY}`)),
-          () => undefined,
-        );
-      return this.#acquireUntil(endMs, signal).finally(() => ended.abort('ended'));
-    });
+    const [waitMs, { signal }, doubt] = [
+      this.#waitMs,
+      this.#options,
+      `'${this.#key}' may or may not have been written`,
+    ];
+    const overrun = { waitMs, signal, doubt, probe: probeOf(this.#key) };
+    return whileMajority(this.#context.nodes, overrun, (limited) => this.#acquire(limited));
   }
 
   /** Rejects when the signal aborts. If the attempt in flight then acquires the claim anyway, releases the claim. */
-  async #acquireUntil(endMs: number, signal: AbortSignal): Promise<Acquired | undefined> {
+  async #acquire(signal: AbortSignal | undefined): Promise<Acquired | undefined> {
+    signal?.throwIfAborted();
+    const endMs = performance.now() + this.#waitMs;
     const [{ turns, closers }, { waitedMs = 0 }] = [this.#context, this.#options];
     const taking = turns
       .take(this.#key, (isInLine) => this.#attempt(isInLine, signal), { endMs, signal, waitedMs })
       .finally(() => {
         const freeing = this.#mayHold && closers.finish(this.#free(stopwatch()));
-        return signal.aborted && freeing;
+        return signal?.aborted && freeing;
       });
     try {
       return await unlessAborted(taking, signal);
@@ -117,7 +116,7 @@ export class Claimant {
     }
   }
 
-  async #attempt(isInLine: boolean, signal: AbortSignal): Promise<Turn<Acquired>> {
+  async #attempt(isInLine: boolean, signal: AbortSignal | undefined): Promise<Turn<Acquired>> {
     // After an error, we may hold the claim. Only the same text then gets past the other waiters.
     this.#text ??= `${this.#start},"since":${Date.now()}}`;
     const turn = await this.#take(this.#text, isInLine, signal).catch((error: unknown) => {
@@ -129,7 +128,7 @@ export class Claimant {
   }
 
   /** Acquires the claim. If another client holds it, returns that holder instead. */
-  async #take(text: string, isInLine: boolean, lastTry: AbortSignal): Promise<Turn<Acquired>> {
+  async #take(text: string, isInLine: boolean, lastTry: AbortSignal | undefined): Promise<Turn<Acquired>> {
     const settleMs = Math.max(this.#context.nodes.timeoutMs, MIN_SETTLING_MS);
     const endMs = performance.now() + settleMs;
     let own: string | undefined;

@@ -3,7 +3,7 @@ import { type NodeRequest, waitMsOf } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { TimeUp, within } from '../time.js';
-import { AGAIN, Wait } from '../waiting.js';
+import { AGAIN, Wait, whileMajority } from '../waiting.js';
 
 /** How far a long poll may overrun the caller's deadline, in milliseconds. */
 const OVERRUN_MS = 100;
@@ -17,8 +17,17 @@ interface ValueWait {
   readonly signal: AbortSignal | undefined;
 }
 
+export function probeOf(key: string): NodeRequest {
+  return { method: 'HEAD', path: dataPath(key), value: { key }, isCurrent: true };
+}
+
 /** Waits until the key has a version other than `after`. Returns `undefined` on timeout. */
 export function waitFor(nodes: Nodes, wait: ValueWait, forMs: number): Promise<ClientAnswer | undefined> {
+  const overrun = { waitMs: forMs, signal: wait.signal, probe: probeOf(wait.key) };
+  return whileMajority(nodes, overrun, (signal) => pollFor(nodes, { ...wait, signal }, forMs));
+}
+
+function pollFor(nodes: Nodes, wait: ValueWait, forMs: number): Promise<ClientAnswer | undefined> {
   const endMs = performance.now() + forMs;
   let last: number | undefined;
   return new Wait(nodes, { endMs, signal: wait.signal }).run<ClientAnswer>(async (untilMs) => {

@@ -3,7 +3,7 @@ import { Refused } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import { queryOf } from '../query.js';
 import type { EndedTask, TaskStatus } from '../types.js';
-import { Wait } from '../waiting.js';
+import { Wait, whileMajority } from '../waiting.js';
 import {
   contentOf,
   type ErrorJson,
@@ -13,7 +13,7 @@ import {
   resultOf,
   type TaskJson,
 } from './content.js';
-import { type QueueContext, queueRequest } from './requests.js';
+import { type QueueContext, queueProbe, queueRequest } from './requests.js';
 
 interface StatusJson extends TaskJson, ErrorJson, ProgressJson {
   readonly state: Exclude<TaskStatus['state'], 'setAside'> | 'set_aside';
@@ -54,14 +54,17 @@ async function statusIn(
 
 /** @param waitMs may be `Infinity` */
 export function waitForEnd(context: QueueContext, question: Question, waitMs: number): Promise<EndedTask | undefined> {
-  const [{ nodes }, { queue, id, signal }] = [context, question];
+  const [{ nodes }, { queue, id }] = [context, question];
   // Always send a wait. Otherwise the node doesn't report a task that has just ended without an outcome.
-  const request = queueRequest('TASK', queue, (_, ms) => queryOf({ id, wait: `${Math.max(1, ms)}ms` }), signal);
-  return new Wait(nodes, { endMs: performance.now() + waitMs, signal }).run<EndedTask>(async (untilMs) => {
-    const task = await statusIn(context, question, await nodes.ask({ ...request, untilMs, isOptional: waitMs > 0 }));
-    if (task === undefined) throw unknownTask(question);
-    return hasEnded(task) ? task : undefined;
-  });
+  const request = queueRequest('TASK', queue, (_, ms) => queryOf({ id, wait: `${Math.max(1, ms)}ms` }), undefined);
+  return whileMajority(nodes, { waitMs, signal: question.signal, probe: queueProbe(queue) }, (signal) =>
+    new Wait(nodes, { endMs: performance.now() + waitMs, signal }).run<EndedTask>(async (untilMs) => {
+      const answer = await nodes.ask({ ...request, signal, untilMs, isOptional: waitMs > 0 });
+      const task = await statusIn(context, question, answer);
+      if (task === undefined) throw unknownTask(question);
+      return hasEnded(task) ? task : undefined;
+    }),
+  );
 }
 
 function hasEnded(task: TaskStatus): task is EndedTask {

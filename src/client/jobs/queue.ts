@@ -34,7 +34,7 @@ import { type PageOptions, pageOfTasks, type TaskPage } from './listing.js';
 import { statusOf, waitForEnd } from './outcomes.js';
 import { type QueueContext, queueRequest } from './requests.js';
 import { type StatsJson, statsOf } from './stats.js';
-import { Take, type Taken, type TakeTerms } from './take.js';
+import { type Taken, type TakeTerms, takeTask } from './take.js';
 import { HeldTask } from './task.js';
 import { Work } from './work.js';
 
@@ -122,9 +122,7 @@ export class TaskQueue implements Queue {
   /** Like `take`, but nothing renews the lease. This, `renew` and `finish` are for the stateless MCP tools. */
   async takeUnrenewed({ agent, ...options }: TakeOptions & Pick<TakeTerms, 'agent'>): Promise<Taken | undefined> {
     const terms = this.#termsOf(options);
-    return this.#context.calls.run(options.signal, (signal) =>
-      new Take(this.#context, { signal, agent, ...terms }).run(),
-    );
+    return this.#context.calls.run(options.signal, (signal) => takeTask(this.#context, { signal, agent, ...terms }));
   }
 
   /** Returns the seconds that the node granted. */
@@ -146,7 +144,7 @@ export class TaskQueue implements Queue {
   }
 
   async #hold(terms: TakeTerms): Promise<HeldTask | undefined> {
-    const take = () => new Take(this.#context, terms).run();
+    const take = () => takeTask(this.#context, terms);
     const taken = await (terms.waitMs > 0 ? take() : untilContact(this.#context.nodes, terms.signal, take));
     return taken && new HeldTask(this.#context, this.name, taken, secondsIn(terms.lease));
   }

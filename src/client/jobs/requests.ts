@@ -73,6 +73,11 @@ const ROUTES = {
   ASIDE: ['GET', '/set-aside'],
 } as const;
 
+/** See `whileMajority`. A node holds this read while its coordinator is frozen, so it is quicker to ask again. */
+export function queueProbe(queue: string): NodeRequest {
+  return { ...queueRequest('TASK', queue, 'id=0', undefined), timeoutMs: 1000 };
+}
+
 export function queueRequest(
   name: keyof typeof ROUTES,
   queue: string,

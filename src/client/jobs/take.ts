@@ -1,21 +1,24 @@
 import { Lease } from '../calls/lease.js';
 import type { ClientAnswer } from '../entry.js';
-import { Busy, OutcomeUnknown, outOfTime } from '../errors.js';
+import { Busy, mayPassSoon, OutcomeUnknown, outOfTime } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import { type Parameters, queryOf, randomId } from '../query.js';
 import { randomHex } from '../secrets.js';
-import { within } from '../time.js';
-import type { AskedTtl } from '../ttls.js';
+import { later, TimeUp, within } from '../time.js';
+import { type AskedTtl, secondsIn } from '../ttls.js';
 import type { TaskContent } from '../types.js';
-import { AGAIN, Wait } from '../waiting.js';
+import { AGAIN, ROUND_MS, Wait, whileMajority } from '../waiting.js';
 import { contentOf, type TaskJson } from './content.js';
-import { type QueueContext, queueRequest } from './requests.js';
+import { type QueueContext, queueProbe, queueRequest } from './requests.js';
 
 /** How many of a client's takes wait on the node, for each queue. The others wait in the client, which costs nothing. */
 export const MAX_POLLS = 32;
 
-/** How long a take that has failed tries to release its task. After that, the lease runs out instead. */
+/** How long each try to release a task may take. */
 const RELEASE_MS = 3000;
+
+/** The lease that nodes grant by default. */
+const DEFAULT_LEASE_S = 30;
 
 /** A take fails once this many tasks have arrived after the end of their lease. Each may cost an attempt. */
 const MAX_LATE = 2;
@@ -71,6 +74,12 @@ let workerId: string | undefined;
 function workerLeaseId(): string {
   workerId ??= randomHex(8);
   return `${workerId}--${randomId()}`;
+}
+
+export function takeTask(context: QueueContext, terms: TakeTerms): Promise<Taken | undefined> {
+  const probe = queueProbe(terms.queue);
+  const overrun = { ...terms, probe, doubt: `'take' on the queue '${terms.queue}' may or may not have been applied` };
+  return whileMajority(context.nodes, overrun, (signal) => new Take(context, { ...terms, signal }).run());
 }
 
 /** One call of `take`. All its requests have the same lease id, so repeating one never takes a second task. */
@@ -130,8 +139,9 @@ export class Take {
       return taken;
     } catch (error) {
       const mayHaveTask = this.#isInDoubt || this.#late > 0 || this.#isInDone;
-      // Release before rejecting, because the program may exit as soon as the call rejects.
-      if (signal.aborted || mayHaveTask) await this.release();
+      // Release before rejecting, because the program may exit as soon as the call rejects. That needs a majority.
+      if (signal.reason instanceof OutcomeUnknown) void this.#context.calls.finish(this.#releaseAfterOutage());
+      else if (signal.aborted || mayHaveTask) await this.release();
       throw error;
     } finally {
       if (hasSlot) polls.release(queue);
@@ -190,16 +200,25 @@ export class Take {
     return this.#isReleased;
   }
 
-  /** Puts back any task that this take got. Never rejects. */
-  async release(): Promise<void> {
+  /** Resolves after the first try. Further tries don't keep the process alive. */
+  async #releaseAfterOutage(sinceMs = performance.now()): Promise<void> {
+    const [{ nodes, calls }, error] = [this.#context, await this.release()];
+    const hasTime =
+      performance.now() - sinceMs < nodes.timeoutMs + 1000 * (secondsIn(this.#terms.lease) ?? DEFAULT_LEASE_S);
+    if (hasTime && (mayPassSoon(error) || error instanceof TimeUp))
+      later(ROUND_MS, () => calls.isClosed || this.#releaseAfterOutage(sinceMs));
+  }
+
+  /** Puts back any task that this take got. If that fails, resolves with the error, and the lease runs out instead. */
+  async release(): Promise<unknown> {
     this.#isReleased = true;
-    if (this.#url === undefined) return;
+    if (this.#url === undefined) return undefined;
     const { nodes, grace } = this.#context;
     // Any node can return the task, but only the node that has the take can end its wait.
     const urls = [...new Set([this.#url, ...nodes.urls])];
     const query = queryOf({ lease_id: this.#leaseId });
-    await within(RELEASE_MS, grace?.signal, (signal) =>
+    return within(RELEASE_MS, grace?.signal, (signal) =>
       nodes.ask(queueRequest('RELEASE', this.#terms.queue, query, signal), urls),
-    ).catch(() => undefined);
+    ).catch((error: unknown) => error);
   }
 }

@@ -288,11 +288,61 @@ test.each(
   expect(asked).toHaveLength(count);
 });
 
+const MARK = { 'x-repram-cut-off': 'true' };
+const refuse = () => new Response('No majority', { status: 503, headers: { ...MARK, 'retry-after': '1' } });
+const delayed = (ms: number, answer: () => Response | Promise<Response>) =>
+  new Promise((resolve) => setTimeout(resolve, ms)).then(answer);
+
+describe('while the peers of its node are frozen', () => {
+  const isHealth = ({ path }: FetchCall) => path === '/v1/health';
+  const releases = () => asked.filter(({ path }) => path.includes('/release'));
+
+  /** The node marks its answers, and holds the first call for 10 s. */
+  function holdFirst(others: Script): void {
+    let calls = 0;
+    answerWith((call) => {
+      if (isHealth(call)) return Response.json({}, { headers: MARK });
+      return calls++ === 0 ? Promise.race([hang(call), delayed(10_000, () => ready(call))]) : others(call);
+    });
+  }
+
+  describe.each<[string, (client: Repram) => Promise<unknown>, string]>([
+    ['a value', (client) => client.wait('k', { for: 1 }), 'Busy'],
+    ['a task', (client) => client.queue('q').take({ wait: 1 }), 'OutcomeUnknown'],
+    ['an outcome', (client) => client.queue('q').wait('k', { for: 1 }), 'Busy'],
+  ])('a wait for %s', (_, wait, error) => {
+    test('fails a second after its deadline', async () => {
+      holdFirst(refuse);
+      const stateAfter = follow(wait(connect('a')));
+      expect([await stateAfter(1900), await stateAfter(200)]).toEqual(['waiting', expect.stringContaining(error)]);
+    });
+
+    test('goes on if the node can still read from a majority', async () => {
+      holdFirst(ready);
+      expect(await follow(wait(connect('a')))(11_000)).toBe('came');
+    });
+  });
+
+  test('a take that has given up releases its task once the peers are back', async () => {
+    holdFirst(refuse);
+    await follow(connect('a').queue('q').take({ wait: 1 }))(25_000);
+    const [leaseId, refused] = [/lease_id=[\w-]+/.exec(asked.map(({ path }) => path).join())?.[0], releases().length];
+    answerWith(ready);
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(releases().slice(refused)).toMatchObject([{ path: `/v1/queues/q/release?${leaseId}` }]);
+  });
+
+  test('waits share one check', async () => {
+    answerWith((call) => (isHealth(call) ? Response.json({}, { headers: MARK }) : hang(call)));
+    const client = connect('a');
+    for (let i = 0; i < 5; i++) follow(client.wait(`k${i}`, { for: 1 }));
+    await vi.advanceTimersByTimeAsync(2500);
+    expect(asked.filter(({ method }) => method === 'HEAD')).toHaveLength(1);
+    await client.close();
+  });
+});
+
 describe('a claim that overruns its wait', () => {
-  const MARK = { 'x-repram-cut-off': 'true' };
-  const refuse = () => new Response('No majority', { status: 503, headers: { ...MARK, 'retry-after': '1' } });
-  const delayed = (ms: number, answer: () => Response | Promise<Response>) =>
-    new Promise((resolve) => setTimeout(resolve, ms)).then(answer);
   const writes = () => asked.filter(({ method }) => method === 'PUT');
 
   /** Node `a` marks its answers, and holds each write for 5 s. The other nodes answer like `others`. */
