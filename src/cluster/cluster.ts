@@ -108,7 +108,7 @@ export class Cluster {
   constructor(ports: ClusterPorts, self: Self, options: ClusterOptions, start?: FormationStart) {
     const { invited } = options;
     const peers = new Peers(ports, self, invited && new JoinGate(ports, invited.exempt), options.roots);
-    const { state, voterTable, lag } = peers;
+    const { state, members, voterTable, lag } = peers;
     const membership = new Membership(ports, peers, options);
     const { operations } = membership;
     const notices = new Notices(ports.rng, peers, operations, membership.updateSender);
@@ -128,12 +128,13 @@ export class Cluster {
     const repair = new Repair(ports, { peers, local, client, hints, replication: options.replication });
     const voting = new Voting(ports, { peers, client, formation, repair }, { ...options, timeoutMs });
     const { changer: listChanger, writer: conditional } = voting;
-    const volunteers = new VolunteerRequests(ports, peers, repair, listChanger, ttl);
+    const volunteers = new VolunteerRequests(ports, { peers, repair, raiser: listChanger, ttl });
     const quorums = new Quorums(peers, options);
     const lookups = new MemberLookups(ports, peers, { client, quorums, listChanger, purges });
     const own = new PurgeAnswers(ports, peers, applier, voting);
     const purger = new Purger(ports, peers, { client, own, repair, quorums, minAgeMs: idleMsFor(timeoutMs) });
-    purges.onCaughtUp = (ms) => voting.registers.table.dropMissedVotes(ms);
+    const registers = voting.registers.table;
+    purges.onCaughtUp = (ms) => registers.dropMissedVotes(ms);
     this.replica = new ReplicaHandler(ports, { peers, applier, local, voting, volunteers, purger });
 
     const reader = new QuorumReader(ports, { timeoutMs, peers, quorums, client, applier, voting, formation });
@@ -144,7 +145,7 @@ export class Cluster {
     const writer = new Writer(ports, options, writing, applier);
     const asMember = new MemberBackend({ state, conditional, writer, reader, lookups, voterTable });
     const absence = new Absence(ports.clock, peers, missedWrites);
-    const calling = { state, members: peers.members, conditional, formation, missedWrites, purges, absence };
+    const calling = { state, members, conditional, registers, formation, missedWrites, purges, absence };
     this.calls = new Calls(ports, { ...options, ttl }, calling, asMember);
     this.proxyWriter = new ProxyWriter(ports, writing, applier, receiver, timeoutMs);
 
@@ -188,7 +189,7 @@ export class Cluster {
 
     this.roster = roster;
     this.state = state;
-    this.members = peers.members;
+    this.members = members;
     this.voterTable = voterTable;
     this.silent = peers.silent;
     this.latency = peers.latency;
@@ -213,6 +214,6 @@ export class Cluster {
     this.listChanger = listChanger;
     this.conditional = conditional;
     this.polls = voting.polls;
-    this.voteBudget = voting.registers.table.budget;
+    this.voteBudget = registers.budget;
   }
 }

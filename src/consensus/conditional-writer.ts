@@ -58,6 +58,15 @@ type Decision = Extract<ProposalResult, { readonly kind: 'changed' | 'kept' }>;
 
 export type UpdateOutcome = Decision | UpdateFailure;
 
+type ConditionalPorts = Pick<ClusterPorts, 'clock' | 'store' | 'budgets'>;
+
+interface ConditionalParts {
+  readonly adopter: Pick<ListAdopter, 'blocked'>;
+  readonly changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'whyUnfounded' | 'cannotSave'>;
+  readonly decider: Decider;
+  readonly registers: Pick<RegisterTable, 'unsharedBytes' | 'unsharedKeys'>;
+}
+
 /** A finished proposal. */
 interface Turn {
   readonly proposal: Proposal;
@@ -71,34 +80,21 @@ interface Turn {
  * class checks the condition and queues the proposals for each key, and `Decider` runs the vote.
  */
 export class ConditionalWriter {
-  readonly #ports: Pick<ClusterPorts, 'clock' | 'store'>;
+  readonly #ports: ConditionalPorts;
   readonly #options: ConditionalOptions;
-  readonly #adopter: Pick<ListAdopter, 'blocked'>;
-  readonly #changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'whyUnfounded' | 'cannotSave'>;
-  readonly #decider: Decider;
+  readonly #parts: ConditionalParts;
   /** For each key, the result of this node's latest proposal. Bounded by `MAX_PENDING_CHANGES`. */
   readonly #turns = new Map<string, Promise<Turn>>();
   /** Counts the proposals, to tell whether one arrived before another started. */
   #arrivals = 0;
   /** The queued `CONCLUDE` proposal for each key. Bounded by `MAX_PENDING_WRITES`. */
   readonly #conclusions = new Map<string, Promise<ProposalResult>>();
-  readonly #registers: Pick<RegisterTable, 'unsharedBytes' | 'unsharedKeys' | 'hasOpenLock'>;
   readonly #maxUnsharedBytes: number;
 
-  constructor(
-    ports: Pick<ClusterPorts, 'clock' | 'store' | 'budgets'>,
-    options: ConditionalOptions,
-    adopter: Pick<ListAdopter, 'blocked'>,
-    changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'whyUnfounded' | 'cannotSave'>,
-    decider: Decider,
-    registers: Pick<RegisterTable, 'unsharedBytes' | 'unsharedKeys' | 'hasOpenLock'>,
-  ) {
+  constructor(ports: ConditionalPorts, options: ConditionalOptions, parts: ConditionalParts) {
     this.#ports = ports;
     this.#options = options;
-    this.#adopter = adopter;
-    this.#changer = changer;
-    this.#decider = decider;
-    this.#registers = registers;
+    this.#parts = parts;
     this.#maxUnsharedBytes = budgetsOf(ports).writes;
   }
 
@@ -116,7 +112,7 @@ export class ConditionalWriter {
       onRefused,
     }: Update,
   ): Promise<UpdateOutcome> {
-    if (!this.#changer.areThere) return this.#noVoters();
+    if (!this.#parts.changer.areThere) return this.#noVoters();
     const verdict = await this.#vote(
       key,
       {
@@ -138,19 +134,14 @@ export class ConditionalWriter {
 
   /** A voter keeps a value until it reaches its store, even after its write has been answered or has timed out. */
   get isBacklogged(): boolean {
-    return this.#registers.unsharedBytes() > this.#maxUnsharedBytes;
-  }
-
-  /** A lock's holder may hear of its success before this voter gets the commit. */
-  hasAcceptedLock(key: string): boolean {
-    return this.#registers.hasOpenLock(key);
+    return this.#parts.registers.unsharedBytes() > this.#maxUnsharedBytes;
   }
 
   /** Returns the voters' newest state of a key, for a quorum read. Never rejects. */
   async recall(key: string): Promise<Recall> {
-    const search = await this.#changer.search();
+    const search = await this.#parts.changer.search();
     if (search !== 'found') return search === 'none' ? undefined : 'undecided';
-    const seen = await this.#decider.look(key, true);
+    const seen = await this.#parts.decider.look(key, true);
     const isAbsent = seen && !(seen.newest && isLive(seen.newest, this.#ports.clock.nowMs()));
     if (isAbsent) return { version: seen.newest?.version };
     const held = this.#ports.store.get(key);
@@ -161,7 +152,7 @@ export class ConditionalWriter {
 
   /** Finishes this voter's open votes on the selected keys, so that their values reach the store. Never rejects. */
   async finishVotes(isSelected: (key: string) => boolean): Promise<void> {
-    const keys = this.#registers.unsharedKeys(isSelected);
+    const keys = this.#parts.registers.unsharedKeys(isSelected);
     await Promise.all(keys.map((key) => this.#inTurn(key, RECALL)));
   }
 
@@ -176,7 +167,7 @@ export class ConditionalWriter {
 
   /** See `Lineage`. Any conditional write in progress is either completed or aborted first. Never rejects. */
   async lineage(key: string): Promise<readonly Version[] | undefined> {
-    const search = await this.#changer.search();
+    const search = await this.#parts.changer.search();
     if (search !== 'found') return search === 'none' ? [] : undefined;
     const verdict = await (this.#conclusions.get(key) ?? this.#conclude(key));
     // If only a minority waits, the others may have decided something that this node can't see.
@@ -196,7 +187,7 @@ export class ConditionalWriter {
 
   /** Applies a write or delete if its condition holds. The caller limits concurrency. */
   async decide({ key, condition, value, untilMs, requestId }: ConditionalChange): Promise<ChangeOutcome> {
-    if (!this.#changer.areThere) return this.#noVoters();
+    if (!this.#parts.changer.areThere) return this.#noVoters();
     const held = this.#ports.store.get(key);
     const keepsExpiry = value?.ttlSeconds === KEEP_TTL;
     const ttlSeconds = value?.ttlSeconds === KEEP_TTL ? held && this.#secondsLeft(held) : value?.ttlSeconds;
@@ -252,7 +243,7 @@ export class ConditionalWriter {
   }
 
   #noVoters(): UpdateFailure {
-    const [{ blocked }, { whyUnfounded }] = [this.#adopter, this.#changer];
+    const [{ blocked }, { whyUnfounded }] = [this.#parts.adopter, this.#parts.changer];
     if (whyUnfounded !== undefined) return undecided(`${whyUnfounded}; ${FOUNDING_ADVICE}`);
     if (blocked === undefined) return undecided('there are no voters yet');
     return { kind: 'undecided', why: `${blockedText(blocked)}; ${BEGIN_ADVICE}`, blockedMs: blocked.seconds * 1000 };
@@ -260,9 +251,9 @@ export class ConditionalWriter {
 
   /** Runs the proposal, and raises the list's TTL limit if the value needs that. */
   async #vote(key: string, proposal: Proposal, isLikelyKept = false): Promise<ProposalResult> {
-    const kept = isLikelyKept ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
+    const kept = isLikelyKept ? await this.#parts.decider.keepWithoutVote(key, proposal) : undefined;
     let verdict = kept ?? (await this.#inTurn(key, proposal));
-    while (verdict.kind === 'too-long' && (await this.#changer.allow(verdict.seconds, isReservedKey(key))))
+    while (verdict.kind === 'too-long' && (await this.#parts.changer.allow(verdict.seconds, isReservedKey(key))))
       verdict = await this.#inTurn(key, proposal);
     return verdict;
   }
@@ -274,7 +265,7 @@ export class ConditionalWriter {
       const mayHaveLost = before !== undefined && failsAfter(before.verdict, proposal);
       if (mayHaveLost && canShareVerdict(before, proposal, arrival)) return before;
       const lastArrivalAtStart = this.#arrivals;
-      return { proposal, lastArrivalAtStart, verdict: await this.#decider.decide(key, proposal, mayHaveLost) };
+      return { proposal, lastArrivalAtStart, verdict: await this.#parts.decider.decide(key, proposal, mayHaveLost) };
     };
     const turn = this.#turns.get(key)?.then(run) ?? run();
     this.#turns.set(key, turn);
@@ -314,7 +305,7 @@ export class ConditionalWriter {
       case 'lost':
         return { kind: 'undecided', why: lostText(verdict.waitMs), blockedMs: verdict.waitMs, isOneKey: true };
       case 'too-long':
-        return undecided(this.#changer.cannotSave ? UNSAVED : 'no majority of the voters is answering');
+        return undecided(this.#parts.changer.cannotSave ? UNSAVED : 'no majority of the voters is answering');
       case 'unsaved':
         return undecided(UNSAVED);
       default:
@@ -331,7 +322,7 @@ export class ConditionalWriter {
     const seconds = Math.ceil(waitMs / 1000);
     // If only a minority waits, the next attempt may reach the others.
     const blockedMs = (isMinority ? 1 : seconds) * 1000;
-    const { missing, lost } = (!isReservedKey(key) && this.#adopter.blocked) || {};
+    const { missing, lost } = (!isReservedKey(key) && this.#parts.adopter.blocked) || {};
     const isAll = missing !== undefined || !isOneKey;
     const all = isReservedKey(key)
       ? `taking tasks is blocked for ${waitText(seconds, 'leases')}`

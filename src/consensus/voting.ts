@@ -76,7 +76,8 @@ export class Voting {
       this.#share(entry, vote),
     );
     this.adopter.acceptor.onCommitted = (entry) => table.moveToStore(entry, () => this.replicas?.keep(entry));
-    this.writer = new ConditionalWriter(ports, options, this.adopter, this.changer, this.decider, table);
+    const { adopter, changer, decider } = this;
+    this.writer = new ConditionalWriter(ports, options, { adopter, changer, decider, registers: table });
   }
 
   /**

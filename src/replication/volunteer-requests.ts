@@ -39,6 +39,13 @@ export interface Requester {
 const FULL: StepResult = { kind: 'full' };
 const EMPTY = new Uint8Array(0);
 
+interface VolunteerParts {
+  readonly peers: Peers;
+  readonly repair: Pick<Repair, 'hasAskedRootsFor'>;
+  readonly raiser: LimitRaiser;
+  readonly ttl: TtlLimits;
+}
+
 /**
  * Limits the writes and replica requests of volunteers and attached nodes to what a client could do. They may propose
  * values, but can't change the voter list, move the clock, or use more of a root's storage than a client.
@@ -46,23 +53,12 @@ const EMPTY = new Uint8Array(0);
 export class VolunteerRequests {
   readonly #clock: ClusterClock;
   readonly #store: Store;
-  readonly #peers: Peers;
-  readonly #repair: Pick<Repair, 'hasAskedRootsFor'>;
-  readonly #raiser: LimitRaiser;
-  readonly #ttl: TtlLimits;
-  constructor(
-    ports: Pick<ClusterPorts, 'clock' | 'store'>,
-    peers: Peers,
-    repair: Pick<Repair, 'hasAskedRootsFor'>,
-    raiser: LimitRaiser,
-    ttl: TtlLimits,
-  ) {
+  readonly #parts: VolunteerParts;
+
+  constructor(ports: Pick<ClusterPorts, 'clock' | 'store'>, parts: VolunteerParts) {
     this.#clock = ports.clock;
     this.#store = ports.store;
-    this.#peers = peers;
-    this.#repair = repair;
-    this.#raiser = raiser;
-    this.#ttl = ttl;
+    this.#parts = parts;
   }
 
   /** Whether the store would take this value from a client at `address`. */
@@ -93,24 +89,24 @@ export class VolunteerRequests {
 
   /** A volunteer that has left or died may return as an attached node. */
   #isMember(id: string): boolean {
-    const { members, self } = this.#peers;
+    const { members, self } = this.#parts.peers;
     const member = members.get(id);
     return id === self.id || (member !== undefined && isLive(member)) || members.rootAddressOf(id) !== undefined;
   }
 
   /** True for a root that may lack earlier writes. It can't tell a new write from a shortened copy of those. */
   get isBehind(): boolean {
-    return this.#runsEnclave && whyBehind(this.#peers.state.now) !== undefined;
+    return this.#runsEnclave && whyBehind(this.#parts.peers.state.now) !== undefined;
   }
 
   /** True for a root that is still starting. It would drop an attached node's writes, so it accepts no such node. */
   get isCatchingUp(): boolean {
-    return this.#runsEnclave && !this.#peers.state.now.hasCaughtUp;
+    return this.#runsEnclave && !this.#parts.peers.state.now.hasCaughtUp;
   }
 
   /** Whether this node is one of the roots that run its enclave. */
   get #runsEnclave(): boolean {
-    const { members, self } = this.#peers;
+    const { members, self } = this.#parts.peers;
     return members.roots.includesSelf && members.roots.run(self.enclave);
   }
 
@@ -119,7 +115,7 @@ export class VolunteerRequests {
    * So a root accepts such a copy only if the other roots have none.
    */
   #isWhole(version: Version, isOwn: boolean): boolean {
-    return !this.#runsEnclave || (!this.isBehind && (isOwn || this.#repair.hasAskedRootsFor(version)));
+    return !this.#runsEnclave || (!this.isBehind && (isOwn || this.#parts.repair.hasAskedRootsFor(version)));
   }
 
   #knows(key: string, version: Version | undefined): boolean {
@@ -138,17 +134,17 @@ export class VolunteerRequests {
     if (allowed === undefined) return { op: 'learn' };
     if (allowed.op === 'vote') return this.#vote(allowed, sender, answer);
     const isWish = allowed.op === 'succeed' && !sender.mayVote;
-    return isWish ? this.#raiser.receiveWish(allowed, this.#ttl.copySeconds) : answer(allowed);
+    return isWish ? this.#parts.raiser.receiveWish(allowed, this.#parts.ttl.copySeconds) : answer(allowed);
   }
 
   /** Returns the allowed part of an attached node's request, if any. */
   ofAttached(request: ReplicaRequest, address: string): ReplicaRequest | undefined {
-    const allowed = this.#allowedOf(request, { address, mayVote: !this.#peers.members.roots.isOpen });
+    const allowed = this.#allowedOf(request, { address, mayVote: !this.#parts.peers.members.roots.isOpen });
     return allowed === 'early' ? undefined : allowed;
   }
 
   #allowedOf(request: ReplicaRequest, sender: Requester): ReplicaRequest | 'early' | undefined {
-    if (!this.#peers.filter.admitsTime(latestInRequest(request))) return 'early';
+    if (!this.#parts.peers.filter.admitsTime(latestInRequest(request))) return 'early';
     if (request.op === 'job') return this.#limitsRoom ? { ...request, source: sender.address } : request;
     if (request.op === 'give') return this.#give(request, sender);
     if (sender.mayVote) return request;
@@ -159,7 +155,7 @@ export class VolunteerRequests {
   }
 
   get #limitsRoom(): boolean {
-    return this.#peers.members.roots.includesSelf || this.#store.hasFairShare;
+    return this.#parts.peers.members.roots.includesSelf || this.#store.hasFairShare;
   }
 
   #give(request: ReplicaRequest<'give'>, sender: Requester): ReplicaRequest<'give'> {
@@ -170,7 +166,7 @@ export class VolunteerRequests {
 
   #takes(entry: Entry, request: ReplicaRequest, sender: Requester): boolean {
     const { key, bytes, version, createdMs } = entry;
-    const { members, filter } = this.#peers;
+    const { members, filter } = this.#parts.peers;
     if (members.roots.isOpen && (createdMs > this.#clock.nowMs() + TRANSIT_MS || !filter.admitsTime(version.ms)))
       return false;
     if (!this.#limitsRoom || this.#knows(key, version)) return true;
@@ -189,7 +185,7 @@ export class VolunteerRequests {
     answer: (request: ReplicaRequest) => LaterReply,
   ): LaterReply {
     const { steps } = request;
-    if (this.#peers.members.roots.includesSelf && steps.some((step) => this.#outlivesLimit(step)))
+    if (this.#parts.peers.members.roots.includesSelf && steps.some((step) => this.#outlivesLimit(step)))
       return { op: 'vote' };
     // Only voters send commits, which are stored without a vote.
     if (!mayVote && this.#runsEnclave && steps.some(({ kind }) => kind === 'commit')) return { op: 'vote' };
@@ -212,7 +208,7 @@ export class VolunteerRequests {
     const nowMs = this.#clock.nowMs() + MAX_DRIFT_MS;
     return (
       decided.expiresAtMs > nowMs + decided.ttlSeconds * 1000 ||
-      Math.max(decided.expiresAtMs, decided.untilMs) > nowMs + this.#ttl.copySeconds * 1000
+      Math.max(decided.expiresAtMs, decided.untilMs) > nowMs + this.#parts.ttl.copySeconds * 1000
     );
   }
 }

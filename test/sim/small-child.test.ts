@@ -24,7 +24,8 @@ async function laptop({ fillSeconds = 3600 } = {}) {
   expect([core.state.now.isCache, child.isReady]).toEqual([true, true]);
   const ports = { clock: core.clock, metrics: new ReadableMetrics() };
   const elsewhere = { lookups, missedWrites: core.cluster.repair.missedWrites };
-  const waits = new Waits(ports, core.store, elsewhere, NOTHING, NOTHING, () => NOTHING);
+  const node = { isLeaving: NOTHING, isCutOff: NOTHING, watchParent: () => NOTHING };
+  const waits = new Waits(ports, core.store, { ...elsewhere, ...node });
   const until = async (isMet, ms = 30_000) => expect(await site.world.runUntil(isMet, ms)).toBe(true);
   return {
     ...{ site, nodes, child, core, run, put, fill, until },

@@ -49,10 +49,16 @@ interface Wait extends ValueWaiter {
   entry?: Entry;
 }
 
-/** The sources of values that this node lacks. */
-interface Elsewhere {
+type WaitsStore = Pick<MemoryStore, 'observe' | 'entry'>;
+
+/** What the waits need of their node. The first two find the values that it lacks. */
+interface WaitsParts {
   readonly missedWrites: Pick<MissedWrites, 'refusals' | 'gaps' | 'isOutdated'>;
   readonly lookups: Pick<Lookups, 'isSure' | 'asksAlways' | 'findCurrent'>;
+  /** Once this returns true, all waits end. */
+  isLeaving(): boolean;
+  isCutOff(): boolean;
+  watchParent(): () => void;
 }
 
 /**
@@ -61,11 +67,8 @@ interface Elsewhere {
  */
 export class Waits {
   readonly #clock: Clock;
-  readonly #store: Pick<MemoryStore, 'observe' | 'entry'>;
-  readonly #elsewhere: Elsewhere;
-  readonly #isNodeLeaving: () => boolean;
-  readonly #isCutOff: () => boolean;
-  readonly #watchParent: () => () => void;
+  readonly #store: WaitsStore;
+  readonly #parts: WaitsParts;
   readonly #counters;
   readonly #ticker: Ticker;
   /** This and the next two collections are bounded by `MAX_WAITS`. */
@@ -84,25 +87,14 @@ export class Waits {
   #stopObserving: (() => void) | undefined;
   #stopWatchingParent: (() => void) | undefined;
 
-  /** @param isNodeLeaving once this returns true, all waits end */
-  constructor(
-    { clock, metrics }: Pick<Ports, 'clock' | 'metrics'>,
-    store: Pick<MemoryStore, 'observe' | 'entry'>,
-    elsewhere: Elsewhere,
-    isNodeLeaving: () => boolean,
-    isCutOff: () => boolean,
-    watchParent: () => () => void,
-  ) {
+  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, store: WaitsStore, parts: WaitsParts) {
     this.#clock = clock;
     this.#store = store;
-    this.#elsewhere = elsewhere;
-    elsewhere.missedWrites.refusals.subscribe((entry) => this.#offer(entry));
-    elsewhere.missedWrites.gaps.subscribe(() => {
+    this.#parts = parts;
+    parts.missedWrites.refusals.subscribe((entry) => this.#offer(entry));
+    parts.missedWrites.gaps.subscribe(() => {
       for (const key of this.#byKey.keys()) this.#unchecked.add(key);
     });
-    this.#isNodeLeaving = isNodeLeaving;
-    this.#isCutOff = isCutOff;
-    this.#watchParent = watchParent;
     this.#ticker = new Ticker(clock, PERIOD_MS, () => {
       this.#wakeOverdue();
       if (!this.#isChecking && this.#unchecked.size > 0) void this.#lookUpUnchecked();
@@ -120,7 +112,7 @@ export class Waits {
 
   /** Returns the key's value or deletion in the store, unless it may be outdated. */
   currentEntry(key: string): Entry | undefined {
-    const { lookups, missedWrites } = this.#elsewhere;
+    const { lookups, missedWrites } = this.#parts;
     return lookups.asksAlways || missedWrites.isOutdated(key) ? undefined : this.#store.entry(key);
   }
 
@@ -150,16 +142,16 @@ export class Waits {
       const wait: Wait = { ...waiter, untilMs: nowMs + ms, cutOffUntilMs: nowMs + cutOffMs, resolve };
       this.#add(wait);
       onGone(() => this.#end(wait));
-      if (!this.#elsewhere.lookups.isSure) void this.#lookUp(wait.key);
+      if (!this.#parts.lookups.isSure) void this.#lookUp(wait.key);
     });
   }
 
   async #lookUp(key: string): Promise<void> {
     if (isReservedKey(key)) return;
-    const outcome = await this.#elsewhere.lookups.findCurrent(key);
+    const outcome = await this.#parts.lookups.findCurrent(key);
     if (outcome.kind === 'found') this.#offer(outcome.entry);
     else if (outcome.kind === 'absent' && outcome.deletion) this.#offer(outcome.deletion);
-    else if (outcome.kind === 'unsure' && this.#elsewhere.lookups.asksAlways && this.#byKey.has(key))
+    else if (outcome.kind === 'unsure' && this.#parts.lookups.asksAlways && this.#byKey.has(key))
       this.#unchecked.add(key);
   }
 
@@ -174,7 +166,7 @@ export class Waits {
 
   /** `currentEntry` hides a cache's copies, but an entry that has just arrived is current. */
   #changed(key: string): void {
-    const entry = this.#elsewhere.lookups.asksAlways && this.#byKey.has(key) ? this.#store.entry(key) : undefined;
+    const entry = this.#parts.lookups.asksAlways && this.#byKey.has(key) ? this.#store.entry(key) : undefined;
     if (entry === undefined) this.#wake(key);
     else this.#offer(entry);
   }
@@ -196,7 +188,7 @@ export class Waits {
       stored: (entry) => this.#changed(entry.key),
       removed: (ofKey, why) => why === 'deleted' && this.#changed(ofKey),
     });
-    this.#stopWatchingParent ??= this.#watchParent();
+    this.#stopWatchingParent ??= this.#parts.watchParent();
     this.#ticker.start();
   }
 
@@ -266,9 +258,9 @@ export class Waits {
 
   /** Returns a function that tells whether a wait has timed out by now. If the node is leaving, every wait has. */
   #overdueTest(): (wait: Wait) => boolean {
-    if (this.#isNodeLeaving()) return () => true;
+    if (this.#parts.isLeaving()) return () => true;
     const nowMs = this.#clock.monotonicMs();
-    return this.#isCutOff() ? (wait) => nowMs >= wait.cutOffUntilMs : (wait) => nowMs >= wait.untilMs;
+    return this.#parts.isCutOff() ? (wait) => nowMs >= wait.cutOffUntilMs : (wait) => nowMs >= wait.untilMs;
   }
 }
 

@@ -168,14 +168,13 @@ export class Router {
     this.muxes = new MuxServer(ports, handler, admission, config);
     this.#peers = new PeerRoutes({ clock: ports.clock, log, handler, admission, bodies, unread });
 
-    const waits = new Waits(
-      { clock: core.clock, metrics },
-      core.store,
-      { lookups: core.cluster.calls.lookups, missedWrites: core.cluster.repair.missedWrites },
-      () => whyNotServing(core.state.now) !== undefined,
-      () => core.state.now.isCutOff,
-      () => core.tree.transient.watchParent(),
-    );
+    const waits = new Waits({ clock: core.clock, metrics }, core.store, {
+      lookups: core.cluster.calls.lookups,
+      missedWrites: core.cluster.repair.missedWrites,
+      isLeaving: () => whyNotServing(core.state.now) !== undefined,
+      isCutOff: () => core.state.now.isCutOff,
+      watchParent: () => core.tree.transient.watchParent(),
+    });
     const [answers, writes] = [new AnswerWriter(ports, unread), new InFlight()];
     const parts = { core, bodies, answers, admission, counts, changes: new ValueChanges(core, writes), writes, waits };
     this.data = parts;

@@ -85,12 +85,8 @@ export class Claimant {
 
   /** Rejects when the signal aborts, or if the nodes lack a majority after the wait. */
   acquire(): Promise<Acquired | undefined> {
-    const [waitMs, { signal }, doubt] = [
-      this.#waitMs,
-      this.#options,
-      `'${this.#key}' may or may not have been written`,
-    ];
-    const overrun = { waitMs, signal, doubt, probe: probeOf(this.#key) };
+    const doubt = `'${this.#key}' may or may not have been written`;
+    const overrun = { waitMs: this.#waitMs, signal: this.#options.signal, doubt, probe: probeOf(this.#key) };
     return whileMajority(this.#context.nodes, overrun, (limited) => this.#acquire(limited));
   }
 

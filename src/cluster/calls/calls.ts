@@ -41,7 +41,7 @@ interface CallsOptions extends WriterOptions, ReplicationOptions {
 
 interface CallsParts extends LookupsParts, LockGuardParts {
   readonly formation: Pick<Formation, 'arrival'>;
-  readonly conditional: Pick<ConditionalWriter, 'isBacklogged' | 'hasAcceptedLock'>;
+  readonly conditional: Pick<ConditionalWriter, 'isBacklogged'>;
 }
 
 /**
@@ -73,7 +73,7 @@ export class Calls {
     this.#store = ports.store;
     this.#options = options;
     this.#parts = parts;
-    this.#writes = new PlainWrites(ports, options, parts.formation, this, this.locks);
+    this.#writes = new PlainWrites(ports, options, parts.formation, this);
     this.#sharedReads = new SharedReads(ports.clock, (key) => this.backend.read(key));
     this.#changeBytes = new PendingValues(ports);
     this.#readOutcomes = countersBy(metrics, {

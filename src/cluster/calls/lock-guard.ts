@@ -1,6 +1,6 @@
 import { isLock } from '../../basics/version.js';
-import type { ConditionalWriter } from '../../consensus/conditional-writer.js';
-import { isAvailable, isOurs, type Member } from '../../gossip/peers/member.js';
+import type { RegisterTable } from '../../consensus/memory/register-table.js';
+import { isAvailable, isOurs } from '../../gossip/peers/member.js';
 import type { MemberTable } from '../../gossip/peers/member-table.js';
 import type { OwnState } from '../../gossip/state/own-state.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
@@ -11,8 +11,6 @@ import type { Lookups } from './lookups.js';
 /** How long a node that may lack values looks for a lock before it writes. A client's first attempt has 0.9 s. */
 const DOUBT_MS = 500;
 
-const canAnswer = (member: Member): boolean => isOurs(member) && isAvailable(member);
-
 interface Reads {
   readonly lookups: Pick<Lookups, 'isSure'>;
   read(key: string): Promise<ReadOutcome>;
@@ -21,7 +19,7 @@ interface Reads {
 export interface LockGuardParts {
   readonly members: Pick<MemberTable, 'votingPeers'>;
   readonly state: OwnState;
-  readonly conditional: Pick<ConditionalWriter, 'hasAcceptedLock'>;
+  readonly registers: Pick<RegisterTable, 'hasOpenLock'>;
 }
 
 /** Finds the locks that plain writes must spare. Such a write has no vote, so only its first member can stop it. */
@@ -41,14 +39,15 @@ export class LockGuard {
     const { store } = this.#ports;
     const version = store.lastVersion(key);
     const isStored = version !== undefined && isLock(version) && store.get(key) !== undefined;
-    return isStored || this.#parts.conditional.hasAcceptedLock(key);
+    return isStored || this.#parts.registers.hasOpenLock(key);
   }
 
   /** Whether this member may lack locks, and can ask for them. An attached node's parent checks its writes. */
   get isInDoubt(): boolean {
     if (this.#calls.lookups.isSure) return false;
     const { role, list, majority, isCutOff } = this.#parts.state.now;
-    const hasPeers = role === 'member' && this.#parts.members.votingPeers().some(canAnswer);
+    const hasPeers =
+      role === 'member' && this.#parts.members.votingPeers().some((one) => isOurs(one) && isAvailable(one));
     return hasPeers && list !== 'mixed' && majority === 'held' && !isCutOff;
   }
 

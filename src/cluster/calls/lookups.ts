@@ -52,21 +52,15 @@ const OVERLOADED: Unsure = { kind: 'unsure', why: 'too many reads are waiting fo
  */
 export class Lookups {
   readonly #ports: ClusterPorts;
-  readonly #state: OwnState;
-  readonly #missedWrites: MissedWrites;
-  readonly #absence: LookupsParts['absence'];
-  readonly #purges: LookupsParts['purges'];
+  readonly #parts: LookupsParts;
   readonly #node: HasBackend;
   readonly #startedMs: number;
   readonly #outcomes;
   #pending = 0;
 
-  constructor(ports: ClusterPorts, { state, missedWrites, absence, purges }: LookupsParts, node: HasBackend) {
-    this.#absence = absence;
-    this.#purges = purges;
+  constructor(ports: ClusterPorts, parts: LookupsParts, node: HasBackend) {
     this.#ports = ports;
-    this.#state = state;
-    this.#missedWrites = missedWrites;
+    this.#parts = parts;
     this.#node = node;
     this.#startedMs = ports.clock.monotonicMs();
     this.#outcomes = countersBy(ports.metrics, {
@@ -79,26 +73,26 @@ export class Lookups {
 
   /** See `maySayAbsent`. */
   get isSure(): boolean {
-    return maySayAbsent(this.#state.now) && !this.#absence.isReturning;
+    return maySayAbsent(this.#parts.state.now) && !this.#parts.absence.isReturning;
   }
 
   /** Whether `trusts` holds for every key. */
   get trustsAll(): boolean {
-    return this.isSure && !this.#missedWrites.hasOutdated;
+    return this.isSure && !this.#parts.missedWrites.hasOutdated;
   }
 
   /** Whether any stored value may be outdated. See `trustsOwnCopies`. */
   get asksAlways(): boolean {
-    return !trustsOwnCopies(this.#state.now) || this.#absence.isReturning;
+    return !trustsOwnCopies(this.#parts.state.now) || this.#parts.absence.isReturning;
   }
 
   get #isOffline(): boolean {
-    return this.#state.now.parent === 'offline';
+    return this.#parts.state.now.parent === 'offline';
   }
 
   /** Whether to answer a read with what the store has returned for the key. Otherwise, call `find`. */
   trusts(key: string, stored: Entry | undefined): boolean {
-    return stored === undefined ? this.isSure : !this.asksAlways && !this.#missedWrites.isOutdated(key);
+    return stored === undefined ? this.isSure : !this.asksAlways && !this.#parts.missedWrites.isOutdated(key);
   }
 
   /** Returns the key's value from the store, or from another node if this one can't trust its store. Never rejects. */
@@ -106,9 +100,9 @@ export class Lookups {
     const outcome = await this.findCurrent(key);
     const entry = outcome.kind === 'unsure' ? this.#ports.store.get(key) : undefined;
     if (outcome.kind !== 'unsure' || entry === undefined) return outcome;
-    if (this.#missedWrites.isOutdated(key)) return { ...outcome, isOutdated: true };
+    if (this.#parts.missedWrites.isOutdated(key)) return { ...outcome, isOutdated: true };
     // A cache's copy may be very old, so it serves that copy only while its answers are marked as cut off.
-    return !this.asksAlways || this.#state.now.majority === 'lost' ? lookupOf(entry) : outcome;
+    return !this.asksAlways || this.#parts.state.now.majority === 'lost' ? lookupOf(entry) : outcome;
   }
 
   /** Like `find`, but doesn't fall back to a cache's copy, which a waiting client would mistake for a change. */
@@ -119,7 +113,7 @@ export class Lookups {
       return this.trusts(key, entry) ? lookupOf(entry) : undefined;
     };
     return this.#run(own, async (backend) => {
-      const newest = await backend.find(key, this.#missedWrites.newerVersionOf(key));
+      const newest = await backend.find(key, this.#parts.missedWrites.newerVersionOf(key));
       return newest === 'overloaded' ? OVERLOADED : newest && this.#newerOf(key, newest);
     });
   }
@@ -162,7 +156,7 @@ export class Lookups {
   #newerOf(key: string, { version, entry: found }: NewestCopy): Lookup {
     const { store, clock } = this.#ports;
     const known = store.lastVersion(key);
-    if (version === undefined && known && this.#purges.mayBeDeleted({ key, version: known })) return ABSENT;
+    if (version === undefined && known && this.#parts.purges.mayBeDeleted({ key, version: known })) return ABSENT;
     const isNewer = version !== undefined && (known === undefined || compareVersions(version, known) > 0);
     const entry = isNewer ? found : store.get(key);
     if (entry && !isDeletion(entry.version) && clock.nowMs() < entry.expiresAtMs) return { kind: 'found', entry };

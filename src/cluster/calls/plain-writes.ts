@@ -15,6 +15,8 @@ import { MIN_FORMER } from '../../wire/votes.js';
 import type { HasBackend } from './backend.js';
 import type { LockGuard } from './lock-guard.js';
 
+type WritingNode = HasBackend & { readonly locks: LockGuard };
+
 /** @param entry the stored entry, or `undefined` if nothing was written */
 export type OnWritten = (outcome: WriteOutcome, entry: Entry | undefined) => void;
 
@@ -27,22 +29,14 @@ export class PlainWrites {
   readonly #log: Log;
   readonly #options: WriterOptions;
   readonly #formation: Pick<Formation, 'arrival'>;
-  readonly #node: HasBackend;
-  readonly #locks: LockGuard;
+  readonly #node: WritingNode;
   readonly #values: PendingValues;
   /** Number of writes that are waiting for this node to find its peers, or are being checked for a lock or for loss. */
   #held = 0;
   readonly #outcomes;
   readonly #counters;
 
-  constructor(
-    ports: ClusterPorts,
-    options: WriterOptions,
-    formation: Pick<Formation, 'arrival'>,
-    node: HasBackend,
-    locks: LockGuard,
-  ) {
-    this.#locks = locks;
+  constructor(ports: ClusterPorts, options: WriterOptions, formation: Pick<Formation, 'arrival'>, node: WritingNode) {
     this.#clock = ports.clock;
     this.#log = ports.log;
     this.#options = options;
@@ -102,13 +96,14 @@ export class PlainWrites {
   }
 
   #spareLock(value: PlainValue, done: OnWritten): void {
-    const isKnownLock = !value.isForced && this.#locks.knowsLock(value.key);
-    if (isKnownLock || (!value.isForced && this.#locks.isInDoubt)) this.#writeUnlessLocked(value, isKnownLock, done);
+    const isKnownLock = !value.isForced && this.#node.locks.knowsLock(value.key);
+    if (isKnownLock || (!value.isForced && this.#node.locks.isInDoubt))
+      this.#writeUnlessLocked(value, isKnownLock, done);
     else this.#write(value, done);
   }
 
   #writeUnlessLocked(value: PlainValue, isLikely: boolean, done: OnWritten): void {
-    void this.#holdFor(this.#locks.refusalOf(value.key, isLikely), done, (refusal) =>
+    void this.#holdFor(this.#node.locks.refusalOf(value.key, isLikely), done, (refusal) =>
       refusal ? done(refusal, undefined) : this.#write(value, done, isLikely),
     );
   }

@@ -375,12 +375,12 @@ export class Polls {
     for (const link of told) link.ask({ step: holders.includes(link) ? short : whole, isOver: false, add });
     // A voter must know a lock before its holder does, or it would let a plain write break it.
     if (isLock(decided.version))
-      void Promise.resolve().then(() => hurry(told.filter((link) => !holders.includes(link))));
+      void Promise.resolve().then(() => this.hurryCommits(told.filter((link) => !holders.includes(link))));
     return told.map(({ voter }) => voter.id);
   }
 
-  hurryCommits(): void {
-    hurry(this.#links);
+  hurryCommits(links: readonly VoterLink[] = this.#links): void {
+    for (const link of links) link.hurry?.();
   }
 
   #isAvailable({ voter }: VoterLink): boolean {
@@ -435,10 +435,6 @@ export class Polls {
 }
 
 const NO_BYTES = new Uint8Array(0);
-
-function hurry(links: readonly VoterLink[]): void {
-  for (const link of links) link.hurry?.();
-}
 
 function acceptOf({ key, ballot, decided, keepsExpiry }: VoteStep): VoteStep {
   return { kind: 'accept', key, ballot, decided, keepsExpiry };

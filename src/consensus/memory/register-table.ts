@@ -125,7 +125,7 @@ export class RegisterTable {
     return this.#unshared.filter((each) => isSelected(each.key) && this.#isOpen(each)).map(({ key }) => key);
   }
 
-  /** Whether the accepted value is a lock that hasn't reached the store. */
+  /** Whether the accepted value is a lock that hasn't reached the store. Its holder may know before the commit comes. */
   hasOpenLock(key: string): boolean {
     const register = this.get(key);
     return register?.decided !== undefined && isLock(register.decided.version) && this.#isOpen(register);

@@ -15,10 +15,7 @@ function writing() {
   const writer = new ConditionalWriter(
     { clock, store: { get: () => undefined } },
     { tagOf: ({ tag }) => tag },
-    { list: { longestSeconds: 60 } },
-    { search: async () => 'found', areThere: true },
-    decider,
-    {},
+    { adopter: { list: { longestSeconds: 60 } }, changer: { search: async () => 'found', areThere: true }, decider },
   );
   const outcomes = [];
   const write = (condition) =>

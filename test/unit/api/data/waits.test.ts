@@ -12,7 +12,7 @@ function setUp(isCutOff = () => false) {
   const store = new MemoryStore(ports, { maxBytes: 0 });
   const watchParent = () => () => undefined;
   const elsewhere = { lookups: { isSure: true }, missedWrites: new MissedWrites({ ...ports, store }) };
-  const waits = new Waits(ports, store, elsewhere, () => false, isCutOff, watchParent);
+  const waits = new Waits(ports, store, { ...elsewhere, isLeaving: () => false, isCutOff, watchParent });
   const hold = (address: string, key: string, ms: number) =>
     waits.hold({ key, address, isNews: (found) => found !== undefined }, ms, () => undefined);
   return { ...ports, store, waits, hold };
