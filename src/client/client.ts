@@ -218,6 +218,7 @@ export class Client implements Repram {
       abandoned: (given) => this.#nodes.unconfirmed.add(key, given || assumedTtl(put.ttl)),
       granted: (given) => this.#ttlWarnings.check('value', key, asked.ttl, given),
       failed: (error) => this.#warn(`cannot renew ${JSON.stringify(key)}, still trying: ${String(error)}`),
+      isClosing: () => this.#waits.isClosed,
     };
     return this.#order.run('write', key, options.signal, () => keep(kept, this.#nodes, this.#renewals, options.signal));
   }

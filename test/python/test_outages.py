@@ -149,6 +149,17 @@ class Outages(unittest.TestCase):
             is_back.set()
             self.assertTrue(released.wait(60))
 
+    def test_an_asyncio_take_gives_up_without_a_majority(self):
+        mark = {"X-REPRAM-Cut-Off": "true"}
+
+        async def take(url):
+            async with connect_async(url, timeout=600) as client:
+                await asyncio.wait_for(client.queue("q").take(wait=0.01), 60)
+
+        node = stand_in(lambda _, path: (504 if "/take" in path else 503, mark, ""), lambda: (200, mark, "{}"))
+        with served(node) as url, self.assertRaisesRegex(repram.OutcomeUnknown, "no majority"):
+            asyncio.run(take(url))
+
     def test_calls_keep_trying_before_the_first_contact_and_warn_once(self):
         name = secrets.token_hex(8)
         with connect(URLS[0]) as other:

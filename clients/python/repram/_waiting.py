@@ -84,9 +84,13 @@ class MajorityCheck:
 
     def _read(self, url: str) -> None:
         """A node that is merely stalling also says that it is cut off, but it can still read from a majority."""
+        # This thread has no event loop, even if the caller has one.
+        nodes, blocking = self._calls.nodes, Limits().io
         try:
-            if run_blocking(self._calls.nodes.better_than(url, self._calls.open)) is None:
-                run_blocking(self._calls.nodes.ask(replace(self._probe(), is_optional=True), [url]))
+            if run_blocking(nodes.better_than(url, replace(self._calls.open, io=blocking))) is None:
+                probe = self._probe()
+                limits = replace(probe.limits, io=blocking)
+                run_blocking(nodes.ask(replace(probe, limits=limits, is_optional=True), [url]))
         except ClientError as error:
             self._has_failed = error.code == "unavailable"
         self._due = now() + PAUSE

@@ -27,6 +27,8 @@ export interface Kept {
   granted(ttl: number): void;
   /** Reports that renewals fail, once until one succeeds again. */
   failed(error: unknown): void;
+  /** `close()` waits for the first write, so that write must then stop trying. */
+  isClosing(): boolean;
 }
 
 /** Renews a value in the background, with plain writes. */
@@ -60,7 +62,7 @@ class Keeper {
         return await untilContact(nodes, signal, (timeoutMs) => this.#write(timeoutMs));
       } catch (error) {
         hasStalled ||= nodes.isStall(error);
-        if (signal.aborted || !hasStalled || !mayPassSoon(error)) throw error;
+        if (signal.aborted || this.#kept.isClosing() || !(hasStalled && mayPassSoon(error))) throw error;
         if (this.#sinceWritten() >= nodes.timeoutMs) this.#report(error);
       }
     }

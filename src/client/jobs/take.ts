@@ -141,6 +141,7 @@ export class Take {
       const mayHaveTask = this.#isInDoubt || this.#late > 0 || this.#isInDone;
       // Release before rejecting, because the program may exit as soon as the call rejects. That needs a majority.
       if (signal.reason instanceof OutcomeUnknown) void this.#context.calls.finish(this.#releaseAfterOutage());
+      else if (mayHaveTask && !this.#terms.isForWork) await this.#releaseAfterOutage();
       else if (signal.aborted || mayHaveTask) await this.release();
       throw error;
     } finally {
@@ -203,9 +204,8 @@ export class Take {
   /** Resolves after the first try. Further tries don't keep the process alive. */
   async #releaseAfterOutage(sinceMs = performance.now()): Promise<void> {
     const [{ nodes, calls }, error] = [this.#context, await this.release()];
-    const hasTime =
-      performance.now() - sinceMs < nodes.timeoutMs + 1000 * (secondsIn(this.#terms.lease) ?? DEFAULT_LEASE_S);
-    if (hasTime && (mayPassSoon(error) || error instanceof TimeUp))
+    const endMs = sinceMs + nodes.timeoutMs + 1000 * (secondsIn(this.#terms.lease) ?? DEFAULT_LEASE_S);
+    if (performance.now() < endMs && (mayPassSoon(error) || error instanceof TimeUp))
       later(ROUND_MS, () => calls.isClosed || this.#releaseAfterOutage(sinceMs));
   }
 

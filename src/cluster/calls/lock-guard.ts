@@ -2,11 +2,10 @@ import { isLock } from '../../basics/version.js';
 import type { RegisterTable } from '../../consensus/memory/register-table.js';
 import { isAvailable, isOurs } from '../../gossip/peers/member.js';
 import type { MemberTable } from '../../gossip/peers/member-table.js';
-import type { OwnState } from '../../gossip/state/own-state.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { within } from '../../ports/timers.js';
 import type { ReadOutcome } from '../../replication/read-outcome.js';
-import type { Lookups } from './lookups.js';
+import type { Lookups, LookupsParts } from './lookups.js';
 
 /** How long a node that may lack values looks for a lock before it writes. A client's first attempt has 0.9 s. */
 const DOUBT_MS = 500;
@@ -16,9 +15,8 @@ interface Reads {
   read(key: string): Promise<ReadOutcome>;
 }
 
-export interface LockGuardParts {
+export interface LockGuardParts extends Pick<LookupsParts, 'state'> {
   readonly members: Pick<MemberTable, 'votingPeers'>;
-  readonly state: OwnState;
   readonly registers: Pick<RegisterTable, 'hasOpenLock'>;
 }
 

@@ -19,6 +19,8 @@ export const LOOK_PERIODS = 2;
 export const SILENT_PERIODS = 8;
 /** The longest pause between two checks of a member. */
 const LONGEST_PAUSE_PERIODS = 8;
+/** A member that has been dead and silent for this long doesn't keep a newcomer on probation. */
+const PROBATION_PERIODS = 60;
 /** A member that has chosen its address attaches if every check fails for this long. */
 export const UNREACHABLE_PERIODS = 30;
 /** A newcomer attaches if it can't dial the members for this long. Their addresses may be about to be corrected. */
@@ -129,7 +131,8 @@ export class AddressWatch {
     if (!formation.isSettled) return this.#peers.members.live().some(({ extension }) => !extension?.seeking);
     const { isVoter, hasCaughtUp } = this.#peers.state.now;
     const hasVote = isVoter && hasCaughtUp && !formation.isOnTrial;
-    const missesMost = !hasVote && this.#missesMost(() => true);
+    const recentMs = this.#ports.clock.monotonicMs() - PROBATION_PERIODS * this.#parts.periodMs;
+    const missesMost = !hasVote && this.#missesMost(({ heardMs, sinceMs }) => Math.max(heardMs, sinceMs) > recentMs);
     if (missesMost || (reachability.isAwaited && reachability.reachedMs < this.#probationMs)) return true;
     this.#probationMs = undefined;
     return false;

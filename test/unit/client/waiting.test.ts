@@ -332,6 +332,16 @@ describe('while the peers of its node are frozen', () => {
     expect(releases().slice(refused)).toMatchObject([{ path: `/v1/queues/q/release?${leaseId}` }]);
   });
 
+  test('so does a take without a wait, whose outcome is unknown', async () => {
+    answerWith(({ path }) => (path.includes('/take') ? new Response('Unknown', { status: 504 }) : refuse()));
+    const stateAfter = follow(connect('a', { timeout: 2 }).queue('q').take({ wait: 0 }));
+    expect(await stateAfter(20_000)).toContain('OutcomeUnknown');
+    const refused = releases().length;
+    answerWith(ready);
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(releases().slice(refused)).toHaveLength(1);
+  });
+
   test('waits share one check', async () => {
     answerWith((call) => (isHealth(call) ? Response.json({}, { headers: MARK }) : hang(call)));
     const client = connect('a');

@@ -92,6 +92,18 @@ test.each(['put', 'create', 'claim', 'keep'] as const)(
   },
 );
 
+test('close() ends a keep whose first write finds no majority', async () => {
+  answerWith(undecided);
+  const repram = connect('a', { onWarning: vi.fn() });
+  const [kept, closed] = [vi.fn(), vi.fn()];
+  repram.keep('k', 'v').catch(kept);
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(kept).not.toHaveBeenCalled();
+  void repram.close().then(closed);
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect([kept.mock.calls.length, closed.mock.calls.length]).toEqual([1, 1]);
+});
+
 test('keep warns once if its function throws, and keeps trying until the client closes', async () => {
   answerWith(() => stored(3));
   const [onWarning, value] = [vi.fn(), vi.fn(() => 'idle')];
