@@ -31,7 +31,7 @@ export async function checkReconciled(world: World): Promise<void> {
 
 /** Leaves out what the regular repair sessions change, and the list's TTL limits, which fall with time. */
 function factsOf({ self, core: { state, cluster } }: SimNode): Readonly<Record<string, unknown>> {
-  const { hasMissedWrites: _missed, lacksRoom: _room, ...rest } = state.now;
+  const { hasMissedWrites: _missed, lacksRoom: _room, isCache: _cache, ...rest } = state.now;
   return {
     ...rest,
     voters: cluster.voterTable.list?.voters.map(({ id, instance, address }) => `${id}/${instance}@${address}`).join(),
