@@ -28,6 +28,9 @@ export async function startReplaced() {
   // A write that overlaps the cutover waits for a second copy until it times out, because the source no longer counts.
   const target = await startTestNode({ nodeId: 'target', peers, writeTimeoutMs: 500 });
   await target.joined;
+  // A delete waits for the first voters. None would be elected beside a replaced node that never exits.
+  await target.client.delete('none');
+  await eventually(async () => (await ask(target.port, 'GET', '/readyz')).status === 200, 'the target to be ready');
   const client = new ApiClient(
     { request: createHttpRequest(), openStream: createHttpStreams() },
     { url: source.url, timeoutMs: 30_000 },
