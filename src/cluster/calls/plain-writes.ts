@@ -102,20 +102,20 @@ export class PlainWrites {
     else this.#write(value, done);
   }
 
-  #writeUnlessLocked(value: PlainValue, isLikely: boolean, done: OnWritten): void {
+  #writeUnlessLocked(value: PlainValue, isLikely: boolean, done: OnWritten, releases = 0): void {
     void this.#holdFor(this.#node.locks.refusalOf(value.key, isLikely), done, (refusal) =>
-      refusal ? done(refusal, undefined) : this.#write(value, done, isLikely),
+      refusal ? done(refusal, undefined) : this.#write(value, done, releases + Number(isLikely)),
     );
   }
 
   /**
-   * @param isReleased true if a quorum has just shown that the key's lock is gone. If a parent then refuses the write, and
-   *   a quorum still sees no lock, the parent's copy is outdated and the write is forced
+   * @param releases how often a quorum has shown that the key's lock is gone. If a parent refused the write between two
+   *   such answers, its copy is outdated. That forces only this attempt, because a repeat may meet a newer lock
    */
-  #write(value: PlainValue, done: OnWritten, isReleased = false): void {
-    this.#node.backend.write(value, (outcome, entry, lossWarning) => {
-      if (outcome === 'locked' && !value.isForced)
-        this.#writeUnlessLocked({ ...value, isForced: isReleased }, true, done);
+  #write(value: PlainValue, done: OnWritten, releases = 0): void {
+    const attempt = releases > 1 ? { ...value, isForced: true } : value;
+    this.#node.backend.write(attempt, (outcome, entry, lossWarning) => {
+      if (outcome === 'locked' && !attempt.isForced) this.#writeUnlessLocked(value, true, done, releases);
       else if (outcome === 'quorum' && entry !== undefined && lossWarning !== undefined)
         void this.#confirm(value, entry, lossWarning, done);
       else done(outcome, entry);
