@@ -1,23 +1,64 @@
 import { expect, test } from 'vitest';
-import { running, type Seat, SimCluster } from './scenarios/cluster.js';
+import { running, SimCluster } from './scenarios/cluster.js';
+import { recovered } from './scenarios/jobs/jobs.js';
 import { Program } from './scenarios/programs/program.js';
 import { finish } from './scenarios/programs/programs.js';
 import { World } from './world/world.js';
 
-test('no put throws while a lone node is migrated, although the cutover confirms none', async () => {
-  const world = new World(1);
-  const cluster = await running(new SimCluster(world, { haveDisks: true }), 2);
-  await world.run(5000);
-  const [source, target] = cluster.seats as [Seat, Seat];
-  const client = new Program(cluster, 'program').connect([target]);
-  const failures: string[] = [];
-  const write = async (): Promise<void> => {
-    while (!source.node?.process.hasEnded) {
-      await client.put('k', 'v').catch(({ name }: Error) => failures.push(name));
-      await world.clock.sleep(500);
+/** The grace period is 6 s, so a call that waits for the source to leave takes longer than this. */
+const PROMPT_MS = 3000;
+
+/** Migrates the first node to the last, where redirected clients call. Returns the longest call in milliseconds. */
+async function migrateUnderLoad(cluster: SimCluster): Promise<number> {
+  const { world, seats } = cluster;
+  const [source, target] = [seats[0], seats.at(-1)];
+  const program = new Program(cluster, 'program');
+  const client = program.connect([target], true);
+  let longestMs = 0;
+  async function timed<T>(call: () => Promise<T>): Promise<T> {
+    const startMs = world.elapsedMs;
+    const result = await call();
+    longestMs = Math.max(longestMs, world.elapsedMs - startMs);
+    return result;
+  }
+  async function work(): Promise<void> {
+    const wish = { source: source.id, target: target.id };
+    while ((await target.node.core.migrations.begin(wish)).kind !== 'accepted') await world.clock.sleep(1);
+    let count = 0;
+    while (!source.node.process.hasEnded) {
+      await timed(() => client.put(`key-${count}`, 'value'));
+      expect(await timed(() => client.get(`key-${count}`))).toBe('value');
+      expect((await timed(() => client.increment('counter'))).value).toBe(++count);
+      await world.clock.sleep(200);
     }
-  };
-  void target.node?.core.migrations.begin({ source: source.id, target: target.id });
-  await finish(world, write());
-  expect(failures).toEqual([]);
+    const keys = Array.from({ length: count }, (_, at) => `key-${at}`);
+    expect((await client.getMany(keys)).size).toBe(count);
+    expect((await client.increment('counter')).value).toBe(count + 1);
+  }
+  const working = work();
+  await finish(world, working);
+  await working;
+  return longestMs;
+}
+
+const started = (size: number) => running(new SimCluster(new World(1), { haveDisks: true, seeds: 1 }), size);
+
+test('calls go on while a lone node is migrated', async () => {
+  const cluster = await started(2);
+  await recovered(cluster);
+  expect(await migrateUnderLoad(cluster)).toBeLessThan(PROMPT_MS);
+});
+
+test('calls go on while a node is migrated beside a dead member', async () => {
+  const cluster = await started(3);
+  await recovered(cluster);
+  cluster.world.kill(cluster.seats[1].node);
+  await cluster.world.run(60_000);
+  expect(await migrateUnderLoad(cluster)).toBeLessThan(PROMPT_MS);
+});
+
+test.each([1, 2])('calls go on if a lone node is migrated in its first moment, with %i seeds', async (seeds) => {
+  const cluster = new SimCluster(new World(1), { haveDisks: true, seeds });
+  for (const seat of cluster.add(2)) cluster.start(seat);
+  expect(await migrateUnderLoad(cluster)).toBeLessThan(PROMPT_MS);
 });

@@ -25,7 +25,7 @@ export interface NodeState {
 
   // Its role.
   readonly role: 'member' | 'attached';
-  /** It is about to replace another node, or has been replaced. */
+  /** It is about to replace another node. */
   readonly isLearner: boolean;
   /** It is a volunteer in an enclave that the roots run. */
   readonly isNonVoting: boolean;

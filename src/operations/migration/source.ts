@@ -106,10 +106,7 @@ export class MigrationSource {
     this.isForward = true;
     cluster.state.apply({ kind: 'moved', successor: this.target.address });
     const by = this.target.id;
-    log.warn('this node was replaced and is stopping; it can rejoin after a restart', {
-      by,
-    });
-    cluster.roster.become({ learner: true });
+    log.warn('this node was replaced and is stopping; it can rejoin after a restart', { by });
     clock.setTimer(GRACE_MS, () => void this.#stopOnceSpare());
   }
 

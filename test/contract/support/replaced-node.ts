@@ -25,10 +25,9 @@ export async function startReplaced() {
   const directory = await mkdtemp(join(tmpdir(), 'redirect-'));
   const source = await startTestNode({ nodeId: 'source', dataDir: join(directory, 'source') }, silentLog, { clock });
   const peers = [{ host: '127.0.0.1', port: source.port }];
-  // A write that overlaps the cutover waits for a second copy until it times out, because the source no longer counts.
-  const target = await startTestNode({ nodeId: 'target', peers, writeTimeoutMs: 500 });
+  const target = await startTestNode({ nodeId: 'target', peers });
   await target.joined;
-  // A delete waits for the first voters. None would be elected beside a replaced node that never exits.
+  // A delete waits for the first voters. The tests' raw calls wouldn't retry.
   await target.client.delete('none');
   await eventually(async () => (await ask(target.port, 'GET', '/readyz')).status === 200, 'the target to be ready');
   const client = new ApiClient(
