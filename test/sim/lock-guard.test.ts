@@ -14,9 +14,12 @@ const outcomeOf = (call: Promise<unknown>) =>
   );
 
 /** Starts members and one attached node. Each client knows one node, and the last client has the attached one. */
-async function start(size: number) {
+async function start(size: number, config = {}) {
   const world = new World(1);
-  const cluster = await running(new SimCluster(world), size);
+  const cluster = new SimCluster(world);
+  cluster.add(size - 1);
+  cluster.add(1, 'default', config);
+  await running(cluster, 0);
   await recovered(cluster);
   const [child] = cluster.addTransients(1, 'default', {}, [cluster.seats[0].address]);
   cluster.start(child);
@@ -118,6 +121,20 @@ describe('a plain write spares a lock', () => {
     expect(store.get('lock')).toBeUndefined();
     const writes = ['lock', 'free'].map((key) => restarted.calls.write(key, Buffer.from('data'), 600));
     expect(await run(() => Promise.all(writes))).toEqual(['locked', 'quorum']);
+  });
+
+  it('on a member that had no room for it', async () => {
+    const { world, cluster, clients, run } = await start(3, { maxStorageBytes: 100_000 });
+    const { store } = cluster.seats[2].node.core;
+    const keys = Array.from({ length: 200 }, (_, at) => `filler-${at}`);
+    await run(() => Promise.all(keys.map((key) => clients[0].put(key, 'x'.repeat(1000)))));
+    const lock = await run(() => clients[0].claim('lock', { value: 'x'.repeat(50_000) }));
+    await world.run(1000);
+    expect(store.get('lock')).toBeUndefined();
+    await run(() => Promise.all(keys.slice(0, 20).map((key) => clients[0].delete(key))));
+    expect(await run(() => outcomeOf(clients[2].put('lock', 'data')))).toBe(REFUSED);
+    await world.run(10_000);
+    expect(lock.signal.aborted).toBe(false);
   });
 
   it('that was granted while the write was on its way', async () => {
