@@ -53,7 +53,7 @@ export class Queues {
 
   constructor(parts: JobParts, index: TaskIndex, drafts: Drafts, expired: ExpiredTasks) {
     this.#clock = parts.clock;
-    this.#keys = new TaskKeys(parts, parts.cluster.conditional, parts.cluster.ttl);
+    this.#keys = new TaskKeys(parts);
     this.#index = index;
     this.#room = new QueueRoom(parts.store);
     this.#drafts = drafts;

@@ -1,10 +1,8 @@
 import type { Entry } from '../../basics/entry.js';
 import { RESERVED_PREFIX } from '../../basics/reserved-keys.js';
 import type { ConditionalWriter, Update, UpdateOutcome } from '../../consensus/conditional-writer.js';
-import type { Clock } from '../../ports/ports.js';
-import type { Store } from '../../ports/store.js';
-import type { TtlRange } from '../../replication/ttl-limits.js';
 import type { NewValue } from '../../wire/conditional-change.js';
+import type { JobParts } from '../cluster-for-jobs.js';
 import { markOf } from './receipts.js';
 import { decodeTask, type EncodedTask, encodeTask, keyOfTask, type Task, type TaskName } from './task.js';
 
@@ -22,26 +20,22 @@ const READ: Update = { plan: () => 'keep', isLikelyKept: true };
  */
 export class TaskKeys {
   readonly writer: Pick<ConditionalWriter, 'update'>;
-  readonly #clock: Clock;
-  readonly #store: Store;
-  readonly #ttl: TtlRange;
+  readonly #parts: JobParts;
 
-  constructor(ports: { readonly clock: Clock; readonly store: Store }, writer: TaskKeys['writer'], ttl: TtlRange) {
-    this.writer = writer;
-    this.#clock = ports.clock;
-    this.#store = ports.store;
-    this.#ttl = ttl;
+  constructor(parts: JobParts) {
+    this.writer = parts.cluster.conditional;
+    this.#parts = parts;
   }
 
   /** @param heldMs how long a lost lease may still run. A task without a lease is delayed at least that long */
   encode(task: Task, nowMs: number, heldMs = 0): EncodedTask {
     const isEarly = heldMs > 0 && task.leaseId === '' && task.dueMs < nowMs + heldMs;
-    return encodeTask(isEarly ? { ...task, dueMs: nowMs + heldMs } : task, nowMs, this.#ttl.maxSeconds);
+    return encodeTask(isEarly ? { ...task, dueMs: nowMs + heldMs } : task, nowMs, this.#parts.cluster.ttl.maxSeconds);
   }
 
   /** Returns this node's copy, which may be outdated. */
   stored(name: TaskName): Task | undefined {
-    return decodeTask(this.#store.get(keyOfTask(name)));
+    return decodeTask(this.#parts.store.get(keyOfTask(name)));
   }
 
   async read(name: TaskName): Promise<Task | undefined> {
@@ -52,7 +46,7 @@ export class TaskKeys {
   async change(name: TaskName & Pick<Update, 'untilMs'>, step: Step, kind?: 'fenced' | 'rare'): Promise<UpdateOutcome> {
     let former: Task | undefined;
     const plan: Update['plan'] = (present, _wasUsed, heldMs) => {
-      const nowMs = this.#clock.nowMs();
+      const nowMs = this.#parts.clock.nowMs();
       former = decodeTask(present);
       const next = former && present ? step(former, nowMs, present) : 'keep';
       return typeof next === 'object' && 'order' in next ? this.encode(next, nowMs, heldMs) : next;
@@ -67,7 +61,7 @@ export class TaskKeys {
 
   /** A task's key lives longer after a restore, or after a lease beyond its TTL. Its message must last as long. */
   async #extendMessage(key: string, { expiresAtMs, ttlSeconds }: Entry): Promise<void> {
-    const message = this.#store.get(key);
+    const message = this.#parts.store.get(key);
     if (message === undefined || message.expiresAtMs + ROUNDING_MS >= expiresAtMs) return;
     const plan: Update['plan'] = (present) => (present ? { bytes: present.bytes, ttlSeconds, holdSeconds: 0 } : 'keep');
     await this.writer.update(key, { plan, isUnfenced: true });
@@ -75,13 +69,13 @@ export class TaskKeys {
 
   /** Returns false if the message may not have been saved. */
   async saveMessage(name: TaskName, task: Task, bytes: Uint8Array): Promise<boolean> {
-    const { ttlSeconds } = this.encode(task, this.#clock.nowMs());
+    const { ttlSeconds } = this.encode(task, this.#parts.clock.nowMs());
     const update = { plan: (): NewValue => ({ bytes, ttlSeconds, holdSeconds: 0 }), isUnfenced: true };
     return (await this.writer.update(keyOfMessage(name, task), update)).kind === 'changed';
   }
 
   storedMessage(name: TaskName, task: Task): Uint8Array | undefined {
-    return task.failure === 'error' ? this.#store.get(keyOfMessage(name, task))?.bytes : undefined;
+    return task.failure === 'error' ? this.#parts.store.get(keyOfMessage(name, task))?.bytes : undefined;
   }
 
   async readMessage(name: TaskName, task: Task): Promise<Uint8Array | undefined> {

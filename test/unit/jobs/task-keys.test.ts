@@ -18,7 +18,8 @@ async function deletedBy(first, second): Promise<string[]> {
     if (won === 'nothing') deleted.push(key);
     return { kind: 'changed', entry: { ...won, createdMs: 0 } };
   };
-  const keys = new TaskKeys({ clock: { nowMs: () => 0 }, store: new Map() }, { update }, { maxSeconds: 3600 });
+  const cluster = { conditional: { update }, ttl: { maxSeconds: 3600 } };
+  const keys = new TaskKeys({ clock: { nowMs: () => 0 }, store: new Map(), cluster });
   const steps = [first, second];
   await keys.change(name, () => steps.shift());
   return deleted;
