@@ -96,6 +96,8 @@ test('an expired task is counted although its id is reused, and a task whose rec
   await run(adding('a', { ttlSeconds: 1 }));
   await site.run(2);
   await run(adding('a', { delayMs: 1_000_000 }));
+  // A node that is cut off drops the expiries that aren't in the tally yet.
+  await site.run(8);
   const id = newId();
   await run(adding(id, { requestId: id }));
   const task = await take();

@@ -5,7 +5,8 @@
 // later expiries.
 //
 // A node that misses writes can't tell an expired task from one that the majority has finished. So it counts nothing
-// until it has caught up, and the count can be too low after an outage.
+// until it has caught up, and the count can be too low after an outage. For the same reason, a node adds an expiry to its
+// metric only once the tally covers that second, which takes a majority.
 
 import { dropOldest } from '../../basics/bounded.js';
 import { BTree } from '../../basics/btree.js';
@@ -44,13 +45,14 @@ interface Tally {
   readonly counts: readonly number[];
 }
 
-/** The number of expiries in each second of cluster time. */
-type Unsaved = Map<number, number>;
+/** The expiries in each second of cluster time. Tasks that were set aside count for the metric, but not for the tally. */
+type Unsaved = Map<number, Record<'expired' | 'aside', number>>;
 
 export class ExpiredTasks implements StoreObserver {
   readonly #parts: JobParts;
   readonly #index: TaskIndex;
   readonly #overflows: Counter;
+  readonly #total: Counter;
   /** The queues that have a tally in the store. Bounded by the storage cap. */
   readonly #saved = new BTree<string, undefined>();
   readonly #unsaved = new Map<string, Unsaved>();
@@ -61,21 +63,24 @@ export class ExpiredTasks implements StoreObserver {
     this.#parts = parts;
     this.#index = index;
     this.#overflows = overflowsOf(parts.metrics, 'expired_tasks');
+    const help = 'Tasks of queues that expired before they were done. Every node counts its own copy.';
+    this.#total = parts.metrics.counter('repram_queue_tasks_expired_total', help);
     this.#ticker = new Ticker(parts.clock, SAVE_MS, () => void this.#saveAll());
-    index.onExpiry = (queue, endMs, count) => this.#add(queue, endMs, count);
+    index.onExpiry = (queue, endMs, isAside, count) => this.#add(queue, endMs, isAside ? 'aside' : 'expired', count);
     // A node notices a partition only after a few seconds, so its latest expiries may be wrong too.
     parts.cluster.state.reconcilers.add(() => {
       if (this.#missesWrites) for (const unsaved of this.#unsaved.values()) unsaved.clear();
     });
   }
 
-  #add(queue: string, endMs: number, count: 1 | -1): void {
+  #add(queue: string, endMs: number, kind: 'expired' | 'aside', count: 1 | -1): void {
     if (this.#missesWrites) return;
     const unsaved: Unsaved = this.#unsaved.get(queue) ?? new Map();
     const { clock } = this.#parts;
     const own = Math.floor((clock.clusterMs() - Math.max(0, clock.nowMs() - endMs)) / 1000);
     const second = unsaved.has(own) || unsaved.size < MAX_SECONDS ? own : Math.max(...unsaved.keys());
-    unsaved.set(second, Math.max(0, (unsaved.get(second) ?? 0) + count));
+    const counts = unsaved.get(second) ?? { expired: 0, aside: 0 };
+    unsaved.set(second, { ...counts, [kind]: Math.max(0, counts[kind] + count) });
     dropOldest(this.#unsaved.set(queue, unsaved), MAX_QUEUES, this.#overflows);
     this.#ticker?.start();
   }
@@ -135,23 +140,30 @@ export class ExpiredTasks implements StoreObserver {
     this.#isSaving = true;
     for (const [queue, unsaved] of [...this.#unsaved]) {
       const isCoordinator = this.#ticker !== undefined && this.#isCoordinator;
-      if (isCoordinator) await this.#save(queue, unsaved);
+      const savedS = isCoordinator ? await this.#save(queue, unsaved) : 0;
       const keptS = isCoordinator ? KEPT_HOURS * HOUR_S : TAKEOVER_S;
-      const lastS = Math.max(this.#tallyOf(queue).throughS, this.#nowS - keptS);
-      for (const second of unsaved.keys()) if (second <= lastS) unsaved.delete(second);
+      this.#settle(unsaved, Math.max(savedS, this.#tallyOf(queue).throughS), this.#nowS - keptS);
       if (unsaved.size === 0) this.#unsaved.delete(queue);
     }
     this.#isSaving = false;
     if (this.#unsaved.size === 0) this.#ticker?.stop();
   }
 
-  /** If the write fails, the next tick repeats it. */
-  async #save(queue: string, unsaved: Unsaved): Promise<void> {
+  /** Moves the expiries up to `savedS` to the metric, and drops the others up to `staleS`. */
+  #settle(unsaved: Unsaved, savedS: number, staleS: number): void {
+    for (const [second, { expired, aside }] of unsaved) {
+      if (second <= savedS) this.#total.inc(expired + aside);
+      if (second <= Math.max(savedS, staleS)) unsaved.delete(second);
+    }
+  }
+
+  /** Returns the last second that it has saved, or 0. If the write fails, the next tick repeats it. */
+  async #save(queue: string, unsaved: Unsaved): Promise<number> {
     const settledS = this.#nowS - SETTLED_S;
     // This makes the index report the queue's expiries up to now.
     this.#index.queue(queue);
     const settled = [...unsaved.keys()].filter((second) => second <= settledS);
-    if (settled.length === 0) return;
+    if (settled.length === 0) return 0;
     const throughS = Math.max(...settled);
     const ttlSeconds = Math.min(KEPT_HOURS * HOUR_S, this.#parts.cluster.ttl.maxSeconds);
     const plan: Update['plan'] = (present) => {
@@ -161,8 +173,7 @@ export class ExpiredTasks implements StoreObserver {
       return { bytes: Buffer.from(`expired1 ${throughS} ${counts.join()}\n`), ttlSeconds, holdSeconds: 0 };
     };
     const outcome = await this.#parts.cluster.conditional.update(keyOfTally(queue), { plan, isUnfenced: true });
-    if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return;
-    for (const second of settled) unsaved.delete(second);
+    return outcome.kind === 'changed' || outcome.kind === 'kept' ? throughS : 0;
   }
 }
 
@@ -171,7 +182,7 @@ function extended(tally: Tally, unsaved: Unsaved | undefined, toS: number): Tall
   const throughS = Math.max(tally.throughS, toS);
   const hoursSince = (second: number): number => Math.floor(throughS / HOUR_S) - Math.floor(second / HOUR_S);
   const counts = Array.from({ length: KEPT_HOURS }, (_, hour) => tally.counts[hour - hoursSince(tally.throughS)] ?? 0);
-  for (const [second, count] of unsaved ?? []) {
+  for (const [second, { expired: count }] of unsaved ?? []) {
     const hour = hoursSince(second);
     if (second > tally.throughS && second <= throughS && hour < KEPT_HOURS) counts[hour] = (counts[hour] ?? 0) + count;
   }

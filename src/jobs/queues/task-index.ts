@@ -1,7 +1,7 @@
 import { BTree } from '../../basics/btree.js';
 import type { Entry } from '../../basics/entry.js';
 import { compareReadings } from '../../basics/version.js';
-import type { Clock, Counter, Metrics } from '../../ports/ports.js';
+import type { Clock } from '../../ports/ports.js';
 import type { Store, StoreObserver } from '../../ports/store.js';
 import type { ListedState, QueueStats } from '../calls.js';
 import { isReceipt } from './receipts.js';
@@ -254,10 +254,10 @@ export class TaskIndex implements StoreObserver {
   /** Called when a task of the queue has changed. The store's write may still be in progress. */
   onChange: ((queue: string) => void) | undefined;
   /**
-   * Called with 1 for each task that expires without being done, cancelled or set aside, and with -1 if a late write shows
-   * that it didn't. `endMs` is local time.
+   * Called with 1 for each task that expires without being done or cancelled, and with -1 if a late write shows that it
+   * didn't. `endMs` is local time.
    */
-  onExpiry: ((queue: string, endMs: number, count: 1 | -1) => void) | undefined;
+  onExpiry: ((queue: string, endMs: number, isAside: boolean, count: 1 | -1) => void) | undefined;
   /** Whether another voter had a task that this node couldn't store, when they last compared. */
   lacksTasks = false;
   readonly #clock: Clock;
@@ -265,20 +265,14 @@ export class TaskIndex implements StoreObserver {
   /** The queues that have tasks. Bounded by the storage cap. */
   readonly #queues = new Map<string, QueueIndex>();
   readonly #names = new BTree<string, undefined>();
-  readonly #expired: Counter;
   readonly #isCache: () => boolean;
 
   #bytes = 0;
 
-  constructor(
-    ports: { readonly clock: Clock; readonly metrics: Metrics; readonly store: IndexedStore },
-    isCache: () => boolean,
-  ) {
+  constructor(ports: { readonly clock: Clock; readonly store: IndexedStore }, isCache: () => boolean) {
     this.#isCache = isCache;
     this.#clock = ports.clock;
     this.#store = ports.store;
-    const help = 'Tasks of queues that expired before they were done. Every node counts its own copy.';
-    this.#expired = ports.metrics.counter('repram_queue_tasks_expired_total', help);
   }
 
   /** Whether other nodes may have tasks that this node lacks. */
@@ -336,9 +330,7 @@ export class TaskIndex implements StoreObserver {
     const task = decodeTask(entry);
     if (task === undefined) return this.removed(entry.key, 'deleted');
     const name = splitKey(entry.key);
-    if (!this.#has(name) && !isTaskName(name)) return;
-
-    this.set(name.queue, name.id, task);
+    if (this.#has(name) || isTaskName(name)) this.set(name.queue, name.id, task);
   }
 
   set(name: string, id: string, task: Task | IndexedTask): void {
@@ -347,16 +339,17 @@ export class TaskIndex implements StoreObserver {
     if (former === undefined) this.#countBytes(bytesOf(queue, name, id));
     // If a new task has taken over the key, the store won't report the expiry.
     const isSuccessor = former !== undefined && task.attempts === 0 && task.addedMs >= former.expiresAtMs;
-    if (isSuccessor) this.#expired.inc();
     if (queue.tasks.size === 0) {
       this.#queues.set(name, queue);
       this.#names.set(name, undefined);
     }
     const { order, attempts, maxAttempts, addedMs, expiresAtMs, dueMs, leaseId, failure, resultSeconds } = task;
-    const state = stateOf(task, this.#clock.nowMs());
+    const nowMs = this.#clock.nowMs();
+    const state = stateOf(task, nowMs);
     const isUnreported = former !== undefined && former.state !== 'expired';
     if (isUnreported && (isSuccessor || state === 'expired')) this.#reportExpiry(name, isSuccessor ? former : task);
-    if (former?.state === 'expired' && !isSuccessor && reportedStateOf(task, this.#clock.nowMs()) !== 'expired')
+    const wasReported = former?.state === 'expired' && !isSuccessor;
+    if (wasReported && (state !== 'expired' || reportedStateOf(task, nowMs) !== reportedStateOf(former, nowMs)))
       this.#reportExpiry(name, former, -1);
     queue.set({
       id,
@@ -383,7 +376,6 @@ export class TaskIndex implements StoreObserver {
     if (task === undefined || !queue?.delete(name.id)) return;
     // A node that has missed a receipt gets its marker later, and the store reports that as an expiry too.
     const isDue = task.expiresAtMs <= this.#clock.nowMs() + 1000;
-    if (why === 'expired' && isDue) this.#expired.inc();
     if (why === 'expired' && isDue && task.state !== 'expired') this.#reportExpiry(name.queue, task);
     if (why === 'deleted' && task.state === 'expired') this.#reportExpiry(name.queue, task, -1);
     if (queue.tasks.size === 0) {
@@ -396,7 +388,7 @@ export class TaskIndex implements StoreObserver {
 
   #reportExpiry(queue: string, task: TaskFacts, count: 1 | -1 = 1): void {
     const endMs = Math.max(task.expiresAtMs, task.leaseId === '' ? 0 : task.dueMs);
-    if (reportedStateOf(task, endMs) === 'expired') this.onExpiry?.(queue, endMs, count);
+    this.onExpiry?.(queue, endMs, reportedStateOf(task, endMs) === 'aside', count);
   }
 
   #countBytes(bytes: number): void {
