@@ -99,7 +99,7 @@ groups:
             Locks, counters and queues need a majority of the voters. Run `repram-node status` to see what is wrong. If
             the cluster is healthy, look for an overloaded node, and for internal errors in the logs.
 
-      # Every node has a copy of each queue, so the queue alerts use max.
+      # Every node has a copy of each queue, so the queue alerts use max. A cut-off node reports no queues.
       - alert: RepramQueueBacklog
         expr: max by (job, queue) (repram_queue_oldest_age_seconds{job="repram"}) > 600
         for: 5m

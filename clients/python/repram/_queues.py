@@ -60,7 +60,7 @@ class Queue:
         exact_ttl: Optional[bool] = None,
     ) -> List[Added]:
         """
-        Adds any number of tasks, in order. Each is a value as for `add`, or a `NewTask` with its own id and options.
+        Adds any number of tasks. Each is a value as for `add`, or a `NewTask` with its own id and options.
         It isn't atomic: unless every task is queued, it raises `TasksNotAdded`, which has each task's result.
         """
         shared = NewTask(None, None, ttl, delay, max_attempts, result_ttl, time_limit, exact_ttl)

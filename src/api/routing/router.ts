@@ -184,7 +184,7 @@ export class Router {
     });
     this.#access = access;
     const mayNameQueues = (): boolean => config.protectMetrics || access.refusalOf(undefined, 'read') === undefined;
-    registerQueueGauges(metrics, core.jobs.index, mayNameQueues);
+    registerQueueGauges(metrics, core, mayNameQueues);
     this.#values = new DataRoutes(parts);
     this.plain = new PlainRoutes({ ...parts, log, guard: this.guard, access, data: this.#values, unread });
 

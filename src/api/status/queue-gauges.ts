@@ -2,6 +2,7 @@ import type { Scope } from '../../config/scope.js';
 import type { QueueStats } from '../../jobs/calls.js';
 import type { TaskIndex } from '../../jobs/queues/task-index.js';
 import type { PrometheusMetrics } from '../../runtime/metrics.js';
+import type { Core } from '../parts/core.js';
 
 /** The most queues that the metrics and the status page name. */
 export const MAX_QUEUES = 100;
@@ -11,11 +12,14 @@ const OTHERS = '(other)';
 
 const STATES = { waiting: 'waiting', running: 'running', delayed: 'delayed', set_aside: 'aside' } as const;
 
-type Queues = Pick<TaskIndex, 'names' | 'stats'>;
-
-/** @param mayName whether everyone who can read the metrics may know the names of the queues */
-export function registerQueueGauges(metrics: PrometheusMetrics, index: Queues, mayName: () => boolean): void {
-  const read = (): readonly LabelledStats[] => statsByLabel(index, mayName() ? MAX_QUEUES : 0);
+/**
+ * A cut-off node reports no queues. Its copy has tasks that the majority has finished, which would raise false alerts.
+ *
+ * @param mayName whether everyone who can read the metrics may know the names of the queues
+ */
+export function registerQueueGauges(metrics: PrometheusMetrics, core: Core, mayName: () => boolean): void {
+  const read = (): readonly LabelledStats[] =>
+    core.state.now.isCutOff ? [] : statsByLabel(core.jobs.index, mayName() ? MAX_QUEUES : 0);
   metrics.gauges('repram_queue_tasks', "Tasks in this node's copy of each queue, by state.", ['queue', 'state'], () =>
     read().flatMap(([queue, stats]) =>
       Object.entries(STATES).map(([state, field]) => ({ labels: { queue, state }, value: stats[field] })),
@@ -36,7 +40,7 @@ export function metricsFor(scope: Scope, text: string): string {
 type LabelledStats = readonly [label: string, stats: QueueStats];
 
 /** Names the queues that have had tasks the longest, so a queue keeps its label. The rest still count for alerts. */
-function statsByLabel(index: Queues, maxNames: number): readonly LabelledStats[] {
+function statsByLabel(index: TaskIndex, maxNames: number): readonly LabelledStats[] {
   const named: LabelledStats[] = [];
   const others = { waiting: 0, running: 0, delayed: 0, aside: 0, oldestMs: 0 };
   const fields = Object.values(STATES);
