@@ -6,7 +6,7 @@ import {
   UNREACHED_WARNING,
 } from '../../../../src/gossip/formation/address-watch.js';
 import { answerOf, ClusterBench, infoOf, SELF } from '../../../support/cluster-bench.js';
-import { FakeSeeds } from '../../../support/formation.js';
+import { evict, FakeSeeds } from '../../../support/formation.js';
 
 let bench: ClusterBench;
 let interfaces: string[];
@@ -175,6 +175,22 @@ describe('a member with a fixed address', () => {
     await run(1);
     expect(problem()).toBeUndefined();
   });
+});
+
+test('members that stay dead keep a newcomer on probation for only 60 periods', async () => {
+  reach = { a: ['self.test'] };
+  bench = new ClusterBench({ start: { seeds: new FakeSeeds(), checksReachability: true } });
+  const { members, formation, life, addressWatch } = bench.cluster;
+  await bench.verify(infoOf('a', { incarnation: 5 }));
+  bench.transport.onSend = (to, message) => (to.host === 'a.test' ? answerOf(to, message) : { kind: 'refused' });
+  for (const id of ['b', 'c']) members.learn(infoOf(id, { incarnation: 5 }), 'hearsay');
+  await evict(members, 'b', 'c');
+  formation.look();
+  life.start();
+  await run(59);
+  expect(addressWatch.isOnProbation).toBe(true);
+  await run(2);
+  expect([addressWatch.isOnProbation, bench.cluster.state.now.role]).toEqual([false, 'member']);
 });
 
 test('older nodes rarely probe and run no checks, so they cause none', async () => {
