@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { PortGuard } from '../../src/api/routing/port-guard.js';
 import { OPTIONS } from '../../src/config/options.js';
 import { PrometheusMetrics } from '../../src/runtime/metrics.js';
+import { SimDisk } from './world/node.js';
 import { NodeLog } from './world/node-log.js';
 import { at, Site } from './world/site.js';
 
@@ -12,11 +13,11 @@ const LAPTOP = 9;
 const SECRETS = [undefined, 's'.repeat(32)];
 
 /** Starts a node without tokens. Its neighbour connects whenever it may, and never hangs up. */
-function startLaptop(site, seeds = [1]) {
+function startLaptop(site, { seeds = [1], disk, ...settings } = {}) {
   const { network } = site.world;
   network.addresses.set(network.machineAt(at(LAPTOP)), { interfaces: [at(LAPTOP).host] });
   const config = { inbound: 'auto', host: undefined, address: NO_ADDRESS, firstGuess: at(LAPTOP).host };
-  const laptop = site.start('laptop', LAPTOP, { seeds, config });
+  const laptop = site.start('laptop', LAPTOP, { seeds, disk, config: { ...config, ...settings } });
   const ports = { clock: laptop.clock, log: new NodeLog(undefined), metrics: new PrometheusMetrics() };
   const guard = new PortGuard(
     { ...ports, resolveName: () => new Promise(() => undefined) },
@@ -55,14 +56,19 @@ async function expectNoLeak(site, { laptop, servesNeighbour }) {
   expect([await site.world.runUntil(isAttached, 120_000), leaks]).toEqual([true, 0]);
 }
 
-/** The laptop's seed refuses connections until `site.heal`, so the laptop starts its own cluster. */
-async function startAlone(site) {
+/** The cluster refuses the laptop's connections until `site.heal`. */
+function refuseLaptop(site) {
   const { network } = site.world;
   network.partition(
     [SEEDS, [LAPTOP]].map((group) => group.map((each) => network.machineAt(at(each)))),
     'refused',
   );
-  const started = startLaptop(site);
+}
+
+/** The laptop starts its own cluster, and serves its neighbour from it. */
+async function startAlone(site) {
+  refuseLaptop(site);
+  const started = startLaptop(site, { startAlone: true });
   await site.run(6);
   expect([started.laptop.core.state.now.cluster, started.servesNeighbour()]).toEqual(['provisional', true]);
   return started;
@@ -98,6 +104,24 @@ for (const secret of SECRETS) {
     await expectNoLeak(site, started);
   });
 
+  test.each([
+    ['refuses connections', at(1)],
+    ['is a closed tunnel', { host: '127.0.0.1', port: 9000 }],
+  ])(`${name}, a node whose seed %s serves no neighbour, also after a restart`, async (_, seed) => {
+    const site = new Site(secret);
+    const { network } = site.world;
+    // The simulated loopback ignores ports, and would lead to the laptop itself.
+    const route = network.route.bind(network);
+    network.route = (from) => route(from, at(1));
+    const options = { seeds: [seed], disk: new SimDisk() };
+    const first = startLaptop(site, options);
+    expect(await site.world.runUntil(first.servesNeighbour, 10_000)).toBe(false);
+    await site.stop(first.laptop);
+    const { laptop, servesNeighbour } = startLaptop(site, options);
+    expect(await site.world.runUntil(servesNeighbour, 10_000)).toBe(false);
+    expect([laptop.core.state.now.cluster, laptop.isReady]).toEqual(['provisional', true]);
+  });
+
   test.each([true, false])(`${name}, a member serves neighbours once it is ready (was alone: %s)`, async (wasAlone) => {
     const { site } = await startCluster(secret);
     const { laptop, servesNeighbour } = wasAlone ? await startAlone(site) : startLaptop(site);
@@ -108,6 +132,45 @@ for (const secret of SECRETS) {
     expect(await site.world.runUntil(() => !servesNeighbour(), 20_000)).toBe(false);
   });
 }
+
+test('a node that waits for its former members serves no neighbour, even without seeds', async () => {
+  const { site } = await startCluster(undefined);
+  const disk = new SimDisk();
+  const { laptop } = startLaptop(site, { disk });
+  await site.run(6);
+  refuseLaptop(site);
+  await site.stop(laptop);
+  const { servesNeighbour } = startLaptop(site, { seeds: [], disk });
+  expect(await site.world.runUntil(servesNeighbour, 10_000)).toBe(false);
+  site.heal();
+  expect(await site.world.runUntil(servesNeighbour, 20_000)).toBe(true);
+});
+
+test.each([
+  ['is one of its seeds', [1, LAPTOP], () => undefined],
+  ['has no seeds', [], () => undefined],
+  ['meets its seed', [1], (site) => site.start('seed', 1, { seeds: [2] })],
+  ['is joined by another node', [1], (site) => site.start('joiner', 2, { seeds: [LAPTOP] })],
+])('a first node serves other machines if it %s', async (_, seeds, act) => {
+  const site = new Site();
+  const { servesNeighbour } = startLaptop(site, { seeds });
+  await site.run(6);
+  act(site);
+  await site.run(6);
+  expect(servesNeighbour()).toBe(true);
+});
+
+test('a first node serves other machines after begin, also after a restart', async () => {
+  const [site, disk] = [new Site(), new SimDisk()];
+  const first = startLaptop(site, { disk });
+  await site.run(6);
+  expect([first.servesNeighbour(), first.laptop.begin(), first.servesNeighbour()]).toEqual([false, true, true]);
+  await site.run(6);
+  await site.stop(first.laptop);
+  const { servesNeighbour } = startLaptop(site, { disk });
+  await site.run(6);
+  expect(servesNeighbour()).toBe(true);
+});
 
 test("a child from the node's time alone gets none of the members' data", async () => {
   const { site, block } = await startCluster(undefined);

@@ -71,7 +71,7 @@ const PRIVATE_PORT =
   'This port is private to "repram-node mcp". Send the request to a member, or start mcp with --http-port';
 
 const UNDECIDED =
-  'This node has no client tokens, and serves only its own machine until a seed has reached it. See /readyz';
+  'This node has no client tokens, and serves only its own machine until a seed has reached it. See /readyz, or set --inbound true';
 
 /** @param machineName this machine's host name */
 export function entrySettingsOf(config: NodeConfig, machineName = 'localhost'): EntrySettings {

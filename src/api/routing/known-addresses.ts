@@ -23,17 +23,16 @@ const NOBODY: Known = { own: new Set(), peers: new Set() };
 /** The IP addresses of this machine, and of the node's seeds and members. They are looked up only on demand. */
 export class KnownAddresses {
   readonly #ports: AddressPorts;
-  readonly #self: () => HostPort;
-  readonly #peers: () => readonly HostPort[];
+  readonly #nodes: () => readonly HostPort[];
   readonly #names: LRUCache<string, readonly string[]>;
   #known = NOBODY;
   #lookedMs = Number.NEGATIVE_INFINITY;
   #last: { readonly key: string; readonly atMs: number; readonly done: Promise<void> } | undefined;
 
-  constructor(ports: AddressPorts, self: () => HostPort, peers: () => readonly HostPort[]) {
+  /** @param nodes this node, its seeds and its members */
+  constructor(ports: AddressPorts, nodes: () => readonly HostPort[]) {
     this.#ports = ports;
-    this.#self = self;
-    this.#peers = peers;
+    this.#nodes = nodes;
     this.#names = new LRUCache({
       // Using `max` instead would preallocate memory for all entries.
       maxSize: MAX_NAMES,
@@ -58,7 +57,7 @@ export class KnownAddresses {
   /** Resolves once `now` has all seeds and members that the node knew at this call. Never rejects. */
   look(): Promise<void> {
     // Behind NAT, the node's own address is on none of its interfaces. Neighbours share it, so it isn't this machine.
-    const hosts = [this.#self(), ...this.#peers()].map(({ host }) => host);
+    const hosts = this.#nodes().map(({ host }) => host);
     const [key, atMs] = [hosts.join(), this.#ports.clock.monotonicMs()];
     const last = this.#last;
     if (last?.key === key && atMs - last.atMs < APART_MS) return last.done;

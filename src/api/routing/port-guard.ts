@@ -55,10 +55,7 @@ type GuardCore = Pick<DataPlane, 'self' | 'state' | 'cluster' | 'formation' | 'r
 export class PortGuard {
   readonly #ports: GuardPorts;
   readonly #settings: EntrySettings;
-  readonly #trustProxy: boolean;
-  /** Such a node counts as attached from its first moment. */
-  readonly #neverJoins: boolean;
-  /** Only its seeds can make a starting node attach. */
+  readonly #config: NodeConfig;
   readonly #hasSeeds: boolean;
   readonly #core: GuardCore;
   readonly #known: KnownAddresses;
@@ -70,16 +67,11 @@ export class PortGuard {
   constructor(ports: GuardPorts, config: NodeConfig, core: GuardCore) {
     this.#ports = ports;
     this.#settings = entrySettingsOf(config, hostname());
-    this.#trustProxy = config.trustProxy;
-    this.#neverJoins = config.inbound === 'false';
+    this.#config = config;
     this.#hasSeeds = hasSeeds(config) || hasRootListSource(config);
     this.#core = core;
     const members = () => [...core.cluster.members.all()].map(({ address }) => address);
-    this.#known = new KnownAddresses(
-      ports,
-      () => core.self.address,
-      () => [...core.formation.places, ...members()],
-    );
+    this.#known = new KnownAddresses(ports, () => [core.self.address, ...core.formation.places, ...members()]);
     this.#refusals = countersBy(ports.metrics, {
       name: 'repram_entry_refusals_total',
       help: "Requests refused because of their address, or because they came from another site's page.",
@@ -134,23 +126,25 @@ export class PortGuard {
   }
 
   /**
-   * A node that has started its own cluster has nobody else's data, and no seed may ever come to check it. Without a
-   * secret, the first check counts only at the start, so one that never ends can't shut out the clients of a ready node.
+   * Only seeds and former members can make a starting node attach. A stand-in waits for them, because its values will
+   * merge into their cluster. Otherwise a first check that never ends must not shut out the clients of a ready node.
    */
   get #mayAttach(): boolean {
     const { formation, state, cluster } = this.#core;
     if (cluster.addressWatch.isOnProbation) return true;
-    if (!this.#hasSeeds || !formation.reachability.isOpen) return false;
-    return this.#settings.isProtected.peers ? state.now.cluster !== 'provisional' : !isSettled(state.now.cluster);
+    if (!formation.reachability.isOpen || !(this.#hasSeeds || formation.remembered.length > 0)) return false;
+    if (state.now.cluster === 'provisional') return formation.isStandIn;
+    return this.#settings.isProtected.peers || !isSettled(state.now.cluster);
   }
 
+  /** With `--inbound false`, a node counts as attached from its first moment. */
   get #isAttached(): boolean {
-    return this.#neverJoins || this.#core.state.now.role === 'attached';
+    return this.#config.inbound === 'false' || this.#core.state.now.role === 'attached';
   }
 
   #visitOf(req: IncomingMessage, path: string): Visit {
     const { headers, socket } = req;
-    const forwarded = forwardedAddress(req, this.#trustProxy);
+    const forwarded = forwardedAddress(req, this.#config.trustProxy);
     const addresses = [socket.remoteAddress ?? '', ...(forwarded === undefined ? [] : [forwarded])];
     const route = ROUTES.get(path) ?? (path.startsWith(CLUSTER_PREFIX) ? 'admin' : 'data');
     const { clientTokens, peerCertificates } = this.#ports;

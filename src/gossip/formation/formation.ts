@@ -112,6 +112,11 @@ export class Formation {
   readonly isFirstRun: boolean;
   /** Reports whether this node has a parent. The attachment tree sets this callback. */
   attachment: () => Attachment | undefined = () => undefined;
+  /**
+   * Set if this node isn't one of its seeds, and has started a cluster by itself because it found none. Its seeds may run
+   * a cluster that it can't see yet.
+   */
+  isStandIn = false;
   readonly #ports: ClusterPorts;
   readonly #peers: Peers;
   readonly #start: FormationStart;
@@ -303,6 +308,7 @@ export class Formation {
   /** Re-evaluates the state. Called after each round of requests to the seeds. */
   look(): void {
     if (isStarting(this.#now)) this.#reviewStart();
+    this.isStandIn &&= !this.#start.seeds.current().some((seed) => this.book.stateOf(seed) === 'itself');
     this.#reviewMembers();
     if (this.#state === 'member' || this.#state === 'minority') this.#roster.prune();
     const { tombstones } = this.#peers.members;
@@ -314,6 +320,7 @@ export class Formation {
   /** Starts a new cluster or enclave at the operator's request. Returns false if this node has settled or can't vote. */
   begin(): boolean {
     const { members, voterTable } = this.#peers;
+    this.isStandIn = false;
     if (!isStarting(this.#now) || members.isNonVoting) return false;
     const hasSettledPeer = members.live().some((member) => member.verified && !member.extension?.seeking);
     this.#startOwn(hasSettledPeer ? 'an enclave' : 'a cluster');
@@ -466,7 +473,11 @@ export class Formation {
     if (live.length > 0 && areAllStarting) this.#handle('came-first');
     const verdict = this.#judgeStart();
     if (verdict?.kind === 'arrived') this.#handle('arrived');
-    if (verdict?.kind === 'start') this.#startOwn(verdict.what);
+    if (verdict?.kind !== 'start') return;
+    // A saved voter list shows that this cluster is meant to run. But if no seed counts, a node makes the list alone.
+    const counted = this.#start.countedSeeds?.();
+    this.isStandIn = counted !== undefined && (counted.length === 0 || this.#peers.voterTable.list === undefined);
+    this.#startOwn(verdict.what);
   }
 
   /** A node that has had a voter list has run with these seeds before, or has found its cluster. */

@@ -8,11 +8,7 @@ it('never waits for the clock, and looks again at once only if the peers have ch
   const addresses = vi.fn(() => ['203.0.113.1']);
   const peers = [at('203.0.113.2')];
   const ports = { clock: new VirtualClock(), localNetwork: { addresses } };
-  const known = new KnownAddresses(
-    ports,
-    () => at('203.0.113.1'),
-    () => peers,
-  );
+  const known = new KnownAddresses(ports, () => [at('203.0.113.1'), ...peers]);
   for (let refusals = 0; refusals < 3; refusals++) await known.look();
   expect(addresses).toHaveBeenCalledOnce();
   peers.push(at('203.0.113.3'));
