@@ -1,7 +1,8 @@
 import { checkOptions } from './arguments.js';
 import { canShareWork } from './connection/platform.js';
-import { BadUsage, withCode } from './errors.js';
-import { within } from './time.js';
+import { BadUsage, mayPassSoon, withCode } from './errors.js';
+import { later, stopwatch, within } from './time.js';
+import { ROUND_MS } from './waiting.js';
 
 /** Some browsers and test runners lack these symbols. esbuild and Babel then compile `using` to the same fallbacks. */
 export const DISPOSE: typeof Symbol.dispose = Symbol.dispose ?? Symbol.for('Symbol.dispose');
@@ -56,6 +57,21 @@ export class Closers {
     const unregister = this.add(() => running);
     running.then(unregister, unregister);
     return running;
+  }
+
+  /**
+   * Frees a lock or a task that a failed call may have taken. Resolves after the first try, which `closeAll` waits for.
+   * Further tries outlast an outage for `forMs` or until the client is closed, but don't keep the process alive.
+   *
+   * @param free returns or throws its error
+   */
+  cleanUp(forMs: number, free: () => Promise<unknown>): Promise<void> {
+    const age = stopwatch();
+    const attempt = async (): Promise<void> => {
+      const result = await free().catch((error: unknown) => error);
+      if (mayPassSoon(result) && age() < forMs) later(ROUND_MS, () => this.#isClosed || attempt());
+    };
+    return this.finish(attempt());
   }
 
   async closeAll(): Promise<void> {

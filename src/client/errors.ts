@@ -319,7 +319,7 @@ export function isPassing(error: unknown): boolean {
 /** Whether the error is an outage, such as a restart. An upgrade or a full node takes too long to wait for. */
 export function mayPassSoon(error: unknown): boolean {
   const isLasting = isUnsuitable(error) || lacksRoomForResult(error) || hasCode(error, 'cluster_outdated');
-  return isPassing(error) && !isLasting;
+  return error instanceof TimeUp || (isPassing(error) && !isLasting);
 }
 
 /** Whether the voters wait for old claims to expire. */

@@ -1,20 +1,8 @@
-import { type NodeRequest, POLL_MS } from './connection/node-request.js';
+import { POLL_MS } from './connection/node-request.js';
 import type { Nodes } from './connection/nodes.js';
-import { canShareWork } from './connection/platform.js';
 import { ERROR_CODES } from './error-codes.js';
-import {
-  Busy,
-  blocksUntil,
-  type ClientError,
-  hasCode,
-  isBlock,
-  isPassing,
-  isUnsuitable,
-  OutcomeUnknown,
-  Refused,
-} from './errors.js';
-import { HEALTH_PATH } from './http-api.js';
-import { pause, within } from './time.js';
+import { blocksUntil, type ClientError, hasCode, isBlock, isPassing, isUnsuitable, Refused } from './errors.js';
+import { pause } from './time.js';
 
 /** Minimum interval between polls. A poll ends at once if it fails, finds no connection, or reaches an older node. */
 export const ROUND_MS = 1000;
@@ -114,64 +102,6 @@ export class Wait {
     if (!hasTime || ERROR_CODES[error.code].repeat !== 'yes') return false;
     return nodes.awaitsContact(error) || nodes.hasAnswered || error instanceof Refused;
   }
-}
-
-interface Overrun<Signal> {
-  /** May be `Infinity`. */
-  readonly waitMs: number;
-  readonly signal: Signal;
-  /** A read that needs a majority, and that the caller's token allows. */
-  readonly probe: NodeRequest;
-  /** Set for a change, to say what may have happened. */
-  readonly doubt?: string;
-}
-
-const NO_MAJORITY = 'the wait is over, and no majority of the voters is answering';
-
-/** The check that each client is running. Its waits share it, so that they don't add load to a slow cluster. */
-const checks = new WeakMap<Nodes, Promise<boolean>>();
-
-/**
- * Runs a waiting call, and aborts it once it has overrun its wait and no node reaches a majority. Time alone would be no
- * proof: a slow cluster or a failover can delay a request for seconds.
- */
-export function whileMajority<T, Signal extends AbortSignal | undefined>(
-  nodes: Nodes,
-  { waitMs, signal, probe, doubt }: Overrun<Signal>,
-  call: (signal: Signal | AbortSignal) => Promise<T>,
-): Promise<T> {
-  if (waitMs === 0 || !Number.isFinite(waitMs)) return call(signal);
-  const [endMs, ended] = [performance.now() + waitMs, new AbortController()];
-  return within(Number.POSITIVE_INFINITY, signal, (limited, giveUp) => {
-    untilNoMajority(nodes, { ...probe, signal: ended.signal }, endMs).then(
-      () =>
-        giveUp(
-          doubt ? new OutcomeUnknown(`${doubt}: ${NO_MAJORITY}`) : new Busy(NO_MAJORITY, 503, ROUND_MS, 'unavailable'),
-        ),
-      () => undefined,
-    );
-    return call(limited).finally(() => ended.abort('ended'));
-  });
-}
-
-async function untilNoMajority(nodes: Nodes, probe: NodeRequest, endMs: number): Promise<void> {
-  for (;;) {
-    await pause(Math.max(0, endMs - performance.now()) + ROUND_MS, probe.signal);
-    // A timer can't last longer than a few weeks.
-    if (performance.now() < endMs) continue;
-    const check =
-      (canShareWork() && checks.get(nodes)) || lacksMajority(nodes, probe).finally(() => checks.delete(nodes));
-    checks.set(nodes, check);
-    if (await check) return;
-  }
-}
-
-async function lacksMajority(nodes: Nodes, probe: NodeRequest): Promise<boolean> {
-  // The answer has the mark only if no node is better. But a node that is merely stalling sets the mark too.
-  const health = await nodes.ask({ method: 'GET', path: HEALTH_PATH, signal: probe.signal }).catch(() => undefined);
-  const url = health?.isCutOff && nodes.urls.find((one) => nodes.linkTo(one).liveness.isCutOff);
-  const result = url && (await nodes.ask({ ...probe, isOptional: true }, [url]).catch((error) => error));
-  return hasCode(result, 'unavailable');
 }
 
 /** Repeats a call for up to the client's timeout, while no node has ever answered. Repeats get the time that is left. */

@@ -2,13 +2,13 @@ import { dataPath, jsonOf, tagOf, waitingMs } from '../arguments.js';
 import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
 import { ReadEntry } from '../entry.js';
-import { mayPassSoon, OutcomeUnknown } from '../errors.js';
+import { OutcomeUnknown } from '../errors.js';
+import { whileMajority } from '../overrun.js';
 import { randomHex } from '../secrets.js';
 import { IF_ABSENT } from '../session-format.js';
-import { later, type Stopwatch, stopwatch, TimeUp, unlessAborted, within } from '../time.js';
+import { unlessAborted, within } from '../time.js';
 import { askedTtl, lifetime } from '../ttls.js';
 import type { Claim, ClaimOptions, Decided, Entry } from '../types.js';
-import { ROUND_MS, whileMajority } from '../waiting.js';
 import type { ChangeCall, Changes } from './conditional.js';
 import { HeldLease, type Leased } from './held-lease.js';
 import { Lease } from './lease.js';
@@ -98,7 +98,7 @@ export class Claimant {
     const taking = turns
       .take(this.#key, (isInLine) => this.#attempt(isInLine, signal), { endMs, signal, waitedMs })
       .finally(() => {
-        const freeing = this.#mayHold && closers.finish(this.#free(stopwatch()));
+        const freeing = this.#mayHold && closers.cleanUp(this.#ttl * 1000, () => this.#free());
         return signal?.aborted && freeing;
       });
     try {
@@ -175,23 +175,15 @@ export class Claimant {
     return entry && new TextDecoder().decode(entry.bytes()).startsWith(this.#start) ? entry.version : undefined;
   }
 
-  /**
-   * Frees a claim that a failed attempt may have taken. Resolves after the first try. Further tries outlast an outage
-   * until the TTL has passed or the client is closed, but don't keep the process alive.
-   */
-  async #free(age: Stopwatch): Promise<void> {
-    const [{ changes, closers }, key] = [this.#context, this.#key];
-    try {
-      await within(CHECK_MS, undefined, async (signal) => {
-        // A read wouldn't show a write that only some voters have accepted. Any vote settles that write.
-        await changes.delete({ key, condition: NO_VERSION, signal });
-        const own = this.#ownVersionIn(await this.#readHolder(signal));
-        if (own !== undefined) await changes.delete({ key, condition: tagOf(own), signal });
-      });
-    } catch (error) {
-      const isOutage = mayPassSoon(error) || error instanceof TimeUp;
-      if (isOutage && !closers.isClosed && age() < this.#ttl * 1000) later(ROUND_MS, () => this.#free(age));
-    }
+  /** Frees a claim that a failed attempt may have taken. */
+  #free(): Promise<void> {
+    const [{ changes }, key] = [this.#context, this.#key];
+    return within(CHECK_MS, undefined, async (signal) => {
+      // A read wouldn't show a write that only some voters have accepted. Any vote settles that write.
+      await changes.delete({ key, condition: NO_VERSION, signal });
+      const own = this.#ownVersionIn(await this.#readHolder(signal));
+      if (own !== undefined) await changes.delete({ key, condition: tagOf(own), signal });
+    });
   }
 
   #leased(text: string): Leased {

@@ -3,7 +3,7 @@ import type { Nodes } from '../connection/nodes.js';
 import { AGAIN_MS } from '../connection/retry-policy.js';
 import type { ErrorCode } from '../error-codes.js';
 import { ClaimLost, mayPassSoon, withCode } from '../errors.js';
-import { later, laterOn, pause, TimeUp, within } from '../time.js';
+import { later, laterOn, pause, within } from '../time.js';
 import type { Claim, Decided } from '../types.js';
 import { keepAliveWhileAwaited } from './awaited-signal.js';
 import { ATTEMPTS, RENEWALS } from './keep.js';
@@ -251,8 +251,7 @@ export class HeldLease implements Claim {
       if (result === true || !(await this.#isThere().catch(() => true))) return;
       if (attempts < RELEASES) continue;
       // A program that closes its client shouldn't wait for a node that may never return.
-      const isOutage = mayPassSoon(result) || result instanceof TimeUp;
-      if (!isOutage || closers.isClosed || performance.now() + AGAIN_MS >= endMs) return;
+      if (!mayPassSoon(result) || closers.isClosed || performance.now() + AGAIN_MS >= endMs) return;
       await pause(AGAIN_MS, undefined);
     }
   }

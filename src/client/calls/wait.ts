@@ -2,8 +2,9 @@ import { dataPath } from '../arguments.js';
 import { type NodeRequest, waitMsOf } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
+import { whileMajority } from '../overrun.js';
 import { TimeUp, within } from '../time.js';
-import { AGAIN, Wait, whileMajority } from '../waiting.js';
+import { AGAIN, Wait } from '../waiting.js';
 
 /** How far a long poll may overrun the caller's deadline, in milliseconds. */
 const OVERRUN_MS = 100;

@@ -14,6 +14,7 @@ import { LEAVE_MS, type Reach } from './liveness.js';
 import { firstToPass, MajoritySearch } from './majority.js';
 import { isUnconfirmed, type NodeRequest } from './node-request.js';
 import { OwnCluster } from './own-cluster.js';
+import { canShareWork } from './platform.js';
 import { RequestIds } from './request-ids.js';
 import { UnconfirmedWrites } from './unconfirmed-writes.js';
 
@@ -45,6 +46,7 @@ export class Nodes {
   readonly observers: Set<(request: NodeRequest, answer: ClientAnswer | undefined) => void> = new Set();
   readonly #links: ReadonlyMap<string, Link>;
   readonly #majority = new MajoritySearch((url) => this.#isWithMajority(this.linkTo(url)));
+  #majorityCheck: Promise<boolean> | undefined;
   #hasAnswered = false;
   /** Unset once it has been used. */
   #warnOfNoContact: NodesOptions['warn'] | undefined;
@@ -141,6 +143,25 @@ export class Nodes {
     const found = await this.#majority.find(others, signal);
     // A shared search may have been started because of another node.
     return found === url ? undefined : found;
+  }
+
+  /**
+   * Whether no node reaches a majority. Concurrent callers share one check, so that they don't add load to a slow cluster.
+   *
+   * @param probe a read that needs a majority
+   */
+  lacksMajority(probe: NodeRequest): Promise<boolean> {
+    if (this.#majorityCheck === undefined || !canShareWork()) this.#majorityCheck = this.#checkMajority(probe);
+    return this.#majorityCheck;
+  }
+
+  async #checkMajority(probe: NodeRequest): Promise<boolean> {
+    // The answer has the mark only if no node is better. But a node that is merely stalling sets the mark too.
+    const health = await this.ask({ method: 'GET', path: HEALTH_PATH, signal: probe.signal }).catch(() => undefined);
+    const url = health?.isCutOff && this.#urls.find((one) => this.linkTo(one).liveness.isCutOff);
+    const result = url && (await this.ask({ ...probe, isOptional: true }, [url]).catch((error) => error));
+    this.#majorityCheck = undefined;
+    return hasCode(result, 'unavailable');
   }
 
   /** Reports that the node from `betterThan` failed, so that callers stay with their node for a while. */

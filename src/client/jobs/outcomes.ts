@@ -1,9 +1,10 @@
 import type { ClientAnswer } from '../entry.js';
 import { Refused } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
+import { whileMajority } from '../overrun.js';
 import { queryOf } from '../query.js';
 import type { EndedTask, TaskStatus } from '../types.js';
-import { Wait, whileMajority } from '../waiting.js';
+import { Wait } from '../waiting.js';
 import {
   contentOf,
   type ErrorJson,

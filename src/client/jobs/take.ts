@@ -1,13 +1,14 @@
 import { Lease } from '../calls/lease.js';
 import type { ClientAnswer } from '../entry.js';
-import { Busy, mayPassSoon, OutcomeUnknown, outOfTime } from '../errors.js';
+import { Busy, OutcomeUnknown, outOfTime } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
+import { whileMajority } from '../overrun.js';
 import { type Parameters, queryOf, randomId } from '../query.js';
 import { randomHex } from '../secrets.js';
-import { later, TimeUp, within } from '../time.js';
+import { within } from '../time.js';
 import { type AskedTtl, secondsIn } from '../ttls.js';
 import type { TaskContent } from '../types.js';
-import { AGAIN, ROUND_MS, Wait, whileMajority } from '../waiting.js';
+import { AGAIN, Wait } from '../waiting.js';
 import { contentOf, type TaskJson } from './content.js';
 import { type QueueContext, queueProbe, queueRequest } from './requests.js';
 
@@ -129,20 +130,21 @@ export class Take {
   }
 
   async run(): Promise<Taken | undefined> {
-    const [{ nodes, polls }, { queue, waitMs, signal }] = [this.#context, this.#terms];
+    const [{ nodes, polls, calls }, { queue, waitMs, signal, lease, isForWork }] = [this.#context, this.#terms];
     // If the wait ends without a slot, the take asks once, because only a node knows that nothing came.
     const hasSlot = waitMs > 0 && (polls.take(queue) ?? (await polls.waitAtMost(queue, waitMs, signal))) !== undefined;
     try {
-      const wait = new Wait(nodes, { endMs: this.#endMs, signal, throwsAll: this.#terms.isForWork });
+      const wait = new Wait(nodes, { endMs: this.#endMs, signal, throwsAll: isForWork });
       const taken = await wait.run<Taken | Busy>((untilMs) => this.#poll(untilMs));
       if (taken instanceof Busy) throw taken;
       return taken;
     } catch (error) {
-      const mayHaveTask = this.#isInDoubt || this.#late > 0 || this.#isInDone;
+      const lacksMajority = signal.reason instanceof OutcomeUnknown;
+      const mayHaveTask = lacksMajority || this.#isInDoubt || this.#late > 0 || this.#isInDone;
+      const forMs = mayHaveTask && !isForWork ? nodes.timeoutMs + 1000 * (secondsIn(lease) ?? DEFAULT_LEASE_S) : 0;
+      const releasing = (mayHaveTask || signal.aborted) && calls.cleanUp(forMs, () => this.release());
       // Release before rejecting, because the program may exit as soon as the call rejects. That needs a majority.
-      if (signal.reason instanceof OutcomeUnknown) void this.#context.calls.finish(this.#releaseAfterOutage());
-      else if (mayHaveTask && !this.#terms.isForWork) await this.#releaseAfterOutage();
-      else if (signal.aborted || mayHaveTask) await this.release();
+      if (!lacksMajority) await releasing;
       throw error;
     } finally {
       if (hasSlot) polls.release(queue);
@@ -199,14 +201,6 @@ export class Take {
   /** A released take must not run again, because a late copy of the release would end its new lease. */
   get isReleased(): boolean {
     return this.#isReleased;
-  }
-
-  /** Resolves after the first try. Further tries don't keep the process alive. */
-  async #releaseAfterOutage(sinceMs = performance.now()): Promise<void> {
-    const [{ nodes, calls }, error] = [this.#context, await this.release()];
-    const endMs = sinceMs + nodes.timeoutMs + 1000 * (secondsIn(this.#terms.lease) ?? DEFAULT_LEASE_S);
-    if (performance.now() < endMs && (mayPassSoon(error) || error instanceof TimeUp))
-      later(ROUND_MS, () => calls.isClosed || this.#releaseAfterOutage(sinceMs));
   }
 
   /** Puts back any task that this take got. If that fails, resolves with the error, and the lease runs out instead. */
