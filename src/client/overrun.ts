@@ -33,7 +33,8 @@ export function whileMajority<T, Signal extends AbortSignal | undefined>(
   return within(Number.POSITIVE_INFINITY, signal, (limited, abort) => {
     const check = async (): Promise<void> => {
       // The timer fires early if the wait lasts longer than a few weeks.
-      if (performance.now() >= endMs && (await nodes.lacksMajority({ ...probe, signal: limited }))) abort(gaveUp(doubt));
+      if (performance.now() >= endMs && (await nodes.lacksMajority({ ...probe, signal: limited })))
+        abort(gaveUp(doubt));
       if (!limited.aborted) cancel = later(Math.max(0, endMs - performance.now()) + ROUND_MS, check);
     };
     let cancel = later(waitMs + ROUND_MS, check);
