@@ -28,6 +28,7 @@ import { listQueues, listQueuesJson, type StatsJson } from './jobs/stats.js';
 import { MAX_POLLS } from './jobs/take.js';
 import { WorkerName } from './jobs/worker-name.js';
 import { PrefixMirror } from './mirror/mirror.js';
+import { Reader } from './reader.js';
 import { IF_ABSENT } from './session-format.js';
 import { Slots } from './slots.js';
 import { askedTtl, askedTtlOrKeep, optionalLifetime, TtlWarnings, wantsExact } from './ttls.js';
@@ -75,7 +76,7 @@ const PRESENCE_TTL_S = 300;
  * handles transport and failover. Claims, conditional writes, `update`, `keep`, `wait` and `watch` have their own
  * modules.
  */
-export class Client implements Repram {
+export class Client extends Reader implements Repram {
   /** Shown as the holder of this client's locks and the worker of its tasks. */
   readonly name: string | undefined;
   readonly #nodes: Nodes;
@@ -106,6 +107,7 @@ export class Client implements Repram {
     cipher?: Cipher,
     defaults: TtlOptions & QuorumOptions & { readonly name?: string | undefined } = {},
   ) {
+    super();
     this.name = defaults.name;
     this.#defaults = defaults;
     this.#ttlWarnings = new TtlWarnings(warn);
@@ -369,29 +371,6 @@ export class Client implements Repram {
     return listing(() => listQueues(this.#nodes, options, first));
   }
 
-  async get(key: string, options?: ReadOptions): Promise<string | undefined> {
-    return (await this.#readEntry('get', key, options))?.text();
-  }
-
-  async getJson<T = unknown>(key: string, options?: ReadOptions): Promise<T | undefined> {
-    return (await this.#readEntry('getJson', key, options))?.json<T>();
-  }
-
-  async getBytes(key: string, options?: ReadOptions): Promise<Uint8Array<ArrayBuffer> | undefined> {
-    return (await this.#readEntry('getBytes', key, options))?.bytes();
-  }
-
-  getEntry(key: string, options?: ReadOptions): Promise<Entry | undefined> {
-    return this.#readEntry('getEntry', key, options);
-  }
-
-  async getMany(keys: readonly string[], options: ReadOptions = {}): Promise<Map<string, Entry>> {
-    const entries = new Map<string, Entry>();
-    for await (const entry of this.readEach(keys, options)) if (entry !== undefined) entries.set(entry.key, entry);
-    return entries;
-  }
-
-  /** Like `getMany`, but yields one result for each key. The MCP tools use it to hold few large values at once. */
   readEach(keys: readonly string[], options: ReadOptions): AsyncIterable<Entry | undefined> {
     this.#waits.checkCall('getMany', options, ['quorum', 'signal']);
     if (!Array.isArray(keys)) throw new BadUsage("getMany takes an array of keys, as in getMany(['a', 'b'])");
@@ -406,7 +385,7 @@ export class Client implements Repram {
     return (await this.#read('HEAD', 'exists', key, options)).status !== 404;
   }
 
-  async #readEntry(name: string, key: string, options?: ReadOptions): Promise<Entry | undefined> {
+  protected async readEntry(name: string, key: string, options?: ReadOptions): Promise<Entry | undefined> {
     return this.#values.decode(key, await this.#read('GET', name, key, options));
   }
 

@@ -244,21 +244,8 @@ export function isLate(outcome: unknown): boolean {
 
 const NOTHING = new Uint8Array(0);
 
-/** Converts an unexpected answer in a session to an error. */
-export function sessionRefusal(
-  url: string,
-  answer: {
-    readonly status: number;
-    readonly code?: string | undefined;
-    readonly body: Uint8Array;
-    readonly ttl: number;
-  },
-): Refused {
-  return refusalOf(url, answer.status, answer.code, answer.body, 1000 * answer.ttl || Number.POSITIVE_INFINITY);
-}
-
 /** @param againMs delay before a retry, in milliseconds; `Infinity` if the node did not send one */
-function refusalOf(
+export function refusalOf(
   who: string,
   status: number,
   sentCode: string | null | undefined,

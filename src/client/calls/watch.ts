@@ -1,8 +1,9 @@
 import { dataPath, isSendable } from '../arguments.js';
 import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
+import { sessionRefusal } from '../connection/session-calls.js';
 import { eventsOfPoll, type ValueMetadata, type WatchEvent } from '../connection/stream.js';
-import { Busy, ClientError, isDenial, isPassing, Refused, sessionRefusal, stillBusy, unreachable } from '../errors.js';
+import { Busy, ClientError, isDenial, isPassing, Refused, stillBusy, unreachable } from '../errors.js';
 import { onAbort, type Stopwatch, stopwatch } from '../time.js';
 import type { Change, KeyInfo } from '../types.js';
 import { EventAges } from './event-ages.js';

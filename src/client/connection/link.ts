@@ -1,5 +1,5 @@
 import type { ClientAnswer } from '../entry.js';
-import { isInterruption, mayHaveHappened, Refused, sessionRefusal, unreachable } from '../errors.js';
+import { isInterruption, mayHaveHappened, Refused, unreachable } from '../errors.js';
 import { HEALTH_PATH } from '../http-api.js';
 import { BY_HTTP } from '../session-format.js';
 import { Slots } from '../slots.js';
@@ -11,7 +11,7 @@ import { CHECK_MS, type Failover, Liveness, Unresponsive } from './liveness.js';
 import { isExpected, risksDoubt } from './node-request.js';
 import { canShareWork } from './platform.js';
 import { hidesHealth, Report } from './report.js';
-import { answerOf } from './session-calls.js';
+import { answerOf, sessionRefusal } from './session-calls.js';
 import type { SessionAnswer } from './session-frames.js';
 import { type PollTerms, type SessionParts, Sessions } from './sessions.js';
 

@@ -1,6 +1,7 @@
 import { KEEP_TTL } from '../../wire/conditional-change.js';
 import type { RequestBody } from '../arguments.js';
 import { type ClientAnswer, whole } from '../entry.js';
+import { type Refused, refusalOf } from '../errors.js';
 import { CURRENT_READ, MAX_BODY_BYTES, OPERATIONS } from '../session-format.js';
 import { type AskedTtl, isExact, secondsIn } from '../ttls.js';
 import { type NodeRequest, waitMsOf } from './node-request.js';
@@ -77,4 +78,9 @@ export function answerOf(
     facts: { size, ttl, expiresIn: remaining, createdMs, version: tag, fence },
     bytes: body,
   };
+}
+
+/** Converts an unexpected answer to an error. */
+export function sessionRefusal(url: string, { status, code, body, ttl }: SessionAnswer): Refused {
+  return refusalOf(url, status, code, body, 1000 * ttl || Number.POSITIVE_INFINITY);
 }

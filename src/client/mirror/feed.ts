@@ -1,7 +1,8 @@
 import { withFailover } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
+import { sessionRefusal } from '../connection/session-calls.js';
 import { eventsOfPoll, type WatchEvent } from '../connection/stream.js';
-import { NotReachable, sessionRefusal } from '../errors.js';
+import { NotReachable } from '../errors.js';
 import { later, onAbort } from '../time.js';
 
 /** Polls are short, because only an answer proves that nothing has changed. */

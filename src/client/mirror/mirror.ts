@@ -7,9 +7,9 @@ import { Closers, clientClosed, DISPOSE } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
 import { ReadEntry } from '../entry.js';
 import { BadUsage, withCode } from '../errors.js';
+import { Reader } from '../reader.js';
 import { onAbort } from '../time.js';
 import type {
-  Bytes,
   CallOptions,
   Change,
   ChangeWithValue,
@@ -34,9 +34,7 @@ const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
 const PAGE_KEYS = 1000;
 
 interface Context {
-  readonly client: Pick<Repram, 'getEntry' | 'getInfo' | 'keys' | 'list' | 'watch'> & {
-    readEach(keys: readonly string[], options: ReadOptions): AsyncIterable<Entry | undefined>;
-  };
+  readonly client: Reader & Pick<Repram, 'getInfo' | 'keys' | 'list' | 'watch'>;
   readonly nodes: Nodes;
   readonly cipher: Cipher | undefined;
   readonly closers: Closers;
@@ -48,7 +46,7 @@ interface Context {
 type Found = Held | 'absent' | 'unknown';
 
 /** Answers reads from a `Copy`, and passes the others to the client. A `Follower` keeps the copy current. */
-export class PrefixMirror implements Mirror {
+export class PrefixMirror extends Reader implements Mirror {
   readonly prefix: string;
   readonly #client: Context['client'];
   readonly #cipher: Cipher | undefined;
@@ -58,6 +56,7 @@ export class PrefixMirror implements Mirror {
   readonly #watches = new Closers();
 
   constructor({ client, nodes, cipher, closers, listeners }: Context, prefix: string, { maxBytes }: MirrorOptions) {
+    super();
     this.prefix = prefix;
     this.#client = client;
     this.#cipher = cipher;
@@ -96,22 +95,6 @@ export class PrefixMirror implements Mirror {
     this.close();
   }
 
-  async get(key: string, options?: ReadOptions): Promise<string | undefined> {
-    return (await this.#readEntry('get', key, options))?.text();
-  }
-
-  async getJson<T = unknown>(key: string, options?: ReadOptions): Promise<T | undefined> {
-    return (await this.#readEntry('getJson', key, options))?.json<T>();
-  }
-
-  async getBytes(key: string, options?: ReadOptions): Promise<Bytes | undefined> {
-    return (await this.#readEntry('getBytes', key, options))?.bytes();
-  }
-
-  getEntry(key: string, options?: ReadOptions): Promise<Entry | undefined> {
-    return this.#readEntry('getEntry', key, options);
-  }
-
   getInfo(key: string, options?: ReadOptions): Promise<KeyInfo | undefined> {
     return this.#readInfo('getInfo', key, options);
   }
@@ -120,13 +103,6 @@ export class PrefixMirror implements Mirror {
     return (await this.#readInfo('exists', key, options)) !== undefined;
   }
 
-  async getMany(keys: readonly string[], options: ReadOptions = {}): Promise<Map<string, Entry>> {
-    const entries = new Map<string, Entry>();
-    for await (const entry of this.readEach(keys, options)) if (entry !== undefined) entries.set(entry.key, entry);
-    return entries;
-  }
-
-  /** See `Client.readEach`. */
   async *readEach(keys: readonly string[], options: ReadOptions): AsyncGenerator<Entry | undefined, void, undefined> {
     this.#checkCall('getMany', options, ['quorum', 'signal']);
     // The client rejects anything but an array.
@@ -209,7 +185,7 @@ export class PrefixMirror implements Mirror {
     return !this.#follower.unconfirmedUnder(prefix).some((key) => this.#follower.lacksOwnChange(key));
   }
 
-  async #readEntry(name: string, key: string, options: ReadOptions = {}): Promise<Entry | undefined> {
+  protected async readEntry(name: string, key: string, options: ReadOptions = {}): Promise<Entry | undefined> {
     const found = await this.#read(name, key, options);
     return lacksValue(found) ? this.#client.getEntry(key, local(options)) : this.#entryOf(found, 'decrypt');
   }
