@@ -39,11 +39,14 @@ export async function runClaim(
   const options = { ttl, value, wait: wait === undefined ? undefined : wait / 1000, signal: waiting.signal };
   const claim = await client
     .claim(name, options)
-    .catch((error: unknown) => {
+    .finally(() => answered.abort())
+    .catch(async (error: unknown) => {
       if (waiting.signal.aborted) return undefined;
+      // The call may have taken the claim. `close` waits a few seconds for the client to free it, and a signal skips that.
+      pass = (signal) => io.exit(SIGNAL_EXIT[signal]);
+      await client.close();
       throw error;
-    })
-    .finally(() => answered.abort());
+    });
   if (waiting.signal.aborted) {
     await claim?.release();
     return waiting.signal.reason as number;

@@ -4,6 +4,7 @@ import { createServer, type Socket } from 'node:net';
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { OutcomeUnknown } from '../../../../src/client/errors.js';
 import type { Claim, ClaimOptions, Repram } from '../../../../src/client/types.js';
 import { listening } from '../../../support/listening.js';
 import { type CliResult, FakeWorld, run } from '../harness.js';
@@ -160,6 +161,19 @@ describe('claim', () => {
     expect(world.exits).toEqual([7]);
     leave();
     await ran;
+  });
+
+  test('lets the client free a claim in doubt before it fails, unless a signal arrives', async () => {
+    let freed = () => {};
+    const close = vi.fn(() => new Promise<void>((resolve) => (freed = resolve)));
+    const claim = () => Promise.reject(new OutcomeUnknown('no majority'));
+    const world = new FakeWorld({ client: { claim, close } });
+    const ran = world.run('claim', 'k', '--wait', '1s', 'true');
+    await expect.poll(() => close.mock.calls).toHaveLength(1);
+    world.signal('SIGINT');
+    expect([world.exits, world.stderr.bytes().length]).toEqual([[130], 0]);
+    freed();
+    expect(await ran).toMatchObject({ code: 5, stderr: expect.stringContaining('no majority') });
   });
 
   test('stops the command and fails when the claim is lost', async () => {
