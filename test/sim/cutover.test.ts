@@ -62,3 +62,24 @@ test.each([1, 2])('calls go on if a lone node is migrated in its first moment, w
   for (const seat of cluster.add(2)) cluster.start(seat);
   expect(await migrateUnderLoad(cluster)).toBeLessThan(PROMPT_MS);
 });
+
+test.each([
+  ['a lone source', 2, [0]],
+  ['the source and another voter', 4, [0, 1]],
+])('the others keep a majority without %s, dead since the cutover', async (_, size, victims) => {
+  const cluster = await started(size);
+  const { world, seats } = cluster;
+  await recovered(cluster);
+  await world.run(10_000);
+  const [source, target] = [seats[0], seats.at(-1)];
+  const client = new Program(cluster, 'program').connect([target], true);
+  await finish(world, client.increment('counter'));
+  void target.node.core.migrations.begin({ source: source.id, target: target.id });
+  expect(await world.runUntil(() => source.node.core.state.now.successor !== undefined, 60_000)).toBe(true);
+  await world.run(2000);
+  for (const at of victims) world.kill(seats[at].node);
+  await world.run(60_000);
+  const counting = client.increment('counter');
+  await finish(world, counting);
+  expect((await counting).value).toBe(2);
+});

@@ -107,7 +107,22 @@ export class MigrationSource {
     cluster.state.apply({ kind: 'moved', successor: this.target.address });
     const by = this.target.id;
     log.warn('this node was replaced and is stopping; it can rejoin after a restart', { by });
-    clock.setTimer(GRACE_MS, () => void this.#stopOnceSpare());
+    const grace = new AbortController();
+    const handing = this.#handOnVote(grace.signal);
+    clock.setTimer(GRACE_MS, () => {
+      grace.abort();
+      void handing.then(() => this.#stopOnceSpare());
+    });
+  }
+
+  /** The migration finishes even if this node crashes now, so the others must soon have a majority without it. */
+  async #handOnVote(signal: AbortSignal): Promise<void> {
+    const { clock, cluster } = this.#parts;
+    while (!signal.aborted && !cluster.state.now.isDraining) {
+      // A node that is leaving would hold up the first list.
+      if (cluster.listChanger.list !== undefined && (await cluster.listChanger.giveUpVote(signal, () => true))) return;
+      await clock.sleep(VOTE_AGAIN_MS, signal);
+    }
   }
 
   /** Delays the shutdown while the other voters need this node's vote, because nobody restarts a replaced node. */
