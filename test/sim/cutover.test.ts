@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { running, SimCluster } from './scenarios/cluster.js';
+import { running, type Seat, SimCluster } from './scenarios/cluster.js';
 import { recovered } from './scenarios/jobs/jobs.js';
 import { Program } from './scenarios/programs/program.js';
 import { finish } from './scenarios/programs/programs.js';
@@ -41,6 +41,13 @@ async function migrateUnderLoad(cluster: SimCluster): Promise<number> {
   return longestMs;
 }
 
+/** Starts a migration, and stops in the middle of its cutover. */
+async function untilRedirecting(source: Seat, target: Seat, world: World): Promise<void> {
+  void target.node.core.migrations.begin({ source: source.id, target: target.id });
+  expect(await world.runUntil(() => source.node.core.state.now.successor !== undefined, 60_000)).toBe(true);
+  await world.run(2000);
+}
+
 const started = (size: number) => running(new SimCluster(new World(1), { haveDisks: true, seeds: 1 }), size);
 
 test('calls go on while a lone node is migrated', async () => {
@@ -74,12 +81,28 @@ test.each([
   const [source, target] = [seats[0], seats.at(-1)];
   const client = new Program(cluster, 'program').connect([target], true);
   await finish(world, client.increment('counter'));
-  void target.node.core.migrations.begin({ source: source.id, target: target.id });
-  expect(await world.runUntil(() => source.node.core.state.now.successor !== undefined, 60_000)).toBe(true);
-  await world.run(2000);
+  await untilRedirecting(source, target, world);
   for (const at of victims) world.kill(seats[at].node);
   await world.run(60_000);
   const counting = client.increment('counter');
   await finish(world, counting);
   expect((await counting).value).toBe(2);
+});
+
+test('a lone source keeps the values until its crashed target is back', async () => {
+  const cluster = await started(2);
+  const { world, seats } = cluster;
+  await recovered(cluster);
+  const [source, target] = seats;
+  const client = new Program(cluster, 'program').connect([target], true);
+  await finish(world, client.put('key', 'value', { ttl: 3600 }));
+  await untilRedirecting(source, target, world);
+  world.kill(target.node);
+  await world.run(120_000);
+  expect(source.node.process.hasEnded).toBe(false);
+  cluster.start(target);
+  expect(await world.runUntil(() => source.node.process.hasEnded, 120_000)).toBe(true);
+  const reading = client.get('key');
+  await finish(world, reading);
+  expect(await reading).toBe('value');
 });

@@ -125,13 +125,16 @@ export class MigrationSource {
     }
   }
 
-  /** Delays the shutdown while the other voters need this node's vote, because nobody restarts a replaced node. */
+  /**
+   * Delays the shutdown while the other voters need this node's vote, because nobody restarts a replaced node. If they have
+   * lost their majority, it may also have the only copy of the values.
+   */
   async #stopOnceSpare(): Promise<void> {
     const { cluster, clock, log, memory, stop, abortAfterMs } = this.#parts;
     const endMs = clock.monotonicMs() + abortAfterMs;
     const { signal } = new AbortController();
     for (let attempts = 0; !cluster.state.now.isDraining && clock.monotonicMs() < endMs; attempts++) {
-      if (await cluster.listChanger.giveUpVote(signal, () => true)) break;
+      if (await cluster.listChanger.giveUpVote(signal, () => cluster.state.now.majority === 'held')) break;
       if (attempts === 0)
         log.warn('this node was replaced, but keeps running until the other voters can do without it');
       await clock.sleep(VOTE_AGAIN_MS);
