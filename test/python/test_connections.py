@@ -29,7 +29,6 @@ class RateLimits(unittest.TestCase):
             for changes in (connect(url, timeout=10).watch(), connect(url).watch(timeout=10)):
                 self.assertRaises(repram.Busy, next, changes)
 
-    @mock.patch.object(repram._wait, "OVERRUN", 0)
     def test_a_wait_of_zero_waits_out_a_rate_limit(self):
         with self.limited("x") as url:
             self.assertEqual(connect(url).wait("a", 0).text(), "x")

@@ -7,6 +7,7 @@ import secrets
 import threading
 import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 import repram
@@ -109,6 +110,42 @@ class Outages(unittest.TestCase):
                     self.assertRaises(repram.ClientError, call, client)
                     self.assertLess(time.monotonic() - began, 15)
 
+    def test_waits_take_an_answer_that_comes_long_after_their_deadline(self):
+        def respond(_, path):
+            time.sleep(4)
+            if "/data/" in path:
+                return 200, {"ETag": '"1"'}, "late"
+            task = {"id": "k", "state": "done", "attempts": 1}
+            return 200, {}, json.dumps({"task": None if "/take" in path else task})
+
+        with served(stand_in(respond)) as url, connect(url) as client, ThreadPoolExecutor() as threads:
+            # A client's first request doesn't wait.
+            client._calls.nodes.has_answered = True
+            value = threads.submit(client.wait, "k", 0.5)
+            task = threads.submit(client.queue("q").take, wait=0.5)
+            outcome = threads.submit(client.queue("q").wait, "k", timeout=0.5)
+            self.assertEqual([value.result().text(), task.result(), outcome.result().state], ["late", None, "done"])
+
+    def test_many_overrun_waits_share_their_check_for_a_majority(self):
+        mark, probes, over = {"X-REPRAM-Cut-Off": "true"}, [], threading.Event()
+
+        def respond(method, path):
+            probes.append(path) if method == "HEAD" else over.wait()
+            return 503, mark, ""
+
+        async def wait_for_many(url):
+            async with connect_async(url, timeout=600) as client:
+                waits = asyncio.gather(*(client.wait(f"k{i}", 0.01) for i in range(200)), return_exceptions=True)
+                return await asyncio.wait_for(waits, 60)
+
+        with served(stand_in(respond, lambda: (200, mark, "{}"))) as url:
+            try:
+                errors = asyncio.run(wait_for_many(url))
+            finally:
+                over.set()
+        self.assertEqual(["no majority" in str(error) for error in errors], [True] * 200)
+        self.assertLess(len(probes), 20)
+
     def test_a_claim_that_overruns_its_wait_gives_up_only_without_a_majority(self):
         mark, written = {"X-REPRAM-Cut-Off": "true"}, {"X-Fencing-Number": 1, "X-Original-TTL": 600, "ETag": '"1"'}
 
@@ -148,6 +185,20 @@ class Outages(unittest.TestCase):
                 client.queue("q").take(wait=0.01)
             is_back.set()
             self.assertTrue(released.wait(60))
+
+    def test_the_repeats_of_a_take_in_doubt_share_one_timeout(self):
+        spent = []
+
+        async def ask(call, *_):
+            if not call.is_take or len(spent) == 3:
+                raise repram.Refused("the test is over", 400)
+            spent.append(call.spent)
+            call.is_in_doubt = True
+            raise repram.NotReachable("stalled")
+
+        with connect(URLS[0]) as client, mock.patch.object(client._calls.nodes, "ask", ask):
+            self.assertRaises(repram.Refused, client.queue("q").take)
+        self.assertTrue(spent[0] == 0 < spent[1] < spent[2], spent)
 
     def test_an_asyncio_take_gives_up_without_a_majority(self):
         mark = {"X-REPRAM-Cut-Off": "true"}

@@ -20,11 +20,12 @@ from ._io import TICK, Asyncio, Limits, in_thread, run_blocking
 from ._lease import ClaimLease
 from ._lines import Claimants
 from ._listing import with_query
+from ._overrun import while_majority
 from ._renewal import Handle
-from ._request import QUORUM, Call
+from ._request import Call
 from ._results import Decided, Entry
-from ._wait import value_poll
-from ._waiting import LEAST_WAIT, WAIT, MajorityCheck, Next, Wait
+from ._wait import key_probe, value_poll
+from ._waiting import LEAST_WAIT, WAIT, Next, Wait
 
 _T = TypeVar("_T")
 
@@ -171,7 +172,7 @@ class _Waiter:
         self._calls = calls
         self._lease = lease
         self._ttl = ttl
-        self._waiting = Wait(calls, end)
+        self._waiting = Wait(calls, end, lambda: key_probe(calls, lease.key))
         self._claimants = calls.shared(Claimants, lease.key)
         self._holder: Optional[Entry] = None
         # When to try next while watching.
@@ -355,8 +356,7 @@ async def _take_in_thread(calls: Calls, lease: ClaimLease, ttl: int, in_line: bo
 async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:
     condition, end = {"If-None-Match": "*"}, inf
     role: Role = "claim" if lease.wait_end is None else "waiter"
-    check = MajorityCheck(calls, lambda: Call("HEAD", path_of(lease.key) + QUORUM, calls.open), lease.wait_end or inf)
-    patient = replace(calls.open, gives_up=check.has_failed)
+    patient = while_majority(calls, calls.open, lambda: key_probe(calls, lease.key), lease.wait_end or inf)
     # After an error, we may hold the claim. Only the same text then gets past the other waiters.
     lease.text = lease.text or b'%s,"since":%d}' % (lease.opening, time.time() * 1000)
     while True:

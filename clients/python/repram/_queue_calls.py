@@ -164,14 +164,14 @@ class QueueCalls:
         return Call("GET", path, self.calls.open, feature="queues")
 
     def probe(self) -> Call:
-        """See `MajorityCheck`. A node holds this read while its coordinator is frozen, so a new read is quicker."""
+        """See `while_majority`. A node holds this read while its coordinator is frozen, so a new read is quicker."""
         return Call("GET", f"/v1/queues/{self.name}/task?id=0", self.calls.open.before(now() + 1))
 
     async def get(self, id: str) -> Any:
         return json.loads((await self.calls.nodes.ask(self._status_call(id))).body)["task"]
 
     async def wait(self, id: str, timeout: Optional[Duration]) -> Any:
-        waiting, call = Wait(self.calls, end_after("timeout", timeout)), self._status_call(id)
+        waiting, call = Wait(self.calls, end_after("timeout", timeout), self.probe), self._status_call(id)
         path, call.subject = call.path, self.name
         # Only a call that waits learns of a task that has just ended without an outcome.
         call.path_for = lambda seconds: f"{path}&wait={milliseconds(seconds + LEAST_WAIT)}"

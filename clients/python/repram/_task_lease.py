@@ -24,7 +24,7 @@ from ._outcomes import Failure, error_body
 from ._queue_calls import Ask, QueueCalls
 from ._request import NO_MAJORITY, Answer, Call
 from ._retry_policy import AGAIN
-from ._waiting import PAUSE, MajorityCheck, Next, Wait, until_contact
+from ._waiting import PAUSE, Next, Wait, until_contact
 
 _T = TypeVar("_T")
 
@@ -181,10 +181,8 @@ class TaskLease(Lease):
     async def _await_task(self, end: float, limits: Limits) -> Any:
         if self._delivered is not None and now() < self._end:
             return self._delivered
-        if now() < end < inf and not self._is_for_work:
-            limits = replace(limits, gives_up=MajorityCheck(self._calls, self.queue.probe, end).has_failed)
         # `work` reports errors itself, and only one of its takes waits.
-        waiting = Wait(self._calls, end, limits, fails_fast=self._is_for_work)
+        waiting = Wait(self._calls, end, self.queue.probe, limits, fails_fast=self._is_for_work)
         if self._is_for_work:
             return await self._poll_for_task(waiting)
         if now() >= end:
@@ -226,10 +224,11 @@ class TaskLease(Lease):
                 if not (is_open and waiting.end <= now() < settles_until):
                     raise
                 await waiting.limits.pause(AGAIN)
+                call.spent = self._calls.nodes.timeout - (settles_until - now())
                 return Next.NOW
             finally:
                 self._url = call.sent_to or self._url
-            call.is_in_doubt = False
+            call.is_in_doubt, call.spent = False, 0
             if response["task"]:
                 return response
             # A task came after the take's deadline. The node keeps our turn only for a moment.

@@ -4,14 +4,19 @@ from __future__ import annotations
 
 from typing import Optional, Union
 
-from ._arguments import Duration, end_after, is_zero, path_of, tag_of, text_of
+from ._arguments import Duration, end_after, path_of, tag_of, text_of
 from ._calls import Calls
 from ._clock import now
-from ._errors import ClientError, Ended, NotReachable
-from ._request import Answer, Call
+from ._errors import ClientError
+from ._request import QUORUM, Answer, Call
 from ._results import Entry, Tag
 from ._session_format import whole_seconds
-from ._waiting import OVERRUN, Next, Wait
+from ._waiting import Next, Wait
+
+
+def key_probe(calls: Calls, key: str) -> Call:
+    """See `while_majority`."""
+    return Call("HEAD", path_of(key) + QUORUM, calls.open)
 
 
 def value_poll(calls: Calls, key: str, known: Optional[str]) -> Call:
@@ -26,19 +31,14 @@ def value_poll(calls: Calls, key: str, known: Optional[str]) -> Call:
 
 
 async def wait(calls: Calls, key: str, timeout: Optional[Duration], after: Optional[Tag]) -> Optional[Entry]:
-    waiting = Wait(calls, end_after("timeout", timeout))
+    waiting = Wait(calls, end_after("timeout", timeout), lambda: key_probe(calls, key))
     known = None if after is None else text_of(getattr(after, "version", after))
     status: Optional[int] = None
 
     async def read(call: Call) -> Answer:
-        if not is_zero(timeout):
-            call.limits = calls.open.before(max(waiting.end, now() + OVERRUN))
         nodes, began = calls.nodes, now()
         try:
-            return await nodes.ask(call)
-        except Ended:
-            calls.open.check()
-            raise NotReachable("no node responded in time") from None
+            return await waiting.ask(call, 0)
         except ClientError as error:
             # If a node is up but has no majority, the URLs are right and the outage may end.
             is_up = nodes.has_answered and any(node.heard_at >= began for node in nodes.liveness.values())
@@ -53,7 +53,7 @@ async def wait(calls: Calls, key: str, timeout: Optional[Duration], after: Optio
         is_first = status is None
         held = None if is_first else await waiting.hold(call, seconds, waiting.end)
         # Silence doesn't prove that the key is missing, so a read also follows a poll that we ended.
-        answer = await waiting.briefly(lambda: read(call)) if held is None else held
+        answer = await read(call) if held is None else held
         status = answer.status
         if status == 200 and answer.version != known:
             return calls.decrypted(answer.entry(key))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import enum
 import random
-from dataclasses import replace
 from math import inf
 from typing import Awaitable, Callable, Optional, TypeVar, Union
 
@@ -12,11 +11,11 @@ from ._calls import Calls
 from ._clock import now
 from ._error_codes import ERROR_CODES
 from ._errors import ClientError, Ended, NotReachable, Refused, blocks_for, is_block, is_passing, may_have_happened
-from ._io import TICK, Limits, in_background, run_blocking
-from ._liveness import LEAVE
+from ._io import TICK, Limits
 from ._nodes import Nodes
+from ._overrun import Probe, while_majority
 from ._pool import MAX_CALLS
-from ._request import Answer, Call
+from ._request import NO_MAJORITY, Answer, Call
 from ._retry_policy import AGAIN
 from ._sessions import NoSession
 
@@ -30,9 +29,6 @@ LEAST_WAIT = 0.001
 
 # Minimum interval between polls, in seconds. A poll ends at once if it finds no connection, or reaches an older node.
 PAUSE = 1
-
-# How long a response may take after the caller's deadline, in seconds. It leaves time for a failover.
-OVERRUN = 2 * LEAVE
 
 # Maximum number of long polls over HTTP, for all nodes together.
 _MAX_POLLS = 64
@@ -65,48 +61,24 @@ async def until_contact(nodes: Nodes, limits: Limits, call: Callable[[float], Aw
         left = end - now()
 
 
-class MajorityCheck:
-    """
-    Tells whether a wait has overrun its `end`, and no node reaches a majority. Time alone would be no proof: a slow
-    cluster or a failover can delay a request for seconds. `probe` returns a read that needs a majority.
-    """
-
-    def __init__(self, calls: Calls, probe: Callable[[], Call], end: float):
-        self._calls, self._probe = calls, probe
-        self._due = end + PAUSE
-        self._has_failed = False
-
-    def has_failed(self) -> bool:
-        if not self._has_failed and now() >= self._due and (url := self._calls.nodes.cut_off_node()):
-            self._due = inf
-            in_background(lambda: self._read(url))
-        return self._has_failed
-
-    def _read(self, url: str) -> None:
-        """A node that is merely stalling also says that it is cut off, but it can still read from a majority."""
-        # This thread has no event loop, even if the caller has one.
-        nodes, blocking = self._calls.nodes, Limits().io
-        try:
-            if run_blocking(nodes.better_than(url, replace(self._calls.open, io=blocking))) is None:
-                probe = self._probe()
-                limits = replace(probe.limits, io=blocking)
-                run_blocking(nodes.ask(replace(probe, limits=limits, is_optional=True), [url]))
-        except ClientError as error:
-            self._has_failed = error.code == "unavailable"
-        self._due = now() + PAUSE
-
-
 class Wait:
-    """One call that waits until `end`. With `fails_fast`, it raises if no node takes its first request."""
+    """
+    One call that waits until `end`. With `fails_fast`, it raises if no node takes its first request. For `probe`, see
+    `while_majority`.
+    """
 
-    def __init__(self, calls: Calls, end: float, limits: Optional[Limits] = None, fails_fast: bool = False):
+    def __init__(
+        self, calls: Calls, end: float, probe: Probe, limits: Optional[Limits] = None, fails_fast: bool = False
+    ):
         self.end = end
-        self.limits = limits or calls.open
         # Whether a node has answered this wait, or has stalled during it.
         self.is_accepted = False
         self._calls = calls
         self._fails_fast = fails_fast
         self._began = now()
+        # Whether requests leave their retries to this wait. They would retry a node without a majority beyond `end`.
+        self._owns_retries = end > self._began and not fails_fast
+        self.limits = while_majority(calls, limits or calls.open, probe, end if self._owns_retries else inf)
 
     async def run(self, poll: Callable[[float], Awaitable[Union[_T, Next, None]]]) -> Optional[_T]:
         """
@@ -164,11 +136,8 @@ class Wait:
 
     async def ask(self, call: Call, seconds: float) -> Answer:
         """Sends a long poll. If no connection is free, sends a short poll, since a queued call could miss news."""
-        # Otherwise the call would retry a node without a majority beyond our deadline.
-        call.is_optional = self.end > self._began and not self._fails_fast
-        answer = await self.hold(call, seconds, self.end + OVERRUN)
-        if answer is None and seconds > 0 and now() >= self.end + OVERRUN:
-            raise NotReachable("no node responded in time")
+        call.is_optional, call.limits = self._owns_retries, self.limits
+        answer = await self.hold(call, seconds, inf)
         # A take can be slow because it needs a vote, so it must not hold up reads.
         kind = "attempts" if call.has_deadline else "short polls"
         return await self.briefly(lambda: self._calls.nodes.ask(call), kind) if answer is None else answer
@@ -196,11 +165,11 @@ class Wait:
     async def briefly(self, request: Callable[[], Awaitable[_T]], kind: str = "short polls") -> _T:
         """Makes a request that doesn't wait. Each kind of request uses at most half of the ordinary sockets."""
         line, arrived = self._calls.line(kind, size=MAX_CALLS // 2), now()
-        # A call that was never meant to wait gets the client's timeout.
-        patience = OVERRUN if self.end > self._began else self._calls.nodes.timeout
 
         def check() -> None:
-            if now() >= max(self.end, arrived, line.moved) + patience:
+            if self.limits.gives_up and self.limits.gives_up():
+                raise NotReachable(NO_MAJORITY)
+            if now() >= max(self.end, arrived, line.moved) + self._calls.nodes.timeout:
                 raise NotReachable("no node responded in time")
 
         is_free = line.try_enter()
