@@ -135,7 +135,7 @@ class Outages(unittest.TestCase):
 
         async def wait_for_many(url):
             async with connect_async(url, timeout=600) as client:
-                waits = asyncio.gather(*(client.wait(f"k{i}", 0.01) for i in range(200)), return_exceptions=True)
+                waits = asyncio.gather(*(client.wait(f"k{i}", 1) for i in range(200)), return_exceptions=True)
                 return await asyncio.wait_for(waits, 60)
 
         with served(stand_in(respond, lambda: (200, mark, "{}"))) as url:
@@ -187,18 +187,41 @@ class Outages(unittest.TestCase):
             self.assertTrue(released.wait(60))
 
     def test_the_repeats_of_a_take_in_doubt_share_one_timeout(self):
-        spent = []
+        ends, run = [], repram._retries.Retries.run
 
-        async def ask(call, *_):
-            if not call.is_take or len(spent) == 3:
+        async def stalled(retries):
+            if not retries._call.is_take:
+                return await run(retries)
+            ends.append(retries.end)
+            if len(ends) == 2:
                 raise repram.Refused("the test is over", 400)
-            spent.append(call.spent)
-            call.is_in_doubt = True
+            await asyncio.sleep(2)
+            retries._call.is_in_doubt = True
             raise repram.NotReachable("stalled")
 
-        with connect(URLS[0]) as client, mock.patch.object(client._calls.nodes, "ask", ask):
-            self.assertRaises(repram.Refused, client.queue("q").take)
-        self.assertTrue(spent[0] == 0 < spent[1] < spent[2], spent)
+        async def take():
+            async with connect_async(URLS[0]) as client:
+                await client.queue("q").take()
+
+        with mock.patch("repram._retries.Retries.run", stalled), self.assertRaises(repram.Refused):
+            asyncio.run(take())
+        self.assertAlmostEqual(*ends, delta=1.5)
+
+    def test_a_poll_is_repeated_if_its_new_connection_is_dropped(self):
+        polls, over = iter(range(100)), threading.Event()
+
+        def respond(*_):
+            if next(polls) == 0:
+                over.wait()
+            return 200, {}, json.dumps({"task": {"id": "k", "state": "done", "attempts": 1}})
+
+        # The stand-in closes each connection after its response.
+        with served(stand_in(respond)) as url, connect(url, timeout=600) as client, ThreadPoolExecutor() as threads:
+            client._calls.nodes.has_answered = True
+            try:
+                self.assertEqual(threads.submit(client.queue("q").wait, "k", timeout=1).result(60).state, "done")
+            finally:
+                over.set()
 
     def test_an_asyncio_take_gives_up_without_a_majority(self):
         mark = {"X-REPRAM-Cut-Off": "true"}

@@ -12,21 +12,22 @@ from ._errors import ClientError
 from ._io import Limits, in_background, run_blocking
 from ._request import Call
 
-# How long after its deadline a wait first asks for a majority, and the interval between such reads, in seconds.
+# Seconds from a wait's deadline to the first majority check, and between checks.
 _INTERVAL = 1
 
 Probe = Callable[[], Call]
 
 
 class _MajorityCheck:
-    """The overrun waits of a client share one check, because thousands may end together."""
+    """Concurrent waits share one check, because thousands may overrun together."""
 
     def __init__(self) -> None:
         self._next_at = self._failed_at = -inf
 
     def has_failed_since(self, due: float, calls: Calls, probe: Probe) -> bool:
         if self._failed_at < due and now() >= max(due, self._next_at) and (url := calls.nodes.cut_off_node()):
-            self._next_at = inf
+            # The limit matters only if the thread fails to start.
+            self._next_at = now() + calls.nodes.timeout
             in_background(lambda: self._read(url, calls, probe))
         return self._failed_at >= due
 
@@ -48,7 +49,7 @@ class _MajorityCheck:
 
 def while_majority(calls: Calls, limits: Limits, probe: Probe, end: float) -> Limits:
     """
-    Returns limits that give up once a wait has overrun its `end`, and no node reaches a majority. Time alone would be
+    Returns limits that stop a wait once it has overrun its `end`, and no node reaches a majority. Time alone would be
     no proof: a slow cluster or a failover can delay a request for seconds.
 
     `probe` returns a read that needs a majority.

@@ -22,9 +22,9 @@ from ._request import Answer, Attempt, Call
 # Long polls don't count, so they can never block the write that they are waiting for.
 MAX_CALLS = 64
 
-# A NAT or load balancer may drop a connection without telling either end. A reused connection counts as dead if a
-# response is this many seconds overdue. A change waits longer, since a slow node may still give a clear refusal. With
-# a request id, it leaves time for a repeat while the nodes remember its result.
+# A NAT or load balancer may drop a connection without telling either end. A connection that is reused or has a long
+# poll counts as dead if a response is this many seconds overdue. A change waits longer, since a slow node may still
+# give a clear refusal. With a request id, it leaves time for a repeat while the nodes remember its result.
 _OVERDUE = 1
 _CHANGE_OVERDUE = 10
 _CHANGE_WITH_ID_OVERDUE = 6
@@ -40,7 +40,7 @@ _LATEST_MS = 10**15
 
 
 def _connection_end(call: Call, attempt: Attempt) -> float:
-    """Returns when to give up on a reused connection. A repeatable call keeps half of its time for a new connection."""
+    """Returns when the connection counts as dead. A repeatable call keeps half of its time for a new connection."""
     due = attempt.call.clock.now() + call.waits + len(call.body or b"") / _SLOW_UPLOAD
     end = min(attempt.end, call.limits.until - attempt.call.clock.stalled)
     if call.changes:
@@ -76,7 +76,7 @@ class Connections:
         idle = None if attempt.needs_new_connection else self._take(call, url)
         connection, began = idle or await self.dial(url, attempt), now()
         attempt.needs_new_connection = False
-        attempt.connection_end = inf if idle is None else _connection_end(call, attempt)
+        attempt.connection_end = _connection_end(call, attempt) if idle is not None or call.waits else inf
         try:
             return connection, await self._request(connection, call, attempt)
         except OSError as error:

@@ -15,7 +15,7 @@ from ._waiting import Next, Wait
 
 
 def key_probe(calls: Calls, key: str) -> Call:
-    """See `while_majority`."""
+    """Returns a read that needs a majority, for `while_majority`."""
     return Call("HEAD", path_of(key) + QUORUM, calls.open)
 
 

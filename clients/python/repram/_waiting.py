@@ -76,7 +76,7 @@ class Wait:
         self._calls = calls
         self._fails_fast = fails_fast
         self._began = now()
-        # Whether requests leave their retries to this wait. They would retry a node without a majority beyond `end`.
+        # Whether this wait repeats failed requests. Otherwise they would retry a node without a majority beyond `end`.
         self._owns_retries = end > self._began and not fails_fast
         self.limits = while_majority(calls, limits or calls.open, probe, end if self._owns_retries else inf)
 
