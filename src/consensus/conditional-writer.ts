@@ -210,6 +210,7 @@ export class ConditionalWriter {
       holdSeconds: next?.holdSeconds,
       lastingSeconds: condition.unconfirmedSeconds || undefined,
       isData: condition.isData,
+      isForced: isForced(condition, value),
       // Voters save an announced TTL before they answer. So announce it only if the write is likely.
       ttlSeconds: seemsMet ? ttlSeconds : undefined,
       untilMs,
@@ -285,6 +286,8 @@ export class ConditionalWriter {
         return isDeleting && isEmpty(condition)
           ? { kind: 'absent' }
           : { kind: 'unmet', present: this.#factsOf(verdict.present) };
+      case 'lost':
+        return condition.ifNoneMatch === '*' ? this.#failureOf(key, verdict) : { kind: 'locked' };
       case 'waiting':
         return this.#blocked(key, verdict, condition.isData ? BEGIN_ADVICE : `${DATA_ADVICE}; ${BEGIN_ADVICE}`);
       default:
@@ -374,7 +377,7 @@ function canShareVerdict(earlier: Turn, proposal: Proposal, arrival: number): bo
 }
 
 function lostText(waitMs: number): string {
-  return `this key is blocked for ${Math.ceil(waitMs / 1000)} s, or until it is deleted: its value is gone, but may still be held`;
+  return `this key is blocked for ${Math.ceil(waitMs / 1000)} s, or until a forced delete: its value is gone, but may still be held`;
 }
 
 function undecided(why: string): UpdateFailure {
@@ -383,6 +386,11 @@ function undecided(why: string): UpdateFailure {
 
 function isSpared({ sparesLock = false }: Condition, present: Present): boolean {
   return sparesLock && present !== undefined && isLock(present.version);
+}
+
+/** Whether only `force` explains why the change doesn't spare a lock. A claim, a renewal and a release never do. */
+function isForced({ sparesLock, isLock, ifMatch, ifNoneMatch }: Condition, value: NewValue | undefined): boolean {
+  return !sparesLock && !isLock && ifNoneMatch !== '*' && (value !== undefined || ifMatch === undefined);
 }
 
 function isEmpty({ ifMatch, ifNoneMatch }: Condition): boolean {

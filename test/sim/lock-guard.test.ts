@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { isLock } from '../../src/basics/version.js';
 import { running, SimCluster } from './scenarios/cluster.js';
 import { recovered } from './scenarios/jobs/jobs.js';
 import { Program } from './scenarios/programs/program.js';
@@ -14,9 +15,9 @@ const outcomeOf = (call: Promise<unknown>) =>
   );
 
 /** Starts members and one attached node. Each client knows one node, and the last client has the attached one. */
-async function start(size: number, config = {}) {
+async function start(size: number, config = {}, haveDisks = false) {
   const world = new World(1);
-  const cluster = new SimCluster(world);
+  const cluster = new SimCluster(world, { haveDisks });
   cluster.add(size - 1);
   cluster.add(1, 'default', config);
   await running(cluster, 0);
@@ -149,5 +150,88 @@ describe('a plain write spares a lock', () => {
     );
     await world.run(10_000);
     expect([outcome, lock.signal.aborted]).toEqual([REFUSED, false]);
+  });
+});
+
+describe('a lock that a plain write has replaced', () => {
+  const TTL_S = 120;
+
+  /** The last member is cut off, so it knows nothing of the lock when it takes the write. */
+  async function overtaken(size: number, ttl: number) {
+    const started = await start(size, {}, true);
+    const { world, cluster, clients, run } = started;
+    const machines = cluster.seats.map((seat) => cluster.machine(seat));
+    world.network.partition([machines.toSpliced(size - 1, 1), [machines[size - 1]]]);
+    const lock = await run(() => clients[0].claim('lock', { ttl: TTL_S }));
+    const endMs = world.clock.monotonicMs() + 1000 * TTL_S - 100;
+    await world.run(6000);
+    await run(() => clients[size - 1].put('lock', 'data', { ttl, quorum: false }));
+    world.network.heal();
+    const isReplaced = () => cluster.seats.some((seat, at) => at < size - 1 && !isLock(versionOn(seat)));
+    expect(await world.runUntil(isReplaced, 20_000)).toBe(true);
+    return { ...started, lock, endMs };
+  }
+  const versionOn = (seat) => seat.node.core.store.lastVersion('lock');
+
+  async function expectNextHolderAtEnd({ world, clients, run, endMs }) {
+    await run(() => clients[1].claim('lock', { wait: 2 * TTL_S }));
+    expect(world.clock.monotonicMs() - endMs).toBeGreaterThan(0);
+    expect(world.clock.monotonicMs() - endMs).toBeLessThan(5000);
+  }
+
+  it.each([3, 4, 5])('gets no second holder on %i members when that write expires', async (size) => {
+    await expectNextHolderAtEnd(await overtaken(size, 20));
+  });
+
+  it.each([3, 5])('gets none on %i members if they have voted on that write', async (size) => {
+    const scene = await overtaken(size, 20);
+    const { world, cluster, clients, run } = scene;
+    await run(() =>
+      Promise.all(cluster.seats.slice(0, size).map(({ node }) => node.core.cluster.calls.backend.lineage('lock'))),
+    );
+    expect(await run(() => clients[0].get('lock'))).toBe('data');
+    await world.run(40_000);
+    expect(await run(() => clients[0].get('lock'))).toBeUndefined();
+    await expectNextHolderAtEnd(scene);
+  });
+
+  it('gets none after a graceful restart of all members', async () => {
+    const scene = await overtaken(3, 20);
+    const { world, cluster } = scene;
+    await world.run(3000);
+    const members = cluster.seats.slice(0, 3);
+    for (const { node } of members) void world.leave(node);
+    expect(await world.runUntil(() => members.every(({ node }) => node.process.hasEnded), 60_000)).toBe(true);
+    for (const seat of members) cluster.start(seat);
+    await expectNextHolderAtEnd(scene);
+  });
+
+  it('refuses the changes that a lock refuses', async () => {
+    const { clients, run } = await overtaken(3, 600);
+    const etag = await run(() => clients[0].getEntry('lock'));
+    for (const change of [
+      () => clients[0].delete('lock'),
+      () => clients[1].delete('lock', { etag }),
+      () => clients[2].update('lock', () => 'new'),
+      () => clients[3].replace('lock', 'new', { etag }),
+    ])
+      expect(await run(() => outcomeOf(change()))).toBe(REFUSED);
+    expect(await run(() => clients[0].get('lock'))).toBe('data');
+  });
+
+  it.each([0, 40_000])('is free after a forced delete %i ms later', async (laterMs) => {
+    const { world, clients, run, endMs } = await overtaken(3, 20);
+    await world.run(laterMs);
+    await run(() => clients[0].delete('lock', { force: true }));
+    await run(() => clients[1].claim('lock'));
+    expect(world.clock.monotonicMs()).toBeLessThan(endMs);
+  });
+
+  it('is lost for its holder, and its key holds data once its time is over', async () => {
+    const { world, clients, run, lock } = await overtaken(3, 600);
+    await world.run(1000 * TTL_S);
+    expect(lock.signal.reason).toMatchObject({ code: 'lease_lost' });
+    expect(await run(() => clients[0].get('lock'))).toBe('data');
+    expect(await run(() => clients[0].delete('lock'))).toBe(true);
   });
 });

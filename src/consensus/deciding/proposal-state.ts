@@ -36,7 +36,16 @@ import {
 } from '../../wire/votes.js';
 import type { Registers } from '../memory/registers.js';
 import { REMEMBERED_MS } from '../memory/retention.js';
-import { adopted, formerOf, isSame, type KeyState, lacksBytes, lineageOf, stateOf } from './key-state.js';
+import {
+  adopted,
+  formerOf,
+  isSame,
+  type KeyState,
+  lacksBytes,
+  lineageOf,
+  replacedLockMs,
+  stateOf,
+} from './key-state.js';
 import type { PollOutcome, Polls } from './polls.js';
 import {
   needsVote,
@@ -151,18 +160,19 @@ export class ProposalState {
     const { decided: last, held, isDecided } = registers.look(this.#key);
     if (last ? !isDecided : held && isShareable(held.version)) return undefined;
     const newest = last ?? held;
+    if (replacedLockMs({ decided: last, newest }, clock.nowMs()) > 0) return undefined;
     const present = presentOf(this.#ports, this.#key, newest, this.#proposal);
     // After a jump of cluster time, a stored lease may look older than it is. But voters keep a lease's register, and
     // decline an offer that lacks its history.
     if (present === 'no-bytes') return undefined;
     const receipts = new Receipts(last, clock.clusterMs());
     const plan = this.#proposal.plan(present, newest !== undefined, 0, receipts);
-    if (!this.#isChange(plan, present)) return undefined;
+    if (!this.#isChange(plan, present !== undefined)) return undefined;
     return this.#offer({ newest, present, plan, receipts }, newest !== last || undefined);
   }
 
-  #isChange(plan: ProposedValue, present: Present): plan is Change['plan'] {
-    return plan === 'nothing' ? present !== undefined || this.#proposal.lastingSeconds !== undefined : plan !== 'keep';
+  #isChange(plan: ProposedValue, isInUse: boolean): plan is Change['plan'] {
+    return plan === 'nothing' ? isInUse || this.#proposal.lastingSeconds !== undefined : plan !== 'keep';
   }
 
   #offer(change: Change, isFromStore: true | undefined): Promise<ProposalResult | Again> | undefined {
@@ -263,12 +273,18 @@ export class ProposalState {
     const plan = this.#obstacle
       ? 'keep'
       : this.#proposal.plan(present, newest !== undefined, this.#blockedMs, receipts);
-    if (this.#isChange(plan, present)) {
-      if (!this.#ports.clock.isPast(this.#proposal.untilMs))
-        return this.#change(ballot, { newest, present, plan, receipts });
-      this.#obstacle = { kind: 'late' };
+    const heldMs = replacedLockMs(state, nowMs);
+    if (this.#isChange(plan, present !== undefined || heldMs > 0)) {
+      this.#obstacle = this.#obstacleToChange(heldMs);
+      if (this.#obstacle === undefined) return this.#change(ballot, { newest, present, plan, receipts });
     }
     return this.#keep(ballot, state, present, receipts);
+  }
+
+  /** @param heldMs how much longer somebody may hold a lock that a plain write has replaced */
+  #obstacleToChange(heldMs: number): ProposalResult | undefined {
+    if (heldMs > 0 && !this.#proposal.isForced) return { kind: 'lost', waitMs: heldMs };
+    return this.#ports.clock.isPast(this.#proposal.untilMs) ? { kind: 'late' } : undefined;
   }
 
   /**
@@ -336,11 +352,10 @@ export class ProposalState {
     const { isToBeTold, isConcluding } = this.#proposal;
     const isWhole = present === undefined || newest?.bytes !== undefined;
     if (isToBeTold && !isWhole) return this.#askForValue();
-    const hasEnded = hasExpired(decided, this.#ports.clock.nowMs());
-    const isOverwritten = newest !== decided;
-    const isCertain = isOverwritten || (isAgreed && !hasEnded);
+    const nowMs = this.#ports.clock.nowMs();
+    const isCertain = newest !== decided || (isAgreed && !hasExpired(decided, nowMs));
     const gone =
-      hasEnded && !isOverwritten && !isConcluding ? inheriting(this.#deletion(ballot, decided), decided) : undefined;
+      hasEnded(state, nowMs) && !isConcluding ? inheriting(this.#deletion(ballot, decided), decided) : undefined;
     const version = gone?.version ?? newest?.version;
     const verdict: ProposalResult = this.#obstacle ?? {
       kind: 'kept',
@@ -374,7 +389,8 @@ export class ProposalState {
   #restated(ballot: Ballot, { decided, newest, isPartlyStored }: KeyState): Decided | undefined {
     const isRecent = decided !== undefined && this.#ports.clock.sinceMs(decided.version.ms) < REMEMBERED_MS / 2;
     const isAtRisk = (isPartlyStored && !isRecent) || (this.#mayMissClaim && newest !== decided);
-    if (newest && isAtRisk && !isShareable(newest.version)) return inheriting(adopted(newest), decided);
+    if (newest && isAtRisk && !isShareable(newest.version))
+      return inheriting(adopted(newest, decided, this.#ports.clock.nowMs()), decided);
     const isDeleted = decided !== undefined && decided === newest && isDeletion(decided.version);
     return isDeleted && !needsVote(this.#proposal) ? inheriting(this.#deletion(ballot, decided), decided) : decided;
   }
@@ -529,6 +545,11 @@ function inheriting(state: Decided, last: Decided | undefined): Decided {
 
 export function hasExpired(decided: Decided | undefined, nowMs: number): boolean {
   return decided !== undefined && !isDeletion(decided.version) && !isLive(decided, nowMs);
+}
+
+/** Whether the key's last state is a decision that has expired, and that nobody holds anymore. */
+function hasEnded(state: KeyState, nowMs: number): boolean {
+  return state.newest === state.decided && hasExpired(state.decided, nowMs) && replacedLockMs(state, nowMs) === 0;
 }
 
 function changed(key: string, { decided, former, receipts }: AcceptRequest): ProposalResult {

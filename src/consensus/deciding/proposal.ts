@@ -45,6 +45,8 @@ export interface Proposal {
   readonly lastingSeconds?: number | undefined;
   /** Set if the proposal may pass a block, like a plain write. It still waits if `plan` chooses a value with a hold. */
   readonly isData?: boolean | undefined;
+  /** Set if the change may end the hold of a lock that a plain write has replaced. */
+  readonly isForced?: boolean | undefined;
   /**
    * Whether to announce the existing decision to all nodes, because its proposer may have died before announcing it.
    */
@@ -88,7 +90,8 @@ export type ProposedValue = NewValue | 'nothing' | 'keep';
  * - `late`: the deadline has passed, or `onRefused` gave up. Nothing has changed.
  * - `unsaved`: too few voters can write to their data directories. Nothing has changed.
  * - `waiting`: the voters are waiting `waitMs` longer for old claims to expire. Nothing has changed.
- * - `lost`: no voter has the value's bytes, but it may be held for `waitMs` longer. Nothing has changed.
+ * - `lost`: no voter has the value's bytes, or a plain write has replaced a lock. But it may be held for `waitMs` longer.
+ *   Nothing has changed.
  * - `too-long`: the value would be held for `seconds`, which the voter list doesn't allow. Nothing has changed.
  *
  * `receipts` is the object that the deciding attempt passed to `plan`.

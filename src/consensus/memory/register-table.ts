@@ -19,6 +19,7 @@ import {
   withBytes,
   withReceipts,
 } from '../../wire/votes.js';
+import { holdOutlasts } from '../deciding/key-state.js';
 import { type Counted, RegisterBudget, VERSION_BYTES } from './register-budget.js';
 import { REMEMBERED_MS, Retention } from './retention.js';
 
@@ -133,7 +134,8 @@ export class RegisterTable {
 
   isReplaced({ key, decided }: RegisterRecord): boolean {
     const known = this.#store.lastVersion(key);
-    return known !== undefined && compareVersions(known, decided?.version ?? LOWEST) > 0;
+    if (known === undefined || holdOutlasts(decided, known)) return false;
+    return compareVersions(known, decided?.version ?? LOWEST) > 0;
   }
 
   /** Returns `lossMs` while a repeated call may be that old. */
