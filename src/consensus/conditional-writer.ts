@@ -99,36 +99,22 @@ export class ConditionalWriter {
   }
 
   /** Reads and replaces a value in one decision. Only for members. The caller limits concurrency. Never rejects. */
-  async update(
-    key: string,
-    {
+  async update(key: string, update: Update): Promise<UpdateOutcome> {
+    if (!this.#parts.changer.areThere) return this.#noVoters();
+    const { plan, ttlSeconds, isUnfenced = false, isSmall = false, isRepeat = false, untilMs, onRefused } = update;
+    const proposal: Proposal = {
       plan,
       ttlSeconds,
-      isUnfenced = false,
-      isSmall = false,
-      isRepeat = false,
-      isLikelyKept,
+      holdSeconds: 0,
+      isData: true,
+      isUnfenced,
+      isSmall,
+      isRepeat,
+      readsValue: true,
       untilMs,
       onRefused,
-    }: Update,
-  ): Promise<UpdateOutcome> {
-    if (!this.#parts.changer.areThere) return this.#noVoters();
-    const verdict = await this.#vote(
-      key,
-      {
-        plan,
-        ttlSeconds,
-        holdSeconds: 0,
-        isData: true,
-        isUnfenced,
-        isSmall,
-        isRepeat,
-        readsValue: true,
-        untilMs,
-        onRefused,
-      },
-      isLikelyKept,
-    );
+    };
+    const verdict = await this.#vote(key, proposal, update.isLikelyKept);
     return verdict.kind === 'changed' || verdict.kind === 'kept' ? verdict : this.#failureOf(key, verdict);
   }
 

@@ -3,7 +3,8 @@ import type { Counter, Histogram, Metrics } from '../ports/ports.js';
 import { HistogramFamily } from './histogram.js';
 
 type Labels = Readonly<Record<string, string>>;
-type Sample = Pick<Series, 'labels' | 'value'>;
+type Samples = Iterable<Pick<Series, 'labels' | 'value'>>;
+type MetricType = typeof Gauge | typeof PromCounter;
 
 /** One series of a counter. It is a plain number that is read at scrape time, so counting costs a single addition. */
 class Series implements Counter {
@@ -37,7 +38,7 @@ export class PrometheusMetrics implements Metrics {
 
   counter(name: string, help: string, labels: Labels = {}): Counter {
     const family = this.#series.get(name) ?? new Map<string, Series>();
-    if (family.size === 0) this.#register(name, help, Object.keys(labels), () => family.values());
+    if (family.size === 0) this.#register(PromCounter, name, help, Object.keys(labels), () => family.values());
     const key = JSON.stringify(labels);
     const series = family.get(key) ?? new Series(labels);
     this.#series.set(name, family.set(key, series));
@@ -51,7 +52,7 @@ export class PrometheusMetrics implements Metrics {
 
   /** Registers a counter that is kept elsewhere. `read` runs on every scrape. */
   total(name: string, help: string, read: () => number): void {
-    this.#register(name, help, [], () => [{ labels: {}, value: read() }]);
+    this.#register(PromCounter, name, help, [], () => [{ labels: {}, value: read() }]);
   }
 
   gauge(name: string, help: string, read: () => number): void {
@@ -65,16 +66,7 @@ export class PrometheusMetrics implements Metrics {
     labelNames: readonly Label[],
     read: () => readonly { readonly labels: Record<Label, string>; readonly value: number }[],
   ): void {
-    new Gauge<string>({
-      name,
-      help,
-      labelNames,
-      registers: [this.#registry],
-      collect() {
-        this.reset();
-        for (const { labels, value } of read()) this.set(labels, value);
-      },
-    });
+    this.#register(Gauge, name, help, labelNames, read);
   }
 
   histogram(name: string, help: string, buckets: readonly number[], labels: Labels = {}): Histogram {
@@ -83,13 +75,13 @@ export class PrometheusMetrics implements Metrics {
     return family.seriesOf(labels);
   }
 
-  #register(name: string, help: string, labelNames: string[], read: () => Iterable<Sample>): void {
-    new PromCounter({
+  #register(Type: MetricType, name: string, help: string, labelNames: readonly string[], read: () => Samples): void {
+    new Type({
       name,
       help,
       labelNames,
       registers: [this.#registry],
-      collect() {
+      collect(this: InstanceType<MetricType>) {
         this.reset();
         for (const { labels, value } of read()) this.inc(labels, value);
       },
