@@ -1,5 +1,5 @@
 import type { Entry } from '../basics/entry.js';
-import { isDeletion, type Version } from '../basics/version.js';
+import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 
 /** Identifies and orders an attempt to decide a key. It consists of a cluster time and the proposer's instance. */
 export type Ballot = Version;
@@ -113,6 +113,11 @@ export interface RegisterRecord {
 /** Whether the decision is a value that hasn't expired by `nowMs`. */
 export function isLive({ version, expiresAtMs }: Pick<Decided, 'version' | 'expiresAtMs'>, nowMs: number): boolean {
   return !isDeletion(version) && nowMs < expiresAtMs;
+}
+
+/** Whether the voters have accepted a stored entry as it was. Only such a value names itself as its predecessor. */
+export function isAdopted({ version, former }: Decided): boolean {
+  return compareVersions(version, former[0] ?? LOWEST) === 0;
 }
 
 /** Returns how much longer somebody may hold the key through this decision. 0 or less means that nobody can. */

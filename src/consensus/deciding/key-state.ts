@@ -1,8 +1,8 @@
-import { compareVersions, isDeletion, isLock, type Version } from '../../basics/version.js';
+import { compareVersions, type Version } from '../../basics/version.js';
 import {
   type Decided,
-  holdLeftMs,
   INHERITED_MARK,
+  isAdopted,
   isLive,
   MAX_FORMER,
   MIN_FORMER,
@@ -68,32 +68,9 @@ export function lacksBytes({ newest }: KeyState, nowMs: number): boolean {
 /**
  * Turns a stored entry into a value that voters can accept. It may be a plain write, and older plain writes must not
  * take it for a decision that has missed them. So it names itself as its predecessor, which no decision does.
- *
- * @param last the decision that the entry has replaced. The entry takes over the rest of a lock's hold
  */
-export function adopted(stored: Decided, last: Decided | undefined, nowMs: number): Decided {
-  const former = [stored.version, ...stored.former].slice(0, MAX_FORMER);
-  const leftMs = replacedLockMs({ decided: last, newest: stored }, nowMs);
-  if (last === undefined || leftMs === 0) return { ...stored, former, holdSeconds: 0 };
-  const seconds = stored.ttlSeconds + Math.ceil((nowMs + leftMs - stored.expiresAtMs) / 1000);
-  // The entry is younger than the lock, so it never needs a longer hold, which the voter list might not allow.
-  const holdSeconds = Math.max(1, Math.min(seconds, last.holdSeconds ?? last.ttlSeconds));
-  return { ...stored, former, holdSeconds, untilMs: Math.max(stored.untilMs, last.untilMs) };
-}
-
-/** Whether the decision's hold goes on under this stored version. A plain write has no vote, so it can't end a lock. */
-export function holdOutlasts(decided: Decided | undefined, stored: Version): boolean {
-  if (decided === undefined || isLock(stored) || isDeletion(stored)) return false;
-  return isLock(decided.version) || isAdopted(decided);
-}
-
-/** Returns how much longer somebody may hold a lock that a plain write has replaced, or 0. */
-export function replacedLockMs({ decided, newest }: Pick<KeyState, 'decided' | 'newest'>, nowMs: number): number {
-  return newest && holdOutlasts(decided, newest.version) ? Math.max(0, holdLeftMs(decided, nowMs)) : 0;
-}
-
-function isAdopted({ version, former }: Decided): boolean {
-  return isSame(version, former[0]);
+export function adopted(stored: Decided): Decided {
+  return { ...stored, former: [stored.version, ...stored.former].slice(0, MAX_FORMER), holdSeconds: 0 };
 }
 
 /** Returns the last decision's version and its predecessors. */

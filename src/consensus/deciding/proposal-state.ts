@@ -35,17 +35,9 @@ import {
   withReceipts,
 } from '../../wire/votes.js';
 import type { Registers } from '../memory/registers.js';
+import { replacedLockMs, withHoldOf } from '../memory/replaced-locks.js';
 import { REMEMBERED_MS } from '../memory/retention.js';
-import {
-  adopted,
-  formerOf,
-  isSame,
-  type KeyState,
-  lacksBytes,
-  lineageOf,
-  replacedLockMs,
-  stateOf,
-} from './key-state.js';
+import { adopted, formerOf, isSame, type KeyState, lacksBytes, lineageOf, stateOf } from './key-state.js';
 import type { PollOutcome, Polls } from './polls.js';
 import {
   needsVote,
@@ -160,7 +152,7 @@ export class ProposalState {
     const { decided: last, held, isDecided } = registers.look(this.#key);
     if (last ? !isDecided : held && isShareable(held.version)) return undefined;
     const newest = last ?? held;
-    if (replacedLockMs({ decided: last, newest }, clock.nowMs()) > 0) return undefined;
+    if (replacedLockMs(last, newest, clock.nowMs()) > 0) return undefined;
     const present = presentOf(this.#ports, this.#key, newest, this.#proposal);
     // After a jump of cluster time, a stored lease may look older than it is. But voters keep a lease's register, and
     // decline an offer that lacks its history.
@@ -273,7 +265,7 @@ export class ProposalState {
     const plan = this.#obstacle
       ? 'keep'
       : this.#proposal.plan(present, newest !== undefined, this.#blockedMs, receipts);
-    const heldMs = replacedLockMs(state, nowMs);
+    const heldMs = replacedLockMs(decided, newest, nowMs);
     if (this.#isChange(plan, present !== undefined || heldMs > 0)) {
       this.#obstacle = this.#obstacleToChange(heldMs);
       if (this.#obstacle === undefined) return this.#change(ballot, { newest, present, plan, receipts });
@@ -390,7 +382,7 @@ export class ProposalState {
     const isRecent = decided !== undefined && this.#ports.clock.sinceMs(decided.version.ms) < REMEMBERED_MS / 2;
     const isAtRisk = (isPartlyStored && !isRecent) || (this.#mayMissClaim && newest !== decided);
     if (newest && isAtRisk && !isShareable(newest.version))
-      return inheriting(adopted(newest, decided, this.#ports.clock.nowMs()), decided);
+      return inheriting(withHoldOf(decided, adopted(newest), this.#ports.clock.nowMs()), decided);
     const isDeleted = decided !== undefined && decided === newest && isDeletion(decided.version);
     return isDeleted && !needsVote(this.#proposal) ? inheriting(this.#deletion(ballot, decided), decided) : decided;
   }
@@ -548,8 +540,8 @@ export function hasExpired(decided: Decided | undefined, nowMs: number): boolean
 }
 
 /** Whether the key's last state is a decision that has expired, and that nobody holds anymore. */
-function hasEnded(state: KeyState, nowMs: number): boolean {
-  return state.newest === state.decided && hasExpired(state.decided, nowMs) && replacedLockMs(state, nowMs) === 0;
+function hasEnded({ decided, newest }: KeyState, nowMs: number): boolean {
+  return newest === decided && hasExpired(decided, nowMs) && replacedLockMs(decided, newest, nowMs) === 0;
 }
 
 function changed(key: string, { decided, former, receipts }: AcceptRequest): ProposalResult {

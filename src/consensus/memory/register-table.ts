@@ -19,8 +19,8 @@ import {
   withBytes,
   withReceipts,
 } from '../../wire/votes.js';
-import { holdOutlasts } from '../deciding/key-state.js';
 import { type Counted, RegisterBudget, VERSION_BYTES } from './register-budget.js';
+import { holdOutlasts } from './replaced-locks.js';
 import { REMEMBERED_MS, Retention } from './retention.js';
 
 /** Interval between sweeps for keys that can be forgotten. It is shorter while proposers have to pause. */

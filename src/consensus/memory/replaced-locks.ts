@@ -1,0 +1,26 @@
+// A plain write has no vote, so it can replace a lock in the stores while its holder still relies on it. The voters'
+// registers keep the lock, and these rules keep its hold.
+
+import { isDeletion, isLock, type Version } from '../../basics/version.js';
+import { type Decided, holdLeftMs, isAdopted } from '../../wire/votes.js';
+
+/** Whether the decision's hold goes on under this stored version. */
+export function holdOutlasts(decided: Decided | undefined, stored: Version): boolean {
+  if (decided === undefined || isLock(stored) || isDeletion(stored)) return false;
+  return isLock(decided.version) || isAdopted(decided);
+}
+
+/** Returns how much longer somebody may hold a lock that a plain write has replaced, or 0. */
+export function replacedLockMs(decided: Decided | undefined, newest: Decided | undefined, nowMs: number): number {
+  return newest && holdOutlasts(decided, newest.version) ? Math.max(0, holdLeftMs(decided, nowMs)) : 0;
+}
+
+/** Gives an adopted entry the rest of the lock's hold, because it will replace the lock in the registers too. */
+export function withHoldOf(last: Decided | undefined, entry: Decided, nowMs: number): Decided {
+  const leftMs = replacedLockMs(last, entry, nowMs);
+  if (last === undefined || leftMs === 0) return entry;
+  const seconds = entry.ttlSeconds + Math.ceil((nowMs + leftMs - entry.expiresAtMs) / 1000);
+  // The entry is younger than the lock, so it never needs a longer hold, which the voter list might not allow.
+  const holdSeconds = Math.max(1, Math.min(seconds, last.holdSeconds ?? last.ttlSeconds));
+  return { ...entry, holdSeconds, untilMs: Math.max(entry.untilMs, last.untilMs) };
+}
