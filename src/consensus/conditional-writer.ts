@@ -196,7 +196,7 @@ export class ConditionalWriter {
       holdSeconds: next?.holdSeconds,
       lastingSeconds: condition.unconfirmedSeconds || undefined,
       isData: condition.isData,
-      isForced: isForced(condition, value),
+      isForced: condition.isForced,
       // Voters save an announced TTL before they answer. So announce it only if the write is likely.
       ttlSeconds: seemsMet ? ttlSeconds : undefined,
       untilMs,
@@ -363,7 +363,7 @@ function canShareVerdict(earlier: Turn, proposal: Proposal, arrival: number): bo
 }
 
 function lostText(waitMs: number): string {
-  return `this key is blocked for ${Math.ceil(waitMs / 1000)} s, or until a forced delete: its value is gone, but may still be held`;
+  return `this key is blocked for ${Math.ceil(waitMs / 1000)} s, or until a forced delete: an earlier value is gone, but may still be held`;
 }
 
 function undecided(why: string): UpdateFailure {
@@ -372,11 +372,6 @@ function undecided(why: string): UpdateFailure {
 
 function isSpared({ sparesLock = false }: Condition, present: Present): boolean {
   return sparesLock && present !== undefined && isLock(present.version);
-}
-
-/** Whether only `force` explains why the change doesn't spare a lock. A claim, a renewal and a release never do. */
-function isForced({ sparesLock, isLock, ifMatch, ifNoneMatch }: Condition, value: NewValue | undefined): boolean {
-  return !sparesLock && !isLock && ifNoneMatch !== '*' && (value !== undefined || ifMatch === undefined);
 }
 
 function isEmpty({ ifMatch, ifNoneMatch }: Condition): boolean {

@@ -14,6 +14,8 @@ export interface Condition {
   readonly isLock?: boolean | undefined;
   /** The change is refused if the key's value has the mark of a lock. */
   readonly sparesLock?: boolean | undefined;
+  /** The change also ends the hold of a lock that a plain write has replaced. */
+  readonly isForced?: boolean | undefined;
   /** The client's node also rejects the write while other claims wait for the key. Never sent to other nodes. */
   readonly isInLine?: boolean | undefined;
   /**

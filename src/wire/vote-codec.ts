@@ -247,6 +247,7 @@ export const VOTE_TABLES: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
         isData: flag('unheld'),
         isLock: flag('lock'),
         sparesLock: flag('spare'),
+        isForced: flag('force'),
         unconfirmedSeconds: optional('unconfirmed', readSeconds),
       }),
       value: ifHas(

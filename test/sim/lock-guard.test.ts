@@ -219,10 +219,20 @@ describe('a lock that a plain write has replaced', () => {
     expect(await run(() => clients[0].get('lock'))).toBe('data');
   });
 
-  it.each([0, 40_000])('is free after a forced delete %i ms later', async (laterMs) => {
+  it.each([
+    ['delete', 0, (client) => client.delete('lock', { force: true })],
+    ['delete', 40_000, (client) => client.delete('lock', { force: true })],
+    [
+      'delete of one version',
+      0,
+      async (client) => client.delete('lock', { force: true, etag: await client.getEntry('lock') }),
+    ],
+    ['update', 40_000, (client) => client.update('lock', () => 'new', { force: true, initialTtl: 1 })],
+  ])('is free after a forced %s %i ms later', async (_, laterMs, change) => {
     const { world, clients, run, endMs } = await overtaken(3, 20);
     await world.run(laterMs);
-    await run(() => clients[0].delete('lock', { force: true }));
+    await run(() => change(clients[3]));
+    await world.run(2000);
     await run(() => clients[1].claim('lock'));
     expect(world.clock.monotonicMs()).toBeLessThan(endMs);
   });

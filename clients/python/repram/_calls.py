@@ -321,8 +321,8 @@ class Calls:
         path, unconfirmed = path_of(key), self.nodes.unconfirmed.seconds_left(key)
         if unconfirmed:
             path += f"?unconfirmed={unconfirmed}"
-        # `*` would fail if only a cut-off node has the value.
-        condition = {"If-Match": version} if version != "*" or not unconfirmed else {}
+        # `*` would fail if only a cut-off node has the value, or if the key is blocked without a value.
+        condition = {"If-Match": version} if version != "*" or not (unconfirmed or self.force) else {}
         call = Call("DELETE", path, limits or self.open, condition, changes=key)
         return (await self._change(call, "deleted")).status == 200
 

@@ -4,7 +4,7 @@ import { answerToChange, type ChangeAnswer } from '../../network/http/conditions
 import type { InFlight } from '../../network/http/connections.js';
 import { isMissed } from '../../network/http/deadlines.js';
 import type { WriteOutcome } from '../../replication/writes/writer.js';
-import { type ChangeOutcome, KEEP_TTL } from '../../wire/conditional-change.js';
+import { type ChangeOutcome, type Condition, KEEP_TTL } from '../../wire/conditional-change.js';
 import type { CallCore, ChangeRequest } from './value-calls.js';
 
 /** The value of a change that takes none. */
@@ -51,8 +51,8 @@ export class ValueChanges {
     if (isMissed(attempt.deadline, this.#core.clock)) return end('late');
     // Its sender may have repeated it elsewhere, so long ago that the id is forgotten.
     if (attempt.requestId && !attempt.deadline && this.#core.thaw?.isActive) return end(THAWING);
-    if (!needsLockCheck(request)) return this.#run(request, end);
-    this.#run({ ...request, condition: { ...request.condition, sparesLock: true } }, end);
+    const rule = lockRuleOf(request);
+    this.#run(rule ? { ...request, condition: { ...request.condition, ...rule } } : request, end);
   }
 
   #answerTo(outcome: Ending): ChangeAnswer {
@@ -71,15 +71,15 @@ export class ValueChanges {
 }
 
 /**
- * Whether the voters must check that the change spares a lock. `LockGuard` checks plain writes. A creation can't replace
- * a value. A holder names its version, and keeps the mark unless it deletes the key.
+ * Says whether the voters must spare a lock, or break it. `LockGuard` checks plain writes. A creation can't replace a
+ * value. A holder names its version, and keeps the mark unless it deletes the key.
  */
-function needsLockCheck({ call, ttl, condition, isForced }: ChangeRequest): boolean {
-  if (isForced) return false;
-  if (condition === undefined) return ttl === KEEP_TTL || !call.takesValue;
-  const { ifMatch = '*', ifNoneMatch, isLock: keepsMark } = condition;
+function lockRuleOf({ call, ttl, condition, isForced }: ChangeRequest): Condition | undefined {
+  if (condition === undefined && ttl !== KEEP_TTL && call.takesValue) return undefined;
+  if (isForced) return { isForced };
+  const { ifMatch = '*', ifNoneMatch, isLock: keepsMark } = condition ?? {};
   const isByHolder = ifMatch !== '*' && (keepsMark || !call.takesValue);
-  return !isByHolder && ifNoneMatch !== '*';
+  return isByHolder || ifNoneMatch === '*' ? undefined : { sparesLock: true };
 }
 
 function failure(error: unknown): ChangeAnswer {
