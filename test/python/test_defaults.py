@@ -139,16 +139,6 @@ class Healthy(Case):
                 self.assertIsNone(await result(own.create(held.key, "x")))
                 self.assertTrue(await result(change(held.key, force=True)))
 
-    def test_a_forced_delete_frees_a_lock_that_a_put_has_replaced(self):
-        with connect(URLS[0]) as client:
-            client.claim("replaced", 600)
-            client.put("replaced", "x", ttl=1, force=True)
-            while client.exists("replaced"):
-                time.sleep(0.1)
-            self.assertRaisesRegex(repram.Busy, "may still be held", client.create, "replaced", "x")
-            client.delete("replaced", force=True)
-            self.assertIsNotNone(client.create("replaced", "x"))
-
     def test_an_increment_of_a_lock_is_refused(self):
         with connect(URLS[0]) as client, client.claim("no-counter", 60):
             self.assertRaisesRegex(repram.Refused, "the key is a lock", client.increment, "no-counter")

@@ -62,6 +62,12 @@ class Repeats(unittest.TestCase):
 
 
 class Deletes(unittest.TestCase):
+    def test_a_forced_delete_has_no_condition_because_a_blocked_key_may_have_no_value(self):
+        with node(lambda: CONFIRMED) as (url, deletes), connect(url) as client:
+            client.delete("k")
+            client.delete("k", force=True)
+        self.assertEqual(deletes, [(0, "*"), (0, None)])
+
     def test_is_ordinary_after_a_confirmed_or_refused_write(self):
         with node(iter([CONFIRMED, FULL]).__next__) as (url, deletes), connect(url) as client:
             client.put("k", "v")

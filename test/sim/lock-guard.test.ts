@@ -237,6 +237,25 @@ describe('a lock that a plain write has replaced', () => {
     expect(world.clock.monotonicMs()).toBeLessThan(endMs);
   });
 
+  it.each([0, 3])('is free at once if that write was forced through node %i', async (at) => {
+    const { world, clients, run } = await start(3);
+    await run(() => clients[1].claim('lock', { ttl: TTL_S }));
+    await world.run(1000);
+    await run(() => clients[at].put('lock', 'data', { force: true, ttl: 1 }));
+    await world.run(2000);
+    expect(await run(() => clients[2].claim('lock', { wait: 0 }))).toBeDefined();
+  });
+
+  it('is replaced by a forced local write, even without a majority', async () => {
+    const { world, cluster, clients, run } = await start(3);
+    await run(() => clients[0].claim('lock', { ttl: TTL_S }));
+    await world.run(1000);
+    const [a, b, c, child] = cluster.seats.map((seat) => cluster.machine(seat));
+    world.network.partition([[a, b, child], [c]]);
+    await run(() => clients[2].put('lock', 'data', { force: true, quorum: false }));
+    expect(await run(() => clients[2].get('lock', { quorum: false }))).toBe('data');
+  });
+
   it('is lost for its holder, and its key holds data once its time is over', async () => {
     const { world, clients, run, lock } = await overtaken(3, 600);
     await world.run(1000 * TTL_S);

@@ -29,15 +29,8 @@ export async function runOperationsLs(io: CliIo, flags: ClientFlags): Promise<nu
   const operations = await askAny(operatorClients(io, flags), (client) => client.operations());
   const rows = operations.map((operation) => {
     const { id, kind, target, state, by, began_at } = operation;
-    return [
-      id,
-      kind,
-      target,
-      state,
-      by,
-      io.stdout.isTty ? agoText(Date.now() - Date.parse(began_at)) : began_at,
-      progressOf(operation),
-    ];
+    const began = io.stdout.isTty ? agoText(Date.now() - Date.parse(began_at)) : began_at;
+    return [id, kind, target, state, by, began, progressOf(operation)];
   });
   return print(io, flags, { tasks: operations }, OPERATION_COLUMNS, rows, 'no operations found');
 }

@@ -10,12 +10,13 @@ import { within } from '../../ports/timers.js';
 import type { Lineage } from '../../ports/uplink.js';
 import { PendingValues } from '../../replication/writes/pending-values.js';
 import type { PlainValue, WriteOutcome, WriterOptions } from '../../replication/writes/writer.js';
+import type { ChangeOutcome, ConditionalChange } from '../../wire/conditional-change.js';
 import type { LossWarning } from '../../wire/loss-warnings.js';
 import { MIN_FORMER } from '../../wire/votes.js';
 import type { HasBackend } from './backend.js';
 import type { LockGuard } from './lock-guard.js';
 
-type WritingNode = HasBackend & { readonly locks: LockGuard };
+type WritingNode = HasBackend & { readonly locks: LockGuard; change(asked: ConditionalChange): Promise<ChangeOutcome> };
 
 /** @param entry the stored entry, or `undefined` if nothing was written */
 export type OnWritten = (outcome: WriteOutcome, entry: Entry | undefined) => void;
@@ -96,10 +97,19 @@ export class PlainWrites {
   }
 
   #spareLock(value: PlainValue, done: OnWritten): void {
-    const isKnownLock = !value.isForced && this.#node.locks.knowsLock(value.key);
-    if (isKnownLock || (!value.isForced && this.#node.locks.isInDoubt))
-      this.#writeUnlessLocked(value, isKnownLock, done);
+    const isKnownLock = this.#node.locks.knowsLock(value.key);
+    if (value.isForced) return isKnownLock ? this.#breakLock(value, done) : this.#write(value, done);
+    if (isKnownLock || this.#node.locks.isInDoubt) this.#writeUnlessLocked(value, isKnownLock, done);
     else this.#write(value, done);
+  }
+
+  /** Only a vote ends a lock's hold. If that fails, a plain write still replaces the value. */
+  #breakLock(value: PlainValue, done: OnWritten): void {
+    const { key, bytes, ttlSeconds, untilMs } = value;
+    const change = { key, condition: { isForced: true, isData: true }, value: { bytes, ttlSeconds }, untilMs };
+    void this.#holdFor(this.#node.change(change), done, (outcome) =>
+      outcome.kind === 'written' ? done('quorum', outcome.entry) : this.#write(value, done),
+    );
   }
 
   #writeUnlessLocked(value: PlainValue, isLikely: boolean, done: OnWritten, releases = 0): void {
