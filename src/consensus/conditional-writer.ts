@@ -222,6 +222,9 @@ export class ConditionalWriter {
     if (receipt === 'reused' || isDeletion(receipt.version) !== (value === undefined)) return { kind: 'reused' };
     const [{ clock }, { version, ttlSeconds, isNew }] = [this.#ports, receipt];
     if (value === undefined && isNew) return { kind: 'absent' };
+    // A lock that is gone must not get a holder.
+    if (isLock(version) && !(present && isLock(present.version)))
+      return { kind: 'unmet', present: this.#factsOf(present) };
     const isCurrent = present !== undefined && compareVersions(present.version, version) === 0;
     const createdMs = isCurrent ? present.createdMs : clock.nowMs() - Math.max(0, clock.sinceMs(version.ms));
     const bytes = value?.bytes ?? new Uint8Array(0);

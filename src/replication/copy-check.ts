@@ -1,7 +1,7 @@
 import type { Entry } from '../basics/entry.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
-import { type Decided, isLive, LOWEST, type Told } from '../wire/votes.js';
+import { type Decided, isLive, isLockUnder, LOWEST, type Told } from '../wire/votes.js';
 import { outcomeOf, type ReadOutcome } from './read-outcome.js';
 
 /** A write that is this recent may still be queued for a busy voter. */
@@ -60,6 +60,8 @@ export class CopyCheck {
   #hasNothingNewer(told: Told): boolean {
     const [newest, version, entry] = [newestIn(told), this.#version, this.#entry];
     if (version === undefined) return newest === undefined;
+    // The voters may restore that lock.
+    if (isLockUnder(told.decided, version) && isLive(told.decided, this.#askedMs)) return false;
     const order = newest === undefined ? -1 : compareVersions(newest.version, version);
     // A voter that lacks an older write needs a repair.
     if (newest === undefined || order !== 0)

@@ -1,5 +1,5 @@
 import type { Entry } from '../basics/entry.js';
-import { compareVersions, isDeletion, type Version } from '../basics/version.js';
+import { compareVersions, isDeletion, isLock, type Version } from '../basics/version.js';
 
 /** Identifies and orders an attempt to decide a key. It consists of a cluster time and the proposer's instance. */
 export type Ballot = Version;
@@ -18,6 +18,8 @@ export const NO_CHANGE_SUFFIX = '=';
 
 /** In a reported ballot's origin, marks a vote that the voter has copied, or has cast under an earlier list. */
 export const INHERITED_MARK = '+';
+/** Takes its place if the voter has copied the vote. */
+export const COPIED_MARK = '++';
 
 /** A decision records at least this many previous versions, if the key has them. */
 export const MIN_FORMER = 8;
@@ -118,6 +120,12 @@ export function isLive({ version, expiresAtMs }: Pick<Decided, 'version' | 'expi
 /** Whether the voters have accepted a stored entry as it was. Only such a value names itself as its predecessor. */
 export function isAdopted({ version, former }: Decided): boolean {
   return compareVersions(version, former[0] ?? LOWEST) === 0;
+}
+
+/** Whether the decision is a lock, and a value with this version would take its place in a store. */
+export function isLockUnder(decided: Decided | undefined, version: Version | undefined): decided is Decided {
+  if (decided === undefined || version === undefined || !isLock(decided.version)) return false;
+  return !isLock(version) && !isDeletion(version) && compareVersions(version, decided.version) > 0;
 }
 
 /** Returns how much longer somebody may hold the key through this decision. 0 or less means that nobody can. */

@@ -1,44 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { isLock } from '../../src/basics/version.js';
-import { running, SimCluster } from './scenarios/cluster.js';
-import { recovered } from './scenarios/jobs/jobs.js';
-import { Program } from './scenarios/programs/program.js';
-import { finish } from './scenarios/programs/programs.js';
-import { World } from './world/world.js';
-
-const REFUSED = 'key_is_lock';
-const takes = (ms: number) => ({ delay: { kind: 'uniform', minMs: ms, maxMs: ms } }) as const;
-const outcomeOf = (call: Promise<unknown>) =>
-  call.then(
-    () => 'written',
-    (error) => error.code,
-  );
-
-/** Starts members and one attached node. Each client knows one node, and the last client has the attached one. */
-async function start(size: number, config = {}, haveDisks = false) {
-  const world = new World(1);
-  const cluster = new SimCluster(world, { haveDisks });
-  cluster.add(size - 1);
-  cluster.add(1, 'default', config);
-  await running(cluster, 0);
-  await recovered(cluster);
-  const [child] = cluster.addTransients(1, 'default', {}, [cluster.seats[0].address]);
-  cluster.start(child);
-  await world.run(10_000);
-  world.network.setBase(takes(0.2));
-  const program = new Program(cluster, 'program');
-  program.wall.offsetMs = 0;
-  const clients = cluster.seats.map((seat) => program.connect([seat], true));
-  await finish(world, Promise.all(clients.map((client) => client.put('first', 'x'))));
-  const slow = (from: number, to: number, ms: number) =>
-    world.network.setLink(cluster.machine(cluster.seats[from]), cluster.machine(cluster.seats[to]), takes(ms));
-  async function run<T>(work: () => Promise<T>): Promise<T> {
-    const result = work();
-    await finish(world, result);
-    return result;
-  }
-  return { world, cluster, clients, slow, run };
-}
+import { outcomeOf, REFUSED, start } from './lock-stage.js';
 
 describe('a plain write spares a lock', () => {
   it.each([3, 5, 9])('on each of %i busy members, as soon as the claim has returned', async (size) => {
@@ -153,22 +115,23 @@ describe('a plain write spares a lock', () => {
   });
 });
 
-describe('a lock that a plain write has replaced', () => {
+describe('a replaced lock that is too large to restore', () => {
   const TTL_S = 120;
 
   /** The last member is cut off, so it knows nothing of the lock when it takes the write. */
   async function overtaken(size: number, ttl: number) {
     const started = await start(size, {}, true);
-    const { world, cluster, clients, run } = started;
-    const machines = cluster.seats.map((seat) => cluster.machine(seat));
-    world.network.partition([machines.toSpliced(size - 1, 1), [machines[size - 1]]]);
-    const lock = await run(() => clients[0].claim('lock', { ttl: TTL_S }));
+    const { world, cluster, program, clients, cutOff, run } = started;
+    cutOff(size - 1);
+    const lock = await run(() => clients[0].claim('lock', { ttl: TTL_S, value: 'x'.repeat(70_000) }));
     const endMs = world.clock.monotonicMs() + 1000 * TTL_S - 100;
     await world.run(6000);
     await run(() => clients[size - 1].put('lock', 'data', { ttl, quorum: false }));
     world.network.heal();
-    const isReplaced = () => cluster.seats.some((seat, at) => at < size - 1 && !isLock(versionOn(seat)));
-    expect(await world.runUntil(isReplaced, 20_000)).toBe(true);
+    const isReplaced = () => cluster.seats.slice(0, size).every((seat) => !isLock(versionOn(seat)));
+    // The holder's checks would restore the lock from a store that still has it.
+    program.sleep(10_000, false);
+    expect(await world.runUntil(isReplaced, 10_000)).toBe(true);
     return { ...started, lock, endMs };
   }
   const versionOn = (seat) => seat.node.core.store.lastVersion('lock');

@@ -5,6 +5,7 @@ import type { MemberTable } from '../../gossip/peers/member-table.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { within } from '../../ports/timers.js';
 import type { ReadOutcome } from '../../replication/read-outcome.js';
+import { type LossWarning, OVERTAKEN } from '../../wire/loss-warnings.js';
 import type { Lookups, LookupsParts } from './lookups.js';
 
 /** How long a node that may lack values looks for a lock before it writes. A client's first attempt has 0.9 s. */
@@ -17,10 +18,10 @@ interface Reads {
 
 export interface LockGuardParts extends Pick<LookupsParts, 'state'> {
   readonly members: Pick<MemberTable, 'votingPeers'>;
-  readonly registers: Pick<RegisterTable, 'hasOpenLock'>;
+  readonly registers: Pick<RegisterTable, 'hasLock' | 'hasOpenLock'>;
 }
 
-/** Finds the locks that plain writes must spare. Such a write has no vote, so only its first member can stop it. */
+/** Finds the locks that plain writes must spare, before such a write is stored. The voters undo a write that gets past. */
 export class LockGuard {
   readonly #ports: Pick<ClusterPorts, 'clock' | 'store'>;
   readonly #parts: LockGuardParts;
@@ -38,6 +39,11 @@ export class LockGuard {
     const version = store.lastVersion(key);
     const isStored = version !== undefined && isLock(version) && store.get(key) !== undefined;
     return isStored || this.#parts.registers.hasOpenLock(key);
+  }
+
+  /** Returns the warning that another voter with the same vote would put into its ACK. */
+  warningFor(key: string): LossWarning | undefined {
+    return this.#parts.registers.hasLock(key) ? OVERTAKEN : undefined;
   }
 
   /** Whether this member may lack locks, and can ask for them. An attached node's parent checks its writes. */

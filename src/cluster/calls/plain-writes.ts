@@ -9,9 +9,9 @@ import { counters, countersBy, type Log } from '../../ports/ports.js';
 import { within } from '../../ports/timers.js';
 import type { Lineage } from '../../ports/uplink.js';
 import { PendingValues } from '../../replication/writes/pending-values.js';
-import type { PlainValue, WriteOutcome, WriterOptions } from '../../replication/writes/writer.js';
+import type { OnAttempt, PlainValue, WriteOutcome, WriterOptions } from '../../replication/writes/writer.js';
 import type { ChangeOutcome, ConditionalChange } from '../../wire/conditional-change.js';
-import type { LossWarning } from '../../wire/loss-warnings.js';
+import { bothWarnings, type LossWarning } from '../../wire/loss-warnings.js';
 import { MIN_FORMER } from '../../wire/votes.js';
 import type { HasBackend } from './backend.js';
 import type { LockGuard } from './lock-guard.js';
@@ -92,24 +92,27 @@ export class PlainWrites {
   #begin(value: PlainValue, done: OnWritten): void {
     if (!this.#node.backend.hasCapacity(this.#held)) return done('overloaded', undefined);
     const arrival = this.#formation.arrival(this.#options.writeTimeoutMs);
-    if (arrival === undefined) this.#spareLock(value, done);
-    else void this.#holdFor(arrival, done, () => this.#spareLock(value, done));
+    if (arrival === undefined) this.#checkForLock(value, done);
+    else void this.#holdFor(arrival, done, () => this.#checkForLock(value, done));
   }
 
-  #spareLock(value: PlainValue, done: OnWritten): void {
+  #checkForLock(value: PlainValue, done: OnWritten): void {
     const isKnownLock = this.#node.locks.knowsLock(value.key);
     if (value.isForced) return isKnownLock ? this.#breakLock(value, done) : this.#write(value, done);
     if (isKnownLock || this.#node.locks.isInDoubt) this.#writeUnlessLocked(value, isKnownLock, done);
     else this.#write(value, done);
   }
 
-  /** Only a vote ends a lock's hold. If that fails, a plain write still replaces the value. */
+  /** If the vote fails, a plain write still replaces the value here. */
   #breakLock(value: PlainValue, done: OnWritten): void {
-    const { key, bytes, ttlSeconds, untilMs } = value;
+    void this.#holdFor(this.#force(value), done, (entry) => (entry ? done('quorum', entry) : this.#write(value, done)));
+  }
+
+  /** Only a vote ends a lock. Returns `undefined` if it fails. */
+  async #force({ key, bytes, ttlSeconds, untilMs }: PlainValue): Promise<Entry | undefined> {
     const change = { key, condition: { isForced: true, isData: true }, value: { bytes, ttlSeconds }, untilMs };
-    void this.#holdFor(this.#node.change(change), done, (outcome) =>
-      outcome.kind === 'written' ? done('quorum', outcome.entry) : this.#write(value, done),
-    );
+    const outcome = await this.#node.change(change);
+    return outcome.kind === 'written' ? outcome.entry : undefined;
   }
 
   #writeUnlessLocked(value: PlainValue, isLikely: boolean, done: OnWritten, releases = 0): void {
@@ -124,12 +127,18 @@ export class PlainWrites {
    */
   #write(value: PlainValue, done: OnWritten, releases = 0): void {
     const attempt = releases > 1 ? { ...value, isForced: true } : value;
-    this.#node.backend.write(attempt, (outcome, entry, lossWarning) => {
+    this.#attempt(attempt, (outcome, entry, lossWarning) => {
       if (outcome === 'locked' && !attempt.isForced) this.#writeUnlessLocked(value, true, done, releases);
       else if (outcome === 'quorum' && entry !== undefined && lossWarning !== undefined)
         void this.#confirm(value, entry, lossWarning, done);
       else done(outcome, entry);
     });
+  }
+
+  #attempt(value: PlainValue, done: OnAttempt): void {
+    const own = this.#node.locks.warningFor(value.key);
+    const warned: OnAttempt = own ? (outcome, entry, theirs) => done(outcome, entry, bothWarnings(own, theirs)) : done;
+    this.#node.backend.write(value, warned);
   }
 
   async #holdFor<Result>(waiting: Promise<Result>, done: OnWritten, next: (result: Result) => void): Promise<void> {
@@ -168,11 +177,11 @@ export class PlainWrites {
   ): Promise<Entry | 'late' | 'locked' | undefined> {
     const fate = await fateOf(this.#clock, entry, lossWarning, (key) => this.#node.backend.lineage(key));
     if (fate === 'stands') return entry;
-    if (fate === 'locked' && !value.isForced) return fate;
+    if (fate === 'locked') return value.isForced ? this.#force(value) : fate;
     if (fate === 'unknown' || this.#clock.nowMs() >= deadlineMs || !this.#node.backend.hasCapacity(0)) return undefined;
     this.#counters.repram_writes_rewritten_total.inc();
     return new Promise((resolve) => {
-      this.#node.backend.write(value, (outcome, next, nextWarning) => {
+      this.#attempt(value, (outcome, next, nextWarning) => {
         if (outcome === 'late' || outcome === 'locked') resolve(outcome);
         else if (outcome !== 'quorum' || next === undefined) resolve(undefined);
         else resolve(nextWarning === undefined ? next : this.#repeatIfLost(value, next, nextWarning, deadlineMs));

@@ -14,6 +14,7 @@ import { backoffMs } from '../../ports/backoff.js';
 import type { KeyVersion } from '../../wire/requests.js';
 import { lookAt } from '../../wire/votes.js';
 import { type KeyState, lineageOf, stateOf } from './key-state.js';
+import { hasReplacedLock } from './lock-votes.js';
 import type { Polls } from './polls.js';
 import { needsVote, type Proposal, type ProposalResult, type WonVote } from './proposal.js';
 import { type DeciderPorts, expiresBetween, hasExpired, ProposalState, presentOf } from './proposal-state.js';
@@ -159,8 +160,9 @@ export class Decider {
     const outcome = await this.#polls.ask(withValue ? { ...lookAt(key), withValue } : lookAt(key), isData);
     if (outcome.kind !== 'majority') return undefined;
     const { decided, isAgreed, newest } = stateOf(outcome.told);
-    if (expiresBetween(newest, askedMs, clock.nowMs())) return undefined;
-    const hasEnded = hasExpired(decided, clock.nowMs());
+    const nowMs = clock.nowMs();
+    if (expiresBetween(newest, askedMs, nowMs) || hasReplacedLock({ decided, newest }, nowMs)) return undefined;
+    const hasEnded = hasExpired(decided, nowMs);
     return newest !== decided || (isAgreed && !hasEnded) ? { decided, newest } : undefined;
   }
 }

@@ -9,6 +9,7 @@ import { type Cover, electorsOf, haveAllValues, isIn, type Voter, type VoterList
 import type { Ballot, Decided, StepResult, Told, VoteStep } from '../../wire/votes.js';
 import { lookAt, withBytes } from '../../wire/votes.js';
 import { lacksBytes, stateOf } from './key-state.js';
+import { hasReplacedLock, standingOfLock } from './lock-votes.js';
 import { OwnLink } from './own-link.js';
 import { type Asking, RemoteLink, type VoterLink, type VotersView } from './voter-links.js';
 
@@ -289,8 +290,9 @@ export class Polls {
   ask(step: VoteStep, isData = false, prefersMore?: PollRules['prefersMore']): Promise<PollOutcome> {
     const { list, mayUseList } = this.#adopter;
     if (list === undefined || !mayUseList) return Promise.resolve({ kind: 'none' });
-    const wantsMore = step.withValue ? this.#lacksBytes : undefined;
-    const rules = { needed: majorityOf(list.voters.length), isData, wantsMore, prefersMore };
+    const needed = majorityOf(list.voters.length);
+    const wantsMore = (told: readonly Told[]): boolean => this.#wantsMore(step, told, needed);
+    const rules = { needed, isData, wantsMore, prefersMore };
     return new Promise((resolve) => this.#poll(step, this.#askingOrder(list), rules, resolve));
   }
 
@@ -304,7 +306,12 @@ export class Polls {
     return outcome.kind === 'silent' || outcome.kind === 'lacking' ? outcome.kind : undefined;
   }
 
-  readonly #lacksBytes = (told: readonly Told[]): boolean => lacksBytes(stateOf(told), this.#clock.nowMs());
+  /** Another voter may have the value's bytes, or settle whether a replaced lock is in force. */
+  #wantsMore({ kind, withValue }: VoteStep, told: readonly Told[], needed: number): boolean {
+    if (withValue && lacksBytes(stateOf(told), this.#clock.nowMs())) return true;
+    if (kind !== 'prepare' || standingOfLock(told, needed) !== 'in doubt') return false;
+    return hasReplacedLock(stateOf(told), this.#clock.nowMs());
+  }
 
   /** See `VoterTable.listedMs`. */
   get listedMs(): number {

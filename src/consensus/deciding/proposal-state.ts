@@ -7,6 +7,7 @@ import {
   DELETED,
   isDeletion,
   isLasting,
+  isLock,
   isShareable,
   LASTING,
   lockOrigin,
@@ -31,6 +32,7 @@ import {
   MAX_FORMER,
   MIN_FORMER,
   NO_CHANGE_SUFFIX,
+  type Told,
   type VoteStep,
   withReceipts,
 } from '../../wire/votes.js';
@@ -38,6 +40,7 @@ import type { Registers } from '../memory/registers.js';
 import { replacedLockMs, withHoldOf } from '../memory/replaced-locks.js';
 import { REMEMBERED_MS } from '../memory/retention.js';
 import { adopted, formerOf, isSame, type KeyState, lacksBytes, lineageOf, stateOf } from './key-state.js';
+import { hasReplacedLock, standingOfLock, stateWithoutLocks } from './lock-votes.js';
 import type { PollOutcome, Polls } from './polls.js';
 import {
   needsVote,
@@ -210,6 +213,7 @@ export class ProposalState {
       list?.era.sinceMs ?? 0,
     );
     const state = stateOf(promises.told);
+    if (hasReplacedLock(state, this.#ports.clock.nowMs())) return this.#settleLock(ballot, promises.told, askedMs);
     const lost = promises.told.length === list?.voters.length ? this.#lostIn(state) : undefined;
     if (lost === undefined) return this.#propose(ballot, state, askedMs);
     const waitMs = holdLeftMs(lost, this.#ports.clock.nowMs());
@@ -219,6 +223,22 @@ export class ProposalState {
     // A lost value counts as expired, unless somebody may hold it.
     const decided = waitMs > 0 ? lost : { ...lost, expiresAtMs: askedMs };
     return this.#propose(ballot, { decided, isAgreed: false, newest: decided }, askedMs);
+  }
+
+  /** Continues an attempt that has found a lock under a plain write. See `lock-votes`. */
+  async #settleLock(ballot: Ballot, told: readonly Told[], askedMs: number): Promise<ProposalResult | Again> {
+    const standing = standingOfLock(told, majorityOf(this.#polls.list?.voters.length ?? 0));
+    const state = standing === 'void' ? stateWithoutLocks(told) : stateOf(told);
+    const { decided: lock, newest: plain } = state;
+    if (standing === 'in force' && !this.#needsValue) return this.#askForValue();
+    if (standing !== 'in force' || !lock?.bytes || !plain) return this.#propose(ballot, state, askedMs);
+    if (!this.#mayFollow(ballot, plain)) return 'at-once';
+    const value = { bytes: lock.bytes, ttlSeconds: KEEP_TTL, holdSeconds: lock.holdSeconds, isLock: true } as const;
+    const restored = this.#value(ballot, { ...lock, untilMs: Math.max(lock.untilMs, plain.untilMs) }, value);
+    const votes = await this.#accept(ballot, inheriting(restored, lock), true);
+    if (votes.kind !== 'majority') return votes.kind;
+    this.finished = entryOf(this.#key, restored);
+    return 'at-once';
   }
 
   /** Returns the last decision if no voter has its bytes, as after a jump of the clock or a crash of most voters. */
@@ -251,7 +271,7 @@ export class ProposalState {
   /** @param askedMs when the voters were asked for their promises */
   async #propose(ballot: Ballot, state: KeyState, askedMs: number): Promise<ProposalResult | Again> {
     const { decided, newest } = state;
-    const earlier = this.#fateOfEarlier(decided);
+    const earlier = this.#fateOfEarlier(state);
     if (earlier === 'unknown') return { kind: 'unknown' };
     if (earlier !== undefined) return (await this.#confirm(ballot, state)) ?? changed(this.#key, earlier);
     const nowMs = this.#ports.clock.nowMs();
@@ -291,9 +311,10 @@ export class ProposalState {
   async #lookForOwn(): Promise<ProposalResult | undefined> {
     const outcome = await this.#polls.ask(lookAt(this.#key), this.#passesBlocks);
     if (outcome.kind !== 'majority') return undefined;
-    const { decided, isAgreed } = stateOf(outcome.told);
-    if (decided === undefined || !isAgreed) return undefined;
-    const earlier = this.#fateOfEarlier(decided);
+    const state = stateOf(outcome.told);
+    const { decided, isAgreed } = state;
+    if (decided === undefined || !isAgreed || hasReplacedLock(state, this.#ports.clock.nowMs())) return undefined;
+    const earlier = this.#fateOfEarlier(state);
     if (typeof earlier === 'object') return changed(this.#key, earlier);
     const isOutranked = ({ decided: own }: AcceptRequest): boolean => compareVersions(decided.version, own.version) > 0;
     if (earlier === undefined && this.#asked.every(isOutranked)) this.#asked = [];
@@ -316,9 +337,9 @@ export class ProposalState {
 
   /**
    * Returns the earlier attempt of this proposal that succeeded, if any. An attempt succeeded if it is the last
-   * accepted value or one of that value's predecessors.
+   * accepted value or one of that value's predecessors. A lock doesn't count if a plain write has replaced it for good.
    */
-  #fateOfEarlier(decided: Decided | undefined): AcceptRequest | 'unknown' | undefined {
+  #fateOfEarlier({ decided, newest }: KeyState): AcceptRequest | 'unknown' | undefined {
     const [first] = this.#asked;
     if (first === undefined) return undefined;
     // The voters may have forgotten a decision that outranked our value, which then looks like the last one.
@@ -328,6 +349,8 @@ export class ProposalState {
     if (decided === undefined) return isForgotten ? 'unknown' : undefined;
     const { version, former } = decided;
     const own = this.#asked.find((each) => [version, ...former].some((known) => isSame(known, each.decided.version)));
+    if (own && isLock(own.decided.version) && replacedLockMs(decided, newest, this.#ports.clock.nowMs()) > 0)
+      return undefined;
     // If the version history is too short to include the first attempt, there is no way to tell whether that attempt
     // succeeded.
     const oldest = former.length >= MIN_FORMER ? former.at(-1) : undefined;
@@ -376,11 +399,13 @@ export class ProposalState {
    *
    * A stored entry may stand for a later decision that its voter has forgotten. Unless a majority has stored it,
    * accepting the older state would erase that decision on the voters that have only accepted it. Nor may
-   * the older state erase a claim that blocked voters have missed.
+   * the older state erase a claim that blocked voters have missed. And a replaced lock must gain no votes, because
+   * they would make it look in force.
    */
   #restated(ballot: Ballot, { decided, newest, isPartlyStored }: KeyState): Decided | undefined {
     const isRecent = decided !== undefined && this.#ports.clock.sinceMs(decided.version.ms) < REMEMBERED_MS / 2;
-    const isAtRisk = (isPartlyStored && !isRecent) || (this.#mayMissClaim && newest !== decided);
+    const hasEndedLock = decided && newest && isLock(decided.version) && !isLock(newest.version);
+    const isAtRisk = (isPartlyStored && !isRecent) || (this.#mayMissClaim && newest !== decided) || hasEndedLock;
     if (newest && isAtRisk && !isShareable(newest.version))
       return inheriting(withHoldOf(decided, adopted(newest), this.#ports.clock.nowMs()), decided);
     const isDeleted = decided !== undefined && decided === newest && isDeletion(decided.version);
@@ -414,10 +439,7 @@ export class ProposalState {
 
   async #change(ballot: Ballot, change: Change): Promise<ProposalResult | Again> {
     const { newest, present, receipts } = change;
-    const least = this.#leastAfter(newest);
-    const isLow = compareReadings(ballot, least) < 0;
-    this.#above = isLow ? least : ballot;
-    if (isLow || isShareable(ballot)) return 'at-once';
+    if (!this.#mayFollow(ballot, newest)) return 'at-once';
     const step = this.#acceptStep(ballot, change);
     const { decided, keepsExpiry } = step;
     if (this.#mayMissClaim && holdLeftMs(decided, this.#ports.clock.nowMs()) > 0) return this.#withoutBlocked();
@@ -430,6 +452,14 @@ export class ProposalState {
     if (votes.kind === 'majority') return this.#win(step, change, votes.holders);
     if (votes.kind === 'full') this.#obstacle = { kind: 'full' };
     return votes.kind;
+  }
+
+  /** Whether the ballot can be the version of the next value. If not, the next attempt's ballot can. */
+  #mayFollow(ballot: Ballot, newest: Decided | undefined): boolean {
+    const least = this.#leastAfter(newest);
+    const isLow = compareReadings(ballot, least) < 0;
+    this.#above = isLow ? least : ballot;
+    return !isLow && !isShareable(ballot);
   }
 
   /** Returns the lowest version that may follow. A fencing number is only the `ms` of a version, so `ms` must rise. */
@@ -460,7 +490,7 @@ export class ProposalState {
   }
 
   #value({ ms, logical }: Ballot, newest: Decided | undefined, value: NewValue): Decided {
-    const { bytes, ttlSeconds: ttl, isLock } = value;
+    const { bytes, ttlSeconds: ttl } = value;
     const nowMs = this.#ports.clock.nowMs();
     const kept = ttl === KEEP_TTL ? newest : undefined;
     // A kept TTL counts from now, because watchers and older nodes take a value's age from it.
@@ -468,7 +498,7 @@ export class ProposalState {
     const ttlSeconds = ttl === KEEP_TTL ? Math.max(1, leftSeconds) : ttl;
     // Add 1 ms because the current millisecond may be almost over, and the value must not expire early.
     const expiresAtMs = kept?.expiresAtMs ?? nowMs + 1 + ttlSeconds * 1000;
-    const version = { ms, logical, origin: isLock ? lockOrigin(this.#self.id) : this.#self.id };
+    const version = { ms, logical, origin: value.isLock ? lockOrigin(this.#self.id) : this.#self.id };
     const holdSeconds = holdOf(ttlSeconds, value.holdSeconds);
     const untilMs = Math.max(expiresAtMs, newest?.untilMs ?? 0);
     return { version, former: formerOf(newest, this.#history), ttlSeconds, holdSeconds, expiresAtMs, untilMs, bytes };

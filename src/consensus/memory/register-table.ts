@@ -1,5 +1,5 @@
 import { BTree } from '../../basics/btree.js';
-import type { Entry } from '../../basics/entry.js';
+import { type Entry, ownedBytes } from '../../basics/entry.js';
 import { isReservedKey } from '../../basics/reserved-keys.js';
 import { compareReadings, compareVersions, isDeletion, isLock, type Version } from '../../basics/version.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
@@ -42,7 +42,7 @@ export interface Register extends Counted {
   /** The highest version that a proposer has assigned to the key, or may still assign. */
   highest: Version;
   accepted: Ballot | undefined;
-  /** The number of lists so far when this voter accepted the value. 0 if it copied the value from another voter. */
+  /** The number of lists so far when this voter accepted the value. 0 if it learned the value as a new voter. */
   acceptedUnder: number;
   decided: Decided | undefined;
   /** Monotonic time of the last refused `prepare` or `accept`. */
@@ -126,10 +126,14 @@ export class RegisterTable {
     return this.#unshared.filter((each) => isSelected(each.key) && this.#isOpen(each)).map(({ key }) => key);
   }
 
+  hasLock(key: string): boolean {
+    const decided = this.get(key)?.decided;
+    return decided !== undefined && isLock(decided.version);
+  }
+
   /** Whether the accepted value is a lock that hasn't reached the store. Its holder may know before the commit comes. */
   hasOpenLock(key: string): boolean {
-    const register = this.get(key);
-    return register?.decided !== undefined && isLock(register.decided.version) && this.#isOpen(register);
+    return this.hasLock(key) && this.#isOpen(this.get(key) as Register);
   }
 
   isReplaced({ key, decided }: RegisterRecord): boolean {
@@ -307,8 +311,13 @@ export class RegisterTable {
     for (const register of this.#large) if (this.#isShared(register)) this.#dropValue(register);
   }
 
+  /** A lock keeps its bytes, so that it can be restored. */
   #dropValue(register: Register): void {
-    if (register.decided?.bytes !== undefined) register.decided = withoutValue(register.decided);
+    const { decided } = register;
+    if (decided?.bytes !== undefined) {
+      const isKept = isLock(decided.version) && sizeOf(decided) <= LARGE_VALUE_BYTES;
+      register.decided = withBytes(decided, isKept ? ownedBytes(decided.bytes) : undefined);
+    }
     if (register.bytes > 0) this.budget.update(register);
     this.#large.delete(register);
   }

@@ -1,5 +1,12 @@
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
-import { compareReadings, compareVersions, isDeletion, isShareable, type Version } from '../../basics/version.js';
+import {
+  compareReadings,
+  compareVersions,
+  isDeletion,
+  isLock,
+  isShareable,
+  type Version,
+} from '../../basics/version.js';
 import { type Assertions, assertionsOf } from '../../ports/assertions.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { overflowsOf } from '../../ports/overflows.js';
@@ -7,9 +14,11 @@ import type { Store } from '../../ports/store.js';
 import { FIRST_LONGEST_S } from '../../wire/voter-list.js';
 import {
   type Ballot,
+  COPIED_MARK,
   type Decided,
   INHERITED_MARK,
   isLive,
+  isLockUnder,
   LOWEST,
   MIN_FORMER,
   NO_CHANGE_SUFFIX,
@@ -128,18 +137,20 @@ export class Registers {
     if (decided === undefined || whole === undefined) return undefined;
     // A majority has the value already, so a full voter needn't keep it.
     const record = { key, accepted: ballot, decided: this.table.canStore(step, whole) ? whole : withoutValue(whole) };
-    if (register !== undefined || this.table.budget.hasRoom(false)) this.#copy(record);
+    if (register !== undefined || this.table.budget.hasRoom(false)) this.#copy(record, this.#lists);
     const bytes = decided.bytes ?? whole.bytes;
     return bytes !== undefined || isDeletion(decided.version) ? withBytes(decided, bytes) : undefined;
   }
 
   /**
    * Whether a conditional write could get a higher version than this plain write without having seen it. That is only
-   * possible if this node made a Paxos promise before the write arrived, possibly before a restart.
+   * possible if this node made a Paxos promise before the write arrived, possibly before a restart. A lock that the
+   * write has replaced may get a higher version too.
    */
   mayOvertake(key: string, version: Version): boolean {
     if (version.ms < this.#clock.startMs) return true;
     const register = this.table.get(key);
+    if (register && isLockUnder(register.decided, version)) return true;
     if (register === undefined || compareReadings(register.highest, version) < 0) return false;
     // A decided value is also replicated as a write. That write can't be overtaken by its own decision.
     return register.decided === undefined || compareVersions(register.decided.version, version) !== 0;
@@ -157,20 +168,20 @@ export class Registers {
     this.table.lossMs = Math.max(this.table.lossMs, lossMs);
     this.table.raiseFloor(floor);
     for (const record of records) {
-      this.#copy(record);
+      this.#copy(record, 0);
       const register = this.table.get(record.key);
       if (register !== undefined) register.addedMs = this.#clock.monotonicMs();
     }
   }
 
-  #copy({ key, accepted, decided }: RegisterRecord): void {
+  #copy({ key, accepted, decided }: RegisterRecord, acceptedUnder: number): void {
     if (accepted === undefined) return;
     const ownMs = this.table.get(key)?.steppedMs ?? Number.NEGATIVE_INFINITY;
     const register = this.table.get(key) ?? this.table.add(key, this.table.floor);
     if (compareVersions(accepted, register.accepted ?? LOWEST) <= 0) return;
     const own = isSame(register.decided, decided) ? register.decided?.bytes : undefined;
     if (!this.#set(register, accepted, own && decided?.bytes ? withBytes(decided, own) : decided)) return;
-    register.acceptedUnder = 0;
+    register.acceptedUnder = acceptedUnder;
     // Backdate the copy to the original vote. Otherwise every change of the list would delay forgetting the key.
     register.steppedMs = Math.max(ownMs, register.steppedMs - this.#clock.sinceMs(accepted.ms));
   }
@@ -237,10 +248,17 @@ export class Registers {
     const decided = withOwnExpiry(step, known?.decided);
     const own = isSame(known?.decided, decided) ? known?.decided : undefined;
     if (!(own || this.table.canStore(step, decided))) return FULL;
+    if (!own && this.#isOvertaken(key, decided)) return tryLater(step);
     if (!(known || this.table.budget.hasRoom(false))) return tryLater(step);
     // A repeated vote neither loses this voter's copy of the value, nor brings back one that it has dropped.
     const kept = own && decided ? withBytes(decided, own.bytes) : decided;
     return this.#set(known ?? this.table.add(key, ballot), ballot, kept) ? { kind: 'accepted' } : tryLater(step);
+  }
+
+  /** This voter has acknowledged that write without a warning, so the lock must not be decided and then restored. */
+  #isOvertaken(key: string, decided: Decided | undefined): boolean {
+    const stored = decided && isLock(decided.version) ? this.#store.lastVersion(key) : undefined;
+    return stored !== undefined && !isShareable(stored) && isLockUnder(decided, stored);
   }
 
   #set(register: Register, ballot: Ballot, decided: Decided | undefined): boolean {
@@ -278,7 +296,8 @@ export class Registers {
    */
   #reportedBallot({ accepted, acceptedUnder }: Register): Ballot | undefined {
     if (accepted === undefined || acceptedUnder === this.#lists) return accepted;
-    return { ...accepted, origin: `${accepted.origin}${INHERITED_MARK}${this.#instance}` };
+    const mark = acceptedUnder === 0 ? COPIED_MARK : INHERITED_MARK;
+    return { ...accepted, origin: `${accepted.origin}${mark}${this.#instance}` };
   }
 
   /** Describes the store's entry, which may be a plain write. */

@@ -1,5 +1,5 @@
-// A plain write has no vote, so it can replace a lock in the stores while its holder still relies on it. The voters'
-// registers keep the lock, and these rules keep its hold.
+// If a plain write has replaced a lock that can't be restored (see `deciding/lock-votes`), its holder may still rely on
+// it. These rules keep the lock's hold.
 
 import { isDeletion, isLock, type Version } from '../../basics/version.js';
 import { type Decided, holdLeftMs, isAdopted } from '../../wire/votes.js';

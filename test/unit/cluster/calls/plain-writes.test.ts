@@ -24,8 +24,22 @@ async function writeUnderOutdatedLock(isForced: boolean) {
       else done('locked', undefined);
     },
   };
-  const locks = { knowsLock: () => false, isInDoubt: false, refusalOf: async () => undefined };
-  const writes = new PlainWrites(ports, { writeTimeoutMs: 5000 }, { arrival: () => undefined }, { backend, locks });
+  const locks = {
+    knowsLock: () => false,
+    isInDoubt: false,
+    refusalOf: async () => undefined,
+    warningFor: () => undefined,
+  };
+  const change = async ({ condition }) => {
+    attempts.push(condition.isForced ? 'forced vote' : 'vote');
+    return { kind: 'written', entry };
+  };
+  const writes = new PlainWrites(
+    ports,
+    { writeTimeoutMs: 5000 },
+    { arrival: () => undefined },
+    { backend, locks, change },
+  );
   const value = { key: 'k', bytes: Uint8Array.of(1), ttlSeconds: 60, isForced };
   return { outcome: await new Promise((resolve) => writes.begin(value, resolve)), attempts };
 }
@@ -34,6 +48,6 @@ test("overruling a parent's outdated lock gives no right to break the next lock"
   expect(await writeUnderOutdatedLock(false)).toEqual({ outcome: 'locked', attempts: ['plain', 'plain', 'forced'] });
 });
 
-test("a client's forced write is repeated over a lock that overtook it", async () => {
-  expect(await writeUnderOutdatedLock(true)).toEqual({ outcome: 'quorum', attempts: ['forced', 'forced'] });
+test("a client's forced write is put to a vote if a lock overtook it", async () => {
+  expect(await writeUnderOutdatedLock(true)).toEqual({ outcome: 'quorum', attempts: ['forced', 'forced vote'] });
 });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { DELETED } from '../../../../src/basics/version.js';
+import { DELETED, LOCKED } from '../../../../src/basics/version.js';
 import { Decider } from '../../../../src/consensus/deciding/decider.js';
 import { Registers } from '../../../../src/consensus/memory/registers.js';
 import { ClusterClock } from '../../../../src/ports/cluster-clock.js';
@@ -242,7 +242,7 @@ test('pages include every accepted key, and repeat a key that changed in between
 test("a new voter keeps the highest ballot for each key, and the other voter's minimum ballot", () => {
   const { registers, look, prepare } = voter();
   for (const ms of [2, 3, 1]) registers.learn([{ key: 'k', accepted: ballot(ms) }], ballot(ms));
-  expect(look('k').accepted).toEqual(ballot(3, 'a+'));
+  expect(look('k').accepted).toEqual(ballot(3, 'a++'));
   expect(prepare('unknown', ballot(2))).toEqual({ kind: 'refused', promised: ballot(3) });
 });
 
@@ -254,6 +254,27 @@ test('a plain write may be overtaken only by a higher promise that can change th
   const mayOvertake = (key, ms) => registers.mayOvertake(key, ballot(ms, 'b'));
   expect([mayOvertake('changing', nowMs), mayOvertake('unknown', nowMs - 1)]).toEqual([true, true]);
   expect([mayOvertake('changing', nowMs + 1), mayOvertake('concluding', nowMs)]).toEqual([false, false]);
+});
+
+test('a voter either warns a write of an older lock, or refuses that lock', () => {
+  const { clock, store, registers } = voterWithStore(1_000_000);
+  const [ms, bytes] = [clock.clusterMs(), Uint8Array.of(1)];
+  const value = (version) => ({
+    version,
+    former: [],
+    ttlSeconds: 9,
+    expiresAtMs: ms + 9000,
+    untilMs: ms + 9000,
+    bytes,
+  });
+  const claim = (key) =>
+    registers.take({ kind: 'accept', key, ballot: ballot(ms), decided: value(ballot(ms, LOCKED)) });
+  const isWarned = (key) => {
+    store.put(entryOf(key, value(ballot(ms + 1))));
+    return registers.mayOvertake(key, ballot(ms + 1));
+  };
+  expect([claim('lock first').kind, isWarned('lock first')]).toEqual(['accepted', true]);
+  expect([isWarned('write first'), claim('write first').kind]).toEqual([false, 'refused']);
 });
 
 test('an outranked offer is declined only if this voter has never taken it', () => {

@@ -1,0 +1,164 @@
+import { describe, expect, it } from 'vitest';
+import { isLock } from '../../src/basics/version.js';
+import { outcomeOf, REFUSED, start } from './lock-stage.js';
+import { recovered } from './scenarios/jobs/jobs.js';
+import { between, wholeBetween } from './scenarios/random.js';
+
+const TTL_S = 100;
+const storesLock = ({ node }) => isLock(node.core.store.lastVersion('lock') ?? { origin: '' });
+const storesData = ({ node }) => Buffer.from(node.core.store.get('lock')?.bytes ?? []).toString() === 'data';
+
+describe('a write through a member that has missed a lock', () => {
+  /** The last member hears of the lock 0.3 s late, but its own messages are fast. */
+  async function missed(size: number) {
+    const stage = await start(size, {}, true);
+    for (let from = 0; from < size - 1; from++) stage.slow(from, size - 1, 300);
+    await stage.world.run(10_000);
+    const lock = await stage.run(() => stage.clients[0].claim('lock', { ttl: TTL_S }));
+    expect(storesLock(stage.cluster.seats[size - 1])).toBe(false);
+    return { ...stage, lock };
+  }
+
+  it.each([3, 4, 5, 9])('is refused and undone on %i members', async (size) => {
+    const { world, cluster, clients, run, lock } = await missed(size);
+    expect(await run(() => outcomeOf(clients[size - 1].put('lock', 'data')))).toBe(REFUSED);
+    await world.run(20_000);
+    expect(cluster.seats.every(storesLock)).toBe(true);
+    expect(lock.signal.aborted).toBe(false);
+    await run(() => lock.release());
+    expect(await run(() => clients[1].claim('lock', { wait: 0 }))).toBeDefined();
+  });
+
+  it.each([3, 5])('breaks the lock on %i members if it is forced', async (size) => {
+    const { world, cluster, clients, run, lock } = await missed(size);
+    await run(() => clients[size - 1].put('lock', 'data', { force: true }));
+    await world.run(20_000);
+    expect(cluster.seats.every(storesData)).toBe(true);
+    expect(lock.signal.reason).toMatchObject({ code: 'lease_lost' });
+  });
+});
+
+describe("a cut-off member's unconfirmed write", () => {
+  async function overtaken(size: number, ttl = TTL_S) {
+    const stage = await start(size, {}, true);
+    const { world, cluster, clients, cutOff, run } = stage;
+    cutOff(size - 1);
+    const lock = await run(() => clients[0].claim('lock', { ttl: TTL_S }));
+    const endMs = world.clock.monotonicMs() + 1000 * TTL_S;
+    await world.run(6000);
+    await run(() => clients[size - 1].put('lock', 'data', { ttl, quorum: false }));
+    world.network.heal();
+    expect(await world.runUntil(() => cluster.seats.slice(0, size - 1).some(storesData), 20_000)).toBe(true);
+    return { ...stage, lock, endMs };
+  }
+
+  it.each([3, 4, 5])('never shows in a current read on %i members, and the holder keeps the lock', async (size) => {
+    const { world, cluster, clients, run, lock } = await overtaken(size);
+    const values = await run(() => Promise.all(clients.map((client) => client.get('lock'))));
+    for (const value of values) expect(value).toContain('holder');
+    await world.run(2000 * TTL_S);
+    expect(lock.signal.aborted).toBe(false);
+    expect(cluster.seats.every(storesLock)).toBe(true);
+  });
+
+  it("doesn't stop the holder from releasing the lock", async () => {
+    const { clients, run, lock } = await overtaken(3);
+    await run(() => lock.release());
+    expect(await run(() => clients[2].claim('lock', { wait: 0 }))).toBeDefined();
+  });
+
+  it.each([20, 2 * TTL_S])("doesn't change when the lock expires, if its own TTL is %i s", async (ttl) => {
+    const { world, clients, run, lock, endMs } = await overtaken(3, ttl);
+    lock.stopRenewing();
+    await run(() => clients[1].claim('lock', { wait: 2 * TTL_S }));
+    expect(Math.abs(world.clock.monotonicMs() - endMs)).toBeLessThan(2000);
+  });
+});
+
+describe('a lock whose end one voter has missed', () => {
+  const ENDS = {
+    release: (_, lock) => lock.release(),
+    'forced delete': (client) => client.delete('lock', { force: true }),
+    'forced put': (client) => client.put('lock', 'data', { force: true }),
+  };
+  const AFTERWARDS = {
+    nothing: async () => undefined,
+    'a crash': async ({ world, cluster }) => world.kill(cluster.seats[1].node),
+    'a restart': async ({ world, cluster }) => {
+      world.kill(cluster.seats[1].node);
+      cluster.start(cluster.seats[1]);
+      await recovered(cluster);
+    },
+  };
+
+  /** The other voters have forgotten the key when the write comes. */
+  async function ended(end: string) {
+    const stage = await start(3, {}, true);
+    const { world, cluster, clients, cutOff, run } = stage;
+    const lock = await run(() => clients[0].claim('lock', { ttl: 600 }));
+    await world.run(1000);
+    cutOff(2);
+    await run(() => ENDS[end](clients[0], lock));
+    await world.run(30_000);
+    await run(() => clients[0].put('lock', 'data', { ttl: 600 }));
+    world.network.heal();
+    expect(await world.runUntil(() => cluster.seats.every(storesData), 60_000)).toBe(true);
+    return stage;
+  }
+
+  const cases = Object.keys(ENDS).flatMap((end) => Object.keys(AFTERWARDS).map((fault) => [end, fault]));
+  it.each(cases)("doesn't return after a %s and %s", async (end, fault) => {
+    const stage = await ended(end);
+    await AFTERWARDS[fault](stage);
+    for (const at of [2, 0, 2, 0]) {
+      await stage.run(() => stage.cluster.seats[at].node.core.cluster.calls.backend.lineage('lock'));
+      expect(await stage.run(() => stage.clients[at].get('lock'))).toBe('data');
+    }
+  });
+
+  it("doesn't block the key", async () => {
+    const { clients, run } = await ended('release');
+    await run(() => clients[2].put('lock', 'newer'));
+    expect(await run(() => clients[2].delete('lock'))).toBe(true);
+    expect(await run(() => clients[2].claim('lock', { wait: 0 }))).toBeDefined();
+  });
+});
+
+describe('if a claim and a write race, one succeeds, and its result lasts', () => {
+  const holderOf = (lock) => (lock === undefined ? 'no holder' : lock.signal.aborted ? 'lost' : 'held');
+
+  it.each([
+    [3, 0],
+    [3, 1],
+    [4, 0],
+    [5, 0],
+    [5, 2],
+    [20, 0],
+  ])('on %i members, of which %i are dead', async (size, dead) => {
+    const { world, cluster, clients, run } = await start(size, {}, true);
+    const rng = world.fork('races');
+    for (const { node } of cluster.seats.slice(1, 1 + dead)) world.kill(node);
+    const usable = clients.toSpliced(1, dead);
+    await world.run(15_000);
+    world.network.setBase({ delay: { kind: 'uniform', minMs: 0.2, maxMs: 6 } });
+    const soon = async (call) => {
+      await world.clock.sleep(between(rng, 0, 12));
+      return call(usable[wholeBetween(rng, 0, usable.length - 1)]);
+    };
+    const races = [];
+    for (let round = 0; round < 150; round++) {
+      const key = `lock-${round}`;
+      const claiming = soon((client) => client.claim(key, { wait: 0 }).catch(() => undefined));
+      const writing = soon((client) => outcomeOf(client.put(key, 'data', { ttl: 600 })));
+      const [lock, write] = await run(() => Promise.all([claiming, writing]));
+      races.push({ key, lock, write });
+    }
+    await world.run(20_000);
+    const ends = new Set();
+    for (const { key, lock, write } of races) {
+      const value = await run(() => clients[0].get(key));
+      ends.add(`${holderOf(lock)}, ${write}, ${value === 'data' ? value : 'no data'}`);
+    }
+    expect([...ends].sort()).toEqual([`held, ${REFUSED}, no data`, 'no holder, written, data']);
+  });
+});
