@@ -1,4 +1,5 @@
 import type { Formation } from '../gossip/formation/formation.js';
+import { isRelated } from '../gossip/formation/merge-rule.js';
 import type { Membership } from '../gossip/membership/membership.js';
 import { isGone } from '../gossip/peers/member.js';
 import type { Peers } from '../gossip/peers/peers.js';
@@ -73,15 +74,23 @@ export class Inbox {
   /**
    * Answers a PING with which a peer tests an address. That changes nothing, so it needs no pass, and an attached node
    * may answer it too. Returns `undefined` for any other message.
+   *
+   * @param isOutsider whether the sender may be a neighbour, whose PING doesn't show that the cluster can reach this node
    */
-  receiveDialBack(message: Message): Receipt | undefined {
+  receiveDialBack(message: Message, isOutsider = false): Receipt | undefined {
     if (message.type !== 'PING' || message.nodeInfo !== undefined || message.dialed === undefined) return undefined;
     const { reachability, addressCheck } = this.#parts.formation;
     const isMember = this.#peers.state.now.role === 'member';
     if (!isMember && !addressCheck.isRunning) return undefined;
     if (isMisdirected(message, this.#peers.self)) return { kind: 'misdirected' };
-    if (isMember) reachability.heard(message);
+    if (isMember && !isOutsider) reachability.heard(message);
     return { kind: 'ok', reply: this.#peers.composer.barePong(message.from) };
+  }
+
+  /** Whether a message from an unknown address is from a member, or from this node's cluster before a restart. */
+  isExpected(message: Message): boolean {
+    const links = { isSeed: false, expects: message.type === 'PING' ? message.to : undefined, seedDigests: [] };
+    return this.#peers.members.get(message.from) !== undefined || isRelated(this.#parts.formation.mergeFacts, links);
   }
 
   /** Returns a PING that asks for nothing, and that any node accepts. */

@@ -3,27 +3,38 @@ import { expect, test } from 'vitest';
 import { PortGuard } from '../../src/api/routing/port-guard.js';
 import { OPTIONS } from '../../src/config/options.js';
 import { PrometheusMetrics } from '../../src/runtime/metrics.js';
+import { startLegacy } from './world/legacy-host.js';
 import { SimDisk } from './world/node.js';
 import { NodeLog } from './world/node-log.js';
-import { at, Site } from './world/site.js';
+import { at, isReady, Site } from './world/site.js';
 
 const NO_ADDRESS = OPTIONS.address.fallback;
 const SEEDS = [1, 2, 3];
 const LAPTOP = 9;
+const NEIGHBOUR = 7;
 const SECRETS = [undefined, 's'.repeat(32)];
 
-/** Starts a node without tokens. Its neighbour connects whenever it may, and never hangs up. */
-function startLaptop(site, { seeds = [1], disk, ...settings } = {}) {
+/** Starts a node with default settings. Its peers' requests pass through its guard, as they do in a real node. */
+function startGuarded(site, id, machine, { seeds, disk, ...settings }) {
   const { network } = site.world;
-  network.addresses.set(network.machineAt(at(LAPTOP)), { interfaces: [at(LAPTOP).host] });
-  const config = { inbound: 'auto', host: undefined, address: NO_ADDRESS, firstGuess: at(LAPTOP).host };
-  const laptop = site.start('laptop', LAPTOP, { seeds, disk, config: { ...config, ...settings } });
-  const ports = { clock: laptop.clock, log: new NodeLog(undefined), metrics: new PrometheusMetrics() };
-  const guard = new PortGuard(
-    { ...ports, resolveName: () => new Promise(() => undefined) },
-    laptop.config,
-    laptop.core,
-  );
+  network.addresses.set(network.machineAt(at(machine)), { interfaces: [at(machine).host] });
+  const config = { inbound: 'auto', host: undefined, address: NO_ADDRESS, firstGuess: at(machine).host };
+  const node = site.start(id, machine, { seeds, disk, config: { ...config, ...settings } });
+  const ports = { clock: node.clock, log: new NodeLog(undefined), metrics: new PrometheusMetrics() };
+  const guard = new PortGuard({ ...ports, resolveName: () => new Promise(() => undefined) }, node.config, node.core);
+  const answer = node.answer.bind(node);
+  node.answer = async (request) => {
+    const req = { headers: { ...request.headers }, socket: { remoteAddress: request.ip } };
+    const res = { req, writeHead: (status) => Object.assign(res, { status }), end: () => undefined };
+    const isLetIn = await guard.admit(req, res, request.path);
+    return isLetIn ? answer({ ...request, ...req }) : { status: res.status, headers: {}, body: Buffer.alloc(0) };
+  };
+  return { node, guard };
+}
+
+/** Starts a node without tokens. Its neighbour connects whenever it may, and never hangs up. */
+function startLaptop(site, { seeds = [1], ...settings } = {}) {
+  const { node: laptop, guard } = startGuarded(site, 'laptop', LAPTOP, { seeds, ...settings });
   let socket = { destroyed: true };
   const servesNeighbour = () => {
     if (!socket.destroyed) return true;
@@ -150,7 +161,6 @@ test.each([
   ['is one of its seeds', [1, LAPTOP], () => undefined],
   ['has no seeds', [], () => undefined],
   ['meets its seed', [1], (site) => site.start('seed', 1, { seeds: [2] })],
-  ['is joined by another node', [1], (site) => site.start('joiner', 2, { seeds: [LAPTOP] })],
 ])('a first node serves other machines if it %s', async (_, seeds, act) => {
   const site = new Site();
   const { servesNeighbour } = startLaptop(site, { seeds });
@@ -188,4 +198,126 @@ test("a child from the node's time alone gets none of the members' data", async 
     'unreached',
     undefined,
   ]);
+});
+
+test.each([
+  ['refuses', (site) => site.start('neighbour', NEIGHBOUR, { seeds: [LAPTOP] }), true],
+  ['answers', (site) => site.start('neighbour', NEIGHBOUR, { seeds: [LAPTOP] }), false],
+  ['refuses an older node', (site) => startOlder(site, NEIGHBOUR, LAPTOP), true],
+])("a neighbour's node can't join through a node that will attach (the cluster %s)", async (_, start, isRefused) => {
+  const { site, block } = await startCluster(undefined);
+  for (const seed of SEEDS) {
+    block(seed, LAPTOP);
+    block(seed, NEIGHBOUR);
+    block(NEIGHBOUR, seed);
+  }
+  if (isRefused) refuseLaptop(site);
+  const started = startLaptop(site);
+  const neighbour = start(site);
+  if (isRefused) {
+    await site.run(6);
+    await site.put(neighbour, 'planted');
+    expect([started.laptop.peers, started.servesNeighbour()]).toEqual([[], false]);
+  }
+  site.heal();
+  await expectNoLeak(site, started);
+  expect([started.laptop.get('planted'), neighbour.get('private'), neighbour.peers]).toEqual([
+    undefined,
+    undefined,
+    [],
+  ]);
+});
+
+test("a neighbour's node can't join through a node that can dial only its seed", async () => {
+  const { site, block } = await startCluster(undefined);
+  for (const member of [2, 3]) block(LAPTOP, member);
+  for (const seed of SEEDS) block(NEIGHBOUR, seed);
+  const started = startLaptop(site);
+  const neighbour = site.start('neighbour', NEIGHBOUR, { seeds: [LAPTOP] });
+  await expectNoLeak(site, started);
+  expect([neighbour.self.identity.id, neighbour.get('private')]).toEqual(['', undefined]);
+});
+
+test("a neighbour's messages neither store a value nor end the wait", async () => {
+  const site = new Site();
+  const { laptop, servesNeighbour } = startLaptop(site);
+  const neighbour = site.start('neighbour', NEIGHBOUR);
+  await site.run(6);
+  const { transport, cluster } = neighbour.core;
+  const ping = cluster.inbox.emptyPing();
+  const dialBack = { ...ping, dialed: at(LAPTOP), wantsReply: true };
+  const put = { ...ping, type: 'PUT', key: 'planted', data: Buffer.from('x'), ttlSeconds: 3600 };
+  const kinds = [];
+  for (const message of [dialBack, ping, put])
+    kinds.push((await site.result(transport.send(at(LAPTOP), message, 1000))).kind);
+  expect([kinds, laptop.get('planted'), servesNeighbour()]).toEqual([['ok', 'busy', 'busy'], undefined, false]);
+});
+
+function startOlder(site, machine, seed) {
+  const options = { id: `old${machine}`, enclave: 'default', address: at(machine), flavour: 'go', seeds: [at(seed)] };
+  return startLegacy(site.world, options);
+}
+
+async function expectOneCluster(site, nodes) {
+  const isFormed = () => nodes.every((node) => isReady(node) && node.peers.length === nodes.length - 1);
+  expect(await site.world.runUntil(isFormed, 20_000)).toBe(true);
+  expect([await site.put(nodes[0], 'key'), site.clusters.length]).toEqual([201, 1]);
+}
+
+const LAYOUTS = {
+  'two nodes list only the third': [[3], [3], []],
+  'all list all': [SEEDS, SEEDS, SEEDS],
+  'the seeds form a chain': [[2], [3], []],
+  'the seeds form a ring': [[2], [3], [1]],
+};
+
+for (const [layout, seedsOf] of Object.entries(LAYOUTS)) {
+  test.each([
+    [[1, 2, 3], 0],
+    [[1, 2, 3], 4],
+    [[2, 1, 3], 4],
+    [[3, 1, 2], 4],
+  ])(`if ${layout}, a cluster forms and restarts (order %j, %i s apart)`, async (order, seconds) => {
+    const [site, disks] = [new Site(), order.map(() => new SimDisk())];
+    for (let run = 0; run < 2; run++) {
+      const nodes = [];
+      for (const machine of order) {
+        const options = { seeds: seedsOf[machine - 1], disk: disks[machine - 1] };
+        nodes.push(startGuarded(site, `n${machine}`, machine, options).node);
+        await site.run(seconds);
+      }
+      await expectOneCluster(site, nodes);
+      await site.result(Promise.all(nodes.map((node) => site.world.leave(node))));
+    }
+  });
+}
+
+test("a node joins through a load balancer, although it doesn't know the members' addresses", async () => {
+  const { site } = await startCluster(undefined);
+  const { network } = site.world;
+  const route = network.route.bind(network);
+  network.route = (from, to) => route(from, to.host === at(20).host ? at(1) : to);
+  startLaptop(site, { seeds: [20] });
+  await expectOneCluster(site, site.world.nodes);
+});
+
+test('the members find a node with --node-id that restarts while its only seed is down', async () => {
+  const { site } = await startCluster(undefined);
+  const { laptop } = startLaptop(site);
+  await expectOneCluster(site, site.world.nodes);
+  await site.stop(site.world.nodes[0]);
+  await site.run(6);
+  site.world.kill(laptop);
+  startLaptop(site);
+  await expectOneCluster(site, site.world.nodes);
+});
+
+test('an older node can be the late seed of a node, and another can then join through that node', async () => {
+  const site = new Site();
+  const { laptop } = startLaptop(site);
+  await site.run(6);
+  startOlder(site, 1, 1);
+  await site.world.runUntil(() => laptop.peers.length === 1, 20_000);
+  startOlder(site, 2, LAPTOP);
+  expect(await site.world.runUntil(() => laptop.peers.length === 2, 20_000)).toBe(true);
 });

@@ -47,6 +47,12 @@ import type { Core } from '../parts/core.js';
 
 export type PeerPath = typeof MESSAGE_PATH | typeof BOOTSTRAP_PATH | typeof REPLICA_PATH;
 
+/**
+ * `PortGuard` adds this header to requests from unknown addresses while the node may still attach. A sender that sets it
+ * only restricts itself.
+ */
+export const OUTSIDER_HEADER = 'x-repram-outsider';
+
 const TEXT = { 'content-type': 'text/plain; charset=utf-8' } as const;
 const JSON_TYPE = { 'content-type': 'application/json' } as const;
 const CBOR_TYPE = { 'content-type': 'application/cbor' } as const;
@@ -62,6 +68,7 @@ const NOT_ADMITTED = textAnswer(
   'Not admitted: the address belongs to this node, the joining node was removed, or the member table is full',
 );
 const BUSY = textAnswer(503, 'Too many joining nodes are being checked for reachability', { 'retry-after': '1' });
+const UNDECIDED = textAnswer(503, 'This node has no cluster secret, and admits others once a seed has reached it');
 const NOT_NEEDED = textAnswer(503, 'This value has just arrived from elsewhere: compare again', {
   'retry-after': '1',
   connection: 'close',
@@ -89,7 +96,13 @@ const INVALID_SIGNATURE = textAnswer(403, 'Invalid signature');
 
 const REFUSED_MESSAGE = { full: FULL, misdirected: MISDIRECTED, declined: DECLINED, early: EARLY };
 const REFUSED_REQUEST = { foreign: FOREIGN, stranger: NOT_A_MEMBER, early: EARLY };
-const REFUSED_JOINER = { self: SELF_REQUEST, 'id-taken': ID_TAKEN, refused: NOT_ADMITTED, busy: BUSY };
+const REFUSED_JOINER = {
+  self: SELF_REQUEST,
+  'id-taken': ID_TAKEN,
+  refused: NOT_ADMITTED,
+  busy: BUSY,
+  early: UNDECIDED,
+};
 
 /** Where a request comes from. */
 export interface PeerOrigin {
@@ -204,8 +217,8 @@ export class PeerHandler {
     return decoded;
   }
 
-  #dialBack(message: Message): PeerReply | undefined {
-    const receipt = this.#core.cluster.inbox.receiveDialBack(message);
+  #dialBack(message: Message, isOutsider = false): PeerReply | undefined {
+    const receipt = this.#core.cluster.inbox.receiveDialBack(message, isOutsider);
     return receipt && (receipt.kind === 'ok' ? this.#accepted(receipt) : MISDIRECTED);
   }
 
@@ -257,8 +270,9 @@ export class PeerHandler {
       this.#counters.repram_unknown_messages_total.inc();
       return ACCEPTED;
     }
-    const dialBack = this.#dialBack(message);
-    if (dialBack !== undefined) return dialBack;
+    const isOutsider = OUTSIDER_HEADER in origin.headers && !this.#core.cluster.inbox.isExpected(message);
+    const dialBack = this.#dialBack(message, isOutsider);
+    if (dialBack !== undefined || isOutsider) return dialBack ?? UNDECIDED;
     if (this.#core.cluster.members.roots.isPending) return NO_LIST;
     return this.#ifGenuine(this.#core.cluster.filter.claimIn(message), body, origin, (ageBound) =>
       this.#take(message, ageBound, arrivingMs, isCbor, origin.address),
@@ -312,11 +326,11 @@ export class PeerHandler {
     return this.#ifGenuine(claimed, body, origin, () => this.#join(request, origin));
   }
 
-  #join(request: BootstrapRequest, { ip }: PeerOrigin): LaterReply {
+  #join(request: BootstrapRequest, { ip, headers }: PeerOrigin): LaterReply {
     const { cluster, ageBound } = this.#core;
     ageBound.met(request.nodeId, request.clockMs);
     const clock = request.clockMs === undefined ? {} : { clockMs: ageBound.clock.wallMs() };
-    const admission = cluster.joinAdmission.receive(request, ip);
+    const admission = cluster.joinAdmission.receive(request, ip, OUTSIDER_HEADER in headers);
     const answer = (decision: JoinDecision): PeerReply =>
       decision.kind === 'welcome'
         ? this.#signed(encodeBootstrapAnswer({ ...decision.answer, ...clock }), JSON_TYPE)

@@ -40,7 +40,7 @@ export interface EntrySettings {
 /** What changes while the node runs. Addresses are in the form of `Ip.toString`. */
 export interface Surroundings {
   readonly isAttached: boolean;
-  /** `--inbound auto` hasn't decided yet. */
+  /** `--inbound auto` hasn't decided yet, and the visit's route waits for that. */
   readonly mayAttach?: boolean;
   readonly own: ReadonlySet<string>;
   /** The seeds and members. */
@@ -114,10 +114,16 @@ export function reachOf(config: NodeConfig, isAttached: boolean): Reach {
 /** Returns `undefined` if the request may go on to its route. */
 export function refusalOf(visit: Visit, settings: EntrySettings, around: Surroundings): EntryRefusal | undefined {
   const refusal = refusalInRole(visit, settings, around);
-  if (refusal !== undefined || !around.mayAttach || visit.route !== 'data') return refusal;
-  // The members have let this node in, so it must not pass their data on to neighbours that it may be about to shut out.
-  const mustWait = refusalInRole(visit, settings, { ...around, isAttached: true });
-  return mustWait ? { reason: 'undecided', text: UNDECIDED } : undefined;
+  if (refusal !== undefined || !around.mayAttach) return refusal;
+  return mustWait(visit, settings, around) ? { reason: 'undecided', text: UNDECIDED } : undefined;
+}
+
+/** A node must not share its cluster's data with neighbours that it may be about to shut out, nor with their nodes. */
+function mustWait(visit: Visit, settings: EntrySettings, around: Surroundings): boolean {
+  if (visit.route === 'data') return refusalInRole(visit, settings, { ...around, isAttached: true }) !== undefined;
+  const isOpen = visit.route === 'peers' && !settings.isHostGiven && audienceOf('peers', settings, false) === 'private';
+  const isKnown = (at: string) => isAmong('machine', at, settings, around) || around.peers.has(String(ipOf(at)));
+  return isOpen && !visit.addresses.every(isKnown);
 }
 
 function refusalInRole(visit: Visit, settings: EntrySettings, around: Surroundings): EntryRefusal | undefined {

@@ -22,8 +22,10 @@ import { codeHeader, type RawHeaders, rawResponse, replyText } from '../../netwo
 import { forwardedAddress, type PeerCertificates } from '../../network/http/request-admission.js';
 import { parseTarget } from '../../network/http/request-target.js';
 import { countersBy, type Ports } from '../../ports/ports.js';
+import { within } from '../../ports/timers.js';
 import { METRICS_PATH, PAGE_PATH, PROBES } from '../calls/paths.js';
 import type { DataPlane } from '../parts/core.js';
+import { OUTSIDER_HEADER } from '../peers/peer-handler.js';
 import {
   type EntryRefusal,
   type EntrySettings,
@@ -36,6 +38,8 @@ import { type AddressPorts, KnownAddresses } from './known-addresses.js';
 
 /** The least time between two log lines for one reason. Anybody can cause a refusal. */
 const WARNING_MS = 60_000;
+/** How long a node's request waits for name lookups. A dial-back that times out would make this node attach. */
+const LOOKUP_MS = 250;
 
 const ROUTES: ReadonlyMap<string, RouteKind> = new Map([
   ...[...PROBES, HEALTH_PATH, PAGE_PATH].map((path) => [path, 'health'] as const),
@@ -86,7 +90,10 @@ export class PortGuard {
     const checking = this.#check(req, path);
     if (checking === undefined) return true;
     return checking.then((refusal) => {
-      if (refusal === undefined) return !req.socket.destroyed;
+      // Only the body shows whether an outsider's message or join request needs an answer.
+      const isHandedOn = refusal?.reason === 'undecided' && (path === MESSAGE_PATH || path === BOOTSTRAP_PATH);
+      if (isHandedOn) req.headers[OUTSIDER_HEADER] = '1';
+      if (refusal === undefined || isHandedOn) return !req.socket.destroyed;
       // A page may read why it was refused, but admin routes never send CORS headers.
       if (path.startsWith(CLUSTER_PREFIX)) delete req.headers.origin;
       replyText(res, ...responseTo(refusal));
@@ -110,7 +117,9 @@ export class PortGuard {
   #check(req: IncomingMessage, path: string): Promise<EntryRefusal | undefined> | undefined {
     const visit = this.#visitOf(req, path);
     if (this.#admits(visit, req.socket)) return undefined;
-    return this.#known.look().then(() => (this.#admits(visit, req.socket) ? undefined : this.#refuse(visit)));
+    const isUrgent = visit.route === 'peers' && this.#refusalOf(visit)?.reason === 'undecided';
+    const look = isUrgent ? within(this.#ports.clock, this.#known.look(), LOOKUP_MS) : this.#known.look();
+    return look.then(() => (this.#admits(visit, req.socket) ? undefined : this.#refuse(visit)));
   }
 
   #admits(visit: Visit, socket: Socket): boolean {
@@ -122,7 +131,8 @@ export class PortGuard {
   }
 
   #refusalOf(visit: Visit, known = this.#known.now): EntryRefusal | undefined {
-    return refusalOf(visit, this.#settings, { ...known, isAttached: this.#isAttached, mayAttach: this.#mayAttach });
+    const mayAttach = this.#mayAttach && (visit.route !== 'peers' || !this.#core.formation.needsJoiners);
+    return refusalOf(visit, this.#settings, { ...known, isAttached: this.#isAttached, mayAttach });
   }
 
   /**

@@ -209,6 +209,14 @@ export class Formation {
     return isStarting(this.#now) ? this.#now.hasMetCluster : this.#now.history.hasJustSwitched;
   }
 
+  /**
+   * Whether this node must admit unknown nodes although it may still attach. A seed is there to be joined, and a starting
+   * node that a peer has reached may need joiners to start its enclave.
+   */
+  get needsJoiners(): boolean {
+    return this.#isOwnSeed || (!this.isSettled && !this.reachability.isOpen);
+  }
+
   /** Whether there are seeds or remembered members to contact. */
   get hasSeeds(): boolean {
     const hasFormerMembers = !this.isSettled && (this.#memory.former?.members.length ?? 0) > 0;
@@ -308,7 +316,7 @@ export class Formation {
   /** Re-evaluates the state. Called after each round of requests to the seeds. */
   look(): void {
     if (isStarting(this.#now)) this.#reviewStart();
-    this.isStandIn &&= !this.#start.seeds.current().some((seed) => this.book.stateOf(seed) === 'itself');
+    this.isStandIn &&= !this.#isOwnSeed;
     this.#reviewMembers();
     if (this.#state === 'member' || this.#state === 'minority') this.#roster.prune();
     const { tombstones } = this.#peers.members;
@@ -453,6 +461,10 @@ export class Formation {
   get #record(): ClusterRecord | undefined {
     const { former } = this.#memory;
     return former?.identity.id === this.#peers.identity.id ? former : undefined;
+  }
+
+  get #isOwnSeed(): boolean {
+    return this.#start.seeds.current().some((seed) => this.book.stateOf(seed) === 'itself');
   }
 
   get #seedsLeadNowhere(): boolean {

@@ -98,6 +98,11 @@ function mayBeTheirSeed(facts: MergeFacts, { expects }: JoinerLinks): boolean {
   return facts.state === 'seeking' || !facts.holdsValues();
 }
 
+/** Whether a node at an unknown address has the same seeds as this node, or asks for it by its `--node-id`. */
+export function isRelated(facts: MergeFacts, links: JoinerLinks): boolean {
+  return sharesSeeds(facts, links) || (facts.hasChosenId && links.expects === facts.self.id);
+}
+
 /** Describes this cluster to a joining node that has a different identity. */
 export function describeCluster(facts: MergeFacts, joiner: NodeInfo, links: JoinerLinks): OtherCluster {
   const { self, members, seeds, book } = facts;

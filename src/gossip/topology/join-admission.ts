@@ -4,7 +4,7 @@ import { sample } from '../../ports/ports.js';
 import type { BootstrapAnswer, BootstrapRequest, JoinerLinks, NodeInfo } from '../../wire/message.js';
 import { isDialable } from '../../wire/node-info.js';
 import type { Formation } from '../formation/formation.js';
-import { describeCluster } from '../formation/merge-rule.js';
+import { describeCluster, isRelated } from '../formation/merge-rule.js';
 import { barredProcess, wordToRemoved } from '../membership/word-to-removed.js';
 import { isLive, type Member, memberInfo } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
@@ -25,12 +25,13 @@ import { type JoinTokens, TOKEN_FAULTS, TOKEN_PROBLEMS, type TokenFault } from '
  * - `too-old`: this node doesn't mix with the joiner's release.
  * - `busy`: too many dial-backs are in progress, or this node's own id is taken. A dial-back can't be skipped, because
  *   a joiner only requests it once.
+ * - `early`: this node may still attach, and the joiner may be a neighbour's node.
  */
 export type JoinDecision =
   | { readonly kind: 'welcome'; readonly answer: BootstrapAnswer }
   | { readonly kind: 'foreign'; readonly cluster: string }
   | { readonly kind: 'uninvited'; readonly why: string }
-  | { readonly kind: 'self' | 'id-taken' | 'refused' | 'too-old' | 'busy' };
+  | { readonly kind: 'self' | 'id-taken' | 'refused' | 'too-old' | 'busy' | 'early' };
 
 /** Maximum number of members to list in the reply to a joiner from another cluster. */
 const MAX_SAMPLED = 16;
@@ -64,8 +65,11 @@ export class JoinAdmission {
    * Handles a join request. Never rejects.
    *
    * @param seen the IP address that the request came from
+   * @param isOutsider whether this node may still attach, and doesn't know that address
    */
-  receive(request: BootstrapRequest, seen?: string): JoinDecision | Promise<JoinDecision> {
+  receive(request: BootstrapRequest, seen?: string, isOutsider = false): JoinDecision | Promise<JoinDecision> {
+    if (isOutsider && !this.isCheck(request) && !isRelated(this.#formation.mergeFacts, request.links ?? NO_LINKS))
+      return this.#putOff(request);
     const { cluster } = this.#peers.self;
     if (cluster !== undefined && isForeign(this.#peers.self, request.extension)) {
       this.#peers.members.learn(infoOf(request), 'direct');
@@ -78,6 +82,12 @@ export class JoinAdmission {
     // A new process with this node's id has no identity yet, but must still learn that the id is taken.
     const isTwin = joiner.id === this.#peers.self.id && !request.extension?.identity?.id;
     return isTwin || !this.#peers.members.hasOtherIdentity(joiner) ? this.#admit(request) : this.#receiveOther(request);
+  }
+
+  /** Dials the joiner back all the same. Otherwise nodes whose seeds form a ring would all wait for each other. */
+  async #putOff(request: BootstrapRequest): Promise<JoinDecision> {
+    if (request.wantsReach) await this.#dialBacks.run(1, () => this.#dialBacks.reaches(infoOf(request)));
+    return { kind: 'early' };
   }
 
   /** Whether the request only asks this node to dial some addresses. It admits nobody. */

@@ -58,7 +58,11 @@ describe('the routes that an address gets through to', () => {
       'health peers admin metrics',
     ],
     ['the same with tokens', { ...TOKENS, mayAttach: true }, LAN, ALL],
-    ['the same without a secret', { mayAttach: true }, LAN, 'health peers admin metrics'],
+    ['the same without a secret', { mayAttach: true }, LAN, 'health admin metrics'],
+    ['the same with --host', { mayAttach: true, host: '0.0.0.0' }, LAN, ALL],
+    ['the same in --allow-from', { mayAttach: true, allowFrom: [LAN] }, LAN, ALL],
+    ['the same on an open network', { mayAttach: true, ...ROOT_LIST }, LAN, 'health peers admin metrics'],
+    ['a seed, while a node may attach', { mayAttach: true }, SEED, 'health peers admin metrics'],
     ['a program beside mcp', { ...ATTACHED, ...TOKENS, isPortPrivate: true }, '127.0.0.1', 'health peers'],
   ])('%s', (_, config, address, routes) => {
     expect(routesFor({ addresses: [address] }, config)).toBe(routes);

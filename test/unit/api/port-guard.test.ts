@@ -88,6 +88,26 @@ it('serves neighbours from a cluster that is no stand-in, until it meets the rea
   expect(socket.destroy).toHaveBeenCalled();
 });
 
+it.each(['/v1/ws', '/v1/gossip/mux', '/v1/replica'])('keeps %s from neighbours while a node starts', async (url) => {
+  start({ ...JOINER, clusterSecrets: [] });
+  reachability.isOpen = true;
+  members.push({ address: { host: '192.168.1.3' } });
+  const admitted = [];
+  for (const address of ['192.168.1.9', '192.168.1.2', '192.168.1.3']) admitted.push(await isLetIn(address, url));
+  expect(admitted).toEqual([false, true, true]);
+  state.apply({ kind: 'formation', event: 'arrived' });
+  expect(await isLetIn('192.168.1.9', url)).toBe(true);
+});
+
+it("doesn't let a slow resolver delay a dial-back", async () => {
+  start({ ...JOINER, clusterSecrets: [] });
+  reachability.isOpen = true;
+  resolveName.mockReturnValue(new Promise(() => undefined));
+  const outcome = guard.admit({ headers: {}, socket: socketAt('192.168.1.3') }, {}, '/v1/gossip/message');
+  await clock.run(500);
+  expect(await outcome).toBe(true);
+});
+
 it('makes neighbours retry while a node without a secret starts, but not once it is in a cluster', () => {
   start({ ...JOINER, clusterSecrets: [] });
   reachability.isOpen = true;
