@@ -321,3 +321,52 @@ test('an older node can be the late seed of a node, and another can then join th
   startOlder(site, 2, LAPTOP);
   expect(await site.world.runUntil(() => laptop.peers.length === 2, 20_000)).toBe(true);
 });
+
+test("a node that made its voter list while its seed's name didn't exist still waits after a restart", async () => {
+  const site = new Site();
+  site.world.network.names.set('seed.example', []);
+  const options = { seeds: [{ host: 'seed.example', port: 8080 }], disk: new SimDisk() };
+  const first = startLaptop(site, options);
+  expect(await site.world.runUntil(() => first.laptop.core.state.now.isVoter, 20_000)).toBe(true);
+  await site.stop(first.laptop);
+  site.world.network.names.set('seed.example', [at(1).host]);
+  const { laptop, servesNeighbour } = startLaptop(site, options);
+  expect(await site.world.runUntil(servesNeighbour, 10_000)).toBe(false);
+  expect(laptop.isReady).toBe(true);
+});
+
+test('a node that was once its only voter, and then attached, serves no neighbour after a restart', async () => {
+  const { site, block } = await startCluster(undefined);
+  const disk = new SimDisk();
+  for (const seed of SEEDS) block(seed, LAPTOP);
+  refuseLaptop(site);
+  const first = startLaptop(site, { disk });
+  await site.run(6);
+  first.laptop.begin();
+  expect(await site.world.runUntil(() => first.laptop.core.state.now.isVoter, 20_000)).toBe(true);
+  await site.stop(first.laptop);
+  site.heal();
+  // New seeds make it leave its own cluster.
+  const second = startLaptop(site, { disk, seeds: [2, 3] });
+  await expectNoLeak(site, second);
+  await site.stop(second.laptop);
+  refuseLaptop(site);
+  const { servesNeighbour } = startLaptop(site, { disk, seeds: [2, 3] });
+  expect(await site.world.runUntil(servesNeighbour, 10_000)).toBe(false);
+});
+
+// The other voters have handed the cluster over to this node, so it has no other cluster to wait for.
+test("a cluster's last voter serves other machines after a restart, as it did before", async () => {
+  const [site, disk] = [new Site(), new SimDisk()];
+  const first = startLaptop(site, { disk });
+  await site.run(6);
+  const seed = site.start('seed', 1);
+  await expectOneCluster(site, site.world.nodes);
+  await site.stop(seed);
+  await site.run(6);
+  expect([await site.put(first.laptop, 'alone'), first.servesNeighbour()]).toEqual([201, true]);
+  await site.stop(first.laptop);
+  const { laptop, servesNeighbour } = startLaptop(site, { disk });
+  expect(await site.world.runUntil(servesNeighbour, 10_000)).toBe(true);
+  expect(laptop.self.identity.id).toBe(seed.self.identity.id);
+});

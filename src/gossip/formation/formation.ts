@@ -114,7 +114,7 @@ export class Formation {
   attachment: () => Attachment | undefined = () => undefined;
   /**
    * Set if this node isn't one of its seeds, and has started a cluster by itself because it found none. Its seeds may run
-   * a cluster that it can't see yet.
+   * a cluster that it can't see yet. Cleared once a peer has reached it.
    */
   isStandIn = false;
   readonly #ports: ClusterPorts;
@@ -316,7 +316,7 @@ export class Formation {
   /** Re-evaluates the state. Called after each round of requests to the seeds. */
   look(): void {
     if (isStarting(this.#now)) this.#reviewStart();
-    this.isStandIn &&= !this.#isOwnSeed;
+    this.isStandIn &&= this.reachability.isOpen && !this.#isOwnSeed;
     this.#reviewMembers();
     if (this.#state === 'member' || this.#state === 'minority') this.#roster.prune();
     const { tombstones } = this.#peers.members;
@@ -363,7 +363,7 @@ export class Formation {
       this.metCluster();
     }
     this.#handle('attached');
-    this.#memory.save(members);
+    this.#memory.save(members, true);
   }
 
   /** The input for the rules in `merge-rule.ts`. */
@@ -486,9 +486,10 @@ export class Formation {
     const verdict = this.#judgeStart();
     if (verdict?.kind === 'arrived') this.#handle('arrived');
     if (verdict?.kind !== 'start') return;
-    // A saved voter list shows that this cluster is meant to run. But if no seed counts, a node makes the list alone.
+    // A saved voter list shows that this cluster is meant to run. But if no seed counts, a stand-in makes a list too.
+    const isMeantToRun = this.#peers.voterTable.list !== undefined && !this.#record?.isStandIn;
     const counted = this.#start.countedSeeds?.();
-    this.isStandIn = counted !== undefined && (counted.length === 0 || this.#peers.voterTable.list === undefined);
+    this.isStandIn = counted !== undefined && (counted.length === 0 || !isMeantToRun);
     this.#startOwn(verdict.what);
   }
 
@@ -615,7 +616,8 @@ export class Formation {
 
   /** Saves the cluster record, except during shutdown, when all other members may be leaving too. */
   #save(): void {
-    if (this.#isInCluster && !this.#peers.state.now.isDraining) this.#memory.save(() => this.#roster.entries);
+    if (this.#isInCluster && !this.#peers.state.now.isDraining)
+      this.#memory.save(() => this.#roster.entries, this.isStandIn);
   }
 
   #holdRequests(): void {

@@ -17,6 +17,8 @@ export interface ClusterRecord {
   readonly enclave: string;
   /** The other members. This node isn't listed. */
   readonly members: readonly RosterEntry[];
+  /** Set if the node was a stand-in or attached. A saved voter list then doesn't show that it may serve neighbours. */
+  readonly isStandIn?: true | undefined;
 }
 
 export interface ClusterFile {
@@ -69,10 +71,10 @@ export class ClusterMemory {
   }
 
   /** Writes the record if it has changed, or if the last write failed. */
-  save(members: () => readonly RosterEntry[]): void {
+  save(members: () => readonly RosterEntry[], isStandIn = false): void {
     const { identity, cluster: name, enclave } = this.#self;
     if (this.#file === undefined || identity.id === '') return;
-    this.#next = { identity, name, ...this.#settings, enclave, members: members() };
+    this.#next = { identity, name, ...this.#settings, enclave, members: members(), isStandIn: isStandIn || undefined };
     if (!this.#isWriting) this.#saved = this.#write(this.#file);
   }
 

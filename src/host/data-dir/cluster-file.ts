@@ -11,7 +11,8 @@ export const MAX_CLUSTER_FILE_BYTES: number = 16 * 1024 * 1024;
 const FORMAT = 1;
 
 /** Serializes a record as `cluster.json`. */
-export function clusterFileText({ identity, name, network, seeds, enclave, members }: ClusterRecord): string {
+export function clusterFileText(record: ClusterRecord): string {
+  const { identity, name, network, seeds, enclave, members, isStandIn } = record;
   const json = {
     format: FORMAT,
     cluster_id: identity.id,
@@ -20,6 +21,7 @@ export function clusterFileText({ identity, name, network, seeds, enclave, membe
     network,
     seeds,
     enclave,
+    stand_in: isStandIn,
     members: members.map((member) => ({
       id: member.id,
       address: formatHostPort(member.address),
@@ -44,7 +46,7 @@ export function readClusterFile(text: string): ClusterRecord | string {
   const members = fields.certain('members', readMembers);
   if (identity === undefined || identity.id === '') return 'invalid "cluster_id"';
   if (members === undefined || fields.wrongField !== undefined) return `invalid "${fields.wrongField}"`;
-  return { identity, name, network, seeds, enclave, members };
+  return { identity, name, network, seeds, enclave, members, isStandIn: json['stand_in'] === true || undefined };
 }
 
 function readMembers(entries: unknown): readonly RosterEntry[] | undefined {
