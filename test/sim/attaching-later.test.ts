@@ -335,7 +335,7 @@ test("a node that made its voter list while its seed's name didn't exist still w
   expect(laptop.isReady).toBe(true);
 });
 
-test('a node that was once its only voter, and then attached, serves no neighbour after a restart', async () => {
+test('a node that was once its only voter, and then attached, neither decides nor serves neighbours offline', async () => {
   const { site, block } = await startCluster(undefined);
   const disk = new SimDisk();
   for (const seed of SEEDS) block(seed, LAPTOP);
@@ -351,8 +351,9 @@ test('a node that was once its only voter, and then attached, serves no neighbou
   await expectNoLeak(site, second);
   await site.stop(second.laptop);
   refuseLaptop(site);
-  const { servesNeighbour } = startLaptop(site, { disk, seeds: [2, 3] });
-  expect(await site.world.runUntil(servesNeighbour, 10_000)).toBe(false);
+  const { laptop, servesNeighbour } = startLaptop(site, { disk, seeds: [2, 3] });
+  expect(await site.world.runUntil(() => servesNeighbour() || laptop.core.state.now.isVoter, 90_000)).toBe(false);
+  expect(await site.put(laptop, 'offline')).toBe(202);
 });
 
 // The other voters have handed the cluster over to this node, so it has no other cluster to wait for.

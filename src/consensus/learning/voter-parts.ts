@@ -11,7 +11,7 @@ import type { Registers } from '../memory/registers.js';
 export interface VoterParts extends ClusterPorts {
   readonly peers: Peers;
   readonly client: ReplicaClient;
-  readonly formation: Pick<Formation, 'isSameAsBefore' | 'isFirstRun'>;
+  readonly formation: Pick<Formation, 'mayResume' | 'isFirstRun'>;
   readonly repair: Pick<Repair, 'isStopping' | 'takeFrom' | 'purges'>;
   readonly registers: Registers;
   readonly memory: ClaimsMemory;

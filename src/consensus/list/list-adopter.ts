@@ -386,7 +386,7 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /** Resumes with the saved list, once it is clear that this node is in the same cluster and enclave as before. */
   #restore(): void {
-    if (this.list !== undefined || !this.#parts.formation.isSameAsBefore) return;
+    if (this.list !== undefined || !this.#parts.formation.mayResume(this.memory.formerVoters)) return;
     const { list, promised, instances = [], gone = [] } = this.memory.restore();
     this.#peers.voterTable.descendFrom(instances);
     this.succession.restore(promised);

@@ -239,11 +239,15 @@ export class Formation {
 
   /**
    * Whether the voter list in the data directory still applies. It does if the directory has this node's cluster id,
-   * cluster name and enclave.
+   * cluster name and enclave. But an attached node saves its parent's cluster id and gets no new list, so its list must
+   * name one of that cluster's members.
    */
-  get isSameAsBefore(): boolean {
-    const { enclave, cluster } = this.#peers.self;
-    return this.#record?.enclave === enclave && this.#record.name === cluster;
+  mayResume(voters: readonly { readonly id: string }[]): boolean {
+    const [{ id: own, enclave, cluster }, record] = [this.#peers.self, this.#record];
+    if (record?.enclave !== enclave || record.name !== cluster) return false;
+    return (
+      record.role !== 'attached' || record.members.some(({ id }) => id !== own && voters.some((each) => each.id === id))
+    );
   }
 
   /** The addresses at which this node looks for its cluster: the seeds and former members. */
@@ -363,7 +367,7 @@ export class Formation {
       this.metCluster();
     }
     this.#handle('attached');
-    this.#memory.save(members, true);
+    this.#memory.save(members, 'attached');
   }
 
   /** The input for the rules in `merge-rule.ts`. */
@@ -487,7 +491,7 @@ export class Formation {
     if (verdict?.kind === 'arrived') this.#handle('arrived');
     if (verdict?.kind !== 'start') return;
     // A saved voter list shows that this cluster is meant to run. But if no seed counts, a stand-in makes a list too.
-    const isMeantToRun = this.#peers.voterTable.list !== undefined && !this.#record?.isStandIn;
+    const isMeantToRun = this.#peers.voterTable.list !== undefined && this.#record?.role === undefined;
     const counted = this.#start.countedSeeds?.();
     this.isStandIn = counted !== undefined && (counted.length === 0 || !isMeantToRun);
     this.#startOwn(verdict.what);
@@ -617,7 +621,7 @@ export class Formation {
   /** Saves the cluster record, except during shutdown, when all other members may be leaving too. */
   #save(): void {
     if (this.#isInCluster && !this.#peers.state.now.isDraining)
-      this.#memory.save(() => this.#roster.entries, this.isStandIn);
+      this.#memory.save(() => this.#roster.entries, this.isStandIn ? 'stand-in' : undefined);
   }
 
   #holdRequests(): void {

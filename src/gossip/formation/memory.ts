@@ -17,8 +17,8 @@ export interface ClusterRecord {
   readonly enclave: string;
   /** The other members. This node isn't listed. */
   readonly members: readonly RosterEntry[];
-  /** Set if the node was a stand-in or attached. A saved voter list then doesn't show that it may serve neighbours. */
-  readonly isStandIn?: true | undefined;
+  /** Set unless the node was an ordinary member. A saved voter list then doesn't show that it may serve neighbours. */
+  readonly role?: 'stand-in' | 'attached' | undefined;
 }
 
 export interface ClusterFile {
@@ -71,10 +71,10 @@ export class ClusterMemory {
   }
 
   /** Writes the record if it has changed, or if the last write failed. */
-  save(members: () => readonly RosterEntry[], isStandIn = false): void {
+  save(members: () => readonly RosterEntry[], role?: ClusterRecord['role']): void {
     const { identity, cluster: name, enclave } = this.#self;
     if (this.#file === undefined || identity.id === '') return;
-    this.#next = { identity, name, ...this.#settings, enclave, members: members(), isStandIn: isStandIn || undefined };
+    this.#next = { identity, name, ...this.#settings, enclave, members: members(), role };
     if (!this.#isWriting) this.#saved = this.#write(this.#file);
   }
 

@@ -12,7 +12,7 @@ const FORMAT = 1;
 
 /** Serializes a record as `cluster.json`. */
 export function clusterFileText(record: ClusterRecord): string {
-  const { identity, name, network, seeds, enclave, members, isStandIn } = record;
+  const { identity, name, network, seeds, enclave, members, role } = record;
   const json = {
     format: FORMAT,
     cluster_id: identity.id,
@@ -21,7 +21,7 @@ export function clusterFileText(record: ClusterRecord): string {
     network,
     seeds,
     enclave,
-    stand_in: isStandIn,
+    role,
     members: members.map((member) => ({
       id: member.id,
       address: formatHostPort(member.address),
@@ -46,7 +46,8 @@ export function readClusterFile(text: string): ClusterRecord | string {
   const members = fields.certain('members', readMembers);
   if (identity === undefined || identity.id === '') return 'invalid "cluster_id"';
   if (members === undefined || fields.wrongField !== undefined) return `invalid "${fields.wrongField}"`;
-  return { identity, name, network, seeds, enclave, members, isStandIn: json['stand_in'] === true || undefined };
+  const role = (['stand-in', 'attached'] as const).find((each) => each === json['role']);
+  return { identity, name, network, seeds, enclave, members, role };
 }
 
 function readMembers(entries: unknown): readonly RosterEntry[] | undefined {

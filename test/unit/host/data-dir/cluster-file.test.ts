@@ -97,6 +97,10 @@ test('round-trips a single node without a cluster name', () => {
   expect(readClusterFile(clusterFileText(record))).toEqual(record);
 });
 
+test.each(['stand-in', 'attached'] as const)('round-trips the role %s', (role) => {
+  expect(readClusterFile(clusterFileText({ ...RECORD, role }))).toEqual({ ...RECORD, role });
+});
+
 test('round-trips a full member table with the longest names', () => {
   const longest = (n: number): string => String(n).padStart(MAX_ID_BYTES, '"');
   const host = Array.from({ length: 4 }, () => 'h'.repeat(62)).join('.');
