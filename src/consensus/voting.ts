@@ -63,6 +63,8 @@ export class Voting {
         timeoutMs: options.timeoutMs,
         onUnshared: (key, valueBytes) => this.#recall(key, valueBytes),
         onForgotten: (key) => memory.release({ key }),
+        onLockReplaced: (key) => void (this.adopter.mayRead && this.writer.lineage(key)),
+        hasAllValues: () => this.adopter.cover === 'whole',
       },
       peers.self.instance,
     );

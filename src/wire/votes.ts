@@ -18,7 +18,7 @@ export const NO_CHANGE_SUFFIX = '=';
 
 /** In a reported ballot's origin, marks a vote that the voter has copied, or has cast under an earlier list. */
 export const INHERITED_MARK = '+';
-/** Takes its place if the voter has copied the vote. */
+/** Takes its place if the voter has copied the vote, and can't tell yet whether it was outdated. */
 export const COPIED_MARK = '++';
 
 /** A decision records at least this many previous versions, if the key has them. */

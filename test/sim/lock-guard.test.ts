@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { isLock } from '../../src/basics/version.js';
 import { outcomeOf, REFUSED, start } from './lock-stage.js';
 
 describe('a plain write spares a lock', () => {
@@ -118,23 +117,19 @@ describe('a plain write spares a lock', () => {
 describe('a replaced lock that is too large to restore', () => {
   const TTL_S = 120;
 
-  /** The last member is cut off, so it knows nothing of the lock when it takes the write. */
+  /** The last member hears of the lock late, so it takes the write. */
   async function overtaken(size: number, ttl: number) {
     const started = await start(size, {}, true);
-    const { world, cluster, program, clients, cutOff, run } = started;
-    cutOff(size - 1);
+    const { world, clients, slow, run } = started;
+    for (let from = 0; from < size - 1; from++) slow(from, size - 1, 300);
+    await world.run(10_000);
     const lock = await run(() => clients[0].claim('lock', { ttl: TTL_S, value: 'x'.repeat(70_000) }));
     const endMs = world.clock.monotonicMs() + 1000 * TTL_S - 100;
-    await world.run(6000);
-    await run(() => clients[size - 1].put('lock', 'data', { ttl, quorum: false }));
-    world.network.heal();
-    const isReplaced = () => cluster.seats.slice(0, size).every((seat) => !isLock(versionOn(seat)));
-    // The holder's checks would restore the lock from a store that still has it.
-    program.sleep(10_000, false);
-    expect(await world.runUntil(isReplaced, 10_000)).toBe(true);
+    await world.run(100);
+    await run(() => clients[size - 1].put('lock', 'data', { ttl }));
+    for (let from = 0; from < size - 1; from++) slow(from, size - 1, 0.2);
     return { ...started, lock, endMs };
   }
-  const versionOn = (seat) => seat.node.core.store.lastVersion('lock');
 
   async function expectNextHolderAtEnd({ world, clients, run, endMs }) {
     await run(() => clients[1].claim('lock', { wait: 2 * TTL_S }));

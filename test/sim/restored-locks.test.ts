@@ -1,5 +1,6 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { isLock } from '../../src/basics/version.js';
+import { Polls } from '../../src/consensus/deciding/polls.js';
 import { outcomeOf, REFUSED, start } from './lock-stage.js';
 import { recovered } from './scenarios/jobs/jobs.js';
 import { between, wholeBetween } from './scenarios/random.js';
@@ -15,18 +16,50 @@ describe('a write through a member that has missed a lock', () => {
     for (let from = 0; from < size - 1; from++) stage.slow(from, size - 1, 300);
     await stage.world.run(10_000);
     const lock = await stage.run(() => stage.clients[0].claim('lock', { ttl: TTL_S }));
+    await stage.world.run(100);
     expect(storesLock(stage.cluster.seats[size - 1])).toBe(false);
     return { ...stage, lock };
   }
 
   it.each([3, 4, 5, 9])('is refused and undone on %i members', async (size) => {
     const { world, cluster, clients, run, lock } = await missed(size);
-    expect(await run(() => outcomeOf(clients[size - 1].put('lock', 'data')))).toBe(REFUSED);
+    const writing = outcomeOf(clients[size - 1].put('lock', 'data'));
+    expect(await world.runUntil(() => storesData(cluster.seats[0]), 1000)).toBe(true);
+    expect(await run(() => writing)).toBe(REFUSED);
     await world.run(20_000);
     expect(cluster.seats.every(storesLock)).toBe(true);
     expect(lock.signal.aborted).toBe(false);
     await run(() => lock.release());
     expect(await run(() => clients[1].claim('lock', { wait: 0 }))).toBeDefined();
+  });
+
+  it("doesn't starve the holder if more writes follow than that member can settle", async () => {
+    const { world, cluster, program, clients, slow, run } = await start(3, {}, true);
+    for (const from of [0, 1]) slow(from, 2, 300);
+    await world.run(10_000);
+    const lock = await run(() => clients[0].claim('lock'));
+    const writes = [];
+    for (let count = 0; count < 200; count++) {
+      writes.push(outcomeOf(program.connect([cluster.seats[2]], false).put('lock', 'data')));
+      await world.run(100);
+    }
+    expect(await run(() => Promise.all(writes))).not.toContain('written');
+    expect(lock.signal.aborted).toBe(false);
+  });
+
+  it('is refused if that member has just restarted, and another did so earlier', async () => {
+    const { world, cluster, program, clients, slow, run } = await start(3, {}, true);
+    const lock = await run(() => clients[0].claim('lock', { ttl: 600 }));
+    await cluster.leave(cluster.seats[1]);
+    cluster.start(cluster.seats[1]);
+    await recovered(cluster);
+    await world.run(10_000);
+    world.kill(cluster.seats[2].node);
+    for (const from of [0, 1]) slow(from, 2, 300);
+    cluster.start(cluster.seats[2]);
+    expect(await run(() => outcomeOf(program.connect([cluster.seats[2]], false).put('lock', 'data')))).toBe(REFUSED);
+    await world.run(20_000);
+    expect(lock.signal.aborted).toBe(false);
   });
 
   it.each([3, 5])('breaks the lock on %i members if it is forced', async (size) => {
@@ -116,11 +149,33 @@ describe('a lock whose end one voter has missed', () => {
     }
   });
 
-  it("doesn't block the key", async () => {
-    const { clients, run } = await ended('release');
-    await run(() => clients[2].put('lock', 'newer'));
+  it.each(Object.keys(AFTERWARDS))("doesn't block the key after %s", async (fault) => {
+    const stage = await ended('release');
+    const { world, clients, run } = stage;
+    await world.run(10_000);
+    await AFTERWARDS[fault](stage);
     expect(await run(() => clients[2].delete('lock'))).toBe(true);
     expect(await run(() => clients[2].claim('lock', { wait: 0 }))).toBeDefined();
+  });
+
+  it.each(Object.keys(ENDS))("doesn't return after a %s, if that voter froze just before its commit", async (end) => {
+    const { world, cluster, program, clients, run } = await start(3, {}, true);
+    const [a, b, frozen] = cluster.seats;
+    const holder = program.connect([frozen, a, b], true);
+    await run(async () => (await holder.claim('first lock', { ttl: 600 })).release());
+    await world.run(1000);
+    const [{ commit }, thawMs] = [Polls.prototype, world.elapsedMs + 16_000];
+    const spy = vi.spyOn(Polls.prototype, 'commit').mockImplementationOnce(function (...args) {
+      world.stall(frozen.node, 16_000);
+      frozen.node.process.input(() => commit.apply(this, args));
+      return cluster.seats.map(({ id }) => id);
+    });
+    const lock = await run(() => holder.claim('lock', { ttl: 600 })).finally(() => spy.mockRestore());
+    await run(() => ENDS[end](clients[0], lock));
+    await world.run(thawMs - 500 - world.elapsedMs);
+    await run(() => clients[0].put('lock', 'data', { ttl: 600 }));
+    await world.run(20_000);
+    for (const client of clients) expect(await run(() => client.get('lock'))).toBe('data');
   });
 });
 

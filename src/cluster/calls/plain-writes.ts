@@ -34,6 +34,11 @@ export class PlainWrites {
   readonly #values: PendingValues;
   /** Number of writes that are waiting for this node to find its peers, or are being checked for a lock or for loss. */
   #held = 0;
+  /**
+   * Counts the writes per key that may have replaced a lock. Further writes would keep the voters from restoring it.
+   * Bounded by `#held`.
+   */
+  readonly #overtaken = new Map<string, number>();
   readonly #outcomes;
   readonly #counters;
 
@@ -99,7 +104,8 @@ export class PlainWrites {
   #checkForLock(value: PlainValue, done: OnWritten): void {
     const isKnownLock = this.#node.locks.knowsLock(value.key);
     if (value.isForced) return isKnownLock ? this.#breakLock(value, done) : this.#write(value, done);
-    if (isKnownLock || this.#node.locks.isInDoubt) this.#writeUnlessLocked(value, isKnownLock, done);
+    const isLikely = isKnownLock || this.#overtaken.has(value.key);
+    if (isLikely || this.#node.locks.isInDoubt) this.#writeUnlessLocked(value, isLikely, done);
     else this.#write(value, done);
   }
 
@@ -161,11 +167,19 @@ export class PlainWrites {
     const deadlineMs = entry.createdMs + this.#options.writeTimeoutMs;
     const repeating = this.#repeatIfLost(value, entry, lossWarning, deadlineMs);
     this.#held++;
+    if (lossWarning.isOvertaken) this.#countOvertaken(value.key, 1);
     const confirmed = await within(this.#clock, repeating, deadlineMs - this.#clock.nowMs());
     if (typeof confirmed === 'string') done(confirmed, undefined);
     else done(confirmed === undefined ? 'pending' : 'quorum', confirmed ?? entry);
     await repeating;
     this.#held--;
+    if (lossWarning.isOvertaken) this.#countOvertaken(value.key, -1);
+  }
+
+  #countOvertaken(key: string, change: 1 | -1): void {
+    const count = (this.#overtaken.get(key) ?? 0) + change;
+    if (count > 0) this.#overtaken.set(key, count);
+    else this.#overtaken.delete(key);
   }
 
   /** Repeats the write if it was lost. Returns the entry that took effect, or `undefined` if the outcome is unknown. */

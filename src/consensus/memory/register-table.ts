@@ -12,6 +12,7 @@ import {
   type Ballot,
   type Decided,
   isLive,
+  isLockUnder,
   LOWEST,
   type RegisterPage,
   type RegisterRecord,
@@ -33,6 +34,8 @@ const SHARED_MS = 1000;
 /** Limits on the records and value bytes in one reply to a new voter. */
 const PAGE = { records: 2048, bytes: 1024 * 1024 } as const;
 
+const CHECKED_COPY = -1;
+
 export interface Register extends Counted {
   /** The monotonic time at which this voter added the register, or last learned it from another voter. */
   addedMs: number;
@@ -42,7 +45,10 @@ export interface Register extends Counted {
   /** The highest version that a proposer has assigned to the key, or may still assign. */
   highest: Version;
   accepted: Ballot | undefined;
-  /** The number of lists so far when this voter accepted the value. 0 if it learned the value as a new voter. */
+  /**
+   * The number of lists so far when this voter accepted the value. 0 if it copied the value as a new voter, and
+   * `CHECKED_COPY` once it knows that such a lock hadn't ended.
+   */
   acceptedUnder: number;
   decided: Decided | undefined;
   /** Monotonic time of the last refused `prepare` or `accept`. */
@@ -64,6 +70,10 @@ export interface RegisterOptions {
   /** Called if a key's accepted value doesn't reach the store, for example because its proposer died. */
   readonly onUnshared?: (key: string, valueBytes: number) => void;
   readonly onForgotten?: (key: string) => void;
+  /** Called at each sweep while a plain write has replaced the key's lock. */
+  readonly onLockReplaced?: (key: string) => void;
+  /** Whether the store has every value that was confirmed under earlier lists. */
+  readonly hasAllValues?: () => boolean;
 }
 
 /**
@@ -387,9 +397,19 @@ export class RegisterTable {
   #keep(register: Register): void {
     const { decided, addedMs } = register;
     if (this.#clock.monotonicMs() - addedMs > 2 * REMEMBERED_MS) this.budget.lasts(register);
+    if (decided && isLock(decided.version) && isLive(decided, this.#clock.nowMs())) this.#checkLock(register, decided);
     if (!decided?.receipts || this.#clock.sinceMs(decided.version.ms) < REMEMBERED_MS) return;
     register.decided = withReceipts(decided, '');
     this.budget.update(register);
+  }
+
+  /** Settles what a proposer couldn't tell later, when another voter may be down. */
+  #checkLock(register: Register, lock: Decided): void {
+    const stored = this.#store.lastVersion(register.key) ?? LOWEST;
+    const isCurrent = compareVersions(stored, lock.version) === 0;
+    if (isCurrent && register.acceptedUnder === 0 && this.#options.hasAllValues?.())
+      register.acceptedUnder = CHECKED_COPY;
+    if (isLockUnder(lock, stored)) this.#options.onLockReplaced?.(register.key);
   }
 
   #remove(register: Register): void {

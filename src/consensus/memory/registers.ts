@@ -137,7 +137,10 @@ export class Registers {
     if (decided === undefined || whole === undefined) return undefined;
     // A majority has the value already, so a full voter needn't keep it.
     const record = { key, accepted: ballot, decided: this.table.canStore(step, whole) ? whole : withoutValue(whole) };
-    if (register !== undefined || this.table.budget.hasRoom(false)) this.#copy(record, this.#lists);
+    // A proposer that froze may commit a lock after its release has been forgotten.
+    const isLate =
+      isLock(decided.version) && compareVersions(this.#store.lastVersion(key) ?? LOWEST, decided.version) > 0;
+    if (!isLate && (register !== undefined || this.table.budget.hasRoom(false))) this.#copy(record, this.#lists);
     const bytes = decided.bytes ?? whole.bytes;
     return bytes !== undefined || isDeletion(decided.version) ? withBytes(decided, bytes) : undefined;
   }
