@@ -41,7 +41,8 @@ const packages = { tarball: join(folder, tarball), ...others };
 const homes = await Promise.all(Object.entries(packages).map(([name, spec]) => installed(spec, join(folder, name))));
 if (!isQuick) await checkGlobalInstall(join(folder, 'global'));
 
-const ports = [await freePort(), await freePort(), await freePort()];
+// Probed together, so that the system can't return the same port twice.
+const ports = await Promise.all([freePort(), freePort(), freePort()]);
 for (const [i, port] of ports.entries()) nodes.push(startNode(port, homes[i % homes.length]));
 await untilClusterIsReady();
 const url = (port) => `http://127.0.0.1:${port}/v1/data/packed`;

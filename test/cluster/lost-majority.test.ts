@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { eventually, freePort, type NodeProcess } from '../../scripts/lib/node-process.js';
+import { eventually, freePort, freePorts, type NodeProcess } from '../../scripts/lib/node-process.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
 describe('a full node that reaches no node with all values', () => {
@@ -104,7 +104,7 @@ test('two recreated containers serve data at once, and locks after `begin`', asy
     await cluster.stop();
     rmSync(folder, { recursive: true });
   });
-  const ports = [await freePort(), await freePort(), await freePort()];
+  const ports = await freePorts(3);
   const env = { REPRAM_NODE_ID: '', REPRAM_PEERS: ports.map((port) => `127.0.0.1:${port}`).join() };
   const [first, ...lost] = ports.map((port) =>
     cluster.add(`${port}`, port, { ...env, REPRAM_DATA_DIR: join(folder, `${port}`) }),

@@ -3,8 +3,9 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { CLI, freePort } from '../../scripts/lib/node-process.js';
+import { CLI } from '../../scripts/lib/node-process.js';
 import type { StreamEvent } from '../../src/api/events/node-event.js';
+import { closedPort } from '../support/closed-port.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
 /** Runs `repram-node watch` in a separate process, and lets a test wait for the events it prints. */
@@ -106,7 +107,7 @@ describe('repram-node watch', () => {
   });
 
   it('exits with 5 if the first connection fails', async () => {
-    watch = new WatchProcess(`127.0.0.1:${await freePort()}`);
+    watch = new WatchProcess(`127.0.0.1:${await closedPort()}`);
     expect(await watch.next()).toBeUndefined();
     expect(await watch.exited()).toBe(5);
   });

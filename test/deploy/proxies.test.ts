@@ -16,6 +16,7 @@ import type { RunningNode } from '../../src/node/node.js';
 import { startTestNode } from '../contract/support/test-node.js';
 import { parentOf, status } from '../contract/support/tree-nodes.js';
 import { Certificates } from '../support/certificates.js';
+import { closedPort, keepClosed } from '../support/closed-port.js';
 import { listening } from '../support/listening.js';
 import { type ProxyRoute, routesOf } from '../support/proxy-routes.js';
 import { PROXIES, type ReverseProxy } from './support/proxies.js';
@@ -75,7 +76,7 @@ beforeAll(async () => {
   [node, ...stricts] = await Promise.all([startReady(), ...PROXIES.map(() => startReady({ rateLimit: 0.01 }))]);
   routes = await routesOf(node.url);
   // An attached node is not ready until it finds a parent.
-  unready = await start({ inbound: 'false', peers: [{ host: '127.0.0.1', port: await freePort() }] });
+  unready = await start({ inbound: 'false', peers: [{ host: '127.0.0.1', port: await closedPort() }] });
 });
 
 afterAll(async () => {
@@ -148,8 +149,12 @@ async function standIn(keepsAlive: boolean) {
     res.destroy();
   });
   const port: number = await listening(server);
-  const kill = (): void => server.close().closeAllConnections();
-  onTestFinished(kill);
+  const close = (): void => server.close().closeAllConnections();
+  onTestFinished(close);
+  const kill = (): Promise<void> => {
+    close();
+    return keepClosed(port);
+  };
   return { port, lost, kill };
 }
 
@@ -361,7 +366,7 @@ for (const proxy of PROXIES) {
     it.for(proxy.name === 'nginx' ? ['GET', 'PUT'] : ['PUT'])('sends each %s past a dead node', async (method) => {
       const { port, nodes } = await launchWithStandIns(proxy);
       const { text: mine } = await ask(port, '/v1/data/k');
-      nodes.find((each) => mine === `${each.port} `)?.kill();
+      await nodes.find((each) => mine === `${each.port} `)?.kill();
       if (!proxy.retries) await eventually(async () => (await ask(port, '/livez')).status === 200, 'the next check');
       // The value is too large to arrive together with the headers.
       const value = method === 'PUT' ? 'v'.repeat(200_000) : undefined;
@@ -375,7 +380,7 @@ for (const proxy of PROXIES) {
 
     it('answers 502 or 503 if all nodes are dead', async () => {
       const { port, nodes } = await launchWithStandIns(proxy);
-      for (const node of nodes) node.kill();
+      for (const node of nodes) await node.kill();
       expect([502, 503]).toContain((await ask(port, '/v1/data/k', 'PUT', {}, 'v')).status);
     });
 

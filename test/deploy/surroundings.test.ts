@@ -16,6 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CLI, eventually, freePort, NodeProcess } from '../../scripts/lib/node-process.js';
+import { closedPort } from '../support/closed-port.js';
 
 let node: NodeProcess;
 let directory: string;
@@ -81,7 +82,7 @@ describe.runIf(process.platform === 'linux')('a node with an unwritable log', ()
 
   it('keeps running if the disk is full, and reports when it can log again', async () => {
     const path = join(directory, 'log');
-    const seedless = { REPRAM_PEERS: `127.0.0.1:${await freePort()}`, REPRAM_LOG_LEVEL: 'debug' };
+    const seedless = { REPRAM_PEERS: `127.0.0.1:${await closedPort()}`, REPRAM_LOG_LEVEL: 'debug' };
     await (await fresh(seedless)).start(shell(`ulimit -f 1; exec "$0" "$1" 2>>${path}`));
     await eventually(
       async () => (await node.metric('repram_log_lines_dropped_total')) > 0,

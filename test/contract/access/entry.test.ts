@@ -7,7 +7,7 @@ import { connect } from '../../../src/client/index.js';
 import type { NodeConfig } from '../../../src/config/node-config.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { ask, json } from '../support/ask.js';
-import { silentLog } from '../support/test-node.js';
+import { silentLog, stopAndKeepPort } from '../support/test-node.js';
 import { status, TreeNodes } from '../support/tree-nodes.js';
 
 const TOKEN = 't'.repeat(32);
@@ -58,7 +58,7 @@ test.for([{}, { clientToken: TOKEN }])('a private port serves only its own proce
   // A large value travels over HTTP.
   await laptop.client.put('large', 'x'.repeat(1 << 20));
   expect(await laptop.client.get('large')).toHaveLength(1 << 20);
-  await parent.stop();
+  await stopAndKeepPort(parent);
   await expectClosed(laptop, [LOCAL]);
 });
 
@@ -75,7 +75,7 @@ test('a chosen port serves programs and its own page, and refuses other sites', 
   const denoFetch = [...deno, 'Accept-Encoding: gzip,br'];
   for (const headers of [['Host: laptop'], nodeFetch, denoFetch, [LOCAL, 'Origin: http://localhost']])
     expect(await read(laptop, headers)).toBe(200);
-  await parent.stop();
+  await stopAndKeepPort(parent);
   await expectClosed(laptop, PAGE);
 });
 

@@ -7,6 +7,7 @@ import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { MAX_HANDSHAKES, PeerConnections } from '../../../src/network/transport/peer-connections.js';
 import { LANE_CONNECTIONS, MAX_QUEUED_REQUESTS } from '../../../src/network/transport/peer-link.js';
 import { Certificates } from '../../support/certificates.js';
+import { keepClosed } from '../../support/closed-port.js';
 
 const certificates = await Certificates.create('ca');
 await certificates.issue('ca', 'peer');
@@ -38,7 +39,7 @@ async function frozenPeer() {
     const results = await Promise.all(Array.from({ length: count }, () => link.post(request)));
     return [...new Set(results.map((result) => ('answer' in result ? result.answer.status : result.failure.kind)))];
   };
-  return { https, door, link, post, thaw, dials: () => dials };
+  return { https, door, port, link, post, thaw, dials: () => dials };
 }
 
 test('a peer gets few handshakes while it is frozen, and a full pool of connections afterwards', async () => {
@@ -66,7 +67,8 @@ test('requests that wait for a handshake are limited, and closing aborts them', 
 });
 
 test('requests that wait for a handshake fail at once if the peer is down', async () => {
-  const { door, post } = await frozenPeer();
+  const { door, port, post } = await frozenPeer();
   door.close();
+  await keepClosed(port);
   expect(await post(10)).toEqual(['refused']);
 });

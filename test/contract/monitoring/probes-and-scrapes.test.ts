@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../../scripts/lib/node-process.js';
 import type { NodeConfig } from '../../../src/config/node-config.js';
+import { closedPort } from '../../support/closed-port.js';
 import { ask } from '../support/ask.js';
 import { startTestNode } from '../support/test-node.js';
 
@@ -23,7 +23,7 @@ async function startBusy() {
 const READINESS = ['/', '/readyz', '/readyz?verbose', '*'];
 
 test('a health check with OPTIONS fails if the node is not ready, but a preflight does not', async () => {
-  const { statusOf } = await start({ inbound: 'false', peers: [{ host: '127.0.0.1', port: await freePort() }] });
+  const { statusOf } = await start({ inbound: 'false', peers: [{ host: '127.0.0.1', port: await closedPort() }] });
   const preflight = ['Origin: https://app.example', 'Access-Control-Request-Method: GET'];
   for (const path of READINESS) {
     expect([await statusOf('OPTIONS', path), await statusOf('OPTIONS', path, preflight)], path).toEqual([503, 200]);

@@ -3,6 +3,7 @@ import { text } from 'node:stream/consumers';
 import { afterEach, expect, test } from 'vitest';
 import { RootRelay } from '../../../src/api/admin/root-relay.js';
 import type { MemberTable } from '../../../src/gossip/peers/member-table.js';
+import { closedPort } from '../../support/closed-port.js';
 import { listening } from '../../support/listening.js';
 import { ReadableMetrics } from '../../support/ports.js';
 import { ask } from '../support/ask.js';
@@ -27,12 +28,6 @@ async function fakeRoot(status = 202) {
     res.writeHead(req.method === 'GET' ? 200 : status, { location: '/v1/cluster/tasks/t1' }).end('from the root');
   });
   return { port, seen };
-}
-
-async function closedPort(): Promise<number> {
-  const port = await serve(() => undefined);
-  await new Promise((resolve) => servers.pop()?.close(resolve));
-  return port;
 }
 
 /** Starts a volunteer that passes on every change, and follows the operation named by the path of a read. */

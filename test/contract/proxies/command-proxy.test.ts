@@ -2,13 +2,13 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo, createConnection, createServer as createTcpServer, type Socket } from 'node:net';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../../scripts/lib/node-process.js';
 import { clientsOf } from '../../../src/cli/api-clients.js';
 import { clusterClient } from '../../../src/cli/cluster-client.js';
 import { messageOf } from '../../../src/cli/errors.js';
 import { createClient } from '../../../src/client/create-client.js';
 import { mayHaveHappened, NotReachable } from '../../../src/client/errors.js';
 import type { RunningNode } from '../../../src/node/node.js';
+import { closedPort } from '../../support/closed-port.js';
 import { listening } from '../../support/listening.js';
 import { startTestNode } from '../support/test-node.js';
 
@@ -134,7 +134,7 @@ describe.for(Object.entries(CALLS).filter(([name]) => name !== 'watch'))('the er
   });
 
   test('names an unreachable proxy', async () => {
-    expect(await failure(`127.0.0.1:${await freePort()}`)).toContain(`${START} is unreachable (ECONNREFUSED)`);
+    expect(await failure(`127.0.0.1:${await closedPort()}`)).toContain(`${START} is unreachable (ECONNREFUSED)`);
   });
 
   test('names a malformed variable, but not its password', async () => {

@@ -4,6 +4,7 @@ import { MemberLookups } from '../../../src/replication/member-lookups.js';
 import { ask, json, metric } from '../support/ask.js';
 import { EventReader } from '../support/event-reader.js';
 import { callsBySession, connectBySession, keepSessionsOpen } from '../support/session-calls.js';
+import { stopAndKeepPort } from '../support/test-node.js';
 import { get, metricIs, put, TreeNodes } from '../support/tree-nodes.js';
 
 const SMALL = { maxStorageBytes: 16 * 1024 };
@@ -135,7 +136,7 @@ test('a full transient without a parent does not report its outdated copy as a c
   const stored = await get(child, 'k');
   await put(parent, 'k', large('k'));
   const refused = await after(stored, '5m');
-  await parent.stop();
+  await stopAndKeepPort(parent);
   expect((await after(refused, '1s')).status).toBe(503);
   // Its client has already read the newer value.
   expect((await get(child, 'k')).status).toBe(503);

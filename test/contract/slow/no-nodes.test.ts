@@ -7,6 +7,7 @@ import { MAX_VALUE_BYTES } from '../../../src/basics/limits.js';
 import { connect, NotReachable } from '../../../src/client/index.js';
 import { createHttpRequest, createHttpStreams } from '../../../src/network/requests/http.js';
 import type { RunningNode } from '../../../src/node/node.js';
+import { closedPort } from '../../support/closed-port.js';
 import { listening } from '../../support/listening.js';
 import { startTestNode } from '../support/test-node.js';
 
@@ -129,9 +130,11 @@ describe('ApiClient explains the failure', () => {
         .on('error', () => undefined)
         .end('nonsense\r\n\r\n'),
     );
-    const url = `http://127.0.0.1:${await listening(server)}`;
-    await expect(clientAt(url).get('k')).rejects.toThrow('the server does not speak HTTP');
+    await expect(clientAt(`http://127.0.0.1:${await listening(server)}`).get('k')).rejects.toThrow(
+      'the server does not speak HTTP',
+    );
     await new Promise((resolve) => server.close(resolve));
+    const url = `http://127.0.0.1:${await closedPort()}`;
     const why = `cannot reach ${url}: connection refused; is a node running there?`;
     await expect(clientAt(url).get('k')).rejects.toThrow(why);
     await expect(connect(url).get('k')).rejects.toThrow(why);

@@ -18,6 +18,7 @@ import type { RunningNode } from '../../../src/node/node.js';
 import { Invitations } from '../../../src/operations/invitations.js';
 import { ClusterOperations, type RemovalAnswer } from '../../../src/operations/operations.js';
 import type { ChangeOutcome } from '../../../src/wire/conditional-change.js';
+import { keepClosed } from '../../support/closed-port.js';
 import { listening } from '../../support/listening.js';
 import { DAY_S, KEYS, signedLine } from '../../support/root-lists.js';
 import { groupReport } from '../../support/scripted-groups.js';
@@ -469,7 +470,8 @@ describe('responses match the description for', () => {
   test('a volunteer whose roots do not answer', async () => {
     const roots = [1, 2, 3].map(() => createServer((_, res) => res.destroy()));
     const stopRoots = () => Promise.all(roots.map((root) => new Promise((resolve) => root.close(resolve))));
-    const nodes = (await Promise.all(roots.map(listening))).map((port) => `127.0.0.1:${port}`);
+    const ports = await Promise.all(roots.map(listening));
+    const nodes = ports.map((port) => `127.0.0.1:${port}`);
     const volunteer = await startTestNode({
       network: 'public',
       cacheDir: newCacheDir(),
@@ -486,6 +488,7 @@ describe('responses match the description for', () => {
       await api.call(volunteer.port, 'mergeClusters', status, { with: { with: `127.0.0.1:${node.port}` } });
     };
     await callRelayed(504).finally(stopRoots);
+    await Promise.all(ports.map(keepClosed));
     await callRelayed(503);
   });
 

@@ -7,7 +7,7 @@ import { createHttpRequest } from '../../../src/network/requests/http.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { encodeBase64 } from '../../../src/wire/fields.js';
 import { DAY_S, KEYS, signedLine } from '../../support/root-lists.js';
-import { startTestNode } from '../support/test-node.js';
+import { startTestNode, stopAndKeepPort } from '../support/test-node.js';
 
 const TOKEN = 'a-token-of-the-tests';
 const folder = mkdtempSync(join(tmpdir(), 'public-network-'));
@@ -83,6 +83,6 @@ test("a volunteer passes commands on to a root, which asks for the roots' admin 
   expect(await owner.operation(removal.id)).toBeDefined();
   await expect.poll(async () => (await owner.operation(removal.id))?.state).toBe('done');
 
-  await Promise.all(roots.map((root) => root.stop()));
+  await Promise.all(roots.map(stopAndKeepPort));
   await expect(owner.removeNode('r1', { force: true })).rejects.toMatchObject(refusal(503, 'cannot reach any root'));
 });

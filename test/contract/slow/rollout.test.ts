@@ -4,6 +4,7 @@ import { afterEach, expect, test } from 'vitest';
 import { rolloutRoutes } from '../../../src/api/admin/rollout-routes.js';
 import { ApiClient } from '../../../src/api/client/api-client.js';
 import { createHttpRequest } from '../../../src/network/requests/http.js';
+import { closedPort } from '../../support/closed-port.js';
 import { ask } from '../support/ask.js';
 import { startTestNode } from '../support/test-node.js';
 
@@ -58,8 +59,7 @@ test('a node in an unknown enclave is not ready and blocks a rollout until an op
 
 test('a node that a seed rejects is not ready, even if its other seeds are down', async () => {
   const [first] = await pair({ clusterSecrets: ['the secret of this cluster'] });
-  const gone = await start();
-  await gone.stop();
+  const gone = { port: await closedPort() };
   const wrong = await start({ peers: [seedAt(gone), seedAt(first)], clusterSecrets: ['the secret of another'] });
   await expect.poll(async () => (await readiness(wrong))[1]).toContain('it has a different cluster secret');
   expect((await readiness(wrong))[0]).toBe(503);

@@ -3,6 +3,7 @@ import { connect } from '../../../src/client/index.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { ask } from '../support/ask.js';
 import { EventReader } from '../support/event-reader.js';
+import { stopAndKeepPort } from '../support/test-node.js';
 import { get, metricIs, parentOf, put, status, TreeNodes } from '../support/tree-nodes.js';
 
 const nodes = new TreeNodes();
@@ -58,7 +59,7 @@ test('a watch gets the values that were evicted before their events were sent', 
 });
 
 test('offline, a listing fails, but a watch starts without it', async () => {
-  await Promise.all(members.map((member) => member.stop()));
+  await Promise.all(members.map(stopAndKeepPort));
   await expect.poll(async () => (await ask(child.port, 'GET', '/v1/keys')).status, { timeout: 30_000 }).toBe(503);
   // The test would time out before the listing's retries do.
   // Without a session, the watch opens a stream, which the node counts.

@@ -417,6 +417,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     await world.settle();
     await world.crash();
     await until(world, () => lost.length === 2);
+    await world.settle();
     expect(await send()).toEqual({ kind: 'refused' });
     expect(lost).toEqual([world.peer, world.peer]);
   });

@@ -6,6 +6,7 @@ import { listening } from '../../support/listening.js';
 import { ask, metric } from '../support/ask.js';
 import { EventReader } from '../support/event-reader.js';
 import { FakePeer } from '../support/fake-peer.js';
+import { stopAndKeepPort } from '../support/test-node.js';
 import {
   attachedTo,
   childrenOf,
@@ -137,7 +138,7 @@ describe('an attached transient', () => {
   test('returns 202 while its parent is down, and forwards the write when the parent is back', async () => {
     const [parent] = (await tree.substrates('parent')) as [RunningNode];
     const child = await tree.child('child', [parent], { writeTimeoutMs: 500 });
-    await parent.stop();
+    await stopAndKeepPort(parent);
     expect(await put(child, 'early', 'kept')).toBe(202);
     expect(await status(child)).toMatchObject({ writes_waiting: 1 });
     expect((await get(child, 'early')).body.toString()).toBe('kept');
@@ -170,7 +171,7 @@ describe('an attached transient', () => {
     expect([answer.status, answer.body.toString()]).toEqual([200, 'value']);
     expect((await get(child, 'missing', '?consistency=quorum')).status).toBe(404);
     expect(await metric(first.port, 'repram_tree_questions_total{status="ok"}')).toBeGreaterThanOrEqual(2);
-    await Promise.all([first.stop(), second.stop()]);
+    await Promise.all([first, second].map(stopAndKeepPort));
     expect(await get(child, 'k', '?consistency=quorum')).toMatchObject({
       status: 503,
       headers: { 'retry-after': '1' },

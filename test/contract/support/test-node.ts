@@ -3,6 +3,7 @@ import { defaultConfig } from '../../../src/config/resolve.js';
 import { type Replaced, type RunningNode, startNodeWith } from '../../../src/node/node.js';
 import { THROWING } from '../../../src/ports/assertions.js';
 import type { Log } from '../../../src/ports/ports.js';
+import { keepClosed } from '../../support/closed-port.js';
 
 const ignore = (): void => undefined;
 
@@ -28,4 +29,10 @@ export function startTestNode(
   };
   // A busy test process would look like a frozen node.
   return startNodeWith(config, { log, assertions: THROWING, detectsThaw: false, isFixture: true, ...replaced });
+}
+
+/** Stops a node that others will keep dialing. Its port stays closed, so they can't reach another test's node there. */
+export async function stopAndKeepPort(node: RunningNode): Promise<void> {
+  await node.stop();
+  await keepClosed(node.port);
 }

@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import type { HostPort } from '../../../src/basics/address.js';
 import { HttpTransport } from '../../../src/network/transport/http-transport.js';
 import { dialPeer } from '../../../src/network/transport/mux.js';
+import { keepClosed } from '../../support/closed-port.js';
 import { listening } from '../../support/listening.js';
 import { peerGuards } from '../../support/peer-guards.js';
 import { ReadableMetrics } from '../../support/ports.js';
@@ -87,7 +88,7 @@ export async function httpWorld(secrets: readonly string[] = [], maxAgeMs = 0): 
     behave: (next) => {
       behaviour = next;
     },
-    crash: close,
+    crash: () => close().then(() => keepClosed(port)),
     nowMs: () => performance.now(),
     passing: (promise) => promise,
     settle: async () => {

@@ -16,6 +16,7 @@ import {
   SILENT_MS,
 } from '../../../src/network/transport/mux.js';
 import { MAX_QUEUED_REQUESTS, type PeerLink, type PeerRequest } from '../../../src/network/transport/peer-link.js';
+import { closedPort } from '../../support/closed-port.js';
 import { listening } from '../../support/listening.js';
 import { echo, encodeFrames, MuxPeer, waitUntil } from '../support/mux-world.js';
 
@@ -160,9 +161,7 @@ describe('posts that share a WebSocket', () => {
 });
 
 it('openMux returns undefined if nothing is listening', async () => {
-  const { address } = peer;
-  peer.close();
-  expect(await openMux(address, onLost)).toBeUndefined();
+  expect(await openMux({ host: '127.0.0.1', port: await closedPort() }, onLost)).toBeUndefined();
   expect(lost).toBe(0);
 });
 

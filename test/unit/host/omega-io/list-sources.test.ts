@@ -6,6 +6,7 @@ import { decode, encode, type Packet, streamEncode } from 'dns-packet';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { freePort } from '../../../../scripts/lib/node-process.js';
 import { dnsResolver, httpGet } from '../../../../src/host/omega-io/list-sources.js';
+import { closedPort } from '../../../support/closed-port.js';
 import { listening } from '../../../support/listening.js';
 import { forbidConnections } from '../../../support/no-connections.js';
 
@@ -136,7 +137,7 @@ describe('HTTP', () => {
   it('reports the error code of a failure', async () => {
     handler = (request) => request.socket.destroy();
     expect(await httpGet.get(origin, 100)).toMatchObject({ kind: 'failed' });
-    expect(await httpGet.get(`http://127.0.0.1:${await freePort()}`, 100)).toEqual({
+    expect(await httpGet.get(`http://127.0.0.1:${await closedPort()}`, 100)).toEqual({
       kind: 'failed',
       reason: 'ECONNREFUSED',
     });

@@ -4,6 +4,7 @@ import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { createProvisioner } from '../../../../src/host/provisioner/create-provisioner.js';
 import type { ManagerOrder, ProvisionerVerb } from '../../../../src/operations/healing/provisioner.js';
+import { closedPort } from '../../../support/closed-port.js';
 import { listening } from '../../../support/listening.js';
 import { configOf } from '../../config/input.js';
 
@@ -95,10 +96,7 @@ test('fails if the service is unresponsive or unreachable', async () => {
     kind: 'failed',
     detail: 'the provisioner did not respond within 100ms',
   });
-  const gone = createServer();
-  const free = await listening(gone);
-  await once(gone.close(), 'close');
-  expect(await ask('start', ORDER, 60_000, free)).toEqual({
+  expect(await ask('start', ORDER, 60_000, await closedPort())).toEqual({
     kind: 'failed',
     detail: 'cannot reach the provisioner: ECONNREFUSED',
   });
