@@ -43,21 +43,10 @@ export interface Credentials extends Pems {
   readonly renewByMs: number;
 }
 
-/** A TLS file is unusable. The message names the file but never quotes its content. */
-export class UnusableFile extends Error {
-  /** Whether the problem may end without an operator: the file arrives, is renewed, or the clock is set. */
-  readonly isTemporary: boolean;
-
-  constructor(message: string, isTemporary = false) {
-    super(message);
-    this.isTemporary = isTemporary;
-  }
-}
-
 /**
  * Reads the configured files. The certificate and key must be set.
  *
- * @throws UnusableFile
+ * @throws RepramError `BAD_CONFIG`, which names the unusable file but never quotes its content
  */
 export async function readPems(config: TlsConfig, files: Pick<Files, 'read'>): Promise<Pems> {
   const read = (name: keyof TlsConfig): Promise<string> => readPem(config, name, files);
@@ -71,7 +60,7 @@ export async function readPems(config: TlsConfig, files: Pick<Files, 'read'>): P
 async function readPem(config: TlsConfig, name: keyof TlsConfig, files: Pick<Files, 'read'>): Promise<string> {
   const file = await files.read(config[name] ?? '', MAX_FILE_BYTES);
   if (file.kind === 'read') return file.text;
-  throw new UnusableFile(`cannot read ${placeOf(config, name)}: ${file.reason}`, isAwaited(file));
+  throw cannotStart(`cannot read ${placeOf(config, name)}: ${file.reason}`, isAwaited(file));
 }
 
 /**
@@ -80,18 +69,14 @@ async function readPem(config: TlsConfig, name: keyof TlsConfig, files: Pick<Fil
  * @throws RepramError `BAD_CONFIG` if the file cannot be used
  */
 export async function readTrust(config: TlsConfig, files: Pick<Files, 'read'>): Promise<SecureContext> {
-  try {
-    const cas = heldBy(config, 'tlsCaFile', certificatesIn, await readPem(config, 'tlsCaFile', files));
-    return createSecureContext({ ca: cas.join('') });
-  } catch (error) {
-    throw error instanceof UnusableFile ? cannotStart(error.message, error.isTemporary) : error;
-  }
+  const cas = heldBy(config, 'tlsCaFile', certificatesIn, await readPem(config, 'tlsCaFile', files));
+  return createSecureContext({ ca: cas.join('') });
 }
 
 /**
  * Checks that the key, certificate and CAs belong together, and that peers would accept them now.
  *
- * @throws UnusableFile
+ * @throws RepramError `BAD_CONFIG`, which names the unusable file but never quotes its content
  */
 export async function checkedCredentials(config: TlsConfig, files: Pems, nowMs: number): Promise<Credentials> {
   const [certPlace, keyPlace] = [placeOf(config, 'tlsCertFile'), placeOf(config, 'tlsKeyFile')];
@@ -100,7 +85,7 @@ export async function checkedCredentials(config: TlsConfig, files: Pems, nowMs: 
   const key = heldBy(config, 'tlsKeyFile', privateKeyIn, files.key);
   if (!certificate.checkPrivateKey(key)) {
     const isBelow = others.some((other) => other.checkPrivateKey(key));
-    throw new UnusableFile(
+    throw cannotStart(
       isBelow
         ? `${certPlace}: the node's certificate must come before the CA's; reorder them with: cat NODE.pem CA.pem > chain.pem`
         : `${keyPlace} does not match the certificate in ${certPlace}`,
@@ -109,10 +94,10 @@ export async function checkedCredentials(config: TlsConfig, files: Pems, nowMs: 
     );
   }
   const [beginsMs, endsMs] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)];
-  if (nowMs >= endsMs) throw new UnusableFile(`${certPlace}: the certificate expired at ${isoTime(endsMs)}`, true);
+  if (nowMs >= endsMs) throw cannotStart(`${certPlace}: the certificate expired at ${isoTime(endsMs)}`, true);
   if (nowMs < beginsMs) {
     const advice = `check the clock, which says ${isoTime(nowMs)}`;
-    throw new UnusableFile(`${certPlace}: the certificate is not valid until ${isoTime(beginsMs)}; ${advice}`, true);
+    throw cannotStart(`${certPlace}: the certificate is not valid until ${isoTime(beginsMs)}; ${advice}`, true);
   }
   const cas = files.ca === undefined ? undefined : heldBy(config, 'tlsCaFile', certificatesIn, files.ca);
   const pems: Pems = {
@@ -136,13 +121,13 @@ export async function checkedCredentials(config: TlsConfig, files: Pems, nowMs: 
 }
 
 /** Throws if the CAs don't accept the node's certificate. */
-async function checkChain(config: TlsConfig, { ca, ...own }: Pems): Promise<void> {
-  if (ca === undefined) return;
-  const fault = await faultOfHandshake({ ...own, ca });
+async function checkChain(config: TlsConfig, pems: Pems): Promise<void> {
+  if (pems.ca === undefined) return;
+  const fault = await faultOfHandshake(pems);
   if (fault === undefined) return;
   const [place, caPlace] = [placeOf(config, 'tlsCertFile'), placeOf(config, 'tlsCaFile')];
   const isDateWrong = DATE_FAULTS.some((code) => fault === certificateFault(code));
-  throw new UnusableFile(`${place} cannot be verified with ${caPlace}: ${fault}`, isDateWrong);
+  throw cannotStart(`${place} cannot be verified with ${caPlace}: ${fault}`, isDateWrong);
 }
 
 function placeOf(config: TlsConfig, name: keyof TlsConfig): string {
@@ -157,7 +142,7 @@ function heldBy<T>(
 ): T {
   const held = parse(text, config[name] ?? '');
   if (held.ok) return held.value;
-  throw new UnusableFile(`${placeOf(config, name)} contains ${held.detail}`, isAwaited({ kind: 'read', text }));
+  throw cannotStart(`${placeOf(config, name)} contains ${held.detail}`, isAwaited({ kind: 'read', text }));
 }
 
 /** Fails if OpenSSL rejects a short key or an outdated signature algorithm. */
@@ -165,7 +150,7 @@ function contextOf(pems: Pems, certPlace: string): SecureContext {
   try {
     return createSecureContext(pems);
   } catch (error) {
-    throw new UnusableFile(`cannot use ${certPlace}: ${reasonOf(error)}`);
+    throw cannotStart(`cannot use ${certPlace}: ${reasonOf(error)}`, false);
   }
 }
 
@@ -173,11 +158,7 @@ function contextOf(pems: Pems, certPlace: string): SecureContext {
  * Runs an in-memory TLS handshake with the node's credentials on both sides. Returns the reason if either side rejects
  * the certificate, such as an unknown CA, a missing intermediate or the wrong key usage.
  */
-function faultOfHandshake(pems: {
-  readonly cert: string;
-  readonly key: string;
-  readonly ca: string;
-}): Promise<string | undefined> {
+function faultOfHandshake(pems: Pems): Promise<string | undefined> {
   return new Promise((resolve) => {
     const [near, far] = duplexPair();
     const end = (fault: string | undefined): void => {

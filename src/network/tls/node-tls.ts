@@ -7,9 +7,8 @@ import type { Files } from '../../omega/ports.js';
 import { combined, type Outlook, overdue } from '../../operations/expiries.js';
 import type { Clock, Log, Metrics, Timer } from '../../ports/ports.js';
 import type { Reloads } from '../../runtime/reloads.js';
-import { cannotStart } from '../../runtime/start-faults.js';
 import { isoTime } from '../../store/entry-facts.js';
-import { type Credentials, checkedCredentials, readPems, type TlsConfig, UnusableFile } from './credentials.js';
+import { type Credentials, checkedCredentials, readPems, type TlsConfig } from './credentials.js';
 
 /** How often the TLS files are checked for changes, in milliseconds. */
 export const LOOK_MS = 10_000;
@@ -47,12 +46,8 @@ export class NodeTls {
     files: Pick<Files, 'read'>,
     nowMs: number,
   ): Promise<NodeTls> {
-    try {
-      const credentials = await checkedCredentials(config, await readPems(config, files), nowMs);
-      return new NodeTls(config, config.tlsMode ?? 'require', files, credentials);
-    } catch (error) {
-      throw error instanceof UnusableFile ? cannotStart(error.message, error.isTemporary) : error;
-    }
+    const credentials = await checkedCredentials(config, await readPems(config, files), nowMs);
+    return new NodeTls(config, config.tlsMode ?? 'require', files, credentials);
   }
 
   private constructor(config: TlsConfig, mode: TlsMode, files: Pick<Files, 'read'>, credentials: Credentials) {
