@@ -1,4 +1,6 @@
 // The text that a claim stores under its key. It is described in docs/reference/wire.md.
+
+import { orElse } from '../basics/error.js';
 import { fittedName } from './fitted-name.js';
 import { randomHex } from './secrets.js';
 import type { Entry } from './types.js';
@@ -20,12 +22,8 @@ interface ClaimText {
 
 /** Parses a claim. Returns `undefined` for any other value, and for one that can't be decrypted. */
 export function claimIn(entry: Pick<Entry, 'text'>): ClaimText | undefined {
-  try {
-    const text = entry.text();
-    return CLAIM_START.test(text) ? JSON.parse(text) : undefined;
-  } catch {
-    return undefined;
-  }
+  const text = orElse(() => entry.text(), '');
+  return CLAIM_START.test(text) ? orElse(() => JSON.parse(text), undefined) : undefined;
 }
 
 /** Returns the same claim with another holder id. */
@@ -56,9 +54,5 @@ export function holdingOf(claim: ClaimText | undefined): Holding {
 
 /** Formats a claim's value for display. Returns `undefined` if there is none, or if it is nested too deeply. */
 export function valueText(value: unknown): string | undefined {
-  try {
-    return typeof value === 'string' ? value : JSON.stringify(value);
-  } catch {
-    return undefined;
-  }
+  return typeof value === 'string' ? value : orElse(() => JSON.stringify(value), undefined);
 }

@@ -1,3 +1,4 @@
+import { orElse } from '../basics/error.js';
 import { bearerToken, checkOptions, flag, milliseconds } from './arguments.js';
 import { Cipher } from './cipher.js';
 import { Client } from './client.js';
@@ -73,16 +74,8 @@ function secretsOfEnvironment(onWarning: (message: string) => void): readonly st
 
 /** Strips the quotes that env files leave around a value. Treats a blank or inaccessible variable as unset. */
 function ofEnvironment(name: string): string | undefined {
-  try {
-    return (
-      variable(name)
-        ?.trim()
-        .replace(/^(["'])(.*)\1$/s, '$2')
-        .trim() || undefined
-    );
-  } catch {
-    return undefined;
-  }
+  const text = orElse(() => variable(name)?.trim(), undefined);
+  return text?.replace(/^(["'])(.*)\1$/s, '$2').trim() || undefined;
 }
 
 /** Throws on Deno without permission to read the environment. */

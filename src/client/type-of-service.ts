@@ -1,3 +1,5 @@
+import { orElse } from '../basics/error.js';
+
 // The `fetch` of Node.js 24.16 sets the type of service on each new socket. If macOS refuses, the error is thrown outside
 // any promise and ends the program. The bug is in undici 7.23.0 to 7.30.0 and 8.7.0, and gone in 7.30.5 and 8.8.0.
 
@@ -25,12 +27,6 @@ export function tolerateRefusedTypeOfService(): void {
   runtime.getBuiltinModule?.('node:diagnostics_channel').subscribe('undici:client:connected', ({ socket }) => {
     const set = socket?.setTypeOfService;
     if (socket === undefined || set === undefined) return;
-    socket.setTypeOfService = (value) => {
-      try {
-        return set.call(socket, value);
-      } catch {
-        return socket;
-      }
-    };
+    socket.setTypeOfService = (value) => orElse(() => set.call(socket, value), socket);
   });
 }

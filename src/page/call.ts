@@ -1,3 +1,4 @@
+import { orElse } from '../basics/error.js';
 import { ERROR_HEADER, isFromNode } from '../client/http-api.js';
 
 /** The `sessionStorage` key for the token, which is kept until the tab closes. */
@@ -7,11 +8,7 @@ let token = stored();
 
 /** `sessionStorage` throws if the browser blocks site data. */
 function stored(): string | null {
-  try {
-    return sessionStorage.getItem(KEY);
-  } catch {
-    return null;
-  }
+  return orElse(() => sessionStorage.getItem(KEY), null);
 }
 
 /** Sends this token with all later requests. */

@@ -1,3 +1,4 @@
+import { orElse } from '../basics/error.js';
 import { isEncrypted } from '../client/http-api.js';
 import { bytes } from './format.js';
 
@@ -35,12 +36,8 @@ export function bytesIn(text: string | undefined, base64 = ''): Uint8Array {
 }
 
 function textIn(value: Uint8Array): string | undefined {
-  try {
-    const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(value);
-    return NO_TEXT.test(text) ? undefined : text;
-  } catch {
-    return undefined;
-  }
+  const text = orElse(() => new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(value), undefined);
+  return text === undefined || NO_TEXT.test(text) ? undefined : text;
 }
 
 function dump(value: Uint8Array): string {

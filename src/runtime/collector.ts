@@ -1,5 +1,6 @@
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { orElse } from '../basics/error.js';
 import { counters, type Ports } from '../ports/ports.js';
 import { Ticker } from '../ports/timers.js';
 import type { MemoryLimit } from './memory-limit.js';
@@ -38,11 +39,8 @@ export const processMemory: ProcessMemory = {
 };
 
 function trySetFlag(flag: string, setFlag: (flag: string) => void = setFlagsFromString): void {
-  try {
-    setFlag(flag);
-  } catch {
-    // Other runtimes, such as Bun, have no V8 flags. They manage their heap in their own way.
-  }
+  // Other runtimes, such as Bun, have no V8 flags. They manage their heap in their own way.
+  orElse(() => setFlag(flag), undefined);
 }
 
 /**

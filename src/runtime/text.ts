@@ -1,7 +1,7 @@
 import { closeSync, openSync, readSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import type * as whatwgEncoding from 'whatwg-encoding';
-import { errorText, RepramError } from '../basics/error.js';
+import { errorText, orElse, RepramError } from '../basics/error.js';
 import { readSmallFile } from '../basics/small-file.js';
 import { printable } from '../basics/text.js';
 import { binaryKind } from './openssl.js';
@@ -45,13 +45,9 @@ export function markedEncoding(bytes: Uint8Array): string | undefined {
  */
 export function decodeText(bytes: Uint8Array, path = 'FILE'): Parsed<string> {
   const decoder = new TextDecoder(markedEncoding(bytes), { fatal: true });
-  try {
-    const text = decoder.decode(bytes);
-    // UTF-16 without a mark can be valid UTF-8, but is full of zeros.
-    if (!text.includes('\0')) return accept(text);
-  } catch {
-    // Reported below.
-  }
+  const text = orElse(() => decoder.decode(bytes), undefined);
+  // UTF-16 without a mark can be valid UTF-8, but is full of zeros.
+  if (text !== undefined && !text.includes('\0')) return accept(text);
   return refuse(binaryKind(Buffer.from(bytes), path) ?? 'not UTF-8 text; save the file as UTF-8');
 }
 

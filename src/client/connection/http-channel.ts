@@ -1,3 +1,4 @@
+import { orElse } from '../../basics/error.js';
 import { type ClientAnswer, factsIn, whole } from '../entry.js';
 import { refusal, tooOld, unknownCall, unsendableKey } from '../errors.js';
 import {
@@ -238,13 +239,9 @@ export class HttpChannel {
 /** Upstream nodes name their enclave only in the body of their health. */
 function enclaveIn({ headers, body }: HttpReply, isHealth: boolean): string | undefined {
   const header = headers.get(ENCLAVE_HEADER);
-  try {
-    if (header) return decodeURIComponent(header);
-    const name: unknown = isHealth && JSON.parse(new TextDecoder().decode(body)).enclave;
-    return typeof name === 'string' ? name : undefined;
-  } catch {
-    return undefined;
-  }
+  if (header) return orElse(() => decodeURIComponent(header), undefined);
+  const name: unknown = isHealth && orElse(() => JSON.parse(new TextDecoder().decode(body)).enclave, undefined);
+  return typeof name === 'string' ? name : undefined;
 }
 
 function needsQuorum(call: NodeRequest): boolean {

@@ -1,3 +1,4 @@
+import { orElse } from '../../basics/error.js';
 import { cborFields, decodeCbor, encodeCbor, textFields } from '../../wire/cbor.js';
 import { EncodedOnce } from '../../wire/encoded-once.js';
 import { countsAtMost, encodeBase64, isJsonObject, type JsonObject, parseJsonText, textOf } from '../../wire/fields.js';
@@ -74,7 +75,8 @@ export class JsonCodec extends CachingCodec<string> implements FrameCodec {
     const sent = memberText(text, 'payload');
     if (sent === undefined) return false;
     if (this.signer.verify(Buffer.from(sent), signature) === 'ok') return true;
-    const again = reserialised(payload);
+    // This throws if the payload is nested too deeply.
+    const again = orElse(() => JSON.stringify(payload), undefined);
     return again !== undefined && again !== sent && this.signer.verify(Buffer.from(again), signature) === 'ok';
   }
 }
@@ -89,15 +91,6 @@ function payloadBytes(frame: Frame): Buffer {
   const body = fields['body'];
   const json = body instanceof Uint8Array ? { ...fields, body: encodeBase64(body) } : fields;
   return Buffer.from(JSON.stringify(json));
-}
-
-/** Returns `undefined` if the payload is nested too deeply. */
-function reserialised(payload: unknown): string | undefined {
-  try {
-    return JSON.stringify(payload);
-  } catch {
-    return undefined;
-  }
 }
 
 const BACKSLASH = 0x5c;
@@ -137,11 +130,7 @@ function endOfValue(text: string, from: number): number {
 /** Compares a JSON string literal, which may contain escapes, with `name`. */
 function isName(literal: string, name: string): boolean {
   if (!literal.includes('\\')) return literal === `"${name}"`;
-  try {
-    return JSON.parse(literal) === name;
-  } catch {
-    return false;
-  }
+  return orElse(() => JSON.parse(literal) === name, false);
 }
 
 /**
