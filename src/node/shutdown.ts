@@ -1,3 +1,4 @@
+import { resolvable } from '../basics/promises.js';
 import { listed } from '../basics/text.js';
 import type { Cluster } from '../cluster/cluster.js';
 import type { Clock, Log } from '../ports/ports.js';
@@ -231,16 +232,14 @@ export class NodeStop {
   readonly #ended: (readonly [step: OperationStep, isLast: boolean])[] = [];
   /** This list stays small: only a drain operation adds a listener, and there is only one such operation. */
   readonly #listeners: StepListener[] = [];
-  #resolveStopped: () => void = () => undefined;
+  readonly #over = resolvable();
   #stopping: Promise<void> | undefined;
   #leftBehind: LeftBehind = { values: 0, hadOthers: false };
 
   /** @param run stops the node */
   constructor(run: (onStep: StepListener) => Promise<LeftBehind>) {
     this.#run = run;
-    this.stopped = new Promise((resolve) => {
-      this.#resolveStopped = resolve;
-    });
+    this.stopped = this.#over.promise;
   }
 
   /**
@@ -264,7 +263,7 @@ export class NodeStop {
     if (this.#stopping === undefined) {
       this.#stopping = this.#stop();
       // A caller may ignore the promise, so handle the rejection here. Callers that await it still see the error.
-      this.#stopping.then(this.#resolveStopped, this.#resolveStopped);
+      this.#stopping.then(this.#over.resolve, this.#over.resolve);
     }
     return this.#stopping;
   }

@@ -1,4 +1,5 @@
 import type { Seed } from '../basics/address.js';
+import { resolvable } from '../basics/promises.js';
 import type { Formation } from '../gossip/formation/formation.js';
 import type { MemberTable } from '../gossip/peers/member-table.js';
 import type { Joiner } from '../gossip/topology/joiner.js';
@@ -149,10 +150,7 @@ export class IsolationRecovery {
 
   #beginCycle(): void {
     if (this.#cycle !== undefined) return;
-    let end = (): void => undefined;
-    const over = new Promise<void>((resolve) => {
-      end = resolve;
-    });
+    const { promise: over, resolve: end } = resolvable();
     this.#cycle = { sinceMs: this.#ports.clock.monotonicMs(), over, end };
     this.#counters.repram_recovery_cycles_total.inc();
     this.#emit({ kind: 'started' });

@@ -1,5 +1,6 @@
 import { type HostPort, parseHostPort } from '../basics/address.js';
 import { majorityOf } from '../basics/majority.js';
+import { resolvable } from '../basics/promises.js';
 import type { PresenceFinding } from '../gossip/membership/presence.js';
 import {
   isAnotherProcess,
@@ -83,11 +84,9 @@ export class ClusterOperations {
   readonly #parts: OperationsParts;
 
   #stop: Stop | undefined;
-  #resolveDrained: (operation: Operation) => void = () => undefined;
+  readonly #drained = resolvable<Operation>();
   /** Resolves with the finished drain operation, just before this node closes its connections. */
-  readonly drained: Promise<Operation> = new Promise((resolve) => {
-    this.#resolveDrained = resolve;
-  });
+  readonly drained: Promise<Operation> = this.#drained.promise;
 
   constructor(parts: OperationsParts) {
     this.#parts = parts;
@@ -181,7 +180,7 @@ export class ClusterOperations {
     this.#stop?.((step, isLast) => {
       steps.push(step);
       const told = this.#parts.runner.note(operation, [...steps], isLast ? outcomeOf(steps) : 'running');
-      if (isLast) this.#resolveDrained(told);
+      if (isLast) this.#drained.resolve(told);
     });
     return operation;
   }

@@ -7,6 +7,7 @@ import {
   type Transport,
 } from '@modelcontextprotocol/server';
 import { orElse } from '../../basics/error.js';
+import { resolvable } from '../../basics/promises.js';
 import { withoutEmptyFields } from '../../mcp/placeholders.js';
 import { MAX_MESSAGE_BYTES, parseMessage, TOO_MANY_VALUES } from '../../network/http/mcp-message.js';
 import type { CliIo } from '../io.js';
@@ -52,19 +53,17 @@ export class LineTransport implements Transport {
   /** The batch of each pending request that came in one. */
   readonly #batches = new Map<RequestId, Batch>();
   #onAnswer: () => void = () => undefined;
-  #end: () => void = () => undefined;
+  readonly #end = resolvable();
 
   /** @param answering resolves when the server is ready to answer calls */
   constructor(io: Pick<CliIo, 'stdin' | 'stdout'>, answering: Promise<unknown>) {
     this.#io = io;
     this.#answering = answering;
-    this.ended = new Promise((resolve) => {
-      this.#end = resolve;
-    });
+    this.ended = this.#end.promise;
   }
 
   async start(): Promise<void> {
-    void this.#read().finally(this.#end);
+    void this.#read().finally(this.#end.resolve);
   }
 
   async send(message: JSONRPCMessage): Promise<void> {

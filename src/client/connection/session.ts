@@ -1,3 +1,4 @@
+import { resolvable } from '../../basics/promises.js';
 import { type Question, Questions } from '../../ports/questions.js';
 import { isArrayBuffer } from '../arguments.js';
 import { LATE_STATUS } from '../http-api.js';
@@ -75,17 +76,11 @@ export class Session {
 
   /** The number of calls that wait for the session to open. */
   #awaiting = 0;
-  #endOpening!: (silence: Unresponsive | undefined) => void;
   /** Resolves when the session opens or ends, with the reason if the node was silent. */
-  readonly #opening: Promise<Unresponsive | undefined> = new Promise((resolve) => {
-    this.#endOpening = resolve;
-  });
+  readonly #opening = resolvable<Unresponsive | undefined>();
 
-  #endPatience: (() => void) | undefined;
   /** Resolves when the session has taken too long to open. */
-  readonly #patience: Promise<undefined> = new Promise((resolve) => {
-    this.#endPatience = () => resolve(undefined);
-  });
+  readonly #patience = resolvable<undefined>();
 
   /** Starts connecting to the node at `url`. */
   constructor(Socket: WebSocketClass, url: string, token: string | undefined, owner: SessionOwner) {
@@ -100,7 +95,7 @@ export class Session {
       this.#socket.unref?.();
       this.#forgetWatch();
       owner.opened();
-      this.#endOpening(undefined);
+      this.#opening.resolve(undefined);
     };
     if (this.#isInProcess) opened();
     else this.#socket.onopen = opened;
@@ -130,13 +125,11 @@ export class Session {
    */
   async opened(ms: number, signal: AbortSignal | undefined, isBrief = false): Promise<void> {
     this.#awaiting++;
-    let cancel = (): void => {};
-    const timeout = new Promise<undefined>((resolve) => {
-      cancel = startTimeout(ms, () => resolve(undefined));
-    });
+    const timeout = resolvable<undefined>();
+    const cancel = startTimeout(ms, () => timeout.resolve(undefined));
     try {
       const ends = isBrief ? [this.#opening, timeout, this.#patience] : [this.#opening, timeout];
-      const silence = await unlessAborted(Promise.race(ends), signal);
+      const silence = await unlessAborted(Promise.race(ends.map(({ promise }) => promise)), signal);
       if (silence !== undefined) throw silence;
     } finally {
       cancel();
@@ -287,7 +280,7 @@ export class Session {
   /** Checks the connection, and closes the session if it is idle. */
   #look(): void {
     this.#owner.liveness.countPauses();
-    if (++this.#ticks === OPENING_TICKS) this.#endPatience?.();
+    if (++this.#ticks === OPENING_TICKS) this.#patience.resolve(undefined);
     if (!this.#isInProcess) this.#checkConnection();
     const isNeeded = this.#asked.size + this.#awaiting > 0 || (this.isOpen && this.#owner.isCalling());
     this.#unusedMs = isNeeded ? 0 : this.#unusedMs + TICK_MS;
@@ -304,7 +297,7 @@ export class Session {
       onDropped: () => this.#end(this.isOpen && !this.#hasAnswered ? 'silent' : undefined),
       onSilence: (reason) => {
         for (const { id } of this.#asked.all()) this.#asked.fail(id, reason);
-        this.#endOpening(reason);
+        this.#opening.resolve(reason);
         this.#end('lost');
       },
     });
@@ -323,7 +316,7 @@ export class Session {
     this.#socket.close();
     this.#asked.settleAll(undefined);
     this.#owner.ended(end);
-    this.#endOpening(undefined);
+    this.#opening.resolve(undefined);
   }
 }
 

@@ -1,3 +1,4 @@
+import { resolvable } from '../../basics/promises.js';
 import { type Clock, counters, type Metrics, type Timer } from '../../ports/ports.js';
 import type { ChildSocket } from './child-socket.js';
 
@@ -121,14 +122,12 @@ export class ChildrenRelease {
   readonly #children: Children;
   /** The pending timers, at most two. */
   readonly #timers: Timer[] = [];
-  #resolveOver: () => void = () => undefined;
+  readonly #released = resolvable();
 
   constructor(clock: Clock, children: Children) {
     this.#clock = clock;
     this.#children = children;
-    this.over = new Promise((resolve) => {
-      this.#resolveOver = resolve;
-    });
+    this.over = this.#released.promise;
   }
 
   /** Call this after all children have been asked to leave. */
@@ -147,7 +146,7 @@ export class ChildrenRelease {
 
   stop(): void {
     for (const timer of this.#timers.splice(0)) timer.cancel();
-    this.#resolveOver();
+    this.#released.resolve();
   }
 
   #after(ms: number, fn: () => void): void {

@@ -1,3 +1,4 @@
+import { resolvable } from '../../basics/promises.js';
 import type { RosterEntry } from '../../gossip/formation/roster.js';
 import { fullJitterMs } from '../../ports/backoff.js';
 import type { Timer } from '../../ports/ports.js';
@@ -395,10 +396,7 @@ export class Attachment implements ParentListener, SearchListener {
 
   #startHandover(): void {
     if (this.#handover !== undefined) return;
-    let resolve: () => void;
-    const over = new Promise<void>((settle) => {
-      resolve = settle;
-    });
+    const { promise: over, resolve } = resolvable();
     const end = (): void => {
       timer.cancel();
       this.#handover = undefined;

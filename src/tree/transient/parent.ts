@@ -1,4 +1,5 @@
 import type { HostPort } from '../../basics/address.js';
+import { resolvable } from '../../basics/promises.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { Clock, Ports } from '../../ports/ports.js';
 import type { Silence } from '../../ports/questions.js';
@@ -66,7 +67,7 @@ export class Parent {
   readonly #heartbeat: Silence;
   readonly #frameRate: Bandwidth;
   readonly #byteRate: Bandwidth;
-  #resolveClosed: () => void = () => undefined;
+  readonly #closing = resolvable();
   #isLeft = false;
   #isLost = false;
   /** The number of large writes that the parent hasn't read yet. */
@@ -91,9 +92,7 @@ export class Parent {
     this.#frameRate = new Bandwidth(ports.clock, RATE_SHARE * FRAMES_PER_SECOND);
     this.#byteRate = new Bandwidth(ports.clock, RATE_SHARE * BATCHED_BYTES_PER_SECOND);
     this.requests = new ParentRequests(ports, link, this.#frameRate);
-    this.closed = new Promise((resolve) => {
-      this.#resolveClosed = resolve;
-    });
+    this.closed = this.#closing.promise;
     link.listen({
       frame: (frame) => this.#heard(frame),
       fault: () => this.#end('unreadable'),
@@ -174,7 +173,7 @@ export class Parent {
     if (this.#isLeft && cause === 'unreadable') return;
     this.#heartbeat.stop();
     this.requests.end();
-    this.#resolveClosed();
+    this.#closing.resolve();
     if (this.#isLeft) return;
     this.#isLeft = true;
     this.#isLost = true;
