@@ -3,7 +3,7 @@ import { formatHostPort, type HostPort, normaliseHost, parseHostPort } from '../
 import { asSigned, FAULT_TEXT, KEY_BYTES, MAX_TRUSTED_KEYS, parseRootList } from '../omega/root-list.js';
 import { accept, quoted, type ReadFile, refuse, tryRead } from '../runtime/text.js';
 import { decodeBase64 } from '../wire/fields.js';
-import { itemsOf, parseAddresses, type ValueType } from './value-types.js';
+import { itemsOf, parseList, type ValueType } from './value-types.js';
 
 export interface CollectedKeys {
   readonly keys: readonly string[];
@@ -56,7 +56,7 @@ function parseResolver(text: string): HostPort | undefined {
 export const resolverList: ValueType<readonly HostPort[]> = {
   placeholder: 'ip:port,…',
   allowed: `up to ${MAX_RESOLVERS} comma-separated IP addresses with optional ports (default 53), such as [::1]:5300`,
-  parse: (text) => parseAddresses(text, MAX_RESOLVERS, 'an IP address with an optional port', parseResolver),
+  parse: (text) => parseList(text, MAX_RESOLVERS, 'an IP address with an optional port', parseResolver),
   format: (resolvers) => resolvers.map(formatHostPort).join(','),
   isList: true,
 };

@@ -11,7 +11,7 @@ import { MAX_ID_BYTES } from '../basics/limits.js';
 import { DELETED, LOCKED } from '../basics/version.js';
 import { isZone } from '../basics/zone.js';
 import { accept, refuse } from '../runtime/text.js';
-import { type Completion, itemsOf, parseAddresses, type ValueType } from './value-types.js';
+import { type Completion, itemsOf, parseList, type ValueType } from './value-types.js';
 
 const CONTROL = /\p{Cc}/u;
 const YES = ['true', '1', 'yes', 'on'];
@@ -219,7 +219,7 @@ export const peerList: ValueType<readonly Seed[]> = {
   placeholder: 'host[:port],…',
   allowed: `up to ${MAX_PEERS} comma-separated host[:port] addresses, with IPv6 as in [::1] or [::1]:8081; the port defaults to ${HTTP_PORT}. To attach through a URL, use http[s]://host[:port][/prefix]`,
   parse: (text) =>
-    parseAddresses(text, MAX_PEERS, 'a host with an optional port, or a URL without a login or query', parsePeer),
+    parseList(text, MAX_PEERS, 'a host with an optional port, or a URL without a login or query', parsePeer),
   format: (peers) => peers.map(formatSeed).join(','),
   isList: true,
 };
@@ -236,7 +236,7 @@ function parseSeedDomain(text: string): HostPort | undefined {
 export const seedDomainList: ValueType<readonly HostPort[]> = {
   placeholder: 'domain,…',
   allowed: `up to ${MAX_SEED_DOMAINS} comma-separated domain[:port] entries; the port for A/AAAA records defaults to ${HTTP_PORT}`,
-  parse: (text) => parseAddresses(text, MAX_SEED_DOMAINS, 'a domain name with an optional port', parseSeedDomain),
+  parse: (text) => parseList(text, MAX_SEED_DOMAINS, 'a domain name with an optional port', parseSeedDomain),
   format: (domains) => domains.map(formatHostPort).join(','),
   isList: true,
 };

@@ -1,4 +1,3 @@
-import type { HostPort } from '../basics/address.js';
 import { parseDuration } from '../client/http-api.js';
 import { accept, type Parsed, quoted, refuse } from '../runtime/text.js';
 import type { NodeConfig } from './node-config.js';
@@ -256,20 +255,20 @@ export function itemsOf(text: string): readonly string[] {
     .filter((item) => item !== '');
 }
 
-/** Parses a list of at most `max` addresses. `wanted` describes a valid item, for messages. */
-export function parseAddresses(
+/** Parses a list of at most `max` items. `wanted` describes a valid item, for messages. */
+export function parseList<Item>(
   text: string,
   max: number,
   wanted: string,
-  parse: (item: string) => HostPort | undefined,
-): Parsed<readonly HostPort[]> {
+  parse: (item: string) => Item | undefined,
+): Parsed<readonly Item[]> {
   const items = itemsOf(text);
   if (items.length > max) return refuse(`too many items (${items.length})`);
-  const addresses: HostPort[] = [];
+  const values: Item[] = [];
   for (const item of items) {
-    const address = parse(item);
-    if (address === undefined) return refuse(`${quoted(item)} is not ${wanted}`);
-    addresses.push(address);
+    const value = parse(item);
+    if (value === undefined) return refuse(`${quoted(item)} is not ${wanted}`);
+    values.push(value);
   }
-  return accept(addresses);
+  return accept(values);
 }

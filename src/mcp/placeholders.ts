@@ -1,3 +1,5 @@
+import { isJsonObject } from '../wire/fields.js';
+
 /**
  * Whether a value is what a caller sends to leave something out. Many agent frameworks make every parameter required,
  * so the model has to fill in an empty value.
@@ -15,17 +17,13 @@ export function withoutEmptyFields(message: unknown): unknown {
 }
 
 function withoutEmptyParams(message: unknown): unknown {
-  if (!isObject(message)) return message;
+  if (!isJsonObject(message)) return message;
   const { params, ...rest } = message;
   if (isPlaceholder(params)) return rest;
-  if (!isObject(params)) return message;
+  if (!isJsonObject(params)) return message;
   // In the other fields only `null` is empty: 0 is a valid request id, for example.
   const given = Object.entries(params).filter(([name, value]) =>
     name === 'arguments' ? !isPlaceholder(value) : value !== null,
   );
   return { ...rest, params: Object.fromEntries(given) };
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

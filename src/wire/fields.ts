@@ -244,16 +244,12 @@ export class FieldReader {
 
   /** Reads an optional nested object with `read`. */
   optional<T>(field: string, read: (fields: FieldReader) => T): T | undefined {
-    const value = this.#object[field];
-    return value === undefined || value === null ? undefined : this.#nested(field, value, read);
+    return this.has(field) ? this.required(field, read) : undefined;
   }
 
   /** Reads a required nested object with `read`. Returns `undefined` only if the object is invalid. */
   required<T>(field: string, read: (fields: FieldReader) => T): T | undefined {
-    return this.#nested(field, this.#object[field], read);
-  }
-
-  #nested<T>(field: string, value: unknown, read: (fields: FieldReader) => T): T | undefined {
+    const value = this.#object[field];
     if (!isJsonObject(value)) return this.#wrong(field, undefined);
     const nested = new FieldReader(value, `${this.#path}${field}.`);
     const result = read(nested);

@@ -169,11 +169,7 @@ export const CLUSTER_PATHS: Paths = {
     post: onGroup('resumeGroup', 'Allow managers to start replacements again', 'Group'),
   },
   [MIGRATIONS_PATH]: {
-    get: {
-      operationId: 'listMigrations',
-      summary: 'List migrations',
-      responses: { 200: json('All migrations, newest first.', 'Migrations') },
-    },
+    ...readOnly('listMigrations', 'List migrations', json('All migrations, newest first.', 'Migrations')),
     post: {
       operationId: 'beginMigration',
       summary: 'Start a migration that replaces one node with another',

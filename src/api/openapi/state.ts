@@ -59,20 +59,16 @@ export const STATE_PATHS: Paths = {
       },
     },
   },
-  [HEALTH_PATH]: {
-    get: {
-      operationId: 'getHealth',
-      summary: 'Get the node’s identity and health',
-      responses: {
-        200: json('The node’s id, network, enclave and health.', 'Health', {
-          status: 'healthy',
-          node_id: 'node-1',
-          network: 'private',
-          enclave: 'default',
-        }),
-      },
-    },
-  },
+  [HEALTH_PATH]: readOnly(
+    'getHealth',
+    'Get the node’s identity and health',
+    json('The node’s id, network, enclave and health.', 'Health', {
+      status: 'healthy',
+      node_id: 'node-1',
+      network: 'private',
+      enclave: 'default',
+    }),
+  ),
   [STATUS_PATH]: {
     get: {
       operationId: 'getStatus',

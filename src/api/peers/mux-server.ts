@@ -10,6 +10,7 @@ import { decodeFrames, type Frame, FrameBatch, MAX_MUXES, QUESTION, READ_LIMITS 
 import { type Opened, WebSocketEndpoint } from '../../network/transport/websocket-endpoint.js';
 import { counters, type Log, type Ports } from '../../ports/ports.js';
 import { nextTick } from '../../runtime/real-time.js';
+import { CLOSE } from '../../tree/ports.js';
 import { type PeerHandler, refusesUnsigned } from './peer-handler.js';
 
 /** Maximum bytes of responses that a peer may leave unread. */
@@ -26,10 +27,6 @@ const OPTIONS = { ...READ_LIMITS, perMessageDeflate: false, closeTimeout: CLOSE_
 
 /** A WebSocket with no posts for this many milliseconds may be closed to make room for another. */
 export const UNUSED_MS = 10_000;
-
-/** Close codes (RFC 6455 section 7.4.1). */
-const GOING_AWAY = 1001;
-const POLICY = 1008;
 
 const FAILED: PeerReply = { status: 500, headers: {}, body: Buffer.from('Internal error') };
 
@@ -91,7 +88,7 @@ export class MuxServer extends WebSocketEndpoint {
 
   /** Closes every WebSocket once its pending responses have been sent. */
   close(): void {
-    for (const ws of this.#open.keys()) ws.close(GOING_AWAY);
+    for (const ws of this.#open.keys()) ws.close(CLOSE.goingAway);
   }
 
   protected override readonly headerLines: readonly string[] = [`${MUX_HEADER}: ${MUX_WITH_CBOR}`];
@@ -181,6 +178,6 @@ export class MuxServer extends WebSocketEndpoint {
   #refuse(ws: WebSocket, reason: string): void {
     this.#counters.repram_mux_faults_total.inc();
     ws.removeAllListeners('message');
-    ws.close(POLICY, reason);
+    ws.close(CLOSE.policy, reason);
   }
 }

@@ -2,6 +2,7 @@ import type { AccessRefusal } from '../../network/http/admin-access.js';
 import type { TokenHolder } from '../../network/http/client-tokens.js';
 import type { Deadline } from '../../network/http/deadlines.js';
 import { awakeMs } from '../../runtime/real-time.js';
+import { CLOSE } from '../../tree/ports.js';
 import type { RequestId } from '../../wire/request-id.js';
 import { type CallAnswer, CallReader, type DecodedCall, type EncodingClock, encodeAnswers } from './frames.js';
 import type { SessionLine } from './session-line.js';
@@ -16,10 +17,6 @@ export const MAX_UNREAD_BYTES: number = 128 * 1024;
 
 /** A session also stops once its reads in progress will return this many bytes. They may all finish at once. */
 const MAX_EXPECTED_BYTES = 1024 * 1024;
-
-/** Close codes (RFC 6455 section 7.4.1). */
-const GOING_AWAY = 1001;
-const POLICY = 1008;
 
 /** Cached access checks, valid for one revision of the node's tokens. `undefined` means that access is allowed. */
 export interface Rights {
@@ -137,7 +134,7 @@ export class Session {
 
   /** Closes the session if no calls or responses are pending. */
   leave(): void {
-    if (this.#underWay === 0 && this.#answers.length === 0) this.#line.close(GOING_AWAY);
+    if (this.#underWay === 0 && this.#answers.length === 0) this.#line.close(CLOSE.goingAway);
   }
 
   /** Closes the session after a protocol violation, and discards any calls that haven't been read. */
@@ -146,7 +143,7 @@ export class Session {
     this.#isRefused = true;
     this.#owner.refused();
     this.#messages.length = 0;
-    this.#line.close(POLICY, reason);
+    this.#line.close(CLOSE.policy, reason);
   }
 
   /** Response bytes that the kernel hasn't accepted yet. */

@@ -1,3 +1,4 @@
+import { firstIndex } from '../../basics/search.js';
 import { compareKeys } from '../../basics/text.js';
 
 const BLOCK_KEYS = 512;
@@ -39,19 +40,8 @@ export class SortedKeys {
 
   #placeOf(key: string): [block: number, at: number] {
     const blocks = this.#blocks;
-    const index = countBefore(key, blocks.length - 1, (at) => blocks[at]?.at(-1));
+    const index = firstIndex(blocks.length - 1, (at) => compareKeys(blocks[at]?.at(-1) as string, key) < 0);
     const block = blocks[index] ?? [];
-    return [index, countBefore(key, block.length, (at) => block[at])];
+    return [index, firstIndex(block.length, (at) => compareKeys(block[at] as string, key) < 0)];
   }
-}
-
-/** A binary search in a sorted list. */
-function countBefore(key: string, length: number, keyAt: (at: number) => string | undefined): number {
-  let [low, high] = [0, length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (compareKeys(keyAt(middle) as string, key) < 0) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

@@ -4,6 +4,7 @@ import type { RosterEntry } from '../../gossip/formation/roster.js';
 import { MAX_MEMBERS } from '../../gossip/peers/member-table.js';
 import { FieldReader, isJsonObject, parseJsonText } from '../../wire/fields.js';
 import { readIdentity } from '../../wire/node-info.js';
+import { listOf } from '../../wire/replica-fields.js';
 
 /** Maximum size of `cluster.json`. It has room for a full member table with the longest ids and names. */
 export const MAX_CLUSTER_FILE_BYTES: number = 16 * 1024 * 1024;
@@ -43,17 +44,11 @@ export function readClusterFile(text: string): ClusterRecord | string {
   const network = fields.id('network');
   const seeds = fields.certain('seeds', (value) => (typeof value === 'string' ? value : undefined)) ?? '';
   const enclave = fields.id('enclave');
-  const members = fields.certain('members', readMembers);
+  const members = fields.certain('members', listOf(Number.POSITIVE_INFINITY, readMember));
   if (identity === undefined || identity.id === '') return 'invalid "cluster_id"';
   if (members === undefined || fields.wrongField !== undefined) return `invalid "${fields.wrongField}"`;
   const role = (['stand-in', 'attached'] as const).find((each) => each === json['role']);
   return { identity, name, network, seeds, enclave, members, role };
-}
-
-function readMembers(entries: unknown): readonly RosterEntry[] | undefined {
-  if (!Array.isArray(entries)) return undefined;
-  const members = entries.map(readMember).filter((member) => member !== undefined);
-  return members.length === entries.length ? members : undefined;
 }
 
 function readMember(entry: unknown): RosterEntry | undefined {

@@ -134,8 +134,7 @@ export class HttpServer {
     );
     this.#http.on('connect', (_req, socket: Duplex) => {
       this.#connections.release(socket as Socket);
-      socket.resume();
-      this.#refuse(socket as Socket, NO_TUNNELS);
+      this.#refuseUpgrade(socket as Socket, NO_TUNNELS);
     });
     this.#http.on('upgrade', (req: IncomingMessage, socket: Duplex, head: Buffer) =>
       this.#onUpgrade(req, socket as Socket, head),
