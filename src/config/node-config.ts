@@ -197,16 +197,18 @@ export interface Origin {
   readonly name: string;
 }
 
+/** The fields that no single option sets. */
+export type DerivedField =
+  | 'clusterSecrets'
+  | 'isReplicationSet'
+  | 'isAddressSet'
+  | 'isPortPrivate'
+  | 'isRepairBandwidthSet';
+
 /**
  * The fields shown by `--print-config`. The signing secret is listed separately from the secrets that are only
  * accepted.
  */
-export type ShownField =
-  | Exclude<
-      keyof NodeConfig,
-      'clusterSecrets' | 'isReplicationSet' | 'isAddressSet' | 'isPortPrivate' | 'isRepairBandwidthSet'
-    >
-  | 'clusterSecret'
-  | 'alsoAcceptSecrets';
+export type ShownField = Exclude<keyof NodeConfig, DerivedField> | 'clusterSecret' | 'alsoAcceptSecrets';
 
 export type Origins = { readonly [Field in ShownField]: Origin };

@@ -1,6 +1,6 @@
 import { parseDuration } from '../client/http-api.js';
 import { accept, type Parsed, quoted, refuse } from '../runtime/text.js';
-import type { NodeConfig } from './node-config.js';
+import type { DerivedField, NodeConfig } from './node-config.js';
 
 /** Option groups, in the order they appear in the help and documentation. */
 export const GROUPS = [
@@ -26,10 +26,7 @@ export interface SecretSettings {
 }
 
 /** The values of all options, keyed by field name. An unset `rateLimit` becomes 0 in the configuration. */
-export type OptionValues = Omit<
-  NodeConfig,
-  'clusterSecrets' | 'rateLimit' | 'isReplicationSet' | 'isAddressSet' | 'isPortPrivate' | 'isRepairBandwidthSet'
-> &
+export type OptionValues = Omit<NodeConfig, DerivedField | 'rateLimit'> &
   SecretSettings & { readonly rateLimit: number | undefined };
 export type SettingName = keyof OptionValues;
 

@@ -143,13 +143,7 @@ function buildDataPlane(
       loopbackTrap: localNetwork && loopbackTrap(ports, config, boundIp, seeds, localNetwork),
     },
   );
-  const { search, parentSeeds } = buildDiscovery(
-    ports,
-    self,
-    { intervalMs: config.recoveryIntervalMs },
-    cluster,
-    seeds,
-  );
+  const { search, parentSeeds } = buildDiscovery(ports, self, config.recoveryIntervalMs, cluster, seeds);
   const tree = buildTree(
     { ...ports, store, age: ageBound, signer: keys },
     self,

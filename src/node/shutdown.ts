@@ -1,7 +1,7 @@
 import { resolvable } from '../basics/promises.js';
 import { listed } from '../basics/text.js';
 import type { Cluster } from '../cluster/cluster.js';
-import type { Clock, Log } from '../ports/ports.js';
+import type { Log, Ports } from '../ports/ports.js';
 import type { HandOver } from '../replication/repair/hand-over.js';
 import { counted } from '../runtime/text.js';
 import type { TreeManager } from '../tree/tree-manager.js';
@@ -39,9 +39,7 @@ interface Stoppable {
 }
 
 /** The parts of a node that have to be stopped. */
-export interface Drainable {
-  readonly clock: Clock;
-  readonly log: Log;
+export interface Drainable extends Pick<Ports, 'clock' | 'log'> {
   readonly router: {
     /** Client writes in progress. */
     readonly data: { readonly writes: { finished(): Promise<void> } };

@@ -2,7 +2,7 @@ import type { Self } from '../gossip/peers/self.js';
 import type { Ports } from '../ports/ports.js';
 import type { ClusterForDiscovery } from './cluster-for-discovery.js';
 import { RootWatch } from './root-watch.js';
-import { SeedSearch, type SeedSearchOptions } from './seed-search.js';
+import { SeedSearch } from './seed-search.js';
 import { type Seeds, throttled } from './seeds.js';
 
 interface Discovery {
@@ -16,7 +16,7 @@ interface Discovery {
 export function buildDiscovery(
   ports: Ports,
   self: Self,
-  options: SeedSearchOptions,
+  intervalMs: number,
   cluster: ClusterForDiscovery,
   seeds: Seeds,
 ): Discovery {
@@ -30,7 +30,7 @@ export function buildDiscovery(
       if (book.isReferredToRoots(seeds.current())) seeds.roots?.useAsSeeds();
     });
   }
-  const search = new SeedSearch(ports, options, cluster, seeds, watch && (() => watch.refreshIfDoubtful()));
+  const search = new SeedSearch(ports, intervalMs, cluster, seeds, watch && (() => watch.refreshIfDoubtful()));
   cluster.formation.actions.subscribe((action) => {
     if (action === 'attach') search.stop();
     // Deferred, so that the tree has changed the role before the first join request.
@@ -47,7 +47,7 @@ export function buildDiscovery(
       subscribe: (listener) => seeds.subscribe(listener),
       // Limit seed refreshes to one per recovery interval, as for any other isolated node. The first refresh already
       // happened at startup.
-      refresh: throttled(ports.clock, options.intervalMs, () => seeds.refresh()),
+      refresh: throttled(ports.clock, intervalMs, () => seeds.refresh()),
     },
   };
 }

@@ -7,13 +7,6 @@ import { counters, type Ports, shuffled } from '../ports/ports.js';
 import { Ticker } from '../ports/timers.js';
 import type { Seeds } from './seeds.js';
 
-interface RecoveryOptions {
-  /** The ticker's period, and how long a cycle counts as new, in milliseconds. 30 s by default. */
-  readonly intervalMs: number;
-  /** Called on each tick, even if the node has peers. A node with a root list uses it to look for a newer list. */
-  readonly onTick: (() => void) | undefined;
-}
-
 interface ClusterForRecovery {
   readonly members: Pick<MemberTable, 'live'>;
   readonly joiner: Pick<Joiner, 'join'>;
@@ -66,7 +59,12 @@ export class IsolationRecovery {
   /** The single cycle in flight. */
   #cycle: Cycle | undefined;
 
-  constructor(ports: Ports, { intervalMs, onTick }: RecoveryOptions, cluster: ClusterForRecovery, seeds: Seeds) {
+  /**
+   * @param intervalMs the ticker's period, and how long a cycle counts as new. 30 s by default.
+   * @param onTick called on each tick, even if the node has peers. A node with a root list uses it to look for a newer
+   * list.
+   */
+  constructor(ports: Ports, intervalMs: number, cluster: ClusterForRecovery, seeds: Seeds, onTick?: () => void) {
     this.#ticker = onTick && new Ticker(ports.clock, intervalMs, onTick);
     this.#ports = ports;
     this.#intervalMs = intervalMs;

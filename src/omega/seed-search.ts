@@ -8,14 +8,6 @@ import { within } from '../ports/timers.js';
 import { IsolationRecovery, type RecoveryListener } from './isolation-recovery.js';
 import type { Seeds } from './seeds.js';
 
-export interface SeedSearchOptions {
-  /**
-   * How long a newly isolated node retries its seeds before it starts backing off, in milliseconds. Also the upper
-   * limit for any delay between rounds.
-   */
-  readonly intervalMs: number;
-}
-
 interface ClusterForSearch {
   readonly members: Pick<MemberTable, 'live' | 'subscribe'>;
   readonly joiner: Pick<Joiner, 'join'>;
@@ -45,7 +37,7 @@ const LONGEST_PAUSE_MET_MS = 10_000;
  */
 export class SeedSearch {
   readonly #ports: Ports;
-  readonly #options: SeedSearchOptions;
+  readonly #intervalMs: number;
   readonly #cluster: ClusterForSearch;
   readonly #recovery: IsolationRecovery;
   #state: 'new' | 'running' | 'stopped' = 'new';
@@ -58,12 +50,16 @@ export class SeedSearch {
   /** How many times the search has waited since it was last interrupted. Determines the backoff. */
   #pauses = 0;
 
-  /** @param onTick called once per recovery interval while the search runs */
-  constructor(ports: Ports, options: SeedSearchOptions, cluster: ClusterForSearch, seeds: Seeds, onTick?: () => void) {
+  /**
+   * @param intervalMs how long a newly isolated node retries its seeds before it starts backing off. Also the upper
+   * limit for any delay between rounds.
+   * @param onTick called once per recovery interval while the search runs
+   */
+  constructor(ports: Ports, intervalMs: number, cluster: ClusterForSearch, seeds: Seeds, onTick?: () => void) {
     this.#ports = ports;
-    this.#options = options;
+    this.#intervalMs = intervalMs;
     this.#cluster = cluster;
-    this.#recovery = new IsolationRecovery(ports, { intervalMs: options.intervalMs, onTick }, cluster, seeds);
+    this.#recovery = new IsolationRecovery(ports, intervalMs, cluster, seeds, onTick);
     this.#recovery.subscribe(() => this.#interrupt());
     seeds.subscribe(() => {
       cluster.formation.book.endRests();
@@ -154,10 +150,10 @@ export class SeedSearch {
     const { isIsolated, isNewlyIsolated } = this.#recovery;
     const longestMs = isIsolated ? LONGEST_PAUSE_ALONE_MS : LONGEST_PAUSE_MS;
     const isShort = isIsolated ? isNewlyIsolated : !this.#cluster.formation.isSettled;
-    const capMs = Math.min(longestMs, this.#options.intervalMs);
+    const capMs = Math.min(longestMs, this.#intervalMs);
     this.#wake = new AbortController();
     if (isMet && !isShort && !isIsolated) {
-      return clock.sleep(Math.min(LONGEST_PAUSE_MET_MS, this.#options.intervalMs), this.#wake.signal);
+      return clock.sleep(Math.min(LONGEST_PAUSE_MET_MS, this.#intervalMs), this.#wake.signal);
     }
     return clock.sleep(
       backoffMs(rng, isShort ? 0 : this.#pauses++, { baseMs: SHORT_PAUSE_MS, capMs }),

@@ -1,4 +1,5 @@
 import { printable } from '../basics/text.js';
+import type { ValueMetadata } from '../client/connection/stream.js';
 import { DEFAULT_TTL_SECONDS, EXACT_PREFIX, originalTag, UNCONFIRMED_PARAMETER } from '../client/http-api.js';
 import { type Action, actionButtons, perform } from './actions.js';
 import { ask, askJson, keyPath, pathOf, Refusal } from './call.js';
@@ -8,13 +9,7 @@ import { type ListPage, LiveList, PAGE_ROWS } from './list.js';
 import { Poll } from './poll.js';
 import { type ShownValue, shownValue } from './value.js';
 
-interface KeyJson {
-  readonly key: string;
-  readonly size: number;
-  readonly remaining_ttl: number;
-  readonly etag: string;
-  readonly lock?: true;
-}
+type KeyJson = Pick<ValueMetadata, 'key' | 'size' | 'remaining_ttl' | 'etag' | 'lock'>;
 
 interface KeysJson {
   readonly keys: readonly KeyJson[];

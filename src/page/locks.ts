@@ -1,3 +1,4 @@
+import type { ValueMetadata } from '../client/connection/stream.js';
 import { ACTION_MS } from './actions.js';
 import { ask, askJson, keyPath, pathOf, Refusal } from './call.js';
 import { byId } from './dom.js';
@@ -5,14 +6,8 @@ import { duration } from './format.js';
 import { LiveList, PAGE_ROWS, type Row } from './list.js';
 import { bytesIn, shownValue } from './value.js';
 
-interface StoredLock {
-  readonly key: string;
-  readonly etag: string;
-  readonly lock?: true;
-  /** Both are absent if the value is too large for a listing. */
-  readonly value?: string;
-  readonly value_base64?: string;
-}
+/** The value is absent if it is too large for a listing. */
+type StoredLock = Pick<ValueMetadata, 'key' | 'etag' | 'lock' | 'value' | 'value_base64'>;
 
 interface LockJson extends StoredLock {
   readonly remaining_ttl: number;

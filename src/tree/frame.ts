@@ -283,7 +283,5 @@ export type Frame =
   | ReadsFrame
   | ResultsFrame;
 
-export type FrameType = Frame['type'];
-
 /** Frames of unknown types are ignored. */
 export type DecodedFrame = Frame | { readonly type: 'unknown' };

@@ -1,6 +1,6 @@
 import { Encoder } from 'cbor-x/index-no-eval';
 import { CborInput, HEAD_BYTES, ILL_FORMED } from './cbor-stream.js';
-import { isJsonObject, type JsonObject, textOf } from './fields.js';
+import { type DecodeBounds, isJsonObject, type JsonObject, textOf } from './fields.js';
 
 /**
  * The subset of CBOR (RFC 8949) that nodes exchange: maps with ASCII keys, arrays, byte strings, numbers and booleans,
@@ -16,12 +16,6 @@ export type CborValue =
   | Uint8Array
   | readonly CborValue[]
   | { readonly [name: string]: CborValue };
-
-export interface CborBounds {
-  readonly maxBytes: number;
-  /** Maximum number of values, including nested values and map keys. */
-  readonly maxValues: number;
-}
 
 /** The cast adds `useBuffer`, which the library documents but omits from its types. */
 const library = new Encoder({
@@ -67,7 +61,7 @@ function maxSizeOf(value: CborValue): number {
  * produce. In particular, tags (dates, big integers, references) are rejected before the library sees them. Byte
  * strings are copied. Never throws.
  */
-export function decodeCbor(bytes: Uint8Array, { maxBytes, maxValues }: CborBounds): unknown {
+export function decodeCbor(bytes: Uint8Array, { maxBytes, maxValues }: DecodeBounds): unknown {
   if (bytes.byteLength > maxBytes) return undefined;
   const input = new CborInput(bytes, maxValues);
   input.skipValue();

@@ -38,8 +38,9 @@ export function textOf(value: unknown): string | undefined {
 /** An unvalidated JSON object. Its fields are untrusted, so read each one through a validator. */
 export type JsonObject = Readonly<Record<string, unknown>>;
 
-export interface JsonBounds {
+export interface DecodeBounds {
   readonly maxBytes: number;
+  /** Includes nested values. In CBOR, map keys count too. */
   readonly maxValues: number;
 }
 
@@ -49,7 +50,7 @@ const VALUE_OPENERS = ['[', '{', ','];
  * Parses a JSON object. Returns `undefined` if the input exceeds the limits, is not valid UTF-8 (RFC 8259 section 8.1),
  * or is not a JSON object. Never throws.
  */
-export function parseJsonObject(bytes: Uint8Array, bounds: JsonBounds): JsonObject | undefined {
+export function parseJsonObject(bytes: Uint8Array, bounds: DecodeBounds): JsonObject | undefined {
   if (bytes.byteLength > bounds.maxBytes) return undefined;
   const text = textOf(bytes);
   return text === undefined ? undefined : parseJsonText(text, bounds.maxValues);

@@ -2,7 +2,7 @@
 import { type Version, writeIdOf } from '../basics/version.js';
 import type { PutMessage } from './message.js';
 import type { ReplicaAnswer, ReplicaRequest } from './requests.js';
-import type { Ballot, Decided, StepResult } from './votes.js';
+import type { Decided, RegisterRecord, StepResult } from './votes.js';
 
 type Dated = { readonly version: Version };
 
@@ -58,10 +58,7 @@ function latestInResult(result: StepResult): number {
   return result.kind === 'told' ? Math.max(latestInVote(result), latestInDecision(result.held)) : 0;
 }
 
-function latestInVote(vote: {
-  readonly accepted?: Ballot | undefined;
-  readonly decided?: Decided | undefined;
-}): number {
+function latestInVote(vote: Pick<RegisterRecord, 'accepted' | 'decided'>): number {
   return Math.max(vote.accepted?.ms ?? 0, latestInDecision(vote.decided));
 }
 

@@ -13,7 +13,6 @@ import { MissedWrites } from '../../src/replication/receiving/missed-writes.js';
 import {
   type Candidate,
   type Frame,
-  type FrameType,
   type HelloFrame,
   NO_MAJORITY,
   type OutcomeFrame,
@@ -118,7 +117,7 @@ export class FakeSubstrate {
   }
 
   /** Returns the frames of one type received on all links, in order. */
-  got<Type extends FrameType>(type: Type): Extract<Frame, { type: Type }>[] {
+  got<Type extends Frame['type']>(type: Type): Extract<Frame, { type: Type }>[] {
     const frames = this.links.flatMap(({ sent }) => sent.map(decodeFrame));
     return frames.filter((frame): frame is Extract<Frame, { type: Type }> => frame.type === type);
   }

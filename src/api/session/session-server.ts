@@ -3,8 +3,8 @@ import { MAX_MESSAGE_BYTES, SESSION_PATH } from '../../client/session-format.js'
 import { whyNotServing } from '../../gossip/state/node-state.js';
 import { clientAddress, type RequestAdmission } from '../../network/http/request-admission.js';
 import { type Opened, WebSocketEndpoint } from '../../network/transport/websocket-endpoint.js';
-import { type Budgets, budgetsOf } from '../../ports/budgets.js';
-import { counters, type Log, type Metrics } from '../../ports/ports.js';
+import { budgetsOf } from '../../ports/budgets.js';
+import { counters, type Ports } from '../../ports/ports.js';
 import { awakeMs, setImmediate } from '../../runtime/real-time.js';
 import { type CallParts, SessionCalls } from './calls.js';
 import type { CallAnswer, DecodedCall, EncodingClock } from './frames.js';
@@ -34,11 +34,8 @@ const OPTIONS = {
   closeTimeout: 1000,
 } as const;
 
-interface SessionPorts {
+interface SessionPorts extends Pick<Ports, 'log' | 'metrics' | 'budgets'> {
   readonly clock: EncodingClock;
-  readonly log: Log;
-  readonly metrics: Metrics;
-  readonly budgets?: Budgets | undefined;
 }
 
 /**

@@ -1,4 +1,4 @@
-import type { HostPort } from '../../basics/address.js';
+import type { Member } from '../../gossip/peers/member.js';
 import type { AskNode, NodeAnswer } from '../../operations/node-answer.js';
 import type { Clock } from '../../ports/ports.js';
 import { within } from '../../ports/timers.js';
@@ -12,10 +12,7 @@ const KEPT_MS = 20_000;
 const ANSWER_MS = 1000;
 const AT_A_TIME = 16;
 
-interface SurveyedNode {
-  readonly id: string;
-  readonly address: HostPort;
-}
+type SurveyedNode = Pick<Member, 'id' | 'address'>;
 
 /**
  * Polls other nodes for their status. It only polls on request, and the rate doesn't depend on the number of requests.

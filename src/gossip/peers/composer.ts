@@ -22,6 +22,7 @@ import type {
   SyncMessage,
   ViewDigest,
 } from '../../wire/message.js';
+import type { Member } from './member.js';
 import { type Self, selfInfo } from './self.js';
 
 /** Extracts the sender's instance from a message id created by `Composer`. Returns `undefined` for other ids. */
@@ -29,10 +30,7 @@ export function instanceIn(messageId: string): string | undefined {
   return /^([\da-f]{16})-\d+-\d+$/.exec(messageId)?.[1];
 }
 
-interface Addressee {
-  readonly id: string;
-  readonly address: HostPort;
-}
+type Addressee = Pick<Member, 'id' | 'address'>;
 
 /** Builds the messages that originate from this node. */
 export class Composer {

@@ -18,10 +18,6 @@ import { RefreshedSeeds } from './refreshed-seeds.js';
  */
 const MAX_FILE_BYTES: number = 2 * MAX_JOIN_TOKEN_BYTES;
 
-interface Problem {
-  readonly text: string;
-}
-
 /** The components that validate and use the token. */
 interface Holder {
   readonly tokens: Pick<JoinTokens, 'check'>;
@@ -80,7 +76,7 @@ export class JoinTokenSource extends RefreshedSeeds {
     this.#holder = holder;
     this.#isOnlyWay = isOnlyWay;
     const problem = this.#take(holder, first);
-    if (problem !== undefined) throw cannotStart(`${this.#place.name}: ${problem.text}`, isAwaited(first));
+    if (problem !== undefined) throw cannotStart(`${this.#place.name}: ${problem}`, isAwaited(first));
   }
 
   seeds(): readonly HostPort[] {
@@ -93,18 +89,18 @@ export class JoinTokenSource extends RefreshedSeeds {
     if (holder === undefined || this.isStopped) return;
     const before = holder.joiner.token;
     const problem = this.#take(holder, read);
-    if (problem !== undefined) return this.#reject(problem.text);
+    if (problem !== undefined) return this.#reject(problem);
     this.#reloads?.succeeded('join_token');
     if (holder.joiner.token !== before) this.changed();
   }
 
   /** Applies the token if it is valid. Otherwise returns the problem and keeps the previous token. */
-  #take({ tokens, joiner }: Holder, read: FileRead): Problem | undefined {
-    if (read.kind === 'failed') return { text: `cannot read the file: ${read.reason}` };
+  #take({ tokens, joiner }: Holder, read: FileRead): string | undefined {
+    if (read.kind === 'failed') return `cannot read the file: ${read.reason}`;
     const text = read.text.trim();
     const check = tokens.check(text);
     // The members decide whether the token has expired, because this machine's clock may be wrong.
-    if (!check.ok && check.fault !== 'expired') return { text: TOKEN_PROBLEMS[check.fault] };
+    if (!check.ok && check.fault !== 'expired') return TOKEN_PROBLEMS[check.fault];
     if (!check.ok && joiner.token !== text) {
       this.#log.warn(`${this.#place.name}: the join token has expired by this machine's clock; trying it anyway`);
     }

@@ -5,7 +5,7 @@ import { Scope } from '../../config/scope.js';
 import { type ClientToken, parseClientTokens } from '../../config/tokens.js';
 import { flagOf } from '../../config/value-types.js';
 import type { FileRead, Files } from '../../omega/ports.js';
-import type { Clock, Log } from '../../ports/ports.js';
+import type { Ports } from '../../ports/ports.js';
 import { Ticker } from '../../ports/timers.js';
 import type { Reloads } from '../../runtime/reloads.js';
 import { cannotStart, isAwaited } from '../../runtime/start-faults.js';
@@ -35,9 +35,7 @@ interface TokenEntry extends TokenHolder {
   readonly digest: Buffer;
 }
 
-interface TokenPorts {
-  readonly clock: Clock;
-  readonly log: Log;
+interface TokenPorts extends Pick<Ports, 'clock' | 'log'> {
   readonly reloads: Reloads;
 }
 

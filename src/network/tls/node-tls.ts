@@ -5,7 +5,7 @@ import { OPTIONS } from '../../config/options.js';
 import { flagOf } from '../../config/value-types.js';
 import type { Files } from '../../omega/ports.js';
 import { combined, type Outlook, overdue } from '../../operations/expiries.js';
-import type { Clock, Log, Metrics, Timer } from '../../ports/ports.js';
+import type { Log, Ports, Timer } from '../../ports/ports.js';
 import type { Reloads } from '../../runtime/reloads.js';
 import { isoTime } from '../../store/entry-facts.js';
 import { type Credentials, checkedCredentials, readPems, type TlsConfig } from './credentials.js';
@@ -15,10 +15,7 @@ export const LOOK_MS = 10_000;
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 
-export interface TlsPorts {
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly metrics: Metrics;
+export interface TlsPorts extends Pick<Ports, 'clock' | 'log' | 'metrics'> {
   readonly reloads: Reloads;
 }
 

@@ -17,9 +17,10 @@ function isolatedNode() {
   const join = (_seeds: unknown, { signal }: JoinOptions = {}) => clock.sleep(5000, signal).then(() => false);
   const recovery = new IsolationRecovery(
     { clock, rng: new SeededRng(1), log, metrics: new ReadableMetrics() },
-    { intervalMs: 30_000, onTick: () => void ticksMs.push(clock.monotonicMs()) },
+    30_000,
     { members: { live: () => peers }, joiner: { join }, formation: { hasSeeds: true, places, look: () => undefined } },
     new Seeds(places, []),
+    () => void ticksMs.push(clock.monotonicMs()),
   );
   recovery.subscribe((event) => void events.push(event.kind === 'ended' ? event.outcome : event.kind));
   recovery.start();

@@ -68,7 +68,7 @@ function searchAmong(seeds: Seeds, intervalMs: number = INTERVAL_MS): SeedSearch
     look: () => void looks++,
   };
   const ports = { clock, rng: new SeededRng(1), log: new RecordingLog(), metrics };
-  return new SeedSearch(ports, { intervalMs }, { members, joiner: { join }, formation }, seeds);
+  return new SeedSearch(ports, intervalMs, { members, joiner: { join }, formation }, seeds);
 }
 
 async function join(seeds: readonly HostPort[], { signal, onAsked }: JoinOptions = {}): Promise<boolean> {

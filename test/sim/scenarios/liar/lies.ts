@@ -1,6 +1,6 @@
 // One lie for each kind of message. The tables are records, so a new kind doesn't compile until it has an entry.
 
-import { candidateOf, type Frame, type FrameType } from '../../../../src/tree/frame.js';
+import { candidateOf, type Frame } from '../../../../src/tree/frame.js';
 import { BRANCHES, DIGEST_BYTES } from '../../../../src/wire/key-space.js';
 import {
   type BootstrapRequest,
@@ -218,7 +218,7 @@ export function falseJoinRequest(lie: Inventions, to: string): BootstrapRequest 
 /** @param child the node that the liar has attached as */
 type FrameLie = (lie: Inventions, child: NodeInfo, to: string) => Frame;
 
-export const FRAMES: Readonly<Record<FrameType, FrameLie>> = {
+export const FRAMES: Readonly<Record<Frame['type'], FrameLie>> = {
   hello: (lie, child) => ({
     ...{ type: 'hello', nodeId: child.id, enclave: ENCLAVE, address: '', httpPort: 0, inbound: false },
     extension: {
