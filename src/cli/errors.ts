@@ -56,6 +56,12 @@ const EXIT_BY_ERROR: Readonly<Record<RepramErrorCode, number>> = {
   NOT_FOUND: EXIT.failure,
 };
 
+/** Says why the command has failed, and returns its exit code. */
+export async function fail(io: CliIo, why: string): Promise<number> {
+  await say(io, why);
+  return EXIT.failure;
+}
+
 export function usageError(message: string): RepramError {
   return new RepramError('BAD_USAGE', message);
 }

@@ -28,7 +28,7 @@ import { systemClock } from '../runtime/system-clock.js';
 import { counted, decodeText, quoted, readTextFile, unixTimeText } from '../runtime/text.js';
 import { clientsOf, reach } from './api-clients.js';
 import { type ClientFlags, print } from './client-options.js';
-import { EXIT, usageError } from './errors.js';
+import { EXIT, fail, usageError } from './errors.js';
 import { type CliIo, endSoon, readInput, say } from './io.js';
 import { firstSignal } from './process-io.js';
 import { isWritten } from './values/secret.js';
@@ -72,10 +72,8 @@ async function showNode(io: CliIo, flags: ShowFlags): Promise<number> {
   refuseCacheFlags(flags);
   const { answer, clients } = await reach(io, clientsOf(io, flags), (client) => client.status());
   const { node_id: nodeId, omega } = answer;
-  if (omega === undefined) {
-    await say(io, `${clients[0].url} has no signed root list: either none is configured, or it is an upstream node`);
-    return EXIT.failure;
-  }
+  if (omega === undefined)
+    return fail(io, `${clients[0].url} has no signed root list: either none is configured, or it is an upstream node`);
   return print(io, flags, omega, undefined, rowsOf(nodeId, omega));
 }
 
@@ -135,10 +133,8 @@ export async function runShow(io: CliIo, flags: ShowFlags): Promise<number> {
     }
     shown.push(show(path, lineOfCacheFile(file.text), verifier));
   }
-  if (shown.length === 0) {
-    await say(io, `no cached root list found in ${paths.map((path) => quoted(path)).join(' or ')}`);
-    return EXIT.failure;
-  }
+  if (shown.length === 0)
+    return fail(io, `no cached root list found in ${paths.map((path) => quoted(path)).join(' or ')}`);
   const rows = shown.flatMap(({ path, verdict, expires, roots }) => [
     ['file', path],
     ['verdict', verdict],
@@ -212,10 +208,7 @@ const UDP_BYTES = 1100;
 /** `omega sign`: prints the signed list to stdout and publishing instructions to stderr. */
 export async function runSign(io: CliIo, flags: SignFlags): Promise<number> {
   const signed = await signNow(systemClock, systemFiles, signingOptions(flags));
-  if (!signed.ok) {
-    await say(io, signed.reason);
-    return EXIT.failure;
-  }
+  if (!signed.ok) return fail(io, signed.reason);
   const { line, list, keys } = signed;
   await io.stdout.write(`${line}\n`);
   if (list.version !== ROOT_LIST_VERSION) {
@@ -270,15 +263,13 @@ export async function runVerify(io: CliIo, argument: string | undefined, flags: 
   if (verifier === undefined)
     throw usageError('missing public key: set --pubkey, --pubkey-file or REPRAM_OMEGA_PUBKEY');
   const text = (await textOf(io, argument, flags.file)).replace(CNAME_LINE, '');
-  if (text.trim() === '') {
-    await say(io, 'NO_RECORD: the input contains no list; if it comes from dig, check that the name has a TXT record');
-    return EXIT.failure;
-  }
+  if (text.trim() === '')
+    return fail(
+      io,
+      'NO_RECORD: the input contains no list; if it comes from dig, check that the name has a TXT record',
+    );
   const answer = linesOf(text);
-  if (answer.kind === 'failed') {
-    await say(io, explained(answer.code));
-    return EXIT.failure;
-  }
+  if (answer.kind === 'failed') return fail(io, explained(answer.code));
   const verdicts = answer.lines.map((line) => verifier.verify(line, systemClock.nowMs()));
   const good = verdicts.flatMap((verdict) => (verdict.ok ? [verdict.list] : []));
   for (const [index, verdict] of verdicts.entries()) {

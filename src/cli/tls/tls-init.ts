@@ -8,8 +8,8 @@ import { unwritable } from '../../omega/ports.js';
 import { makeDirectory, type NewFile, writeNew } from '../../runtime/file-writes.js';
 import { platformCode } from '../../runtime/platform-code.js';
 import { quoted, readTextFile, reasonOf } from '../../runtime/text.js';
-import { EXIT, usageError } from '../errors.js';
-import { type CliIo, say } from '../io.js';
+import { EXIT, fail, usageError } from '../errors.js';
+import type { CliIo } from '../io.js';
 import { Authority, DAY_MS, type Pems } from './authority.js';
 
 export interface TlsFlags {
@@ -50,8 +50,7 @@ export async function runTlsInit(io: CliIo, { nodes, out, caDir, days }: TlsFlag
     await makeDirectory(out);
     await writeNew(caDir === undefined ? [...filesOf(caPlace, authority.pems), ...files] : files);
   } catch (error) {
-    await say(io, unwritable(`--out ${quoted(out)}`, platformCode(error)));
-    return EXIT.failure;
+    return fail(io, unwritable(`--out ${quoted(out)}`, platformCode(error)));
   }
 
   const lines = places.flatMap(({ cert, key }, index) => [

@@ -12,7 +12,7 @@ import { counted, quoted, reasonOf } from '../../runtime/text.js';
 import { clientsOf } from '../api-clients.js';
 import type { ClientFlags } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
-import { EXIT, notFound, usageError } from '../errors.js';
+import { EXIT, fail, notFound, usageError } from '../errors.js';
 import { advise, type CliIo, endOnSignal, say } from '../io.js';
 import { EarlierExport, tidyKeptFiles } from './earlier-export.js';
 import { endLine, headerLine, valueLine } from './export-format.js';
@@ -54,13 +54,9 @@ export async function runExport(io: CliIo, prefix = '', flags: ExportFlags): Pro
   } catch (error) {
     if (signal.aborted) return signal.reason as number;
     if (file === undefined || !(error instanceof Error && 'syscall' in error)) throw error;
-    await say(io, whyNotSaved(file, error));
-    return EXIT.failure;
+    return fail(io, whyNotSaved(file, error));
   }
-  if (io.stdout.isClosed) {
-    await say(io, 'the export is incomplete, because its output was closed');
-    return EXIT.failure;
-  }
+  if (io.stdout.isClosed) return fail(io, 'the export is incomplete, because its output was closed');
   await advise(io, `exported ${counted(exporter.count, 'value')}${file === undefined ? '' : ` to ${quoted(file)}`}`);
   await advise(io, "an export doesn't delete itself; delete it after the import");
   await advise(io, 'locks must be released first, or they stay taken until they expire');
