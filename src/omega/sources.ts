@@ -180,7 +180,7 @@ export class SourcePoller {
     const found = new Promise<boolean>((resolve) => {
       this.#onFound = () => resolve(true);
     });
-    const answers = Promise.all(this.#askAll());
+    const answers = Promise.all(this.#sources.map((source) => this.#ask(source)));
     if (!(await Promise.race([found, answers.then((all) => all.includes(true))]))) return false;
     await within(this.#ports.clock, answers, LAGGARD_MS);
     return true;
@@ -188,11 +188,7 @@ export class SourcePoller {
 
   /** Queries every source again during a poll. The first valid list from either attempt ends the poll. */
   pollAgain(): void {
-    this.#askAll();
-  }
-
-  #askAll(): readonly Promise<boolean>[] {
-    return this.#sources.map((source) => this.#ask(source));
+    for (const source of this.#sources) void this.#ask(source);
   }
 
   async #ask(source: RootListSource): Promise<boolean> {

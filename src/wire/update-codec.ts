@@ -137,7 +137,7 @@ function operationJson(operation: Operation): JsonObject {
   };
 }
 
-const OPERATION_STATES: readonly unknown[] = ['running', 'done', 'failed'] satisfies OperationState[];
+const OPERATION_STATES: readonly OperationState[] = ['running', 'done', 'failed'];
 const STEP_STATES: readonly unknown[] = [...OPERATION_STATES, 'skipped'];
 
 function readOperation(fields: FieldReader): Operation {
@@ -146,16 +146,12 @@ function readOperation(fields: FieldReader): Operation {
     kind: fields.id('do', MAX_OPERATION_NAME_BYTES),
     target: fields.id('to'),
     by: fields.id('by'),
-    state: fields.certain('state', readState) ?? 'failed',
+    state: fields.certain('state', (state) => OPERATION_STATES.find((known) => known === state)) ?? 'failed',
     revision: fields.count('rev', Number.MAX_SAFE_INTEGER),
     beganMs: fields.count('at', MAX_TIMESTAMP_MS),
     changedMs: fields.count('changed', MAX_TIMESTAMP_MS),
     steps: fields.certain('steps', listOf(MAX_OPERATION_STEPS, readStep)) ?? [],
   };
-}
-
-function readState(state: unknown): OperationState | undefined {
-  return OPERATION_STATES.includes(state) ? (state as OperationState) : undefined;
 }
 
 function readStep(step: unknown): OperationStep | undefined {

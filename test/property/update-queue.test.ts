@@ -124,7 +124,7 @@ describe('the update queue', () => {
         else watched.take(step.items, step.bytes);
       }
       for (let left = watched.queue.size * DEATH_LIMIT; left > 0; left--) watched.take(1, MAX_UPDATE_BYTES);
-      expect(watched.queue.isEmpty).toBe(true);
+      expect(watched.queue.size).toBe(0);
       watched.checkAllTold();
     },
   );

@@ -100,7 +100,11 @@ export class MuxServer extends WebSocketEndpoint {
   protected opened({ ws, req, socket }: Opened): void {
     const address = clientAddress(req, this.#trustProxy);
     socket.setTimeout(IDLE_TIMEOUT_MS, () => ws.terminate());
-    if (this.#open.size >= MAX_MUXES) this.#makeRoom();
+    const unused = this.#open.size >= MAX_MUXES && this.#unused;
+    if (unused) {
+      this.#open.delete(unused);
+      unused.terminate();
+    }
     this.#used(ws);
     ws.on('error', () => this.#counters.repram_mux_faults_total.inc());
     ws.on('close', () => this.#open.delete(ws));
@@ -142,13 +146,6 @@ export class MuxServer extends WebSocketEndpoint {
   #used(ws: WebSocket): void {
     this.#open.delete(ws);
     this.#open.set(ws, performance.now());
-  }
-
-  #makeRoom(): void {
-    const unused = this.#unused;
-    if (unused === undefined) return;
-    this.#open.delete(unused);
-    unused.terminate();
   }
 
   /** The WebSocket to evict if there is no room for a new one. */

@@ -171,15 +171,12 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
   }
 
   #add(session: Session): void {
-    if (this.#open.size >= MAX_SESSIONS) this.#makeRoom();
+    const unused = this.#open.size >= MAX_SESSIONS && this.#unused;
+    if (unused) {
+      this.#open.delete(unused);
+      unused.cut();
+    }
     this.#open.add(session);
-  }
-
-  #makeRoom(): void {
-    const unused = this.#unused;
-    if (unused === undefined) return;
-    this.#open.delete(unused);
-    unused.cut();
   }
 
   /** The longest-idle session, which is closed if a new session needs room. */

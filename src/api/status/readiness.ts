@@ -31,7 +31,11 @@ export interface ReadinessReport {
 export function readinessOf(core: DataPlane): ReadinessReport {
   const reasons = whyNotReady(core.state.now);
   const own = ownChecks(core, reasons);
-  return reportOf(reasons.length === 0, reasons.includes('no-majority') ? [...own, NO_MAJORITY] : own);
+  const checks = reasons.includes('no-majority') ? [...own, NO_MAJORITY] : own;
+  const ready = reasons.length === 0;
+  const summary = ready ? 'ready' : 'not ready';
+  const lines = checks.map(({ ok, name, detail }) => `[${ok ? '+' : '-'}] ${name}: ${detail}`);
+  return { ready, summary, text: `${[...lines, summary].join('\n')}\n`, failed: failuresIn(checks) };
 }
 
 type Reasons = readonly UnreadyReason[];
@@ -68,12 +72,6 @@ export function waitingCommandOf(core: DataPlane): string | undefined {
 
 function failuresIn(checks: readonly ReadinessCheck[]): readonly string[] {
   return checks.filter((check) => !check.ok).map(({ detail }) => detail);
-}
-
-function reportOf(ready: boolean, checks: readonly ReadinessCheck[]): ReadinessReport {
-  const summary = ready ? 'ready' : 'not ready';
-  const lines = checks.map(({ ok, name, detail }) => `[${ok ? '+' : '-'}] ${name}: ${detail}`);
-  return { ready, summary, text: `${[...lines, summary].join('\n')}\n`, failed: failuresIn(checks) };
 }
 
 function servingCheck({ state }: DataPlane): ReadinessCheck {

@@ -182,10 +182,6 @@ export class UpdateQueue {
     return this.#queue.length;
   }
 
-  get isEmpty(): boolean {
-    return this.#queue.length === 0;
-  }
-
   /** Queues an update, unless the queue already has the same or newer information. Returns whether it was queued. */
   add(update: MembershipUpdate): boolean {
     const item = new QueuedUpdate(update, ++this.#sequence, this.#clock.monotonicMs());
@@ -206,7 +202,7 @@ export class UpdateQueue {
    * fit stays queued. Every update is eventually sent, provided that `maxBytes` is at least `MAX_UPDATE_BYTES`.
    */
   take(maxItems: number, maxBytes: number): readonly MembershipUpdate[] {
-    if (this.isEmpty) return [];
+    if (this.size === 0) return [];
     const nodes = this.#options.liveCount();
     for (let [item] = this.#queue; item && item.transmissions >= this.#limitOf(item, nodes); [item] = this.#queue) {
       this.#remove(item);
@@ -380,7 +376,7 @@ export class UpdateSender {
       if (updates.length === 0) break;
       void sender.once(member, composer.news(updates), this.#timing.timeoutMs);
     }
-    if (!queue.isEmpty && audience.length > 0)
+    if (queue.size > 0 && audience.length > 0)
       this.#timer = this.#schedule(this.#timing.gossipIntervalMs + restMs(this.#timing, lateMs));
   }
 }

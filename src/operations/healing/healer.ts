@@ -133,7 +133,7 @@ export class Healer {
     const elder = group && this.#elderIn(group);
     const isHeld = elder?.member !== undefined && (await this.#isThere(elder.member));
     if (this.#isLeaving || isHeld === undefined) return;
-    if (elder !== undefined && isHeld) return this.#yieldTo(elder);
+    if (elder !== undefined && isHeld) return this.#stepDown(`${elder.nodeId} already holds slot ${this.#title}`);
     if (group === undefined) return;
     this.#compareSizes(group);
     this.#provisioning.cleanUp(group);
@@ -164,10 +164,6 @@ export class Healer {
     log.info('this node became a manager', { group, size, logicalId: logicalIdOf(slot) });
     // A surplus manager must not step down before the others have heard this, or nobody would destroy its machine.
     await clock.sleep(TICK_MS);
-  }
-
-  #yieldTo({ nodeId }: Manager): void {
-    this.#stepDown(`${nodeId} already holds slot ${this.#title}`);
   }
 
   /**

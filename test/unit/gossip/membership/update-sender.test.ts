@@ -199,7 +199,7 @@ describe('update-queue', () => {
         for (let told = 1; told < retransmitLimit(live); told++) everything();
         expect(queue.add(heard(1000 - FRESHER_BY_MS))).toBe(true);
         for (let told = 0; told < retransmitLimit(live); told++) expect(everything()).toEqual([heard(750)]);
-        expect(queue.isEmpty).toBe(true);
+        expect(queue.size).toBe(0);
       });
 
       it('records a slightly newer sign of life, but restarts the count only once the difference is large enough', () => {
@@ -219,7 +219,7 @@ describe('update-queue', () => {
       for (let told = 0; told < 6; told++) everything();
       live = 9;
       expect(everything()).toEqual([]);
-      expect(queue.isEmpty).toBe(true);
+      expect(queue.size).toBe(0);
     });
 
     it('sends an update once even if the node is alone', () => {
