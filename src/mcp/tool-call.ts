@@ -12,7 +12,7 @@ export interface ToolCall {
 export type Runner = (call: ToolCall) => Promise<ToolAnswer>;
 
 export function runTool({ tool, args, context }: ToolCall, replaced?: Partial<ToolContext>): Promise<ToolAnswer> {
-  return tool.runChecked(args, { ...context, ...replaced });
+  return tool.run(args, { ...context, ...replaced });
 }
 
 const PLAIN_READS = ['repram_retrieve', 'repram_exists', 'repram_list_keys', 'repram_wait', 'repram_retrieve_many'];

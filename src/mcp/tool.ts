@@ -52,8 +52,7 @@ type Effect = 'reads' | 'advances' | 'destroys';
 
 export interface Tool {
   readonly description: string;
-  readonly schema: z.ZodObject;
-  /** `schema` as JSON Schema. */
+  /** The arguments, as JSON Schema. */
   readonly inputSchema: Readonly<Record<string, unknown>>;
   readonly isReadOnly: boolean;
   readonly isDestructive: boolean;
@@ -61,9 +60,7 @@ export interface Tool {
   readonly endsAtShutdown?: true;
   /** Returns the arguments as the tool will use them, or throws. */
   check(args: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>>;
-  /** Like `run`, for the result of `check`. */
-  runChecked(args: Readonly<Record<string, unknown>>, context: ToolContext): Promise<ToolAnswer>;
-  /** On failure, rejects with the error from the node or the client. */
+  /** Takes the result of `check`. On failure, rejects with the error from the node or the client. */
   run(args: Readonly<Record<string, unknown>>, context: ToolContext): Promise<ToolAnswer>;
 }
 
@@ -109,11 +106,9 @@ export function tool<Shape extends z.ZodRawShape>(
     description,
     isReadOnly: effect === 'reads',
     isDestructive: effect === 'destroys',
-    schema,
     inputSchema,
     check: checked,
-    runChecked: (args, context) => run(args as Parameters<typeof run>[0], context),
-    run: async (args, context) => run(checked(args), context),
+    run: (args, context) => run(args as Parameters<typeof run>[0], context),
   };
 }
 

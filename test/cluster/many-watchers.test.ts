@@ -1,10 +1,10 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { MAX_WATCHERS } from '../../src/api/data/watch-routes.js';
 import { connect } from '../../src/client/index.js';
-import { TOOLS } from '../../src/mcp/tools.js';
 import { ask } from '../contract/support/ask.js';
 import { EventReader } from '../contract/support/event-reader.js';
 import { silentLog, startTestNode } from '../contract/support/test-node.js';
+import { callTool } from '../support/call-tool.js';
 
 const PER_ADDRESS = MAX_WATCHERS / 2;
 
@@ -35,7 +35,7 @@ test('over 1,000 watchers from one address each get their own change, and furthe
   // An agent that can't watch still gets its value, from a later listing.
   const notes = connect(`127.0.0.1:${node.port}`, { WebSocket: false, timeout: 9 });
   const watching = vi.spyOn(notes, 'watch');
-  const wait = TOOLS['repram_wait'].run({ prefix: 'empty/' }, { notes, signal: new AbortController().signal });
+  const wait = callTool('repram_wait', { prefix: 'empty/' }, { notes, signal: new AbortController().signal });
   await expect.poll(() => watching.mock.calls.length).toBe(1);
   await node.client.put('empty/late', 'hello');
   expect(await wait).toMatchObject({ key: 'empty/late', data: 'hello' });

@@ -2,8 +2,8 @@ import { inspect } from 'node:util';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect, createSecret } from '../../../src/client/index.js';
-import { TOOLS } from '../../../src/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
+import { callTool } from '../../support/call-tool.js';
 import { startTestNode } from '../support/test-node.js';
 
 const secret = createSecret();
@@ -95,7 +95,7 @@ test('an inbox skips the notes that it cannot decrypt', async () => {
   await node.client.put('box/a', 'plain');
   await repram.put('box/b', 'private');
   const wait = (notes, prefix) =>
-    TOOLS.repram_wait.run({ prefix, timeout_seconds: 0 }, { notes, signal: new AbortController().signal });
+    callTool('repram_wait', { prefix, timeout_seconds: 0 }, { notes, signal: new AbortController().signal });
   expect(await wait(repram, 'box/')).toMatchObject({ data: 'private', skipped: expect.stringContaining('["box/a"]') });
   expect(await wait(node.client, 'box/b')).toMatch(/^null — no readable value.*"box\/b"/);
 });

@@ -2,8 +2,8 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { DataRoutes } from '../../../src/api/data/data-routes.js';
 import { BadUsage, connect } from '../../../src/client/index.js';
 import { OPERATIONS } from '../../../src/client/session-format.js';
-import { TOOLS } from '../../../src/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
+import { callTool } from '../../support/call-tool.js';
 import { ask } from '../support/ask.js';
 import {
   callsBySession,
@@ -95,7 +95,7 @@ test("the client's other writes reject 'keep'", async () => {
 test('repram_store keeps the expiry with keep_expiry', async () => {
   const expected = await create('note');
   const args = { key: 'note', data: 'new', only_if_version: '*', keep_expiry: true, ttl_seconds: 3600 };
-  const result = await TOOLS['repram_store']?.run(args, { notes: node.client, signal: new AbortController().signal });
+  const result = await callTool('repram_store', args, { notes: node.client, signal: new AbortController().signal });
   expect(result).toMatchObject({ stored: true, remaining_ttl_seconds: expect.closeTo(480, -2) });
   expect(result).not.toHaveProperty('ttl_warning');
   expect(await stored('note')).toEqual(expected);

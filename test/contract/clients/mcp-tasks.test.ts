@@ -4,6 +4,7 @@ import { Nodes } from '../../../src/client/connection/nodes.js';
 import { OutcomeUnknown } from '../../../src/client/errors.js';
 import { TOOLS } from '../../../src/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
+import { argumentsOf, callTool } from '../../support/call-tool.js';
 import { startTestNode } from '../support/test-node.js';
 
 let node: RunningNode;
@@ -14,7 +15,7 @@ beforeAll(async () => {
 afterAll(() => node.stop());
 
 const call = (name: string, args: object, notes = node.client) =>
-  TOOLS[`repram_${name}`].run({ ...args }, { notes, signal: new AbortController().signal });
+  callTool(`repram_${name}`, { ...args }, { notes, signal: new AbortController().signal });
 
 async function taken(options = {}, notes = node.client) {
   const name = { queue: randomUUID(), id: 'a' };
@@ -119,14 +120,14 @@ test('every tool grants a short TTL, refuses one above the limit, and cuts only 
     [0, 400],
   ]) {
     let held = {};
-    for (const [name, { schema, run }] of Object.entries(TOOLS)) {
-      const ttl = Object.keys(schema.shape).find((argument) => /(ttl|lease)_seconds$/.test(argument));
+    for (const [name, tool] of Object.entries(TOOLS)) {
+      const ttl = argumentsOf(tool).find((argument) => /(ttl|lease)_seconds$/.test(argument));
       if (ttl === undefined) continue;
       const known = Object.entries({ key: name + asked, queue: `q${asked}`, data: 'x', ...held });
-      const args = Object.fromEntries(known.filter(([argument]) => argument in schema.shape));
+      const args = Object.fromEntries(known.filter(([argument]) => argumentsOf(tool).includes(argument)));
       const refused = { code: 'ttl_too_long', message: expect.stringContaining('400') };
-      await expect(run({ ...args, [ttl]: 401 }, context), name).rejects.toMatchObject(refused);
-      const answer = await run({ ...args, [ttl]: asked }, context);
+      await expect(callTool(name, { ...args, [ttl]: 401 }, context), name).rejects.toMatchObject(refused);
+      const answer = await callTool(name, { ...args, [ttl]: asked }, context);
       expect(answer[ttl] ?? answer.remaining_ttl_seconds, name).toBeOneOf([granted, granted - 1]);
       expect(answer, name).not.toHaveProperty('ttl_warning');
       if (name === 'repram_take_task') held = { id: answer.id, lease_id: answer.lease_id };

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { TOOLS } from '../../../src/mcp/tools.js';
+import { callTool } from '../../support/call-tool.js';
 import { FakeWorld } from '../../unit/cli/harness.js';
 import { ask } from '../support/ask.js';
 import { startTestNode } from '../support/test-node.js';
@@ -51,7 +51,8 @@ test('HTTP and MCP keep the lease beyond the time limit, and say to repeat the c
   const { status, body } = await post('done?id=a&lease=100&', RESULT);
   expect([status, String(body)]).toEqual([507, expect.stringContaining('100 more seconds. Repeat')]);
   const context = { notes: node.client, signal: new AbortController().signal };
-  const finish = () => TOOLS.repram_finish_task.run({ queue: 'q', id: 'a', lease_id: LEASE, result: RESULT }, context);
+  const finish = () =>
+    callTool('repram_finish_task', { queue: 'q', id: 'a', lease_id: LEASE, result: RESULT }, context);
   await expect(finish()).rejects.toMatchObject({ code: 'no_room_for_result' });
   await client.delete('filler');
   expect(await finish()).toEqual({ finished: true, state: 'done' });

@@ -7,8 +7,8 @@ import { connect } from '../../../src/client/index.js';
 import { IF_ABSENT, OPERATIONS } from '../../../src/client/session-format.js';
 import { Calls } from '../../../src/cluster/calls/calls.js';
 import { ClaimTurns } from '../../../src/jobs/waiting/claim-turns.js';
-import { TOOLS } from '../../../src/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
+import { callTool } from '../../support/call-tool.js';
 import { ask } from '../support/ask.js';
 import { encodeCalls, openSession } from '../support/session-calls.js';
 import { startTestNode } from '../support/test-node.js';
@@ -93,7 +93,7 @@ describe.each([
 
 describe("an agent's lock", () => {
   const call = (name: string, args: object, context = {}) =>
-    TOOLS[`repram_${name}`].run({ ...args }, { notes: node.client, signal: new AbortController().signal, ...context });
+    callTool(`repram_${name}`, { ...args }, { notes: node.client, signal: new AbortController().signal, ...context });
 
   test('survives repeated calls, which never touch the next holder', async () => {
     const key = randomUUID();

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type ConnectOptions, connect, createSecret } from '../../../src/client/node.js';
-import { TOOLS } from '../../../src/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
+import { callTool } from '../../support/call-tool.js';
 import { FakeWorld } from '../../unit/cli/harness.js';
 import { ask, json } from '../support/ask.js';
 import { startTestNode } from '../support/test-node.js';
@@ -120,7 +120,7 @@ test('the shell finds a task and puts it back', async () => {
 test("an agent finds another agent's task and puts it back", async () => {
   const queue = randomUUID();
   const context = { notes: node.client, signal: new AbortController().signal, agent: 'planner' };
-  const call = (name: string, args = {}) => TOOLS[`repram_${name}`].run({ queue, ...args }, context);
+  const call = (name: string, args = {}) => callTool(`repram_${name}`, { queue, ...args }, context);
   await call('add_task', { data: 'x', id: 'a' });
   await call('take_task');
   const { tasks } = await call('list_tasks');
@@ -131,7 +131,7 @@ test("an agent finds another agent's task and puts it back", async () => {
 
 test("a nameless agent's task doesn't name the server as its worker, and states have the tools' spelling", async () => {
   const [queue, context] = [randomUUID(), { notes: node.client, signal: new AbortController().signal }];
-  const call = (name: string, args = {}) => TOOLS[`repram_${name}`].run({ queue, ...args }, context);
+  const call = (name: string, args = {}) => callTool(`repram_${name}`, { queue, ...args }, context);
   await call('add_task', { data: 'x' });
   await call('take_task');
   expect((await call('list_tasks', { state: 'running' })).tasks).toMatchObject([{ worker: undefined }]);

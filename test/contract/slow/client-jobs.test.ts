@@ -11,8 +11,8 @@ import {
   type Task,
   TooLarge,
 } from '../../../src/client/node.js';
-import { TOOLS } from '../../../src/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
+import { callTool } from '../../support/call-tool.js';
 import { FakeWorld } from '../../unit/cli/harness.js';
 import { startTestNode } from '../support/test-node.js';
 
@@ -240,7 +240,7 @@ test('bad arguments say what is allowed', async () => {
 describe('an agent', () => {
   // Each call gets a new client, because the tools must keep no state.
   const call = (name: string, args: Record<string, unknown>) =>
-    TOOLS[`repram_${name}`].run(args, { notes: client(), signal: new AbortController().signal });
+    callTool(`repram_${name}`, args, { notes: client(), signal: new AbortController().signal });
 
   test('takes a task with one call and finishes it with another', async () => {
     const queue = newName();

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { connect, createSecret, NotEncrypted } from '../../../src/client/index.js';
-import { TOOLS } from '../../../src/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
+import { callTool } from '../../support/call-tool.js';
 import { overrideState } from '../../support/node-state.js';
 import { DescribedApi } from '../support/described-api.js';
 import { EventReader } from '../support/event-reader.js';
@@ -24,7 +24,7 @@ const list = async (query: string) => (await fetch(`${node.url}/v1/keys?${query}
 const read = (keys: unknown, { url } = node) =>
   fetch(`${url}/v1/read`, { method: 'POST', body: JSON.stringify({ keys }) });
 const call = (name: string, args, notes = node.client) =>
-  TOOLS[name].run(args, { notes, signal: new AbortController().signal });
+  callTool(name, args, { notes, signal: new AbortController().signal });
 
 beforeAll(async () => {
   node = await nodes.start({ nodeId: 'first', inbound: 'true' });

@@ -16,6 +16,7 @@ import { waiterOf } from '../../../src/mcp/lock-ids.js';
 import { TOOLS } from '../../../src/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { MemoryStore } from '../../../src/store/memory-store.js';
+import { argumentsOf } from '../../support/call-tool.js';
 import { requestText } from '../hostile/input.js';
 import { ask, metric } from '../support/ask.js';
 import { RawConnection, statusOf } from '../support/raw-connection.js';
@@ -183,7 +184,7 @@ async function callTool(name: string, args: object, token: string): Promise<stri
   return (await fetch(`${node.url}/mcp`, { method: 'POST', headers, body })).text();
 }
 
-test.each(Object.entries(TOOLS))('the MCP tool %s is counted through its calls', async (name, { schema }) => {
+test.each(Object.entries(TOOLS))('the MCP tool %s is counted through its calls', async (name, tool) => {
   vi.spyOn(Calls.prototype, 'change').mockResolvedValue({ kind: 'unmet' });
   vi.spyOn(Jobs.prototype, 'run').mockResolvedValue({ kind: 'full' });
   onTestFinished(() => void vi.restoreAllMocks());
@@ -198,7 +199,7 @@ test.each(Object.entries(TOOLS))('the MCP tool %s is counted through its calls',
     lock_id: waiterOf(undefined).id,
     timeout_seconds: 0,
   };
-  const args = Object.fromEntries(Object.entries(all).filter(([argument]) => argument in schema.shape));
+  const args = Object.fromEntries(Object.entries(all).filter(([argument]) => argumentsOf(tool).includes(argument)));
   const counted = await countedDuring(() => callTool(name, args, TOKENS.write));
   expect(counted).not.toEqual([]);
   expect(counted.join()).not.toContain('mcp');

@@ -3,6 +3,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { Busy, type Repram } from '../../../src/client/index.js';
 import { TOOLS } from '../../../src/mcp/tools.js';
+import { callTool } from '../../support/call-tool.js';
 
 const PLACEHOLDERS = [null, '', 0, false, [], {}];
 
@@ -34,7 +35,7 @@ function clientWith(...keys: readonly string[]) {
 }
 
 function call(name: string, args: Record<string, unknown>, notes = clientWith('a/1')) {
-  return TOOLS[name].run(args, { notes: notes as unknown as Repram, signal: new AbortController().signal });
+  return callTool(name, args, { notes: notes as unknown as Repram, signal: new AbortController().signal });
 }
 
 describe('placeholders', () => {
@@ -88,9 +89,8 @@ describe('placeholders', () => {
 
   test('the schemas allow the empty value of each optional argument', () => {
     const empty = { string: '', number: 0, integer: 0, boolean: false, array: [] };
-    for (const { schema } of Object.values(TOOLS)) {
-      const published = z.toJSONSchema(schema, { io: 'input' });
-      const properties = published.properties as Record<string, { type: string }>;
+    for (const { inputSchema: published } of Object.values(TOOLS)) {
+      const properties = published['properties'] as Record<string, { type: string }>;
       const args = Object.entries(properties).map(([name, { type }]) => [name, empty[type]]);
       expect(z.fromJSONSchema(published).safeParse(Object.fromEntries(args)).error).toBeUndefined();
     }
