@@ -1,5 +1,5 @@
 import type { Entry } from '../basics/entry.js';
-import { MAX_WIRE_TTL_S } from '../basics/limits.js';
+import { MAX_ID_BYTES, MAX_WIRE_TTL_S } from '../basics/limits.js';
 import { isName } from '../basics/text.js';
 import { isClientKey, isCount, isJsonObject, type JsonObject } from '../wire/fields.js';
 import { MAX_REQUEST_ID_CHARS } from '../wire/request-id.js';
@@ -66,6 +66,7 @@ const isInteger = (value: unknown): value is number => Number.isSafeInteger(valu
 const isFlag = (value: unknown): value is boolean => typeof value === 'boolean';
 const isText = (value: unknown): value is string => typeof value === 'string';
 const isData = (value: unknown): value is Uint8Array => value instanceof Uint8Array && value.length <= MAX_TASK_BYTES;
+const isLink = (value: unknown): value is string => isName(value, 2 * MAX_ID_BYTES);
 const isSeconds = between(1, MAX_WIRE_TTL_S);
 const isNatural = between(0, Number.MAX_SAFE_INTEGER);
 
@@ -116,6 +117,8 @@ const CALLS = {
      * the attempt.
      */
     draftMs: optional(isNatural),
+    /** Links to the task before it in its list. See `queues/list-order.ts`. Up to 0.10.0, nodes ignore it. */
+    after: optional(isLink),
   },
   take: { ...TIMED, queue: isQueueName, leaseId: isRandomId, leaseSeconds: isSeconds, worker: optional(isWorkerName) },
   /** `isFinished` lifts the attempt's time limit, while its result waits for room. */

@@ -17,6 +17,7 @@ import {
   REFUSALS,
   UNKNOWN,
 } from '../../jobs/calls.js';
+import { linkTo } from '../../jobs/queues/list-order.js';
 import { decodeTask, type TaskName } from '../../jobs/queues/task.js';
 import type { Taken } from '../../jobs/waiting/takes.js';
 import type { Permission } from '../../network/http/client-tokens.js';
@@ -58,6 +59,8 @@ export interface JobContext {
   readonly fromMs: number | undefined;
   readonly clusterMs: number;
   readonly requestId: RequestId | undefined;
+  /** Shared by the tasks of a list: a link to the last task that was added with each delay. */
+  readonly lastInList: Map<number, string> | undefined;
   run(call: JobCall): Promise<JobOutcome>;
   take(call: CallOf<'take'>, waitMs: number): Promise<Taken>;
   /** Whether this node knows of a waiting task. */
@@ -256,7 +259,7 @@ const SINGLE_CALLS = {
     ttl: TTL_RULES.task,
     takesData: true,
     async run(args, context) {
-      const { run, data, ttlSeconds, ttlRange, untilMs, requestId: given } = context;
+      const { run, data, ttlSeconds, ttlRange, untilMs, requestId: given, lastInList } = context;
       if (data === undefined) return refusal('too_large', TOO_LARGE);
       const { queue, delay: delayMs = 0, max_attempts: maxAttempts = DEFAULT_ATTEMPTS } = args;
       const { id, requestId, isOnce } = idsOfAdd(args, data, given);
@@ -266,6 +269,8 @@ const SINGLE_CALLS = {
       const limit = readTtl(TTL_RULES.attempt, ttlRange, args.time_limit ?? '', '');
       if (!limit.ok) return invalid(limit);
       const [resultSeconds, limitSeconds] = [result.value || undefined, limit.value || undefined];
+      const after = lastInList?.get(delayMs);
+      lastInList?.set(delayMs, linkTo(id, requestId));
       const outcome = await run({
         kind: 'add',
         queue,
@@ -280,6 +285,7 @@ const SINGLE_CALLS = {
         limitSeconds,
         untilMs,
         draftMs: id === requestId ? draftMsOf(args, context) : undefined,
+        after,
       });
       if (outcome.kind !== 'added') return failure(outcome, unknownText(`request_id=${requestId}`, given));
       if (isOnce && !outcome.isNew) return REUSED;

@@ -54,6 +54,7 @@ interface CallInput {
   readonly args: Partial<Arguments>;
   readonly data: Uint8Array | undefined;
   readonly requestId: RequestId | undefined;
+  readonly lastInList?: JobContext['lastInList'];
 }
 
 const NO_BODY = 'This call takes no body: pass its parameters in the query string';
@@ -134,14 +135,14 @@ export class JobRoutes {
 
   /** Each task also counts as a call of its own, so that the metrics don't depend on how clients group their calls. */
   #runMany(each: SingleRoute, { args, data, requestId }: CallInput, request: JobRequest): Promise<JobAnswer> {
-    const startedMs = awakeMs();
+    const [startedMs, lastInList] = [awakeMs(), new Map<number, string>()];
     const run = (task: CallInput): JobAnswer | Promise<JobAnswer> => {
       const ttl = this.#ttlOf(each, task.args, request.ttlHeader ?? '');
       return ttl.ok ? this.#run(each, task, ttl.value, request) : this.#invalid(ttl.detail, ttl.code);
     };
     return runMany(each, args, data, async (task, at) => {
       const answer = task.ok
-        ? await run({ args: task.value.args, data: task.value.data, requestId: idInList(requestId, at) })
+        ? await run({ args: task.value.args, data: task.value.data, requestId: idInList(requestId, at), lastInList })
         : this.#invalid(task.detail);
       this.#parts.counts.count(each, answer.status, startedMs);
       return answer;
@@ -159,6 +160,7 @@ export class JobRoutes {
       fromMs: request.deadline?.fromMs,
       clusterMs: clock.clusterMs(),
       requestId: input.requestId,
+      lastInList: input.lastInList,
       run: (job) => jobs.run(job, store.hasFairShare ? request.address : undefined),
       take: (taking, waitMs) => this.#take(taking, waitMs, request),
       waitForEnd: (name, waitMs) => this.#waitForEnd(name, waitMs, request),

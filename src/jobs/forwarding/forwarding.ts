@@ -95,7 +95,7 @@ export class Forwarding {
         journey.mayHaveRun = call.kind !== 'get';
         journey.call = asRepeat(journey.call, journey.sinceMs);
       }
-      // Adds don't compete for a key, and jitter would shuffle the tasks of a list.
+      // Adds don't compete for a key, and without jitter the tasks of a list stay in one message.
       await clock.sleep(call.kind === 'add' ? ceilingMs(attempt, PAUSE) : backoffMs(rng, attempt, PAUSE));
     }
   }

@@ -20,7 +20,7 @@ import { entryIn, type Step, type TaskKeys } from './task-keys.js';
 
 /** A task whose key is blocked is tried again after at most this time, because an operator may end the block. */
 const BLOCKED_MS = 60_000;
-/** A blocked task also goes to the end of its queue, so that it doesn't hold up newer tasks again. */
+/** A blocked task also goes to the end of its queue, without the rest of its list. It can't hold up newer tasks there. */
 const LAST_PLACE = { ms: Number.MAX_SAFE_INTEGER, logical: 0 } as const;
 /** After this time, a take tries no further task. Its caller may have moved on to another coordinator. */
 const TAKE_MS = 1000;
@@ -65,11 +65,13 @@ export class Attempts {
       if (isLeasedAs(call.leaseId, task, nowMs))
         return leased({ ...task, limitMs, workerName: workerName || task.workerName }, call, nowMs);
       if (stateOf(task, nowMs) !== 'waiting') return 'keep';
-      return leased({ ...withoutLease(task), attempts: task.attempts + 1, limitMs, workerName }, call, nowMs);
+      const attempts = task.attempts + 1;
+      return leased({ ...withoutLease(task), attempts, limitMs, workerName, after: '' }, call, nowMs);
     };
     while (this.#clock.monotonicMs() < endMs) {
       const queue = this.#index.queue(call.queue);
-      const task = queue?.leases.get(call.leaseId) ?? queue?.reserve(call.leaseId);
+      const isHeld = this.#keys.isHeld(call.queue, queue?.firstFor(call.leaseId));
+      const task = queue?.leases.get(call.leaseId) ?? (isHeld ? undefined : queue?.reserve(call.leaseId));
       if (queue === undefined || task === undefined) return { kind: 'empty' };
       const outcome = await this.#keys.change(
         { queue: call.queue, id: task.id, untilMs: call.untilMs },
@@ -92,7 +94,7 @@ export class Attempts {
     }
     if (!('isOneKey' in outcome)) return this.#index.set(queue, id, task);
     const dueMs = this.#clock.nowMs() + Math.min(outcome.blockedMs ?? 0, BLOCKED_MS);
-    this.#index.set(queue, id, { ...task, leaseId: '', dueMs, order: LAST_PLACE });
+    this.#index.set(queue, id, { ...task, leaseId: '', dueMs, order: LAST_PLACE, link: '' });
   }
 
   renew(call: CallOf<'renew'>): Promise<JobOutcome> {

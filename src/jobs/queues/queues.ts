@@ -17,6 +17,7 @@ import type { JobParts } from '../cluster-for-jobs.js';
 import { Attempts } from './attempts.js';
 import type { Drafts } from './drafts.js';
 import type { ExpiredTasks } from './expired-tasks.js';
+import { newPlace } from './list-order.js';
 import { type Page, type PageQuery, pageOf, progressOf } from './listing.js';
 import { addsIn, decodeReceipt, markOf, receiptOf, remembers } from './receipts.js';
 import { QueueRoom } from './room.js';
@@ -100,7 +101,7 @@ export class Queues {
 
   async #add(call: CallOf<'add'>, hasRoom: boolean): Promise<JobOutcome> {
     const { id, requestId, ttlSeconds } = call;
-    const order = this.#clock.version('');
+    const order = newPlace(this.#clock);
     const encode = (nowMs: number): EncodedTask => this.#keys.encode(newTask(call, order, [], nowMs), nowMs);
     const drafted = hasRoom && this.#drafts.write(call, encode);
     if (drafted) return drafted;
@@ -169,7 +170,7 @@ export class Queues {
 
   /** Cancels the tasks that were added before the first page's call. The cursor is that time. */
   async #clear({ queue, cursor, untilMs }: CallOf<'clear'>): Promise<JobOutcome> {
-    const start = cursor === undefined ? this.#clock.version('') : readingIn(cursor);
+    const start = cursor === undefined ? newPlace(this.#clock) : readingIn(cursor);
     // The writes below need no deadline, because they spare every task that is added after `start`.
     if (cursor === undefined && this.#clock.isPast(untilMs)) return LATE;
     const isOld = ({ order }: Pick<Task, 'order'>): boolean => compareReadings(order, start) < 0;
@@ -253,6 +254,7 @@ function newTask(call: CallOf<'add'>, order: ClockReading, earlierAdds: readonly
     limitSeconds: call.limitSeconds ?? 0,
     limitMs: 0,
     workerName: '',
+    after: call.after ?? '',
     data: call.data,
   };
 }

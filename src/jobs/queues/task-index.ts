@@ -4,6 +4,7 @@ import { compareReadings } from '../../basics/version.js';
 import type { Clock } from '../../ports/ports.js';
 import type { Store, StoreObserver } from '../../ports/store.js';
 import type { ListedState, QueueStats } from '../calls.js';
+import { idIn, linkTo } from './list-order.js';
 import { isReceipt } from './receipts.js';
 import {
   decodeTask,
@@ -27,6 +28,10 @@ export type IndexedStore = Pick<Store, 'countBeside'> & { readonly isFull: boole
 
 export interface IndexedTask extends TaskFacts {
   readonly id: string;
+  /** The `after` of the next task in its list. */
+  readonly link: string;
+  /** Later than the stored place if the task has moved behind the one before it in its list. */
+  order: Task['order'];
   readonly dataBytes: number;
   /** `reserved` means that this node is voting on a lease for it. */
   state: TaskState | 'reserved';
@@ -92,6 +97,8 @@ export class QueueIndex {
   readonly leases: Map<string, IndexedTask> = new Map();
   /** The running tasks that a later task with the same lease id has replaced in `leases`. */
   readonly #displaced = new Set<IndexedTask>();
+  /** The tasks that have an `after`, by that link. */
+  readonly #followers = new Map<string, IndexedTask>();
   readonly #waiting = new BTree<IndexedTask, undefined>(undefined, byOrder);
   /** The waiting suspects, which aren't in `#waiting`. */
   readonly #suspects = new BTree<IndexedTask, undefined>(undefined, byOrder);
@@ -194,15 +201,35 @@ export class QueueIndex {
   /** Adds or replaces a task. */
   set(task: IndexedTask): void {
     const former = this.tasks.get(task.id);
-    if (former !== undefined) this.#unlink(former);
+    if (former !== undefined) this.#forget(former);
+    if (task.after) this.#followers.set(task.after, task);
     this.tasks.set(task.id, task);
     this.#link(task);
+    const before = task.after && this.tasks.get(idIn(task.after));
+    if (before) this.#moveFollowers(before);
+    this.#moveFollowers(task);
+  }
+
+  /** Moves the rest of a task's list behind it. Lists that reuse request ids can form a cycle, which ends at `first`. */
+  #moveFollowers(first: IndexedTask): void {
+    let [task, next] = [first, this.#followers.get(first.link)];
+    while (next !== undefined && next !== first && byOrder(next, task) < 0) {
+      this.#unlink(next);
+      next.order = { ms: task.order.ms, logical: task.order.logical + 1 };
+      this.#link(next);
+      [task, next] = [next, this.#followers.get(next.link)];
+    }
   }
 
   delete(id: string): boolean {
     const task = this.tasks.get(id);
-    if (task !== undefined) this.#unlink(task);
+    if (task !== undefined) this.#forget(task);
     return this.tasks.delete(id);
+  }
+
+  #forget(task: IndexedTask): void {
+    this.#unlink(task);
+    if (this.#followers.get(task.after) === task) this.#followers.delete(task.after);
   }
 
   #link(task: IndexedTask, leaseId = task.leaseId): void {
@@ -344,6 +371,8 @@ export class TaskIndex implements StoreObserver {
       this.#names.set(name, undefined);
     }
     const { order, attempts, maxAttempts, addedMs, expiresAtMs, dueMs, leaseId, failure, resultSeconds } = task;
+    const { link, dataBytes } =
+      'data' in task ? { link: linkTo(id, task.requestId), dataBytes: task.data.length } : task;
     const nowMs = this.#clock.nowMs();
     const state = stateOf(task, nowMs);
     const isUnreported = former !== undefined && former.state !== 'expired';
@@ -353,7 +382,9 @@ export class TaskIndex implements StoreObserver {
       this.#reportExpiry(name, former, -1);
     queue.set({
       id,
-      dataBytes: 'data' in task ? task.data.byteLength : task.dataBytes,
+      link,
+      after: task.after,
+      dataBytes,
       state,
       order,
       attempts,

@@ -3,6 +3,7 @@ import { RESERVED_PREFIX } from '../../basics/reserved-keys.js';
 import type { ConditionalWriter, Update, UpdateOutcome } from '../../consensus/conditional-writer.js';
 import type { NewValue } from '../../wire/conditional-change.js';
 import type { JobParts } from '../cluster-for-jobs.js';
+import { HOLD_MS, idIn } from './list-order.js';
 import { markOf } from './receipts.js';
 import { decodeTask, type EncodedTask, encodeTask, keyOfTask, type Task, type TaskName } from './task.js';
 
@@ -36,6 +37,12 @@ export class TaskKeys {
   /** Returns this node's copy, which may be outdated. */
   stored(name: TaskName): Task | undefined {
     return decodeTask(this.#parts.store.get(keyOfTask(name)));
+  }
+
+  /** Whether the task still waits for the one before it in its list. A receipt counts as that task. */
+  isHeld(queue: string, task: Pick<Task, 'after' | 'addedMs'> | undefined): boolean {
+    if (!task?.after || this.#parts.clock.nowMs() >= task.addedMs + HOLD_MS) return false;
+    return this.#parts.store.lastVersion(keyOfTask({ queue, id: idIn(task.after) })) === undefined;
   }
 
   async read(name: TaskName): Promise<Task | undefined> {

@@ -36,6 +36,8 @@ export interface Task {
   readonly limitMs: number;
   /** The name of the worker that has the task, or whose attempt failed last. May be empty. */
   readonly workerName: string;
+  /** Links to the task before it in its list, or is empty. The first take clears it. See `list-order.ts`. */
+  readonly after: string;
   readonly data: Uint8Array;
 }
 
@@ -104,7 +106,7 @@ export function nameOfTask(key: string): TaskName | undefined {
 
 /** A later release may append fields. */
 const HEAD = new RegExp(
-  `^task1${' (\\d{1,16})'.repeat(7)} ([\\w-]{1,64}) ([\\w-]{0,64})${'(?: ([^ ]*))?'.repeat(6)}(?: |$)`,
+  `^task1${' (\\d{1,16})'.repeat(7)} ([\\w-]{1,64}) ([\\w-]{0,64})${'(?: ([^ ]*))?'.repeat(7)}(?: |$)`,
 );
 /** The line is padded to its greatest length, so that a take needs no room on a full node. */
 export const HEAD_BYTES = 216;
@@ -138,7 +140,10 @@ export function encodeTask(task: Task, nowMs: number, maxSeconds: number): Encod
   const line = `task1 ${fields.join(' ')} ${earlier} ${failure ? FAILURES.indexOf(failure) : ''} ${options || '  '} `;
   const size = HEAD_BYTES + earlier.length + (options ? OPTIONS_BYTES : 0);
   const name = nameField(task.workerName, size - line.length);
-  const head = (name ? line + name : line.trimEnd()).padEnd(size);
+  const after = nameField(task.after, Number.POSITIVE_INFINITY);
+  // Only a long id with many marks is too long. Such a task goes without its link.
+  const rest = after && line.length + name.length + after.length < MAX_HEAD_BYTES - 1 ? `${name} ${after}` : name;
+  const head = (rest ? line + rest : line.trimEnd()).padEnd(size);
   const bytes = Buffer.allocUnsafe(head.length + 1 + data.byteLength);
   bytes.set(data, bytes.write(`${head}\n`, 'latin1'));
   return { bytes, ttlSeconds, holdSeconds };
@@ -152,6 +157,10 @@ function nameField(name: string, room: number): string {
   let end = room - CUT_BYTES;
   while (((bytes[end] ?? 0) & 0xc0) === 0x80) end--;
   return bytes.toString('latin1', 0, end + bytes.write(CUT, end));
+}
+
+function nameIn(field: string | undefined): string {
+  return field ? Buffer.from(field, 'latin1').toString().replaceAll('\t', ' ') : '';
 }
 
 /** How long a task's outcome is kept. A short TTL shortens this time to save memory. */
@@ -187,7 +196,7 @@ export function decodeTask(entry: Entry | undefined): Task | undefined {
   const fields = HEAD.exec(head);
   if (fields === null) return undefined;
   const [, ms, logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId = '', leaseId = '', earlier] = fields;
-  const [failure, resultSeconds, limitSeconds, limitMs, name] = fields.slice(11);
+  const [failure, resultSeconds, limitSeconds, limitMs, name, after] = fields.slice(11);
   return {
     order: { ms: Number(ms), logical: Number(logical) },
     attempts: Number(attempts),
@@ -203,7 +212,8 @@ export function decodeTask(entry: Entry | undefined): Task | undefined {
     resultSeconds: Number(resultSeconds) || 0,
     limitSeconds: Number(limitSeconds) || 0,
     limitMs: createdMs + (Number(limitMs) || -1),
-    workerName: name ? Buffer.from(name, 'latin1').toString().replaceAll('\t', ' ') : '',
+    workerName: nameIn(name),
+    after: nameIn(after),
     data: bytes.subarray(head.length + 1),
   };
 }

@@ -26,3 +26,13 @@ test('a name is cut between characters if the padding is short', () => {
   const { bytes } = encodeTask({ ...task, workerName: '€'.repeat(21) }, 0, 86_400);
   expect([bytes.length, decoded(bytes).workerName]).toEqual([218, expect.stringMatching(/^€+…$/)]);
 });
+
+test('a link fits into the padding, and is left out if it would make the line unreadable', () => {
+  const task = { ...decoded(stored('')), leaseId: '' };
+  const encoded = (more: object) => encodeTask({ ...task, ...more }, 0, 86_400).bytes;
+  const [uuid, longest] = ['u'.repeat(36), `${'m'.repeat(11)}/${'à '.repeat(85)}`];
+  expect(encoded({ after: uuid }).length).toBe(encoded({}).length);
+  for (const after of [uuid, longest]) expect(decoded(encoded({ after }))).toMatchObject({ after, workerName: '' });
+  const earlierAdds = Array(16).fill('m'.repeat(11));
+  expect(decoded(encoded({ after: longest, earlierAdds }))).toMatchObject({ after: '', earlierAdds });
+});
