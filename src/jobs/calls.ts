@@ -117,7 +117,7 @@ const CALLS = {
      * the attempt.
      */
     draftMs: optional(isNatural),
-    /** Links to the task before it in its list. See `queues/list-order.ts`. Up to 0.10.0, nodes ignore it. */
+    /** Links to the task before it in its list. See `queues/list-order.ts`. 0.9.0 ignores it. */
     after: optional(isLink),
   },
   take: { ...TIMED, queue: isQueueName, leaseId: isRandomId, leaseSeconds: isSeconds, worker: optional(isWorkerName) },
@@ -184,7 +184,8 @@ const OUTCOMES = {
   drafted: { witness: (value: unknown): value is readonly unknown[] => Array.isArray(value) },
   /** The task is in `entry`. `isNew` is set if this very call started the lease. */
   leased: { isNew: optional(isFlag) },
-  empty: {},
+  /** `isHeld` says that the next task is waiting for the one before it in its list. */
+  empty: { isHeld: optional(isFlag) },
   ok: { isSetAside: isFlag, state: optional(oneOf(...STATES)) },
   /**
    * `mark` tells tasks with the same id apart, and `data` is the result. Unless it changes, a task expires in `leftMs`.

@@ -103,6 +103,13 @@ test('a task that is refused for good holds up its queue only for a while', asyn
   expect(world.elapsedMs - startMs).toBeLessThan(HOLD_MS + 2000);
 });
 
+test("a take that doesn't wait never calls such a queue empty", async () => {
+  const { producer, worker, result } = await setUp();
+  failAdds((value) => value === '0' && FULL);
+  await result(expect(producer.addMany(GENERATED)).rejects.toThrow('1 of 8 tasks were not added'));
+  expect((await result(worker.take()))?.text()).toBe('1');
+});
+
 test('no task waits for one that is invalid, delayed, a duplicate or done', async () => {
   const { producer, worker, result } = await setUp();
   const odd = [{ ttl: 300, delay: 600 }, { delay: 60 }, { id: 'old' }];

@@ -231,7 +231,7 @@ class TaskLease(Lease):
             call.is_in_doubt, call.spent = False, 0
             if response["task"]:
                 return response
-            # A task came after the take's deadline. The node keeps our turn only for a moment.
+            # A task is waiting all the same. The node keeps our turn only for a moment.
             return Next.NOW if response.get("more") else None
 
         for _ in range(_MAX_LATE):

@@ -302,10 +302,10 @@ const SINGLE_CALLS = {
     async run({ queue, wait = 0, lease_id: ownId, worker }, { take, hasTasks, ttlSeconds, untilMs, requestId }) {
       const leaseId = ownId ?? queueIdOf(requestId);
       const call = { kind: 'take', queue, leaseId, leaseSeconds: ttlSeconds, untilMs, worker } as const;
-      const { outcome, waitedMs, hasTurn } = await take(call, wait);
+      const { outcome, waitedMs, mustAskAgain } = await take(call, wait);
       const task = outcome.kind === 'empty' ? null : taskJson(outcome.entry, waitedMs);
       if (task === undefined) return failure(outcome, unknownText(`lease_id=${leaseId}`, requestId));
-      return success({ task, more: task === null ? hasTurn : hasTasks(queue) });
+      return success({ task, more: task === null ? mustAskAgain : hasTasks(queue) });
     },
   }),
   renew: route('POST', `${QUEUE}/renew`, {

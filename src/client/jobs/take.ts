@@ -35,7 +35,7 @@ interface TakenJson extends TaskJson {
 
 interface TakeJson {
   readonly task: TakenJson | null;
-  /** Without a task, this means that a task came after the take's deadline. The take must ask again at once. */
+  /** Without a task, this means that a task is waiting all the same. The take must ask again at once. */
   readonly more?: boolean;
 }
 

@@ -16,8 +16,11 @@ export interface Taken {
   readonly outcome: JobOutcome;
   /** How long the take had waited when it asked for the task. The lease started no earlier. */
   readonly waitedMs: number;
-  /** Set if the take's turn came after its deadline. Its client must ask again, which shows that it still waits. */
-  readonly hasTurn?: true;
+  /**
+   * Set if the client must ask again, although it got no task. Either its turn came after its deadline, and asking shows
+   * that it still waits. Or the queue isn't empty, but its next task is held.
+   */
+  readonly mustAskAgain?: true;
 }
 
 interface Worker {
@@ -79,7 +82,9 @@ export class Takes {
       const waits = outcome.kind === 'empty' && worker.mayWait && mayWait();
       const taken = waits ? await this.#wait(call, worker, startMs) : { outcome, waitedMs: 0 };
       if (this.#byLease.get(lease) === take) this.#byLease.delete(lease);
-      return taken;
+      if (taken.outcome.kind !== 'empty' || !taken.outcome.isHeld) return taken;
+      await this.#clock.sleep(PAUSE.baseMs);
+      return { ...taken, mustAskAgain: true };
     };
     const stopWaiting = (): void => {
       worker.mayWait = false;
@@ -116,7 +121,7 @@ export class Takes {
       const outcome = this.#clock.isPast(call.untilMs) ? LATE : await this.#send(call);
       if (outcome.kind === 'late') {
         void this.#keepTurn(call, watched).then(leave);
-        return { outcome: { kind: 'empty' }, waitedMs, hasTurn: true };
+        return { outcome: { kind: 'empty' }, waitedMs, mustAskAgain: true };
       }
       taken = { outcome, waitedMs };
       this.#pauseIfMissed(watched, changes, outcome);
