@@ -176,7 +176,8 @@ export class ConditionalWriter {
     if (!this.#parts.changer.areThere) return this.#noVoters();
     const held = this.#ports.store.get(key);
     const keepsExpiry = value?.ttlSeconds === KEEP_TTL;
-    const ttlSeconds = value?.ttlSeconds === KEEP_TTL ? held && this.#secondsLeft(held) : value?.ttlSeconds;
+    const leftSeconds = held && Math.max(1, Math.floor((held.expiresAtMs - this.#ports.clock.nowMs()) / 1000));
+    const ttlSeconds = value?.ttlSeconds === KEEP_TTL ? leftSeconds : value?.ttlSeconds;
     const isMet = (present: Present): boolean => this.#holds(condition, present) && !(keepsExpiry && !present);
     const seemsMet = isMet(held);
     const next: NewValue | undefined = value && {
@@ -205,10 +206,6 @@ export class ConditionalWriter {
     const receipt = requestId && verdict.kind === 'kept' ? verdict.receipts.changeOf(requestId, hash) : undefined;
     if (verdict.kind === 'kept' && receipt !== undefined) return this.#repeated(key, value, receipt, verdict.present);
     return this.#outcomeOf(key, verdict, condition, value === undefined);
-  }
-
-  #secondsLeft({ expiresAtMs }: Entry): number {
-    return Math.max(1, Math.floor((expiresAtMs - this.#ports.clock.nowMs()) / 1000));
   }
 
   /** Returns the result of an earlier attempt. */

@@ -49,7 +49,7 @@ type VoteOp = 'vote' | 'change' | 'voters' | 'succeed' | 'learn';
 export interface VoteAnswers {
   /** Set if this node's answer counts for a quorum read. */
   readonly cover: Cover | undefined;
-  receiveVote(question: ReplicaRequest<'vote'>): ReplicaReply<'vote'> | Promise<ReplicaReply<'vote'>>;
+  readonly acceptor: { receive(step: ReplicaRequest<'vote'>): ReplicaReply<'vote'> | Promise<ReplicaReply<'vote'>> };
   receiveList(question: QuestionOf<'voters'>): ReplicaReply<'voters'>;
   receiveSuccession(question: QuestionOf<'succeed'>): Promise<ReplicaReply<'succeed'>>;
   receiveLearner(question: ReplicaRequest<'learn'>): ReplicaReply<'learn'>;
@@ -156,7 +156,7 @@ export class ReplicaHandler {
     if (request.op === 'job' && this.onJob) return this.onJob(request, false);
     if (request.op === 'purge') return this.#parts.purger.receive(request);
     if (request.op === 'vote')
-      return this.#isUnaware(request) ? { op: 'vote' } : this.#parts.voting.adopter.receiveVote(request);
+      return this.#isUnaware(request) ? { op: 'vote' } : this.#parts.voting.adopter.acceptor.receive(request);
     return request.op === 'succeed' ? this.#parts.voting.adopter.receiveSuccession(request) : this.#replyTo(request);
   }
 

@@ -1,10 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { IF_ABSENT } from '../../src/wire/conditional-change.js';
+import { plainWrite } from '../support/plain-write.js';
 import { cluster } from './world/job-cluster.js';
 
 const VALUE = Buffer.alloc(10_000);
 const SMALL = { maxStorageBytes: 500_000 };
-const write = ({ core }, key, value = VALUE) => core.cluster.calls.write(key, value, 600);
+const write = ({ core }, key, value = VALUE) => plainWrite(core.cluster.calls, key, value, 600);
 
 async function withChild(size, configOf, config = {}) {
   const { site, nodes } = await cluster(size, configOf);

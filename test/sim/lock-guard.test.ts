@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { plainWrite } from '../support/plain-write.js';
 import { outcomeOf, REFUSED, start } from './lock-stage.js';
 
 describe('a plain write spares a lock', () => {
@@ -68,7 +69,7 @@ describe('a plain write spares a lock', () => {
     const [a, b, c, child] = cluster.seats.map((seat) => cluster.machine(seat));
     world.network.partition([[a, b, child], [c]]);
     await run(() => lock.release());
-    expect(await run(() => cluster.seats[2].node.core.cluster.calls.write('lock', Buffer.from('data'), 60))).toBe(
+    expect(await run(() => plainWrite(cluster.seats[2].node.core.cluster.calls, 'lock', Buffer.from('data'), 60))).toBe(
       'unsure',
     );
   });
@@ -81,7 +82,7 @@ describe('a plain write spares a lock', () => {
     cluster.start(seat);
     const { store, cluster: restarted } = seat.node.core;
     expect(store.get('lock')).toBeUndefined();
-    const writes = ['lock', 'free'].map((key) => restarted.calls.write(key, Buffer.from('data'), 600));
+    const writes = ['lock', 'free'].map((key) => plainWrite(restarted.calls, key, Buffer.from('data'), 600));
     expect(await run(() => Promise.all(writes))).toEqual(['locked', 'quorum']);
   });
 

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { plainWrite } from '../support/plain-write.js';
 import { allOf, INVARIANTS } from './oracle/invariant.js';
 import { runScenario } from './scenarios/scenario.js';
 import { staged } from './scenarios/slow/stage.js';
@@ -107,7 +108,7 @@ test.each([{}, { replication: 2, isReplicationSet: true }])(
     await site.run(30);
     const timeOf = async (node) => {
       const startMs = node.clock.monotonicMs();
-      for (let at = 0; at < 100; at++) await node.core.cluster.calls.write(`${node.id}/${at}`, Buffer.of(1), 60);
+      for (let at = 0; at < 100; at++) await plainWrite(node.core.cluster.calls, `${node.id}/${at}`, Buffer.of(1), 60);
       return node.clock.monotonicMs() - startMs;
     };
     expect(Math.max(...(await site.result(Promise.all(near.map(timeOf)))))).toBeLessThan(1000);

@@ -2,6 +2,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { Waits } from '../../src/api/data/waits.js';
 import { WatchRoutes } from '../../src/api/data/watch-routes.js';
 import { hasNews } from '../../src/store/entry-facts.js';
+import { plainWrite } from '../support/plain-write.js';
 import { ReadableMetrics } from '../support/ports.js';
 import { adding, cluster, taking, taskIn, times } from './world/job-cluster.js';
 
@@ -14,7 +15,8 @@ async function laptop({ fillSeconds = 3600 } = {}) {
   const child = site.start('child', 4, { seeds: [1], config: { inbound: 'false', maxStorageBytes: CAP } });
   const { core } = child;
   const { lookups } = core.cluster.calls;
-  const put = (node, key, text, ttl = 3600) => site.result(node.core.cluster.calls.write(key, Buffer.from(text), ttl));
+  const put = (node, key, text, ttl = 3600) =>
+    site.result(plainWrite(node.core.cluster.calls, key, Buffer.from(text), ttl));
   let filled = 0;
   const fill = async () => {
     for (let at = 0; at < 60; at++) await put(nodes[0], `other/${filled++}`, LARGE, fillSeconds);
@@ -182,7 +184,9 @@ test('an offline cache gives all its room to unconfirmed writes, answers at once
 test('a cache answers more waits than it can look up at once', async () => {
   const { site, nodes, wait } = await laptop();
   const keys = times(1100, (at) => `n/${at}`);
-  await site.result(Promise.all(keys.map((key) => nodes[0].core.cluster.calls.write(key, Buffer.from('x'), 600))));
+  await site.result(
+    Promise.all(keys.map((key) => plainWrite(nodes[0].core.cluster.calls, key, Buffer.from('x'), 600))),
+  );
   await site.run(2);
   expect((await site.result(Promise.all(keys.map((key) => wait(key))))).map(({ key }) => key)).toEqual(keys);
 });
@@ -220,7 +224,7 @@ test('a node that starts offline reads its own notes, lists nothing, and says si
   const { core } = site.start('child', 4, { seeds: [9], config: { inbound: 'false' } });
   const sinceMs = core.clock.wallMs();
   await site.run(10);
-  expect(await core.cluster.calls.write('note', Buffer.from('hi'), 600)).toBe('pending');
+  expect(await plainWrite(core.cluster.calls, 'note', Buffer.from('hi'), 600)).toBe('pending');
   expect((await core.cluster.calls.lookups.find('note')).kind).toBe('found');
   expect((await core.cluster.calls.lookups.keys({ prefix: '', limit: 9 })).kind).toBe('unsure');
   expect(core.tree.transient.status.offline.sinceMs).toBeCloseTo(sinceMs, -2);

@@ -1,3 +1,4 @@
+import { orElse } from '../../basics/error.js';
 import { sizeOf } from '../arguments.js';
 import type { EarlierAttempt, ListCall, NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
@@ -120,11 +121,7 @@ function jsonOf({ value: call, body }: NodeRequest): string | undefined {
 
 /** A success without results doesn't say what became of the keys. */
 function resultsIn(answer: ClientAnswer): readonly (Result | undefined)[] {
-  try {
-    return [...jsonIn<{ readonly results: readonly Result[] }>(answer, 'results').results];
-  } catch {
-    return [];
-  }
+  return orElse(() => [...jsonIn<{ readonly results: readonly Result[] }>(answer, 'results').results], []);
 }
 
 function answerOf(result: Result, { isCutOff, facts, bytes }: ClientAnswer): ClientAnswer {

@@ -1,3 +1,4 @@
+import { resolvable } from '../../basics/promises.js';
 import { fullJitterMs } from '../../ports/backoff.js';
 import type { Nodes } from '../connection/nodes.js';
 import { canShareWork } from '../connection/platform.js';
@@ -80,10 +81,7 @@ export class Turns {
       return new Waiter(this.#nodes, key, attempt, patience, { last: Promise.resolve(), isAnswered: true }).lead();
     const callers = this.#callers.get(key) ?? { last: Promise.resolve(), isAnswered: true };
     const before = this.#callers.has(key) ? callers.last : undefined;
-    let end = () => {};
-    const own = new Promise<void>((resolve) => {
-      end = resolve;
-    });
+    const { promise: own, resolve: end } = resolvable();
     const last = before?.then(() => own) ?? own;
     callers.last = last;
     if (canShareWork()) this.#callers.set(key, callers);

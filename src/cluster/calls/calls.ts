@@ -14,7 +14,7 @@ import type { ReadOutcome } from '../../replication/read-outcome.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import type { TtlRange } from '../../replication/ttl-limits.js';
 import { PendingValues } from '../../replication/writes/pending-values.js';
-import type { PlainValue, WriteOutcome, WriterOptions } from '../../replication/writes/writer.js';
+import type { PlainValue, WriterOptions } from '../../replication/writes/writer.js';
 import {
   type ChangeOutcome,
   type Condition,
@@ -116,11 +116,6 @@ export class Calls {
   /** Starts a plain write. See `PlainWrites.begin`. */
   begin(value: PlainValue, onDone: OnWritten): void {
     this.#writes.begin(value, onDone);
-  }
-
-  /** Promise version of `begin`, for callers off the hot path. Never rejects. */
-  write(key: string, bytes: Uint8Array, ttlSeconds: number): Promise<WriteOutcome> {
-    return new Promise((resolve) => this.begin({ key, bytes, ttlSeconds }, resolve));
   }
 
   /** Reads from a quorum. Never rejects. */

@@ -37,7 +37,7 @@ import {
   withReceipts,
 } from '../../wire/votes.js';
 import type { Registers } from '../memory/registers.js';
-import { replacedLockMs, withHoldOf } from '../memory/replaced-locks.js';
+import { isOutdatedLock, replacedLockMs, withHoldOf } from '../memory/replaced-locks.js';
 import { REMEMBERED_MS } from '../memory/retention.js';
 import { adopted, formerOf, isSame, type KeyState, lacksBytes, lineageOf, stateOf } from './key-state.js';
 import { hasReplacedLock, standingOfLock, stateWithoutLocks } from './lock-votes.js';
@@ -404,9 +404,8 @@ export class ProposalState {
    */
   #restated(ballot: Ballot, { decided, newest, isPartlyStored }: KeyState): Decided | undefined {
     const isRecent = decided !== undefined && this.#ports.clock.sinceMs(decided.version.ms) < REMEMBERED_MS / 2;
-    const hasEndedLock = decided && newest && isLock(decided.version) && !isLock(newest.version);
-    const isAtRisk = (isPartlyStored && !isRecent) || (this.#mayMissClaim && newest !== decided) || hasEndedLock;
-    if (newest && isAtRisk && !isShareable(newest.version))
+    const isAtRisk = (isPartlyStored && !isRecent) || (this.#mayMissClaim && newest !== decided);
+    if (newest && ((isAtRisk && !isShareable(newest.version)) || isOutdatedLock(decided, newest.version)))
       return inheriting(withHoldOf(decided, adopted(newest), this.#ports.clock.nowMs()), decided);
     const isDeleted = decided !== undefined && decided === newest && isDeletion(decided.version);
     return isDeleted && !needsVote(this.#proposal) ? inheriting(this.#deletion(ballot, decided), decided) : decided;

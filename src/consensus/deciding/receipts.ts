@@ -1,3 +1,4 @@
+import { orElse } from '../../basics/error.js';
 import { fmix32 } from '../../basics/hash.js';
 import type { Version } from '../../basics/version.js';
 import type { RequestId } from '../../wire/request-id.js';
@@ -202,12 +203,8 @@ function clientIn(text: string, name: string): Client {
 
 /** The text comes from another node, so it may be anything. */
 function listIn(json: string): readonly unknown[] {
-  try {
-    const list: unknown = JSON.parse(json);
-    return Array.isArray(list) ? list : [];
-  } catch {
-    return [];
-  }
+  const list: unknown = orElse(() => JSON.parse(json), undefined);
+  return Array.isArray(list) ? list : [];
 }
 
 function isRow(row: unknown): row is Row {

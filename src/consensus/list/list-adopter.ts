@@ -282,10 +282,6 @@ export class ListAdopter implements VotersView, ElectorView {
     this.rightToVote.stop();
   }
 
-  receiveVote(request: ReplicaRequest<'vote'>): ReplicaReply<'vote'> | Promise<ReplicaReply<'vote'>> {
-    return this.acceptor.receive(request);
-  }
-
   /** Handles another node's announcement of, or request for, the voter list. */
   receiveList(question: QuestionOf<'voters'> & { readonly instance?: string }): ReplicaReply<'voters'> {
     const { list, rival } = question;

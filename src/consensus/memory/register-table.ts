@@ -324,10 +324,8 @@ export class RegisterTable {
   /** A lock keeps its bytes, so that it can be restored. */
   #dropValue(register: Register): void {
     const { decided } = register;
-    if (decided?.bytes !== undefined) {
-      const isKept = isLock(decided.version) && sizeOf(decided) <= LARGE_VALUE_BYTES;
-      register.decided = withBytes(decided, isKept ? ownedBytes(decided.bytes) : undefined);
-    }
+    const isKept = decided?.bytes && isLock(decided.version) && sizeOf(decided) <= LARGE_VALUE_BYTES;
+    register.decided = decided && withBytes(decided, isKept ? ownedBytes(decided.bytes) : undefined);
     if (register.bytes > 0) this.budget.update(register);
     this.#large.delete(register);
   }

@@ -1,12 +1,5 @@
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
-import {
-  compareReadings,
-  compareVersions,
-  isDeletion,
-  isLock,
-  isShareable,
-  type Version,
-} from '../../basics/version.js';
+import { compareReadings, compareVersions, isDeletion, isShareable, type Version } from '../../basics/version.js';
 import { type Assertions, assertionsOf } from '../../ports/assertions.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { overflowsOf } from '../../ports/overflows.js';
@@ -36,6 +29,7 @@ import {
   sizeOf,
   withoutValue,
 } from './register-table.js';
+import { isOutdatedLock } from './replaced-locks.js';
 
 /**
  * After refusing a proposer, a voter declines offers for that key for this long. Otherwise one-round offers could
@@ -137,9 +131,7 @@ export class Registers {
     if (decided === undefined || whole === undefined) return undefined;
     // A majority has the value already, so a full voter needn't keep it.
     const record = { key, accepted: ballot, decided: this.table.canStore(step, whole) ? whole : withoutValue(whole) };
-    // A proposer that froze may commit a lock after its release has been forgotten.
-    const isLate =
-      isLock(decided.version) && compareVersions(this.#store.lastVersion(key) ?? LOWEST, decided.version) > 0;
+    const isLate = isOutdatedLock(decided, this.#store.lastVersion(key));
     if (!isLate && (register !== undefined || this.table.budget.hasRoom(false))) this.#copy(record, this.#lists);
     const bytes = decided.bytes ?? whole.bytes;
     return bytes !== undefined || isDeletion(decided.version) ? withBytes(decided, bytes) : undefined;
@@ -251,17 +243,11 @@ export class Registers {
     const decided = withOwnExpiry(step, known?.decided);
     const own = isSame(known?.decided, decided) ? known?.decided : undefined;
     if (!(own || this.table.canStore(step, decided))) return FULL;
-    if (!own && this.#isOvertaken(key, decided)) return tryLater(step);
+    if (!own && isOutdatedLock(decided, this.#store.lastVersion(key))) return tryLater(step);
     if (!(known || this.table.budget.hasRoom(false))) return tryLater(step);
     // A repeated vote neither loses this voter's copy of the value, nor brings back one that it has dropped.
     const kept = own && decided ? withBytes(decided, own.bytes) : decided;
     return this.#set(known ?? this.table.add(key, ballot), ballot, kept) ? { kind: 'accepted' } : tryLater(step);
-  }
-
-  /** This voter has acknowledged that write without a warning, so the lock must not be decided and then restored. */
-  #isOvertaken(key: string, decided: Decided | undefined): boolean {
-    const stored = decided && isLock(decided.version) ? this.#store.lastVersion(key) : undefined;
-    return stored !== undefined && !isShareable(stored) && isLockUnder(decided, stored);
   }
 
   #set(register: Register, ballot: Ballot, decided: Decided | undefined): boolean {

@@ -1,8 +1,17 @@
-// If a plain write has replaced a lock that can't be restored (see `deciding/lock-votes`), its holder may still rely on
-// it. These rules keep the lock's hold.
+// A voter's rules for a lock that a plain write has replaced. If the lock can't be restored (see `deciding/lock-votes`),
+// its holder may still rely on it, so they keep its hold.
 
-import { isDeletion, isLock, type Version } from '../../basics/version.js';
+import { compareVersions, isDeletion, isLock, isShareable, type Version } from '../../basics/version.js';
 import { type Decided, holdLeftMs, isAdopted } from '../../wire/votes.js';
+
+/**
+ * Whether the decision is a lock that a stored value or deletion has replaced. It must get no further vote, or it could
+ * be restored over a confirmed write. A shareable version doesn't count, because voters can't accept it instead.
+ */
+export function isOutdatedLock(decided: Decided | undefined, stored: Version | undefined): boolean {
+  if (decided === undefined || stored === undefined || !isLock(decided.version)) return false;
+  return compareVersions(stored, decided.version) > 0 && !isLock(stored) && !isShareable(stored);
+}
 
 /** Whether the decision's hold goes on under this stored version. */
 export function holdOutlasts(decided: Decided | undefined, stored: Version): boolean {

@@ -6,6 +6,7 @@ import {
   type Seed,
   seedIsAt,
 } from '../../basics/address.js';
+import { resolvable } from '../../basics/promises.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { EventQueue } from '../../ports/event-queue.js';
 import type { OwnAddresses } from '../../ports/own-addresses.js';
@@ -28,7 +29,6 @@ import {
 } from '../state/formation-states.js';
 import { AddressCheck } from './address-check.js';
 import { type AloneReport, type Attachment, aloneLogger, whyAlone } from './alone.js';
-import { Latch } from './latch.js';
 import { type ClusterFile, ClusterMemory, type ClusterRecord } from './memory.js';
 import { joinsCaller, type MergeFacts } from './merge-rule.js';
 import { Reachability } from './reachability.js';
@@ -128,7 +128,7 @@ export class Formation {
   readonly #ticker: Ticker;
   readonly #merges: Counter;
   readonly #hadSeeds: boolean;
-  readonly #metEnclave = new Latch();
+  readonly #metEnclave = resolvable();
   #now = FIRST_BELONGING;
   /**
    * Members removed while this node had no majority. They may still be running as a cluster. Bounded by `MAX_FORMER`.
@@ -136,7 +136,7 @@ export class Formation {
   #cutOff: readonly RosterEntry[] = [];
   /** An address at which to look for the cluster for a while, after this node has moved or has left its parent. */
   #lead: { readonly address: HostPort; readonly untilMs: number } | undefined;
-  #settled = new Latch();
+  #settled = resolvable();
   /** Set while requests are held back. */
   #hold: Promise<void> | undefined;
   /** When this node was last contacted by a cluster that it may join. */
@@ -168,7 +168,7 @@ export class Formation {
     });
     this.addressCheck = new AddressCheck(ports, peers, this.reachability, addresses);
     if (start === undefined) this.#step('arrived');
-    if (start === undefined) this.#settled.open();
+    if (start === undefined) this.#settled.resolve();
     else self.seeking = true;
     this.#hadSeeds = this.hasSeeds;
     // All-new seeds take precedence over the saved cluster, because the operator may be moving this machine to another
@@ -196,7 +196,7 @@ export class Formation {
 
   /** Resolves when this node has found or started its cluster. */
   get settled(): Promise<void> {
-    return this.#settled.opened;
+    return this.#settled.promise;
   }
 
   /** Whether a running cluster has admitted this node, or the node has started one. It then starts no other. */
@@ -313,7 +313,7 @@ export class Formation {
    */
   arrival(patienceMs: number): Promise<unknown> | undefined {
     if (this.#hold === undefined && !this.#isMeeting) return undefined;
-    const met = (): Promise<void> => Promise.race([this.#metEnclave.opened, this.settled]);
+    const met = (): Promise<void> => Promise.race([this.#metEnclave.promise, this.settled]);
     return this.released.then(() => (this.#isMeeting ? within(this.#ports.clock, met(), patienceMs) : undefined));
   }
 
@@ -351,7 +351,7 @@ export class Formation {
 
   /** Called when a node that has attached can be a member. It then looks for its cluster, as it did at its start. */
   dialable(parent: HostPort | undefined): void {
-    if (this.isSettled) this.#settled = new Latch();
+    if (this.isSettled) this.#settled = resolvable();
     this.#follow(parent);
     this.#handle('dialable');
     if (this.#peers.identity.id !== '') this.#handle('recalled');
@@ -550,7 +550,7 @@ export class Formation {
     self.returning = undefined;
     self.isIdTaken = false;
     this.#reviewSeeds();
-    this.#settled.open();
+    this.#settled.resolve();
     if (this.#state === 'transient') return;
     if (identity.id === '') identity.take({ id: this.#oldestInstance, epoch: 0 });
     this.actions.add('announce');
@@ -597,7 +597,7 @@ export class Formation {
   }
 
   #metInEnclave(member: Member): void {
-    if (member.verified) this.#metEnclave.open();
+    if (member.verified) this.#metEnclave.resolve();
     if (member.extension?.seeking) this.#handle('met-seeker');
     else if (isAvailable(member)) this.#handle('found-enclave');
   }

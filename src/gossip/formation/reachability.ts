@@ -1,10 +1,10 @@
 import { sameHostPort } from '../../basics/address.js';
+import { resolvable } from '../../basics/promises.js';
 import type { Clock, Ports } from '../../ports/ports.js';
 import { within } from '../../ports/timers.js';
 import type { Message, PingMessage } from '../../wire/message.js';
 import { isAvailable } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
-import { Latch } from './latch.js';
 
 /** A node counts as unreachable after this many failed dial-backs, if no PING has arrived in the meantime. */
 export const FAILED_DIAL_BACKS = 3;
@@ -54,7 +54,7 @@ export class Reachability {
   readonly #clock: Clock;
   readonly #peers: Peers;
   readonly #options: ReachabilityOptions;
-  readonly #decided = new Latch();
+  readonly #decided = resolvable();
   #verdict: 'open' | 'dialable' | Obstacle;
   #failures = 0;
   #firstFailureMs = 0;
@@ -111,7 +111,7 @@ export class Reachability {
 
   /** Resolves immediately if no dial-back has failed. Otherwise waits up to `LONGEST_DOUBT_MS` for the result. */
   async settled(): Promise<void> {
-    if (this.isOpen && this.#failures > 0) await within(this.#clock, this.#decided.opened, LONGEST_DOUBT_MS);
+    if (this.isOpen && this.#failures > 0) await within(this.#clock, this.#decided.promise, LONGEST_DOUBT_MS);
   }
 
   /** @param isTested true if a seed has connected back to this node, false if it assumes that this node is reachable */
@@ -170,7 +170,7 @@ export class Reachability {
 
   #conclude(verdict: 'dialable' | Obstacle): void {
     this.#verdict = verdict;
-    this.#decided.open();
+    this.#decided.resolve();
     if (this.isUndialable) this.#options.onUndialable();
   }
 }

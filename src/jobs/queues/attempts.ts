@@ -70,9 +70,9 @@ export class Attempts {
     };
     while (this.#clock.monotonicMs() < endMs) {
       const queue = this.#index.queue(call.queue);
-      const isHeld = this.#keys.isHeld(call.queue, queue?.firstFor(call.leaseId));
+      const isHeld = this.#keys.isHeld(call.queue, queue?.firstFor(call.leaseId)) || undefined;
       const task = queue?.leases.get(call.leaseId) ?? (isHeld ? undefined : queue?.reserve(call.leaseId));
-      if (queue === undefined || task === undefined) return isHeld ? { kind: 'empty', isHeld } : { kind: 'empty' };
+      if (queue === undefined || task === undefined) return { kind: 'empty', isHeld };
       const outcome = await this.#keys.change(
         { queue: call.queue, id: task.id, untilMs: call.untilMs },
         step,

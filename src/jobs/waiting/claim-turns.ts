@@ -1,4 +1,5 @@
 import type { Entry } from '../../basics/entry.js';
+import { resolvable } from '../../basics/promises.js';
 import type { Timer } from '../../ports/ports.js';
 import type { StoreObserver } from '../../ports/store.js';
 import type { ChangeOutcome } from '../../wire/conditional-change.js';
@@ -55,7 +56,8 @@ export class ClaimTurns implements StoreObserver {
   begin(key: string, requestId: string, waitedMs: number): Waiting<boolean> {
     const [{ clock, store }, id] = [this.#parts, `${requestId} ${key}`];
     this.leave(key, requestId);
-    let [turn, resolve]: [Turn | undefined, (hasTurn: boolean) => void] = [undefined, () => undefined];
+    const { promise: result, resolve } = resolvable<boolean>();
+    let turn: Turn | undefined;
     const end = (): void => {
       if (this.#waits.get(id) !== end) return;
       if (turn !== undefined) this.#turns.delete(key);
@@ -79,9 +81,6 @@ export class ClaimTurns implements StoreObserver {
     });
     if (this.#waits.size === 0) this.#stopObserving = store.observe(this);
     this.#waits.set(id, end);
-    const result = new Promise<boolean>((settle) => {
-      resolve = settle;
-    });
     return { result, stopWaiting: () => turn === undefined && end() };
   }
 

@@ -1,3 +1,5 @@
+import { resolvable } from '../../basics/promises.js';
+
 /** Values above this size, in bytes, are tracked while they travel. A second copy of a smaller value costs little. */
 export const LARGE_VALUE_BYTES: number = 64 * 1024;
 
@@ -16,10 +18,7 @@ export class Arrivals {
 
   /** Records the start of a transfer. The caller must call the returned function when it succeeds or fails. */
   begin(key: string): () => void {
-    let end: () => void = () => undefined;
-    const over = new Promise<void>((resolve) => {
-      end = resolve;
-    });
+    const { promise: over, resolve: end } = resolvable();
     const arrival = { key, over };
     this.#underWay.add(arrival);
     return () => {

@@ -118,9 +118,9 @@ const WRITES: readonly Mutation[] = [
     name: 'writes-are-answered-before-the-quorum',
     caughtBy: INVARIANTS.quorum,
     scenario: 'mixed',
-    plant: method(Calls, 'write', (_, write, ...args) => {
-      void write(...args);
-      return Promise.resolve('quorum');
+    plant: method(Calls, 'begin', (_, begin, value, done) => {
+      begin(value, () => undefined);
+      done('quorum', undefined);
     }),
   },
   {
@@ -158,9 +158,8 @@ const WRITES: readonly Mutation[] = [
     name: 'a-write-without-quorum-is-never-answered',
     caughtBy: INVARIANTS.answers,
     scenario: 'mixed',
-    plant: method(Calls, 'write', async (_, write, ...args) => {
-      const outcome = await write(...args);
-      return outcome === 'pending' ? new Promise(() => undefined) : outcome;
+    plant: method(Calls, 'begin', (_, begin, value, done) => {
+      begin(value, (outcome, entry) => outcome !== 'pending' && done(outcome, entry));
     }),
   },
   {

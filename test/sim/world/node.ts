@@ -40,6 +40,7 @@ import type { WriteOutcome } from '../../../src/replication/writes/writer.js';
 import type { ChangeOutcome, ConditionalChange } from '../../../src/wire/conditional-change.js';
 import type { Tombstone } from '../../../src/wire/message.js';
 import { PROTOCOL } from '../../../src/wire/protocol.js';
+import { plainWrite } from '../../support/plain-write.js';
 import { ReadableMetrics } from '../../support/ports.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';
 import { SimConnections } from './connections.js';
@@ -359,7 +360,7 @@ export class SimNode implements SimHost {
     if (this.refusesClients) return 503;
     const ttl = grantTtl(TTL_RULES.plain, this.core.ttl, ttlSeconds, false);
     if (!ttl.ok) throw new Error(ttl.detail);
-    return this.#writes.during(async () => STATUS[await this.core.cluster.calls.write(key, bytes, ttl.value)]);
+    return this.#writes.during(async () => STATUS[await plainWrite(this.core.cluster.calls, key, bytes, ttl.value)]);
   }
 
   get(key: string): HeldValue | undefined {

@@ -4,6 +4,7 @@ import { entityTag } from '../../../src/store/entry-facts.js';
 import type { Condition, NewValue } from '../../../src/wire/conditional-change.js';
 import { valueIn } from '../../sim/world/contenders.js';
 import { type Needs, type RegisterChange, type RegisterOperation, SOME_VALUE } from '../history/register/operation.js';
+import { plainWrite } from '../plain-write.js';
 import { CALM, type Disorder, type ShuffledCluster, type ShuffledNode } from './cluster.js';
 
 type CallKind = 'put' | 'create' | 'replace' | 'delete' | 'update' | 'read';
@@ -124,7 +125,7 @@ export class Race {
     const value = { bytes, ttlSeconds: this.#plan.ttlSeconds, holdSeconds: this.#plan.holdSeconds };
     if (kind === 'update') return this.#update(node, value);
     if (kind === 'put') {
-      const outcome = await node.cluster.calls.write(this.#key, bytes, this.#plan.ttlSeconds);
+      const outcome = await plainWrite(node.cluster.calls, this.#key, bytes, this.#plan.ttlSeconds);
       return { needs: 'whatever', isPlain: true, outcome: outcome === 'quorum' ? 'done' : 'unknown' };
     }
     const seen = kind === 'create' ? undefined : node.store.get(this.#key);

@@ -3,6 +3,7 @@ import { treeTopology } from '../../../../src/api/monitoring/control-routes.js';
 import type { Core } from '../../../../src/api/parts/core.js';
 import { valuesOf } from '../../../../src/api/status/field.js';
 import { STATUS_FIELDS, type StatusSource } from '../../../../src/api/status/status-fields.js';
+import { plainWrite } from '../../../support/plain-write.js';
 import { TreeBench } from '../../../support/tree-bench.js';
 
 let world: TreeBench;
@@ -52,7 +53,7 @@ describe('tree status', () => {
     await world.bench.clock.run(0);
     expect(treeStatus(world.tree)).toMatchObject({ role: 'transient', attachment: 'detached', parent: null });
     expect(treeTopology(world.tree)).toEqual({ role: 'transient', parent: null, children: [] });
-    void world.bench.cluster.calls.write('k', Buffer.from('x'), 600);
+    void plainWrite(world.bench.cluster.calls, 'k', Buffer.from('x'), 600);
     await world.bench.clock.run(0);
     expect(treeStatus(world.tree)).toMatchObject({ writes_waiting: 1 });
   });

@@ -3,6 +3,7 @@ import { FORGOTTEN_AFTER_MS } from '../../../../src/gossip/peers/stalls.js';
 import type { ReplicaOutcome, SendOutcome } from '../../../../src/ports/transport.js';
 import { GIVE_UP_MS } from '../../../../src/replication/repair/catch-up.js';
 import { answerOf, ClusterBench, infoOf } from '../../../support/cluster-bench.js';
+import { plainWrite } from '../../../support/plain-write.js';
 import { Replica } from '../../../support/replica.js';
 import { putsIn } from '../../../support/write-peers.js';
 
@@ -40,7 +41,7 @@ const warnings = () => bench.log.lines.filter(({ level, message }) => level === 
 async function run(seconds: number, bytes?: number): Promise<void> {
   for (let second = 0; second < seconds; second++) {
     bench.cluster.members.answered('a');
-    if (bytes !== undefined) void bench.cluster.calls.write('k', new Uint8Array(bytes), 600);
+    if (bytes !== undefined) void plainWrite(bench.cluster.calls, 'k', new Uint8Array(bytes), 600);
     await bench.clock.run(1000);
   }
 }

@@ -6,6 +6,7 @@ import type { BootstrapRequest } from '../../../../src/wire/message.js';
 import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { ClusterBench, infoOf, putOf, SELF } from '../../../support/cluster-bench.js';
 import { now } from '../../../support/now.js';
+import { plainWrite } from '../../../support/plain-write.js';
 
 let bench: ClusterBench;
 
@@ -97,10 +98,10 @@ describe('JoinAdmission', () => {
     bench.transport.onSend = () => ({ kind: 'refused' });
     bench.cluster.life.start();
     bench.cluster.joinAdmission.receive(request('joiner'));
-    expect(await bench.cluster.calls.write('k', new Uint8Array(1), 600)).toBe('quorum');
+    expect(await plainWrite(bench.cluster.calls, 'k', new Uint8Array(1), 600)).toBe('quorum');
     await bench.clock.run(3000);
     expect(bench.member('joiner').state).toBe('dead');
-    expect(await bench.cluster.calls.write('k', new Uint8Array(1), 600)).toBe('quorum');
+    expect(await plainWrite(bench.cluster.calls, 'k', new Uint8Array(1), 600)).toBe('quorum');
   });
 
   describe('with a dial-back request', () => {

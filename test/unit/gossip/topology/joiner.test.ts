@@ -7,6 +7,7 @@ import type { BootstrapOutcome, Transport } from '../../../../src/ports/transpor
 import { PROTOCOL } from '../../../../src/wire/protocol.js';
 import { ClusterBench, infoOf, SELF } from '../../../support/cluster-bench.js';
 import { FakeSeeds } from '../../../support/formation.js';
+import { plainWrite } from '../../../support/plain-write.js';
 
 describe('Joiner', () => {
   let bench: ClusterBench;
@@ -135,7 +136,7 @@ describe('Joiner', () => {
   it.each([{ kind: 'turned-away', reason: '"Invalid signature"' }, { kind: 'id-taken' }] as const)(
     'does not count its own copy as a quorum while a seed rejects it: $kind',
     async (closed) => {
-      const write = () => bench.cluster.calls.write('k', Uint8Array.from([1]), 600);
+      const write = () => plainWrite(bench.cluster.calls, 'k', Uint8Array.from([1]), 600);
       expect(await write()).toBe('quorum');
       for (const open of [{ kind: 'joined', answer: { peers: [] } }, { kind: 'self' }] as const) {
         seedsAnswer({ 'a.test': closed });

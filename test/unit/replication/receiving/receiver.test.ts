@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { DELETED, formatMessageId, versionOf } from '../../../../src/basics/version.js';
 import { ClusterBench, infoOf, putOf, SELF } from '../../../support/cluster-bench.js';
+import { plainWrite } from '../../../support/plain-write.js';
 import { settle, VIRTUAL_START_MS } from '../../../support/virtual-clock.js';
 import { currentInfoOf, ERA, listOf } from '../../../support/voter-bench.js';
 
@@ -162,7 +163,7 @@ describe('Receiver', () => {
   });
 
   it('lets an older node overwrite a value within the same second', () => {
-    void bench.cluster.calls.write('k', bytes('ours'), 600);
+    void plainWrite(bench.cluster.calls, 'k', bytes('ours'), 600);
     bench.cluster.inbox.receive(
       putOf('a', 'opaque', { timestampS: Math.floor(bench.clock.nowMs() / 1000), data: bytes('theirs') }),
     );
@@ -171,7 +172,7 @@ describe('Receiver', () => {
 
   it('lets an older node overwrite a value even if cluster time is ahead of its clock', () => {
     bench.cluster.inbox.receive({ ...stamped(5000, 'from ahead'), key: 'other' });
-    void bench.cluster.calls.write('k', bytes('ours'), 600);
+    void plainWrite(bench.cluster.calls, 'k', bytes('ours'), 600);
     bench.clock.advance(200);
     const timestampS = Math.floor(bench.clock.nowMs() / 1000);
     bench.cluster.inbox.receive(putOf('a', 'opaque', { timestampS, data: bytes('theirs') }));
@@ -248,7 +249,7 @@ describe('Receiver', () => {
   it.each([-3_600_000, 3_600_000])("orders writes by arrival if an older node's clock is off by %i ms", (aheadMs) => {
     const old = (id: string) =>
       putOf('old', id, { timestampS: Math.floor((bench.clock.nowMs() + aheadMs) / 1000), data: bytes(id) });
-    void bench.cluster.calls.write('k', bytes('own'), 600);
+    void plainWrite(bench.cluster.calls, 'k', bytes('own'), 600);
     bench.clock.advance(10_000);
     bench.cluster.inbox.receive(old('theirs'));
     expect(text()).toBe('theirs');

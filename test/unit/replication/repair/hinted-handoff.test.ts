@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { MAX_HINTS, RESEND_TO_OLDER_MS } from '../../../../src/replication/repair/hinted-handoff.js';
 import { answerOf, ClusterBench, infoOf } from '../../../support/cluster-bench.js';
 import { entry } from '../../../support/entries.js';
+import { plainWrite } from '../../../support/plain-write.js';
 import { longestKey, MIB, retainedBytes } from '../../../support/retained.js';
 
 let bench: ClusterBench;
@@ -18,7 +19,7 @@ beforeEach(async () => {
 });
 
 async function write(key: string): Promise<void> {
-  void bench.cluster.calls.write(key, Uint8Array.of(1), 600);
+  void plainWrite(bench.cluster.calls, key, Uint8Array.of(1), 600);
   await bench.clock.run(0);
 }
 

@@ -7,6 +7,7 @@ import { MAX_PENDING_WRITES, type WriteOutcome } from '../../../../src/replicati
 import type { PutMessage } from '../../../../src/wire/message.js';
 import { answerOf, ClusterBench, infoOf } from '../../../support/cluster-bench.js';
 import { FakeSeeds, meet } from '../../../support/formation.js';
+import { plainWrite } from '../../../support/plain-write.js';
 import { longestKey, MIB } from '../../../support/retained.js';
 import { settle } from '../../../support/virtual-clock.js';
 import { holdAcks } from '../../../support/write-peers.js';
@@ -29,7 +30,7 @@ describe('Writer', () => {
       atMs: () => endedMs,
     };
     let endedMs = Number.NaN;
-    void bench.cluster.calls.write(key, bytes(), 600).then((outcome) => {
+    void plainWrite(bench.cluster.calls, key, bytes(), 600).then((outcome) => {
       result.outcome = outcome;
       endedMs = bench.clock.monotonicMs();
     });
@@ -66,7 +67,7 @@ describe('Writer', () => {
     bench.cluster.formation.look();
     await bench.clock.run(0);
     expect([held.outcome, putHosts()]).toEqual(['quorum', ['a.test']]);
-    expect(await bench.cluster.calls.write('next', bytes(), 600)).toBe('quorum');
+    expect(await plainWrite(bench.cluster.calls, 'next', bytes(), 600)).toBe('quorum');
   });
 
   it('while looking for the cluster, waits for the first member even if it has missed a probe', async () => {
@@ -95,13 +96,13 @@ describe('Writer', () => {
   it('returns pending immediately if the node is still looking and knows no members', async () => {
     searching();
     await bench.clock.run(1000);
-    expect(await bench.cluster.calls.write('k', bytes(), 600)).toBe('pending');
+    expect(await plainWrite(bench.cluster.calls, 'k', bytes(), 600)).toBe('pending');
   });
 
   it('returns overloaded if too many writes are held', async () => {
     searching();
     for (let i = 0; i < MAX_PENDING_WRITES; i++) write(`k${i}`);
-    expect(await bench.cluster.calls.write('one too many', bytes(), 600)).toBe('overloaded');
+    expect(await plainWrite(bench.cluster.calls, 'one too many', bytes(), 600)).toBe('overloaded');
     await bench.clock.run(1000);
     expect(bench.store.get('k0')).toBeDefined();
   });
@@ -109,7 +110,7 @@ describe('Writer', () => {
   it('returns overloaded while large values fill the budget, but still takes small ones', async () => {
     searching();
     const large = new Uint8Array(FULL_BUDGETS.writes / 12 - 'large'.length);
-    const writeLarge = () => bench.cluster.calls.write('large', large, 600);
+    const writeLarge = () => plainWrite(bench.cluster.calls, 'large', large, 600);
     for (let i = 0; i < 9; i++) void writeLarge();
     expect(await writeLarge()).toBe('overloaded');
     const small = write();
@@ -120,9 +121,9 @@ describe('Writer', () => {
   it('limits the bytes of pending keys too', async () => {
     searching();
     const [large, small] = [new Uint8Array(8 * MIB), new Uint8Array(64 * 1024)];
-    for (let i = 0; i < 8; i++) void bench.cluster.calls.write('k', large, 600);
+    for (let i = 0; i < 8; i++) void plainWrite(bench.cluster.calls, 'k', large, 600);
     // The values leave 1 MiB of the budget.
-    for (let i = 0; i < 31 * 16; i++) void bench.cluster.calls.write('k', small, 600);
+    for (let i = 0; i < 31 * 16; i++) void plainWrite(bench.cluster.calls, 'k', small, 600);
     const writes = Array.from({ length: 600 }, (_, i) => write(longestKey(i)));
     await settle();
     expect([writes[0]?.outcome, writes.at(-1)?.outcome]).toEqual([undefined, 'overloaded']);
@@ -131,7 +132,7 @@ describe('Writer', () => {
   it('reaches a quorum with an ACK in the response', async () => {
     await bench.verify(infoOf('a'), infoOf('b'));
     bench.transport.onSend = answerOf;
-    expect(await bench.cluster.calls.write('k', bytes(), 600)).toBe('quorum');
+    expect(await plainWrite(bench.cluster.calls, 'k', bytes(), 600)).toBe('quorum');
     expect(bench.clock.monotonicMs()).toBe(0);
     expect(putHosts()).toEqual(['a.test', 'b.test']);
   });
@@ -237,7 +238,7 @@ describe('Writer', () => {
     const leave = { type: 'LEAVE', timestampS: 1, messageId: 'x' } as const;
     bench.cluster.inbox.receive({ ...leave, from: 'a', incarnation: 1 });
     bench.cluster.inbox.receive({ ...leave, from: 'b', incarnation: 2 });
-    expect(await bench.cluster.calls.write('k', bytes(), 600)).toBe('quorum');
+    expect(await plainWrite(bench.cluster.calls, 'k', bytes(), 600)).toBe('quorum');
   });
 
   it('stops waiting for a member that is evicted during the write', async () => {
@@ -252,7 +253,7 @@ describe('Writer', () => {
   it('sends nothing if the store is full', async () => {
     bench = new ClusterBench({ maxBytes: 1 });
     await bench.verify(infoOf('a'));
-    expect(await bench.cluster.calls.write('k', bytes(), 600)).toBe('full');
+    expect(await plainWrite(bench.cluster.calls, 'k', bytes(), 600)).toBe('full');
     expect(putHosts()).toEqual([]);
   });
 
