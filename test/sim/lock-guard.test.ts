@@ -115,20 +115,22 @@ describe('a plain write spares a lock', () => {
   });
 });
 
-describe('a replaced lock that is too large to restore', () => {
+describe('a replaced lock that too few voters can prove', () => {
   const TTL_S = 120;
 
-  /** The last member hears of the lock late, so it takes the write. */
+  /** The last member hears of the lock late, so it takes the write. Meanwhile, a minority with the lock is frozen. */
   async function overtaken(size: number, ttl: number) {
     const started = await start(size, {}, true);
-    const { world, clients, slow, run } = started;
+    const { world, cluster, clients, slow, run } = started;
     for (let from = 0; from < size - 1; from++) slow(from, size - 1, 300);
     await world.run(10_000);
-    const lock = await run(() => clients[0].claim('lock', { ttl: TTL_S, value: 'x'.repeat(70_000) }));
+    const lock = await run(() => clients[0].claim('lock', { ttl: TTL_S }));
     const endMs = world.clock.monotonicMs() + 1000 * TTL_S - 100;
     await world.run(100);
+    for (const { node } of cluster.seats.slice(1, Math.ceil(size / 2))) world.stall(node, 5000);
     await run(() => clients[size - 1].put('lock', 'data', { ttl }));
     for (let from = 0; from < size - 1; from++) slow(from, size - 1, 0.2);
+    await world.run(5000);
     return { ...started, lock, endMs };
   }
 

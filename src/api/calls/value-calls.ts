@@ -4,6 +4,7 @@ import type { Names } from '../../config/scope.js';
 import type { Attempt } from '../../network/http/attempts.js';
 import type { Permission } from '../../network/http/client-tokens.js';
 import { answerToChange, type ChangeAnswer, OVER_SHARE_TEXT, refusedChange } from '../../network/http/conditions.js';
+import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import { type ChangeOutcome, type Condition, KEEP_TTL, type NewValue } from '../../wire/conditional-change.js';
 import { isRepeat } from '../../wire/request-id.js';
 import type { Core } from '../parts/core.js';
@@ -15,6 +16,9 @@ export type Ttl = NewValue['ttlSeconds'];
 export type CallCore = Pick<Core, 'clock' | 'store' | 'cluster' | 'jobs' | 'thaw'>;
 
 const OTHERS_WAIT: ChangeAnswer = refusedChange('condition_failed', 'Precondition failed: other claims are waiting');
+
+/** The voters keep no larger value in their registers, so they couldn't restore such a lock. */
+const LARGE_LOCK: ChangeAnswer = refusedChange('too_large', "Nothing was changed: a lock's value exceeds 64 KiB");
 
 const NO_ROOM = { full: answerToChange('full'), share: refusedChange('storage_full', OVER_SHARE_TEXT) } as const;
 
@@ -130,6 +134,7 @@ export const VALUE_CALLS = {
     takesTtl: true,
     run: ({ cluster, jobs, store }, { key, value, ttl, condition, isForced, attempt, address }, onWritten) => {
       const { deadline, requestId, mayFailOver } = attempt;
+      if (condition?.isLock && value.byteLength > LARGE_VALUE_BYTES) return Promise.resolve(LARGE_LOCK);
       // An earlier attempt may have had its turn, and won.
       if (condition?.isInLine && !isRepeat(requestId) && jobs.turns.mustWait(key, value))
         return Promise.resolve(OTHERS_WAIT);

@@ -102,9 +102,8 @@ export class PlainWrites {
   }
 
   #checkForLock(value: PlainValue, done: OnWritten): void {
-    const isKnownLock = this.#node.locks.knowsLock(value.key);
-    if (value.isForced) return isKnownLock ? this.#breakLock(value, done) : this.#write(value, done);
-    const isLikely = isKnownLock || this.#overtaken.has(value.key);
+    const isLikely = this.#node.locks.knowsLock(value.key) || this.#overtaken.has(value.key);
+    if (value.isForced) return isLikely ? this.#breakLock(value, done) : this.#write(value, done);
     if (isLikely || this.#node.locks.isInDoubt) this.#writeUnlessLocked(value, isLikely, done);
     else this.#write(value, done);
   }

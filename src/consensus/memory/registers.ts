@@ -131,8 +131,8 @@ export class Registers {
     if (decided === undefined || whole === undefined) return undefined;
     // A majority has the value already, so a full voter needn't keep it.
     const record = { key, accepted: ballot, decided: this.table.canStore(step, whole) ? whole : withoutValue(whole) };
-    const isLate = isOutdatedLock(decided, this.#store.lastVersion(key));
-    if (!isLate && (register !== undefined || this.table.budget.hasRoom(false))) this.#copy(record, this.#lists);
+    const hasRoom = register !== undefined || this.table.budget.hasRoom(false);
+    if (hasRoom && !isOutdatedLock(decided, this.#store.lastVersion(key))) this.#copy(record, this.#lists);
     const bytes = decided.bytes ?? whole.bytes;
     return bytes !== undefined || isDeletion(decided.version) ? withBytes(decided, bytes) : undefined;
   }

@@ -29,6 +29,12 @@ describe.each([
     for (const call of calls) await expect(call()).rejects.toMatchObject({ code: 'ttl_too_long' });
   });
 
+  test("a lock's value has at most 64 KiB", async () => {
+    const claim = (bytes: number) => repram.claim(`large lock ${way}`, { value: 'x'.repeat(bytes) });
+    await expect(claim(65_536)).rejects.toMatchObject({ code: 'too_large' });
+    await (await claim(65_000))?.release();
+  });
+
   test('only force changes a lock, also after a renewal', async () => {
     const key = `lock ${way}`;
     await using claim = await repram.claim(key, { ttl: 3 });
