@@ -199,7 +199,7 @@ class Poll implements Asking {
 
   /** A busy voter names the step's own ballot. So does a voter that waits for a TTL limit, but it asks for no pause. */
   #addRefusal({ pauseMs }: VoterLink, promised: Ballot): void {
-    this.#promised = higher(this.#promised, promised);
+    if (this.#promised === undefined || compareVersions(promised, this.#promised) > 0) this.#promised = promised;
     this.#refusals++;
     if (pauseMs > 0 && compareVersions(promised, this.step.ballot) === 0) this.#busy++;
   }
@@ -238,10 +238,6 @@ class Poll implements Asking {
     this.#settle = undefined;
     settle?.(outcome);
   }
-}
-
-function higher(known: Ballot | undefined, ballot: Ballot): Ballot {
-  return known !== undefined && compareVersions(known, ballot) > 0 ? known : ballot;
 }
 
 /**
