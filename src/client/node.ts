@@ -1,7 +1,6 @@
 // The entry point of `repram-node/client` on Node.js. Its sessions use `ws`, because Node.js 20 has no WebSocket, and
 // the one in later versions needs almost twice the CPU time for a write.
 
-import { orElse } from '../basics/error.js';
 import { connect as connectAnywhere } from './index.js';
 import { type MaskedSocket, Masking } from './masking.js';
 import { checkServerIdentity, hasIpv6Bug } from './server-identity.js';
@@ -64,9 +63,16 @@ function openWs(Socket: WsClass, url: string): WebSocketLike {
   return ws;
 }
 
-/** Bundlers can't see this import, because some of them break `ws`. So it may be missing at run time. */
+/**
+ * Bundlers can't see this import, because some of them break `ws`. So it may be missing at run time.
+ * esbuild warns of `import.meta` in CommonJS, unless it is in a `try` block.
+ */
 function loadWs(): WsClass | undefined {
-  return orElse(() => process.getBuiltinModule('node:module').createRequire(import.meta.url)('ws'), undefined);
+  try {
+    return process.getBuiltinModule('node:module').createRequire(import.meta.url)('ws');
+  } catch {
+    return undefined;
+  }
 }
 
 /** Decides for each session, since most short programs never open one. If this throws, the client uses HTTP. */
