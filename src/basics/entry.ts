@@ -32,11 +32,11 @@ export interface ExpiredVersion {
   readonly expiresAtMs: number;
 }
 
-const EMPTY = new Uint8Array(0);
+export const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 /** Creates an empty entry for an expired version. */
 export function expiredEntry(key: string, { version, expiresAtMs }: ExpiredVersion, ttlSeconds = 1): Entry {
-  return { key, bytes: EMPTY, createdMs: expiresAtMs - ttlSeconds * 1000, ttlSeconds, expiresAtMs, version };
+  return { key, bytes: NO_BYTES, createdMs: expiresAtMs - ttlSeconds * 1000, ttlSeconds, expiresAtMs, version };
 }
 
 /** Copies the bytes unless they have their own buffer. A view would keep its whole message or network chunk alive. */

@@ -1,4 +1,4 @@
-import type { Entry } from '../basics/entry.js';
+import { type Entry, NO_BYTES } from '../basics/entry.js';
 import {
   compareVersions,
   DELETED,
@@ -37,7 +37,6 @@ export interface Requester {
 }
 
 const FULL: StepResult = { kind: 'full' };
-const EMPTY = new Uint8Array(0);
 
 interface VolunteerParts {
   readonly peers: Peers;
@@ -190,7 +189,7 @@ export class VolunteerRequests {
     // Only voters send commits, which are stored without a vote.
     if (!mayVote && this.#runsEnclave && steps.some(({ kind }) => kind === 'commit')) return { op: 'vote' };
     const fits = steps.map(({ key, decided }) => {
-      const bytes = decided?.bytes ?? (decided && isLasting(decided.version) ? EMPTY : undefined);
+      const bytes = decided?.bytes ?? (decided && isLasting(decided.version) ? NO_BYTES : undefined);
       return !bytes || this.hasRoomFor(address, key, bytes);
     });
     if (!fits.includes(false)) return answer(request);

@@ -1,4 +1,4 @@
-import type { Entry } from '../basics/entry.js';
+import { type Entry, NO_BYTES } from '../basics/entry.js';
 import { compareVersions, isDeletion, isLock, type Version } from '../basics/version.js';
 
 /** Identifies and orders an attempt to decide a key. It consists of a cluster time and the proposer's instance. */
@@ -148,10 +148,8 @@ export function withReceipts(decided: Decided, receipts: string | undefined): De
   return { version, former, ttlSeconds, holdSeconds, expiresAtMs, untilMs, bytes, receipts };
 }
 
-const EMPTY = new Uint8Array(0);
-
 /** Converts a decision to a store entry. */
-export function entryOf(key: string, { version, ttlSeconds, expiresAtMs, bytes = EMPTY }: Decided): Entry {
+export function entryOf(key: string, { version, ttlSeconds, expiresAtMs, bytes = NO_BYTES }: Decided): Entry {
   return { key, bytes, createdMs: expiresAtMs - ttlSeconds * 1000, ttlSeconds, expiresAtMs, version };
 }
 

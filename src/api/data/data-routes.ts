@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Entry } from '../../basics/entry.js';
+import { type Entry, NO_BYTES } from '../../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
 import { ownedText } from '../../basics/text.js';
 import {
@@ -97,7 +97,6 @@ const ALLOW: string = [...CALL_BY_METHOD.keys(), 'OPTIONS'].join(', ');
 export const WAIT_FORM: string = `whole seconds from 0 to ${MAX_WAIT_SECONDS}, such as 30, 30s or 5m`;
 /** Read consistency levels. The first is the default. */
 export const CONSISTENCIES = ['one', 'quorum'] as const;
-const EMPTY = new Uint8Array(0);
 
 const TEXT: RawHeaders = ['Content-Type', 'text/plain'];
 const CLOSE: RawHeaders = ['Connection', 'close'];
@@ -106,7 +105,7 @@ const VALUE_TYPE = 'application/octet-stream';
 /** Tells clients that a 400 or 404 is about the key in `?key=`. Older nodes send those for the empty path. */
 const KEY_IN_QUERY = [KEY_HEADER, 'query'] as const;
 
-const ABSENT: HttpReply = { status: 404, headers: codeHeader('no_value'), body: EMPTY };
+const ABSENT: HttpReply = { status: 404, headers: codeHeader('no_value'), body: NO_BYTES };
 
 /**
  * Serves `VALUE_CALLS` at `/v1/data/{key}`. This is the hot path, so it uses node:http directly. The fast lane shares
@@ -264,7 +263,7 @@ export class DataRoutes {
 
   #answer(req: IncomingMessage, res: ServerResponse, entry: Entry | undefined, isStored = true): void {
     if (res.headersSent || res.destroyed) return;
-    if (entry === undefined) return reply(res, 404, EMPTY, ABSENT.headers);
+    if (entry === undefined) return reply(res, 404, NO_BYTES, ABSENT.headers);
     const tag = entityTag(entry);
     const facts = this.#headersOf(entry, tag);
     if (!valid(isMatched(req.headers['if-match'], tag))) return replyText(res, 412, unmetText({ tag }), facts);
