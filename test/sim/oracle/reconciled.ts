@@ -12,6 +12,8 @@ const QUIET_WITHIN_MS = 10_000;
  * Call this once the faults and the clients have stopped.
  */
 export async function checkReconciled(world: World): Promise<void> {
+  // A node that has just joined gets the past operations from a regular sync, whether or not anything wakes it.
+  await world.runUntil(() => haveSameOperations(world.nodes), QUIET_WITHIN_MS);
   // A review that is due anyway may rightly change the list.
   const isResting = ({ core, clock }: SimNode): boolean =>
     core.state.now.role === 'attached' || core.cluster.listChanger.reviewDueMs > clock.monotonicMs() + EFFECT_MS;
@@ -27,6 +29,11 @@ export async function checkReconciled(world: World): Promise<void> {
     if (changes.length > 0) world.violated(INVARIANTS.reconciled, `${node.id} changed ${details.join(', ')}`);
   }
   await world.run(0);
+}
+
+function haveSameOperations(nodes: readonly SimNode[]): boolean {
+  const members = nodes.filter(({ core }) => core.state.now.role === 'member');
+  return new Set(members.map(({ core }) => core.cluster.operations.hash())).size <= 1;
 }
 
 /** Leaves out what the regular repair sessions change, and the list's TTL limits, which fall with time. */
