@@ -87,7 +87,7 @@ async function filled(
 const IDLE_SETTLE_MS = 60_000;
 
 /**
- * Measures two idle nodes. Older nodes keep syncing in a cluster this small, because they have too few peers for the
+ * Measures two idle nodes. Upstream nodes keep syncing in a cluster this small, because they have too few peers for the
  * replication factor.
  */
 export const idle: Measurement = {

@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { cpuSeconds, eventually } from '../scripts/lib/node-process.js';
 import { type Kind, type KindNode, MixedCluster } from '../scripts/live-wire-compat/cluster/nodes.js';
 
-/** Older nodes may not have a complete topology until their sync, which runs every 30 s. */
+/** Upstream nodes may not have a complete topology until their sync, which runs every 30 s. */
 const TOPOLOGY_TIMEOUT_MS = 90_000;
 
 /**

@@ -47,7 +47,7 @@ function measure(conditions: Conditions, id: string, prefixes: readonly string[]
         const stream = get(new URL(`/v1/watch?prefix=${prefix}`, node.base), { agent: false });
         streams.push(stream.on('error', () => undefined));
         const [answer] = (await once(stream, 'response')) as [IncomingMessage];
-        // Version 0.1 and older nodes don't serve this many watchers.
+        // Version 0.1 and upstream nodes don't serve this many watchers.
         if (answer.resume().statusCode !== 200) return {};
       }
       const load = { cluster: clusterOfNodes([node], 0), workload: 'overwrite', connections: 16 } as const;

@@ -39,7 +39,7 @@ export const bareHttp: System = {
   withServers: (use) => withServer([process.execPath, BARE_PROGRAM], use),
 };
 
-/** A minimal Go server. Its speed is an upper bound for the older Go nodes, which do more work per read. */
+/** A minimal Go server. Its speed is an upper bound for the upstream Go nodes, which do more work per read. */
 export const bareGo: System = {
   ...BARE,
   id: 'go',

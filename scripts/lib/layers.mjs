@@ -62,7 +62,7 @@ export const LAYERS = {
  */
 export const FLOORS = {
   'src/gossip': ['state', 'peers', 'membership', 'formation', 'topology'],
-  'src/replication': ['purge', 'receiving', 'repair', 'older', 'writes'],
+  'src/replication': ['purge', 'receiving', 'repair', 'upstream', 'writes'],
   'src/consensus': ['memory', 'learning', 'deciding', 'list'],
   'src/cluster': ['calls'],
   'src/tree': ['messages', 'substrate', 'transient'],

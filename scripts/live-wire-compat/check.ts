@@ -78,14 +78,16 @@ export function skipped(detail: string): CheckVerdict {
 }
 
 /**
- * Reports a known quirk or bug of older nodes. It is a failure in strict mode, which always applies to repram-node, and
- * only a note otherwise.
+ * Reports a known quirk or bug of upstream nodes. It is a failure in strict mode, which always applies to repram-node,
+ * and only a note otherwise.
  */
 export function deviation(strict: boolean, detail: string, measured?: Measurements): CheckVerdict {
   return strict ? failed(detail, measured) : noted(detail, measured);
 }
 
-/** Reports a missing feature that older nodes needn't have. The check fails in strict mode and is skipped otherwise. */
+/**
+ * Reports a missing feature that upstream nodes needn't have. The check fails in strict mode and is skipped otherwise.
+ */
 export function lacking(strict: boolean, detail: string): CheckVerdict {
   return strict ? failed(detail) : skipped(detail);
 }

@@ -84,7 +84,7 @@ function answerOf(incoming: IncomingMessage, body: Buffer): Omit<TimedAnswer, 'e
 const RATE_LIMIT_PATIENCE_MS = 20_000;
 const RATE_LIMIT_PAUSE_MS = 250;
 
-/** Retries after a 429, because older nodes rate-limit by IP address and the whole run comes from one address. */
+/** Retries after a 429, because upstream nodes rate-limit by IP address and the whole run comes from one address. */
 export async function patiently<A extends { readonly status: number }>(ask: () => Promise<A>): Promise<A> {
   const startedMs = performance.now();
   for (;;) {

@@ -139,12 +139,12 @@ Checks and output
   --only PATTERN          Run only checks whose id contains PATTERN (repeatable). A pattern with * must match the whole id
   --list                  List the checks and exit
   --report FILE.json      Also write the results as JSON
-  --strict                Fail on the known deviations of older nodes too. Always on for a spawned repram-node
+  --strict                Fail on the known deviations of upstream nodes too. Always on for a spawned repram-node
   -h, --help              Show this help
 
 Timing, in seconds
-  --topology-timeout S    Time for all nodes to list each other (default 60; older nodes sync every 30 s)
-  --eviction-timeout S    Time for the survivors to evict a node after kill -9 (default 120; older nodes need 90 s)
+  --topology-timeout S    Time for all nodes to list each other (default 60; upstream nodes sync every 30 s)
+  --eviction-timeout S    Time for the survivors to evict a node after kill -9 (default 120; upstream nodes need 90 s)
   --idle-seconds S        How long to measure idle CPU and traffic (default 60)
 
 Testing other implementations
@@ -159,7 +159,7 @@ Testing other implementations
 
   Test a Go node, alone and in a cluster of three:
     npm run wire-compat -- --spawn ./repram
-  Test an older TypeScript node:
+  Test an upstream TypeScript node:
     npm run wire-compat -- --spawn 'node old/dist/index.js'
   Mix repram-node with both:
     npm run wire-compat -- --spawn ours --spawn ./repram --spawn 'node old/dist/index.js' --report mixed.json

@@ -15,7 +15,7 @@ export const MAX_ID_BYTES = 256;
 export const MAX_INSTANCE_BYTES = 64;
 
 /**
- * Maximum length of a message id, in UTF-8 bytes. It must exceed the key limit, because older nodes embed the key in
+ * Maximum length of a message id, in UTF-8 bytes. It must exceed the key limit, because upstream nodes embed the key in
  * the id.
  */
 export const MAX_MESSAGE_ID_BYTES = 2048;

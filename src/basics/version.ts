@@ -24,15 +24,15 @@ export interface Version extends ClockReading {
 export const MAX_LOGICAL = 2_147_483_647;
 
 /**
- * Marks a raised version. A replica raises the version of an older node's write so that it wins over the stored entry,
- * and sets the logical counter to at least this value. A raised version doesn't reflect when the write happened. Older
- * nodes' own counters never get this high.
+ * Marks a raised version. A replica raises the version of an upstream node's write so that it wins over the stored
+ * entry, and sets the logical counter to at least this value. A raised version doesn't reflect when the write happened.
+ * Upstream nodes' own counters never get this high.
  */
 export const RAISED: number = 2 ** 29;
 
 /**
  * The prefix of `origin` in the version of a deletion. The instance of the deleting process follows it. A deletion is
- * an entry without a value. Older nodes treat a deletion as an empty value and forward its version unchanged, so
+ * an entry without a value. Upstream nodes treat a deletion as an empty value and forward its version unchanged, so
  * deletions are safe to receive from any node.
  */
 export const DELETED = '\u2421';
@@ -53,8 +53,8 @@ export function isLasting(version: Pick<Version, 'origin'>): boolean {
 }
 
 /**
- * The prefix of `origin` in the version of a lock. Every release and every older node passes a version on unchanged, and
- * it lies outside the value's encryption.
+ * The prefix of `origin` in the version of a lock. Every release and every upstream node passes a version on unchanged,
+ * and it lies outside the value's encryption.
  */
 export const LOCKED = '\u26bf';
 
@@ -92,8 +92,8 @@ export function compareVersions(a: Version, b: Version): number {
 }
 
 /**
- * Returns true if a different write could have the same version. This applies to versions derived from an older node's
- * whole-second timestamp. It also applies to raised versions (see `RAISED`), because each replica raises them
+ * Returns true if a different write could have the same version. This applies to versions derived from an upstream
+ * node's whole-second timestamp. It also applies to raised versions (see `RAISED`), because each replica raises them
  * independently.
  */
 export function isShareable({ ms, logical }: ClockReading): boolean {
@@ -130,9 +130,9 @@ export interface StampedVersion {
 }
 
 /**
- * Formats the message id of a write as `hlc.<ms>.<logical>.<instance>.<origin>`, with decimal numbers. Older nodes drop
- * unknown fields when they forward a write, so the version has to travel in the id. `instance` is the hexadecimal name
- * of this process. It prevents duplicate ids if a node restarts with its clock set back.
+ * Formats the message id of a write as `hlc.<ms>.<logical>.<instance>.<origin>`, with decimal numbers. Upstream nodes
+ * drop unknown fields when they forward a write, so the version has to travel in the id. `instance` is the hexadecimal
+ * name of this process. It prevents duplicate ids if a node restarts with its clock set back.
  */
 export function formatMessageId(version: Version, instance: string): string {
   return `hlc.${version.ms}.${version.logical}.${instance}.${version.origin}`;
@@ -142,15 +142,16 @@ export function formatMessageId(version: Version, instance: string): string {
  * Derives the version of a write from its stamp. All replicas get the same result, because forwarding preserves the
  * message id and timestamp.
  *
- * - An id in repram-node's format contains the version. That includes the origin, because an older substrate replaces
- *   `from` with its own id when it forwards a write. The id is trusted only if it is within a second of the timestamp:
- *   older nodes prefix their ids with the key, and a client could choose a key that looks like one of our ids.
- * - Older nodes send timestamps in whole seconds, but their ids end in a more precise time (Go: `-<ns>`, TypeScript:
+ * - An id in repram-node's format contains the version. That includes the origin, because an upstream substrate
+ *   replaces `from` with its own id when it forwards a write. The id is trusted only if it is within a second of the
+ *   timestamp: upstream nodes prefix their ids with the key, and a client could choose a key that looks like one of our
+ *   ids.
+ * - Upstream nodes send timestamps in whole seconds, but their ids end in a more precise time (Go: `-<ns>`, TypeScript:
  *   `-<ms>-<ns>-<counter>`). That time is used if it falls within the timestamp's second. The remaining nanoseconds or
  *   the counter become the logical part, which keeps each sender's writes in order.
- * - Otherwise the version is the last millisecond of the timestamp's second. An older node's write must beat a
+ * - Otherwise the version is the last millisecond of the timestamp's second. An upstream node's write must beat a
  *   repram-node write that it saw earlier in that second. If it didn't, a client that overwrites a key through the
- *   older node would read the old value back.
+ *   upstream node would read the old value back.
  */
 export function versionOf(stamp: Stamp): StampedVersion {
   const exact = writeIdOf(stamp);
@@ -176,8 +177,8 @@ export function writeIdOf(stamp: Stamp): WriteId | undefined {
 }
 
 /**
- * Extracts the milliseconds and logical part from an older node's message id. Returns `undefined` if they don't match
- * the timestamp.
+ * Extracts the milliseconds and logical part from an upstream node's message id. Returns `undefined` if they don't
+ * match the timestamp.
  */
 function refinedTime(stamp: Stamp): readonly [ms: number, logical: number] | undefined {
   const match = TYPESCRIPT.exec(stamp.messageId) ?? GO.exec(stamp.messageId);

@@ -46,7 +46,7 @@ export interface Facts {
   readonly lock?: true | undefined;
 }
 
-/** Reads value metadata from the headers. Older nodes send no ETag, so the write time serves as the version. */
+/** Reads value metadata from the headers. Upstream nodes send no ETag, so the write time serves as the version. */
 export function factsIn(headers: Pick<Headers, 'get'>): Facts {
   const created = headers.get(CREATED_AT_HEADER);
   return {

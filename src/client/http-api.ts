@@ -216,7 +216,7 @@ export function originalTag(header: string): string {
 export function retryAfterMs(status: number, header: string | null | undefined): number {
   // HTTP also allows a date here, but nodes never send one.
   if (/^\d+$/.test(header ?? '')) return 1000 * Number(header);
-  // Rate limits pass quickly, so default to 1 s. Older nodes don't send `Retry-After` or expose it to browsers.
+  // Rate limits pass quickly, so default to 1 s. Upstream nodes don't send `Retry-After` or expose it to browsers.
   return status === 429 ? 1000 : Number.POSITIVE_INFINITY;
 }
 

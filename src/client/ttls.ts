@@ -12,7 +12,7 @@ type ExactTtl = `${typeof EXACT_PREFIX}${number}`;
 /** A TTL as it is sent: seconds, exact seconds, `keep`, or `undefined` for the node's default. */
 export type AskedTtl = number | ExactTtl | typeof KEEP_TTL | undefined;
 
-/** Rounds a TTL up to whole seconds, the only form older nodes accept. Throws `BadUsage` if it is invalid. */
+/** Rounds a TTL up to whole seconds, the only form upstream nodes accept. Throws `BadUsage` if it is invalid. */
 export function lifetime(ttl: unknown, name = 'ttl'): number {
   if (ttl === KEEP_TTL)
     throw new BadUsage(`option '${name}' must be a duration here; only the 'ttl' of replace and update can be 'keep'`);

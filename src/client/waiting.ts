@@ -4,7 +4,9 @@ import { ERROR_CODES } from './error-codes.js';
 import { blocksUntil, type ClientError, hasCode, isBlock, isPassing, isUnsuitable, Refused } from './errors.js';
 import { pause } from './time.js';
 
-/** Minimum interval between polls. A poll ends at once if it fails, finds no connection, or reaches an older node. */
+/**
+ * Minimum interval between polls. A poll ends at once if it fails, finds no connection, or reaches an upstream node.
+ */
 export const ROUND_MS = 1000;
 
 /** A proxy that rejects our credentials will keep rejecting them. */

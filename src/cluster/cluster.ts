@@ -27,7 +27,6 @@ import { Joiner } from '../gossip/topology/joiner.js';
 import { TopologySync } from '../gossip/topology/sync.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
 import { MemberLookups } from '../replication/member-lookups.js';
-import { OlderNodes } from '../replication/older/older-nodes.js';
 import { PurgeAnswers } from '../replication/purge/purge-answers.js';
 import { Purger } from '../replication/purge/purger.js';
 import { QuorumReader } from '../replication/quorum-reader.js';
@@ -39,6 +38,7 @@ import { Repair } from '../replication/repair/repair.js';
 import { ReplicaClient } from '../replication/replica-client.js';
 import { ReplicaHandler } from '../replication/replica-handler.js';
 import { TtlLimits } from '../replication/ttl-limits.js';
+import { UpstreamNodes } from '../replication/upstream/upstream-nodes.js';
 import { VolunteerRequests } from '../replication/volunteer-requests.js';
 import { ProxyWriter } from '../replication/writes/proxy-writer.js';
 import { Spreader } from '../replication/writes/spreader.js';
@@ -91,7 +91,7 @@ export class Cluster {
   readonly proxyWriter: ProxyWriter;
   readonly applier: Pick<Applier, 'merge' | 'mergeExpired' | 'missedWrites' | 'purges' | 'copySeconds' | 'writes'>;
   readonly receiver: Pick<Receiver, 'lossWarningFor'>;
-  readonly older: Pick<OlderNodes, 'hints'>;
+  readonly upstream: Pick<UpstreamNodes, 'hints'>;
   readonly volunteers: VolunteerRequests;
   readonly replica: ReplicaHandler;
   readonly replicaClient: ReplicaClient;
@@ -139,9 +139,9 @@ export class Cluster {
 
     const reader = new QuorumReader(ports, { timeoutMs, peers, quorums, client, applier, voting, formation });
     const receiver = new Receiver(ports, peers, applier, voting.adopter);
-    const older = new OlderNodes(ports, peers, receiver, repair, hints, timeoutMs);
-    const spreader = new Spreader(ports, peers, repair, older, quorums, timeoutMs);
-    const writing = { peers, quorums, clock: ports.clock, repair, spreader, older, formation };
+    const upstream = new UpstreamNodes(ports, peers, receiver, repair, hints, timeoutMs);
+    const spreader = new Spreader(ports, peers, repair, upstream, quorums, timeoutMs);
+    const writing = { peers, quorums, clock: ports.clock, repair, spreader, upstream, formation };
     const writer = new Writer(ports, options, writing, applier);
     const asMember = new MemberBackend({ state, conditional, writer, reader, lookups, voterTable });
     const absence = new Absence(ports.clock, peers, missedWrites);
@@ -160,7 +160,7 @@ export class Cluster {
       onUnreachable: () => repair.missedWrites.open(),
     });
 
-    const shared = { membership, sync, formation, older, spreader };
+    const shared = { membership, sync, formation, upstream, spreader };
     this.inbox = new Inbox(ports.metrics, peers, { ...shared, volunteers, applier, receiver });
     voting.replicas = writer;
     const announcer = new LatencyAnnouncer(ports, peers, voting.adopter.memory.disk, (announcement) => {
@@ -206,7 +206,7 @@ export class Cluster {
     this.writer = writer;
     this.applier = applier;
     this.receiver = receiver;
-    this.older = older;
+    this.upstream = upstream;
     this.volunteers = volunteers;
     this.replicaClient = client;
     this.repair = repair;

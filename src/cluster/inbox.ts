@@ -7,8 +7,8 @@ import { countMessages, type MessageCounters } from '../gossip/peers/sender.js';
 import { speakerOf } from '../gossip/peers/volunteer-filter.js';
 import type { TopologySync } from '../gossip/topology/sync.js';
 import type { Metrics } from '../ports/ports.js';
-import type { OlderNodes } from '../replication/older/older-nodes.js';
 import type { Applier, Receiver } from '../replication/receiving/receiver.js';
+import type { UpstreamNodes } from '../replication/upstream/upstream-nodes.js';
 import type { VolunteerRequests } from '../replication/volunteer-requests.js';
 import type { Spreader } from '../replication/writes/spreader.js';
 import type {
@@ -29,7 +29,7 @@ interface InboxParts {
   readonly volunteers: VolunteerRequests;
   readonly applier: Applier;
   readonly receiver: Receiver;
-  readonly older: OlderNodes;
+  readonly upstream: UpstreamNodes;
   readonly spreader: Spreader;
 }
 
@@ -136,9 +136,9 @@ export class Inbox {
       case 'PUTS':
         return this.#receivePuts(message, takesPut);
       case 'PUT':
-        return takesPut?.(message) === false ? { kind: 'full' } : this.#parts.older.receivePut(message);
+        return takesPut?.(message) === false ? { kind: 'full' } : this.#parts.upstream.receivePut(message);
       case 'ACK':
-        this.#parts.older.receiveAck(message);
+        this.#parts.upstream.receiveAck(message);
         return OK;
       case 'SYNC':
         return { kind: 'ok', ...this.#parts.sync.receive(message) };

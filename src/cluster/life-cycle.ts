@@ -18,7 +18,7 @@ const MEMBER_PARTS = [
   'membership',
   'sync',
   'spreader',
-  'older',
+  'upstream',
   'repair',
   'purger',
   'listChanger',
@@ -70,8 +70,8 @@ export class LifeCycle {
   }
 
   /**
-   * Announces that this node is leaving for good, and returns how many members accepted the message. Older nodes don't
-   * understand it and have to detect the departure themselves. Works in any phase, and doesn't change it.
+   * Announces that this node is leaving for good, and returns how many members accepted the message. Upstream nodes
+   * don't understand it and have to detect the departure themselves. Works in any phase, and doesn't change it.
    */
   async leave(): Promise<number> {
     const { self, composer } = this.#peers;

@@ -29,7 +29,7 @@ export interface NodeConfig {
   readonly httpPort: number;
   /** True if `mcp` picked the port for its own use. An attached node closes it if the cluster has client tokens. */
   readonly isPortPrivate?: true;
-  /** Advertised to older nodes, but never used for connections. */
+  /** Advertised to upstream nodes, but never used for connections. */
   readonly gossipPort: number;
   /** Address to bind (IPv6 without brackets). Defaults to all IPv4 and IPv6 interfaces. */
   readonly host: string | undefined;

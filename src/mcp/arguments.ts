@@ -36,7 +36,7 @@ export function converted(name: string, value: unknown, type: unknown): unknown 
 /** A version between any quotes, which may be escaped or missing. */
 const TAG = /^[\\"']*([\da-z]+-[\da-z]+)[\\"']*$/;
 
-/** What else can reach a node as a version: any ETag, `*`, or the write time that older nodes send instead. */
+/** What else can reach a node as a version: any ETag, `*`, or the write time that upstream nodes send instead. */
 const OTHER = /^("[!#-~]+"|\*|\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d))$/;
 
 /** Returns a version as the node sent it. One that can't match would make an old note look new. */

@@ -191,7 +191,7 @@ function followChildren({ substrate }: TreeManager): () => StepEnd {
   const attached = substrate.children.length;
   const moved: string[] = [];
   substrate.subscribe(({ kind, child, cause }) => {
-    // A child says goodbye once it has found a new parent. Older nodes never do, because they only look for a new
+    // A child says goodbye once it has found a new parent. Upstream nodes never do, because they only look for a new
     // parent after we disconnect them.
     if (kind === 'detached' && cause === 'goodbye') moved.push(child.id);
   });

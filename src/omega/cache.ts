@@ -72,7 +72,7 @@ export class RootListCache {
   }
 }
 
-/** Serializes a list in the cache format of older nodes. */
+/** Serializes a list in the cache format of upstream nodes. */
 export function cacheFileOf({ version, expiresS, nodes, signature }: RootList): string {
   return `${JSON.stringify({ version, expires: expiresS, nodes, signature: encodeBase64(signature) })}\n`;
 }

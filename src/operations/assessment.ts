@@ -5,7 +5,7 @@ import { listed } from '../basics/text.js';
 import type { VotersReport } from '../consensus/list/voter-status.js';
 import { BEGIN_ADVICE, type Blocked, beginAdvice, blockedText } from '../consensus/memory/blocks.js';
 import { STALLING_ADVICE } from '../gossip/peers/loop-lag.js';
-import { isOlder, type Member, type MemberState } from '../gossip/peers/member.js';
+import { isUpstream, type Member, type MemberState } from '../gossip/peers/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
 import { type Counted, FOUNDING_ADVICE } from '../gossip/peers/voter-table.js';
 import type { ClusterForOperations } from './cluster-for-operations.js';
@@ -93,8 +93,8 @@ export interface NodeFacts {
   readonly isVoter?: true;
   /** Set on a root of a public network. The other nodes of such a network are volunteers. */
   readonly isRoot?: true;
-  /** Older nodes don't answer quorum reads. */
-  readonly isOlder?: boolean;
+  /** Upstream nodes don't answer quorum reads. */
+  readonly isUpstream?: boolean;
   /** Set on a missing manager that its group should replace. */
   readonly healing?: Healing;
   /** Set for the assessing node, if it hasn't joined. Its own copy is then no quorum. */
@@ -111,9 +111,9 @@ export interface NodeFacts {
 export interface ListRules {
   /** The length of the list. It may name voters that are no longer members of the enclave. */
   readonly seats: number;
-  /** False with a low `--replication` or older nodes. Applies to quorum reads too. */
+  /** False with a low `--replication` or upstream nodes. Applies to quorum reads too. */
   readonly writesNeedVoters: boolean;
-  /** With older nodes, a removal needs a majority of the replicas instead. */
+  /** With upstream nodes, a removal needs a majority of the replicas instead. */
   readonly isMixed: boolean;
   /** The copies that a write needs in any case. If unknown, they follow from the number of replicas. */
   readonly copies: number | undefined;
@@ -145,14 +145,14 @@ export interface EnclaveCount {
   readonly quorum: number;
 }
 
-export function quorumFactsOf(member: Member): Pick<NodeFacts, 'uncounted' | 'isRoot' | 'isOlder'> {
+export function quorumFactsOf(member: Member): Pick<NodeFacts, 'uncounted' | 'isRoot' | 'isUpstream'> {
   const { verified, extension, isNonVoting } = member;
   const asReplica = verified ? extension?.learner && 'learner' : 'unverified';
   const uncounted = isNonVoting ? 'non-voting' : asReplica;
   return {
     ...(uncounted && { uncounted }),
     ...(member.isRoot && { isRoot: true }),
-    ...(isOlder(member) && { isOlder: true }),
+    ...(isUpstream(member) && { isUpstream: true }),
   };
 }
 
@@ -258,8 +258,8 @@ function adviceOn(
   const urgent = main.at(-1)?.problem;
   const begin = adviceOnBlocked(nodes, self);
   const problem = begin && urgent !== 'majority lost' ? 'blocked' : (urgent ?? symptomOf(nodes, self));
-  const older = home && adviceOnOlder(nodes, home, replication);
-  const tips = [...main, older, adviceOnWaiting(nodes), adviceOnStorage(nodes), ...adviceOnMachines(nodes), begin];
+  const upstream = home && adviceOnUpstream(nodes, home, replication);
+  const tips = [...main, upstream, adviceOnWaiting(nodes), adviceOnStorage(nodes), ...adviceOnMachines(nodes), begin];
   return { ...advising(tips), ...(problem && { problem }) };
 }
 
@@ -564,7 +564,7 @@ function failingCalls(
   const canLock = !lacksVoters(able);
   const canRead = votersForWrites(own)
     ? canLock
-    : live - olderIn(nodes, name).length >= readQuorumSize(replicas, replication);
+    : live - upstreamIn(nodes, name).length >= readQuorumSize(replicas, replication);
   return [...(canLock ? [] : ['locks']), ...(canRead ? [] : ['quorum reads'])].join(' and ');
 }
 
@@ -593,14 +593,14 @@ function adviceOnWaiting(nodes: readonly NodeFacts[]): Tip | undefined {
   );
 }
 
-function olderIn(nodes: readonly NodeFacts[], name: string): readonly string[] {
-  return nodes.filter((node) => node.isOlder && node.enclave === name && isUp(node)).map(({ id }) => id);
+function upstreamIn(nodes: readonly NodeFacts[], name: string): readonly string[] {
+  return nodes.filter((node) => node.isUpstream && node.enclave === name && isUp(node)).map(({ id }) => id);
 }
 
-function adviceOnOlder(nodes: readonly NodeFacts[], home: EnclaveCount, replication: number): Tip | undefined {
-  const older = olderIn(nodes, home.name);
-  const areTooMany = home.replicas - older.length < readQuorumSize(home.replicas, replication);
-  const message = `if you need quorum reads, replace the upstream nodes: ${listed(older)}`;
+function adviceOnUpstream(nodes: readonly NodeFacts[], home: EnclaveCount, replication: number): Tip | undefined {
+  const upstream = upstreamIn(nodes, home.name);
+  const areTooMany = home.replicas - upstream.length < readQuorumSize(home.replicas, replication);
+  const message = `if you need quorum reads, replace the upstream nodes: ${listed(upstream)}`;
   return areTooMany ? { code: 'older_nodes', message } : undefined;
 }
 

@@ -8,7 +8,7 @@ export type ClusterForOperations = Pick<
   | 'latency'
   | 'members'
   | 'notices'
-  | 'older'
+  | 'upstream'
   | 'operations'
   | 'presence'
   | 'quorums'

@@ -38,7 +38,7 @@ export async function mergeWith({ clock, self, cluster }: MergeParts, address: H
     return isDone === true;
   };
   if (await inTime((signal) => joiner.join([address], { isOrdered: true, signal }))) {
-    // Older nodes have no identity, so only the member count shows the merge.
+    // Upstream nodes have no identity, so only the member count shows the merge.
     const kind = self.identity.id !== identity || members.live().length > peers ? 'merged' : 'same-cluster';
     return { kind, hasOneList: await inTime((signal) => cluster.listChanger.unite(signal)) };
   }

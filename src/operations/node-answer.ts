@@ -19,15 +19,15 @@ export interface NodeAnswer extends Problems {
   readonly attached?: readonly { readonly id: string; readonly enclave?: string | undefined }[];
   /** Ids of the members that the reporting node knows. */
   readonly peers: readonly string[];
-  /** Dead members that the node still counts towards the quorum. Absent for older nodes. */
+  /** Dead members that the node still counts towards the quorum. Absent for upstream nodes. */
   readonly dead?: readonly NodeInfo[];
-  /** Software version. Absent for older nodes. */
+  /** Software version. Absent for upstream nodes. */
   readonly version?: string;
-  /** The node's storage usage and limit. Absent for older nodes. */
+  /** The node's storage usage and limit. Absent for upstream nodes. */
   readonly storage?: Storage;
-  /** The node's event loop lag. Absent for older nodes. */
+  /** The node's event loop lag. Absent for upstream nodes. */
   readonly lagMs?: number | undefined;
-  /** The node's report on the voters. Absent for older nodes. */
+  /** The node's report on the voters. Absent for upstream nodes. */
   readonly voters?: VotersReport;
 }
 

@@ -28,7 +28,7 @@ import { ASK_MS, Removal, type RemovalOptions } from './removal.js';
 /** This node's view of one node in the cluster. */
 export interface NodeReport extends NodeFacts {
   readonly address: HostPort;
-  /** The node's SWIM incarnation number. Older nodes have none. */
+  /** The node's SWIM incarnation number. Upstream nodes have none. */
   readonly incarnation?: number;
   /** Time since the node was last heard from. Absent if it has never been heard from. */
   readonly silentMs?: number;

@@ -1,6 +1,6 @@
 import { listed } from '../basics/text.js';
 import type { PresenceFinding } from '../gossip/membership/presence.js';
-import { isOlder, isOurs, type Member } from '../gossip/peers/member.js';
+import { isOurs, isUpstream, type Member } from '../gossip/peers/member.js';
 import { mustConfirm } from './authority.js';
 import type { NodeAnswer } from './node-answer.js';
 import type { RunnableStep, StepResult } from './operation-runner.js';
@@ -111,7 +111,7 @@ export class Removal {
   async #tell(): Promise<StepResult> {
     const { cluster } = this.#parts;
     const { force, isAutomatic = false } = this.#options;
-    this.#keptBefore = cluster.older.hints.keptFor(this.#id);
+    this.#keptBefore = cluster.upstream.hints.keptFor(this.#id);
     if (this.#isBarred && force && !isAutomatic) cluster.roster.makeRemovalFinal(this.#id);
     const tombstone = this.#isBarred
       ? cluster.members.tombstones.get(this.#id)
@@ -152,7 +152,7 @@ export class Removal {
   }
 
   async #dropKept(): Promise<StepResult> {
-    const left = this.#parts.cluster.older.hints.keptFor(this.#id);
+    const left = this.#parts.cluster.upstream.hints.keptFor(this.#id);
     if (left > 0) return { state: 'failed', detail: `writes still queued for the node: ${left}` };
     return { state: 'done', detail: `queued writes dropped: ${this.#keptBefore}` };
   }
@@ -175,22 +175,22 @@ export class Removal {
   }
 
   /**
-   * Checks that no member still lists the node. Older nodes don't support removal, and list it until their own probes
-   * fail. On an open network, only roots and voters are asked.
+   * Checks that no member still lists the node. Upstream nodes don't support removal, and list it until their own
+   * probes fail. On an open network, only roots and voters are asked.
    */
   async #verify(): Promise<StepResult> {
-    let older: readonly string[] = [];
+    let upstream: readonly string[] = [];
     let asked = 0;
     const wrong = await this.#untilNone(async () => {
       const answers = await this.#answers(({ id }) => this.#mustConfirm(id));
       asked = answers.length;
       const listing = answers.filter(({ answer }) => answer === undefined || answer.peers.includes(this.#id));
-      older = listing.filter(({ member }) => isOlder(member)).map(({ member }) => member.id);
+      upstream = listing.filter(({ member }) => isUpstream(member)).map(({ member }) => member.id);
       return listing.filter(({ member }) => isOurs(member)).map(({ member }) => member.id);
     });
-    const note = older.length === 0 ? '' : `; these upstream nodes will drop it later: ${listed(older)}`;
+    const note = upstream.length === 0 ? '' : `; these upstream nodes will drop it later: ${listed(upstream)}`;
     if (wrong.length > 0) return { state: 'failed', detail: `not confirmed by ${listed(wrong)}${note}` };
-    return { state: 'done', detail: `no member lists the node (${asked - older.length} checked)${note}` };
+    return { state: 'done', detail: `no member lists the node (${asked - upstream.length} checked)${note}` };
   }
 
   async #answers(

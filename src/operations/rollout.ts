@@ -32,12 +32,12 @@ export function nextNode(
   const nodes = relevantNodes(known, replication);
   // Full storage must not block the update, because raising the limit takes a restart.
   // Single blocked keys don't either, because a restarted node learns which they are.
-  // Nor do older nodes, because the update may replace them. `votersObjection` checks who can vote.
+  // Nor do upstream nodes, because the update may replace them. `votersObjection` checks who can vote.
   const facts = nodes.map((node) => {
     const { blocked, voters } = node.answer ?? {};
     return {
       ...node,
-      isOlder: false,
+      isUpstream: false,
       answer: {
         ...node.answer,
         full: false,
@@ -154,7 +154,7 @@ function votersObjection({ id, answer }: NodeReport, replicas: readonly NodeRepo
   const learning = reporting.find((node) => running.includes(node.id) && !votes(node));
   const spares = reporting.filter((node) => !running.includes(node.id) && node.uncounted !== 'non-voting');
   // A new voter is needed if a voter's process has exited, or if the voter list still has to grow.
-  const isMixed = replicas.some((node) => node.isOlder);
+  const isMixed = replicas.some((node) => node.isUpstream);
   const hasVacancy = running.length < Math.max(seats, votersFor(running.length + spares.length, isMixed));
   const awaited = learning ?? (hasVacancy ? spares[0] : undefined);
   return awaited && `${awaited.id} cannot vote on conditional writes yet`;

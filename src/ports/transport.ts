@@ -80,8 +80,8 @@ export interface AnswerTimeout {
  * for as long as their bytes keep arriving.
  */
 export interface Transport {
-  /** @param isForOlder true if the receiver is an older node */
-  send(to: HostPort, message: Message, timeoutMs: number, isForOlder?: boolean): Promise<SendOutcome>;
+  /** @param isForUpstream true if the receiver is an upstream node */
+  send(to: HostPort, message: Message, timeoutMs: number, isForUpstream?: boolean): Promise<SendOutcome>;
   /** Sends one request on the replica channel. */
   ask<Op extends ReplicaOp>(to: HostPort, request: ReplicaRequest<Op>, timeoutMs: number): Promise<ReplicaOutcome<Op>>;
   /**

@@ -80,7 +80,7 @@ export class MemberLookups {
     });
     // An answer has revealed a purge, so `held` may be a deleted value.
     if (purges.lapses !== lapses) return this.find(key, missed);
-    // The newer version is lost if no member has it. But older nodes can't be asked.
+    // The newer version is lost if no member has it. But upstream nodes can't be asked.
     const mayBeOld = isBehind() && !this.#peers.members.votingPeers().every(isOurs);
     return isComplete && !mayBeOld ? { version: newest, entry: found } : undefined;
   }
@@ -142,7 +142,7 @@ export class MemberLookups {
     return answer;
   }
 
-  /** Older nodes can't be asked. */
+  /** Upstream nodes can't be asked. */
   #askingOrder(): readonly Member[] {
     const rankOf = (member: Member): number =>
       2 * Number(member.state !== 'alive') + Number(member.id !== this.#preferred);

@@ -13,7 +13,7 @@ export interface AckWaiter {
   queued?(count: number): void;
   /** Called with each member's result. `isTaken` is true if the member accepted the write. */
   settled(member: Member, isTaken: boolean, lossWarning?: LossWarning, witness?: Witness): void;
-  /** Set by `OlderNodes` while it keeps this waiter. The waiter must call it when it no longer takes ACKs. */
+  /** Set by `UpstreamNodes` while it keeps this waiter. The waiter must call it when it no longer takes ACKs. */
   onEnd?: (() => void) | undefined;
 }
 

@@ -2,7 +2,7 @@ import type { Entry } from '../basics/entry.js';
 import { majorityOf } from '../basics/majority.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 import type { Formation } from '../gossip/formation/formation.js';
-import { countsForQuorum, isOlder, isOurs, type Member } from '../gossip/peers/member.js';
+import { countsForQuorum, isOurs, isUpstream, type Member } from '../gossip/peers/member.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import { forwards, readQuorumSize } from '../gossip/peers/quorum.js';
 import { FOUNDING_ADVICE } from '../gossip/peers/voter-table.js';
@@ -193,7 +193,7 @@ export class QuorumReader {
 
   /**
    * Queries all peers if there are at most ten, just as a write goes to all of them. With more peers, it queries a
-   * random subset large enough for the quorum. Older nodes can't be queried and don't count.
+   * random subset large enough for the quorum. Upstream nodes can't be queried and don't count.
    */
   async #askReplicas(key: string): Promise<ReadOutcome> {
     const members = this.#parts.peers.members;
@@ -266,10 +266,10 @@ export class QuorumReader {
     const members = this.#parts.peers.members;
     const live = members.enclavePeers().filter(({ verified }) => verified);
     const hasDead = Math.max(replicas, members.replicaCount()) > live.length + 1;
-    const hasOlder = live.some(isOlder);
+    const hasUpstream = live.some(isUpstream);
     const why = [
       `${needed} replicas must answer, but only ${available} can`,
-      ...(hasOlder ? ['upstream nodes do not support quorum reads'] : []),
+      ...(hasUpstream ? ['upstream nodes do not support quorum reads'] : []),
       ...(hasDead ? [DEAD_NODES] : []),
     ].join('; ');
     return { kind: 'unreached', answered, needed, why };

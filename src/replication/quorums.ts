@@ -18,7 +18,7 @@ export interface ReplicationOptions {
  * copies, and a read must reach nearly all replicas:
  *
  * - The operator set `--replication` to 1 or 2, and its majority is smaller than the list's.
- * - The enclave has older nodes.
+ * - The enclave has upstream nodes.
  */
 export class Quorums {
   readonly #peers: Peers;
@@ -89,7 +89,7 @@ export class Quorums {
     return this.#countsByList(replicas) && replicas.length <= MAX_VOTERS;
   }
 
-  /** False if that enclave has older nodes, or `--replication` asks for less than a majority of its voters. */
+  /** False if that enclave has upstream nodes, or `--replication` asks for less than a majority of its voters. */
   #countsByList(replicas: readonly Counted[]): boolean {
     return replicas.every((node) => typeof node !== 'object' || isOurs(node)) && this.#covers(replicas.length);
   }

@@ -40,7 +40,7 @@ function reasonOf(outcome: Exclude<ReplicaOutcome, { readonly kind: 'ok' }>): st
   return outcome.kind === 'rejected' ? `the peer returned status ${outcome.status}` : REASONS[outcome.kind];
 }
 
-/** Sends requests to enclave members over the replica channel. Older nodes don't support it. */
+/** Sends requests to enclave members over the replica channel. Upstream nodes don't support it. */
 export class ReplicaClient {
   readonly #ports: ClusterPorts;
   readonly #peers: Peers;

@@ -1,7 +1,6 @@
 import { PRIVATE_MAX_TTL_S, USUAL_MAX_TTL_S } from '../basics/limits.js';
-import { isGone, type Member } from '../gossip/peers/member.js';
+import { isGone, isUpstream, type Member } from '../gossip/peers/member.js';
 import type { Peers } from '../gossip/peers/peers.js';
-import { PREVIOUS_PROTOCOL } from '../wire/protocol.js';
 
 /** The range of TTLs that a node grants to its clients. */
 export interface TtlRange {
@@ -18,8 +17,8 @@ export interface TtlOptions {
 interface Survey {
   readonly revision: number;
   readonly roots: readonly Member[];
-  /** Whether an upstream node or a node of 0.9.0 is a member, or is dead and may return. */
-  readonly hasOlder: boolean;
+  /** Whether an upstream node is a member, or is dead and may return. */
+  readonly hasUpstream: boolean;
 }
 
 /**
@@ -27,12 +26,12 @@ interface Survey {
  * disagree on whether the key exists. On an open network any node may write, so the highest limit of a root applies to
  * all copies and to the clients of volunteers.
  *
- * Without `--max-ttl`, a private cluster grants 400 days. It grants a day while it has members with that default, because
+ * Without `--max-ttl`, a private cluster grants 400 days. It grants a day while it has upstream members, because
  * they would cut such a value short or hold its key for months.
  */
 export class TtlLimits implements TtlRange {
   readonly minSeconds: number;
-  /** `--max-ttl`, or else a day. It limits the writes of older nodes, and a root announces it. */
+  /** `--max-ttl`, or else a day. It limits the writes of upstream nodes, and a root announces it. */
   readonly ownSeconds: number;
   /** The limit of an attached node's last parent. It still applies while detached, because writes wait for a parent. */
   parentSeconds: number | undefined;
@@ -55,7 +54,7 @@ export class TtlLimits implements TtlRange {
     if (this.#state.now.role === 'attached') return this.#isSet ? Math.min(ownSeconds, parentSeconds) : parentSeconds;
     const { isOpen, isAwaited } = this.#members.roots;
     if (isOpen) return Math.min(ownSeconds, this.#highestOfRoots(Number.POSITIVE_INFINITY) || ownSeconds);
-    return this.#isSet || isAwaited || this.#surveyed.hasOlder ? ownSeconds : PRIVATE_MAX_TTL_S;
+    return this.#isSet || isAwaited || this.#surveyed.hasUpstream ? ownSeconds : PRIVATE_MAX_TTL_S;
   }
 
   /** The longest time for which this node keeps another node's value. */
@@ -67,8 +66,8 @@ export class TtlLimits implements TtlRange {
     const { revision } = this.#members;
     if (this.#survey?.revision !== revision) {
       const members = [...this.#members.all()];
-      const hasOlder = members.some((member) => member.protocol <= PREVIOUS_PROTOCOL && !isGone(member));
-      this.#survey = { revision, roots: members.filter(({ isRoot }) => isRoot), hasOlder };
+      const hasUpstream = members.some((member) => isUpstream(member) && !isGone(member));
+      this.#survey = { revision, roots: members.filter(({ isRoot }) => isRoot), hasUpstream };
     }
     return this.#survey;
   }

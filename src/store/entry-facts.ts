@@ -9,7 +9,7 @@ const hash = new EntryHash();
 
 /**
  * Returns a value's entity tag (RFC 9110 section 8.8.3). It is a hash of the key and version, so every replica computes
- * the same tag. Writes from older nodes may share a version, so their bytes are hashed too.
+ * the same tag. Writes from upstream nodes may share a version, so their bytes are hashed too.
  */
 export function entityTag(entry: Entry): string {
   const { version } = entry;

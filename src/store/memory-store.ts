@@ -131,7 +131,7 @@ export class MemoryStore implements Store {
 
   /**
    * Stores an entry unless the key already has a newer version. If the versions are equal, the later arrival wins. That
-   * matters for older nodes, which use one version for all their writes within a second.
+   * matters for upstream nodes, which use one version for all their writes within a second.
    *
    * A write that has already expired on arrival still removes the previous value, as it did on the replicas that
    * received it in time.

@@ -16,7 +16,7 @@ import type {
 import type { PurgeStamp } from '../wire/purge-stamp.js';
 import type { Sent } from '../wire/requests.js';
 
-/** Maximum number of alternatives in a goodbye. Older nodes ignore any beyond this. */
+/** Maximum number of alternatives in a goodbye. Upstream nodes ignore any beyond this. */
 export const MAX_ALTERNATIVES = 5;
 export const MAX_VIEW_MEMBERS = 64;
 
@@ -54,7 +54,7 @@ export const MAX_REASON_CHARACTERS = 128;
 /** Maximum number of members read from a welcome. */
 export const MAX_WELCOME_MEMBERS = 10_000;
 
-/** What a parent can promise. It says so in the welcome and in every view. 0.9.0 only sends its limit, in the welcome. */
+/** What a parent can promise. It says so in the welcome and in every view. */
 export interface ParentTerms {
   /** The longest TTL that the parent grants. */
   readonly maxTtlSeconds?: number;

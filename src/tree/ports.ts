@@ -7,7 +7,7 @@ import type { FrameCodec } from './messages/payloads.js';
 /** The WebSocket subprotocol for CBOR frames, used between two repram-node processes. */
 export const CBOR_SUBPROTOCOL = 'repram.tree.1';
 
-/** The frame encoding of a link: CBOR if both ends support it, otherwise the JSON that older nodes use. */
+/** The frame encoding of a link: CBOR if both ends support it, otherwise the JSON that upstream nodes use. */
 export type LinkCodec = 'json' | 'cbor';
 
 /** WebSocket close codes (RFC 6455 section 7.4.1; 1013 is from the IANA registry). */

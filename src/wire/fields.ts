@@ -13,7 +13,7 @@ export function isClientKey(value: unknown): value is string {
   return isKey(value) && !isReservedKey(value);
 }
 
-/** Older nodes embed the key in their message ids, so any character is allowed. */
+/** Upstream nodes embed the key in their message ids, so any character is allowed. */
 export function isMessageId(value: unknown): value is string {
   return typeof value === 'string' && value !== '' && fitsUtf8(value, MAX_MESSAGE_ID_BYTES) && value.isWellFormed();
 }

@@ -6,7 +6,7 @@ import type { Decided, RegisterRecord, StepResult } from './votes.js';
 
 type Dated = { readonly version: Version };
 
-/** The writes of older nodes have no version. */
+/** The writes of upstream nodes have no version. */
 export function latestInPuts(puts: readonly PutMessage[]): number {
   return latestOf(puts, (put) => writeIdOf(put)?.version.ms ?? 0);
 }

@@ -55,8 +55,8 @@ import { readUpdates, updateJson } from './update-codec.js';
 import { readWitness, witnessRow } from './voter-list-codec.js';
 
 /**
- * Encodes a gossip message in wire v1. The output matches the older TypeScript nodes byte for byte: fields are in the
- * same order, and empty fields are omitted.
+ * Encodes a gossip message in wire v1. The output matches the upstream TypeScript nodes byte for byte: fields are in
+ * the same order, and empty fields are omitted.
  */
 export function encodeMessage(message: Message): Uint8Array {
   if (message.type === 'PUT') return Buffer.from(JSON.stringify(putJson(message)));
@@ -332,7 +332,9 @@ export function decodeAnswer(bytes: Uint8Array): Message | undefined {
   return result.ok && result.message.type !== 'UNKNOWN' ? result.message : undefined;
 }
 
-/** Extracts the node list from a response. Returns `undefined` if there is none, as with older nodes. Never throws. */
+/**
+ * Extracts the node list from a response. Returns `undefined` if there is none, as with upstream nodes. Never throws.
+ */
 export function decodeNodesAnswer(bytes: Uint8Array): NodeList | undefined {
   if (bytes.byteLength <= NODES_HEAD.length) return undefined;
   const extension = parseJsonObject(bytes, NODE_LIST_BOUNDS)?.['x'];

@@ -1,6 +1,6 @@
 /**
  * The wire v1 gossip messages as the core code sees them: decoded, validated and independent of the transport. All
- * repram-node extensions are sent under the key `x`, which older nodes ignore.
+ * repram-node extensions are sent under the key `x`, which upstream nodes ignore.
  */
 
 import type { HostPort } from '../basics/address.js';
@@ -12,14 +12,18 @@ export interface NodeInfo {
   readonly id: string;
   /** Host name or IP address (IPv6 without brackets), or '' if the node has no usable address. */
   readonly address: string;
-  /** The gossip port, or 0 if unknown. It is only passed on for older nodes, and repram-node never connects to it. */
+  /**
+   * The gossip port, or 0 if unknown. It is only passed on for upstream nodes, and repram-node never connects to it.
+   */
   readonly port: number;
-  /** 0 if the node accepts no inbound connections, like an older node embedded in another program. See `isDialable`. */
+  /**
+   * 0 if the node accepts no inbound connections, like an upstream node embedded in another program. See `isDialable`.
+   */
   readonly httpPort: number;
   /** Set for a Sopholeth node behind an HTTPS proxy. `address` and `httpPort` are then the proxy's. */
   readonly isHttps?: true;
   readonly enclave: string;
-  /** Absent if an older node sent or forwarded the description. */
+  /** Absent if an upstream node sent or forwarded the description. */
   readonly extension?: NodeExtension;
 }
 
@@ -97,7 +101,7 @@ export interface HeldSlot {
 /** Records that a node was deliberately removed. */
 export interface Tombstone {
   readonly id: string;
-  /** The highest banned incarnation, or 0 for an older node. */
+  /** The highest banned incarnation, or 0 for an upstream node. */
   readonly incarnation: number;
   /** The removed process, if known. It is banned regardless of its incarnation. */
   readonly instance?: string;
@@ -149,7 +153,7 @@ export interface OperationUpdate {
 }
 
 /**
- * An update that members gossip to each other (`x.news`). Older nodes have incarnation 0. `silentMs` is how long the
+ * An update that members gossip to each other (`x.news`). Upstream nodes have incarnation 0. `silentMs` is how long the
  * node had been unresponsive when the update was sent.
  *
  * - `alive`: the node is alive in this incarnation. It has refuted a suspicion or come back.
@@ -183,7 +187,7 @@ export type ViewDigest = readonly number[];
 interface MessageBase {
   /** Id of the sender. For a write, this is the node through which the write entered the cluster. */
   readonly from: string;
-  /** Cluster time in whole Unix seconds, or 0 if absent. Older nodes use their own clocks. */
+  /** Cluster time in whole Unix seconds, or 0 if absent. Upstream nodes use their own clocks. */
   readonly timestampS: number;
   /** An opaque id that identifies a write. May be empty in messages other than PUT and ACK. */
   readonly messageId: string;
@@ -200,7 +204,7 @@ export interface PutMessage extends MessageBase {
   readonly ttlSeconds: number;
   /** Number of times that the write was forwarded. Some nodes don't count hops. */
   readonly hops?: number;
-  /** When the write was sent, in cluster time (`x.at`). Absent if an older node created or forwarded it. */
+  /** When the write was sent, in cluster time (`x.at`). Absent if an upstream node created or forwarded it. */
   readonly sentMs?: number;
   /** How long the write had been waiting when it was sent, in milliseconds (`x.age`). */
   readonly ageMs?: number;
@@ -211,7 +215,7 @@ export interface PutMessage extends MessageBase {
   readonly isNew?: true;
   /** Set by an attached node if its parent must let the write break a lock (`x.force`). */
   readonly isForced?: true;
-  /** The enclave that the value belongs to (`x.enclave`). Absent if an older node created or forwarded the write. */
+  /** The enclave that the value belongs to (`x.enclave`). Absent if an upstream node created or forwarded the write. */
   readonly enclave?: string;
   /** The name of the cluster in which the write was made, if it has one (`x.cluster`). */
   readonly cluster?: string;
@@ -231,7 +235,7 @@ export interface Part {
   readonly until: string;
 }
 
-/** A batch of writes, each with its own author and id. Older nodes don't support this message. */
+/** A batch of writes, each with its own author and id. Upstream nodes don't support this message. */
 export interface PutsMessage extends MessageBase {
   readonly type: 'PUTS';
   readonly puts: readonly PutMessage[];
@@ -260,7 +264,7 @@ export interface AckMessage extends MessageBase {
 /** The ACK fields that report on individual writes. */
 export type AckNotes = Pick<AckMessage, 'lacking' | 'overtaken' | 'clusterMs' | 'witness'>;
 
-/** A liveness probe. An unknown node can introduce itself with `nodeInfo`, which older nodes omit. */
+/** A liveness probe. An unknown node can introduce itself with `nodeInfo`, which upstream nodes omit. */
 export interface PingMessage extends MessageBase {
   readonly type: 'PING';
   readonly to: string;
@@ -275,7 +279,7 @@ export interface PingMessage extends MessageBase {
    * incarnation.
    */
   readonly accused?: number;
-  /** The address that the sender dialed (`x.dialed`). Older nodes omit it. */
+  /** The address that the sender dialed (`x.dialed`). Upstream nodes omit it. */
   readonly dialed?: HostPort;
   /** How many more nodes may attach to the sender (`x.room`). */
   readonly room?: number;
@@ -324,7 +328,7 @@ export interface SyncMessage extends MessageBase {
   readonly updates?: readonly MembershipUpdate[];
 }
 
-/** Announces on shutdown that the sender is leaving for good. Not sent to older nodes. */
+/** Announces on shutdown that the sender is leaving for good. Not sent to upstream nodes. */
 export interface LeaveMessage extends MessageBase {
   readonly type: 'LEAVE';
   readonly incarnation: number;
@@ -332,13 +336,13 @@ export interface LeaveMessage extends MessageBase {
   readonly updates?: readonly MembershipUpdate[];
 }
 
-/** Membership updates that can't wait to be piggybacked on another message. Not sent to older nodes. */
+/** Membership updates that can't wait to be piggybacked on another message. Not sent to upstream nodes. */
 export interface NewsMessage extends MessageBase {
   readonly type: 'NEWS';
   readonly updates: readonly MembershipUpdate[];
 }
 
-/** Asks the receiver to probe a member on the sender's behalf. Not sent to older nodes. */
+/** Asks the receiver to probe a member on the sender's behalf. Not sent to upstream nodes. */
 export interface PingReqMessage extends MessageBase {
   readonly type: 'PINGREQ';
   /** Id of the node to probe, not of the receiver. */
@@ -455,7 +459,7 @@ export interface BootstrapRequest {
   readonly clockMs?: number;
   /** The join token (`x.token`). */
   readonly token?: string;
-  /** Why the joining node contacted this address. Older nodes don't say. */
+  /** Why the joining node contacted this address. Upstream nodes don't say. */
   readonly links?: JoinerLinks;
 }
 

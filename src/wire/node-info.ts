@@ -165,7 +165,7 @@ export function nodeExtensionJson(extension: NodeExtension | undefined): JsonObj
 }
 
 /**
- * Older nodes build `http://{address}:{http_port}` without adding brackets, so IPv6 addresses must be sent with
+ * Upstream nodes build `http://{address}:{http_port}` without adding brackets, so IPv6 addresses must be sent with
  * brackets.
  */
 export function hostOnTheWire(host: string): string {
@@ -325,7 +325,7 @@ export function encodeBootstrapRequest(request: BootstrapRequest): Uint8Array {
 }
 
 /**
- * Decodes a seed's response. Never throws. Malformed entries are skipped, because an older node that once received
+ * Decodes a seed's response. Never throws. Malformed entries are skipped, because an upstream node that once received
  * garbage repeats it to every joining node (for example `{"enclave":"default"}`).
  */
 export function decodeBootstrapAnswer(bytes: Uint8Array): BootstrapAnswerResult {

@@ -1,21 +1,21 @@
 import type { NodeExtension } from './message.js';
 
 /** This release's protocol version. Raise it at most once per release, when peers must know about a feature. */
-export const PROTOCOL = 19;
+export const PROTOCOL = 20;
 
-/** The version of the previous release, 0.9.0. */
-export const PREVIOUS_PROTOCOL = 18;
+/** The version of the previous release, 0.10.0. */
+export const PREVIOUS_PROTOCOL = 19;
 
-/** Whether a node with this version must be kept out. Older nodes have version 0, and are welcome. */
+/** Whether a node with this version must be kept out. Upstream nodes have version 0, and are welcome. */
 export function isTooOld(protocol: number): boolean {
   return protocol > 0 && protocol < PREVIOUS_PROTOCOL;
 }
 
 export function tooOldText(nodeId: string): string {
-  return `${nodeId} runs release 0.8.0 or earlier; upgrade it to 0.9.0 first`;
+  return `${nodeId} runs release 0.9.0 or earlier; upgrade it to 0.10.0 first`;
 }
 
-/** Returns the version in a node's description. Older nodes send no extension, and have version 0. */
+/** Returns the version in a node's description. Upstream nodes send no extension, and have version 0. */
 export function protocolOf(extension: NodeExtension | undefined): number {
   return extension?.protocol ?? 0;
 }

@@ -27,8 +27,8 @@ import type { Witness } from './voter-list.js';
  *     ACK with a witness = [from, ranges, overtaken positions, at or 0, instance, list]
  *     list = [] or [losses, since, by, number]
  *
- * A write's id is rebuilt from its author, `ms` and `logical`. Writes from older nodes have a different id format and
- * are sent as JSON. So are the rare writes with `isNew` or `isForced`.
+ * A write's id is rebuilt from its author, `ms` and `logical`. Writes from upstream nodes have a different id format
+ * and are sent as JSON. So are the rare writes with `isNew` or `isForced`.
  */
 
 /** The fields that all writes by one author share. */

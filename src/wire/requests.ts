@@ -8,7 +8,7 @@ import type { Ballot, BlockedKey, RegisterPage, Scope, StepResult, VoteStep } fr
 
 /**
  * Types for the replica channel, a request-reply protocol between members of an enclave. It carries the traffic that
- * keeps replicas in sync. Older nodes don't support it.
+ * keeps replicas in sync. Upstream nodes don't support it.
  *
  * Digests are eight bytes each, concatenated in the order of their key ranges.
  */

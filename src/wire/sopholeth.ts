@@ -1,4 +1,4 @@
-// The fields that Sopholeth, the successor of the older Go node, has added to wire v1.
+// The fields that Sopholeth, the successor of REPRAM's Go node, has added to wire v1.
 
 import { formatHostPort, parseHostPort } from '../basics/address.js';
 import type { FieldReader } from './fields.js';

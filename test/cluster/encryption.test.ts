@@ -45,8 +45,8 @@ const agentWith = (env) =>
     }),
   );
 
-/** Answers PUT, GET and HEAD as the older nodes do: with no ETag, and with no metadata for a write. */
-function olderNode() {
+/** Answers PUT, GET and HEAD as the upstream nodes do: with no ETag, and with no metadata for a write. */
+function upstreamNode() {
   const values = new Map();
   return createServer(async (req, res) => {
     const { pathname } = new URL(req.url, 'http://node');
@@ -62,7 +62,7 @@ function olderNode() {
 
 const folder = mkdtempSync(join(tmpdir(), 'repram-encryption-'));
 const file = join(folder, 'team.secret');
-const older = olderNode();
+const older = upstreamNode();
 let [secret, cluster, hasCryptography] = [];
 
 beforeAll(async () => {
@@ -81,7 +81,7 @@ afterAll(async () => {
 
 test.concurrent.for([
   ['this release', () => cluster.node(0).url],
-  ['an older node', () => `http://127.0.0.1:${older.address().port}`],
+  ['an upstream node', () => `http://127.0.0.1:${older.address().port}`],
 ])('each kind of client reads what the others wrote through %s', async ([, urlOf], { skip, onTestFinished }) => {
   skip(!hasCryptography, "Python's cryptography package is not installed");
   const env = { REPRAM_URL: urlOf(), REPRAM_VALUE_SECRET_FILE: file };

@@ -25,7 +25,7 @@ function decoded(body: string): Message {
   return result.message;
 }
 
-describe('gossip messages recorded from older nodes', () => {
+describe('gossip messages recorded from upstream nodes', () => {
   it.each(wellFormed)('decodes $at', ({ body }) => {
     const message = decoded(body);
     const json = JSON.parse(body) as Record<string, unknown>;
@@ -56,7 +56,7 @@ describe('gossip messages recorded from older nodes', () => {
   });
 
   it.each(bodies.filter(({ body }) => body === '{not json'))(
-    'rejects $at with the same error as both older nodes',
+    'rejects $at with the same error as both upstream nodes',
     ({ body }) => {
       expect(decodeMessage(bytes(body))).toEqual({ ok: false, error: 'Invalid JSON' });
     },
@@ -81,7 +81,7 @@ describe('gossip messages recorded from older nodes', () => {
   });
 });
 
-describe('bootstrap traffic recorded from older nodes', () => {
+describe('bootstrap traffic recorded from upstream nodes', () => {
   const requests = bootstraps.map((record) => record.body ?? record.request ?? '').filter((body) => body !== '[]');
   const answers = bootstraps.filter((record): record is Recording & { response: string } => record.status === 200);
 

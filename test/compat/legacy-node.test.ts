@@ -12,7 +12,7 @@ const DELAY_MS = 1;
 type Endpoint = (path: string, headers: Readonly<Record<string, string>>, body: Uint8Array) => LegacyResponse;
 
 /**
- * A minimal network for `LegacyNode`, the simulator's model of older nodes. These tests compare that model with
+ * A minimal network for `LegacyNode`, the simulator's model of upstream nodes. These tests compare that model with
  * recordings of the real nodes.
  */
 class LegacyNetwork {

@@ -16,7 +16,7 @@ const framed = records.flatMap(({ kind, frame }) => {
   return signature === undefined ? [] : [{ kind, signature, body: JSON.stringify(payload) }];
 });
 
-describe('signatures recorded from older nodes', () => {
+describe('signatures recorded from upstream nodes', () => {
   it('cover both HTTP requests and WebSocket frames', () => {
     expect([posted.length >= 6, framed.length >= 6]).toEqual([true, true]);
   });

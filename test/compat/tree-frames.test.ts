@@ -31,7 +31,7 @@ function withoutRubbish(text: string): string {
   return text.replace(rubbish, '').replace(',{"enclave":"default"}]', ']');
 }
 
-describe('frames recorded from older nodes', () => {
+describe('frames recorded from upstream nodes', () => {
   it('include 15 frames, 7 of them signed', () => {
     expect([recorded.length, signed.length]).toEqual([15, 7]);
   });

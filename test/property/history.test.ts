@@ -75,7 +75,7 @@ const CORRUPTIONS: Readonly<Record<string, Corruption>> = {
     valuesOf(writes.filter((write) => expiryOf(write) <= Math.floor(read.invokedMs))),
   "a value older than the process's latest read or acknowledged write": (history, read) => {
     const shown = shownBefore(history, read);
-    return valuesOf(history.writes.filter((write) => shown.some((newer) => isOlder(write, newer))));
+    return valuesOf(history.writes.filter((write) => shown.some((newer) => isUpstream(write, newer))));
   },
   'a value that reappears after the process reported it missing': (history, read) =>
     earlierAtProcess(history, read)
@@ -83,7 +83,7 @@ const CORRUPTIONS: Readonly<Record<string, Corruption>> = {
       .flatMap((empty) => valuesOf(shownBefore(history, empty))),
   'no value, although the process already returned or acknowledged a value that is still live': (history, read) => {
     const shown = shownBefore(history, read);
-    const mayBeHeld = history.writes.filter((write) => !shown.some((newer) => isOlder(write, newer)));
+    const mayBeHeld = history.writes.filter((write) => !shown.some((newer) => isUpstream(write, newer)));
     const held = shown.length > 0 && mayBeHeld.every((write) => expiryOf(write) > read.completedMs);
     return held ? [null] : [];
   },
@@ -139,7 +139,7 @@ function shownBefore(history: CompleteHistory, read: ReadOperation): WriteOperat
   });
 }
 
-function isOlder(a: WriteOperation, b: WriteOperation): boolean {
+function isUpstream(a: WriteOperation, b: WriteOperation): boolean {
   const [x, y] = [a.version, b.version];
   if (x === undefined || y === undefined) return false;
   if (x.ms !== y.ms) return x.ms < y.ms;

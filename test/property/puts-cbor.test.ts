@@ -86,7 +86,7 @@ describe('CBOR-encoded writes', () => {
     decodeAckCbor(Buffer.from([0x82, ...bytes]), { puts: [1, 2, 3] });
   });
 
-  it('are not used for writes from older nodes, whose ids have a different format', () => {
+  it('are not used for writes from upstream nodes, whose ids have a different format', () => {
     const put = { from: 'a', timestampS: 1, messageId: 'k-1', key: 'k', data: Buffer.of(1), ttlSeconds: 1, sentMs: 1 };
     expect(encodePutsCbor({ from: 'a', messageId: 'm', sentMs: 1, puts: [put] })).toBeUndefined();
   });

@@ -203,7 +203,7 @@ test("a child from the node's time alone gets none of the members' data", async 
 test.each([
   ['refuses', (site) => site.start('neighbour', NEIGHBOUR, { seeds: [LAPTOP] }), true],
   ['answers', (site) => site.start('neighbour', NEIGHBOUR, { seeds: [LAPTOP] }), false],
-  ['refuses an older node', (site) => startOlder(site, NEIGHBOUR, LAPTOP), true],
+  ['refuses an upstream node', (site) => startUpstream(site, NEIGHBOUR, LAPTOP), true],
 ])("a neighbour's node can't join through a node that will attach (the cluster %s)", async (_, start, isRefused) => {
   const { site, block } = await startCluster(undefined);
   for (const seed of SEEDS) {
@@ -253,7 +253,7 @@ test("a neighbour's messages neither store a value nor end the wait", async () =
   expect([kinds, laptop.get('planted'), servesNeighbour()]).toEqual([['ok', 'busy', 'busy'], undefined, false]);
 });
 
-function startOlder(site, machine, seed) {
+function startUpstream(site, machine, seed) {
   const options = { id: `old${machine}`, enclave: 'default', address: at(machine), flavour: 'go', seeds: [at(seed)] };
   return startLegacy(site.world, options);
 }
@@ -312,13 +312,13 @@ test('the members find a node with --node-id that restarts while its only seed i
   await expectOneCluster(site, site.world.nodes);
 });
 
-test('an older node can be the late seed of a node, and another can then join through that node', async () => {
+test('an upstream node can be the late seed of a node, and another can then join through that node', async () => {
   const site = new Site();
   const { laptop } = startLaptop(site);
   await site.run(6);
-  startOlder(site, 1, 1);
+  startUpstream(site, 1, 1);
   await site.world.runUntil(() => laptop.peers.length === 1, 20_000);
-  startOlder(site, 2, LAPTOP);
+  startUpstream(site, 2, LAPTOP);
   expect(await site.world.runUntil(() => laptop.peers.length === 2, 20_000)).toBe(true);
 });
 

@@ -850,7 +850,7 @@ describe('recovery from isolation needs no operator', () => {
   });
 });
 
-test('nodes that join through an older node, together or later, agree on one cluster identity', async () => {
+test('nodes that join through an upstream node, together or later, agree on one cluster identity', async () => {
   const older = startLegacy(site.world, { id: 'old', address: at(9), flavour: 'go', seeds: [] });
   const nodes = await site.startAll('n', [1, 2], () => ({ seeds: [older.address] }));
   nodes.push(...(await site.startAll('n', [3], () => ({ seeds: [older.address] }))));

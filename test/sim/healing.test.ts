@@ -163,7 +163,7 @@ describe('a group that has lost managers', () => {
     expect(await completeWithin(managers, 2 * MINUTE_MS)).toBe(true);
   });
 
-  test("recovers if an older node was started with a dead manager's id and address", async () => {
+  test("recovers if an upstream node was started with a dead manager's id and address", async () => {
     const { managers, nodes } = await started(3);
     const { id, address } = nodes[2];
     world.kill(nodes[2]);

@@ -85,7 +85,7 @@ describe('removing a permanently dead node', () => {
     for (const node of [a, c, d]) expect(operationsOf(node)).toEqual([['remove', e.id, 'done']]);
   });
 
-  test('is not undone by an older node that still lists it, and the operation reports that older node', async () => {
+  test('is not undone by an upstream node that still lists it, and the operation reports that upstream node', async () => {
     const old = startLegacy(world, { id: 'old', enclave: 'default', seeds: [a.address], flavour: 'go' });
     await world.run(40 * SECOND_MS);
     world.kill(e);

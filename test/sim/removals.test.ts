@@ -71,7 +71,7 @@ describe('a removed node that is deliberately restarted', () => {
     },
   );
 
-  test('joins through an older node if no remaining member knew the previous process', async () => {
+  test('joins through an upstream node if no remaining member knew the previous process', async () => {
     const old = startLegacy(world, { id: 'old', enclave: 'default', seeds: [a.address], flavour: 'go' });
     await world.run(MINUTE_MS);
     world.remove(a, c.id);

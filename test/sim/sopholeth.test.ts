@@ -5,7 +5,7 @@ import { at, Site } from './world/site.js';
 describe.each([undefined, 'secret'])('beside Sopholeth, with the secret %s', (secret) => {
   function stage() {
     const site = new Site(secret);
-    const older = (id, machine, seeds, flavour = 'sopholeth') =>
+    const upstream = (id, machine, seeds, flavour = 'sopholeth') =>
       startLegacy(site.world, {
         id,
         address: at(machine),
@@ -25,25 +25,25 @@ describe.each([undefined, 'secret'])('beside Sopholeth, with the secret %s', (se
           host.id,
         ).toEqual([]);
     };
-    return { site, older, expectOneCluster };
+    return { site, upstream, expectOneCluster };
   }
 
   test('each kind joins through the other', async () => {
-    const { site, older, expectOneCluster } = stage();
-    older('s1', 1, []);
+    const { site, upstream, expectOneCluster } = stage();
+    upstream('s1', 1, []);
     await site.startAll('n', [2, 3], () => ({ seeds: [1] }));
-    older('s4', 4, [2]);
+    upstream('s4', 4, [2]);
     await site.startAll('n', [5], () => ({ seeds: [4] }));
     await site.run(10);
     await expectOneCluster();
   });
 
   test('our node learns of a member whose announcement it missed', async () => {
-    const { site, older, expectOneCluster } = stage();
-    older('s1', 1, []);
+    const { site, upstream, expectOneCluster } = stage();
+    upstream('s1', 1, []);
     await site.startAll('n', [2], () => ({ seeds: [1] }));
     site.cut([2]);
-    older('s3', 3, [1]);
+    upstream('s3', 3, [1]);
     await site.run(40);
     site.heal();
     await site.run(90);
@@ -51,18 +51,18 @@ describe.each([undefined, 'secret'])('beside Sopholeth, with the secret %s', (se
   });
 
   test.each(['kill', 'leave'])('it takes over the id and address of our node after a %s', async (end) => {
-    const { site, older, expectOneCluster } = stage();
+    const { site, upstream, expectOneCluster } = stage();
     const nodes = await site.startAll('n', [1, 2, 3], () => ({ seeds: [1] }));
     await site.result(Promise.resolve(site.world[end](nodes[2])));
     await site.run(10);
-    older('n3', 3, [1]);
+    upstream('n3', 3, [1]);
     await site.run(70);
     await expectOneCluster();
   });
 
   test('our node joins at a new address once the old one is forgotten', async () => {
-    const { site, older, expectOneCluster } = stage();
-    older('s1', 1, []);
+    const { site, upstream, expectOneCluster } = stage();
+    upstream('s1', 1, []);
     const [node] = await site.startAll('n', [2], () => ({ seeds: [1] }));
     site.world.kill(node);
     const moved = site.start('n2', 3, { seeds: [1] });
@@ -73,9 +73,9 @@ describe.each([undefined, 'secret'])('beside Sopholeth, with the secret %s', (se
   });
 
   test('the last of its writes within one second wins', async () => {
-    const { site, older } = stage();
+    const { site, upstream } = stage();
     const [node] = await site.startAll('n', [1], () => ({}));
-    const writer = older('s2', 2, [1]);
+    const writer = upstream('s2', 2, [1]);
     await site.run(5);
     for (let count = 0; count < 20; count++) {
       await site.result(writer.put('k', Uint8Array.of(count), 600));
@@ -84,9 +84,9 @@ describe.each([undefined, 'secret'])('beside Sopholeth, with the secret %s', (se
   });
 
   test('our nodes agree after its writes of one second have arrived in different orders', async () => {
-    const { site, older } = stage();
+    const { site, upstream } = stage();
     const nodes = await site.startAll('n', [1, 2, 3], () => ({ seeds: [1] }));
-    const writer = older('s4', 4, [1]);
+    const writer = upstream('s4', 4, [1]);
     await site.run(5);
     const keys = Array.from({ length: 20 }, (_, index) => `k${index}`);
     for (const key of keys)
@@ -98,9 +98,9 @@ describe.each([undefined, 'secret'])('beside Sopholeth, with the secret %s', (se
   });
 
   test('our nodes send each other nothing of its dialect', async () => {
-    const { site, older } = stage();
+    const { site, upstream } = stage();
     const nodes = await site.startAll('n', [1, 2, 3], () => ({ seeds: [1] }));
-    const [writer, received] = [older('s4', 4, [1]), []];
+    const [writer, received] = [upstream('s4', 4, [1]), []];
     for (const node of nodes) {
       const answer = node.answer.bind(node);
       node.answer = (request, ...rest) => {

@@ -21,7 +21,7 @@ function old(id: string, at?: SimLegacy): SimLegacy {
   return startLegacy(world, { id, enclave: 'default', seeds: [nodes[0].address], flavour: 'go', ...address });
 }
 
-/** Kills an older node after two minutes. After `afterMs`, restarts it under a new id. */
+/** Kills an upstream node after two minutes. After `afterMs`, restarts it under a new id. */
 async function restarted(afterMs: number): Promise<void> {
   const first = old('first');
   await world.run(2 * MINUTE_MS);
@@ -31,7 +31,7 @@ async function restarted(afterMs: number): Promise<void> {
   old('second', first);
 }
 
-describe('an older node that restarts at the same address with a new id', () => {
+describe('an upstream node that restarts at the same address with a new id', () => {
   test.each([300, 600, 900, 1500, 3000])(
     'is no longer listed under its old id (restart after %i ms)',
     async (afterMs) => {
@@ -56,7 +56,7 @@ describe('an older node that restarts at the same address with a new id', () => 
     expect([written.status, (await read).kind]).toEqual([201, 'found']);
   });
 
-  test('is listed once by a later joiner, even though another older node still announces its old id', async () => {
+  test('is listed once by a later joiner, even though another upstream node still announces its old id', async () => {
     old('talker');
     await restarted(600);
     await world.run(2 * MINUTE_MS);

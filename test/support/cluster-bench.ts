@@ -38,7 +38,7 @@ interface InfoParts extends Partial<NodeInfo> {
 }
 
 /**
- * Describes node `id` at `id.test:8080`. With an incarnation or an extension it is a repram-node, otherwise an older
+ * Describes node `id` at `id.test:8080`. With an incarnation or an extension it is a repram-node, otherwise an upstream
  * node.
  */
 export function infoOf(id: string, parts: InfoParts = {}): NodeInfo {

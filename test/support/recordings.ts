@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 
-/** One recorded exchange with an older node. The fields depend on `kind`; see the note in each recording file. */
+/** One recorded exchange with an upstream node. The fields depend on `kind`; see the note in each recording file. */
 export interface Recording {
   readonly impl: 'go' | 'ts';
   readonly kind: string;
@@ -30,7 +30,7 @@ export function loadRecordings(name: RecordingName): RecordingFile {
 export interface RecordedBody {
   readonly at: string;
   readonly impl: 'go' | 'ts';
-  /** True if an older node produced the body, false if the recorder did. */
+  /** True if an upstream node produced the body, false if the recorder did. */
   readonly fromTheField: boolean;
   readonly body: string;
 }

@@ -183,7 +183,7 @@ export class FakeSubstrate {
     if (this.isOurs && this.replicas !== undefined) this.view(this.replicas, this.members, link);
   }
 
-  /** Builds the welcome frame. An older node doesn't list itself in it. */
+  /** Builds the welcome frame. An upstream node doesn't list itself in it. */
   welcome(): WelcomeFrame {
     const listed = this.isOurs ? [this.#own(), ...this.members] : this.members;
     const extension = { incarnation: 1, instance: this.instance, sentMs: this.#clock.nowMs(), protocol: this.protocol };

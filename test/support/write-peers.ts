@@ -2,7 +2,7 @@ import type { SendOutcome } from '../../src/ports/transport.js';
 import type { Message, PutMessage } from '../../src/wire/message.js';
 import { type ClusterBench, SELF } from './cluster-bench.js';
 
-/** Returns the writes in a message. Older nodes get single writes, and the other peers get batches. */
+/** Returns the writes in a message. Upstream nodes get single writes, and the other peers get batches. */
 export function putsIn(message: Message): readonly PutMessage[] {
   if (message.type === 'PUTS') return message.puts;
   return message.type === 'PUT' ? [message] : [];

@@ -79,7 +79,7 @@ def refusal(url: str, answer: Answer) -> ClientError:
     elif status < 500 and not is_from_node:
         message += " (the response may come from a proxy)"
     kinds = {413: TooLarge, 429: Busy, 503: Busy, 507: Full}
-    # Rate limits pass quickly, so default to 1 s. Older nodes don't send `Retry-After`.
+    # Rate limits pass quickly, so default to 1 s. Upstream nodes don't send `Retry-After`.
     retry_after = float(answer.whole("retry-after", 1 if status == 429 else -1))
     error = kinds.get(status, Refused)(message, status, words, is_from_node, inf if retry_after < 0 else retry_after)
     return with_code(error, code or error.code)

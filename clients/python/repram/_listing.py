@@ -85,7 +85,7 @@ def _checked(calls: Calls, prefix: str, after: Optional[str], **details: str) ->
 
 
 async def _infos_of(calls: Calls, items: AsyncGenerator[Any, None]) -> AsyncGenerator[KeyInfo, None]:
-    """Older nodes list only names, so each of their keys costs a request."""
+    """Upstream nodes list only names, so each of their keys costs a request."""
     async with closing(items):
         async for item in items:
             if not isinstance(item, str):

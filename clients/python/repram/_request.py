@@ -52,7 +52,7 @@ class Answer:
 
     @property
     def version(self) -> str:
-        """Older nodes send no ETag, so the write time serves as the version."""
+        """Upstream nodes send no ETag, so the write time serves as the version."""
         tag = self.headers.get("etag") or self.headers.get("x-created-at") or ""
         found = _ALTERED_TAG.fullmatch(tag)
         return f'"{found[1]}"' if found else tag

@@ -166,7 +166,7 @@ class _Watch:
         if is_denial(error):
             self._was_denied = True
             await self._nodes.denied_by(url, self._limits)
-        # Older nodes have no `/v1/watch` and return 404, so try the next node.
+        # Upstream nodes have no `/v1/watch` and return 404, so try the next node.
         elif not (is_passing(error) or is_unsuitable(error) or (isinstance(error, Refused) and error.status == 404)):
             raise error
         may_be_final = self._was_denied and len(self._errors) == len(self._nodes.urls)
@@ -241,7 +241,7 @@ class _Watch:
         try:
             items = list_keys(self._calls, self._prefix, self._limits, {"details": "true"}, urls, is_optional=True)
             async for item in items:
-                # Older nodes list only names.
+                # Upstream nodes list only names.
                 if isinstance(item, str):
                     return
                 self._known[item["key"]] = (None, now() + item["remaining_ttl"])

@@ -35,7 +35,7 @@ interface CrashTrial {
 }
 
 /**
- * Crashes one node of each kind. The trials run in parallel in separate clusters, because older nodes take 90 s to
+ * Crashes one node of each kind. The trials run in parallel in separate clusters, because upstream nodes take 90 s to
  * notice a crash.
  */
 const crashEachKind = remembered((arena: Arena): Promise<readonly CrashTrial[]> => {
@@ -135,11 +135,11 @@ export const crashesGroup = group<Arena>('Crash and restart', {
     }
     return passed(describe(measured), measured);
   },
-  'crash.caught-up: Within five seconds of its restart, the node has the writes it missed (none: older nodes do not repair)':
+  'crash.caught-up: Within five seconds of its restart, the node has the writes it missed (none: upstream nodes do not repair)':
     async (arena) => {
       const trials = await crashEachKind(arena);
       const behind = trials.filter((trial) => !trial.caughtUp).map((trial) => trial.victim.name);
-      // A node can't catch up from older peers.
+      // A node can't catch up from upstream peers.
       const isStrict = arena.options.kinds.every((kind) => arena.isStrictFor(kind));
       return behind.length === 0 ? passed() : deviation(isStrict, `did not catch up: ${behind.join(', ')}`);
     },
@@ -155,8 +155,8 @@ interface IdleSample {
   readonly seconds: number;
   readonly cluster: readonly IdleNode[];
   /**
-   * Two-node clusters, each pairing the first implementation with one of the others. Older nodes flood each other with
-   * messages if they have fewer than `replication - 1` peers, as they do here.
+   * Two-node clusters, each pairing the first implementation with one of the others. Upstream nodes flood each other
+   * with messages if they have fewer than `replication - 1` peers, as they do here.
    */
   readonly pairs: readonly (readonly IdleNode[])[];
   /** Messages per second that each node sent to a passive observer in another enclave. */
@@ -245,7 +245,7 @@ export const idlenessGroup = group<Arena>('Idleness', {
   [`idle.pair-cpu: Two-node clusters stay idle too, although each node has fewer peers than replication - 1 (storm check) (Messages: SYNC, trap)`]:
     async (arena) => {
       const { pairs } = await sampleIdle(arena);
-      // Two older nodes are known to cause a message storm. repram-node never joins in, so any pair that includes
+      // Two upstream nodes are known to cause a message storm. repram-node never joins in, so any pair that includes
       // repram-node must stay idle.
       const strictPairs = pairs.filter((pair) => pair.some(({ node }) => arena.isStrictFor(node.kind)));
       const held = new Set(strictPairs.flat().map(({ node }) => node));

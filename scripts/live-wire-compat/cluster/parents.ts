@@ -141,7 +141,7 @@ export const parentsGroup = group<Arena>(
           return found.verdict(strict);
         }),
       ),
-    'parent.shutdown-writes: A write that a child sends between the goodbye and the close reaches the mesh (none: older nodes have no grace period)':
+    'parent.shutdown-writes: A write that a child sends between the goodbye and the close reaches the mesh (none: upstream nodes have no grace period)':
       checkOfEachKind((arena, kind) =>
         withParent(arena, kind, 10, async ({ nursery, node, subject, strict, peers: [home] }) => {
           const child = await nursery.attach('last-words').catch(errorText);

@@ -160,7 +160,7 @@ async function withoutParent(
   } finally {
     await parent.restart(others.map((node) => node.endpoint));
     await cluster.untilComplete(arena.options.topologyTimeoutMs, [parent, ...others]);
-    // A node that left the voters counts again once it is ready. Older nodes have no `/readyz`, and answer 404.
+    // A node that left the voters counts again once it is ready. Upstream nodes have no `/readyz`, and answer 404.
     const isReady = async (): Promise<boolean> => (await parent.request('/readyz')).status !== 503;
     await eventually(isReady, `${parent.name} to become ready`, WRITE_MS);
   }
@@ -172,7 +172,7 @@ function backText(backMs: number): string {
 
 /**
  * Checks that writes on each substrate reach the transient. If only one substrate fails, that is reported as a
- * deviation: some older nodes don't forward client writes to their children.
+ * deviation: some upstream nodes don't forward client writes to their children.
  */
 async function whoReaches(
   arena: Arena,

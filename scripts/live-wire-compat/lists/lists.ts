@@ -202,7 +202,7 @@ export const publishingGroup = group<ListBench>('Publishing, caching and using l
         await publisher.stop();
       }
     },
-  "omega.cache-read: A cache file in the older nodes' format is read and verified, and a modified one is rejected (Signed root list)":
+  "omega.cache-read: A cache file in the upstream nodes' format is read and verified, and a modified one is rejected (Signed root list)":
     async (bench) => {
       const content = bench.content();
       const signature = bench.key.signature(signedText(content));

@@ -300,7 +300,7 @@ export class ParentRecorder {
 
   #visited(ws: WebSocket, request: IncomingMessage): void {
     const { secret } = this.#options;
-    // Send CBOR only if it was negotiated, because older nodes crash on it.
+    // Send CBOR only if it was negotiated, because upstream nodes crash on it.
     const form = this.#options.form === 'cbor' && ws.protocol === '' ? 'typescript' : this.#options.form;
     const socket: FrameSocket = new FrameSocket(ws, {
       form,

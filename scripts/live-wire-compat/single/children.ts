@@ -40,7 +40,8 @@ export const childrenGroup = group<Subject>('Children', {
       return found.verdict(subject.strict, `${ids.length} nodes`);
     }),
   /**
-   * Simulates the most common older node: a TypeScript node embedded in an agent's MCP server, with no port of its own.
+   * Simulates the most common upstream node: a TypeScript node embedded in an agent's MCP server, with no port of its
+   * own.
    */
   'child.embedded: A node that announces port 0 gets the member list, does not become a member, and can read and write as a child (WebSocket attachment)':
     childCheck(async (nursery) => {
@@ -126,7 +127,7 @@ export const childrenGroup = group<Subject>('Children', {
       const closing = await child.socket
         .untilEnded('after the child left', subject.timing.answerMs)
         .catch(() => undefined);
-      // Older children close the socket themselves.
+      // Upstream children close the socket themselves.
       child.socket.terminate();
       await child.socket.ended;
       const again = await nursery.attach('comes-back');
@@ -257,7 +258,7 @@ export const childWritesGroup = group<Subject>('Writes to and from children', {
       });
       await quiet(subject.timing.quietMs);
       expectEqual(home.inbox.since(mark, isPut(id)).length, 1, 'PUTs at the peer');
-      // Older nodes forward the ACK unchanged, so it is still addressed to the parent.
+      // Upstream nodes forward the ACK unchanged, so it is still addressed to the parent.
       const { to } = ack.message ?? {};
       return to === child.id
         ? passed()

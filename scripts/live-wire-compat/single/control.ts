@@ -47,7 +47,7 @@ export const identityGroup = group<Subject>('Identity and state', {
       expect(!peers.some((peer) => peer.id === subject.nodeId), 'the node lists itself');
       return passed(`${peers.length} peers`);
     },
-  "identity.metrics: /v1/metrics returns Prometheus text with the older nodes' metric names (Client API: /v1/metrics)":
+  "identity.metrics: /v1/metrics returns Prometheus text with the upstream nodes' metric names (Client API: /v1/metrics)":
     async (subject) => {
       const answer = await subject.get('/v1/metrics');
       expectOneOf(answer.status, [200, 404], 'status');

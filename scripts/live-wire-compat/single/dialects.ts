@@ -27,7 +27,7 @@ export const dialectsGroup = group<Subject>('Dialects', {
       .waitFor(syncRequest, 0, subject.timing.answerMs, ({ type }) => type === syncRequest)
       .then(
         () => passed(),
-        () => lacking(subject.strict, `no ${syncRequest} yet; older nodes ask every 30 s`),
+        () => lacking(subject.strict, `no ${syncRequest} yet; upstream nodes ask every 30 s`),
       );
   },
   'dialect.spoken: The node speaks the dialect of the fake peers, and may speak the other one too (Messages: SYNC)':

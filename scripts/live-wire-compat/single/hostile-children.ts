@@ -81,7 +81,7 @@ async function noteClaim(found: Deviations, nursery: Nursery, id: string): Promi
   claimant.socket.terminate();
 }
 
-/** Waits until the peer has answered a probe in time. Older nodes show no peer states, so they aren't waited for. */
+/** Waits until the peer has answered a probe in time. Upstream nodes show no peer states, so they aren't waited for. */
 async function untilReached(subject: Subject, { id, acceptedPongs }: Recorder): Promise<void> {
   const isReached = async (): Promise<boolean> => {
     const hasAnswered = acceptedPongs.since(0, ({ to }) => to === subject.nodeId).length > 0;

@@ -85,8 +85,8 @@ function isSelfSync(subject: Subject): (message: WireMessage) => boolean {
 }
 
 /**
- * Imitates an older node: whenever the node under test announces itself with a SYNC, replies with a SYNC. Returns the
- * number of announcements.
+ * Imitates an upstream node: whenever the node under test announces itself with a SYNC, replies with a SYNC. Returns
+ * the number of announcements.
  */
 async function echoSyncs(subject: Subject, echo: Recorder): Promise<number> {
   const isSelf = isSelfSync(subject);
@@ -229,7 +229,7 @@ async function loseTwoPeers(subject: Subject): Promise<void> {
 
 /**
  * Waits until the node has probed the peer once. A node only asks others about a peer that has answered before. Timing
- * out is fine, because an older node may not probe this soon.
+ * out is fine, because an upstream node may not probe this soon.
  */
 async function untilProbed({ timing }: Subject, { inbox }: Recorder): Promise<void> {
   await inbox.waitFor('PING', 0, timing.answerMs, ({ type }) => type === 'PING').catch(() => {});
@@ -238,7 +238,7 @@ async function untilProbed({ timing }: Subject, { inbox }: Recorder): Promise<vo
 }
 
 /**
- * Waits until the peer is evicted. Timing out is fine: an older node may take longer, and then we check only what it
+ * Waits until the peer is evicted. Timing out is fine: an upstream node may take longer, and then we check only what it
  * has sent so far.
  */
 async function untilGone(subject: Subject, { id }: Recorder): Promise<void> {
@@ -251,7 +251,7 @@ function faultOf({ path, raw }: Received): string | undefined {
   return path === MESSAGES && raw !== '' ? faultByOldRules(raw) : undefined;
 }
 
-export const oldPeersGroup = group<Subject>('Older peers', {
+export const oldPeersGroup = group<Subject>('Upstream peers', {
   'peers.old-protocol: Peers that announce no extensions receive only wire v1 messages, even when a peer dies (Messages: type)':
     async (subject) => {
       await subject.peer('home');
@@ -261,7 +261,7 @@ export const oldPeersGroup = group<Subject>('Older peers', {
       const faults = new Set(received.map(faultOf).filter((fault) => fault !== undefined));
       expect(
         faults.size === 0,
-        `older peers received requests they don't support: ${[...faults].slice(0, 5).join('; ')}`,
+        `upstream peers received requests they don't support: ${[...faults].slice(0, 5).join('; ')}`,
       );
       expect(received.length > 0, 'the peers received no requests');
       return passed(`${received.length} messages`);

@@ -25,7 +25,7 @@ export interface SubjectOptions {
   readonly secret?: string;
   /** What the fake peers speak. Defaults to the node's own dialect. */
   readonly dialect?: Dialect | undefined;
-  /** Whether known deviations of older nodes count as failures. */
+  /** Whether known deviations of upstream nodes count as failures. */
   readonly strict: boolean;
   /** The address that the fake peers advertise. Defaults to our local address on a connection to the node. */
   readonly recorderAddress?: string;

@@ -108,7 +108,10 @@ export function signatureHeaders(
   return secret === undefined ? {} : { [dialect.signatureHeader]: sign(secret, body) };
 }
 
-/** The message types that older nodes know. Only Sopholeth knows SYNC_REQUEST; the recorded nodes ignore unknown types. */
+/**
+ * The message types that upstream nodes know. Only Sopholeth knows SYNC_REQUEST; the recorded nodes ignore unknown
+ * types.
+ */
 const OLD_TYPES: ReadonlySet<string> = new Set(['PUT', 'GET', 'PING', 'PONG', 'SYNC', 'SYNC_REQUEST', 'ACK']);
 
 /** Fields of the `x` extension that are only for newer nodes. A node counts as newer once it has sent `x` itself. */
@@ -140,8 +143,8 @@ const NODE_INFO_FIELDS: Readonly<Record<string, Rule>> = {
 };
 
 /**
- * Returns why a message must not be sent to an older node, or `undefined` if it is fine. Older nodes ignore unknown
- * fields, but reject a message if a known field has the wrong type.
+ * Returns why a message must not be sent to an upstream node, or `undefined` if it is fine. Upstream nodes ignore
+ * unknown fields, but reject a message if a known field has the wrong type.
  */
 export function faultByOldRules(text: string): string | undefined {
   const message = parseObject(text);
@@ -158,7 +161,7 @@ export function faultByOldRules(text: string): string | undefined {
   return told && `${type} with x.${told}`;
 }
 
-/** Returns the first field that is present but has a type that older nodes can't decode. */
+/** Returns the first field that is present but has a type that upstream nodes can't decode. */
 function wrongField(object: JsonObject, rules: Readonly<Record<string, Rule>>): string | undefined {
   return Object.keys(rules).find((field) => object[field] !== undefined && !rules[field]?.(object[field]));
 }

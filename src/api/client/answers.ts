@@ -1,5 +1,5 @@
-// The responses that `ApiClient` parses. They must also accept what older nodes and other releases send, so states are
-// plain strings and newer fields are optional.
+// The responses that `ApiClient` parses. They must also accept what upstream nodes and other releases send, so states
+// are plain strings and newer fields are optional.
 import { z } from 'zod';
 import {
   type Infer,
@@ -45,7 +45,7 @@ export const nodeStatus: z.ZodObject<typeof identity & Shape<typeof STATUS_FIELD
   ...identity,
   ...shapeOf(STATUS_FIELDS),
 });
-/** Response of `GET /v1/status`. Older nodes omit most fields, and later releases may add some. */
+/** Response of `GET /v1/status`. Upstream nodes omit most fields, and later releases may add some. */
 export interface NodeStatus extends Infer<typeof nodeStatus> {}
 /** The root list section of a node's status. Nodes may add fields, states and codes. */
 export interface RootListStatus extends NonNullable<NodeStatus['omega']> {}
@@ -90,7 +90,7 @@ export const topology: z.ZodObject<typeof position & Shape<typeof REPORT_FIELDS>
   ...position,
   ...shapeOf(REPORT_FIELDS),
 });
-/** Response of `GET /v1/topology`. Older nodes omit the optional fields, and later releases may add some. */
+/** Response of `GET /v1/topology`. Upstream nodes omit the optional fields, and later releases may add some. */
 export interface Topology extends Infer<typeof topology> {}
 
 export const next = object({
@@ -124,7 +124,7 @@ export const clusterNode = openObject({
   enclave: z.string(),
   state: z.string().describe('`alive`, `suspect`, `dead`, `left` or `removed`.'),
   http_port: whole,
-  /** Omitted for older nodes. */
+  /** Omitted for upstream nodes. */
   incarnation: whole.optional(),
   /** Omitted if the node was never heard from. */
   last_heard_ms: z.number().optional().describe('Milliseconds since the node was last heard from.'),

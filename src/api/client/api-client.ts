@@ -86,7 +86,7 @@ type ClientCall = Pick<HttpCall, 'method' | 'path' | 'maxBytes' | 'body'>;
 type FormOf<T> = (forms: typeof import('./answers.js')) => z.ZodType<T>;
 
 /**
- * An HTTP client for a single node, covering the data and management APIs. It also works with older nodes.
+ * An HTTP client for a single node, covering the data and management APIs. It also works with upstream nodes.
  *
  * Methods reject with a `RepramError`: `REQUEST_FAILED` if the response is missing or unexpected, and `BAD_USAGE` if an
  * argument is invalid.
@@ -297,7 +297,7 @@ export class ApiClient {
     return this.#read(await this.#manage('POST', JOIN_PATH, Buffer.from(token)), JOIN_PATH, ({ joined }) => joined);
   }
 
-  /** Asks whether it is safe to stop another node. Older nodes lack this route, so for them the answer is no. */
+  /** Asks whether it is safe to stop another node. Upstream nodes lack this route, so for them the answer is no. */
   async next(): Promise<Next> {
     const answer = await this.#manage('GET', NEXT_PATH);
     if (answer.status !== 404) return this.#read(answer, NEXT_PATH, ({ next }) => next);

@@ -27,7 +27,7 @@ export interface StoredValue {
   readonly createdAt: string | undefined;
   readonly originalTtlSeconds: number | undefined;
   readonly remainingTtlSeconds: number | undefined;
-  /** The value's version, including the quotes. Older nodes don't send one. */
+  /** The value's version, including the quotes. Upstream nodes don't send one. */
   readonly etag?: string | undefined;
 }
 
@@ -39,7 +39,7 @@ export type PutResult = 'stored' | 'pending';
 
 /**
  * Which copy a read returns. `one` returns the queried node's copy. `quorum` returns the newest copy from enough
- * replicas to see every `stored` write, and fails if too few respond. Older nodes ignore the option and always use
+ * replicas to see every `stored` write, and fails if too few respond. Upstream nodes ignore the option and always use
  * `one`.
  */
 export type Consistency = 'one' | 'quorum';

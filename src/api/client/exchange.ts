@@ -51,7 +51,7 @@ export function authorization(token: string | undefined, what = 'client token'):
   return { authorization: `Bearer ${parsed.value}` };
 }
 
-/** Sends the TTL in seconds, the only form older nodes accept. */
+/** Sends the TTL in seconds, the only form upstream nodes accept. */
 export function ttlQuery(ttl: string | number | undefined): string {
   if (ttl === undefined) return '';
   const seconds = parseLifetime(String(ttl));

@@ -102,7 +102,7 @@ const TEXT: RawHeaders = ['Content-Type', 'text/plain'];
 const CLOSE: RawHeaders = ['Connection', 'close'];
 const VALUE_TYPE = 'application/octet-stream';
 
-/** Tells clients that a 400 or 404 is about the key in `?key=`. Older nodes send those for the empty path. */
+/** Tells clients that a 400 or 404 is about the key in `?key=`. Upstream nodes send those for the empty path. */
 const KEY_IN_QUERY = [KEY_HEADER, 'query'] as const;
 
 const ABSENT: HttpReply = { status: 404, headers: codeHeader('no_value'), body: NO_BYTES };

@@ -9,7 +9,7 @@ const member = object({
   /** The state after the event: `alive`, `suspect`, `dead`, `left` or `removed`. */
   state: z.string(),
   http_port: whole,
-  /** Absent for older nodes. */
+  /** Absent for upstream nodes. */
   incarnation: whole.optional(),
 });
 /** A member as it appears in events: the fields from `/v1/topology` plus its state. */

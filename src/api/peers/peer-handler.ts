@@ -7,7 +7,6 @@ import type { JoinDecision } from '../../gossip/topology/join-admission.js';
 import { TOKEN_REFUSAL } from '../../gossip/topology/join-tokens.js';
 import { ATTACHED_ELSEWHERE, ATTACHED_TO_YOU } from '../../network/envelope/attached-answers.js';
 import { type AgeBound, NO_SECRET, SIGNATURE_HEADER } from '../../network/envelope/authentication.js';
-import { NO_SIGNATURE, signatureIn } from '../../network/envelope/older-signature.js';
 import {
   PASS_FOR_HEADER,
   PASS_HASH_HEADER,
@@ -24,6 +23,7 @@ import {
   VALUE_HEADER,
   versionName,
 } from '../../network/envelope/transfers.js';
+import { NO_SIGNATURE, signatureIn } from '../../network/envelope/upstream-signature.js';
 import type { UnreadAnswers } from '../../network/http/answers.js';
 import type { BodyReader } from '../../network/http/bodies.js';
 import { type PeerReply, type RawHeaders, reply, replyMethodNotAllowed } from '../../network/http/replies.js';
@@ -311,7 +311,7 @@ export class PeerHandler {
     if (!decoded.ok) return this.#refuse(decoded.error);
     const { request } = decoded;
     // Reject a signed join request if we have no secret, because the joiner would reject all our unsigned replies.
-    // Older nodes are the exception. If we rejected them, they would run alone and lose the data written to them.
+    // Upstream nodes are the exception. If we rejected them, they would run alone and lose the data written to them.
     if (!keys.areGiven && signature && request.extension) return SIGNED;
     if (cluster.joinAdmission.isCheck(request)) return this.#join(request, origin);
     const address = { host: request.address, port: request.httpPort };
@@ -340,7 +340,7 @@ export class PeerHandler {
 
   /**
    * Handles a join request on a transient. A joiner that accepts no inbound connections gets a list of possible
-   * parents. We don't reject it, because a rejected older node would assume that it is the only node in the cluster.
+   * parents. We don't reject it, because a rejected upstream node would assume that it is the only node in the cluster.
    *
    * If the request comes from our own parent, we respond with 421. The parent may be the only member, and it must not
    * mistake us for a separate cluster.

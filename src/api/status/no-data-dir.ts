@@ -11,7 +11,7 @@ export interface NoDataDir {
 export interface DiskFacts {
   readonly id: string;
   readonly host: string;
-  /** `undefined` for an older node, which doesn't say. */
+  /** `undefined` for an upstream node, which doesn't say. */
   readonly hasDataDir: boolean | undefined;
 }
 

@@ -30,7 +30,7 @@ const field = fieldOf<StatusSource>();
 
 /**
  * The fields that `GET /v1/status` adds to those of `GET /v1/health`. The response, the `NodeStatus` type, the client's
- * parser and the OpenAPI description all come from this table. Every field is optional, because older nodes omit
+ * parser and the OpenAPI description all come from this table. Every field is optional, because upstream nodes omit
  * most of them, and the previous release lacks the newest.
  */
 export const STATUS_FIELDS = {

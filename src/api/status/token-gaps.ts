@@ -14,7 +14,7 @@ export interface TokenGaps {
 
 type TokenFacts = Pick<ReportingNode, 'id' | 'isSelf' | 'state' | 'answer'>;
 
-/** Finds the running nodes that lack a token, or have different ones. Older nodes are left out. */
+/** Finds the running nodes that lack a token, or have different ones. Upstream nodes are left out. */
 export function tokenGaps(nodes: readonly TokenFacts[]): TokenGaps | undefined {
   const running = nodes.filter(({ state }) => state === 'alive' || state === 'suspect');
   const gapOf = (kind: 'client' | 'admin', risk: string) => {

@@ -82,7 +82,7 @@ function noticeRows({ code, level, message, command, url }: Notice): StatusRow[]
 
 /** @param url the answering node, if commands need `--url` to reach it */
 function noticesIn({ status, notices }: NodeStatus, url: string | undefined): readonly Notice[] {
-  // Older nodes send no notices.
+  // Upstream nodes send no notices.
   if (notices === undefined) return [stateNotice(status, undefined)];
   return notices.map((notice) => (notice.command ? { ...notice, url: notice.url ?? url } : notice));
 }

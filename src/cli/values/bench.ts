@@ -90,7 +90,7 @@ function row(name: string, { per_second, p50_ms, p99_ms, answers }: PhaseResults
   return [name, String(per_second), String(p50_ms), String(p99_ms), counts.join(', ')];
 }
 
-/** Describes the `rate_limit` in a node's status. Older nodes don't send it. */
+/** Describes the `rate_limit` in a node's status. Upstream nodes don't send it. */
 function limitText(limit: unknown): string {
   if (limit === null) return 'has no rate limit for this client';
   if (typeof limit !== 'number') return "doesn't report its rate limit";

@@ -30,7 +30,7 @@ function metadata({ key, size, createdAt, ttl, expiresIn, version }: Entry): Rea
     created_at: Number.isNaN(createdAt.getTime()) ? null : createdAt.toISOString(),
     original_ttl: ttl || null,
     remaining_ttl: ttl ? expiresIn : null,
-    // Older nodes send no ETag, and the client then uses the time of the write.
+    // Upstream nodes send no ETag, and the client then uses the time of the write.
     ...(version.startsWith('"') && { etag: version }),
   };
 }

@@ -132,7 +132,7 @@ async function rankQueues(io: CliIo, client: Client, prefix: string, ranking: Ra
   }
 }
 
-/** Names the memory that no listing shows. Says nothing for an older node, or if a proxy hides the status. */
+/** Names the memory that no listing shows. Says nothing for an upstream node, or if a proxy hides the status. */
 async function sayStorage(io: CliIo, flags: ClientFlags): Promise<void> {
   const [node] = clientsOf(io, flags);
   const { storage, usage } = (await node.status({ verbose: true }).catch(() => undefined)) ?? {};

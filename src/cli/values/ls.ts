@@ -90,7 +90,7 @@ function jsonEnd(count: number, cursor: string | undefined): string {
 function jsonOf(item: Item): string | object {
   if (typeof item === 'string') return item;
   const { key, size, ttl, expiresIn, version } = item;
-  // Older nodes send no ETag.
+  // Upstream nodes send no ETag.
   return { key, size, original_ttl: ttl, remaining_ttl: expiresIn, ...(version.startsWith('"') && { etag: version }) };
 }
 

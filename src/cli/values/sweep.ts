@@ -93,7 +93,7 @@ export class Sweep {
     // Checking the first byte saves an exception for each binary value.
     if (LOCK_KEY.test(key) || (bytes?.[0] === '{'.charCodeAt(0) && claimIn(content))) return void this.locks.add(key);
     if (bytes === undefined) return void this.unreadable.add(key);
-    // Older nodes have neither ETags nor locks.
+    // Upstream nodes have neither ETags nor locks.
     return version.startsWith('"') ? { key, etag: version } : { key };
   }
 

@@ -88,7 +88,7 @@ export function infoOf({
 }
 
 /**
- * Returns the metadata for a listed key. Older nodes list only names, so each key costs a HEAD request. Returns
+ * Returns the metadata for a listed key. Upstream nodes list only names, so each key costs a HEAD request. Returns
  * `undefined` if the value has expired since it was listed.
  */
 export async function askInfo(
@@ -97,7 +97,8 @@ export async function askInfo(
   query: ListQuery,
 ): Promise<KeyInfo | undefined> {
   if (typeof item !== 'string') return infoOf(item);
-  // `fetch` can't ask an older node for the keys `.` and `..`, but other clients can write them, so list them without metadata.
+  // `fetch` can't ask an upstream node for the keys `.` and `..`, but other clients can write them, so list them
+  // without metadata.
   if (!isSendable(item)) return { key: item, size: 0, ttl: 0, expiresIn: 0, version: '' };
   return headInfo(item, await nodes.ask({ method: 'HEAD', path: dataPath(item), signal: query.signal }, query.urls));
 }

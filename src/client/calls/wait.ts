@@ -62,7 +62,7 @@ export async function pollValue(
 }
 
 function readOf({ key, after, ...terms }: ValueWait): NodeRequest {
-  // Older nodes have no ETags, and their CORS policy doesn't allow this header.
+  // Upstream nodes have no ETags, and their CORS policy doesn't allow this header.
   const known = after?.endsWith('"') ? after : undefined;
   const headers = known === undefined ? {} : { 'if-none-match': known };
   return { method: 'GET', path: dataPath(key), headers, value: { key, known }, ...terms };

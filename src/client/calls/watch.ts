@@ -14,7 +14,7 @@ import { WatchNodes } from './watch-nodes.js';
 /** Tolerance for estimating when a value was written. TTLs are whole seconds, and node clocks differ slightly. */
 const ROUNDING_MS = 2000;
 
-/** Number of known keys to check for rewrites each time an older node is polled. */
+/** Number of known keys to check for rewrites each time an upstream node is polled. */
 const LOOKS_A_ROUND = 20;
 
 /**
@@ -81,9 +81,9 @@ export function endableWatch(
 
 /**
  * Reports each change under a prefix at least once, across reconnects. On the same node it resumes from the last event
- * id. After a gap or a switch to another node, it lists the keys and compares them with the versions it has seen. Older
- * nodes have no event stream, so it polls them with the same comparison. It leaves a node that is cut off from its
- * cluster if there is a better one.
+ * id. After a gap or a switch to another node, it lists the keys and compares them with the versions it has seen.
+ * Upstream nodes have no event stream, so it polls them with the same comparison. It leaves a node that is cut off from
+ * its cluster if there is a better one.
  */
 class Watch {
   readonly #nodes: Nodes;
@@ -194,7 +194,7 @@ class Watch {
       }
     } catch (error) {
       if (!isMissing(error)) throw error;
-      // Older nodes have no `/v1/watch`, so poll their keys instead.
+      // Upstream nodes have no `/v1/watch`, so poll their keys instead.
       yield* this.#catchUp(url, false);
       this.#order.worked();
       this.#hasAnswer = true;
@@ -274,8 +274,8 @@ class Watch {
     for (const [key, { endMs }] of missing) if (endMs <= this.#nowMs()) yield this.#gone('expired', key);
     for (const [key, state] of missing.filter(([key]) => this.#known.has(key))) {
       if (!hasQuorumReads) {
-        // An older node may only be behind, so wait for the expiry or another node. Move the key to the back, so that
-        // it doesn't use up a look in every round.
+        // An upstream node may only be behind, so wait for the expiry or another node. Move the key to the back, so
+        // that it doesn't use up a look in every round.
         this.#known.delete(key);
         this.#known.set(key, state);
       } else if (await this.#isGone(url, key)) {
@@ -289,7 +289,7 @@ class Watch {
    * reconnects and compares again.
    */
   async #isGone(url: string, key: string): Promise<boolean> {
-    // `fetch` can't ask an older node for the keys `.` and `..`, so the listing has to do.
+    // `fetch` can't ask an upstream node for the keys `.` and `..`, so the listing has to do.
     if (!isSendable(key)) return true;
     const path = `${dataPath(key)}?consistency=quorum`;
     const request = { method: 'HEAD', path, value: { key, isQuorum: true }, timeoutMs: CONFIRM_MS } as const;
@@ -297,8 +297,8 @@ class Watch {
   }
 
   /**
-   * When polling an older node, returns whether checking this key can wait until a later poll. Keys that existed before
-   * the watch started rarely need to be reported.
+   * When polling an upstream node, returns whether checking this key can wait until a later poll. Keys that existed
+   * before the watch started rarely need to be reported.
    */
   #canBeLater(key: string, looks: ReadonlySet<string>): boolean {
     if (this.#known.has(key)) return !looks.has(key);

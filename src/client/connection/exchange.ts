@@ -19,7 +19,7 @@ export type Exchange = (url: string, path: string, request: ExchangeRequest) => 
 
 export type Fetch = (url: string, path: string, init: RequestInit) => Promise<Response>;
 
-/** Without this, frameworks and HTTP caches would cache responses from older nodes. */
+/** Without this, frameworks and HTTP caches would cache responses from upstream nodes. */
 const UNCACHED = { cache: 'no-store' } as const;
 
 export function exchangeOver(send: Fetch): Exchange {

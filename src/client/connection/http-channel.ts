@@ -136,7 +136,7 @@ export class HttpChannel {
     const path = requestId === undefined ? plain : withQuery(plain, `${REQUEST_ID_PARAMETER}=${requestId}`);
     if (deadline === undefined)
       return { path, headers: call.method === 'HEAD' ? { ...headers, ...UNCOMPRESSED } : headers };
-    // Older nodes would make a browser reject the header.
+    // Upstream nodes would make a browser reject the header.
     if (call.job === undefined && hasCors() && !this.#isTimed)
       return { path: withQuery(path, `deadline=${deadline}`), headers };
 

@@ -492,7 +492,7 @@ export class ProposalState {
     const { bytes, ttlSeconds: ttl } = value;
     const nowMs = this.#ports.clock.nowMs();
     const kept = ttl === KEEP_TTL ? newest : undefined;
-    // A kept TTL counts from now, because watchers and older nodes take a value's age from it.
+    // A kept TTL counts from now, because watchers and upstream nodes take a value's age from it.
     const leftSeconds = Math.min(kept?.ttlSeconds ?? 1, Math.ceil(((kept?.expiresAtMs ?? nowMs) - nowMs) / 1000));
     const ttlSeconds = ttl === KEEP_TTL ? Math.max(1, leftSeconds) : ttl;
     // Add 1 ms because the current millisecond may be almost over, and the value must not expire early.

@@ -252,7 +252,7 @@ export class CandidatePicker {
     return [...returned, ...spread([...chosen, ...returned], newcomers, this.#zoneOf)].slice(0, MAX_VOTERS);
   }
 
-  /** A verified older node can't become a voter until it restarts. */
+  /** A verified upstream node can't become a voter until it restarts. */
   #mayJoin(): readonly string[] {
     const { self, members } = this.#parts.peers;
     const isEligible = ({ address }: Pick<Member, 'address'>): boolean =>

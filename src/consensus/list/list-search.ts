@@ -1,4 +1,4 @@
-import { incarnationOf, isAvailable, isLive, isOlder, isOurs, type Member } from '../../gossip/peers/member.js';
+import { incarnationOf, isAvailable, isLive, isOurs, isUpstream, type Member } from '../../gossip/peers/member.js';
 import { FULL_FAN_OUT } from '../../gossip/peers/quorum.js';
 import { sample } from '../../ports/ports.js';
 import type { ReplicaOutcome } from '../../ports/transport.js';
@@ -73,7 +73,7 @@ export class ListSearch {
   }
 
   async askOnce(member: Member): Promise<void> {
-    const canAnswer = isLive(member) && !isOlder(member);
+    const canAnswer = isLive(member) && !isUpstream(member);
     if (this.#parts.adopter.isStopped || this.#asking.has(member.id) || !canAnswer) return;
     this.#asking.add(member.id);
     await this.#parts.picker.exchange(member, VOTE_TIMEOUT_MS);

@@ -1,6 +1,6 @@
 import { holdsForMajority } from '../../basics/majority.js';
 import { compareVersions } from '../../basics/version.js';
-import { isOlder, isOurs } from '../../gossip/peers/member.js';
+import { isOurs, isUpstream } from '../../gossip/peers/member.js';
 import { type Counted, isUp } from '../../gossip/peers/voter-table.js';
 import { assertionsOf } from '../../ports/assertions.js';
 import type { QuestionOf, ReplicaReply } from '../../wire/requests.js';
@@ -289,7 +289,7 @@ export class Succession {
 
   async #askOne(node: Counted, question: Question): Promise<SuccessionReply | undefined> {
     if (node === 'self') return this.receive(question);
-    if (node === undefined || isOlder(node)) return undefined;
+    if (node === undefined || isUpstream(node)) return undefined;
     const outcome = await this.#parts.client.ask<'succeed'>(node, question, VOTE_TIMEOUT_MS);
     return outcome.kind === 'ok' ? outcome.answer : undefined;
   }

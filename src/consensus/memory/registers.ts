@@ -298,7 +298,7 @@ export class Registers {
       return { version, former: [], ttlSeconds: 1, expiresAtMs, untilMs: nowMs };
     }
     const { ttlSeconds, expiresAtMs, bytes } = entry;
-    // Writes from older nodes can share a version, so their bytes are needed to tell them apart.
+    // Writes from upstream nodes can share a version, so their bytes are needed to tell them apart.
     const isWanted = withValue || isShareable(version);
     return { version, former: [], ttlSeconds, expiresAtMs, untilMs: expiresAtMs, ...(isWanted && { bytes }) };
   }

@@ -71,7 +71,7 @@ export class AddressCheck {
     return this.#running > 0;
   }
 
-  /** The peers that have failed to dial this node lately. Unlike older nodes, they are known to run the check. */
+  /** The peers that have failed to dial this node lately. Unlike upstream nodes, they are known to run the check. */
   get judges(): readonly Seed[] {
     return this.#judges;
   }

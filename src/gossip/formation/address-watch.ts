@@ -327,7 +327,7 @@ export class AddressWatch {
     return [...this.#peers.members.all()].filter((member) => this.#mayAsk(member));
   }
 
-  /** Older nodes run no checks, and volunteers answer no join requests. */
+  /** Upstream nodes run no checks, and volunteers answer no join requests. */
   #mayAsk(member: Member): boolean {
     const isRunner = isOurs(member) && this.#peers.members.roots.trusts(member.address);
     return isRunner && member.verified && !isGone(member);

@@ -73,7 +73,7 @@ export function judgeStart(facts: StartFacts): StartVerdict {
   const settled = live.filter(({ verified, extension }) => verified && extension?.seeking !== true);
   if (settled.some(({ enclave }) => enclave === self.enclave)) {
     // Wait if the cluster identity is still unknown and some member has yet to answer. That member may know the
-    // identity, which older nodes don't pass on.
+    // identity, which upstream nodes don't pass on.
     const isOpen = self.identity.id === '' && live.some(({ reachable, strikes }) => !reachable && strikes === 0);
     return isOpen ? WAIT : { kind: 'arrived' };
   }

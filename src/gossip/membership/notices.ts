@@ -21,7 +21,7 @@ export interface Reach {
 }
 
 /**
- * Sends notices and requests directly to members when they are too important to leave to gossip. Older nodes don't
+ * Sends notices and requests directly to members when they are too important to leave to gossip. Upstream nodes don't
  * understand these messages and are skipped.
  */
 export class Notices {

@@ -389,7 +389,7 @@ export class SuspicionWatch {
   }
 }
 
-/** Older nodes can't confirm a suspicion, because they don't report unresponsive members. */
+/** Upstream nodes can't confirm a suspicion, because they don't report unresponsive members. */
 function isAble(member: Member): boolean {
   return member.state === 'alive' && isOurs(member);
 }

@@ -291,7 +291,7 @@ export function silenceSince(lastMs: number, nowMs: number): number {
 
 /**
  * Gossips membership updates. While updates are queued, each round sends them to a few random members, as memberlist
- * does. Updates are also piggybacked on probes and their replies (SWIM, section 4.1). Older nodes never receive
+ * does. Updates are also piggybacked on probes and their replies (SWIM, section 4.1). Upstream nodes never receive
  * updates.
  */
 export class UpdateSender {
@@ -351,8 +351,8 @@ export class UpdateSender {
   }
 
   /**
-   * Returns the fields to piggyback on a probe or reply (none for an older node). A member that is marked as left gets
-   * that update here, because regular gossip only reaches live members. It can then refute the update if it isn't
+   * Returns the fields to piggyback on a probe or reply (none for an upstream node). A member that is marked as left
+   * gets that update here, because regular gossip only reaches live members. It can then refute the update if it isn't
    * really leaving.
    */
   along(member: Member): Pick<PingMessage, 'room' | 'updates'> {

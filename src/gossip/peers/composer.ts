@@ -76,13 +76,14 @@ export class Composer {
   }
 
   /**
-   * @param along extra fields that older nodes don't support, such as the suspected incarnation and piggybacked updates
+   * @param along extra fields that upstream nodes don't support, such as the suspected incarnation and piggybacked
+   * updates
    */
   ping(to: Addressee, along: Pick<PingMessage, 'accused' | 'room' | 'updates'> = {}): PingMessage {
     return { ...this.barePing(to.id), dialed: to.address, nodeInfo: selfInfo(this.#self), wantsReply: true, ...along };
   }
 
-  /** Builds a PING in the format of older nodes, which doesn't introduce this node to the receiver. */
+  /** Builds a PING in the format of upstream nodes, which doesn't introduce this node to the receiver. */
   barePing(to: string): PingMessage {
     return { type: 'PING', ...this.#envelope(), to };
   }
@@ -133,7 +134,7 @@ export class Composer {
     return { type: 'SYNC', ...this.#envelope(), nodeInfo };
   }
 
-  /** Introduces this node and requests the receiver's member list. Older nodes don't support this. */
+  /** Introduces this node and requests the receiver's member list. Upstream nodes don't support this. */
   ask(digest: ViewDigest, operations: number): SyncMessage {
     return { ...this.sync(), wantsReply: true, digest, tasks: operations };
   }

@@ -53,7 +53,7 @@ export class Identity {
     const theirs = info.extension?.identity?.id;
     if (theirs === undefined || theirs === this.id || theirs === this.#joining?.identity.id) return false;
     if (known === undefined || isGone(known)) return true;
-    // A member first reported by an older node has no known instance, so match it by address.
+    // A member first reported by an upstream node has no known instance, so match it by address.
     const isSameNode = known.extension === undefined && sameHostPort(addressOf(info), known.address);
     return !isSameNode && !isSameProcess(info, known);
   }

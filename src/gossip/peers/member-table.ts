@@ -16,8 +16,8 @@ import {
   incarnationOf,
   isGone,
   isLive,
-  isOlder,
   isOurs,
+  isUpstream,
   longestGone,
   type Member,
   type MemberEvent,
@@ -250,7 +250,7 @@ export class MemberTable {
   #guardedVolunteer(id: string): Member | undefined {
     const member = this.roots.includesSelf ? this.#members.get(id) : undefined;
     // If only helpers reach the volunteer, it may have moved, and can't prove its id at the old address.
-    if (member === undefined || isOlder(member) || member.isVouchedFor) return undefined;
+    if (member === undefined || isUpstream(member) || member.isVouchedFor) return undefined;
     // Another node's suspicion may come from probing a false address.
     const isRunning = member.state === 'alive' || (member.state === 'suspect' && member.strikes === 0);
     return isRunning && !this.roots.guards(member.address) ? member : undefined;
@@ -321,7 +321,7 @@ export class MemberTable {
 
   /**
    * Rejects a node of a release that this one doesn't mix with, and returns true if it did. A member that now runs such
-   * a release counts as having left. So does one that only an older node had described.
+   * a release counts as having left. So does one that only an upstream node had described.
    */
   refusesAsTooOld(info: NodeInfo, evidence: Evidence): boolean {
     if (!isTooOld(protocolOf(info.extension))) return false;
@@ -497,7 +497,7 @@ export class MemberTable {
 
   /**
    * Records that the member left permanently. `incarnation` defaults to the known one. Only a later incarnation, or an
-   * older node with the same id, can rejoin.
+   * upstream node with the same id, can rejoin.
    */
   leave(id: string, incarnation = 0): void {
     const member = this.#members.get(id);

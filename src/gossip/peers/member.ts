@@ -18,7 +18,7 @@ export interface Member {
   readonly gossipPort: number;
   readonly enclave: string;
   /**
-   * Absent if the node never supported the protocol extension. If an older node has replaced a repram-node process,
+   * Absent if the node never supported the protocol extension. If an upstream node has replaced a repram-node process,
    * this still describes the replaced process. Its incarnation is the lower bound for later ones.
    */
   readonly extension: NodeExtension | undefined;
@@ -28,7 +28,7 @@ export interface Member {
    */
   readonly formerInstance?: string | undefined;
   /**
-   * The highest protocol version that both this node and the member's current process speak, or 0 for an older node.
+   * The highest protocol version that both this node and the member's current process speak, or 0 for an upstream node.
    */
   readonly protocol: number;
   readonly state: MemberState;
@@ -90,13 +90,13 @@ export function isGone(member: Member): boolean {
 }
 
 /** Whether the member runs another implementation, or only such nodes have described it so far. */
-export function isOlder(member: Member): boolean {
+export function isUpstream(member: Member): boolean {
   return member.protocol === 0;
 }
 
-/** The opposite of `isOlder`: the member runs repram-node, and so understands all our extensions. */
+/** The opposite of `isUpstream`: the member runs repram-node, and so understands all our extensions. */
 export function isOurs(member: Member): member is Member & { readonly extension: NodeExtension } {
-  return !isOlder(member);
+  return !isUpstream(member);
 }
 
 /** Whether the member is alive, verified and runs repram-node. */

@@ -148,7 +148,7 @@ export class Roots {
     this.#enclaves = enclaves;
   }
 
-  /** Returns the enclave of each known root, by address. It is `undefined` for an older node, which can't vote. */
+  /** Returns the enclave of each known root, by address. It is `undefined` for an upstream node, which can't vote. */
   #knownRoots(members: readonly Member[]): ReadonlyMap<string, string | undefined> {
     const { enclave } = this.#self;
     const known = new Map<string, string | undefined>();

@@ -7,7 +7,7 @@ import { EventQueue } from '../../ports/event-queue.js';
 import { type Counter, counters, countersBy, type Metrics, type Rng } from '../../ports/ports.js';
 import type { SendOutcome } from '../../ports/transport.js';
 import type { Message, NodeInfo } from '../../wire/message.js';
-import { isGone, isOlder, type Member } from './member.js';
+import { isGone, isUpstream, type Member } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { RoundTrips } from './round-trips.js';
 import type { SilentPeers } from './silent-peers.js';
@@ -183,7 +183,7 @@ export class Sender {
     const { members, stalls, silent, roundTrips, filter } = this.#parts;
     this.#sent[message.type].inc();
     const sentMs = this.#ports.clock.monotonicMs();
-    const sending = this.#ports.transport.send(address, message, timeoutMs, isOlder(member));
+    const sending = this.#ports.transport.send(address, message, timeoutMs, isUpstream(member));
     const outcome = filter.outcome(address, await sending);
     silent.record(member, outcome, sentMs, timeoutMs);
     if (message.type === 'PING') stalls.probed(member.id, this.#ports.clock.monotonicMs() - sentMs, timeoutMs);

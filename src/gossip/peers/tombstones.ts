@@ -84,7 +84,7 @@ export class Tombstones {
   isLifted(tombstone: Tombstone): boolean {
     const lifted = this.#lifted.get(processOf(tombstone));
     if (lifted === undefined) return false;
-    // An older node has no instance, so two of its removals may be about different processes.
+    // An upstream node has no instance, so two of its removals may be about different processes.
     const isCovered = tombstone.instance !== undefined && tombstone.incarnation <= lifted.incarnation;
     return isCovered || isSameRemoval(lifted, tombstone);
   }
@@ -114,7 +114,7 @@ export class Tombstones {
    *
    * - the removed process, even if it has raised its incarnation since
    * - every incarnation up to the removed one
-   * - any description without an incarnation, because it could be a stale report about an older node
+   * - any description without an incarnation, because it could be a stale report about an upstream node
    */
   bars({ id, extension }: NodeInfo): boolean {
     const tombstone = this.get(id);

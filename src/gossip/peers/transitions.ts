@@ -2,7 +2,7 @@ import { isHttps, type Seed, sameHostPort } from '../../basics/address.js';
 import type { NodeExtension, NodeInfo } from '../../wire/message.js';
 import { protocolOf } from '../../wire/protocol.js';
 import { originOf } from '../../wire/sopholeth.js';
-import { incarnationOf, isGone, isLive, isOlder, type Member, type MemberEventKind } from './member.js';
+import { incarnationOf, isGone, isLive, isUpstream, type Member, type MemberEventKind } from './member.js';
 
 /** A member is evicted after this many probes in a row are refused or reset. */
 export const REFUSALS_TO_EVICT = 3;
@@ -154,12 +154,12 @@ export function introduced(known: Member, info: NodeInfo, nowMs: number): Member
 
 /**
  * Handles another node's report about a member whose incarnation hasn't changed. Such a report never revives a member.
- * It can only update the address of an older node, and is ignored if that node is alive and reachable at its current
+ * It can only update the address of an upstream node, and is ignored if that node is alive and reachable at its current
  * address.
  */
 export function mentioned(known: Member, info: NodeInfo): MemberChange | undefined {
   const isAnswering = known.state === 'alive' && known.reachable;
-  const mayHaveMoved = isOlder(known) && !isGone(known) && !isAnswering;
+  const mayHaveMoved = isUpstream(known) && !isGone(known) && !isAnswering;
   if (!mayHaveMoved || !hasMoved(info, known)) return undefined;
   return { fields: { address: addressOf(info), gossipPort: info.port, reachable: false }, kind: 'moved' };
 }
@@ -240,10 +240,10 @@ export function verification(known: Member): MemberChange | undefined {
 type MemberDetails = Pick<Member, 'address' | 'formerInstance' | 'gossipPort' | 'enclave' | 'extension' | 'protocol'>;
 
 /**
- * Extracts a member's details from `info`. Reuses the address object if the address is unchanged. If an older node has
- * replaced a repram-node process, the incarnation is kept as a lower bound for later ones.
+ * Extracts a member's details from `info`. Reuses the address object if the address is unchanged. If an upstream node
+ * has replaced a repram-node process, the incarnation is kept as a lower bound for later ones.
  *
- * Don't use this for a second-hand report with an unchanged incarnation, because older nodes drop the extension from
+ * Don't use this for a second-hand report with an unchanged incarnation, because upstream nodes drop the extension from
  * such reports.
  */
 function detailsOf(info: NodeInfo, known: Member): MemberDetails {
@@ -260,7 +260,7 @@ function detailsOf(info: NodeInfo, known: Member): MemberDetails {
 
 /**
  * Returns the extension data to store. A root drops a volunteer's slot when it forwards a description, so the known
- * slot is kept for the same process. An older node that replaces a manager doesn't inherit its slot.
+ * slot is kept for the same process. An upstream node that replaces a manager doesn't inherit its slot.
  */
 function extensionOf({ extension }: NodeInfo, { extension: known }: Member): NodeExtension | undefined {
   if (known === undefined) return extension;

@@ -5,7 +5,7 @@ import { listed } from '../../basics/text.js';
 import { EventQueue } from '../../ports/event-queue.js';
 import type { Log } from '../../ports/ports.js';
 import { electorsOf, isIn, isNamed, type Voter, type VoterList, voterOf, type Witness } from '../../wire/voter-list.js';
-import { countsForQuorum, countsOnceVerified, isGone, isLive, isOlder, type Member } from './member.js';
+import { countsForQuorum, countsOnceVerified, isGone, isLive, isUpstream, type Member } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { Self } from './self.js';
 
@@ -130,7 +130,7 @@ export class VoterTable {
     return isIn(voters, this.#self) ? { ...this.#witness, listSize: voters.length } : this.#witness;
   }
 
-  /** Whether the enclave has older nodes, which don't count writes by the list. */
+  /** Whether the enclave has upstream nodes, which don't count writes by the list. */
   get isMixed(): boolean {
     return this.#counted.isMixed;
   }
@@ -337,7 +337,7 @@ export class VoterTable {
       this.#counts.ownCopies !== ownCopies ||
       this.#counts.list !== this.#list
     ) {
-      const isMixed = this.replicasIn(this.#self.enclave).some((node) => typeof node === 'object' && isOlder(node));
+      const isMixed = this.replicasIn(this.#self.enclave).some((node) => typeof node === 'object' && isUpstream(node));
       this.#counts = { revision, ownCopies, list: this.#list, isMixed, majorities: new Map() };
     }
     return this.#counts;

@@ -55,14 +55,14 @@ export interface NodeState {
   /** It is attached, and smaller than the data. It evicts copies and runs no repair, so any copy may be outdated. */
   readonly isCache: boolean;
   /**
-   * The parent is `ahead` until this node has copied from it, and `unaskable` if it is an older node or in another
+   * The parent is `ahead` until this node has copied from it, and `unaskable` if it is an upstream node or in another
    * enclave. `offline` means that a search for a parent has failed. `undefined` during an ordinary reattach, or if
    * this node is in sync with its parent.
    */
   readonly parent: 'ahead' | 'unaskable' | 'offline' | undefined;
 
   // Its vote.
-  /** Whether it knows a voter list. A `mixed` enclave has older nodes, so its list doesn't decide plain writes. */
+  /** Whether it knows a voter list. A `mixed` enclave has upstream nodes, so its list doesn't decide plain writes. */
   readonly list: 'none' | 'mixed' | 'known';
   /** It is about to become a voter, or is still learning past decisions. */
   readonly isVoteDue: boolean;

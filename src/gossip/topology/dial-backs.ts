@@ -52,7 +52,7 @@ export class DialBacks {
 
   /**
    * Whether the node answers at its address. Its PONG names its process, so neither a node with the same id nor a server
-   * that accepts every request can pass for it. An older node names no process, so any 200 counts.
+   * that accepts every request can pass for it. An upstream node names no process, so any 200 counts.
    */
   async reaches(node: NodeInfo): Promise<boolean> {
     if (!isDialable(node)) return false;

@@ -15,7 +15,7 @@ import { type JoinTokens, TOKEN_FAULTS, TOKEN_PROBLEMS, type TokenFault } from '
 
 /**
  * - `welcome`: the joiner is admitted, and the answer lists all nodes. Three kinds of joiners get this answer without
- *   being admitted: those with another identity, those that couldn't be dialled back, and older nodes without an
+ *   being admitted: those with another identity, those that couldn't be dialled back, and upstream nodes without an
  *   address, which then attach to a listed node.
  * - `self`: the joiner is this node, which has itself as a seed.
  * - `id-taken`: the joiner has the id of this node, or of a member that is still running.
@@ -210,7 +210,7 @@ export class JoinAdmission {
    * join. If the new process's clock is behind, the answer contains the barred incarnation, so that it can retry with a
    * higher one.
    *
-   * A tombstone without an instance is for an older node. The joiner runs repram-node, so it is a different process.
+   * A tombstone without an instance is for an upstream node. The joiner runs repram-node, so it is a different process.
    */
   #turnAway(joiner: NodeInfo): JoinDecision {
     const { members } = this.#peers;
@@ -235,12 +235,13 @@ export class JoinAdmission {
   }
 
   /**
-   * Whether the joiner can be a member. An older node can't if it has no usable address or claims this node's address.
+   * Whether the joiner can be a member. An upstream node can't if it has no usable address or claims this node's
+   * address.
    * It still gets the node list. Otherwise it would act as a cluster of its own and lose the writes it receives.
    */
   #mayBeMember(joiner: NodeInfo): boolean {
-    const isOlder = joiner.extension === undefined;
-    return isDialable(joiner) && !(isOlder && sameHostPort(addressOf(joiner), this.#peers.self.address));
+    const isUpstream = joiner.extension === undefined;
+    return isDialable(joiner) && !(isUpstream && sameHostPort(addressOf(joiner), this.#peers.self.address));
   }
 
   /** Lists all live nodes, including the joiner and this node. */
@@ -250,7 +251,7 @@ export class JoinAdmission {
   }
 
   /**
-   * Announces the joiner to all members. Unlike repram-node, an older node doesn't introduce itself to them, and
+   * Announces the joiner to all members. Unlike repram-node, an upstream node doesn't introduce itself to them, and
    * members ignore nodes that they don't know.
    */
   #announce(joiner: NodeInfo): void {

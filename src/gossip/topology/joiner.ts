@@ -232,7 +232,7 @@ export class Joiner {
       });
       return false;
     }
-    // Older nodes don't run the reachability check and assume that this node is reachable.
+    // Upstream nodes don't run the reachability check and assume that this node is reachable.
     reachability.dialled(reachable === true);
     const there = peers.filter((info) => seedIsAt(seed, addressOf(info)));
     const isBelieved = this.#believes(seed, there[0]);
@@ -388,7 +388,7 @@ function anyOf(outcomes: readonly Promise<boolean>[]): Promise<boolean> {
 
 /**
  * Maps a seed's rejection text to a cause and a suggested fix. Other releases send and match the same phrases, so they
- * must not change. The phrases about signatures are shared with the older nodes.
+ * must not change. The phrases about signatures are shared with the upstream nodes.
  */
 const REFUSALS: readonly (readonly [RegExp, SeedRefusal])[] = [
   [

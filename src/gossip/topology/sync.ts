@@ -3,10 +3,10 @@ import { ceilingMs } from '../../ports/backoff.js';
 import { counters, type Ports, randomInt, sample, type Timer } from '../../ports/ports.js';
 import type { MembershipUpdate, NodeInfo, SyncMessage } from '../../wire/message.js';
 import type { Membership } from '../membership/membership.js';
-import { isGone, isOlder, type Member, type MemberEvent } from '../peers/member.js';
+import { isGone, isUpstream, type Member, type MemberEvent } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { FULL_FAN_OUT } from '../peers/quorum.js';
-import { askOlderNode, syncOneByOne } from './older-sync.js';
+import { askUpstreamNode, syncOneByOne } from './upstream-sync.js';
 import { View, type ViewAnswer } from './view.js';
 
 /**
@@ -150,7 +150,7 @@ export class TopologySync {
    * that the reply lists.
    */
   #ask(member: Member): void {
-    if (isOlder(member)) return void askOlderNode(this.#peers, member);
+    if (isUpstream(member)) return void askUpstreamNode(this.#peers, member);
     const { sender, composer } = this.#peers;
     const digest = this.#view.digest();
     const { detector, operations, updateReceiver } = this.#membership;

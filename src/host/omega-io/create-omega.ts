@@ -113,7 +113,7 @@ export function createOmega(
   const refreshThrottled = throttled(ports.clock, REFRESH_PAUSE_MS, () => void refresher.refresh());
   const isPublic = config.network === 'public';
   let isRequired = isPublic;
-  // On a public network the peers replace the roots as seeds, as on older nodes.
+  // On a public network the peers replace the roots as seeds, as on upstream nodes.
   let areRootsSeeds = !isPublic || config.peers.length === 0;
   if (!areRootsSeeds) ports.log.warn(PEERS_FIRST);
   const ownSeeds = (): readonly HostPort[] => (areRootsSeeds ? (holder.current()?.roots ?? []) : []);

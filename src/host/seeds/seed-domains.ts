@@ -53,7 +53,7 @@ interface Domain extends HostPort {
 }
 
 /**
- * Finds seeds in DNS. It uses the SRV records at `_gossip._tcp.NAME`, as older nodes do, and falls back to the
+ * Finds seeds in DNS. It uses the SRV records at `_gossip._tcp.NAME`, as upstream nodes do, and falls back to the
  * addresses of NAME with the configured port. If a lookup fails or times out, the previous result stays in use.
  */
 export class SeedDomains extends RefreshedSeeds {

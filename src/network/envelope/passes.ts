@@ -46,7 +46,7 @@ export const MAX_WAITING = 256;
 /** A larger request doesn't wait. Its sender retries once the answer has arrived. */
 export const MAX_WAITING_BYTES: number = 64 * 1024;
 
-/** A sender's answer. It has no `hash` if the sender sends no passes, like an older node. */
+/** A sender's answer. It has no `hash` if the sender sends no passes, like an upstream node. */
 export interface PassAnswer {
   readonly hash: string | undefined;
 }

@@ -23,10 +23,10 @@ import {
   SIGNATURE_HEADER,
   TIME_HEADER,
 } from '../envelope/authentication.js';
-import { NO_SIGNATURE, withBothSignatures } from '../envelope/older-signature.js';
 import { OwnPasses, PASS_FOR_HEADER, PASS_HASH_HEADER, PASS_HEADER, type PassAnswer } from '../envelope/passes.js';
 import { BOOTSTRAP_PATH, MESSAGE_PATH, REPLICA_PATH, TLS_HEADER } from '../envelope/paths.js';
 import { encodeValueHeader, type NamedValue, VALUE_HEADER, versionName } from '../envelope/transfers.js';
+import { NO_SIGNATURE, withBothSignatures } from '../envelope/upstream-signature.js';
 import type { DialPeer, PeerAnswer, PeerLink, PeerRequest, PeerResult } from './peer-link.js';
 
 /** Maximum number of peers with open connections. The least recently used peer is disconnected first. */
@@ -123,13 +123,13 @@ export class HttpTransport implements Transport {
     metrics.gauge('repram_peer_connections', 'Peers in the connection pool.', () => this.#peers.size);
   }
 
-  async send(to: HostPort, message: Message, timeoutMs: number, isForOlder = false): Promise<SendOutcome> {
+  async send(to: HostPort, message: Message, timeoutMs: number, isForUpstream = false): Promise<SendOutcome> {
     if (message.type === 'PUTS') {
       const outcome = await this.#sendCbor(to, message, timeoutMs);
       if (outcome !== undefined) return outcome;
     }
     const { body, headers: own } = this.#encoded.of(message);
-    const headers = isForOlder ? withBothSignatures(own) : own;
+    const headers = isForUpstream ? withBothSignatures(own) : own;
     const lane = BULK.has(message.type) ? 'bulk' : 'control';
     const replyKind = replyWantedBy(message);
     const followsProgress = message.type === 'PUTS';
@@ -269,8 +269,8 @@ export class HttpTransport implements Transport {
 
   /**
    * Asks the process at `root` for the hash of the pass that it sends to `own`. The question travels with a PING, which
-   * older nodes accept too. It uses its own connection, because the other connections may be blocked while that process
-   * checks this node's pass.
+   * upstream nodes accept too. It uses its own connection, because the other connections may be blocked while that
+   * process checks this node's pass.
    */
   async askForPass(root: HostPort, own: HostPort, ping: Message, timeoutMs: number): Promise<PassAnswer | undefined> {
     const signed = this.#sign(encodeMessage(ping));
@@ -367,7 +367,7 @@ export class HttpTransport implements Transport {
   }
 }
 
-/** A member lists itself last. Older nodes and transients may not, and their answers have no `atMs`. */
+/** A member lists itself last. Upstream nodes and transients may not, and their answers have no `atMs`. */
 function answererOf(outcome: BootstrapOutcome): NodeInfo | undefined {
   if (outcome.kind === 'other-cluster') return outcome.members.at(-1);
   return outcome.kind === 'joined' && outcome.answer.atMs !== undefined ? outcome.answer.peers.at(-1) : undefined;

@@ -75,7 +75,7 @@ export class WsAcceptor extends WebSocketEndpoint {
 }
 
 /**
- * The subprotocol for the JSON frames of older nodes. It is offered first, so that a server that blindly picks the
+ * The subprotocol for the JSON frames of upstream nodes. It is offered first, so that a server that blindly picks the
  * first name gets JSON rather than CBOR.
  */
 const JSON_SUBPROTOCOL = 'repram.tree.0';
@@ -207,7 +207,7 @@ export class WsDialer implements LinkDialer {
   }
 }
 
-/** What other servers, including older nodes, answer to an ordinary GET of the WebSocket's path. */
+/** What other servers, including upstream nodes, answer to an ordinary GET of the WebSocket's path. */
 const PLAIN_STATUSES: readonly number[] = [200, 400, 404];
 
 /** Classifies an HTTP response that isn't a WebSocket handshake. */
@@ -248,7 +248,7 @@ function awaitLink(
     signal.addEventListener('abort', abort);
     ws.on('upgrade', (answer) => {
       upgrade = answer;
-      // A server doesn't have to select a subprotocol (RFC 6455 section 4.2.2), and older nodes don't. The library
+      // A server doesn't have to select a subprotocol (RFC 6455 section 4.2.2), and upstream nodes don't. The library
       // treats that as an error, so we fill one in. The library still validates any name that a server selects.
       answer.headers['sec-websocket-protocol'] ??= JSON_SUBPROTOCOL;
     });

@@ -7,7 +7,7 @@
 import type { Entry } from '../../basics/entry.js';
 import { holdsForMajority } from '../../basics/majority.js';
 import { isReservedKey } from '../../basics/reserved-keys.js';
-import { isGone, isLive, isOlder, isOurs, type Member } from '../../gossip/peers/member.js';
+import { isGone, isLive, isOurs, isUpstream, type Member } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { maySayAbsent } from '../../gossip/state/node-state.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
@@ -260,7 +260,7 @@ export class PurgeLeader {
     const [{ voterTable }, members, mayMiss] = [this.#peers, this.#members(), this.#mayMissMembers];
     const { voters = [] } = voterTable.list ?? {};
     const reasons = [
-      ...members.filter(isOlder).map(({ id }) => `${id} is an upstream node`),
+      ...members.filter(isUpstream).map(({ id }) => `${id} is an upstream node`),
       ...members.filter((each) => !mayMiss && !isLive(each)).map(({ id }) => `${id} is dead`),
       ...voters.filter((voter) => !voterTable.nodeOf(voter, voters)).map(({ id }) => `voter ${id} is missing`),
     ];

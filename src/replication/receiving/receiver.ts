@@ -21,7 +21,7 @@ import { UnversionedWrites } from './unversioned-writes.js';
 /** The ACK of a write that looks older than this carries the cluster time. */
 const LATE_MS = 500;
 
-/** An older node sends the TTL that its client asked for, and by default keeps the value for at most a day. */
+/** An upstream node sends the TTL that its client asked for, and by default keeps the value for at most a day. */
 function clampTtl(ttlSeconds: number, { minSeconds, maxSeconds, ownSeconds }: TtlLimits): number {
   return Math.min(maxSeconds, ownSeconds, Math.max(minSeconds, ttlSeconds));
 }
@@ -116,7 +116,7 @@ export class Applier {
 
   /**
    * Whether a write is so late that its value may have been deleted, and the deletion purged. A parent has checked that
-   * for its children. The writes of older nodes have no version, and their clocks may just be behind.
+   * for its children. The writes of upstream nodes have no version, and their clocks may just be behind.
    */
   isTooLate(message: PutMessage): boolean {
     const id = this.purges.stamp.ms > 0 && this.#state.now.role === 'member' ? writeIdOf(message) : undefined;
@@ -131,7 +131,8 @@ export class Applier {
   }
 
   /**
-   * Whether the stored value came from this exact write. Always false for older nodes, whose writes carry no version.
+   * Whether the stored value came from this exact write. Always false for upstream nodes, whose writes carry no
+   * version.
    */
   holds(message: PutMessage): boolean {
     const { key } = message;
@@ -142,7 +143,10 @@ export class Applier {
     return this.#store.entry(key) !== undefined;
   }
 
-  /** Whether this node knows a later version of the key, or may have purged one. Always false for the writes of older nodes. */
+  /**
+   * Whether this node knows a later version of the key, or may have purged one. Always false for the writes of upstream
+   * nodes.
+   */
   knowsNewer(message: PutMessage): boolean {
     const [known, id] = [this.#store.lastVersion(message.key), writeIdOf(message)];
     if (id === undefined) return false;
@@ -195,7 +199,7 @@ export class Applier {
   }
 
   /**
-   * Returns when the write was created, in local time. `sentMs` is missing if an older node forwarded the write. In
+   * Returns when the write was created, in local time. `sentMs` is missing if an upstream node forwarded the write. In
    * that case, use the local copy of the same write if there is one, and otherwise the time in the version.
    */
   #createdMs({ key, sentMs, ageMs = 0 }: PutMessage, version: Version, ttlSeconds: number): number {
@@ -306,8 +310,8 @@ export class Receiver {
 
   /**
    * Deduplicates and applies a write. A write that carries its own version is deduplicated by that version, so its id
-   * isn't stored. Writes from older nodes are deduplicated by id, because those nodes keep forwarding a write as long
-   * as any node treats it as new.
+   * isn't stored. Writes from upstream nodes are deduplicated by id, because those nodes keep forwarding a write as
+   * long as any node treats it as new.
    */
   take(message: PutMessage): ReceiveOutcome {
     const { dedup, writes } = this.#applier;

@@ -5,7 +5,7 @@ import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import type { PutMessage } from '../../wire/message.js';
 
-/** The longest that a write from an older node can be in flight. Equals the request timeout of older nodes. */
+/** The longest that a write from an upstream node can be in flight. Equals the request timeout of upstream nodes. */
 const ON_ITS_WAY_MS = 5000;
 
 /** Sopholeth's message ids are random, so they don't order the writes of one second. */
@@ -14,7 +14,7 @@ const RANDOM_ID = /^[\da-f]{32}$/;
 const DIGITS = 7;
 const RAISED_DIGITS = 3;
 
-/** Turns the writes of older nodes, which have neither a version nor a creation time, into entries. */
+/** Turns the writes of upstream nodes, which have neither a version nor a creation time, into entries. */
 export class UnversionedWrites {
   readonly #ports: Pick<ClusterPorts, 'clock' | 'store'>;
   readonly #peers: Peers;
@@ -25,7 +25,7 @@ export class UnversionedWrites {
   }
 
   /**
-   * Older nodes count the TTL from arrival, and this node does the same for their writes.
+   * Upstream nodes count the TTL from arrival, and this node does the same for their writes.
    *
    * @param derived the version that `versionOf` derived from the message's id and timestamp
    */
@@ -37,7 +37,7 @@ export class UnversionedWrites {
     return { key: message.key, bytes: message.data, createdMs, ttlSeconds, expiresAtMs, version };
   }
 
-  /** On an open network, an older node's clock must not move the cluster time. */
+  /** On an open network, an upstream node's clock must not move the cluster time. */
   #notLaterThanNow(derived: Version): Version {
     const ms = this.#ports.clock.clusterMs();
     return this.#peers.members.roots.isOpen && derived.ms > ms
@@ -46,11 +46,12 @@ export class UnversionedWrites {
   }
 
   /**
-   * Older nodes keep whichever write arrives last. The write therefore beats the local value, unless that value was
+   * Upstream nodes keep whichever write arrives last. The write therefore beats the local value, unless that value was
    * created while the write was in flight. The transit time is estimated from the write's timestamp, if that is
    * plausible.
    *
-   * Two writes sent directly by the same older node share a clock, so the later one wins regardless of arrival order.
+   * Two writes sent directly by the same upstream node share a clock, so the later one wins regardless of arrival
+   * order.
    * With random ids, that works only if their timestamps differ.
    */
   #versionOf({ key, from, timestampS, messageId }: PutMessage, derived: Version): Version {
@@ -69,7 +70,7 @@ export class UnversionedWrites {
     return heldForMs < onItsWayMs ? derived : raisedAbove(known, derived, salt);
   }
 
-  /** Whether the sender runs repram-node, and so only passed the write on for an attached older node. */
+  /** Whether the sender runs repram-node, and so only passed the write on for an attached upstream node. */
   #isProxy(from: string): boolean {
     const sender = this.#peers.members.get(from);
     return from === this.#peers.self.id || (sender !== undefined && isOurs(sender));

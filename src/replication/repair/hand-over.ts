@@ -3,8 +3,8 @@ import {
   countsForQuorum,
   incarnationOf,
   isAvailable,
-  isOlder,
   isOurs,
+  isUpstream,
   type Member,
 } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
@@ -72,7 +72,7 @@ export interface RepairParts {
 /**
  * Copies a stopping node's values to a quorum of the remaining nodes, so that an acknowledged write survives even if
  * another node fails right afterwards. It runs send-only anti-entropy sessions with several members in parallel, and
- * flushes the hints for older nodes.
+ * flushes the hints for upstream nodes.
  */
 export class HandOver {
   readonly #ports: ClusterPorts;
@@ -86,7 +86,7 @@ export class HandOver {
   /** Number of entries to hand over, including deletions and markers. */
   #held: number;
   #values: number;
-  /** Number of writes missed by whichever older node has missed the fewest. */
+  /** Number of writes missed by whichever upstream node has missed the fewest. */
   #missed = Number.POSITIVE_INFINITY;
 
   constructor(ports: ClusterPorts, parts: RepairParts) {
@@ -105,8 +105,8 @@ export class HandOver {
 
   get copies(): Copies {
     const members = this.#staying().filter(countsForQuorum);
-    const older = this.#parts.peers.members.enclavePeers().filter((member) => member.verified && isOlder(member));
-    const quorum = quorumSize(members.length + older.length, this.#parts.replication);
+    const upstream = this.#parts.peers.members.enclavePeers().filter((member) => member.verified && isUpstream(member));
+    const quorum = quorumSize(members.length + upstream.length, this.#parts.replication);
     const holders = members.filter((member) => this.#lackedBy(member) === 0).length;
     return { values: this.#values, holders, wanted: Math.min(quorum, members.length) };
   }
@@ -117,7 +117,8 @@ export class HandOver {
    * member remains. After `settled` resolves, it syncs with the members again to cover writes that arrived in the
    * meantime. Call only once.
    *
-   * Older nodes can't be queried. They are assumed to have everything except the writes they are known to have missed.
+   * Upstream nodes can't be queried. They are assumed to have everything except the writes they are known to have
+   * missed.
    */
   async run(settled: Promise<unknown>, signal: AbortSignal): Promise<void> {
     void this.#askDead();

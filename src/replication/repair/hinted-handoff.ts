@@ -1,14 +1,14 @@
 import type { Entry } from '../../basics/entry.js';
 import { ownedText, textBytes } from '../../basics/text.js';
 import { compareVersions, type Version } from '../../basics/version.js';
-import { isGone, isOlder, isOurs, type Member } from '../../gossip/peers/member.js';
+import { isGone, isOurs, isUpstream, type Member } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { counters } from '../../ports/ports.js';
 import { Ticker } from '../../ports/timers.js';
 import type { SendOutcome } from '../../ports/transport.js';
 
-/** Maximum number of hints, across all older nodes. */
+/** Maximum number of hints, across all upstream nodes. */
 export const MAX_HINTS = 65_536;
 
 /** Maximum bytes of their keys and origins. This limit comes first if a key and its origin average over 128 bytes. */
@@ -17,10 +17,10 @@ export const MAX_HINT_TEXT_BYTES: number = 8 * 1024 * 1024;
 /** Interval between attempts to resend missed writes. */
 const PERIOD_MS = 1000;
 /**
- * How long a write may be resent to an older node. It must be shorter than the deduplication window. Otherwise nodes
- * would treat a forwarded copy as a new write, and older nodes would keep the value for another full TTL.
+ * How long a write may be resent to an upstream node. It must be shorter than the deduplication window. Otherwise nodes
+ * would treat a forwarded copy as a new write, and upstream nodes would keep the value for another full TTL.
  */
-export const RESEND_TO_OLDER_MS = 55_000;
+export const RESEND_TO_UPSTREAM_MS = 55_000;
 const RESEND_TIMEOUT_MS = 5000;
 /** After this many failures, a round skips the hints that were refused before. A full node refuses all of them. */
 const MAX_FAILURES = 4;
@@ -36,7 +36,7 @@ const FINAL_STATUSES: ReadonlySet<number> = new Set([400, 413]);
  */
 type Attempt = 'done' | 'refused' | 'stalled' | 'absent';
 
-/** The writes that one older node missed, as a version per key. */
+/** The writes that one upstream node missed, as a version per key. */
 interface Hints {
   readonly versions: Map<string, Version>;
   readonly refused: WeakSet<Version>;
@@ -45,9 +45,9 @@ interface Hints {
 }
 
 /**
- * Resends missed writes to older nodes, for up to `RESEND_TO_OLDER_MS`. Older nodes have no anti-entropy, so they would
- * never get these writes otherwise. All other nodes recover missed writes through anti-entropy within seconds (measured
- * by `npm run sim:measure`).
+ * Resends missed writes to upstream nodes, for up to `RESEND_TO_UPSTREAM_MS`. Upstream nodes have no anti-entropy, so
+ * they would never get these writes otherwise. All other nodes recover missed writes through anti-entropy within
+ * seconds (measured by `npm run sim:measure`).
  */
 export class HintedHandoff {
   readonly #ports: ClusterPorts;
@@ -89,7 +89,7 @@ export class HintedHandoff {
   }
 
   /**
-   * Records that an older node missed the latest write of a key. Unverified members get hints too, since a node that
+   * Records that an upstream node missed the latest write of a key. Unverified members get hints too, since a node that
    * has just joined may not be verified yet. They may use only half of each limit, because many of them may never
    * answer.
    */
@@ -140,17 +140,19 @@ export class HintedHandoff {
 
   /**
    * Sends all hints immediately, because they are lost when this node stops. Returns the smallest number of writes that
-   * any older node is still missing, or Infinity if there are no older nodes.
+   * any upstream node is still missing, or Infinity if there are no upstream nodes.
    */
   async flush(): Promise<number> {
-    const older = this.#peers.members.enclavePeers().filter((member) => member.state === 'alive' && isOlder(member));
-    await Promise.all(older.map((member) => this.#resend(member)));
-    return Math.min(...older.map(({ id }) => this.keptFor(id)));
+    const upstream = this.#peers.members
+      .enclavePeers()
+      .filter((member) => member.state === 'alive' && isUpstream(member));
+    await Promise.all(upstream.map((member) => this.#resend(member)));
+    return Math.min(...upstream.map(({ id }) => this.keptFor(id)));
   }
 
   /**
-   * Resends the hints for all older nodes. Drops the hints for members that turned out to run repram-node, which can
-   * look like older nodes until they answer.
+   * Resends the hints for all upstream nodes. Drops the hints for members that turned out to run repram-node, which can
+   * look like upstream nodes until they answer.
    */
   #resendAll(): void {
     for (const id of this.#hints.keys()) {
@@ -193,7 +195,7 @@ export class HintedHandoff {
     const entry = this.#stillHeld(key, version);
     if (entry === undefined) return 'done';
     const { bytes, ttlSeconds, createdMs } = entry;
-    if (this.#ports.clock.nowMs() - createdMs >= RESEND_TO_OLDER_MS) {
+    if (this.#ports.clock.nowMs() - createdMs >= RESEND_TO_UPSTREAM_MS) {
       this.#counters.repram_hints_dropped_total.inc();
       return 'done';
     }
@@ -207,8 +209,8 @@ export class HintedHandoff {
   }
 
   /**
-   * Returns the entry unless it has been overwritten. An older node keeps whichever write arrives last, so never resend
-   * a stale one.
+   * Returns the entry unless it has been overwritten. An upstream node keeps whichever write arrives last, so never
+   * resend a stale one.
    */
   #stillHeld(key: string, version: Version): Entry | undefined {
     const entry = this.#ports.store.entry(key);

@@ -415,7 +415,7 @@ class MemberPartners implements Partners {
     // A volunteer may have shortened the TTLs of its copies.
     if (member.isNonVoting) return false;
     if (isOurs(member)) return !this.#through.has(member.extension.instance);
-    // Older nodes can't sync, so they aren't awaited. But wait for a member that hasn't answered yet, because it may
+    // Upstream nodes can't sync, so they aren't awaited. But wait for a member that hasn't answered yet, because it may
     // turn out to run repram-node.
     return member.state === 'alive' && !member.reachable && member.strikes === 0;
   }

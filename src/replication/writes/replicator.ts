@@ -6,9 +6,9 @@ import { Deadlines } from '../../ports/timers.js';
 import type { WriteEnd } from '../../ports/uplink.js';
 import type { PutMessage } from '../../wire/message.js';
 import type { VoterList } from '../../wire/voter-list.js';
-import type { OlderNodes } from '../older/older-nodes.js';
 import type { OutgoingWrite } from '../outgoing-write.js';
 import type { Repair } from '../repair/repair.js';
+import type { UpstreamNodes } from '../upstream/upstream-nodes.js';
 import { PendingWrite, type WriteContext, type WriteTerms } from './pending-write.js';
 import { RoomCheck } from './room-check.js';
 import { type OnRoom, RoomSearch } from './room-search.js';
@@ -28,7 +28,7 @@ export interface ReplicatorParts extends WriteContext {
   readonly clock: ClusterClock;
   readonly repair: Pick<Repair, 'missed' | 'hurry'>;
   readonly spreader: Spreader;
-  readonly older: Pick<OlderNodes, 'sendToEnclave'>;
+  readonly upstream: Pick<UpstreamNodes, 'sendToEnclave'>;
   /** Decides whether this node's own copy may count as a quorum. */
   readonly formation: Pick<Formation, 'mayBeAlone' | 'arrival'>;
 }
@@ -89,7 +89,7 @@ export class Replicator {
    * @param isRepeat true if an earlier call has sent it to the members whose copies don't count
    */
   send(message: PutMessage, terms: WriteTerms, done: OnReplicated, isRepeat = false): void {
-    const { repair, spreader, older, formation } = this.#parts;
+    const { repair, spreader, upstream, formation } = this.#parts;
     const { copies, newcomers } = this.#enclave;
     const onSettled = (reached: boolean): void => {
       this.#pending.delete(deadline);
@@ -111,7 +111,7 @@ export class Replicator {
     const write = { message, waiter };
     const deadline = this.#pending.add({ waiter, write: enclave === undefined ? write : undefined });
     if (enclave === undefined) spreader.begin(write);
-    else older.sendToEnclave(enclave, message, waiter);
+    else upstream.sendToEnclave(enclave, message, waiter);
   }
 
   #sendWithoutWaiting(message: PutMessage, { source }: WriteTerms): void {
@@ -153,7 +153,7 @@ export class Replicator {
   findRoom(message: PutMessage, done: OnRoom): void {
     const { list, isMixed } = this.#parts.peers.voterTable;
     const voters = this.#countingPeers.filter(({ id }) => list?.voters.some((voter) => voter.id === id) ?? true);
-    // An older node keeps no reserve, so there is nothing to ask.
+    // An upstream node keeps no reserve, so there is nothing to ask.
     if (isMixed || voters.length === 0) return done(this.isAlone ? 'full' : 'found');
     const waiter = new RoomSearch(done);
     const asked = voters.map(({ id }) => id);

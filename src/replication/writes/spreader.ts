@@ -1,6 +1,6 @@
 import { majorityOf } from '../../basics/majority.js';
 import { isLock, versionOf } from '../../basics/version.js';
-import { isAvailable, isLive, isOlder, isOurs, type Member, type MemberEvent } from '../../gossip/peers/member.js';
+import { isAvailable, isLive, isOurs, isUpstream, type Member, type MemberEvent } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { FULL_FAN_OUT } from '../../gossip/peers/quorum.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
@@ -8,10 +8,10 @@ import type { Timer } from '../../ports/ports.js';
 import { Ticker } from '../../ports/timers.js';
 import type { Part, PutMessage, PutsMessage } from '../../wire/message.js';
 import { isIn, MAX_VOTERS, type VoterList } from '../../wire/voter-list.js';
-import type { OlderNodes } from '../older/older-nodes.js';
 import type { OutgoingWrite } from '../outgoing-write.js';
 import type { Quorums } from '../quorums.js';
 import type { Repair } from '../repair/repair.js';
+import type { UpstreamNodes } from '../upstream/upstream-nodes.js';
 import { type Batch, type BatchListener, type Urgency, WriteBatcher } from './write-batcher.js';
 
 /** How long a member that missed writes is skipped as a relay. */
@@ -25,7 +25,7 @@ const ROUTE_MS = 100;
 
 /**
  * Delivers each write to every member of the enclave, with few duplicates. `WriteBatcher` does the sending, and missed
- * writes go to `Repair`. Members that don't accept batches are left to `OlderNodes`.
+ * writes go to `Repair`. Members that don't accept batches are left to `UpstreamNodes`.
  *
  * A large enclave is split into groups, and the first eligible member of each group is its relay. A node sends its
  * writes to its own group's relay, which forwards them to the rest of that group and to the other relays.
@@ -34,7 +34,7 @@ export class Spreader implements BatchListener {
   readonly #ports: ClusterPorts;
   readonly #peers: Peers;
   readonly #repair: Repair;
-  readonly #older: OlderNodes;
+  readonly #upstream: UpstreamNodes;
   readonly #quorums: Quorums;
   readonly #everybody: Part;
   readonly #batcher: WriteBatcher;
@@ -49,14 +49,14 @@ export class Spreader implements BatchListener {
     ports: ClusterPorts,
     peers: Peers,
     repair: Repair,
-    older: OlderNodes,
+    upstream: UpstreamNodes,
     quorums: Quorums,
     timeoutMs: number,
   ) {
     this.#ports = ports;
     this.#peers = peers;
     this.#repair = repair;
-    this.#older = older;
+    this.#upstream = upstream;
     this.#quorums = quorums;
     this.#everybody = { from: peers.self.id, until: peers.self.id };
     this.#batcher = new WriteBatcher(ports, peers, timeoutMs, this);
@@ -83,7 +83,7 @@ export class Spreader implements BatchListener {
   begin(write: OutgoingWrite): void {
     const { members, voterTable } = this.#peers;
     const { copies, writesNeedVoters } = this.#quorums;
-    if (write.waiter !== undefined) this.#older.expectAcks(write.message, write.waiter);
+    if (write.waiter !== undefined) this.#upstream.expectAcks(write.message, write.waiter);
     const least = writesNeedVoters && voterTable.list === undefined ? majorityOf(members.replicaCount()) : 0;
     const acks = Math.max(copies, least) - members.ownCopies;
     const writes = [write];
@@ -94,7 +94,7 @@ export class Spreader implements BatchListener {
     if (isOneGroup) {
       const order = writesNeedVoters ? route.members : route.nearest;
       this.#sendTo(order, writes, wanted, this.#quorums.replication - 1 - wanted);
-      return this.#older.send(order, writes);
+      return this.#upstream.send(order, writes);
     }
     this.#start(writes, 0, this.#quorums.replication - 1 - wanted);
     // The relays may be volunteers, so the roots don't depend on them.
@@ -144,7 +144,7 @@ export class Spreader implements BatchListener {
     const urgent = isLock(versionOf(message).version) ? lacking.length : 0;
     if (isSpare) this.#sendSpare(lacking, writes);
     else this.#sendTo(lacking, writes, urgent, this.#quorums.replication - 1 - (members.length - lacking.length));
-    this.#older.send(lacking, writes);
+    this.#upstream.send(lacking, writes);
   }
 
   /**
@@ -304,7 +304,7 @@ export class Spreader implements BatchListener {
     let rank = this.#sendTo(near, writes, acks, soon, except);
     if (!isWhole(part)) return;
     for (const other of otherGroups) this.#handOn(other, writes, urgencyOf(rank++, acks, soon));
-    this.#older.send(members, writes, except);
+    this.#upstream.send(members, writes, except);
   }
 
   /** Like `#cover`, for the given members in their order. Returns how many of them are available. */
@@ -317,7 +317,7 @@ export class Spreader implements BatchListener {
   ): number {
     let rank = 0;
     for (const member of members) {
-      if (member.id === except || isOlder(member)) continue;
+      if (member.id === except || isUpstream(member)) continue;
       const urgency = isAvailable(member) ? urgencyOf(rank++, acks, soon) : 'later';
       this.#batcher.add(member, undefined, writes, urgency);
     }

@@ -7,7 +7,9 @@ import { MAX_BATCH_WRITES, type PutFrame, type PutsFrame } from '../frame.js';
 /** A longer batch is malformed. Senders stay far below this, even with the longest names and keys. */
 export const MAX_BATCH_FRAME_BYTES: number = 256 * 1024;
 
-/** Packs writes into frames, in order. A write gets its own `put` frame if it is large, or comes from an older node. */
+/**
+ * Packs writes into frames, in order. A write gets its own `put` frame if it is large, or comes from an upstream node.
+ */
 export function inBatches(composer: Composer, writes: readonly PutMessage[]): readonly (PutFrame | PutsFrame)[] {
   const frames: (PutFrame | PutsFrame)[] = [];
   let [batch, roomBytes]: [PutMessage[], number] = [[], 0];

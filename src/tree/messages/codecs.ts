@@ -43,8 +43,8 @@ abstract class CachingCodec<Data extends string | Uint8Array> {
 }
 
 /**
- * Encodes frames in the format of older nodes: `{"type":…,"payload":…,"signature":…}`. The signature covers the payload
- * text.
+ * Encodes frames in the format of upstream nodes: `{"type":…,"payload":…,"signature":…}`. The signature covers the
+ * payload text.
  */
 export class JsonCodec extends CachingCodec<string> implements FrameCodec {
   decode(data: string | Uint8Array): FrameResult {

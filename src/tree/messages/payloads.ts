@@ -117,7 +117,7 @@ function messageFrameOf(type: string, payload: unknown): FrameResult {
   const result = isJsonObject(payload) ? messageOf(payload) : undefined;
   if (!result?.ok || result.message.type !== MESSAGE_TYPES.get(type)) return faultOf('malformed');
   const { message } = result;
-  // An older parent also announces the transients attached to it.
+  // An upstream parent also announces the transients attached to it.
   if (message.type === 'SYNC' && !isDialable(message.nodeInfo)) return UNKNOWN;
   return { ok: true, frame: { type, message } as Frame };
 }
@@ -222,7 +222,7 @@ const EXTENSION = table<FrameExtension>({
 /** Only repram-node writes `x`, so a malformed `x` invalidates the whole frame. */
 const extension = optional('x', ...inner(EXTENSION));
 
-/** Older nodes have been seen sending just `{"enclave":"default"}` as a candidate. */
+/** Upstream nodes have been seen sending just `{"enclave":"default"}` as a candidate. */
 function candidates(most: number, roomField: Field<number | undefined>): ReturnType<typeof listed<Candidate>> {
   const candidate = table<Candidate>({
     id: required('id', readName),
@@ -238,7 +238,7 @@ function candidates(most: number, roomField: Field<number | undefined>): ReturnT
   return listed(most, ...inner(candidate));
 }
 
-/** A goodbye nests `room` under `x`, because older nodes read that frame too. */
+/** A goodbye nests `room` under `x`, because upstream nodes read that frame too. */
 const roomExtension = optional('x', ...inner(table<Pick<Candidate, 'room'>>({ room })));
 const nestedRoom: Field<number | undefined> = {
   write: (value, map) => value !== undefined && roomExtension.write({ room: value }, map),
@@ -253,12 +253,12 @@ function reasonOf(text: string): string {
   return text.slice(0, MAX_REASON_CHARACTERS).replace(UNPRINTABLE, '');
 }
 
-/** Older nodes send all capabilities as strings. */
+/** Upstream nodes send all capabilities as strings. */
 function saysInbound(capabilities: unknown): boolean {
   return isJsonObject(capabilities) && (capabilities['inbound'] === true || capabilities['inbound'] === 'true');
 }
 
-/** Older parents also list nodes without a usable address. Those aren't members, so they are skipped. */
+/** Upstream parents also list nodes without a usable address. Those aren't members, so they are skipped. */
 function nodeOf(entry: unknown): NodeInfo | undefined {
   const result = messageFrameOf('topology_sync', entry);
   return result.ok && result.frame.type === 'topology_sync' ? result.frame.message.nodeInfo : undefined;

@@ -169,7 +169,7 @@ export class ChildAdmission {
 
   /**
    * A reconnecting child replaces its old socket, so it needs no free slot. A child is redirected at most once to
-   * balance load. Older nodes are never redirected, because they treat a goodbye as final.
+   * balance load. Upstream nodes are never redirected, because they treat a goodbye as final.
    */
   #placeFor(id: string, enclave: string, extension: HelloFrame['extension']): AdmissionResult {
     const children = this.#parts.children;

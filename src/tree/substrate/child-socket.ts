@@ -1,7 +1,6 @@
 import type { Clock, Timer } from '../../ports/ports.js';
 import type { Silence } from '../../ports/questions.js';
 import { fullBucket, type TokenBucket, takeToken } from '../../ports/timers.js';
-import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
 import {
   BATCHED_BYTES_PER_SECOND,
   type Candidate,
@@ -41,7 +40,7 @@ export const HELLO_TIMEOUT_MS = 5000;
  */
 export const MAX_HELLO_LENGTH: number = 64 * 1024;
 
-/** How long a rejected older node gets to read the goodbye before its socket is closed, in milliseconds. */
+/** How long a rejected upstream node gets to read the goodbye before its socket is closed, in milliseconds. */
 export const REFUSAL_LINGER_MS = 500;
 
 /** A child is dropped as too slow if more than this many bytes are still buffered when its next frame is sent. */
@@ -50,11 +49,11 @@ export const MAX_QUEUED_BYTES: number = 16 * 1024 * 1024;
 /** A description of a child for code outside the tree. */
 export interface ChildInfo {
   readonly id: string;
-  /** Identifies the child's process. Older nodes have no instance. */
+  /** Identifies the child's process. Upstream nodes have no instance. */
   readonly instance: string | undefined;
   readonly enclave: string;
   readonly codec: LinkCodec;
-  /** True for repram-node, false for an older node. */
+  /** True for repram-node, false for an upstream node. */
   readonly ours: boolean;
   /** When the child attached, in monotonic milliseconds. */
   readonly sinceMs: number;
@@ -140,17 +139,17 @@ export class ChildSocket {
     return this.#hello?.enclave ?? '';
   }
 
-  /** True for repram-node, false for an older node. */
+  /** True for repram-node, false for an upstream node. */
   get isOurs(): boolean {
     return this.#hello?.extension !== undefined;
   }
 
-  /** Identifies the child's process. Older nodes have no instance. */
+  /** Identifies the child's process. Upstream nodes have no instance. */
   get instance(): string | undefined {
     return this.#hello?.extension?.instance;
   }
 
-  /** The child's `--replication`, or 0 for an older node. */
+  /** The child's `--replication`, or 0 for an upstream node. */
   get replication(): number {
     return this.#hello?.extension?.replication ?? 0;
   }
@@ -158,11 +157,6 @@ export class ChildSocket {
   /** See `FrameExtension.rebalances`. */
   get rebalances(): boolean {
     return this.#hello?.extension?.rebalances === true;
-  }
-
-  /** A child of 0.9.0 knows neither the outcome `locked`, nor how to force a write. */
-  get sparesLocks(): boolean {
-    return (this.#hello?.extension?.protocol ?? 0) > PREVIOUS_PROTOCOL;
   }
 
   get takesBatches(): boolean {

@@ -93,7 +93,7 @@ export type GoodbyeReason =
 /**
  * The actions that an event can trigger.
  *
- * - `refuse`: send a goodbye and close the socket, after a short delay if the child is an older node.
+ * - `refuse`: send a goodbye and close the socket, after a short delay if the child is an upstream node.
  * - `handle`: pass the frame to the listener.
  */
 export type ChildAction =

@@ -77,7 +77,7 @@ export class ChildWrites {
 
   /**
    * Forwards the write with this node as the sender, keeping the child's message id. All nodes must see the same
-   * sender. For a message id in an older node's format, the sender is used to derive the value's version.
+   * sender. For a message id in an upstream node's format, the sender is used to derive the value's version.
    */
   #proxy(child: ChildSocket, put: PutMessage, source: WriteSource): ChildWriteResult {
     const { id, enclave } = child;
@@ -94,7 +94,7 @@ export class ChildWrites {
     const proxied = forwarded(put, this.#parts.self.id, enclave);
     // The limits on pending writes count only the value, so it must not keep its whole batch in memory.
     proxied.data = ownedBytes(put.data);
-    // An older node can't vouch for its writes, and would lose all that it wrote offline.
+    // An upstream node can't vouch for its writes, and would lose all that it wrote offline.
     const isVouched = put.isNew === true || !child.isOurs;
     const outcome = this.#parts.cluster.proxyWriter.write(proxied, source, isVouched);
     if (outcome === 'asked') return 'passed';
@@ -103,12 +103,12 @@ export class ChildWrites {
   }
 
   /** This node forwards the write under its own name, so nobody else can check it. */
-  #isAllowed({ enclave, clientAddress, id, sparesLocks }: ChildSocket, put: PutMessage, source: WriteSource): boolean {
+  #isAllowed({ enclave, clientAddress, id, isOurs }: ChildSocket, put: PutMessage, source: WriteSource): boolean {
     const { members, filter, volunteers, calls, proxyWriter } = this.#parts.cluster;
     if (members.roots.isOpen && !filter.admitsTime(latestInPuts([put]))) return false;
     if (enclave !== this.#parts.self.enclave) return true;
     if (!volunteers.mayForward(put, id, true)) return false;
-    if (sparesLocks && !put.isForced && calls.locks.knowsLock(put.key) && !proxyWriter.isOutdated(put)) {
+    if (isOurs && !put.isForced && calls.locks.knowsLock(put.key) && !proxyWriter.isOutdated(put)) {
       source.ended(put, 'locked');
       return false;
     }

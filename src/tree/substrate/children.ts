@@ -109,8 +109,8 @@ export class Children {
 }
 
 /**
- * Older nodes don't report when they have found a new parent, so they are disconnected this many milliseconds after the
- * goodbye.
+ * Upstream nodes don't report when they have found a new parent, so they are disconnected this many milliseconds after
+ * the goodbye.
  */
 const FOREIGN_LEAVE_MS = 500;
 

@@ -33,7 +33,7 @@ const DEPARTURES: ReadonlySet<MemberEventKind> = new Set(['evicted', 'left', 're
 
 /**
  * Keeps children informed of the cluster's members. A repram-node child gets the whole list in a `view` frame, which
- * also says who is dead, what this node can promise, and whether it is cut off. An older node gets one frame per new
+ * also says who is dead, what this node can promise, and whether it is cut off. An upstream node gets one frame per new
  * member.
  */
 export class ClusterView {
@@ -153,7 +153,7 @@ export class ClusterView {
 
 /**
  * Includes voters that this node hasn't met, and one unknown replica unless this node may be alone. A child of 0.9.0
- * compares this count with the ACKs that an older parent gave it, and must not take a single ACK for a quorum.
+ * compares this count with the ACKs that an upstream parent gave it, and must not take a single ACK for a quorum.
  */
 function replicasFor({ cluster, self }: ParentParts, enclave: string): number {
   const { members, voterTable, quorums, formation } = cluster;

@@ -10,8 +10,8 @@ import type { ParentParts } from './cluster-for-parent.js';
 const DEFAULT_REPLICATION = 3;
 
 /**
- * The adapter for older nodes, which count ACKs themselves. They get this node's ACK at once, and the others when the
- * write has its quorum.
+ * The adapter for upstream nodes, which count ACKs themselves. They get this node's ACK at once, and the others when
+ * the write has its quorum.
  */
 export class CountingChild implements WriteSource {
   readonly #parts: ParentParts;

@@ -97,7 +97,7 @@ export class QuestionHandler {
     }
   }
 
-  /** Older nodes never send requests. */
+  /** Upstream nodes never send requests. */
   #admits(child: ChildSocket): boolean {
     if (child.questionsUnderWay < MAX_QUESTIONS) return child.isOurs && child.enclave === this.#parts.self.enclave;
     this.#counters.repram_tree_questions_excessive_total.inc();

@@ -8,14 +8,14 @@ import type { ChildParts } from './cluster-for-child.js';
 import type { Outbox } from './outbox.js';
 import type { ParentInfo } from './parent.js';
 
-/** The adapter for older parents, which relay ACKs instead of reporting outcomes. */
+/** The adapter for upstream parents, which relay ACKs instead of reporting outcomes. */
 export class AckCounter {
   readonly #parts: ChildParts;
   readonly #outbox: Outbox;
   /** The members that have acknowledged each write in the outbox. */
   readonly #acked = new Map<string, Set<string>>();
   /**
-   * The nodes whose ACKs count, set only if the parent is an older node. These are the nodes in our enclave that the
+   * The nodes whose ACKs count, set only if the parent is an upstream node. These are the nodes in our enclave that the
    * parent has reported, including the parent itself. Holds at most `MAX_WELCOME_MEMBERS` plus the parent.
    */
   #named: Set<string> | undefined;
@@ -32,7 +32,7 @@ export class AckCounter {
     });
   }
 
-  /** The number of substrates, which determines the quorum size. `undefined` without an older parent. */
+  /** The number of substrates, which determines the quorum size. `undefined` without an upstream parent. */
   get replicas(): number | undefined {
     return this.#named?.size;
   }
@@ -40,7 +40,7 @@ export class AckCounter {
   attached(parent: ParentInfo, welcome: WelcomeFrame): void {
     this.#named = undefined;
     if (parent.isOurs) return;
-    // Count an older parent unless it reports another enclave. It stores its children's writes, and often reports no
+    // Count an upstream parent unless it reports another enclave. It stores its children's writes, and often reports no
     // enclave at all.
     const isOwn = parent.enclave === undefined || parent.enclave === this.#parts.self.enclave;
     this.#named = new Set(isOwn ? [parent.id] : []);

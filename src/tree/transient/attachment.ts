@@ -14,9 +14,9 @@ import {
 import { Candidates, type Scope } from './candidates.js';
 import type { ChildParts } from './cluster-for-child.js';
 import { infoOf, isAskable, type LossCause, Parent, type ParentInfo, type ParentListener } from './parent.js';
+import type { ParentLink, ParentTarget } from './parent-link.js';
 import { ParentSearch, type SearchListener } from './parent-search.js';
 import { ParentWatch } from './parent-watch.js';
-import type { ParentTarget, UpstreamLink } from './upstream-link.js';
 
 /** Full-jitter backoff, used after a failed search and after repeatedly losing a parent right after attaching. */
 export const BACKOFF = { baseMs: 250, capMs: 60_000 } as const;
@@ -197,7 +197,7 @@ export class Attachment implements ParentListener, SearchListener {
   }
 
   /**
-   * Older nodes accept a child even if they have no majority. When leaving a parent that is cut off,
+   * Upstream nodes accept a child even if they have no majority. When leaving a parent that is cut off,
    * such a node is only worth trying if it is on the other side of the partition.
    */
   wants(target: ParentTarget, welcome: WelcomeFrame): boolean {
@@ -255,7 +255,7 @@ export class Attachment implements ParentListener, SearchListener {
   }
 
   /** Switches to the parent that the search found. The previous parent is kept until this point. */
-  found(link: UpstreamLink, welcome: WelcomeFrame): void {
+  found(link: ParentLink, welcome: WelcomeFrame): void {
     const former = this.#parent;
     const nowMs = this.#parts.clock.monotonicMs();
     const { cause: reason, sinceMs } = this.#departure ?? { cause: 'start', sinceMs: nowMs };

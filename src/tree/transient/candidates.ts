@@ -3,7 +3,7 @@ import type { Self } from '../../gossip/peers/self.js';
 import { counters, type Ports, type Rng, shuffledByWeight } from '../../ports/ports.js';
 import { type Candidate, MAX_ALTERNATIVES, MAX_VIEW_MEMBERS } from '../frame.js';
 import type { SeedList } from '../ports.js';
-import type { ParentTarget } from './upstream-link.js';
+import type { ParentTarget } from './parent-link.js';
 
 /** Maximum number of addresses remembered as leading to this node itself. */
 export const MAX_OWN_ADDRESSES = 1024;
@@ -104,7 +104,7 @@ export class Candidates {
   }
 
   /**
-   * A lost parent remains a candidate and is tried last. If it is an older node, it may not be listed anywhere else.
+   * A lost parent remains a candidate and is tried last. If it is an upstream node, it may not be listed anywhere else.
    */
   lost(parent: ParentTarget): void {
     this.#lost = parent;

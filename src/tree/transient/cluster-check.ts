@@ -4,9 +4,9 @@ import { addressOf } from '../../gossip/peers/transitions.js';
 import type { ClusterIdentity } from '../../wire/message.js';
 import type { WelcomeFrame } from '../frame.js';
 import type { Candidates } from './candidates.js';
-import type { ParentTarget } from './upstream-link.js';
+import type { ParentTarget } from './parent-link.js';
 
-/** Returns `undefined` if the parent is an older node. */
+/** Returns `undefined` if the parent is an upstream node. */
 export function identityOf({ parentId, topology }: WelcomeFrame): ClusterIdentity | undefined {
   return topology.find(({ id }) => id === parentId)?.extension?.identity;
 }

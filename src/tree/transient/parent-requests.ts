@@ -13,7 +13,7 @@ import {
   type ReadResult,
   type ResultsFrame,
 } from '../frame.js';
-import type { UpstreamLink } from './upstream-link.js';
+import type { ParentLink } from './parent-link.js';
 
 /** Maximum number of requests that wait on this node to be sent. The limits on pending changes bound their bytes. */
 export const MAX_UNSENT_QUESTIONS = 1024;
@@ -47,7 +47,7 @@ const OVERLOADED: ParentAnswer = { status: 'overloaded', body: NOTHING };
 /** Sends requests to the parent in order, as fast as its limits allow, and matches its responses. */
 export class ParentRequests {
   readonly #clock: Clock;
-  readonly #link: UpstreamLink;
+  readonly #link: ParentLink;
   readonly #frameRate: Bandwidth;
   readonly #questions: Questions<ParentAnswer, TimeoutStep>;
   /** The open questions that haven't been sent yet, by id, oldest first. */
@@ -59,7 +59,7 @@ export class ParentRequests {
   #isOver = false;
 
   /** @param frameRate shared with all other frames to the parent */
-  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, link: UpstreamLink, frameRate: Bandwidth) {
+  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, link: ParentLink, frameRate: Bandwidth) {
     this.#clock = clock;
     this.#link = link;
     this.#frameRate = frameRate;

@@ -15,7 +15,7 @@ import { CLOSE, type DialOutcome } from '../ports.js';
 import { type Candidates, leadsTo, type Scope } from './candidates.js';
 import { ClusterCheck } from './cluster-check.js';
 import type { ChildParts } from './cluster-for-child.js';
-import { type ParentTarget, UpstreamLink } from './upstream-link.js';
+import { ParentLink, type ParentTarget } from './parent-link.js';
 
 /**
  * The reasons for rejection that an operator can act on. Some keys must match the goodbye reasons that parents send.
@@ -149,7 +149,7 @@ interface SearchRound {
   /** The last resorts that haven't been dialled again yet. They wait until `waiting` is empty. */
   readonly deferred: ParentTarget[];
   /** Links that opened during the handshake with another candidate. Bounded by `MAX_DIALS`. */
-  readonly reserves: UpstreamLink[];
+  readonly reserves: ParentLink[];
   dialling: number;
   /** True while the search is waiting to make its first dial. */
   isDelayed: boolean;
@@ -179,7 +179,7 @@ export interface SearchListener {
   /** Whether a candidate that has accepted this node is worth moving to. */
   wants(target: ParentTarget, welcome: WelcomeFrame): boolean;
   /** A candidate has accepted this node. */
-  found(link: UpstreamLink, welcome: WelcomeFrame): void;
+  found(link: ParentLink, welcome: WelcomeFrame): void;
   /**
    * No candidate accepted this node.
    *
@@ -202,7 +202,7 @@ export class ParentSearch {
   readonly #clusters: ClusterCheck;
   readonly #counters;
   #round: SearchRound | undefined;
-  #greeted: UpstreamLink | undefined;
+  #greeted: ParentLink | undefined;
   /**
    * True if a candidate has redirected this node since it was last attached. Only one redirect is allowed, because a
    * second could send this node back to the first candidate.
@@ -326,12 +326,12 @@ export class ParentSearch {
       this.objections.addFailedDial(target, outcome);
       return this.#dialNext();
     }
-    const link = new UpstreamLink(this.#parts.clock, outcome.link, this.#parts.codecs[outcome.link.codec], target);
+    const link = new ParentLink(this.#parts.clock, outcome.link, this.#parts.codecs[outcome.link.codec], target);
     if (this.#greeted === undefined) this.#greet(link);
     else this.#reserve(round, link);
   }
 
-  #greet(link: UpstreamLink): void {
+  #greet(link: ParentLink): void {
     this.#greeted = link;
     this.#welcomeTimer = this.#parts.clock.setTimer(WELCOME_TIMEOUT_MS, () => this.#failed(link));
     link.listen({
@@ -343,7 +343,7 @@ export class ParentSearch {
   }
 
   /** Keeps a link in reserve while the handshake with another candidate is in progress. */
-  #reserve({ reserves }: SearchRound, link: UpstreamLink): void {
+  #reserve({ reserves }: SearchRound, link: ParentLink): void {
     const drop = (): void => {
       const at = reserves.indexOf(link);
       if (at >= 0) reserves.splice(at, 1);
@@ -353,12 +353,12 @@ export class ParentSearch {
     reserves.push(link);
   }
 
-  #heard(link: UpstreamLink, frame: Frame): void {
+  #heard(link: ParentLink, frame: Frame): void {
     if (frame.type === 'welcome') this.#welcomed(link, frame);
     else if (frame.type === 'goodbye') this.#refused(link, frame);
   }
 
-  #welcomed(link: UpstreamLink, welcome: WelcomeFrame): void {
+  #welcomed(link: ParentLink, welcome: WelcomeFrame): void {
     const { parentId, extension } = welcome;
     if (parentId === this.#parts.self.id || extension?.instance === this.#parts.self.instance)
       return this.#selfDialled(link);
@@ -386,7 +386,7 @@ export class ParentSearch {
    * Handles a rejection, such as from a candidate that is full, shutting down or balancing load. Its alternatives are
    * tried next.
    */
-  #refused(link: UpstreamLink, { reason, alternatives }: GoodbyeFrame): void {
+  #refused(link: ParentLink, { reason, alternatives }: GoodbyeFrame): void {
     const { target } = link;
     this.#endGreeting();
     link.drop(CLOSE.normal, '');
@@ -423,7 +423,7 @@ export class ParentSearch {
     return round?.lastResorts.has(name) === true && (!hasUrl(address) || round.tried.has(name));
   }
 
-  #selfDialled(link: UpstreamLink): void {
+  #selfDialled(link: ParentLink): void {
     const { address } = link.target;
     this.#parts.log.info('skipping a candidate parent that is this node itself', {
       host: address.host,
@@ -433,7 +433,7 @@ export class ParentSearch {
     this.#failed(link);
   }
 
-  #failed(link: UpstreamLink, isRefused = false): void {
+  #failed(link: ParentLink, isRefused = false): void {
     if (isRefused) this.objections.add('hello refused', link.target);
     this.#endGreeting();
     link.drop(CLOSE.normal, '');
@@ -446,14 +446,14 @@ export class ParentSearch {
    */
   #proceed(preferred: readonly ParentTarget[] = []): void {
     const reserves = this.#round?.reserves ?? [];
-    const isPreferred = ({ target }: UpstreamLink): boolean =>
+    const isPreferred = ({ target }: ParentLink): boolean =>
       preferred.some(({ address }) => sameHostPort(address, target.address));
     const [reserve] = reserves.splice(Math.max(0, reserves.findIndex(isPreferred)), 1);
     if (reserve === undefined) this.#dialNext();
     else this.#greet(reserve);
   }
 
-  #endGreeting(): UpstreamLink | undefined {
+  #endGreeting(): ParentLink | undefined {
     const greeted = this.#greeted;
     this.#greeted = undefined;
     this.#welcomeTimer?.cancel();

@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../ports/ports.js';
-import type { UpstreamLink } from './upstream-link.js';
+import type { ParentLink } from './parent-link.js';
 
 const TICK_MS = 250;
 /** A parent on a fast line is quiet after this many ticks without input. The first of them sends a ping. */
@@ -14,7 +14,7 @@ const QUIET_TICKS = 3;
 export class ParentWatch {
   readonly #clock: Clock;
   readonly #onChange: (isQuiet: boolean) => void;
-  #link: UpstreamLink | undefined;
+  #link: ParentLink | undefined;
   #timer: Timer | undefined;
   #holders = 0;
   /** Whether anyone has called `hold` since the last tick. Bridges the gaps between short polls. */
@@ -41,7 +41,7 @@ export class ParentWatch {
   }
 
   /** Switches to the link of a new parent, or to none. Reports no change. */
-  follow(link: UpstreamLink | undefined): void {
+  follow(link: ParentLink | undefined): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#isQuiet = false;
@@ -63,11 +63,11 @@ export class ParentWatch {
     this.#schedule(link);
   }
 
-  #schedule(link: UpstreamLink): void {
+  #schedule(link: ParentLink): void {
     this.#timer = this.#clock.setTimer(TICK_MS, () => this.#tick(link));
   }
 
-  #tick(link: UpstreamLink): void {
+  #tick(link: ParentLink): void {
     this.#timer = undefined;
     if (this.#holders === 0 && !this.#wasHeld && !this.#isQuiet) return;
     this.#wasHeld = false;

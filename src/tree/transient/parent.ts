@@ -6,7 +6,6 @@ import type { Silence } from '../../ports/questions.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import { Bandwidth } from '../../replication/repair/bandwidth.js';
 import type { PingMessage } from '../../wire/message.js';
-import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
 import {
   BATCHED_BYTES_PER_SECOND,
   costOfAll,
@@ -17,8 +16,8 @@ import {
 } from '../frame.js';
 import { heartbeatOf } from '../heartbeat.js';
 import { CLOSE } from '../ports.js';
+import type { ParentLink, ParentTarget } from './parent-link.js';
 import { ParentRequests } from './parent-requests.js';
-import type { ParentTarget, UpstreamLink } from './upstream-link.js';
 
 /** A child uses this share of its parent's rate limits. */
 export const RATE_SHARE = 0.8;
@@ -27,9 +26,9 @@ export interface ParentInfo {
   readonly id: string;
   /** The address that was dialled. */
   readonly address: HostPort;
-  /** True for repram-node, false for an older node. */
+  /** True for repram-node, false for an upstream node. */
   readonly isOurs: boolean;
-  /** May be `undefined` for an older node that doesn't list itself in its welcome. */
+  /** May be `undefined` for an upstream node that doesn't list itself in its welcome. */
   readonly enclave: string | undefined;
 }
 
@@ -54,15 +53,13 @@ export class Parent {
   readonly info: ParentInfo;
   readonly requests: ParentRequests;
   readonly takesBatches: boolean;
-  /** Whether the parent understands the frames of `requests.read`. */
-  readonly takesReads: boolean;
   /** Resolves when the link has closed. */
   readonly closed: Promise<void>;
   /** When the last frame arrived, in local time. */
   heardMs: number;
   readonly #clock: Clock;
   readonly #self: Self;
-  readonly #link: UpstreamLink;
+  readonly #link: ParentLink;
   readonly #listener: ParentListener;
   readonly #heartbeat: Silence;
   readonly #frameRate: Bandwidth;
@@ -76,13 +73,12 @@ export class Parent {
   constructor(
     ports: Pick<Ports, 'clock' | 'metrics'>,
     self: Self,
-    link: UpstreamLink,
+    link: ParentLink,
     welcome: WelcomeFrame,
     listener: ParentListener,
   ) {
     this.info = infoOf(link.target, welcome);
     this.takesBatches = this.info.isOurs && link.codec === 'cbor';
-    this.takesReads = this.takesBatches && (welcome.extension?.protocol ?? 0) > PREVIOUS_PROTOCOL;
     this.heardMs = ports.clock.nowMs();
     this.#clock = ports.clock;
     this.#self = self;
@@ -138,7 +134,7 @@ export class Parent {
     this.roundTrip(() => this.#uploads--);
   }
 
-  /** Like `UpstreamLink.afterRoundTrip`, but doesn't wait for the heartbeat's next ping. */
+  /** Like `ParentLink.afterRoundTrip`, but doesn't wait for the heartbeat's next ping. */
   roundTrip(onDone: () => void): void {
     this.#link.afterRoundTrip(onDone);
     this.#link.ping();
@@ -193,7 +189,9 @@ export function isAskable({ isOurs, enclave }: ParentInfo, self: Self): boolean 
   return isOurs && enclave === self.enclave;
 }
 
-/** An older parent doesn't list itself in its welcome, so fall back to the enclave that other nodes reported for it. */
+/**
+ * An upstream parent doesn't list itself in its welcome, so fall back to the enclave that other nodes reported for it.
+ */
 export function infoOf(target: ParentTarget, { parentId, topology, extension }: WelcomeFrame): ParentInfo {
   const listed = topology.find(({ id }) => id === parentId);
   const known = target.id === parentId ? target.enclave : undefined;

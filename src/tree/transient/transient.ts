@@ -11,7 +11,6 @@ import type { CurrentPage, OnUplinkWrite, Uplink, UplinkJob, UplinkRead, Weaknes
 import type { RepairStatus } from '../../replication/repair/anti-entropy.js';
 import type { ChangeOutcome, ConditionalChange } from '../../wire/conditional-change.js';
 import type { ClusterIdentity, PutMessage } from '../../wire/message.js';
-import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../wire/replica-codec.js';
 import type { QuestionOf, ReplicaAnswer, ReplicaQuestion } from '../../wire/requests.js';
 import type { Candidate, Frame, OutcomeFrame, ViewFrame, WelcomeFrame } from '../frame.js';
@@ -24,12 +23,12 @@ import type { ChildParts, ClusterForChild } from './cluster-for-child.js';
 import { Outbox, type OutboxOptions } from './outbox.js';
 import { OutboxSender } from './outbox-sender.js';
 import { isAskable, type LossCause, type Parent, type ParentInfo } from './parent.js';
+import { SLOWEST_BYTES_PER_MS } from './parent-link.js';
+import { ParentRepair, type ParentRepairOptions } from './parent-repair.js';
 import type { ParentAnswer } from './parent-requests.js';
 import { replyIn } from './read-reply.js';
-import { SLOWEST_BYTES_PER_MS } from './upstream-link.js';
-import { UpstreamRepair, type UpstreamRepairOptions } from './upstream-repair.js';
 
-export interface TransientOptions extends OutboxOptions, UpstreamRepairOptions {
+export interface TransientOptions extends OutboxOptions, ParentRepairOptions {
   readonly replication: number;
 }
 
@@ -39,7 +38,7 @@ export interface TransientStatus {
     readonly id: string;
     readonly address: string;
     readonly httpPort: number;
-    /** True for repram-node, false for an older node. */
+    /** True for repram-node, false for an upstream node. */
     readonly ours: boolean;
   };
   /** True while the parent reports that it can't reach a majority of this node's enclave. */
@@ -74,7 +73,7 @@ const CHECK_PERIOD_MS = 20;
 
 /**
  * The child side of the tree. A transient accepts no inbound connections, so it reads and writes through a parent.
- * `Attachment` finds the parent, `Outbox` keeps writes until they reach a quorum, and `UpstreamRepair` keeps the local
+ * `Attachment` finds the parent, `Outbox` keeps writes until they reach a quorum, and `ParentRepair` keeps the local
  * store in sync with the parent. If the data doesn't fit, `Cache` takes over.
  */
 export class Transient implements Uplink, AttachmentListener {
@@ -88,13 +87,11 @@ export class Transient implements Uplink, AttachmentListener {
   readonly #outbox: Outbox;
   readonly #sender: OutboxSender;
   readonly #cache: Cache;
-  readonly #repair: UpstreamRepair;
+  readonly #repair: ParentRepair;
   readonly #reattachments: Reattachments;
   readonly #sweeper: Ticker;
   /** Stays small: components subscribe only while the node is being set up. */
   readonly #listeners: ((change: TransientChange) => void)[] = [];
-  /** The ids of this enclave's upstream members in the last welcome. Bounded by that frame. */
-  #upstream: ReadonlySet<string> = new Set();
   /** See `ViewFrame.replicas`. `undefined` until the current parent has sent a view. */
   #replicas: number | undefined;
   #isUsed = false;
@@ -110,7 +107,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#acks = new AckCounter(parts, this.#outbox);
     this.#sender = new OutboxSender(ports.clock, self, this.#outbox, () => this.#attachment.isOffline);
     this.#cache = new Cache(parts, this.#outbox);
-    this.#repair = new UpstreamRepair(parts, options, this.#cache);
+    this.#repair = new ParentRepair(parts, options, this.#cache);
     this.#reattachments = new Reattachments(ports);
     this.#sweeper = new Ticker(ports.clock, SWEEP_PERIOD_MS, () => {
       this.#outbox.sweep();
@@ -316,7 +313,7 @@ export class Transient implements Uplink, AttachmentListener {
     if (this.#attachment.handover) await this.#attachment.handover;
     const parent = this.#attachment.parent;
     if (parent === undefined || this.#attachment.isOffline || !this.#isAskable(parent.info)) return undefined;
-    const answer = await (parent.takesReads && question.op === 'read' && !question.lineage
+    const answer = await (parent.takesBatches && question.op === 'read' && !question.lineage
       ? this.#watched(parent.requests.read(question.key, question.held, this.#timeoutMs))
       : this.#ask(parent, question, this.#timeoutMs));
     const isInterrupted = answer.status !== 'ok' && parent !== this.#attachment.parent;
@@ -393,7 +390,8 @@ export class Transient implements Uplink, AttachmentListener {
   attached(parent: Parent, welcome: WelcomeFrame, cause: DetachCause, durationMs: number): void {
     const { info } = parent;
     if (welcome.extension?.isTimeBinding) this.#setClockBack(welcome.extension.sentMs);
-    // An older parent sends no binding time but may forward our writes to the roots, so we must not restamp them later.
+    // An upstream parent sends no binding time but may forward our writes to the roots, so we must not restamp them
+    // later.
     else this.#parts.clock.metRoots();
     this.#acks.attached(info, welcome);
     this.checkers = welcome.topology.filter(({ extension }) => extension !== undefined).map(addressOf);
@@ -415,25 +413,17 @@ export class Transient implements Uplink, AttachmentListener {
     this.#emit({ kind: 'attached', parent: info, cause, durationMs });
   }
 
-  #takeTerms(parent: ParentInfo, { topology, extension }: WelcomeFrame): void {
+  #takeTerms(parent: ParentInfo, { extension }: WelcomeFrame): void {
     // A parent in another enclave doesn't store this node's values.
     const terms = this.#isAskable(parent) ? extension : undefined;
     this.#parts.cluster.ttl.parentSeconds = terms?.maxTtlSeconds || undefined;
-    const upstream = topology.filter(
-      ({ id, enclave, extension }) => id !== parent.id && enclave === this.#parts.self.enclave && !extension,
-    );
-    this.#upstream = new Set(upstream.map(({ id }) => id));
     if (terms === undefined) this.weakness = parent.isOurs ? 'enclave' : 'upstream';
-    else if (terms.protocol > PREVIOUS_PROTOCOL) this.weakness = terms.weakness;
-    else this.weakness = upstream.length > 0 ? 'upstream' : undefined;
+    else this.weakness = terms.weakness;
   }
 
-  /** A view of 0.9.0 has no terms, and doesn't say which members are upstream nodes. */
-  #followTerms({ maxTtlSeconds, weakness, members }: ViewFrame): void {
-    if (maxTtlSeconds) {
-      this.#parts.cluster.ttl.parentSeconds = maxTtlSeconds;
-      this.weakness = weakness;
-    } else this.weakness = members.some(({ id }) => this.#upstream.has(id)) ? 'upstream' : undefined;
+  #followTerms({ maxTtlSeconds, weakness }: ViewFrame): void {
+    this.#parts.cluster.ttl.parentSeconds = maxTtlSeconds;
+    this.weakness = weakness;
   }
 
   detached(parent: Parent, cause: DetachCause): void {

@@ -18,7 +18,7 @@ const request = (field: string, value: unknown, expect: number = 400): HostileIn
   );
 
 /**
- * A join request from the address that the node itself advertises. Older nodes send this if they have no address
+ * A join request from the address that the node itself advertises. Upstream nodes send this if they have no address
  * configured.
  */
 export function bootstrapFrom(address: string, port: number): HostileInput {

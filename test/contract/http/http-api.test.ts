@@ -277,7 +277,7 @@ describe('metrics', () => {
     'repram_peer_joins_total',
     'repram_ping_failures_total',
     'repram_rate_limited_requests_total',
-  ])('include %s, which older nodes export too', async (name) => {
+  ])('include %s, which upstream nodes export too', async (name) => {
     expect(await metric(node.port, name)).toBeGreaterThanOrEqual(0);
   });
 });

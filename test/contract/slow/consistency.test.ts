@@ -39,7 +39,7 @@ describe('a single node', () => {
   );
 });
 
-describe('if one of two members is an older node', () => {
+describe('if one of two members is an upstream node', () => {
   let node: RunningNode;
   let peer: FakePeer;
   beforeAll(async () => {
@@ -50,7 +50,7 @@ describe('if one of two members is an older node', () => {
     peer.stop();
     await node.stop();
   });
-  beforeEach(() => peer.join(node.port, { isOlder: true }));
+  beforeEach(() => peer.join(node.port, { isUpstream: true }));
 
   test('a quorum read fails and reports how many replicas can answer; a plain read succeeds', async () => {
     await put(node, 'k', 'value');

@@ -79,7 +79,7 @@ describe.each([
   });
 });
 
-test('an older node joining from our own address → 200', async () => {
+test('an upstream node joining from our own address → 200', async () => {
   await expectMet(bootstrapFrom('127.0.0.1', node.port));
   await expectWell();
 });

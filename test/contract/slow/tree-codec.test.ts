@@ -50,7 +50,7 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
     });
   });
 
-  it('encodes JSON as text, like older nodes, and CBOR as bytes', () => {
+  it('encodes JSON as text, like upstream nodes, and CBOR as bytes', () => {
     for (const frame of SAMPLES) expect(typeof codec().encode(frame) === 'string').toBe(kind === 'json');
   });
 
@@ -210,7 +210,7 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
       expect(helloOf({ ...hello, http_port: port })).toMatchObject({ httpPort });
     });
 
-    it('has no extension if it comes from an older node', () => {
+    it('has no extension if it comes from an upstream node', () => {
       expect(helloOf(hello)).toEqual({
         type: 'hello',
         nodeId: 'a',

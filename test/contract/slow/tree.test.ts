@@ -368,8 +368,8 @@ describe('--inbound auto', () => {
     await holds(seed, 'k', 'x');
   });
 
-  test('a node stays a substrate if its seed is an older node that cannot check reachability', async () => {
-    // Like an older node, this seed doesn't support the `x` extension. It answers every join by listing only itself.
+  test('a node stays a substrate if its seed is an upstream node that cannot check reachability', async () => {
+    // Like an upstream node, this seed doesn't support the `x` extension. It answers every join by listing only itself.
     const old = createServer((req, res) => {
       const me = { id: 'old', address: '127.0.0.1', port: 1, http_port: port, enclave: 'default' };
       req.resume();

@@ -49,13 +49,13 @@ export class FakePeer {
   }
 
   /** Joins the node at `port` and waits for its first PING. */
-  async join(port: number, { isOlder = false } = {}): Promise<void> {
+  async join(port: number, { isUpstream = false } = {}): Promise<void> {
     const body = JSON.stringify({
       node_id: this.id,
       address: '127.0.0.1',
       gossip_port: 1,
       http_port: this.#port,
-      x: isOlder ? undefined : { incarnation: 1, instance: 'fake', protocol: PROTOCOL },
+      x: isUpstream ? undefined : { incarnation: 1, instance: 'fake', protocol: PROTOCOL },
     });
     expect((await ask(port, 'POST', '/v1/bootstrap', { body })).status).toBe(200);
     await this.message('PING');

@@ -274,7 +274,7 @@ describe('a link', () => {
     expect(link.takesCbor).toBe(false);
   });
 
-  it('sends one HTTP request per message to older nodes', async () => {
+  it('sends one HTTP request per message to upstream nodes', async () => {
     headers = {};
     for (let i = 0; i < 20; i++) await post(`${i}`);
     expect([requests.length, peer.sockets.length]).toEqual([20, 0]);

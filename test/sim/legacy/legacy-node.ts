@@ -53,9 +53,9 @@ const SWEEP_INTERVAL_MS = 30_000;
 const SOPHOLETH_VALUE_BYTES = 100 * 1024;
 
 /**
- * Models the older Go and TypeScript nodes (wire v1), including their flaws: SYNC storms, evicted peers that reappear,
- * ACKs counted per message instead of per replica, and unversioned values. Each instance is one process, so a restart
- * needs a new instance.
+ * Models the upstream Go and TypeScript nodes (wire v1), including their flaws: SYNC storms, evicted peers that
+ * reappear, ACKs counted per message instead of per replica, and unversioned values. Each instance is one process, so a
+ * restart needs a new instance.
  */
 export class LegacyNode {
   readonly #options: LegacyNodeOptions;

@@ -70,7 +70,7 @@ interface Peer {
 /** The known peers. An evicted peer is forgotten completely, so any mention brings it back, even if it is dead. */
 export class PeerTable {
   readonly #selfId: string;
-  /** Peers in order of discovery. As in the real older nodes, there is no size limit. */
+  /** Peers in order of discovery. As in the real upstream nodes, there is no size limit. */
   readonly #peers = new Map<string, Peer>();
 
   constructor(selfId: string) {
@@ -223,7 +223,7 @@ interface LegacyStoredValue {
   readonly deadlineMs: number;
 }
 
-/** An older node's store. Values have no versions: the last write to arrive wins, and its TTL starts on arrival. */
+/** An upstream node's store. Values have no versions: the last write to arrive wins, and its TTL starts on arrival. */
 export class LegacyStore {
   readonly #clock: Clock;
   /** Stored values by key. `sweep` drops the expired ones. */
@@ -262,7 +262,7 @@ interface LegacyPendingWrite {
   readonly done: (status: 201 | 202) => void;
 }
 
-/** The number of copies an older node requires for a write, including its own. */
+/** The number of copies an upstream node requires for a write, including its own. */
 export function quorumOf(enclaveNodes: number, replication: number): number {
   return Math.floor(Math.min(enclaveNodes, replication) / 2) + 1;
 }

@@ -44,15 +44,15 @@ const SYNC_INTERVAL_MS = 30_000;
 /** Delay before each retry of a failed SYNC that announces another node. */
 const HEARSAY_RETRIES_MS = [1000, 2000, 4000] as const;
 
-/** CPU time that an older node spends on each answer. Without this cost, a SYNC storm would freeze virtual time. */
+/** CPU time that an upstream node spends on each answer. Without this cost, a SYNC storm would freeze virtual time. */
 const ANSWER_COST_MS = 1;
 
 /** Maximum number of pending answers per peer. Only this model has the limit; the real nodes don't. */
 const MAX_OWED = 4;
 
 /**
- * Models how older nodes exchange topology, including a flaw. A node answers every SYNC in which the sender describes
- * itself. The answer includes a SYNC of the same kind, so two nodes keep answering each other forever.
+ * Models how upstream nodes exchange topology, including a flaw. A node answers every SYNC in which the sender
+ * describes itself. The answer includes a SYNC of the same kind, so two nodes keep answering each other forever.
  * Sopholeth asks with a SYNC_REQUEST instead, and answers no SYNC.
  */
 export class LegacyTopology {

@@ -152,7 +152,7 @@ export function encodeMessage(flavour: LegacyFlavour, message: LegacyMessage): U
   return Buffer.from(stringify(flavour, fields));
 }
 
-/** Decodes a message, dropping fields that older nodes don't know. Returns `undefined` if the body is invalid. */
+/** Decodes a message, dropping fields that upstream nodes don't know. Returns `undefined` if the body is invalid. */
 export function decodeMessage(flavour: LegacyFlavour, body: Uint8Array): LegacyMessage | undefined {
   const fields = new LegacyFields(flavour, parseJson(body));
   const info = fields.inside('node_info', (value) => readNodeInfo(flavour, value));
@@ -216,7 +216,8 @@ export function signatureHeader(
 }
 
 /**
- * Returns the error text, or `undefined` if the signature is valid. The texts must match those of the real older nodes.
+ * Returns the error text, or `undefined` if the signature is valid. The texts must match those of the real upstream
+ * nodes.
  */
 export function signatureFault(
   flavour: LegacyFlavour,

@@ -27,7 +27,7 @@ import { MemoryStore } from '../../../src/store/memory-store.js';
 import { ChildSocket } from '../../../src/tree/substrate/child-socket.js';
 import { Children } from '../../../src/tree/substrate/children.js';
 import { Outbox } from '../../../src/tree/transient/outbox.js';
-import { UpstreamRepair } from '../../../src/tree/transient/upstream-repair.js';
+import { ParentRepair } from '../../../src/tree/transient/parent-repair.js';
 import { TreeManager } from '../../../src/tree/tree-manager.js';
 import { INVARIANTS } from '../oracle/invariant.js';
 import { CHECKS } from '../scenarios/traps/support.js';
@@ -433,7 +433,7 @@ const TREE: readonly Mutation[] = [
     name: 'transients-compare-nothing',
     caughtBy: INVARIANTS.carried,
     scenario: 'tree-faults',
-    plant: method(UpstreamRepair, 'setParent', () => undefined),
+    plant: method(ParentRepair, 'setParent', () => undefined),
   },
   {
     name: 'a-parent-confirms-on-its-own-copy',

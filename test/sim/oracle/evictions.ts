@@ -173,8 +173,8 @@ export class EvictionTakesEvidence implements Invariant {
 /**
  * Returns true if a message proves to its receiver that the sender is alive. It doesn't in these cases:
  *
- * - The message is a write that requests no reply. Older nodes never request one, and their own writes look the same as
- *   forwarded writes, which may arrive after the origin has died.
+ * - The message is a write that requests no reply. Upstream nodes never request one, and their own writes look the same
+ *   as forwarded writes, which may arrive after the origin has died.
  * - The sender is unknown to the receiver, or is gone. Nodes don't track such senders, because their number is
  *   unbounded.
  * - The receiver knows another process with the same id and a higher incarnation. That process may well be dead.

@@ -21,8 +21,8 @@ const OUTCOMES: Readonly<Record<PutStatus, WriteOutcome>> = {
 
 /**
  * Once the world is at rest, checks that everything clients observed fits a single order of versions (see
- * `checkHistory`). Skips keys written through an older node, whose writes have no version, and keys with a write that
- * was retried under a new version.
+ * `checkHistory`). Skips keys written through an upstream node, whose writes have no version, and keys with a write
+ * that was retried under a new version.
  */
 export class ClientsSeeOneOrder implements Invariant {
   readonly #world: World;

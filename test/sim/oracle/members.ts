@@ -179,7 +179,7 @@ export class GoodbyesAreBelieved implements Invariant {
       this.#departures.push({ node, id: member.id, known: previous?.extension?.incarnation ?? NEVER });
     }
     if (kind !== 'returned' && (kind !== 'joined' || previous === undefined)) return;
-    // Older nodes never say goodbye.
+    // Upstream nodes never say goodbye.
     if (extension === undefined || extension.incarnation > goodbyes.believed) return;
     if (extension.incarnation === goodbyes.believed && extension.instance !== goodbyes.instance) return;
     const detail = `${node.id} lists ${member.id} again with incarnation ${extension.incarnation}, which already said goodbye`;
@@ -278,7 +278,7 @@ export class RemovedStayAway implements Invariant {
   }
 }
 
-/** Older nodes have no incarnation, so a real restart looks the same as an outdated announcement. */
+/** Upstream nodes have no incarnation, so a real restart looks the same as an outdated announcement. */
 function isBarred({ extension }: Member, { incarnation, instance }: Tombstone): boolean {
   return extension === undefined || extension.incarnation <= incarnation || extension.instance === instance;
 }

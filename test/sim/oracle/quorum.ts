@@ -121,7 +121,7 @@ export class QuorumIsHeld implements Invariant {
     if (node.enclave === write.host.enclave) this.#open.get(write)?.holders.add(node.id);
   }
 
-  /** An older node's store can't be observed, so this reads the value back. */
+  /** An upstream node's store can't be observed, so this reads the value back. */
   taken(exchange: RequestInTransit, by: Machine, answer: HostAnswer): void {
     if (exchange.type !== 'PUT' || answer.status !== 200) return;
     const host = this.#cast.at(by);

@@ -291,7 +291,7 @@ export function checkReplicas(world: World, ledger: Ledger): void {
 /**
  * Returns the first difference between replicas, or `undefined` if there is none. Members are compared first. Values on
  * transients count too, because transients refill members that lost their data. A node may lack a value only if that
- * value doesn't fit. Skips keys written through an older node, whose writes have no version.
+ * value doesn't fit. Skips keys written through an upstream node, whose writes have no version.
  */
 export function firstDifference(world: World, ledger: Ledger): Difference | undefined {
   const [first] = differences(world, ledger, hasNoRoom);

@@ -19,7 +19,7 @@ interface ConvergenceTiming {
   readonly recoveryIntervalMs: number;
   /** The largest number of seeds that any node has. */
   readonly seeds: number;
-  /** Number of older nodes. */
+  /** Number of upstream nodes. */
   readonly legacy: number;
 }
 
@@ -42,7 +42,7 @@ const LEGACY_PING_INTERVAL_MS = 30_000;
  *   intervals allow for random partners that already know.
  * - A dead process is detected. It is probed within two rounds, and two more failed probes take a period each. This
  *   step comes last because the earlier steps may bring the process back into the table.
- * - Older nodes need three failed pings of their own, and keep announcing the dead node until then.
+ * - Upstream nodes need three failed pings of their own, and keep announcing the dead node until then.
  */
 function convergenceBoundMs(nodes: number, timing: ConvergenceTiming): number {
   const { pingIntervalMs, pingTimeoutMs, syncIntervalMs, recoveryIntervalMs, seeds, legacy } = timing;
@@ -147,7 +147,7 @@ function listsAll(node: SimNode, ids: ReadonlySet<string>): boolean {
 interface IdleCluster {
   /** Number of running members. */
   readonly nodes: number;
-  /** How many of the running members are older nodes. */
+  /** How many of the running members are upstream nodes. */
   readonly legacy: number;
   /** Number of processes that have exited. */
   readonly gone: number;
@@ -188,7 +188,7 @@ const LONGEST_WAY_MS = 10_000;
  * - Probes: one live member and one dead member per period.
  * - Topology: one sync per interval plus the extra ones after an update, each of which may trigger one sync in return.
  *   On average a node receives as many as it sends. A single node can exceed the average, so the limit is doubled.
- * - Older nodes: a separate PONG request for each ping, an introduction, and an answer with one SYNC per node. Each
+ * - Upstream nodes: a separate PONG request for each ping, an introduction, and an answer with one SYNC per node. Each
  *   happens at most once per interval and peer.
  * - Retries of unresponsive seeds, and probes of dead nodes that peers mention.
  * - Anti-entropy sessions between replicas that can't become equal. Sessions between equal replicas fit into the slack
@@ -382,7 +382,7 @@ async function quieten(world: World): Promise<number> {
   const beganMs = world.elapsedMs;
   const writeTimeoutMs = Math.max(0, ...world.nodes.map(({ config }) => config.writeTimeoutMs));
   await world.run(writeTimeoutMs + WRITE_GRACE_MS);
-  // Older nodes may never stop sending.
+  // Upstream nodes may never stop sending.
   const becomesQuiet = world.hosts.length === world.nodes.length;
   const isQuiet = await world.runUntil(() => world.network.inTransit === 0, LONGEST_TRANSIT_MS);
   if (becomesQuiet && !isQuiet) {
@@ -393,7 +393,7 @@ async function quieten(world: World): Promise<number> {
 }
 
 /**
- * Converged tables must stay unchanged. The exception is a cluster with older nodes, which keep announcing dead
+ * Converged tables must stay unchanged. The exception is a cluster with upstream nodes, which keep announcing dead
  * members.
  */
 async function idle(world: World, { convergence, idle: watch }: RestParts): Promise<void> {

@@ -6,7 +6,7 @@ interface WireNode {
   readonly id: string;
   readonly incarnation: number | undefined;
   readonly instance: string;
-  /** Empty for a node that has no cluster yet, and for older nodes. */
+  /** Empty for a node that has no cluster yet, and for upstream nodes. */
   readonly clusterId: string;
 }
 

@@ -35,8 +35,8 @@ export class ValuesAreGenuine implements Invariant {
 
 /**
  * Checks that a version identifies exactly one write. No two writes of a key share a version, all copies of a write
- * have the same version, and a node's own write is newer than anything it had for that key. Writes through older nodes
- * have no version and are skipped.
+ * have the same version, and a node's own write is newer than anything it had for that key. Writes through upstream
+ * nodes have no version and are skipped.
  */
 export class VersionsAreNames implements Invariant {
   readonly #world: World;

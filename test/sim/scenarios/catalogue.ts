@@ -13,7 +13,6 @@ import { jobs } from './jobs/jobs.js';
 import { lyingVolunteer } from './liar/lying-volunteer.js';
 import { lossyWrites } from './lossy-writes.js';
 import { moves } from './moves.js';
-import { oldAndNew, oldDuplicates, oldStorm } from './old-nodes.js';
 import { ONE_KIND_OF_FAILURE, oneFailure } from './one-failure/one-failure.js';
 import { OPEN_TRAPS, openNetwork, openNetworkDay } from './open-network/open-network.js';
 import { HALVES, isolationOfOne, totalIsolation } from './partitions.js';
@@ -42,6 +41,7 @@ import { TREE_CUT_OFF } from './tree-cut-off.js';
 import { treeLosses } from './tree-losses.js';
 import { treeSmall } from './tree-small.js';
 import { unequal } from './unequal/unequal.js';
+import { oldAndNew, oldDuplicates, oldStorm } from './upstream-nodes.js';
 import { lostZones } from './zones.js';
 
 /** Traps: scenarios that each target one bug that random scenarios rarely trigger. */

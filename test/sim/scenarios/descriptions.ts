@@ -17,7 +17,7 @@ crash, stall, and return with another id, address or clock.
 After the faults stop, all nodes must list each other within 60 s, and every attached node needs a parent within 75
 s. Replicas must become equal, and traffic must return to idle.
 
-The order of older nodes' writes isn't checked, because they have no version. A replica may lack a value only if
+The order of upstream nodes' writes isn't checked, because they have no version. A replica may lack a value only if
 that value doesn't fit into its storage.
 `,
   },
@@ -189,7 +189,7 @@ give it --run-timeout 3600.
     scenarios: ['lying-volunteer'],
     text: `
 Three or five roots run with one to four honest volunteers, or ten in every sixth seed. A volunteer may have
---max-ttl 10m, a clock that is a day off, or the previous protocol version. Some seeds add a transient or an older
+--max-ttl 10m, a clock that is a day off, or the previous protocol version. Some seeds add a transient or an upstream
 node. Clients write, read, lock and count, while a minority of the roots crashes or stops, and restarts.
 
 One more volunteer sends 20 lies a second, and 150 more to a root that has just started. It sends every kind of

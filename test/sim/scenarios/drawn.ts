@@ -69,7 +69,7 @@ function hasOldNodes(seed: number): boolean {
   return chance(new SeededRng(forkSeed(seed, 'old nodes')), 0.25);
 }
 
-/** Up to three older nodes that use the cluster's seeds and suffer the same link faults. */
+/** Up to three upstream nodes that use the cluster's seeds and suffer the same link faults. */
 class OldNodes {
   readonly #world: World;
   readonly #seeds: readonly HostPort[];
@@ -90,8 +90,8 @@ class OldNodes {
   }
 
   /**
-   * Restarts older nodes that every repram-node has forgotten, as an operator would have to. An older node that knows
-   * two peers never introduces itself again, and its pings don't include its address.
+   * Restarts upstream nodes that every repram-node has forgotten, as an operator would have to. An upstream node that
+   * knows two peers never introduces itself again, and its pings don't include its address.
    */
   restartForgotten(): void {
     const isRemembered = ({ id }: SimLegacy) =>
@@ -118,13 +118,13 @@ class OldNodes {
 }
 
 /**
- * Injects every kind of fault in quick succession, so that recoveries are interrupted by new faults. Runs with older
- * nodes get more time to converge, because older nodes keep announcing dead nodes until their own pings fail.
+ * Injects every kind of fault in quick succession, so that recoveries are interrupted by new faults. Runs with upstream
+ * nodes get more time to converge, because upstream nodes keep announcing dead nodes until their own pings fail.
  */
 export const rough: Scenario = {
   name: 'rough',
   summary:
-    'like mixed, but with every kind of fault, up to 2 per second and 60 s long; a quarter of the seeds add older nodes',
+    'like mixed, but with every kind of fault, up to 2 per second and 60 s long; a quarter of the seeds add upstream nodes',
   world: drawWorld,
   play: async (world, oracle) => {
     const rng = world.fork('plan');

@@ -13,7 +13,7 @@ const SECOND_MS = 1000;
 const MINUTE_MS = 60 * SECOND_MS;
 const HOUR_MS = 60 * MINUTE_MS;
 
-/** Probes as rarely as older nodes do, so that a simulated day takes about a minute. */
+/** Probes as rarely as upstream nodes do, so that a simulated day takes about a minute. */
 const CONFIG: Partial<NodeConfig> = { pingIntervalMs: 30_000, pingTimeoutMs: 5000 };
 
 const TOLD_EVERY_MS = MINUTE_MS;
@@ -24,7 +24,7 @@ const PLAYED_MS = 24 * HOUR_MS - 10 * MINUTE_MS;
 const EVICTED_MS = 15 * MINUTE_MS;
 const RETURNED_MS = 10 * MINUTE_MS;
 
-/** Keeps announcing a removed node in every way that older nodes or delayed messages could. */
+/** Keeps announcing a removed node in every way that upstream nodes or delayed messages could. */
 class Rumours {
   readonly #world: World;
   readonly #impostor: Impostor;
@@ -48,7 +48,7 @@ class Rumours {
     if (!this.#runs) return;
     const { id, address, port, httpPort, enclave } = this.#ghost;
     const withoutIncarnation = { id, address, port, httpPort, enclave };
-    // Tell the older node about the removed node. It will keep announcing that node until its own pings fail.
+    // Tell the upstream node about the removed node. It will keep announcing that node until its own pings fail.
     this.#impostor.tellOf(this.#old, withoutIncarnation, id);
     for (const node of this.#world.nodes) {
       this.#impostor.tellOf(node, withoutIncarnation, this.#old.id);
@@ -61,11 +61,11 @@ class Rumours {
 
 /**
  * The oracle checks that no node lists the removed node again. To make that harder, one node is cut off during the
- * removal and another restarts. Two more nodes join later, one of them through the older node.
+ * removal and another restarts. Two more nodes join later, one of them through the upstream node.
  */
 export const removedForADay: Scenario = {
   name: 'removed-for-a-day',
-  summary: 'an older node and forged messages announce a removed node for 24 hours; no node lists it again',
+  summary: 'an upstream node and forged messages announce a removed node for 24 hours; no node lists it again',
   play: async (world, oracle) => {
     const cluster = await running(new SimCluster(world, { config: CONFIG }), 6);
     const [first, , restarting, away, victim] = cluster.seats;

@@ -17,14 +17,14 @@ export interface HeldValue {
 /** The HTTP status of a client write. */
 export type PutStatus = 201 | 202 | 409 | 503 | 507;
 
-/** A simulated repram-node or older node: a process on a machine that serves peers and clients. */
+/** A simulated repram-node or upstream node: a process on a machine that serves peers and clients. */
 export interface SimHost extends SimListener {
   readonly id: string;
   readonly enclave: string;
   readonly address: HostPort;
   readonly machine: Machine;
   readonly process: SimProcess;
-  /** `ours` runs this repository's code. `legacy` is the model of the older nodes. `liar` only forges messages. */
+  /** `ours` runs this repository's code. `legacy` is the model of the upstream nodes. `liar` only forges messages. */
   readonly kind: 'ours' | 'legacy' | 'liar';
   /** Outgoing connections, by address. */
   readonly connections: ReadonlyMap<string, SimConnections>;
@@ -55,7 +55,7 @@ export interface WriteOperation {
   completedMs: number | undefined;
   /** Undefined until the response arrives, which may never happen. */
   status: PutStatus | undefined;
-  /** The version that the origin stored. Undefined until then, and always for older nodes. */
+  /** The version that the origin stored. Undefined until then, and always for upstream nodes. */
   version: Version | undefined;
   /**
    * The versions of earlier attempts. The origin may retry a write with a new version while the client is still

@@ -13,7 +13,7 @@ type SimLegacyOptions = Omit<LegacyNodeOptions, 'address'> & {
   readonly address?: HostPort;
 };
 
-/** Runs the model of an older node on a simulated machine. */
+/** Runs the model of an upstream node on a simulated machine. */
 export class SimLegacy implements SimHost {
   readonly kind = 'legacy';
   readonly id: string;
@@ -69,14 +69,14 @@ export class SimLegacy implements SimHost {
     return this.node.get(key);
   }
 
-  /** Older nodes exit without notifying their peers. */
+  /** Upstream nodes exit without notifying their peers. */
   shutDown(): Promise<void> {
     this.node.stop();
     return Promise.resolve();
   }
 }
 
-/** Starts an older node. */
+/** Starts an upstream node. */
 export function startLegacy(world: World, options: SimLegacyOptions): SimLegacy {
   const machine = world.network.machineAt(options.address ?? world.freeAddress());
   machine.label = options.id;

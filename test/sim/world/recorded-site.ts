@@ -28,7 +28,7 @@ export class RecordedSite extends Site {
     });
   }
 
-  /** @param ids separated by spaces. The id `older` starts the model of an older node. */
+  /** @param ids separated by spaces. The id `older` starts the model of an upstream node. */
   static async of(ids: string, options: NodeOptions = {}): Promise<RecordedSite> {
     const site = new RecordedSite(options);
     await site.join(ids);

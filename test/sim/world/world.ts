@@ -102,7 +102,7 @@ export class World {
     return this.#processes.ever;
   }
 
-  /** The running repram-node processes, without the older nodes. */
+  /** The running repram-node processes, without the upstream nodes. */
   get nodes(): readonly SimNode[] {
     return this.hosts.filter((host) => host instanceof SimNode);
   }

@@ -60,12 +60,12 @@ describe('versionOf', () => {
     expect(derive(id)).toEqual(endOfSecond);
   });
 
-  it("ranks an older node's whole-second write above an earlier write in the same second", () => {
+  it("ranks an upstream node's whole-second write above an earlier write in the same second", () => {
     const ours = derive(formatMessageId({ ms: ms + 998, logical: 7, origin: 'us' }, 'ab'), 'us').version;
     expect(compareVersions(derive('m-1', 'old').version, ours)).toBeGreaterThan(0);
   });
 
-  it("preserves the order of an older node's writes within one millisecond", () => {
+  it("preserves the order of an upstream node's writes within one millisecond", () => {
     const ids = [
       'k-1795215340363-1795215340363000000-9',
       'k-1795215340363-1795215340363000000-10',

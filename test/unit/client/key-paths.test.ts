@@ -47,7 +47,7 @@ test.each(['a//b', '/a', 'a/', 'a/./b', '../a', 'a/..', 'a%2Fb', 'a?b', 'a#b', '
 describe('if the node does not know the query form', () => {
   test.each([
     ['a node that rejects the query', INVALID],
-    ['an older TypeScript node', reply(404, 'Not Found')],
+    ['an upstream TypeScript node', reply(404, 'Not Found')],
     ['a Go node', reply(404, '404 page not found', [])],
   ])('%s gets the key in the path after a probe', async (_name, rejection) => {
     expect(await send('100%', [rejection, MISSING, WRITTEN])).toEqual({

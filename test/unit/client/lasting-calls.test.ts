@@ -38,7 +38,7 @@ test('wait fails over to another node when the connection drops', async () => {
   expect(paths()).toEqual([`a ${first}`, `a ${wait}`, `a ${wait}`, `b ${wait}`, `b ${wait}`]);
 });
 
-test('wait for a new version polls older nodes, and returns undefined on timeout', async () => {
+test('wait for a new version polls upstream nodes, and returns undefined on timeout', async () => {
   const after = { version: '2026-01-01T00:00:00.000Z' };
   const waiting = connect('a').wait('k', { after, for: '2500ms' });
   answerWith(() => new Response('x', { headers: { 'x-created-at': after.version } }));
@@ -276,7 +276,7 @@ test('watch fails over if a poll over a session times out', async () => {
   expect(seen).toEqual(['written k']);
 });
 
-test('watch does not take a key that an older node lacks for deleted', async () => {
+test('watch does not take a key that an upstream node lacks for deleted', async () => {
   const [seen, abort] = [[] as string[], new AbortController()];
   const done = collect(connect(['a', 'b']).watch('', abort), seen);
   answerWith((call) => {
@@ -361,7 +361,7 @@ test.each([
   },
 );
 
-test('watch polls older nodes every two seconds, and detects rewritten keys', async () => {
+test('watch polls upstream nodes every two seconds, and detects rewritten keys', async () => {
   const [seen, abort] = [[] as string[], new AbortController()];
   const done = collect(connect('a').watch('', abort), seen);
   answerWith(({ method, path, ms }) => {

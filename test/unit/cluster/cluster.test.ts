@@ -35,7 +35,7 @@ const replyOf = (receipt: Receipt) => (receipt.kind === 'ok' ? receipt.reply : u
 const toldTo = (host: string) => bench.transport.of('NEWS', host).flatMap(({ message }) => message.updates);
 
 describe('Removal', () => {
-  it('is announced to the removed member and the other members, but not to older nodes', async () => {
+  it('is announced to the removed member and the other members, but not to upstream nodes', async () => {
     const tombstone = bench.cluster.roster.remove('a');
     await bench.clock.run(1000);
     const nowMs = bench.clock.nowMs() - 1000;
@@ -71,14 +71,14 @@ describe('Removal', () => {
     ]);
   });
 
-  it('stops SYNC replies to a removed older node', async () => {
+  it('stops SYNC replies to a removed upstream node', async () => {
     bench.cluster.roster.remove('old');
     bench.cluster.inbox.receive({ type: 'SYNC', from: 'old', timestampS: 1, messageId: '', nodeInfo: infoOf('old') });
     await bench.clock.run(0);
     expect(bench.transport.of('SYNC', 'old.test')).toEqual([]);
   });
 
-  it('records no instance for an older node, even if it replaced a repram-node process', () => {
+  it('records no instance for an upstream node, even if it replaced a repram-node process', () => {
     bench.cluster.members.learn(infoOf('a', { address: 'elsewhere.test' }), 'direct');
     expect([bench.cluster.roster.remove('old')?.instance, bench.cluster.roster.remove('a')?.instance]).toEqual([
       undefined,

@@ -52,7 +52,7 @@ describe('environment', () => {
       });
     });
 
-    test('cause a warning if older nodes would read a name differently', () => {
+    test('cause a warning if upstream nodes would read a name differently', () => {
       const env = { REPRAM_ENCLAVE: '"default"', REPRAM_NODE_ID: 'n1 # the first', REPRAM_HTTP_PORT: '"80"' };
       expect(resolve({ env }).warnings).toEqual([
         expect.stringContaining('REPRAM_NODE_ID: the text after #'),
@@ -79,7 +79,7 @@ describe('environment', () => {
       for (const place of places('node_id', ' ')) expect(resolve(place)).not.toMatchObject({ config: { nodeId: ' ' } });
     });
 
-    test('around a name causes a warning if older nodes would keep it', () => {
+    test('around a name causes a warning if upstream nodes would keep it', () => {
       const told = expect.stringMatching(/^(--enclave|f:enclave): ignoring whitespace around the name/);
       expect(places('enclave', 'orders ').map((place) => resolve(place).warnings)).toEqual([[], [told], [told]]);
     });

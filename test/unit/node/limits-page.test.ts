@@ -65,7 +65,11 @@ import { type Budgets, FULL_BUDGETS } from '../../../src/ports/budgets.js';
 import { MAX_PAGE_BYTES } from '../../../src/replication/pages.js';
 import { DEDUP_WINDOW_MS } from '../../../src/replication/receiving/dedup.js';
 import { MAX_SESSION_MS } from '../../../src/replication/repair/anti-entropy-session.js';
-import { MAX_HINT_TEXT_BYTES, MAX_HINTS, RESEND_TO_OLDER_MS } from '../../../src/replication/repair/hinted-handoff.js';
+import {
+  MAX_HINT_TEXT_BYTES,
+  MAX_HINTS,
+  RESEND_TO_UPSTREAM_MS,
+} from '../../../src/replication/repair/hinted-handoff.js';
 import { MAX_PROXIED_WRITES } from '../../../src/replication/writes/proxy-writer.js';
 import { MAX_PENDING_WRITES } from '../../../src/replication/writes/writer.js';
 import { LEAST_BUDGETS } from '../../../src/runtime/memory-plan.js';
@@ -194,7 +198,7 @@ const REMEMBERED: readonly Row[] = [
   ['Rate-limited clients, rate-limited peers', MAX_TRACKED_ADDRESSES],
   ['Relayed writes', MAX_PROXIED_WRITES, budget('peerQueue')],
   ['Wrong tokens that were already counted', MAX_REJECTED_TOKENS],
-  ['Writes that older nodes missed', MAX_HINTS, mib(MAX_HINT_TEXT_BYTES), seconds(RESEND_TO_OLDER_MS)],
+  ['Writes that upstream nodes missed', MAX_HINTS, mib(MAX_HINT_TEXT_BYTES), seconds(RESEND_TO_UPSTREAM_MS)],
   ['Message ids', budget('ids'), seconds(DEDUP_WINDOW_MS)],
   ['Versions of expired values', MAX_EXPIRED_VERSIONS, mib(MAX_EXPIRED_TEXT_BYTES)],
   [

@@ -4,7 +4,7 @@ import { Estimate } from '../../../src/gossip/peers/round-trips.js';
 
 const ANSWER = { role: 'substrate', children: [], peers: [] } as const;
 
-test('an older node has neither figures nor problems', () => {
+test('an upstream node has neither figures nor problems', () => {
   expect(vitalsOf(ANSWER)).toEqual({});
 });
 

@@ -101,9 +101,9 @@ test.each([
   expect(assess(cluster(), 3, { parent: 'n3', isCutOff: false, members: nodes }).state).toBe('degraded');
 });
 
-test('is not healthy if older nodes leave too few replicas for a quorum read', () => {
-  expect(assess(cluster('alive', { isOlder: true }), 3).state).toBe('healthy');
-  expect(assess(cluster({ isOlder: true }), 3)).toEqual({
+test('is not healthy if upstream nodes leave too few replicas for a quorum read', () => {
+  expect(assess(cluster('alive', { isUpstream: true }), 3).state).toBe('healthy');
+  expect(assess(cluster({ isUpstream: true }), 3)).toEqual({
     state: 'degraded',
     detail: 'plain writes still work, but quorum reads fail',
     advice: 'if you need quorum reads, replace the upstream nodes: n2',

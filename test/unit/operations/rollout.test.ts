@@ -151,10 +151,10 @@ describe('voters', () => {
     expect(nextWith(one, none, none).ok).toBe(false);
   });
 
-  test('two nodes may have one voter only while the enclave has an older node', () => {
+  test('two nodes may have one voter only while the enclave has an upstream node', () => {
     const withVoters = (id, voters) => node(id, { answer: { ...node(id).answer, voters } });
     const next = (c) => nextNode([withVoters('a', one), withVoters('b', none), node('c', c)], []);
-    expect(next({ isOlder: true }).ok).toBe(true);
+    expect(next({ isUpstream: true }).ok).toBe(true);
     expect(next({})).toEqual({ ok: false, detail: 'b cannot vote on conditional writes yet' });
   });
 

@@ -300,7 +300,7 @@ describe('QuorumReader without a voter list', () => {
     expect([await outcome, asked()]).toMatchObject([VOTERS_UNKNOWN, []]);
   });
 
-  it('does not query or count older nodes', async () => {
+  it('does not query or count upstream nodes', async () => {
     await bench.verify(infoOf('old1'), infoOf('old2'));
     expect(await read()).toMatchObject({ kind: 'unreached', answered: 1, needed: 2 });
     expect(await read()).toMatchObject({ why: expect.stringContaining('upstream nodes do not support quorum reads') });
@@ -313,7 +313,7 @@ describe('QuorumReader without a voter list', () => {
     expect(await read()).toMatchObject({ why: expect.stringMatching(/^4 replicas must answer, but only 3 can; dead/) });
   });
 
-  it('reaches a quorum if only one of three nodes is an older node', async () => {
+  it('reaches a quorum if only one of three nodes is an upstream node', async () => {
     await joined('a');
     await bench.verify(infoOf('old'));
     answers.set('a', { entry: made(1000, 'newest') });
@@ -406,7 +406,7 @@ describe('QuorumReader without a voter list', () => {
   });
 });
 
-describe('a read beside an older node, which ignores the voter list', () => {
+describe('a read beside an upstream node, which ignores the voter list', () => {
   it('counts the replicas that it did not need to ask, and says what to do about dead ones', async () => {
     await joined('a', 'b', 'c');
     await bench.verify(infoOf('d'));

@@ -52,7 +52,7 @@ test('a read does not rely on voters before there is a list', async () => {
   expect([quorums.writesNeedVoters, quorums.readsAskVoters]).toEqual([true, false]);
 });
 
-test('only copies count until the last older node is replaced', async () => {
+test('only copies count until the last upstream node is replaced', async () => {
   const { members, needVoters } = await enclaveOf(4);
   await meet(members, infoOf('old'));
   expect(needVoters()).toEqual(BY_COPIES);

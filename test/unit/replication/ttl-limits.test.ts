@@ -32,7 +32,7 @@ test.each<[Role, string, object[], number, number]>([
   ['volunteer', 'grants no more than the highest root', [root(60), root(120)], 120, 600],
   ['volunteer', 'grants no more than its own limit', [root(3600)], 600, 3600],
   ['volunteer', 'is not limited by a root that announces no limit', [root(60), root()], 600, DAY],
-  ['volunteer', 'assumes a day for an older node', [{ isRoot: true }], 600, DAY],
+  ['volunteer', 'assumes a day for an upstream node', [{ isRoot: true }], 600, DAY],
   ['volunteer', 'copies for over a day if a root allows it', [root(), root(7 * DAY)], 600, 7 * DAY],
 ])('%s node %s', (role, _, others, maxSeconds, copySeconds) => {
   const { limits } = limitsOf(role, others);
@@ -52,16 +52,16 @@ test.each<[string, number, object[], object?]>([
   ['with a root list', 1, [ours], { isOpen: true }],
   ['while it expects a root list', 1, [ours], { isAwaited: true }],
   ['beside an upstream node', 1, [ours, { protocol: 0, state: 'alive' }]],
-  ['beside 0.9.0', 1, [ours, { protocol: 18, state: 'alive' }]],
-  ['beside a dead node of 0.9.0', 1, [{ protocol: 18, state: 'dead' }]],
-  ['after 0.9.0 has left', 400, [{ protocol: 18, state: 'left' }]],
+  ['beside 0.10.0', 400, [ours, { protocol: 19, state: 'alive' }]],
+  ['beside a dead upstream node', 1, [{ protocol: 0, state: 'dead' }]],
+  ['after an upstream node has left', 400, [{ protocol: 0, state: 'left' }]],
   ['after an upstream node was removed', 400, [{ protocol: 0, state: 'removed' }]],
 ])('without --max-ttl, the limit %s is %i days', (_, days, others, roots) => {
   const limits = defaultLimits(others, roots);
   expect([limits.maxSeconds, limits.ownSeconds]).toEqual([days * DAY, DAY]);
 });
 
-test('--max-ttl applies beside older nodes too', () => {
+test('--max-ttl applies beside upstream nodes too', () => {
   expect(defaultLimits([{ protocol: 18, state: 'alive' }], {}, 'member', 7 * DAY).maxSeconds).toBe(7 * DAY);
 });
 

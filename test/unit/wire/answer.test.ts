@@ -24,7 +24,7 @@ describe('answers', () => {
     expect(decodeAnswer(encodeAnswer())).toBeUndefined();
   });
 
-  forAll([replies])('round-trip a reply and stay readable to older nodes', (reply) => {
+  forAll([replies])('round-trip a reply and stay readable to upstream nodes', (reply) => {
     const bytes = encodeAnswer(reply);
     expect(JSON.parse(Buffer.from(bytes).toString())).toMatchObject({ success: true });
     if (bytes.byteLength <= MAX_ANSWER_BYTES) expect(decodeAnswer(bytes)).toEqual(reply);
@@ -36,7 +36,7 @@ describe('answers', () => {
   });
 
   it.each([
-    ["an older node's answer", '{"success":true}'],
+    ["an upstream node's answer", '{"success":true}'],
     ['invalid JSON', `{"success":true,"x":{"reply":${ACK}`],
     ['not an object', `[${ACK}]`],
     ['no extension', `{"success":true,"reply":${ACK}}`],
@@ -114,7 +114,7 @@ describe('answers that list nodes', () => {
   });
 
   it.each([
-    ["an older node's answer", '{"success":true}'],
+    ["an upstream node's answer", '{"success":true}'],
     ['invalid JSON', `{"success":true,"x":{"nodes":[${node}]}`],
     ['nodes that are not an array', `{"success":true,"x":{"nodes":{"0":${node}}}}`],
     ['no extension', `{"success":true,"nodes":[${node}]}`],

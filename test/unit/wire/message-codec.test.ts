@@ -18,7 +18,7 @@ describe('encodeMessage', () => {
   const left = { kind: 'left', id: 'n', incarnation: 9 } as const;
   const base = { from: 'a', timestampS: 7, messageId: '' };
 
-  it('omits empty fields, as older nodes do', () => {
+  it('omits empty fields, as upstream nodes do', () => {
     const put = { ...base, type: 'PUT', messageId: 'm', key: 'k', data: new Uint8Array(0), ttlSeconds: 0 } as const;
     expect(text(put)).toBe('{"type":"PUT","from":"a","timestamp":7,"message_id":"m","key":"k"}');
     expect(text({ ...base, type: 'ACK', to: '', key: '' })).toBe(
@@ -27,7 +27,7 @@ describe('encodeMessage', () => {
     expect(text({ ...base, type: 'PING', to: '' })).toBe('{"type":"PING","from":"a","timestamp":7,"message_id":""}');
   });
 
-  it('brackets IPv6 addresses, which older nodes paste into URLs, and writes an unknown port as 0', () => {
+  it('brackets IPv6 addresses, which upstream nodes paste into URLs, and writes an unknown port as 0', () => {
     expect(text({ ...base, type: 'SYNC', nodeInfo: node })).toBe(
       '{"type":"SYNC","from":"a","timestamp":7,"message_id":"","node_info":{"id":"n","address":"[::1]","port":0,"http_port":8080,"enclave":"e"}}',
     );

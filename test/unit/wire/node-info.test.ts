@@ -20,7 +20,7 @@ const request = { node_id: 'j', address: '127.0.0.1', gossip_port: 1, http_port:
 const peer = { id: 'n', address: 'h', port: 1, http_port: 2, enclave: 'e' };
 
 describe('decodeBootstrapRequest', () => {
-  it('fills in fields that older nodes omit', () => {
+  it('fills in fields that upstream nodes omit', () => {
     expect(decodeBootstrapRequest(bytes({ node_id: 'j', address: 'H', http_port: 2 }))).toEqual({
       ok: true,
       request: { nodeId: 'j', address: 'h', gossipPort: 0, httpPort: 2, enclave: 'default' },

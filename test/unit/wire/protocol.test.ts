@@ -30,7 +30,7 @@ it.each([
 });
 
 describe('the version in a description', () => {
-  it('is 0 for an older node', () => {
+  it('is 0 for an upstream node', () => {
     expect(protocolOf(described().extension)).toBe(0);
   });
 
@@ -55,11 +55,11 @@ describe("a member's version", () => {
   const restarted = { incarnation: 2, instance: 'second' };
 
   it.each<[string, JsonObject, JsonObject | undefined, 'direct' | 'hearsay', number]>([
-    ['survives a report from an older node', current, undefined, 'hearsay', PROTOCOL],
+    ['survives a report from an upstream node', current, undefined, 'hearsay', PROTOCOL],
     ['rises after an upgrade', previous, { ...restarted, ...current }, 'direct', PROTOCOL],
     ["is at most this node's version", current, { ...restarted, protocol: PROTOCOL + 1 }, 'direct', PROTOCOL],
     ['falls after a downgrade', current, { ...restarted, ...previous }, 'direct', PREVIOUS_PROTOCOL],
-    ['is 0 once an older node has replaced the process', current, undefined, 'direct', 0],
+    ['is 0 once an upstream node has replaced the process', current, undefined, 'direct', 0],
   ])('%s', (_, first, second, evidence, protocol) => {
     const ports = { clock: new VirtualClock(), log: new RecordingLog(), metrics: new ReadableMetrics() };
     const table = new MemberTable(ports, SELF);

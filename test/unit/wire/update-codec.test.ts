@@ -112,7 +112,7 @@ describe('an update on the wire', () => {
     expect(JSON.stringify(updateJson(update))).toBe(JSON.stringify(json));
   });
 
-  it('accepts incarnation 0, which older nodes have', () => {
+  it('accepts incarnation 0, which upstream nodes have', () => {
     expect(readUpdate({ ...suspect, inc: 0 })).toMatchObject({ incarnation: 0 });
     expect(readUpdate({ k: 'alive', n: { ...node, x: undefined } })).toMatchObject({ kind: 'alive' });
   });

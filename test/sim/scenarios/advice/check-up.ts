@@ -79,7 +79,7 @@ class CheckUp {
     const isFull = node.core.store.isFull || node.core.cluster.repair.unheld > 0;
     if (isFull && text.includes('raise --max-storage-mb')) await this.#restart(node, { maxStorageBytes: 0 });
     else if (/restart it (to rejoin|with other seeds)/.test(text)) await this.#restart(node);
-    else if (command === undefined && text.includes('replace the upstream nodes')) this.#replaceOlder(node);
+    else if (command === undefined && text.includes('replace the upstream nodes')) this.#replaceUpstream(node);
     else if (command === undefined) return false;
     else {
       this.#world.count(`advice followed: ${command}`);
@@ -103,7 +103,7 @@ class CheckUp {
     await world.run(LOOK_MS);
   }
 
-  #replaceOlder(seed: SimNode): void {
+  #replaceUpstream(seed: SimNode): void {
     for (const host of this.#world.hosts.filter(({ kind }) => kind === 'legacy')) {
       this.#world.kill(host);
       this.#join(seed);

@@ -51,7 +51,7 @@ async function startNodes(network: OpenNetwork): Promise<void> {
   if (chance(rng, 0.5)) startVolunteer(network, true);
   if (chance(rng, 0.3)) {
     const seeds = network.roots.map(({ address }) => address);
-    network.log('an older node starts');
+    network.log('an upstream node starts');
     startLegacy(world, { id: 'old', enclave: ENCLAVE, seeds, flavour: 'go' });
   }
   await world.run(3 * SECOND_MS);

@@ -132,7 +132,7 @@ export const REPLICAS: readonly Scenario[] = [tiedWrites, lateOverwrite, lateWri
 const TIMES = 4;
 
 /**
- * How long the older node rejects requests as busy. This outlasts the sender's retries, but doesn't make the node a
+ * How long the upstream node rejects requests as busy. This outlasts the sender's retries, but doesn't make the node a
  * suspect.
  */
 const BUSY_MS = 7000;
@@ -145,10 +145,10 @@ const KNOWN_MS = 10_000;
  */
 const BROUGHT_MS = 10_000;
 
-/** Older nodes don't run anti-entropy, so only the writer can deliver a write that they missed. */
+/** Upstream nodes don't run anti-entropy, so only the writer can deliver a write that they missed. */
 export const missedWrites: Scenario = {
   name: 'missed-writes',
-  summary: `an older node is too busy to accept a write, ${TIMES} times; each write arrives within 10 s of its recovery`,
+  summary: `an upstream node is too busy to accept a write, ${TIMES} times; each write arrives within 10 s of its recovery`,
   play: async (world, oracle) => {
     const { nodes, seats } = await running(new SimCluster(world), 2);
     const [writer] = nodes;
@@ -156,7 +156,7 @@ export const missedWrites: Scenario = {
     if (writer === undefined || seed === undefined) return;
     const old = startLegacy(world, { id: 'old1', enclave: 'default', seeds: [seed.address], flavour: 'go' });
     const isKnown = (): boolean => nodes.every(({ peers }) => peers.includes(old.id));
-    await reached(world, 'all nodes list the older node', isKnown, KNOWN_MS);
+    await reached(world, 'all nodes list the upstream node', isKnown, KNOWN_MS);
     for (let round = 0; round < TIMES; round++) {
       const key = `default/missed-${round}`;
       world.network.setMachine(old.machine, { busy: 1 });

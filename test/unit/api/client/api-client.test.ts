@@ -22,7 +22,7 @@ function bench(answer: (call: HttpCall) => Partial<HttpAnswer>, options: Partial
   return { client, calls, pauses };
 }
 
-test('sends a TTL in seconds, which older nodes also understand', async () => {
+test('sends a TTL in seconds, which upstream nodes also understand', async () => {
   const { client, calls } = bench(() => ({}));
   for (const options of [{}, { ttlSeconds: 600 }, { ttl: '5m' }, { ttl: '1h' }, { ttl: '9'.repeat(400) }]) {
     await client.put('k', new Uint8Array(), options);

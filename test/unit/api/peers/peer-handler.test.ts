@@ -59,10 +59,10 @@ function textOf({ status, body }: PeerReply): readonly [number, string] {
   return [status, Buffer.from(body).toString()];
 }
 
-/** A join request from an older node that is embedded in another program. */
+/** A join request from an upstream node that is embedded in another program. */
 const EMBEDDED = Buffer.from('{"node_id":"agent","address":"localhost","gossip_port":0,"http_port":0}');
 
-test('an attached node refers embedded older nodes to its parent, and rejects other joiners', () => {
+test('an attached node refers embedded upstream nodes to its parent, and rejects other joiners', () => {
   const status = { parent: { id: 'parent' } };
   const tree = { role: 'transient', transient: { members: [infoOf('parent')], status } } as never;
   const guards = peerGuards([], { ...bench, maxAgeMs: 0 });
@@ -79,7 +79,7 @@ test('an attached node refers embedded older nodes to its parent, and rejects ot
 });
 
 describe('without a secret', () => {
-  test('rejects a joiner that signs, since it would reject our replies, but admits an embedded older node', () => {
+  test('rejects a joiner that signs, since it would reject our replies, but admits an embedded upstream node', () => {
     const refused = [403, 'Signed, and this node has no cluster secret'];
     expect(textOf(ask(handler(), BOOTSTRAP_PATH, JOIN, signBody('s', JOIN)))).toEqual(refused);
     expect(ask(handler(), BOOTSTRAP_PATH, EMBEDDED, 'ab').status).toBe(200);

@@ -62,7 +62,7 @@ test('keep without a TTL accepts the minimum of the node', async () => {
   expect(writes()).toEqual(['put 0', 'put 300000']);
 });
 
-test('keep reports the longer TTL of an older node, and renews at that pace', async () => {
+test('keep reports the longer TTL of an upstream node, and renews at that pace', async () => {
   answerWith(({ method }) =>
     method === 'PUT' ? new Response('OK', { status: 201 }) : new Response(null, { headers: stored(300).headers }),
   );

@@ -131,7 +131,7 @@ describe('a leaving node', () => {
   });
 });
 
-describe('beside an older node', () => {
+describe('beside an upstream node', () => {
   const OLDER = { z: { protocol: 0, extension: undefined } };
 
   test.each([

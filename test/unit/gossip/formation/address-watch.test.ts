@@ -193,7 +193,7 @@ test('members that stay dead keep a newcomer on probation for only 60 periods', 
   expect([addressWatch.isOnProbation, bench.cluster.state.now.role]).toEqual([false, 'member']);
 });
 
-test('older nodes rarely probe and run no checks, so they cause none', async () => {
+test('upstream nodes rarely probe and run no checks, so they cause none', async () => {
   bench = new ClusterBench();
   bench.transport.onSend = answerOf;
   await bench.verify(infoOf('old'));

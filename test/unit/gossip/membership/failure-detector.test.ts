@@ -150,7 +150,7 @@ describe('FailureDetector', () => {
     expect([bench.member('a').state, bench.cluster.members.replicaCount()]).toEqual(['left', 1]);
   });
 
-  describe('a member whose address an older node has taken over', () => {
+  describe('a member whose address an upstream node has taken over', () => {
     const successor = infoOf('successor', { address: 'a.test' });
 
     /** The node at that address accepts every message, but only sends a PONG for its own id. */

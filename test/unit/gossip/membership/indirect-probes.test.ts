@@ -69,7 +69,7 @@ describe('IndirectProbes', () => {
       expect([asked(), bench.member('a').strikes]).toEqual([['b.test'], 0]);
     });
 
-    it('does not use older nodes, suspects, unverified nodes or the target as helpers', async () => {
+    it('does not use upstream nodes, suspects, unverified nodes or the target as helpers', async () => {
       await bench.verify(...ours('a', 'b', 'suspect'), infoOf('old'));
       bench.cluster.members.learn(infoOf('rumour', { incarnation: 5 }), 'hearsay');
       bench.cluster.members.probeFailed('suspect', false);

@@ -156,7 +156,7 @@ describe('Membership', () => {
     expect(SELF.incarnation).toBe(incarnation);
   });
 
-  it('sends only wire v1 messages to an older node that replaced a repram-node process, until such a process returns', async () => {
+  it('sends only wire v1 messages to an upstream node that replaced a repram-node process, until such a process returns', async () => {
     bench.transport.onSend = answerOf;
     await bench.verify(infoOf('taken', { incarnation: 5 }), infoOf('b', { incarnation: 1 }));
     const introduce = (incarnation?: number) => {

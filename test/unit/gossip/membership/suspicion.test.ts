@@ -250,7 +250,7 @@ describe('SuspicionWatch', () => {
     expect(silenceFor(60)).toBe(27);
   });
 
-  it('does not wait for older nodes, which cannot confirm', () => {
+  it('does not wait for upstream nodes, which cannot confirm', () => {
     prove('a');
     for (const id of ['b', 'c', 'd']) members.learn(infoOf(id), 'direct');
     expect(silenceFor(60)).toBe(9);

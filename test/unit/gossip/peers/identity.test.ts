@@ -46,7 +46,7 @@ describe('Identity.excludes', () => {
     ["a new process from another cluster with a member's id", nodeIn('other', 'second'), memberOf(nodeIn('m'))],
     ['a member that left and joined another cluster', nodeIn('other'), memberOf(nodeIn('m'), { state: 'left' })],
     [
-      'a node from another cluster, if an older node reported its id at a different address',
+      'a node from another cluster, if an upstream node reported its id at a different address',
       nodeIn('other'),
       memberOf(infoOf('n', { httpPort: 1 })),
     ],
@@ -60,7 +60,7 @@ describe('Identity.excludes', () => {
     ['a node of another implementation', infoOf('n'), undefined],
     ['a member whose identity has changed', nodeIn('other'), memberOf(nodeIn('m'))],
     ['a dead member whose identity has changed', nodeIn('other'), memberOf(nodeIn('m'), { state: 'dead' })],
-    ['a member that an older node reported without an instance', nodeIn('other'), memberOf(infoOf('n'))],
+    ['a member that an upstream node reported without an instance', nodeIn('other'), memberOf(infoOf('n'))],
   ])('admits %s', (_, info, known) => {
     expect(identity.excludes(info, known)).toBe(false);
   });

@@ -21,7 +21,7 @@ beforeEach(() => {
   table.subscribe(({ kind, member }) => void events.push(`${member.id} ${kind}`));
 });
 
-/** A repram-node process has an incarnation. An older node has none. */
+/** A repram-node process has an incarnation. An upstream node has none. */
 const ours = (incarnation = 5) => infoOf('a', { incarnation });
 const old = () => infoOf('a');
 /** The same process as `ours()`, with a later incarnation. */
@@ -150,7 +150,7 @@ const TRAPS: readonly Trap[] = [
     told: [],
   },
   {
-    name: 'admits an older node that introduces itself with the id of a member that left',
+    name: 'admits an upstream node that introduces itself with the id of a member that left',
     given: [() => prove(), leave],
     when: [() => table.learn(old(), 'direct')],
     state: 'alive',
@@ -188,7 +188,7 @@ const TRAPS: readonly Trap[] = [
     told: [],
   },
   {
-    name: 'moves a suspect older node on hearsay',
+    name: 'moves a suspect upstream node on hearsay',
     given: [() => prove(old()), refused],
     when: [() => table.learn(infoOf('a', { address: 'b.test' }), 'hearsay')],
     state: 'suspect',
@@ -310,11 +310,11 @@ describe('MemberTable', () => {
 
   it.each<[string, readonly (() => unknown)[], boolean]>([
     ['a repram-node process that introduced itself', [], true],
-    ['an older node that replaced it', [() => table.learn(old(), 'direct')], false],
-    ['a repram-node process reported by an older node', [() => table.learn(old(), 'hearsay')], true],
+    ['an upstream node that replaced it', [() => table.learn(old(), 'direct')], false],
+    ['a repram-node process reported by an upstream node', [() => table.learn(old(), 'hearsay')], true],
     ['a repram-node process that sent a message without node info', [heard, answered], true],
     [
-      'an older node whose predecessor is still being gossiped about',
+      'an upstream node whose predecessor is still being gossiped about',
       [() => table.learn(old(), 'direct'), rumour],
       false,
     ],
@@ -328,7 +328,7 @@ describe('MemberTable', () => {
       [() => table.learn(old(), 'direct'), () => table.learn(ours(6), 'hearsay')],
       true,
     ],
-    ['an older node that arrives after a goodbye', [leave, () => table.learn(old(), 'direct')], false],
+    ['an upstream node that arrives after a goodbye', [leave, () => table.learn(old(), 'direct')], false],
   ])('tracks support for the protocol extension: %s', (_name, when, expected) => {
     prove();
     for (const step of when) step();
@@ -337,7 +337,7 @@ describe('MemberTable', () => {
     expect(member?.extension?.incarnation).toBeGreaterThanOrEqual(5);
   });
 
-  it('moves a suspect older node on hearsay, even if it replaced a repram-node process', () => {
+  it('moves a suspect upstream node on hearsay, even if it replaced a repram-node process', () => {
     prove();
     table.learn(old(), 'direct');
     refused();

@@ -90,7 +90,7 @@ describe('a node with a cluster name', () => {
     expect(liveOf(bench)).toEqual(['a']);
   });
 
-  it('admits unnamed and older nodes, so that a name can be rolled out node by node', async () => {
+  it('admits unnamed and upstream nodes, so that a name can be rolled out node by node', async () => {
     const bench = blue();
     await bench.verify(of('a'), infoOf('old'));
     expect(liveOf(bench)).toEqual(['a', 'old']);

@@ -52,7 +52,7 @@ describe('Tombstones', () => {
     expect([barred(MAX_TIMESTAMP_MS), barred(MAX_TIMESTAMP_MS + 1)]).toEqual([true, false]);
   });
 
-  it('bars an older node with incarnation 0, without barring repram-node processes', () => {
+  it('bars an upstream node with incarnation 0, without barring repram-node processes', () => {
     tombstones.set(tombstoneOf({ incarnation: 0 }));
     expect([barred(), barred(0), barred(1)]).toEqual([true, true, false]);
   });
@@ -147,7 +147,7 @@ describe('lifting a removal', () => {
     expect(tombstones.all()).toMatchObject([removal(parts)]);
   });
 
-  it('covers only the same removal of an older node', () => {
+  it('covers only the same removal of an upstream node', () => {
     tombstones.lift(tombstoneOf());
     expect([tombstones.set(tombstoneOf()), tombstones.set(tombstoneOf({ removedAtMs: 1 }))]).toEqual(['known', 'new']);
   });

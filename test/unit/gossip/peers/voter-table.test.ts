@@ -86,7 +86,7 @@ describe('a majority', () => {
 });
 
 describe('a mixed enclave', () => {
-  test('counts its replicas until an older node has left, even if that node is dead', async () => {
+  test('counts its replicas until an upstream node has left, even if that node is dead', async () => {
     const { members, table, places } = await following('self', 'a');
     await meet(members, infoOf('old'));
     await evict(members, 'old');
@@ -95,7 +95,7 @@ describe('a mixed enclave', () => {
     expect([table.isMixed, places()]).toEqual([false, ['self']]);
   });
 
-  test('does not result from an older node in another enclave', async () => {
+  test('does not result from an upstream node in another enclave', async () => {
     const { members, table } = await following('self a', 'a');
     await meet(members, infoOf('old', { enclave: 'other' }));
     expect(table.isMixed).toBe(false);

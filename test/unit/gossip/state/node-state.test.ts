@@ -36,7 +36,7 @@ test.each<[string, Partial<NodeState>, string, string]>([
   ['a spare that awaits a vote', { isVoter: false, isVoteDue: true }, 'serve count 404', ''],
   ['a node that starts without a majority', { ...NEW, majority: 'lost' }, 'serve count', 'no-majority'],
   ['a node that starts with a doubtful majority', { ...NEW, majority: 'doubtful' }, 'serve count', 'no-majority'],
-  ['the same beside older nodes', { ...NEW, majority: 'lost', list: 'mixed' }, 'serve count 404', ''],
+  ['the same beside upstream nodes', { ...NEW, majority: 'lost', list: 'mixed' }, 'serve count 404', ''],
   ['a voter that loses its majority', { majority: 'lost', cluster: 'minority' }, 'serve vote count 404', ''],
   ['a voter that has missed a write', { hasMissedWrites: true }, 'serve vote count', ''],
   ['a voter that lacks earlier values', { lacksEarlierValues: true }, 'serve vote count', ''],
@@ -53,7 +53,7 @@ test.each<[string, Partial<NodeState>, string, string]>([
   ['one with a new parent', { ...ATTACHED, parent: 'ahead' }, 'serve', ''],
   ['one whose new parent is cut off', { ...ATTACHED, parent: 'ahead', majority: 'lost' }, 'serve 404', ''],
   ['one that is full', { ...ATTACHED, hasMissedWrites: true }, 'serve', ''],
-  ['one that is full below an older node', { ...ATTACHED, hasMissedWrites: true, parent: 'unaskable' }, 'serve 404', ''],
+  ['one that is full below an upstream node', { ...ATTACHED, hasMissedWrites: true, parent: 'unaskable' }, 'serve 404', ''],
   ['one that should be a member', { ...ATTACHED, address: 'broken' }, 'serve 404', 'bad-address'],
 ])('%s', (_, fields, rights, reasons) => {
   const state = { ...VOTER, ...fields };

@@ -25,7 +25,7 @@ test.each([
   ['it does not join without a list', [...COPIED, voters({ list: 'none' }), voters({ isVoteDue: true })], 'becoming-voter', false],
   ['nor while its vote is due', [...COPIED, voters({ isVoteDue: true }), voters({ majority: 'lost' })], 'no-majority', false],
   ['it stays ready without a majority', [...READY, voters({ majority: 'lost' })], '', true],
-  ['and when the last older node goes', [...COPIED, voters({ list: 'mixed' }), voters({ isVoteDue: true })], '', true],
+  ['and when the last upstream node goes', [...COPIED, voters({ list: 'mixed' }), voters({ isVoteDue: true })], '', true],
   ['it catches up again when it finds its enclave', [...READY, formation('found-enclave')], 'catching-up', false],
   ['a member that attaches keeps its data', [...READY, ATTACH], '', true],
   ['and its gaps', [...COPIED, voters({ isVoteDue: true }), ATTACH], '', false],

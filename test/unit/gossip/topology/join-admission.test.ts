@@ -36,7 +36,7 @@ describe('JoinAdmission', () => {
     expect(bench.member('joiner').introduced).toBe(true);
   });
 
-  it('sends a joiner a time later than every write, unless it is an older node', async () => {
+  it('sends a joiner a time later than every write, unless it is an upstream node', async () => {
     const ms = bench.clock.nowMs() + 30_000;
     bench.cluster.inbox.receive(
       putOf('a', formatMessageId({ ms, logical: 7, origin: 'a' }, 'ab'), { timestampS: Math.floor(ms / 1000) }),
@@ -49,7 +49,7 @@ describe('JoinAdmission', () => {
     expect(toldAt({ extension: { incarnation: 1, instance: 'i', protocol: PROTOCOL } })).toBe(ms + 1);
   });
 
-  it('announces an older joiner to all members, but not a joiner that introduces itself', async () => {
+  it('announces an upstream joiner to all members, but not a joiner that introduces itself', async () => {
     await bench.verify(infoOf('a'), infoOf('b'));
     bench.cluster.joinAdmission.receive(
       request('joiner', { extension: { incarnation: 1, instance: 'i', protocol: PROTOCOL } }),
@@ -84,7 +84,7 @@ describe('JoinAdmission', () => {
     ['port 0', { httpPort: 0 }],
     ['no address', { address: '' }],
     ["this node's address", { address: 'self.test' }],
-  ])('answers an older joiner with %s, but does not admit or announce it', async (_what, parts) => {
+  ])('answers an upstream joiner with %s, but does not admit or announce it', async (_what, parts) => {
     await bench.verify(infoOf('a'));
     const admission = now(bench.cluster.joinAdmission.receive(request('joiner', parts)));
     const ids = admission.kind === 'welcome' && admission.answer.peers.map((info) => info.id);

@@ -101,7 +101,7 @@ describe('a token is rejected', () => {
     expect(tokens.check(text)).toMatchObject({ ok: false, fault: 'expired' });
   });
 
-  test('as missing if the request has none or comes from an older node', () => {
+  test('as missing if the request has none or comes from an upstream node', () => {
     expect(redeem(tokens, asking(undefined))).toBe('missing');
     const { extension: _, ...older } = asking(tokenOf(tokens));
     expect(redeem(tokens, older)).toBe('missing');

@@ -300,7 +300,7 @@ describe('Joiner', () => {
       expect(await bench.cluster.joiner.join([seed('a')])).toBe(false);
     });
 
-    it('becomes a member if an older seed reports no result', async () => {
+    it('becomes a member if an upstream seed reports no result', async () => {
       seedsAnswer({ 'a.test': answer() });
       await bench.cluster.joiner.join([seed('a')]);
       expect(found()).toBe('reachable');

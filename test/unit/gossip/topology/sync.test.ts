@@ -51,7 +51,7 @@ async function receive(message: SyncMessage): Promise<string[]> {
 }
 
 describe('TopologySync', () => {
-  it("answers an older node's introduction with one SYNC per node, its own last", async () => {
+  it("answers an upstream node's introduction with one SYNC per node, its own last", async () => {
     await bench.verify(infoOf('a'), infoOf('b'));
     expect(await receive(sync(infoOf('c')))).toEqual(['c.test a', 'c.test b', 'c.test self']);
     expect(bench.member('c').introduced).toBe(true);
@@ -195,7 +195,7 @@ describe('TopologySync', () => {
     expect(bench.cluster.inbox.receive({ ...asking(infoOf('x')), from: 'a' })).toEqual({ kind: 'ok' });
   });
 
-  it('requests a reply and sends a digest only if the peer is not an older node', async () => {
+  it('requests a reply and sends a digest only if the peer is not an upstream node', async () => {
     await bench.verify(infoOf('old'), infoOf('ours', { incarnation: 1 }));
     bench.cluster.life.start();
     await bench.clock.run(300_000);

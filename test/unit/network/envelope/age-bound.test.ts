@@ -74,7 +74,7 @@ describe('an hour-old message', () => {
     ];
   };
 
-  test('is admitted only if a replay is harmless or it comes from an older node', () => {
+  test('is admitted only if a replay is harmless or it comes from an upstream node', () => {
     for (const [message, expected] of bearing()) expect([message, bound.admits(message)]).toEqual([message, expected]);
     const refused = bearing().filter(([, expected]) => !expected).length;
     expect(metrics.value('repram_stale_messages_total')).toBe(refused);

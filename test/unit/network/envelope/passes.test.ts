@@ -5,7 +5,7 @@ import { VirtualClock } from '../../../support/virtual-clock.js';
 const ROOT = { host: 'root', port: 8080 };
 const OWN = 'own:8080';
 
-/** `root.passes` is the root's process: `'none'` for an older node, and `undefined` while it is down. */
+/** `root.passes` is the root's process: `'none'` for an upstream node, and `undefined` while it is down. */
 function checking() {
   const clock = new VirtualClock();
   const root = { passes: new OwnPasses(), questions: 0 };

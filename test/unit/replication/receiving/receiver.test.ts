@@ -162,7 +162,7 @@ describe('Receiver', () => {
     expect(text()).toBe('newer');
   });
 
-  it('lets an older node overwrite a value within the same second', () => {
+  it('lets an upstream node overwrite a value within the same second', () => {
     void plainWrite(bench.cluster.calls, 'k', bytes('ours'), 600);
     bench.cluster.inbox.receive(
       putOf('a', 'opaque', { timestampS: Math.floor(bench.clock.nowMs() / 1000), data: bytes('theirs') }),
@@ -170,7 +170,7 @@ describe('Receiver', () => {
     expect(text()).toBe('theirs');
   });
 
-  it('lets an older node overwrite a value even if cluster time is ahead of its clock', () => {
+  it('lets an upstream node overwrite a value even if cluster time is ahead of its clock', () => {
     bench.cluster.inbox.receive({ ...stamped(5000, 'from ahead'), key: 'other' });
     void plainWrite(bench.cluster.calls, 'k', bytes('ours'), 600);
     bench.clock.advance(200);
@@ -182,7 +182,7 @@ describe('Receiver', () => {
   describe.each([
     ['Go', (ms: number) => `k-${ms}000000`],
     ['TypeScript', (ms: number) => `k-${ms}-${ms}000000-${ms % 1000}`],
-  ])('writes from an older node (%s) within one second', (_flavour, idAt) => {
+  ])('writes from an upstream node (%s) within one second', (_flavour, idAt) => {
     const timestampS = Math.ceil(VIRTUAL_START_MS / 1000);
     const old = (ms: number, value: string, from = 'old') =>
       putOf(from, idAt(timestampS * 1000 + ms), { timestampS, data: bytes(value) });
@@ -220,7 +220,7 @@ describe('Receiver', () => {
     expect(bench.store.get('k')?.expiresAtMs).toBe(madeMs + 600_000);
   });
 
-  it("does not extend a stored write's life if an older node forwards it later", () => {
+  it("does not extend a stored write's life if an upstream node forwards it later", () => {
     const put = stamped(90_000, 'by a clock far ahead');
     const expiresAtMs = bench.clock.nowMs() + 300_000;
     const { version } = versionOf(put);
@@ -233,7 +233,7 @@ describe('Receiver', () => {
     expect(bench.store.get('k')).toBeUndefined();
   });
 
-  it("counts the TTL of an older node's write from its arrival", () => {
+  it("counts the TTL of an upstream node's write from its arrival", () => {
     bench.cluster.inbox.receive(putOf('a', 'opaque', { timestampS: 1 }));
     expect(bench.store.get('k')?.expiresAtMs).toBe(bench.clock.nowMs() + 600_000);
   });
@@ -246,22 +246,25 @@ describe('Receiver', () => {
     expect(bench.store.get('k')?.ttlSeconds).toBe(kept);
   });
 
-  it.each([-3_600_000, 3_600_000])("orders writes by arrival if an older node's clock is off by %i ms", (aheadMs) => {
-    const old = (id: string) =>
-      putOf('old', id, { timestampS: Math.floor((bench.clock.nowMs() + aheadMs) / 1000), data: bytes(id) });
-    void plainWrite(bench.cluster.calls, 'k', bytes('own'), 600);
-    bench.clock.advance(10_000);
-    bench.cluster.inbox.receive(old('theirs'));
-    expect(text()).toBe('theirs');
-    bench.clock.advance(10_000);
-    bench.cluster.inbox.receive(stamped(0, 'ours'));
-    // This node hasn't caught up, so only a forced write is stored at once.
-    bench.cluster.calls.begin(
-      { key: 'k', bytes: bytes('own again'), ttlSeconds: 600, isForced: true },
-      () => undefined,
-    );
-    expect(text()).toBe('own again');
-  });
+  it.each([-3_600_000, 3_600_000])(
+    "orders writes by arrival if an upstream node's clock is off by %i ms",
+    (aheadMs) => {
+      const old = (id: string) =>
+        putOf('old', id, { timestampS: Math.floor((bench.clock.nowMs() + aheadMs) / 1000), data: bytes(id) });
+      void plainWrite(bench.cluster.calls, 'k', bytes('own'), 600);
+      bench.clock.advance(10_000);
+      bench.cluster.inbox.receive(old('theirs'));
+      expect(text()).toBe('theirs');
+      bench.clock.advance(10_000);
+      bench.cluster.inbox.receive(stamped(0, 'ours'));
+      // This node hasn't caught up, so only a forced write is stored at once.
+      bench.cluster.calls.begin(
+        { key: 'k', bytes: bytes('own again'), ttlSeconds: 600, isForced: true },
+        () => undefined,
+      );
+      expect(text()).toBe('own again');
+    },
+  );
 
   it('acks a forwarded write to its origin, without treating it as a message from the origin', async () => {
     bench.cluster.members.learn(infoOf('origin'), 'hearsay');
@@ -274,7 +277,7 @@ describe('Receiver', () => {
   });
 });
 
-describe('Receiver of single writes from an older node', () => {
+describe('Receiver of single writes from an upstream node', () => {
   beforeEach(async () => {
     bench = new ClusterBench();
     await bench.verify(infoOf('a'), infoOf('foreign', { enclave: 'other' }));

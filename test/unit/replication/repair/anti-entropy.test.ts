@@ -172,7 +172,7 @@ describe('a joining node', () => {
     expect(catchUp().kind).toBe('over');
   });
 
-  it('does not wait for older nodes, which have no anti-entropy', async () => {
+  it('does not wait for upstream nodes, which have no anti-entropy', async () => {
     await bench.verify(infoOf('old'));
     bench.cluster.repair.start();
     expect(catchUp().kind).toBe('over');
@@ -300,7 +300,7 @@ describe('a running node', () => {
     expect(begun().length).toBeLessThan(20);
   });
 
-  it('does not sync with older nodes or other enclaves', async () => {
+  it('does not sync with upstream nodes or other enclaves', async () => {
     await bench.verify(infoOf('old'), infoOf('other', { incarnation: 1, enclave: 'other' }));
     bench.cluster.repair.start();
     await bench.clock.run(60_000);

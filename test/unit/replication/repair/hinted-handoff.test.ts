@@ -1,19 +1,19 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { MAX_HINTS, RESEND_TO_OLDER_MS } from '../../../../src/replication/repair/hinted-handoff.js';
+import { MAX_HINTS, RESEND_TO_UPSTREAM_MS } from '../../../../src/replication/repair/hinted-handoff.js';
 import { answerOf, ClusterBench, infoOf } from '../../../support/cluster-bench.js';
 import { entry } from '../../../support/entries.js';
 import { plainWrite } from '../../../support/plain-write.js';
 import { longestKey, MIB, retainedBytes } from '../../../support/retained.js';
 
 let bench: ClusterBench;
-/** Whether the older node refuses writes. */
+/** Whether the upstream node refuses writes. */
 let isDeaf: boolean;
 
 beforeEach(async () => {
   bench = new ClusterBench();
   isDeaf = true;
   await bench.verify(infoOf('a', { incarnation: 1 }), infoOf('old'));
-  bench.cluster.older.start();
+  bench.cluster.upstream.start();
   bench.transport.onSend = (to, message) =>
     isDeaf && to.host === 'old.test' && message.type === 'PUT' ? { kind: 'refused' } : answerOf(to, message);
 });
@@ -26,7 +26,7 @@ async function write(key: string): Promise<void> {
 const sent = () => bench.transport.of('PUT', 'old.test').map(({ message }) => message);
 const kept = () => bench.metrics.value('repram_hints');
 
-describe('hinted handoff to an older node', () => {
+describe('hinted handoff to an upstream node', () => {
   it('resends a missed write with the same id and TTL', async () => {
     await write('k');
     expect(kept()).toBe(1);
@@ -74,35 +74,35 @@ describe('hinted handoff to an older node', () => {
     await bench.clock.run(1000);
     bench.transport.sent.length = 0;
     bench.store.put(entry(bench.clock.nowMs(), { key: 'good' }));
-    bench.cluster.older.hints.add(bench.member('old'), 'good');
+    bench.cluster.upstream.hints.add(bench.member('old'), 'good');
     await bench.clock.run(2000);
     expect(
       sent()
         .map(({ key }) => key)
         .join(' '),
     ).toBe('bad0 bad1 bad2 bad3 good bad4 bad5 bad6 bad7');
-    await bench.clock.run(RESEND_TO_OLDER_MS);
+    await bench.clock.run(RESEND_TO_UPSTREAM_MS);
     expect(kept()).toBe(0);
   });
 
   it('flushes missed writes before this node stops', async () => {
     await write('k');
     await write('l');
-    expect(await bench.cluster.older.hints.flush()).toBe(2);
+    expect(await bench.cluster.upstream.hints.flush()).toBe(2);
     isDeaf = false;
-    expect(await bench.cluster.older.hints.flush()).toBe(0);
+    expect(await bench.cluster.upstream.hints.flush()).toBe(0);
   });
 
   it('drops a hint once other nodes could mistake it for a new write', async () => {
     await write('k');
-    await bench.clock.run(RESEND_TO_OLDER_MS + 1000);
+    await bench.clock.run(RESEND_TO_UPSTREAM_MS + 1000);
     const before = sent().length;
     isDeaf = false;
     await bench.clock.run(60_000);
     expect([sent().length, kept(), bench.metrics.value('repram_hints_dropped_total')]).toEqual([before, 0, 1]);
   });
 
-  it('does not resend an overwritten value, which the older node would keep', async () => {
+  it('does not resend an overwritten value, which the upstream node would keep', async () => {
     await write('k');
     const { clock, store } = bench;
     store.put(entry(clock.nowMs(), { key: 'k', version: { ms: clock.nowMs() + 1, logical: 0, origin: 'a' } }));
@@ -132,9 +132,9 @@ describe('hinted handoff to an older node', () => {
     const removed = bench.member('old');
     cluster.roster.remove('old');
     await clock.run(0);
-    expect(cluster.older.hints.keptFor('old')).toBe(0);
+    expect(cluster.upstream.hints.keptFor('old')).toBe(0);
     cluster.repair.missed(removed, 'k');
-    expect(cluster.older.hints.keptFor('old')).toBe(0);
+    expect(cluster.upstream.hints.keptFor('old')).toBe(0);
   });
 
   it('caps the number of hints, and gives unverified nodes only half', () => {
@@ -142,7 +142,7 @@ describe('hinted handoff to an older node', () => {
     bench.store.put(entry(bench.clock.nowMs(), { key: 'k' }));
     const add = (count: number, verified: boolean): void => {
       for (let i = 0; i < count; i++)
-        cluster.older.hints.add({ ...bench.member('old'), id: `${verified}${i}`, verified }, 'k');
+        cluster.upstream.hints.add({ ...bench.member('old'), id: `${verified}${i}`, verified }, 'k');
     };
     add(MAX_HINTS, false);
     expect(kept()).toBe(MAX_HINTS / 2);
@@ -154,16 +154,16 @@ describe('hinted handoff to an older node', () => {
     const { cluster, clock } = bench;
     const key = longestKey(0);
     bench.store.put(entry(clock.nowMs(), { key }));
-    const addFor = (id: string) => cluster.older.hints.add({ ...bench.member('a'), id }, key);
+    const addFor = (id: string) => cluster.upstream.hints.add({ ...bench.member('a'), id }, key);
     addFor('old');
     for (let i = 0; i < 5000; i++) addFor(`other${i}`);
     addFor('last');
     expect(kept()).toBeGreaterThan(4000);
-    expect(cluster.older.hints.keptFor('last')).toBe(0);
+    expect(cluster.upstream.hints.keptFor('last')).toBe(0);
     cluster.roster.remove('old');
     await clock.run(0);
     addFor('last');
-    expect(cluster.older.hints.keptFor('last')).toBe(1);
+    expect(cluster.upstream.hints.keptFor('last')).toBe(1);
   });
 
   it('limits the bytes of a hint whose key is a slice of a request', () => {
@@ -171,7 +171,7 @@ describe('hinted handoff to an older node', () => {
     for (let i = 0; i < 500; i++) bench.store.put(entry(bench.clock.nowMs(), { key: keyOf(i) }));
     const bytes = retainedBytes(() => {
       for (let i = 0; i < 500; i++)
-        bench.cluster.older.hints.add(bench.member('old'), keyOf(i).padEnd(16_384).slice(0, 20));
+        bench.cluster.upstream.hints.add(bench.member('old'), keyOf(i).padEnd(16_384).slice(0, 20));
     });
     expect([kept(), bytes < 2 * MIB]).toEqual([500, true]);
   });

@@ -14,7 +14,7 @@ interface Setting extends Partial<ReplicationOptions> {
   readonly asked?: string | undefined;
   readonly isForwarded?: boolean;
   readonly isHeld?: boolean;
-  /** Adds an older node to the members. */
+  /** Adds an upstream node to the members. */
   readonly isMixed?: boolean;
 }
 

@@ -60,7 +60,7 @@ const sentWrites = () =>
 
 describe.each([
   ['repram-node peers', currentInfoOf, 100],
-  ['older nodes', infoOf, 0],
+  ['upstream nodes', infoOf, 0],
 ])('ProxyWriter with %s', (_, describePeer, sendingMs) => {
   /** A member whose ACK isn't needed gets its batch a little later. */
   const sending = () => bench.clock.run(sendingMs);
@@ -223,7 +223,7 @@ describe.each([
     const data = new Uint8Array(FULL_BUDGETS.peerQueue / 8);
     for (let i = 0; i < 10; i++) {
       write(putOf('child', `m${i}`, { data }));
-      bench.cluster.older.receiveAck(ackOf('a', `m${i}`));
+      bench.cluster.upstream.receiveAck(ackOf('a', `m${i}`));
     }
     expect(acks).toHaveLength(10);
     expect(bench.metrics.value('repram_relayed_writes_displaced_total') ?? 0).toBe(0);
@@ -238,10 +238,11 @@ describe('ProxyWriter with ACKs that arrive in separate requests', () => {
     bench.cluster.members.learn(infoOf('unverified'), 'hearsay');
     bench.cluster.members.leave('b');
     write(putOf('child', 'm1'));
-    for (const id of ['stranger', 'far', 'unverified', 'b', SELF.id]) bench.cluster.older.receiveAck(ackOf(id, 'm1'));
-    bench.cluster.older.receiveAck(ackOf('a', 'another write'));
+    for (const id of ['stranger', 'far', 'unverified', 'b', SELF.id])
+      bench.cluster.upstream.receiveAck(ackOf(id, 'm1'));
+    bench.cluster.upstream.receiveAck(ackOf('a', 'another write'));
     expect(acks).toEqual([]);
-    bench.cluster.older.receiveAck(ackOf('a', 'm1'));
+    bench.cluster.upstream.receiveAck(ackOf('a', 'm1'));
     expect(acks).toEqual(['a']);
   });
 });

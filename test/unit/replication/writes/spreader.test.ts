@@ -128,7 +128,7 @@ describe('in an enclave with one group', () => {
     expect(ids).toEqual([ids[0], ids[0]]);
   });
 
-  it('sends a plain PUT to older nodes', async () => {
+  it('sends a plain PUT to upstream nodes', async () => {
     await bench.verify(infoOf('old'));
     await write();
     expect(bench.transport.of('PUT').map(({ to }) => to.host)).toEqual(['old.test']);

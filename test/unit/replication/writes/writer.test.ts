@@ -257,7 +257,7 @@ describe('Writer', () => {
     expect(putHosts()).toEqual([]);
   });
 
-  it('sends the write to every older node, however many, and counts any ACK', async () => {
+  it('sends the write to every upstream node, however many, and counts any ACK', async () => {
     await bench.verify(...Array.from({ length: 12 }, (_, i) => infoOf(`n${i}`)));
     const put = write();
     await settle();

@@ -16,7 +16,7 @@ const decode = (text: string | Uint8Array, signer: Signer = OPEN) => new JsonCod
 
 describe('JsonCodec', () => {
   it.each(SAMPLES)(
-    'serialises a $type payload exactly like JSON.stringify, which older nodes verify against',
+    'serialises a $type payload exactly like JSON.stringify, which upstream nodes verify against',
     (frame) => {
       const text = new JsonCodec(SECRET).encode(frame);
       expect(JSON.stringify(JSON.parse(text))).toBe(text);
@@ -52,7 +52,7 @@ describe('JsonCodec', () => {
     ]);
   });
 
-  it('ignores an unreachable node that an older parent lists as a member', () => {
+  it('ignores an unreachable node that an upstream parent lists as a member', () => {
     const sync = {
       type: 'SYNC',
       from: 'a',

@@ -77,7 +77,7 @@ describe('hello', () => {
     expect(welcome?.extension?.sentMs).toBe(bench.clock.nowMs() + 400_000);
   });
 
-  it('from an older node is answered without extensions or a view', () => {
+  it('from an upstream node is answered without extensions or a view', () => {
     const link = bench.greet('child', { foreign: true });
     expect(link.types).toEqual(['welcome']);
     expect(link.of('welcome')[0]).not.toHaveProperty('extension');

@@ -22,12 +22,12 @@ const write = (link: FakeLink, id: string, parts: Parameters<typeof putOf>[2] = 
 const acks = (link: FakeLink): AckMessage[] => link.of('ack').map(({ message }) => message);
 const writes = (link: FakeLink): string[] => link.of('put').map(({ message }) => message.messageId);
 
-/** Only an older node gets ACKs. */
-const greetOlder = (enclave = 'default'): FakeLink => bench.greet('child', { foreign: true, enclave });
+/** Only an upstream node gets ACKs. */
+const greetUpstream = (enclave = 'default'): FakeLink => bench.greet('child', { foreign: true, enclave });
 
 describe('a write from a child', () => {
   it("is forwarded under this node's id and acknowledged as soon as it is stored", () => {
-    const link = greetOlder();
+    const link = greetUpstream();
     write(link, 'm1', { from: 'whoever', wantsReply: true });
     const [proxied] = bench.cluster.proxied;
     expect(proxied?.enclave).toBe('default');
@@ -49,7 +49,7 @@ describe('a write from a child', () => {
 
   it('in another enclave is forwarded but not acknowledged by this node', () => {
     bench.cluster.proxyOutcome = 'passed';
-    const link = greetOlder('other');
+    const link = greetUpstream('other');
     write(link, 'm1');
     expect(bench.cluster.proxied.map(({ enclave, put }) => [enclave, put.enclave])).toEqual([['other', 'other']]);
     expect(acks(link)).toEqual([]);
@@ -57,7 +57,7 @@ describe('a write from a child', () => {
 
   it('is neither acknowledged nor sent to siblings if it is dropped', () => {
     bench.cluster.proxyOutcome = 'dropped';
-    const [link, sibling] = [greetOlder(), bench.greet('sibling')];
+    const [link, sibling] = [greetUpstream(), bench.greet('sibling')];
     write(link, 'm1');
     expect([acks(link), writes(sibling)]).toEqual([[], []]);
     bench.cluster.proxyOutcome = 'held';
@@ -66,17 +66,17 @@ describe('a write from a child', () => {
   });
 
   it("is ignored if its enclave differs from the child's", () => {
-    const link = greetOlder();
+    const link = greetUpstream();
     write(link, 'm1', { enclave: 'other' });
     expect([bench.cluster.proxied, acks(link), link.ending]).toEqual([[], [], undefined]);
     expect(bench.metrics.value('repram_tree_child_writes_total', { outcome: 'misplaced' })).toBe(1);
   });
 
   it('is acknowledged only on the link that it came from, because the child resends it', () => {
-    const old = greetOlder();
+    const old = greetUpstream();
     write(old, 'm1');
     old.end();
-    const link = greetOlder();
+    const link = greetUpstream();
     write(link, 'm1');
     for (const { end } of bench.cluster.proxied) end('quorum', 'self a');
     expect(acks(link).map(({ from }) => from)).toEqual(['self', 'a']);
@@ -84,7 +84,7 @@ describe('a write from a child', () => {
   });
 
   it('reaches siblings in the same enclave, but not the writer or other enclaves', () => {
-    const child = greetOlder();
+    const child = greetUpstream();
     const [sibling, foreign] = [bench.greet('sibling'), bench.greet('foreign', { foreign: true })];
     const elsewhere = bench.greet('elsewhere', { enclave: 'other' });
     write(child, 'm1');
@@ -94,17 +94,17 @@ describe('a write from a child', () => {
 
   it('is forwarded and acknowledged again if it is resent, but reaches siblings only once', () => {
     const sibling = bench.greet('sibling');
-    const old = greetOlder();
+    const old = greetUpstream();
     write(old, 'm1');
     old.end();
-    const link = greetOlder();
+    const link = greetUpstream();
     write(link, 'm1');
     expect([bench.cluster.proxied.length, acks(link).length, writes(sibling)]).toEqual([2, 1, ['m1']]);
   });
 
   it('reaches its siblings even if this node is in another enclave', () => {
     bench.cluster.proxyOutcome = 'passed';
-    const [child, sibling] = [greetOlder('other'), bench.greet('sibling', { enclave: 'other' })];
+    const [child, sibling] = [greetUpstream('other'), bench.greet('sibling', { enclave: 'other' })];
     const here = bench.greet('here');
     write(child, 'm1');
     expect([writes(child), writes(sibling), writes(here)]).toEqual([[], ['m1'], []]);

@@ -181,7 +181,7 @@ describe('releasing all children', () => {
     expect(bench.story.at(-1)).toBe('detached child drain-over');
   });
 
-  it('disconnects older nodes after half a second', async () => {
+  it('disconnects upstream nodes after half a second', async () => {
     const [foreign, ours] = [bench.greet('foreign', { foreign: true }), bench.greet('ours')];
     const leaving = release();
     expect(foreign.of('goodbye')[0]?.reason).toBe('shutdown');

@@ -29,7 +29,7 @@ const views = (link: FakeLink): string[][] => link.of('view').map(({ members }) 
 const syncs = (link: FakeLink): string[] => link.of('topology_sync').map(({ message }) => message.nodeInfo.id);
 
 describe('membership changes', () => {
-  it('are batched into one view for repram-node children, and sent one by one to older nodes', () => {
+  it('are batched into one view for repram-node children, and sent one by one to upstream nodes', () => {
     const [ours, foreign] = [bench.greet('ours'), bench.greet('foreign', { foreign: true })];
     bench.cluster.members = [infoOf('a'), infoOf('b')];
     bench.substrate.memberChanged(change('joined', 'a'));
@@ -46,14 +46,14 @@ describe('membership changes', () => {
     expect([views(ours).length, syncs(foreign).length]).toEqual([2, 2]);
   });
 
-  it('are not sent to older nodes if a member is evicted', () => {
+  it('are not sent to upstream nodes if a member is evicted', () => {
     const [ours, foreign] = [bench.greet('ours'), bench.greet('foreign', { foreign: true })];
     bench.substrate.memberChanged(change('evicted', 'a'));
     bench.clock.advance(200);
     expect([views(ours).length, syncs(foreign)]).toEqual([2, []]);
   });
 
-  it('are not sent to older nodes for a member that joined and left within one batch', () => {
+  it('are not sent to upstream nodes for a member that joined and left within one batch', () => {
     const foreign = bench.greet('foreign', { foreign: true });
     bench.substrate.memberChanged(change('joined', 'a'));
     bench.substrate.memberChanged(change('joined', 'b'));

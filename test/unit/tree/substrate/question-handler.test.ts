@@ -283,7 +283,7 @@ describe('a batch of reads', () => {
   });
 });
 
-describe('a child that is an older node', () => {
+describe('a child that is an upstream node', () => {
   it('has its requests refused', () => {
     bench.cluster.answerOf = () => ({ op: 'digest', from: 'self', instance: 'aaaa', sentMs: 1, clusterMs: 1 });
     const link = bench.greet('child', { foreign: true });

@@ -181,12 +181,12 @@ describe('admission', () => {
     expect([bench.ids, bench.cluster.foreigners]).toEqual([['blue', 'nameless'], ['green']]);
   });
 
-  it.each([1, 17])('refuses a child of protocol %i until it has been upgraded', (protocol) => {
+  it.each([1, 18])('refuses a child of protocol %i until it has been upgraded', (protocol) => {
     const extension = { incarnation: 1, instance: 'p', sentMs: bench.clock.nowMs(), protocol };
     const link = bench.greet('old', { extension });
     expect([link.code, link.sent, bench.ids]).toEqual([1008, [], []]);
     expect(bench.tooOld.recent).toEqual([{ id: 'old', where: 'child.test:8080' }]);
-    bench.greet('old', { extension: { ...extension, protocol: 18 } });
+    bench.greet('old', { extension: { ...extension, protocol: 19 } });
     expect([bench.ids, bench.tooOld.recent]).toEqual([['old'], []]);
   });
 
@@ -230,7 +230,7 @@ describe('admission', () => {
     expect(bench.story.at(-1)).toBe('attached child rival-gone');
   });
 
-  it('gives a rejected older node time to read the goodbye', () => {
+  it('gives a rejected upstream node time to read the goodbye', () => {
     bench = new SubstrateBench({ maxChildren: 0 });
     const link = bench.greet('child', { foreign: true });
     expect([link.types, link.ending]).toEqual([['goodbye'], undefined]);

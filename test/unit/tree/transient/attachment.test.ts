@@ -40,7 +40,7 @@ describe('Attachment, when the parent is lost', () => {
     expect(bench.metrics.observations('repram_tree_reattach_seconds', { cause })).toEqual([0]);
   });
 
-  it('reconnects to an older node that it only knows from a goodbye', async () => {
+  it('reconnects to an upstream node that it only knows from a goodbye', async () => {
     bench = new TransientBench(['x']);
     bench.at('x', { onHello: 'goodbye', alternatives: [candidate('old')] });
     const old = bench.at('old', { isOurs: false, codec: 'json' });
@@ -262,7 +262,7 @@ describe('Attachment, when the parent says goodbye', () => {
       bench.at('home');
     });
 
-    it('moves as soon as its parent, an older node, announces a member of its own enclave', async () => {
+    it('moves as soon as its parent, an upstream node, announces a member of its own enclave', async () => {
       const f = bench.at('f', { isOurs: false, codec: 'json', members: [candidate('f', { enclave: 'other' })] });
       await bench.start();
       await settle();

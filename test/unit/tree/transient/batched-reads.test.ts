@@ -139,12 +139,12 @@ describe('reads through a parent that takes batches', () => {
     expect([await outcomes, sent().length]).toEqual([Array(3).fill('absent'), isSent ? 3 : 0]);
   });
 
-  it('go one by one to a parent of the previous release', async () => {
+  it('go together to a parent of the previous release too', async () => {
     bench = new TransientBench(['a']);
     a = bench.at('a', { codec: 'cbor', protocol: PREVIOUS_PROTOCOL });
     await bench.start();
     void readAll(2);
     await endTurn();
-    expect([sent(), a.got('ask').filter(({ kind }) => kind === 'read').length]).toEqual([[], 2]);
+    expect([sent().length, a.got('ask').filter(({ kind }) => kind === 'read')]).toEqual([2, []]);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { candidateOf, type WelcomeFrame } from '../../../../src/tree/frame.js';
 import { ClusterCheck } from '../../../../src/tree/transient/cluster-check.js';
-import type { ParentTarget } from '../../../../src/tree/transient/upstream-link.js';
+import type { ParentTarget } from '../../../../src/tree/transient/parent-link.js';
 import { infoOf, SELF } from '../../../support/cluster-bench.js';
 import { seedOf } from '../../../support/formation.js';
 
@@ -33,7 +33,7 @@ const SEED: ParentTarget = { address: seedOf('seed') };
 describe('in the first round', () => {
   it.each([
     ['accepts a parent in its own cluster', checkOf('c1'), welcome('c1', 'a'), true],
-    ['accepts an older parent, which has no identity', checkOf('c1'), welcome(undefined, 'a'), true],
+    ['accepts an upstream parent, which has no identity', checkOf('c1'), welcome(undefined, 'a'), true],
     ['accepts any cluster if it has never been in one', checkOf('', []), welcome('c2', 'a'), true],
     [
       'accepts another cluster that runs at a majority of the known addresses',

@@ -77,7 +77,7 @@ describe('a transient whose parent is cut off', () => {
     expect(bench.parentId).toBe('b');
   });
 
-  it.each(['default', 'other'])('ignores an older node on its own side, in enclave %s', async (enclave) => {
+  it.each(['default', 'other'])('ignores an upstream node on its own side, in enclave %s', async (enclave) => {
     const b = bench.at('b', { isOurs: false, enclave });
     a.members = [candidate('b', { enclave })];
     report([candidate('c')]);
@@ -86,7 +86,7 @@ describe('a transient whose parent is cut off', () => {
     expect(b.links.length).toBeLessThan(30);
   });
 
-  it('moves to an older node on the other side', async () => {
+  it('moves to an upstream node on the other side', async () => {
     bench.at('b', { isOurs: false });
     report([candidate('b')]);
     await bench.clock.run(SPREAD_MS);

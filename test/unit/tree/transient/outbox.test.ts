@@ -44,7 +44,7 @@ describe('Outbox', () => {
     expect(outbox()).toBe(1);
   });
 
-  describe('with an older node as parent', () => {
+  describe('with an upstream node as parent', () => {
     it('has a quorum as soon as a majority of the substrates has acknowledged', async () => {
       await older();
       const written = bench.write();

@@ -384,7 +384,7 @@ describe('ParentSearch', () => {
     expect(bench.state).toBe('attached');
   });
 
-  it('accepts a welcome from an older node, which has no timestamp', async () => {
+  it('accepts a welcome from an upstream node, which has no timestamp', async () => {
     bench = new TransientBench(['a']);
     bench.at('a', { isOurs: false, codec: 'json' });
     bench.isTimely = false;

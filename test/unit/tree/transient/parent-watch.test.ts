@@ -92,7 +92,7 @@ describe('an attached node whose parent goes quiet', () => {
   });
 
   it.each([
-    ['is an older node', { isOurs: false }],
+    ['is an upstream node', { isOurs: false }],
     ['is in another enclave', { enclave: 'other' }],
     ['has no majority', { cutOffFrom: [] }],
   ])('moves to a node that %s only when the link is dead', async (_, parts) => {

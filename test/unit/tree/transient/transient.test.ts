@@ -119,7 +119,7 @@ describe('Transient quorum reads', () => {
   });
 
   it.each<[string, Partial<FakeSubstrate>]>([
-    ['is an older node', { isOurs: false }],
+    ['is an upstream node', { isOurs: false }],
     ['is in another enclave', { enclave: 'other' }],
   ])('are not sent to a parent that %s', async (_name, parts) => {
     bench = new TransientBench(['a']);

@@ -25,13 +25,13 @@ const CATCH_UP = { periodMs: 250 } as const;
 /** All parents share one record in `Stalls`, because a node whose transfers stall keeps changing its parent. */
 const ANY_PARENT = 'the parent';
 
-export interface UpstreamRepairOptions extends LocalReplicaOptions {
+export interface ParentRepairOptions extends LocalReplicaOptions {
   /** How long the parent has to respond to a request, in milliseconds. Time in transit doesn't count. */
   readonly answerTimeoutMs: number;
 }
 
 /** Keeps this node's data in sync with its parent by running anti-entropy over the tree link. A cache polls instead. */
-export class UpstreamRepair implements Partners {
+export class ParentRepair implements Partners {
   readonly #parts: ChildParts;
   /** From the last digest. */
   parentStorage: ParentStorage = {};
@@ -47,7 +47,7 @@ export class UpstreamRepair implements Partners {
   #hasCompared = false;
   #isAhead = false;
 
-  constructor(parts: ChildParts, options: UpstreamRepairOptions, cache: Cache) {
+  constructor(parts: ChildParts, options: ParentRepairOptions, cache: Cache) {
     this.#parts = parts;
     this.#answerTimeoutMs = options.answerTimeoutMs;
     this.#cache = cache;

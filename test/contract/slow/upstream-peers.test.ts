@@ -26,7 +26,7 @@ async function sent(nodes: readonly RunningNode[], type: string): Promise<number
   return (await Promise.all(counts)).reduce((sum, count) => sum + count, 0);
 }
 
-test('older nodes receive no new message types while current nodes gossip about a death', async () => {
+test('upstream nodes receive no new message types while current nodes gossip about a death', async () => {
   const node = await start();
   const nodes = [node, await start([node]), await start([node])];
   const subject = await Subject.meet({ url: new URL(`http://127.0.0.1:${node.port}`), strict: true, timing: TIMING });

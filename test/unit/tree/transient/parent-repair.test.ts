@@ -1,14 +1,14 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { HURRY_MS } from '../../../../src/replication/repair/anti-entropy.js';
 import { GIVE_UP_MS } from '../../../../src/replication/repair/catch-up.js';
-import { CATCHING_UP_MS } from '../../../../src/tree/transient/upstream-repair.js';
+import { CATCHING_UP_MS } from '../../../../src/tree/transient/parent-repair.js';
 import { encodeReplicaAnswer } from '../../../../src/wire/replica-codec.js';
 import type { ReplicaQuestion, ReplicaReply } from '../../../../src/wire/requests.js';
 import { Replica } from '../../../support/replica.js';
 import { candidate, type FakeSubstrate, TransientBench } from '../../../support/transient-bench.js';
 import { settle } from '../../../support/virtual-clock.js';
 
-describe('UpstreamRepair', () => {
+describe('ParentRepair', () => {
   let bench: TransientBench;
   let a: FakeSubstrate;
   let held: Replica;
@@ -65,7 +65,7 @@ describe('UpstreamRepair', () => {
       expect(bench.ownState.now.parent === 'ahead').toBe(false);
     });
 
-    it('does not ask an older node, which cannot list keys', async () => {
+    it('does not ask an upstream node, which cannot list keys', async () => {
       await moveTo({ isOurs: false });
       expect(bench.ownState.now.parent === 'ahead').toBe(false);
     });
@@ -182,7 +182,7 @@ describe('UpstreamRepair', () => {
   });
 
   it.each<[string, Partial<FakeSubstrate>]>([
-    ['is an older node', { isOurs: false }],
+    ['is an upstream node', { isOurs: false }],
     ['is in another enclave', { enclave: 'other' }],
   ])('does not compare with a parent that %s', async (_name, parts) => {
     Object.assign(a, parts);

@@ -14,13 +14,13 @@ export interface ParentTarget {
   readonly room?: number;
 }
 
-export interface UpstreamListener {
+export interface ParentLinkListener {
   frame(frame: Frame): void;
   fault(fault: FrameFault): void;
   closed(code: number): void;
 }
 
-const NO_LISTENER: UpstreamListener = { frame: () => undefined, fault: () => undefined, closed: () => undefined };
+const NO_LISTENER: ParentLinkListener = { frame: () => undefined, fault: () => undefined, closed: () => undefined };
 
 /**
  * The stride is the number of bytes between two pings. It estimates what the line carries in `ms`, from the round trip
@@ -33,14 +33,14 @@ export const SLOWEST_BYTES_PER_MS = 4;
 const MAX_LONG_FRAMES = 4096;
 
 /** A link to a candidate or parent that encodes and decodes frames. It has one listener at a time. */
-export class UpstreamLink {
+export class ParentLink {
   readonly target: ParentTarget;
   /** Called before each frame or pong is handled. */
   onInput: (() => void) | undefined;
   readonly #clock: Clock;
   readonly #link: Link;
   readonly #codec: FrameCodec;
-  #listener: UpstreamListener = NO_LISTENER;
+  #listener: ParentLinkListener = NO_LISTENER;
   #pings = 0;
   #pongs = 0;
   #bytesSincePing = 0;
@@ -91,7 +91,7 @@ export class UpstreamLink {
   }
 
   /** Replaces the listener. */
-  listen(listener: UpstreamListener): void {
+  listen(listener: ParentLinkListener): void {
     this.#listener = listener;
   }
 

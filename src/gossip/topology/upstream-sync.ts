@@ -1,4 +1,4 @@
-import { isOlder, type Member, memberInfo } from '../peers/member.js';
+import { isUpstream, type Member, memberInfo } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 
 /**
@@ -17,10 +17,10 @@ export async function syncOneByOne({ members, composer, sender }: Peers, member:
 }
 
 /**
- * Introduces this node to an older node, and asks for its members. No message says which dialect that node speaks.
+ * Introduces this node to an upstream node, and asks for its members. No message says which dialect that node speaks.
  * REPRAM answers the SYNC and ignores the SYNC_REQUEST, and Sopholeth answers only the SYNC_REQUEST.
  */
-export async function askOlderNode({ composer, sender }: Peers, member: Member): Promise<void> {
+export async function askUpstreamNode({ composer, sender }: Peers, member: Member): Promise<void> {
   const outcome = await sender.send(member, composer.sync());
-  if (outcome.kind === 'ok' && isOlder(member)) await sender.send(member, { ...composer.sync(), isRequest: true });
+  if (outcome.kind === 'ok' && isUpstream(member)) await sender.send(member, { ...composer.sync(), isRequest: true });
 }

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { json, RecordedSite } from '../sim/world/recorded-site.js';
 
 describe.each([
-  ['an older node', 'older', false],
+  ['an upstream node', 'older', false],
   ['one of our nodes', 'peer', true],
 ])('%s', (_, peer, isOurs) => {
   const gets = isOurs ? 'gets' : 'gets no';

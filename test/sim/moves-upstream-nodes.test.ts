@@ -6,7 +6,7 @@ import { World } from './world/world.js';
 const SECOND_MS = 1000;
 const MINUTE_MS = 60 * SECOND_MS;
 
-test('a migration succeeds with an older node in the enclave, but is refused if the older node is its source or target', async () => {
+test('a migration succeeds with an upstream node in the enclave, but is refused if the upstream node is its source or target', async () => {
   const world = new World(7);
   const a = world.startNode({ id: 'a', seeds: [], disk: new SimDisk() });
   const [b, c] = ['b', 'c'].map((id) => world.startNode({ id, seeds: [a.address], disk: new SimDisk() }));

@@ -1,5 +1,5 @@
 import { dropOldest } from '../../basics/bounded.js';
-import { isGone, isOlder, isOurs, type Member } from '../../gossip/peers/member.js';
+import { isGone, isOurs, isUpstream, type Member } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { fanOut, forwards, writeTargets } from '../../gossip/peers/quorum.js';
 import type { Ports, Rng } from '../../ports/ports.js';
@@ -21,13 +21,13 @@ interface Expected {
 }
 
 /**
- * The adapter for writes in plain wire v1, which older nodes use instead of batches. A PUT
+ * The adapter for writes in plain wire v1, which upstream nodes use instead of batches. A PUT
  * carries one write, its receivers forward it in a large enclave, and each ACK names it by message id.
  *
  * The adapter hands incoming writes to `Receiver`, and incoming ACKs to the write's `AckWaiter`. Neither can tell them
  * from the writes and ACKs of a batch.
  */
-export class OlderNodes {
+export class UpstreamNodes {
   readonly hints: HintedHandoff;
   readonly #rng: Rng;
   readonly #peers: Peers;
@@ -38,7 +38,7 @@ export class OlderNodes {
   readonly #expected = new Map<string, Expected>();
   /** The latest writes that have ended, but take late ACKs. Bounded by `MAX_ENDED`. */
   readonly #ended = new Map<string, Expected>();
-  #known: { readonly enclave: readonly Member[]; readonly hasOlder: boolean } | undefined;
+  #known: { readonly enclave: readonly Member[]; readonly hasUpstream: boolean } | undefined;
 
   /** @param timeoutMs how long to keep trying to send a write */
   constructor(
@@ -70,20 +70,20 @@ export class OlderNodes {
    * because the ACKs come straight to the origin.
    */
   expectAcks({ messageId }: PutMessage, waiter: AckWaiter): void {
-    if (this.#hasOlder) this.#expect(messageId, this.#peers.self.enclave, waiter);
+    if (this.#hasUpstream) this.#expect(messageId, this.#peers.self.enclave, waiter);
   }
 
   /**
-   * Sends each write separately to the older nodes among `members`. This includes members of other groups,
+   * Sends each write separately to the upstream nodes among `members`. This includes members of other groups,
    * because their relays only send batches.
    *
    * @param except a member that already has the writes
    */
   send(members: readonly Member[], writes: readonly OutgoingWrite[], except?: string): void {
-    if (!this.#hasOlder) return;
-    const older = members.filter((member) => isOlder(member) && member.id !== except);
-    const verified = older.filter((member) => member.verified);
-    const fresh = older.filter((member) => !member.verified);
+    if (!this.#hasUpstream) return;
+    const upstream = members.filter((member) => isUpstream(member) && member.id !== except);
+    const verified = upstream.filter((member) => member.verified);
+    const fresh = upstream.filter((member) => !member.verified);
     for (const write of writes) {
       for (const member of [...verified, ...fanOut(this.#rng, fresh)]) this.#sendTo(member, write);
     }
@@ -138,13 +138,13 @@ export class OlderNodes {
       expected.waiter.settled(member, true, undefined, witness);
   }
 
-  /** Cached until the membership changes, so that an enclave without older nodes pays nothing per write. */
-  get #hasOlder(): boolean {
+  /** Cached until the membership changes, so that an enclave without upstream nodes pays nothing per write. */
+  get #hasUpstream(): boolean {
     const enclave = this.#peers.members.enclavePeers();
     if (this.#known?.enclave !== enclave) {
-      this.#known = { enclave, hasOlder: enclave.some(isOlder) };
+      this.#known = { enclave, hasUpstream: enclave.some(isUpstream) };
     }
-    return this.#known.hasOlder;
+    return this.#known.hasUpstream;
   }
 
   #expect(messageId: string, enclave: string, waiter: AckWaiter): void {
