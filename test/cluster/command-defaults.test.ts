@@ -60,7 +60,7 @@ describe('without a majority', () => {
 test.for([
   ['this release', []],
   ['a mix', [1]],
-  ['0.9.0', [0, 1, 2]],
+  ['0.10.0', [0, 1, 2]],
 ] as const)('ls, export and rm --prefix work on each node of %s', async ([, earlier], { skip }) => {
   const cluster = new ProcessCluster();
   onTestFinished(() => cluster.stop());

@@ -3,7 +3,7 @@ import { freePort } from '../../scripts/lib/node-process.js';
 import { earlierRelease } from '../support/earlier-release.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
-const ADVICE = 'runs release 0.8.0 or earlier; upgrade it to 0.9.0 first';
+const ADVICE = 'runs release 0.9.0 or earlier; upgrade it to 0.10.0 first';
 let cluster: ProcessCluster;
 
 beforeEach(() => {
@@ -14,9 +14,9 @@ afterEach(() => cluster.stop());
 const lockOn = async (node) =>
   (await fetch(`${node.url}/v1/data/lock`, { method: 'PUT', body: 'x', headers: { 'If-None-Match': '*' } })).status;
 
-test.for(['joiner', 'seed'])('a %s of 0.8.0 is kept out, and the joiner grants no lock', async (old, { skip }) => {
+test.for(['joiner', 'seed'])('a %s of 0.9.0 is kept out, and the joiner grants no lock', async (old, { skip }) => {
   const start = async (id, env = {}) =>
-    cluster.add(id, await freePort(), env).start(id === old ? { command: earlierRelease(skip, '0.8.0') } : {});
+    cluster.add(id, await freePort(), env).start(id === old ? { command: earlierRelease(skip, '0.9.0') } : {});
   const seed = await start('seed');
   await cluster.ready([seed]);
   const joiner = await start('joiner', { REPRAM_PEERS: seed.endpoint });

@@ -10,7 +10,7 @@ const VALUE = 'x'.repeat(1000);
 let cluster: ProcessCluster;
 
 const THIS = 'this release';
-const TOO_OLD = 'old runs release 0.8.0 or earlier; upgrade it to 0.9.0 first';
+const TOO_OLD = 'old runs release 0.9.0 or earlier; upgrade it to 0.10.0 first';
 
 beforeEach(() => {
   cluster = new ProcessCluster({ REPRAM_CLUSTER_SECRET: 'the secret of this cluster of two releases' });
@@ -31,8 +31,8 @@ const lockOn = async (node) =>
   (await fetch(`${node.url}/v1/data/lock`, { method: 'PUT', body: 'x', headers: { 'If-None-Match': '*' } })).status;
 
 test.for([
-  ['0.9.0', THIS],
-  [THIS, '0.9.0'],
+  ['0.10.0', THIS],
+  [THIS, '0.10.0'],
   [THIS, THIS],
 ])(
   'a transient of %s has values, locks, counters and tasks on a parent of %s',
@@ -71,26 +71,26 @@ test.for([
   },
 );
 
-test('a member refuses a child of 0.8.0, which then grants no lock', async ({ skip }) => {
+test('a member refuses a child of 0.9.0, which then grants no lock', async ({ skip }) => {
   const parent = await start(skip, 'parent', THIS);
   await cluster.ready([parent]);
-  const child = await start(skip, 'old', '0.8.0', [parent]);
+  const child = await start(skip, 'old', '0.9.0', [parent]);
   await expect.poll(() => child.log).toContain('the handshake with a candidate parent failed');
   await expect.poll(() => parent.log).toContain(TOO_OLD);
-  expect(await statusOf(parent)).toContain('0.9.0 first');
+  expect(await statusOf(parent)).toContain('0.10.0 first');
   expect(await lockOn(child)).toBe(503);
   expect([await child.isReady(), await parent.metric('repram_tree_attached_total')]).toEqual([false, 0]);
 });
 
-test('a transient refuses a parent of 0.8.0, and attaches once that parent runs 0.9.0', async ({ skip }) => {
-  const parent = await start(skip, 'old', '0.8.0');
+test('a transient refuses a parent of 0.9.0, and attaches once that parent runs 0.10.0', async ({ skip }) => {
+  const parent = await start(skip, 'old', '0.9.0');
   await cluster.ready([parent]);
   const child = await start(skip, 'child', THIS, [parent]);
   await expect.poll(() => child.log).toContain(TOO_OLD);
-  expect(await statusOf(child)).toContain('0.9.0 first');
+  expect(await statusOf(child)).toContain('0.10.0 first');
   expect([await lockOn(child), await child.isReady()]).toEqual([503, false]);
   await parent.stop();
-  await parent.start({ command: earlierRelease(skip, '0.9.0') });
+  await parent.start({ command: earlierRelease(skip, '0.10.0') });
   await cluster.ready([parent, child]);
-  expect(await statusOf(child)).not.toContain('0.9.0 first');
+  expect(await statusOf(child)).not.toContain('0.10.0 first');
 });

@@ -125,7 +125,7 @@ test.concurrent.for(classes('test_clusters.TwoClusters'))('%s passes with a seco
 });
 
 test.concurrent.for(classes('test_errors.TooOld'))('%s passes with a node of 0.8.0', async (name, { skip }) => {
-  const command = earlierRelease(skip, '0.8.0');
+  const command = earlierRelease(skip, '0.9.0');
   const node = new NodeProcess('earlier', await freePort(), {});
   try {
     await node.start({ command });

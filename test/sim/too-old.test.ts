@@ -1,14 +1,15 @@
-// Nodes of 0.8.0 and earlier are kept out. Here they run today's code, but announce protocol 17.
+// Nodes of 0.9.0 and earlier are kept out. Here they run today's code, but announce protocol 18.
 import { beforeEach, expect, test, vi } from 'vitest';
 import { viewOf } from '../../src/api/status/cluster-view.js';
 import { reportOf } from '../../src/api/status/own-report.js';
 import { readinessOf } from '../../src/api/status/readiness.js';
+import { PREVIOUS_PROTOCOL } from '../../src/wire/protocol.js';
 import { startLegacy } from './world/legacy-host.js';
 import { SimDisk } from './world/node.js';
 import { at, isReady, Site } from './world/site.js';
 
 const ALL = [1, 2, 3];
-const OLD = { protocol: 17 };
+const OLD = { protocol: PREVIOUS_PROTOCOL - 1 };
 
 let site = new Site();
 beforeEach(() => {
@@ -28,7 +29,7 @@ test('a joiner that is too old is refused, and starts no cluster of its own', as
   expect(nodes.map(refusedBy)).toEqual([['old'], ['old'], ['old']]);
   expect(nodes.map((node) => node.peers.length)).toEqual([2, 2, 2]);
   expect([isReady(old), await lock(old), await site.put(old, 'key')]).toEqual([false, 'undecided', 202]);
-  expect(readinessOf(old.core).text).toContain('upgrade it to 0.9.0 first');
+  expect(readinessOf(old.core).text).toContain('upgrade it to 0.10.0 first');
 });
 
 test('a node whose seed is too old waits, and joins once that seed is upgraded', async () => {
@@ -39,7 +40,7 @@ test('a node whose seed is too old waits, and joins once that seed is upgraded',
   expect([isReady(node), await lock(node), refusedBy(node)]).toEqual([false, 'undecided', ['seed']]);
   expect(node.core.formation.alone?.cause).toBe('too-old');
   await site.stop(old);
-  site.start('seed', 1, { config: { protocol: 18 } });
+  site.start('seed', 1, { config: { protocol: PREVIOUS_PROTOCOL } });
   await site.run(10);
   expect([site.clusters, isReady(node), refusedBy(node)]).toEqual([['new seed'], true, []]);
 });
@@ -56,13 +57,13 @@ test('a restarted majority does not go on without a member that is too old, nor 
   const first = site.start('n1', 1, { disk: disks[0] });
   await site.run(60);
   expect([isReady(first), isReady(second), first.core.formation.doubtCommand]).toEqual([false, false, undefined]);
-  expect(first.core.formation.doubt).toContain('upgrade it to 0.9.0 first');
+  expect(first.core.formation.doubt).toContain('upgrade it to 0.10.0 first');
 });
 
-test('a node does not join through a seed of 0.9.0 whose enclave still has a node that is too old', async () => {
-  const seed = site.start('seed', 1, { config: { protocol: 18 } });
+test('a node does not join through a seed of 0.10.0 whose enclave still has a node that is too old', async () => {
+  const seed = site.start('seed', 1, { config: { protocol: PREVIOUS_PROTOCOL } });
   await site.run(6);
-  // A real node of 0.9.0 admits the old node.
+  // A real node of 0.10.0 admits the old node.
   const admitted = vi.spyOn(seed.core.cluster.members, 'refusesAsTooOld').mockReturnValue(false);
   const old = site.start('old', 2, { seeds: [1], config: OLD });
   await site.run(6);
@@ -80,7 +81,7 @@ test('a member that is rolled back too far counts for no quorum', async () => {
   await site.run(60);
   expect([await site.put(n1, 'key'), await lock(n1), site.holders('key')]).toEqual([202, 'undecided', 'n1']);
   const view = viewOf(n1.core, reportOf(n1.core), { answerOf: () => undefined });
-  expect([view.assessment.advice, view.tips]).toEqual([expect.stringMatching(/^n3 runs .* 0.9.0 first$/), []]);
+  expect([view.assessment.advice, view.tips]).toEqual([expect.stringMatching(/^n3 runs .* 0.10.0 first$/), []]);
 });
 
 test('a node that an upstream node has described does not pass for an upstream node', async () => {

@@ -8,7 +8,7 @@ const old = new NodeProcess('old', await freePort(), {});
 let started: Promise<unknown> | undefined;
 
 beforeEach(({ skip }) => {
-  started ??= old.start({ command: earlierRelease(skip, '0.8.0') });
+  started ??= old.start({ command: earlierRelease(skip, '0.9.0') });
   return started.then(() => {});
 });
 afterAll(() => old.kill());
