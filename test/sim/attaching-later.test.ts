@@ -3,10 +3,10 @@ import { expect, test } from 'vitest';
 import { PortGuard } from '../../src/api/routing/port-guard.js';
 import { OPTIONS } from '../../src/config/options.js';
 import { PrometheusMetrics } from '../../src/runtime/metrics.js';
-import { startLegacy } from './world/legacy-host.js';
 import { SimDisk } from './world/node.js';
 import { NodeLog } from './world/node-log.js';
 import { at, isReady, Site } from './world/site.js';
+import { startUpstream } from './world/upstream-host.js';
 
 const NO_ADDRESS = OPTIONS.address.fallback;
 const SEEDS = [1, 2, 3];
@@ -203,7 +203,7 @@ test("a child from the node's time alone gets none of the members' data", async 
 test.each([
   ['refuses', (site) => site.start('neighbour', NEIGHBOUR, { seeds: [LAPTOP] }), true],
   ['answers', (site) => site.start('neighbour', NEIGHBOUR, { seeds: [LAPTOP] }), false],
-  ['refuses an upstream node', (site) => startUpstream(site, NEIGHBOUR, LAPTOP), true],
+  ['refuses an upstream node', (site) => startUpstreamAt(site, NEIGHBOUR, LAPTOP), true],
 ])("a neighbour's node can't join through a node that will attach (the cluster %s)", async (_, start, isRefused) => {
   const { site, block } = await startCluster(undefined);
   for (const seed of SEEDS) {
@@ -253,9 +253,9 @@ test("a neighbour's messages neither store a value nor end the wait", async () =
   expect([kinds, laptop.get('planted'), servesNeighbour()]).toEqual([['ok', 'busy', 'busy'], undefined, false]);
 });
 
-function startUpstream(site, machine, seed) {
+function startUpstreamAt(site, machine, seed) {
   const options = { id: `old${machine}`, enclave: 'default', address: at(machine), flavour: 'go', seeds: [at(seed)] };
-  return startLegacy(site.world, options);
+  return startUpstream(site.world, options);
 }
 
 async function expectOneCluster(site, nodes) {
@@ -316,9 +316,9 @@ test('an upstream node can be the late seed of a node, and another can then join
   const site = new Site();
   const { laptop } = startLaptop(site);
   await site.run(6);
-  startUpstream(site, 1, 1);
+  startUpstreamAt(site, 1, 1);
   await site.world.runUntil(() => laptop.peers.length === 1, 20_000);
-  startUpstream(site, 2, LAPTOP);
+  startUpstreamAt(site, 2, LAPTOP);
   expect(await site.world.runUntil(() => laptop.peers.length === 2, 20_000)).toBe(true);
 });
 

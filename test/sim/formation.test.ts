@@ -2,9 +2,9 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { readinessOf } from '../../src/api/status/readiness.js';
 import { mergeWith } from '../../src/operations/merge.js';
 import { DOMAIN, PUBLIC_KEY } from './world/discovery.js';
-import { startLegacy } from './world/legacy-host.js';
 import { SimDisk } from './world/node.js';
 import { at, isReady, Site } from './world/site.js';
+import { startUpstream } from './world/upstream-host.js';
 import { World } from './world/world.js';
 
 const ALL = [1, 2, 3];
@@ -851,7 +851,7 @@ describe('recovery from isolation needs no operator', () => {
 });
 
 test('nodes that join through an upstream node, together or later, agree on one cluster identity', async () => {
-  const older = startLegacy(site.world, { id: 'old', address: at(9), flavour: 'go', seeds: [] });
+  const older = startUpstream(site.world, { id: 'old', address: at(9), flavour: 'go', seeds: [] });
   const nodes = await site.startAll('n', [1, 2], () => ({ seeds: [older.address] }));
   nodes.push(...(await site.startAll('n', [3], () => ({ seeds: [older.address] }))));
   expect(new Set(nodes.map((node) => node.self.identity.id)).size).toBe(1);

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { observe } from '../../src/api/status/assessment-log.js';
-import { startLegacy } from './world/legacy-host.js';
 import { SimManagers, slotOf } from './world/managers.js';
+import { startUpstream } from './world/upstream-host.js';
 import { World } from './world/world.js';
 
 const SECOND_MS = 1000;
@@ -167,7 +167,7 @@ describe('a group that has lost managers', () => {
     const { managers, nodes } = await started(3);
     const { id, address } = nodes[2];
     world.kill(nodes[2]);
-    startLegacy(world, { id, address, enclave: 'default', seeds: [nodes[0].address], flavour: 'go' });
+    startUpstream(world, { id, address, enclave: 'default', seeds: [nodes[0].address], flavour: 'go' });
     await world.run(10 * SECOND_MS);
     expect(nodes[0].peers).toContain(id);
     expect(await completeWithin(managers, 2 * MINUTE_MS)).toBe(true);

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { startLegacy } from './world/legacy-host.js';
 import { SimDisk } from './world/node.js';
+import { startUpstream } from './world/upstream-host.js';
 import { World } from './world/world.js';
 
 const SECOND_MS = 1000;
@@ -10,7 +10,7 @@ test('a migration succeeds with an upstream node in the enclave, but is refused 
   const world = new World(7);
   const a = world.startNode({ id: 'a', seeds: [], disk: new SimDisk() });
   const [b, c] = ['b', 'c'].map((id) => world.startNode({ id, seeds: [a.address], disk: new SimDisk() }));
-  const old = startLegacy(world, { id: 'old', enclave: 'default', seeds: [a.address], flavour: 'go' });
+  const old = startUpstream(world, { id: 'old', enclave: 'default', seeds: [a.address], flavour: 'go' });
   await world.run(5 * SECOND_MS);
   const writes = Array.from({ length: 60 }, (_, i) =>
     world.clients.put([a, b, c, old][i % 4], `default/k${i}`, 3600, 100),

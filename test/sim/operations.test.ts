@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { startLegacy } from './world/legacy-host.js';
 import type { SimNode } from './world/node.js';
+import { startUpstream } from './world/upstream-host.js';
 import { startMany, World } from './world/world.js';
 
 const SECOND_MS = 1000;
@@ -86,7 +86,7 @@ describe('removing a permanently dead node', () => {
   });
 
   test('is not undone by an upstream node that still lists it, and the operation reports that upstream node', async () => {
-    const old = startLegacy(world, { id: 'old', enclave: 'default', seeds: [a.address], flavour: 'go' });
+    const old = startUpstream(world, { id: 'old', enclave: 'default', seeds: [a.address], flavour: 'go' });
     await world.run(40 * SECOND_MS);
     world.kill(e);
     await remove(a, e);

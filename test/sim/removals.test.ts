@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { startLegacy } from './world/legacy-host.js';
 import type { SimNode } from './world/node.js';
+import { startUpstream } from './world/upstream-host.js';
 import { startMany, World } from './world/world.js';
 
 const SECOND_MS = 1000;
@@ -72,7 +72,7 @@ describe('a removed node that is deliberately restarted', () => {
   );
 
   test('joins through an upstream node if no remaining member knew the previous process', async () => {
-    const old = startLegacy(world, { id: 'old', enclave: 'default', seeds: [a.address], flavour: 'go' });
+    const old = startUpstream(world, { id: 'old', enclave: 'default', seeds: [a.address], flavour: 'go' });
     await world.run(MINUTE_MS);
     world.remove(a, c.id);
     await world.run(SECOND_MS);

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { startLegacy } from './world/legacy-host.js';
 import { at, Site } from './world/site.js';
+import { startUpstream } from './world/upstream-host.js';
 
 describe.each([undefined, 'secret'])('beside Sopholeth, with the secret %s', (secret) => {
   function stage() {
     const site = new Site(secret);
     const upstream = (id, machine, seeds, flavour = 'sopholeth') =>
-      startLegacy(site.world, {
+      startUpstream(site.world, {
         id,
         address: at(machine),
         enclave: 'default',

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { running, SimCluster } from './scenarios/cluster.js';
-import { type SimLegacy, startLegacy } from './world/legacy-host.js';
 import type { SimNode } from './world/node.js';
+import { type SimUpstream, startUpstream } from './world/upstream-host.js';
 import { World } from './world/world.js';
 
 const MINUTE_MS = 60_000;
@@ -16,9 +16,9 @@ beforeEach(async () => {
   nodes = [a, b, c];
 });
 
-function old(id: string, at?: SimLegacy): SimLegacy {
+function old(id: string, at?: SimUpstream): SimUpstream {
   const address = at && { address: at.address };
-  return startLegacy(world, { id, enclave: 'default', seeds: [nodes[0].address], flavour: 'go', ...address });
+  return startUpstream(world, { id, enclave: 'default', seeds: [nodes[0].address], flavour: 'go', ...address });
 }
 
 /** Kills an upstream node after two minutes. After `afterMs`, restarts it under a new id. */

@@ -4,9 +4,9 @@ import { viewOf } from '../../src/api/status/cluster-view.js';
 import { reportOf } from '../../src/api/status/own-report.js';
 import { readinessOf } from '../../src/api/status/readiness.js';
 import { PREVIOUS_PROTOCOL } from '../../src/wire/protocol.js';
-import { startLegacy } from './world/legacy-host.js';
 import { SimDisk } from './world/node.js';
 import { at, isReady, Site } from './world/site.js';
+import { startUpstream } from './world/upstream-host.js';
 
 const ALL = [1, 2, 3];
 const OLD = { protocol: PREVIOUS_PROTOCOL - 1 };
@@ -85,7 +85,7 @@ test('a member that is rolled back too far counts for no quorum', async () => {
 });
 
 test('a node that an upstream node has described does not pass for an upstream node', async () => {
-  const upstream = startLegacy(site.world, { id: 'go', address: at(9), flavour: 'go', seeds: [] });
+  const upstream = startUpstream(site.world, { id: 'go', address: at(9), flavour: 'go', seeds: [] });
   site.start('old', 1, { seeds: [upstream.address], config: OLD });
   await site.run(6);
   const node = site.start('new', 2, { seeds: [upstream.address] });

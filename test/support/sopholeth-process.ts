@@ -2,8 +2,8 @@
 import { createServer, type IncomingMessage } from 'node:http';
 import { formatHostPort, parseHostPort } from '../../src/basics/address.js';
 import { systemClock, systemRng } from '../../src/runtime/system-clock.js';
-import { LegacyNode } from '../sim/legacy/legacy-node.js';
-import type { LegacyPost } from '../sim/legacy/parts.js';
+import type { UpstreamPost } from '../sim/upstream/parts.js';
+import { UpstreamNode } from '../sim/upstream/upstream-node.js';
 
 const setting = (name: string): string => process.env[`NODE_${name}`] ?? '';
 const [id, enclave, secret] = [setting('ID'), setting('ENCLAVE'), setting('CLUSTER_SECRET')];
@@ -12,7 +12,7 @@ const seeds = setting('PEERS')
   .split(',')
   .flatMap((seed) => parseHostPort(seed) ?? []);
 
-const post: LegacyPost = (to, path, body, headers, timeoutMs) =>
+const post: UpstreamPost = (to, path, body, headers, timeoutMs) =>
   fetch(`http://${formatHostPort(to)}${path}`, {
     method: 'POST',
     body,
@@ -22,7 +22,7 @@ const post: LegacyPost = (to, path, body, headers, timeoutMs) =>
     .then(async (response) => ({ status: response.status, body: new Uint8Array(await response.arrayBuffer()) }))
     .catch(() => undefined);
 
-const node = new LegacyNode(
+const node = new UpstreamNode(
   { clock: systemClock, rng: systemRng, post },
   { id, address, enclave, seeds, secret, flavour: 'sopholeth' },
 );

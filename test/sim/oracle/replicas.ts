@@ -312,7 +312,7 @@ function* differences(world: World, ledger: Ledger, isExcused: Excuse): Generato
 }
 
 function isVersioned(write: WriteOperation | undefined): boolean {
-  return write?.host.kind !== 'legacy';
+  return write?.host.kind !== 'upstream';
 }
 
 /**

@@ -20,14 +20,14 @@ interface ConvergenceTiming {
   /** The largest number of seeds that any node has. */
   readonly seeds: number;
   /** Number of upstream nodes. */
-  readonly legacy: number;
+  readonly upstream: number;
 }
 
 const SEND_TIMEOUT_MS = 5000;
 const LONGEST_RETRY_PAUSE_MS = 3000;
 const LONGEST_ROUND_PAUSE_MS = 4000;
 const STRIKES = 3;
-const LEGACY_PING_INTERVAL_MS = 30_000;
+const UPSTREAM_PING_INTERVAL_MS = 30_000;
 
 /**
  * Returns the longest time that member tables may take to converge after faults stop. This is the sum of the worst
@@ -45,7 +45,7 @@ const LEGACY_PING_INTERVAL_MS = 30_000;
  * - Upstream nodes need three failed pings of their own, and keep announcing the dead node until then.
  */
 function convergenceBoundMs(nodes: number, timing: ConvergenceTiming): number {
-  const { pingIntervalMs, pingTimeoutMs, syncIntervalMs, recoveryIntervalMs, seeds, legacy } = timing;
+  const { pingIntervalMs, pingTimeoutMs, syncIntervalMs, recoveryIntervalMs, seeds, upstream } = timing;
   const askingMs = 2 * seeds * SEND_TIMEOUT_MS;
   const roundsMs = 2 * nodes * pingIntervalMs;
   const recoveryMs = LONGEST_RETRY_PAUSE_MS + askingMs;
@@ -53,8 +53,8 @@ function convergenceBoundMs(nodes: number, timing: ConvergenceTiming): number {
   const revivalMs = roundsMs + pingTimeoutMs;
   const spreadMs = (Math.ceil(Math.log2(Math.max(2, nodes))) + 3) * syncIntervalMs;
   const detectionMs = roundsMs + STRIKES * (pingIntervalMs + pingTimeoutMs);
-  const legacyMs = legacy === 0 ? 0 : (STRIKES + 1) * LEGACY_PING_INTERVAL_MS;
-  return recoveryMs + meetingMs + revivalMs + spreadMs + detectionMs + legacyMs;
+  const upstreamMs = upstream === 0 ? 0 : (STRIKES + 1) * UPSTREAM_PING_INTERVAL_MS;
+  return recoveryMs + meetingMs + revivalMs + spreadMs + detectionMs + upstreamMs;
 }
 
 /** Computes the convergence limit from the configuration of the running nodes. */
@@ -62,14 +62,14 @@ function convergenceBoundOf(world: World): number {
   const { members, hosts, nodes } = world;
   const most = (of: (node: SimNode) => number): number => Math.max(...members.map(of));
   if (members.length === 0) return 0;
-  const legacy = hosts.length - nodes.length;
-  return convergenceBoundMs(members.length + legacy, {
+  const upstream = hosts.length - nodes.length;
+  return convergenceBoundMs(members.length + upstream, {
     pingIntervalMs: most(({ config }) => config.pingIntervalMs),
     pingTimeoutMs: most(({ config }) => config.pingTimeoutMs),
     syncIntervalMs: most(({ config }) => config.syncIntervalMs),
     recoveryIntervalMs: most(({ config }) => config.recoveryIntervalMs),
     seeds: most(({ config }) => config.peers.length),
-    legacy,
+    upstream,
   });
 }
 
@@ -148,7 +148,7 @@ interface IdleCluster {
   /** Number of running members. */
   readonly nodes: number;
   /** How many of the running members are upstream nodes. */
-  readonly legacy: number;
+  readonly upstream: number;
   /** Number of processes that have exited. */
   readonly gone: number;
   readonly seeds: number;
@@ -195,17 +195,17 @@ const LONGEST_WAY_MS = 10_000;
  *   of the other terms.
  */
 function idleRequests(cluster: IdleCluster, windowMs: number): number {
-  const { nodes, legacy, gone, seeds, pingIntervalMs, syncIntervalMs } = cluster;
+  const { nodes, upstream, gone, seeds, pingIntervalMs, syncIntervalMs } = cluster;
   const intervals = Math.ceil(windowMs / syncIntervalMs) + 1;
   const probes = 2 * (Math.ceil(windowMs / pingIntervalMs) + 1);
   const syncs = 2 * 2 * (intervals + HURRIED_SYNCS);
-  const answersToLegacy = legacy * intervals * (nodes + 1);
-  const toLegacy = 3 * legacy * intervals;
+  const answersToUpstream = upstream * intervals * (nodes + 1);
+  const toUpstream = 3 * upstream * intervals;
   const rounds = nodes === 1 ? LONE_ROUNDS_PER_INTERVAL : SEED_ROUNDS_PER_INTERVAL;
   const searches = 2 * seeds * rounds * intervals;
   const doubts = gone * MENTIONS_PER_INTERVAL * intervals;
   const sessions = cluster.differing ? VAIN_SESSIONS * REQUESTS_OF_A_SESSION : 0;
-  return probes + syncs + answersToLegacy + toLegacy + searches + doubts + sessions;
+  return probes + syncs + answersToUpstream + toUpstream + searches + doubts + sessions;
 }
 
 /**
@@ -257,7 +257,7 @@ export class IdleWatch implements WorldObserver {
 function clusterOf({ config }: SimNode, hosts: readonly SimHost[], everyHost: readonly SimHost[]): IdleCluster {
   return {
     nodes: hosts.filter((host) => !isTransient(host)).length,
-    legacy: hosts.filter(({ kind }) => kind === 'legacy').length,
+    upstream: hosts.filter(({ kind }) => kind === 'upstream').length,
     gone: everyHost.length - hosts.length,
     seeds: config.peers.length,
     pingIntervalMs: config.pingIntervalMs,

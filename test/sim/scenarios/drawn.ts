@@ -1,7 +1,7 @@
 import type { HostPort } from '../../../src/basics/address.js';
 import { SeededRng } from '../../support/ports.js';
-import { FLAVOURS } from '../legacy/wire.js';
-import { type SimLegacy, startLegacy } from '../world/legacy-host.js';
+import { FLAVOURS } from '../upstream/wire.js';
+import { type SimUpstream, startUpstream } from '../world/upstream-host.js';
 import type { World, WorldOptions } from '../world/world.js';
 import { forkSeed } from '../world/world.js';
 import { AFTER_FAULTS_MS, Buggify, EQUAL_AFTER_FAULTS_MS } from './buggify.js';
@@ -73,14 +73,14 @@ function hasOldNodes(seed: number): boolean {
 class OldNodes {
   readonly #world: World;
   readonly #seeds: readonly HostPort[];
-  #nodes: readonly SimLegacy[] = [];
+  #nodes: readonly SimUpstream[] = [];
 
   constructor(world: World, cluster: SimCluster) {
     this.#world = world;
     this.#seeds = cluster.seats[0]?.seeds ?? [];
   }
 
-  get nodes(): readonly SimLegacy[] {
+  get nodes(): readonly SimUpstream[] {
     return this.#nodes;
   }
 
@@ -94,7 +94,7 @@ class OldNodes {
    * knows two peers never introduces itself again, and its pings don't include its address.
    */
   restartForgotten(): void {
-    const isRemembered = ({ id }: SimLegacy) =>
+    const isRemembered = ({ id }: SimUpstream) =>
       this.#world.nodes.some(({ core }) => core.cluster.members.get(id) !== undefined);
     this.#nodes = this.#nodes.map((old, i) => {
       if (isRemembered(old)) return old;
@@ -103,9 +103,9 @@ class OldNodes {
     });
   }
 
-  #start(index: number, address = this.#world.freeAddress()): SimLegacy {
+  #start(index: number, address = this.#world.freeAddress()): SimUpstream {
     const { secret } = drawWorld(this.#world.seed);
-    return startLegacy(this.#world, {
+    return startUpstream(this.#world, {
       id: `old${index + 1}`,
       address,
       enclave: 'default',

@@ -2,8 +2,8 @@ import type { NodeConfig } from '../../../src/config/node-config.js';
 import { selfInfo } from '../../../src/gossip/peers/self.js';
 import type { NodeInfo } from '../../../src/wire/message.js';
 import type { Oracle } from '../oracle/oracle.js';
-import { type SimLegacy, startLegacy } from '../world/legacy-host.js';
 import type { SimNode } from '../world/node.js';
+import { type SimUpstream, startUpstream } from '../world/upstream-host.js';
 import type { World } from '../world/world.js';
 import { reached, running, type Seat, SimCluster } from './cluster.js';
 import type { Scenario } from './scenario.js';
@@ -28,11 +28,11 @@ const RETURNED_MS = 10 * MINUTE_MS;
 class Rumours {
   readonly #world: World;
   readonly #impostor: Impostor;
-  readonly #old: SimLegacy;
+  readonly #old: SimUpstream;
   readonly #ghost: NodeInfo;
   #runs = true;
 
-  constructor(world: World, old: SimLegacy, ghost: NodeInfo) {
+  constructor(world: World, old: SimUpstream, ghost: NodeInfo) {
     this.#world = world;
     this.#impostor = new Impostor(world);
     this.#old = old;
@@ -71,7 +71,7 @@ export const removedForADay: Scenario = {
     const [first, , restarting, away, victim] = cluster.seats;
     if (first?.node === undefined || restarting?.node === undefined) throw new Error('expected six nodes');
     if (away?.node === undefined || victim?.node === undefined) throw new Error('expected six nodes');
-    const old = startLegacy(world, { id: 'old1', enclave: 'default', seeds: [first.address], flavour: 'go' });
+    const old = startUpstream(world, { id: 'old1', enclave: 'default', seeds: [first.address], flavour: 'go' });
     await world.run(2 * MINUTE_MS);
     const ghost = selfInfo(victim.node.self);
     await cutOff(cluster, oracle, away.node);

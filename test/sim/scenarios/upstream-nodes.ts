@@ -1,6 +1,6 @@
 import type { HostPort } from '../../../src/basics/address.js';
-import { FLAVOURS } from '../legacy/wire.js';
-import { type SimLegacy, startLegacy } from '../world/legacy-host.js';
+import { FLAVOURS } from '../upstream/wire.js';
+import { type SimUpstream, startUpstream } from '../world/upstream-host.js';
 import type { World } from '../world/world.js';
 import { reached, running, SimCluster } from './cluster.js';
 import type { Scenario } from './scenario.js';
@@ -70,7 +70,7 @@ export const oldStorm: Scenario = {
       world.violated('upstream nodes flood each other', `only ${theirs} requests, too few for a meaningful test`);
     if (ours > (CALM_PER_NODE_SECOND * OBSERVED_MS) / 1000)
       world.violated('a flood between upstream nodes does not spread', `${ours} requests from current nodes`);
-    for (const host of world.hosts) if (host.kind === 'legacy') world.kill(host);
+    for (const host of world.hosts) if (host.kind === 'upstream') world.kill(host);
     await oracle.atRest();
   },
 };
@@ -97,9 +97,14 @@ function addressesOf(cluster: SimCluster): readonly HostPort[] {
   return cluster.seats.map(({ address }) => address);
 }
 
-function startOld(world: World, count: number, seeds: readonly HostPort[], replication: number): readonly SimLegacy[] {
+function startOld(
+  world: World,
+  count: number,
+  seeds: readonly HostPort[],
+  replication: number,
+): readonly SimUpstream[] {
   return Array.from({ length: count }, (_, i) =>
-    startLegacy(world, {
+    startUpstream(world, {
       id: `old${i + 1}`,
       enclave: 'default',
       seeds,

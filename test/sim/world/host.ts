@@ -24,8 +24,8 @@ export interface SimHost extends SimListener {
   readonly address: HostPort;
   readonly machine: Machine;
   readonly process: SimProcess;
-  /** `ours` runs this repository's code. `legacy` is the model of the upstream nodes. `liar` only forges messages. */
-  readonly kind: 'ours' | 'legacy' | 'liar';
+  /** `ours` runs this repository's code. `upstream` is the model of the upstream nodes. `liar` only forges messages. */
+  readonly kind: 'ours' | 'upstream' | 'liar';
   /** Outgoing connections, by address. */
   readonly connections: ReadonlyMap<string, SimConnections>;
   /** Sorted ids of the members that this node considers alive. */

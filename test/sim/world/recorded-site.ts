@@ -2,9 +2,9 @@ import { decode } from 'cbor-x/index-no-eval';
 import { expect } from 'vitest';
 import { IF_ABSENT } from '../../../src/wire/conditional-change.js';
 import { decodeReplicaRequest } from '../../../src/wire/replica-codec.js';
-import { startLegacy } from './legacy-host.js';
 import { type NodeOptions, SimDisk } from './node.js';
 import { at, isReady, Site } from './site.js';
+import { startUpstream } from './upstream-host.js';
 
 /** Decodes times as they were sent. */
 const SENDERS_TIME = { nowMs: () => 0, sinceMs: () => 0 };
@@ -41,7 +41,7 @@ export class RecordedSite extends Site {
     this.#disks[id] ??= new SimDisk();
     this.nodes[id] =
       id === 'older'
-        ? startLegacy(this.world, { id, address, enclave: 'default', seeds: [at(1)], flavour: 'go' })
+        ? startUpstream(this.world, { id, address, enclave: 'default', seeds: [at(1)], flavour: 'go' })
         : this.world.startNode({
             ...{ id, address, seeds: [at(1)], disk: this.#disks[id], ...options },
             config: { ...this.#options.config, ...config },

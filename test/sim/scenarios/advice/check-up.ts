@@ -104,7 +104,7 @@ class CheckUp {
   }
 
   #replaceUpstream(seed: SimNode): void {
-    for (const host of this.#world.hosts.filter(({ kind }) => kind === 'legacy')) {
+    for (const host of this.#world.hosts.filter(({ kind }) => kind === 'upstream')) {
       this.#world.kill(host);
       this.#join(seed);
     }

@@ -5,8 +5,8 @@ import { isIn } from '../../../../src/wire/voter-list.js';
 import { BoundsHold } from '../../oracle/bounds.js';
 import { INVARIANTS } from '../../oracle/invariant.js';
 import type { Oracle } from '../../oracle/oracle.js';
-import { startLegacy } from '../../world/legacy-host.js';
 import type { SimNode } from '../../world/node.js';
+import { startUpstream } from '../../world/upstream-host.js';
 import type { World } from '../../world/world.js';
 import { idsOf } from '../anything/fleet.js';
 import { OpenNetwork } from '../open-network/network.js';
@@ -52,7 +52,7 @@ async function startNodes(network: OpenNetwork): Promise<void> {
   if (chance(rng, 0.3)) {
     const seeds = network.roots.map(({ address }) => address);
     network.log('an upstream node starts');
-    startLegacy(world, { id: 'old', enclave: ENCLAVE, seeds, flavour: 'go' });
+    startUpstream(world, { id: 'old', enclave: ENCLAVE, seeds, flavour: 'go' });
   }
   await world.run(3 * SECOND_MS);
   const late = (): readonly SimNode[] => world.members.filter((node) => !isReady(node));

@@ -1,7 +1,7 @@
 import type { ReadOutcome } from '../../../../src/replication/read-outcome.js';
 import { textOf } from '../../world/host.js';
-import { startLegacy } from '../../world/legacy-host.js';
 import type { SimNode } from '../../world/node.js';
+import { startUpstream } from '../../world/upstream-host.js';
 import type { World } from '../../world/world.js';
 import { reached, running, SimCluster } from '../cluster.js';
 import type { Scenario } from '../scenario.js';
@@ -154,7 +154,7 @@ export const missedWrites: Scenario = {
     const [writer] = nodes;
     const [seed] = seats;
     if (writer === undefined || seed === undefined) return;
-    const old = startLegacy(world, { id: 'old1', enclave: 'default', seeds: [seed.address], flavour: 'go' });
+    const old = startUpstream(world, { id: 'old1', enclave: 'default', seeds: [seed.address], flavour: 'go' });
     const isKnown = (): boolean => nodes.every(({ peers }) => peers.includes(old.id));
     await reached(world, 'all nodes list the upstream node', isKnown, KNOWN_MS);
     for (let round = 0; round < TIMES; round++) {

@@ -1,30 +1,30 @@
 import { formatHostPort, type HostPort } from '../../../src/basics/address.js';
 import type { Rng } from '../../../src/ports/ports.js';
-import { LegacyNode, type LegacyNodeOptions } from '../legacy/legacy-node.js';
-import type { LegacyPost } from '../legacy/parts.js';
+import type { UpstreamPost } from '../upstream/parts.js';
+import { UpstreamNode, type UpstreamNodeOptions } from '../upstream/upstream-node.js';
 import { SimConnections } from './connections.js';
 import type { HeldValue, PutStatus, SimHost } from './host.js';
 import type { HostAnswer, HostRequest, Machine } from './links.js';
 import { ProcessClock, SimProcess } from './process.js';
 import type { World } from './world.js';
 
-type SimLegacyOptions = Omit<LegacyNodeOptions, 'address'> & {
+type SimUpstreamOptions = Omit<UpstreamNodeOptions, 'address'> & {
   /** The machine to run on. Defaults to a new machine. */
   readonly address?: HostPort;
 };
 
 /** Runs the model of an upstream node on a simulated machine. */
-export class SimLegacy implements SimHost {
-  readonly kind = 'legacy';
+export class SimUpstream implements SimHost {
+  readonly kind = 'upstream';
   readonly id: string;
   readonly enclave: string;
   readonly machine: Machine;
   readonly process: SimProcess;
-  readonly node: LegacyNode;
+  readonly node: UpstreamNode;
   /** Outgoing connections, by address. Bounded by the number of peers in the run. */
   readonly connections = new Map<string, SimConnections>();
 
-  constructor(world: World, rng: Rng, machine: Machine, options: LegacyNodeOptions) {
+  constructor(world: World, rng: Rng, machine: Machine, options: UpstreamNodeOptions) {
     this.id = options.id;
     this.enclave = options.enclave;
     this.machine = machine;
@@ -37,12 +37,12 @@ export class SimLegacy implements SimHost {
       this.connections.set(name, known);
       return known;
     };
-    const post: LegacyPost = async (to, path, body, headers, timeoutMs) => {
+    const post: UpstreamPost = async (to, path, body, headers, timeoutMs) => {
       const request = { path, body, headers, timeoutMs, lane: 'bulk' } as const;
       const result = await connectionsTo(to).post(request, Number.POSITIVE_INFINITY);
       return 'answer' in result ? result.answer : undefined;
     };
-    this.node = new LegacyNode({ clock, rng, post }, options);
+    this.node = new UpstreamNode({ clock, rng, post }, options);
   }
 
   get address(): HostPort {
@@ -77,9 +77,9 @@ export class SimLegacy implements SimHost {
 }
 
 /** Starts an upstream node. */
-export function startLegacy(world: World, options: SimLegacyOptions): SimLegacy {
+export function startUpstream(world: World, options: SimUpstreamOptions): SimUpstream {
   const machine = world.network.machineAt(options.address ?? world.freeAddress());
   machine.label = options.id;
-  const rng = world.fork(`legacy ${options.id} ${world.everyHost.length}`);
-  return world.adopt(new SimLegacy(world, rng, machine, { ...options, address: machine.address }));
+  const rng = world.fork(`upstream ${options.id} ${world.everyHost.length}`);
+  return world.adopt(new SimUpstream(world, rng, machine, { ...options, address: machine.address }));
 }

@@ -2,17 +2,17 @@ import { type HostPort, sameHostPort } from '../../../src/basics/address.js';
 import type { Clock, Rng } from '../../../src/ports/ports.js';
 import {
   BOOTSTRAP_PATH,
-  type LegacyParts,
-  type LegacyPost,
-  type LegacyResponse,
-  LegacySender,
-  LegacyStore,
-  type LegacyValue,
   MESSAGE_PATH,
   PeerTable,
   Timers,
+  type UpstreamParts,
+  type UpstreamPost,
+  type UpstreamResponse,
+  UpstreamSender,
+  UpstreamStore,
+  type UpstreamValue,
 } from './parts.js';
-import { Heartbeat, LegacyTopology, Replication } from './rounds.js';
+import { Heartbeat, Replication, UpstreamTopology } from './rounds.js';
 import {
   answerText,
   Composer,
@@ -21,25 +21,25 @@ import {
   decodeMessage,
   encodeJoinAnswer,
   httpAddress,
-  type LegacyFlavour,
-  type LegacyMessage,
-  type LegacyNodeInfo,
   MessageIds,
   signatureFault,
+  type UpstreamFlavour,
+  type UpstreamMessage,
+  type UpstreamNodeInfo,
 } from './wire.js';
 
-export interface LegacyNodePorts {
+export interface UpstreamNodePorts {
   readonly clock: Clock;
   readonly rng: Rng;
-  readonly post: LegacyPost;
+  readonly post: UpstreamPost;
 }
 
-export interface LegacyNodeOptions {
+export interface UpstreamNodeOptions {
   readonly id: string;
   readonly address: HostPort;
   readonly enclave: string;
   readonly seeds: readonly HostPort[];
-  readonly flavour: LegacyFlavour;
+  readonly flavour: UpstreamFlavour;
   /** Defaults to 3. */
   readonly replication?: number;
   /** In seconds. Defaults to 300. */
@@ -57,16 +57,16 @@ const SOPHOLETH_VALUE_BYTES = 100 * 1024;
  * reappear, ACKs counted per message instead of per replica, and unversioned values. Each instance is one process, so a
  * restart needs a new instance.
  */
-export class LegacyNode {
-  readonly #options: LegacyNodeOptions;
-  readonly #self: LegacyNodeInfo;
-  readonly #parts: LegacyParts;
-  readonly #store: LegacyStore;
+export class UpstreamNode {
+  readonly #options: UpstreamNodeOptions;
+  readonly #self: UpstreamNodeInfo;
+  readonly #parts: UpstreamParts;
+  readonly #store: UpstreamStore;
   readonly #heartbeat: Heartbeat;
-  readonly #topology: LegacyTopology;
+  readonly #topology: UpstreamTopology;
   readonly #replication: Replication;
 
-  constructor(ports: LegacyNodePorts, options: LegacyNodeOptions) {
+  constructor(ports: UpstreamNodePorts, options: UpstreamNodeOptions) {
     const { id, address, enclave, flavour, replication = 3, minTtl = 300 } = options;
     const { clock, rng, post } = ports;
     this.#options = options;
@@ -83,12 +83,12 @@ export class LegacyNode {
       rng,
       timers: new Timers(clock),
       peers: new PeerTable(id),
-      sender: new LegacySender(post, flavour, options.secret),
+      sender: new UpstreamSender(post, flavour, options.secret),
       composer: new Composer(clock, new MessageIds(ports, flavour), this.#self),
     };
-    this.#store = new LegacyStore(clock);
+    this.#store = new UpstreamStore(clock);
     this.#heartbeat = new Heartbeat(this.#parts);
-    this.#topology = new LegacyTopology(this.#parts, replication);
+    this.#topology = new UpstreamTopology(this.#parts, replication);
     this.#replication = new Replication(this.#parts, this.#store, { enclave, replication, minTtl });
   }
 
@@ -97,7 +97,7 @@ export class LegacyNode {
     return this.#parts.peers.ids;
   }
 
-  get peerInfos(): readonly LegacyNodeInfo[] {
+  get peerInfos(): readonly UpstreamNodeInfo[] {
     return this.#parts.peers.infos;
   }
 
@@ -120,12 +120,12 @@ export class LegacyNode {
     return this.#replication.put(key, bytes, ttlSeconds);
   }
 
-  get(key: string): LegacyValue | undefined {
+  get(key: string): UpstreamValue | undefined {
     return this.#store.get(key);
   }
 
   /** Handles a POST from a peer. */
-  answer(path: string, headers: Readonly<Record<string, string | undefined>>, body: Uint8Array): LegacyResponse {
+  answer(path: string, headers: Readonly<Record<string, string | undefined>>, body: Uint8Array): UpstreamResponse {
     if (path !== MESSAGE_PATH && path !== BOOTSTRAP_PATH) return this.#refusal(404, 'Not found');
     const fault = this.#options.secret && signatureFault(this.#options.flavour, this.#options.secret, body, headers);
     if (fault) return this.#refusal(403, fault);
@@ -145,7 +145,7 @@ export class LegacyNode {
   }
 
   /** Only the Go nodes announce a new member to their peers. */
-  #admit(body: Uint8Array): LegacyResponse {
+  #admit(body: Uint8Array): UpstreamResponse {
     const { flavour } = this.#options;
     const joiner = decodeJoin(flavour, body);
     if (joiner === undefined) return this.#refusal(400, 'Invalid JSON');
@@ -155,7 +155,7 @@ export class LegacyNode {
     return { status: 200, body: encodeJoinAnswer(flavour, [...this.#parts.peers.infos, this.#self]) };
   }
 
-  #receive(body: Uint8Array): LegacyResponse {
+  #receive(body: Uint8Array): UpstreamResponse {
     const message = decodeMessage(this.#options.flavour, body);
     if (message === undefined) return this.#refusal(400, 'Invalid JSON');
     if (
@@ -169,14 +169,14 @@ export class LegacyNode {
   }
 
   /** Sopholeth lets no message change a peer's address or enclave. */
-  #disputes(info: LegacyNodeInfo | undefined): boolean {
+  #disputes(info: UpstreamNodeInfo | undefined): boolean {
     const known = info && this.#parts.peers.get(info.id);
     if (this.#options.flavour !== 'sopholeth' || info === undefined || known === undefined) return false;
     return !sameHostPort(httpAddress(info), httpAddress(known)) || info.enclave !== known.enclave;
   }
 
   /** Unknown message types are ignored. */
-  #dispatch(message: LegacyMessage): void {
+  #dispatch(message: UpstreamMessage): void {
     if (message.type === 'PUT') this.#replication.receivePut(message);
     else if (message.type === 'ACK') this.#replication.receiveAck(message);
     else if (message.type === 'PING') this.#heartbeat.receivePing(message);
@@ -184,7 +184,7 @@ export class LegacyNode {
     else this.#topology.receive(message);
   }
 
-  #refusal(status: number, text: string): LegacyResponse {
+  #refusal(status: number, text: string): UpstreamResponse {
     return { status, body: answerText(this.#options.flavour, text) };
   }
 }

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { formatHostPort, type HostPort } from '../../src/basics/address.js';
-import { LegacyNode, type LegacyNodeOptions } from '../sim/legacy/legacy-node.js';
-import type { LegacyPost, LegacyResponse } from '../sim/legacy/parts.js';
+import type { UpstreamPost, UpstreamResponse } from '../sim/upstream/parts.js';
+import { UpstreamNode, type UpstreamNodeOptions } from '../sim/upstream/upstream-node.js';
 import { SeededRng } from '../support/ports.js';
 import { loadRecordings, type Recording } from '../support/recordings.js';
 import { VirtualClock } from '../support/virtual-clock.js';
@@ -9,27 +9,27 @@ import { VirtualClock } from '../support/virtual-clock.js';
 /** One-way network delay. */
 const DELAY_MS = 1;
 
-type Endpoint = (path: string, headers: Readonly<Record<string, string>>, body: Uint8Array) => LegacyResponse;
+type Endpoint = (path: string, headers: Readonly<Record<string, string>>, body: Uint8Array) => UpstreamResponse;
 
 /**
- * A minimal network for `LegacyNode`, the simulator's model of upstream nodes. These tests compare that model with
+ * A minimal network for `UpstreamNode`, the simulator's model of upstream nodes. These tests compare that model with
  * recordings of the real nodes.
  */
-class LegacyNetwork {
+class UpstreamNetwork {
   readonly clock: VirtualClock = new VirtualClock();
   /** Keyed by address, with one entry per node in the test. */
   readonly #endpoints = new Map<string, Endpoint>();
 
   /** Creates a node without starting it. */
-  node(options: Omit<LegacyNodeOptions, 'address'> & { readonly address: HostPort }): LegacyNode {
-    return new LegacyNode({ clock: this.clock, rng: new SeededRng(1), post: this.#post }, options);
+  node(options: Omit<UpstreamNodeOptions, 'address'> & { readonly address: HostPort }): UpstreamNode {
+    return new UpstreamNode({ clock: this.clock, rng: new SeededRng(1), post: this.#post }, options);
   }
 
   listen(address: HostPort, endpoint: Endpoint): void {
     this.#endpoints.set(formatHostPort(address), endpoint);
   }
 
-  readonly #post: LegacyPost = async (to, path, body, headers, timeoutMs) => {
+  readonly #post: UpstreamPost = async (to, path, body, headers, timeoutMs) => {
     await this.clock.sleep(DELAY_MS);
     const response = this.#endpoints.get(formatHostPort(to))?.(path, headers, body);
     await this.clock.sleep(response === undefined ? timeoutMs - DELAY_MS : DELAY_MS);
@@ -66,7 +66,7 @@ const isPlayable = ({ kind, request, frame, body }: Recorded): boolean =>
   request !== '[]' &&
   !body?.includes('"key":"child-key"');
 
-async function put(node: LegacyNode, { kind, reqHeaders, reqBody }: Recorded): Promise<number> {
+async function put(node: UpstreamNode, { kind, reqHeaders, reqBody }: Recorded): Promise<number> {
   const url = new URL(kind.slice('PUT '.length), 'http://node');
   const ttl = Number(url.searchParams.get('ttl') ?? reqHeaders?.['x-ttl']);
   return await node.put(decodeURIComponent(url.pathname.slice('/v1/data/'.length)), bytesOf(reqBody ?? ''), ttl);
@@ -77,7 +77,7 @@ async function put(node: LegacyNode, { kind, reqHeaders, reqBody }: Recorded): P
  * messages that the model sent.
  */
 async function play(records: readonly Recorded[]): Promise<{ answers: string[]; expected: string[]; heard: string[] }> {
-  const network = new LegacyNetwork();
+  const network = new UpstreamNetwork();
   const join = JSON.parse(records[0]?.body ?? '{}');
   const address = { host: join.address, port: join.http_port };
   const node = network.node({
@@ -121,7 +121,7 @@ async function play(records: readonly Recorded[]): Promise<{ answers: string[]; 
   return { answers, expected, heard };
 }
 
-describe.each(['go-open', 'ts-open'] as const)('LegacyNode replaying %s', (name) => {
+describe.each(['go-open', 'ts-open'] as const)('UpstreamNode replaying %s', (name) => {
   const records: readonly Recorded[] = loadRecordings(name).records.filter(isPlayable);
 
   test('returns the same responses as the real node, byte for byte', async () => {
@@ -138,11 +138,11 @@ describe.each(['go-open', 'ts-open'] as const)('LegacyNode replaying %s', (name)
   });
 });
 
-test('LegacyNode signs a bootstrap request like the real node', async () => {
+test('UpstreamNode signs a bootstrap request like the real node', async () => {
   const { secret, records } = loadRecordings('ts-transient-signed');
   const recorded = records[0];
   const join = JSON.parse(recorded?.body ?? '{}');
-  const network = new LegacyNetwork();
+  const network = new UpstreamNetwork();
   const seed = { host: '127.0.0.1', port: 1 };
   const node = network.node({
     id: join.node_id,

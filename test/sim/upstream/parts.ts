@@ -6,10 +6,10 @@ import {
   encodeJoin,
   encodeMessage,
   httpAddress,
-  type LegacyFlavour,
-  type LegacyMessage,
-  type LegacyNodeInfo,
   signatureHeader,
+  type UpstreamFlavour,
+  type UpstreamMessage,
+  type UpstreamNodeInfo,
 } from './wire.js';
 
 /** A group of timers that can be cancelled together. */
@@ -63,7 +63,7 @@ export class Timers {
 const FAILED_PINGS_TO_EVICT = 3;
 
 interface Peer {
-  info: LegacyNodeInfo;
+  info: UpstreamNodeInfo;
   failedPings: number;
 }
 
@@ -85,22 +85,22 @@ export class PeerTable {
     return [...this.#peers.keys()];
   }
 
-  get infos(): readonly LegacyNodeInfo[] {
+  get infos(): readonly UpstreamNodeInfo[] {
     return [...this.#peers.values()].map((peer) => peer.info);
   }
 
-  get(id: string): LegacyNodeInfo | undefined {
+  get(id: string): UpstreamNodeInfo | undefined {
     return this.#peers.get(id)?.info;
   }
 
-  of(enclave: string): readonly LegacyNodeInfo[] {
+  of(enclave: string): readonly UpstreamNodeInfo[] {
     return this.infos.filter((info) => info.enclave === enclave);
   }
 
   /**
    * Adds or updates a peer; the latest address wins. Ignores this node itself, and entries without an id or address.
    */
-  learn(info: LegacyNodeInfo): void {
+  learn(info: UpstreamNodeInfo): void {
     if (info.id === this.#selfId || info.id === '' || info.address === '' || info.http_port === 0) return;
     const known = this.#peers.get(info.id);
     if (known === undefined) this.#peers.set(info.id, { info, failedPings: 0 });
@@ -124,7 +124,7 @@ export const BOOTSTRAP_PATH = '/v1/bootstrap';
 
 const SEND_TIMEOUT_MS = 5000;
 
-export interface LegacyResponse {
+export interface UpstreamResponse {
   readonly status: number;
   readonly body: Uint8Array;
 }
@@ -133,35 +133,35 @@ export interface LegacyResponse {
  * Posts a body, and resolves to `undefined` if no response arrives within `timeoutMs`. Never rejects. Each call must
  * take some virtual time, or nodes that answer each other forever would freeze the clock.
  */
-export type LegacyPost = (
+export type UpstreamPost = (
   to: HostPort,
   path: string,
   body: Uint8Array,
   headers: Readonly<Record<string, string>>,
   timeoutMs: number,
-) => Promise<LegacyResponse | undefined>;
+) => Promise<UpstreamResponse | undefined>;
 
 /** Sends a node's requests, signed if the cluster has a secret. Any status other than 200 counts as a failure. */
-export class LegacySender {
-  readonly #post: LegacyPost;
-  readonly #flavour: LegacyFlavour;
+export class UpstreamSender {
+  readonly #post: UpstreamPost;
+  readonly #flavour: UpstreamFlavour;
   readonly #secret: string | undefined;
   #closed = false;
 
-  constructor(post: LegacyPost, flavour: LegacyFlavour, secret: string | undefined) {
+  constructor(post: UpstreamPost, flavour: UpstreamFlavour, secret: string | undefined) {
     this.#post = post;
     this.#flavour = flavour;
     this.#secret = secret;
   }
 
   /** Returns true if the peer accepted the message. */
-  async send(to: LegacyNodeInfo, message: LegacyMessage): Promise<boolean> {
+  async send(to: UpstreamNodeInfo, message: UpstreamMessage): Promise<boolean> {
     const body = encodeMessage(this.#flavour, message);
     return (await this.#request(httpAddress(to), MESSAGE_PATH, body)) !== undefined;
   }
 
   /** Requests a seed's node list. Returns `undefined` on failure. */
-  async join(seed: HostPort, self: LegacyNodeInfo): Promise<readonly LegacyNodeInfo[] | undefined> {
+  async join(seed: HostPort, self: UpstreamNodeInfo): Promise<readonly UpstreamNodeInfo[] | undefined> {
     const body = await this.#request(seed, BOOTSTRAP_PATH, encodeJoin(this.#flavour, self));
     return body && decodeJoinAnswer(this.#flavour, body);
   }
@@ -211,23 +211,23 @@ export class SeenIds {
   }
 }
 
-export interface LegacyValue {
+export interface UpstreamValue {
   readonly bytes: Uint8Array;
   /** Wall-clock time in milliseconds. */
   readonly expiresAtMs: number;
 }
 
-interface LegacyStoredValue {
+interface UpstreamStoredValue {
   readonly bytes: Uint8Array;
   /** Monotonic, so a wall-clock jump doesn't affect the TTL. */
   readonly deadlineMs: number;
 }
 
 /** An upstream node's store. Values have no versions: the last write to arrive wins, and its TTL starts on arrival. */
-export class LegacyStore {
+export class UpstreamStore {
   readonly #clock: Clock;
   /** Stored values by key. `sweep` drops the expired ones. */
-  readonly #held = new Map<string, LegacyStoredValue>();
+  readonly #held = new Map<string, UpstreamStoredValue>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -237,7 +237,7 @@ export class LegacyStore {
     this.#held.set(key, { bytes, deadlineMs: this.#clock.monotonicMs() + ttlS * 1000 });
   }
 
-  get(key: string): LegacyValue | undefined {
+  get(key: string): UpstreamValue | undefined {
     const held = this.#held.get(key);
     if (held === undefined || this.#isOver(held)) return undefined;
     return { bytes: held.bytes, expiresAtMs: this.#clock.nowMs() + held.deadlineMs - this.#clock.monotonicMs() };
@@ -247,7 +247,7 @@ export class LegacyStore {
     for (const [key, held] of this.#held) if (this.#isOver(held)) this.#held.delete(key);
   }
 
-  #isOver(held: LegacyStoredValue): boolean {
+  #isOver(held: UpstreamStoredValue): boolean {
     return this.#clock.monotonicMs() >= held.deadlineMs;
   }
 }
@@ -255,7 +255,7 @@ export class LegacyStore {
 /** How long a write waits for its quorum. */
 const WRITE_TIMEOUT_MS = 5000;
 
-interface LegacyPendingWrite {
+interface UpstreamPendingWrite {
   copies: number;
   readonly quorum: number;
   readonly timer: Timer;
@@ -271,7 +271,7 @@ export function quorumOf(enclaveNodes: number, replication: number): number {
 export class PendingWrites {
   readonly #timers: Timers;
   /** Pending writes by message id. Each entry is removed within the 5 s write timeout. */
-  readonly #pending = new Map<string, LegacyPendingWrite>();
+  readonly #pending = new Map<string, UpstreamPendingWrite>();
   #ended = false;
 
   constructor(timers: Timers) {
@@ -309,12 +309,12 @@ export class PendingWrites {
 }
 
 /** Dependencies shared by a node's components. */
-export interface LegacyParts {
-  readonly flavour: LegacyFlavour;
+export interface UpstreamParts {
+  readonly flavour: UpstreamFlavour;
   readonly clock: Clock;
   readonly rng: Rng;
   readonly timers: Timers;
   readonly peers: PeerTable;
-  readonly sender: LegacySender;
+  readonly sender: UpstreamSender;
   readonly composer: Composer;
 }

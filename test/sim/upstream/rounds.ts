@@ -1,6 +1,6 @@
 import { sample } from '../../../src/ports/ports.js';
-import { type LegacyParts, type LegacyStore, PendingWrites, quorumOf, SeenIds } from './parts.js';
-import type { LegacyMessage, LegacyNodeInfo } from './wire.js';
+import { PendingWrites, quorumOf, SeenIds, type UpstreamParts, type UpstreamStore } from './parts.js';
+import type { UpstreamMessage, UpstreamNodeInfo } from './wire.js';
 
 const PING_INTERVAL_MS = 30_000;
 
@@ -9,9 +9,9 @@ const PING_INTERVAL_MS = 30_000;
  * resets the count.
  */
 export class Heartbeat {
-  readonly #parts: LegacyParts;
+  readonly #parts: UpstreamParts;
 
-  constructor(parts: LegacyParts) {
+  constructor(parts: UpstreamParts) {
     this.#parts = parts;
   }
 
@@ -22,17 +22,17 @@ export class Heartbeat {
   }
 
   /** Pings from unknown nodes get no PONG. */
-  receivePing(message: LegacyMessage): void {
+  receivePing(message: UpstreamMessage): void {
     const { peers, sender, composer } = this.#parts;
     const peer = peers.get(message.from);
     if (peer !== undefined) void sender.send(peer, composer.pong(peer.id));
   }
 
-  receivePong(message: LegacyMessage): void {
+  receivePong(message: UpstreamMessage): void {
     this.#parts.peers.clear(message.from);
   }
 
-  async #ping(peer: LegacyNodeInfo): Promise<void> {
+  async #ping(peer: UpstreamNodeInfo): Promise<void> {
     const { peers, sender, composer } = this.#parts;
     if (!(await sender.send(peer, composer.ping(peer.id)))) peers.pingFailed(peer.id);
   }
@@ -55,13 +55,13 @@ const MAX_OWED = 4;
  * describes itself. The answer includes a SYNC of the same kind, so two nodes keep answering each other forever.
  * Sopholeth asks with a SYNC_REQUEST instead, and answers no SYNC.
  */
-export class LegacyTopology {
-  readonly #parts: LegacyParts;
+export class UpstreamTopology {
+  readonly #parts: UpstreamParts;
   readonly #replication: number;
   /** Pending answers per peer, including the one being sent. At most `MAX_OWED`; the entry is deleted at zero. */
   readonly #owed = new Map<string, number>();
 
-  constructor(parts: LegacyParts, replication: number) {
+  constructor(parts: UpstreamParts, replication: number) {
     this.#parts = parts;
     this.#replication = replication;
   }
@@ -79,7 +79,7 @@ export class LegacyTopology {
   }
 
   /** Adds any node that a SYNC describes, even if it was evicted or died long ago. */
-  receive(message: LegacyMessage): void {
+  receive(message: UpstreamMessage): void {
     const info = message.node_info;
     const isRequest = message.type === this.#requestType;
     if (info === undefined || !(isRequest || message.type === 'SYNC')) return;
@@ -88,12 +88,12 @@ export class LegacyTopology {
   }
 
   /** Announces a new member to all other peers. */
-  spread(joiner: LegacyNodeInfo): void {
+  spread(joiner: UpstreamNodeInfo): void {
     const others = this.#parts.peers.infos.filter((peer) => peer.id !== joiner.id);
     for (const peer of others) void this.#tell(peer, joiner);
   }
 
-  async #tell(peer: LegacyNodeInfo, joiner: LegacyNodeInfo): Promise<void> {
+  async #tell(peer: UpstreamNodeInfo, joiner: UpstreamNodeInfo): Promise<void> {
     const { timers, sender, composer } = this.#parts;
     const hearsay = composer.sync(joiner);
     if (await sender.send(peer, hearsay)) return;
@@ -146,13 +146,13 @@ interface ReplicationOptions {
 
 /** Handles writes from clients and peers. */
 export class Replication {
-  readonly #parts: LegacyParts;
-  readonly #store: LegacyStore;
+  readonly #parts: UpstreamParts;
+  readonly #store: UpstreamStore;
   readonly #options: ReplicationOptions;
   readonly #seen: SeenIds;
   readonly #pending: PendingWrites;
 
-  constructor(parts: LegacyParts, store: LegacyStore, options: ReplicationOptions) {
+  constructor(parts: UpstreamParts, store: UpstreamStore, options: ReplicationOptions) {
     this.#parts = parts;
     this.#store = store;
     this.#options = options;
@@ -172,7 +172,7 @@ export class Replication {
     return done;
   }
 
-  receivePut(message: LegacyMessage): void {
+  receivePut(message: UpstreamMessage): void {
     if (!this.#seen.isNew(message.message_id)) return;
     const bytes = Buffer.from(message.data ?? '', 'base64');
     this.#store.put(message.key ?? '', bytes, this.#clamp(message.ttl ?? 0));
@@ -182,7 +182,7 @@ export class Replication {
     this.#forward(message);
   }
 
-  receiveAck(message: LegacyMessage): void {
+  receiveAck(message: UpstreamMessage): void {
     this.#pending.ack(message.message_id);
   }
 
@@ -190,21 +190,21 @@ export class Replication {
     this.#pending.end();
   }
 
-  #forward({ hops = 0, ...message }: LegacyMessage): void {
+  #forward({ hops = 0, ...message }: UpstreamMessage): void {
     const peers = this.#enclavePeers();
     if (peers.length <= FULL_FAN_OUT || hops >= MAX_HOPS) return;
     const candidates = peers.filter((peer) => peer.id !== message.from);
     this.#send({ ...message, hops: hops + 1 }, peers, candidates);
   }
 
-  #send(message: LegacyMessage, peers: readonly LegacyNodeInfo[], candidates: readonly LegacyNodeInfo[]): void {
+  #send(message: UpstreamMessage, peers: readonly UpstreamNodeInfo[], candidates: readonly UpstreamNodeInfo[]): void {
     const { rng, sender } = this.#parts;
     const isSample = peers.length > FULL_FAN_OUT;
     const targets = isSample ? sample(rng, candidates, Math.ceil(Math.sqrt(peers.length))) : candidates;
     for (const peer of targets) void sender.send(peer, message);
   }
 
-  #enclavePeers(): readonly LegacyNodeInfo[] {
+  #enclavePeers(): readonly UpstreamNodeInfo[] {
     return this.#parts.peers.of(this.#options.enclave);
   }
 

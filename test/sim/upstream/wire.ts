@@ -5,15 +5,15 @@ import { type Clock, type Rng, randomInt } from '../../../src/ports/ports.js';
 /** REPRAM's two implementations. They differ in field order, message ids and handling of bad input. */
 export const FLAVOURS = ['go', 'ts'] as const;
 /** Sopholeth descends from the Go node. Its model follows its source, because we have no recordings of it. */
-export type LegacyFlavour = (typeof FLAVOURS)[number] | 'sopholeth';
+export type UpstreamFlavour = (typeof FLAVOURS)[number] | 'sopholeth';
 
 /** Go's HTTP helpers append a newline to text and JSON responses. The TypeScript node doesn't. */
-export function answerText(flavour: LegacyFlavour, text: string): Uint8Array {
+export function answerText(flavour: UpstreamFlavour, text: string): Uint8Array {
   return Buffer.from(flavour === 'ts' ? text : `${text}\n`);
 }
 
 /** Go escapes HTML-sensitive characters in JSON, so `<` becomes `\u003c`. */
-function stringify(flavour: LegacyFlavour, value: unknown): string {
+function stringify(flavour: UpstreamFlavour, value: unknown): string {
   const text = JSON.stringify(value);
   if (flavour === 'ts') return text;
   return text.replace(/[<>&\u2028\u2029]/g, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
@@ -33,12 +33,12 @@ function parseJson(body: Uint8Array): unknown {
  * rejects the whole body (`ok` becomes false). The TypeScript node treats that field as missing, and even accepts an
  * array as an object.
  */
-class LegacyFields {
+class UpstreamFields {
   readonly #strict: boolean;
   readonly #fields: Readonly<Record<string, unknown>>;
   #ok = true;
 
-  constructor(flavour: LegacyFlavour, value: unknown) {
+  constructor(flavour: UpstreamFlavour, value: unknown) {
     this.#strict = flavour !== 'ts';
     const isObject = typeof value === 'object' && value !== null;
     if (!isObject || (this.#strict && Array.isArray(value))) this.#ok = false;
@@ -93,7 +93,7 @@ const DEFAULT_ENCLAVE = 'default';
 export const DEFAULT_GOSSIP_PORT = 9090;
 
 /** A node's description, with the field names and order used on the wire. */
-export interface LegacyNodeInfo {
+export interface UpstreamNodeInfo {
   readonly id: string;
   readonly address: string;
   readonly port: number;
@@ -101,8 +101,8 @@ export interface LegacyNodeInfo {
   readonly enclave: string;
 }
 
-function readNodeInfo(flavour: LegacyFlavour, value: unknown): LegacyNodeInfo | undefined {
-  const fields = new LegacyFields(flavour, value);
+function readNodeInfo(flavour: UpstreamFlavour, value: unknown): UpstreamNodeInfo | undefined {
+  const fields = new UpstreamFields(flavour, value);
   const info = {
     id: fields.text('id'),
     address: fields.text('address'),
@@ -113,14 +113,14 @@ function readNodeInfo(flavour: LegacyFlavour, value: unknown): LegacyNodeInfo | 
   return fields.ok ? info : undefined;
 }
 
-export function httpAddress(info: LegacyNodeInfo): HostPort {
+export function httpAddress(info: UpstreamNodeInfo): HostPort {
   return { host: info.address, port: info.http_port };
 }
 
 /**
  * A gossip message, with the field names used on the wire. An empty string or zero is equivalent to a missing field.
  */
-export interface LegacyMessage {
+export interface UpstreamMessage {
   readonly type: string;
   readonly from: string;
   readonly to?: string;
@@ -133,18 +133,18 @@ export interface LegacyMessage {
   readonly timestamp: number;
   readonly message_id: string;
   readonly hops?: number;
-  readonly node_info?: LegacyNodeInfo;
+  readonly node_info?: UpstreamNodeInfo;
 }
 
 const FIELD_ORDER = {
   go: ['type', 'from', 'to', 'key', 'data', 'ttl', 'timestamp', 'message_id', 'node_info'],
   sopholeth: ['type', 'from', 'to', 'key', 'data', 'ttl', 'timestamp', 'message_id', 'hops', 'node_info'],
   ts: ['type', 'from', 'timestamp', 'message_id', 'to', 'key', 'data', 'ttl', 'node_info'],
-} as const satisfies Record<LegacyFlavour, readonly (keyof LegacyMessage)[]>;
+} as const satisfies Record<UpstreamFlavour, readonly (keyof UpstreamMessage)[]>;
 
 const NEVER_LEFT_OUT: ReadonlySet<string> = new Set(['type', 'from', 'timestamp', 'message_id']);
 
-export function encodeMessage(flavour: LegacyFlavour, message: LegacyMessage): Uint8Array {
+export function encodeMessage(flavour: UpstreamFlavour, message: UpstreamMessage): Uint8Array {
   const fields: Record<string, unknown> = {};
   for (const name of FIELD_ORDER[flavour]) {
     if (message[name] || NEVER_LEFT_OUT.has(name)) fields[name] = message[name];
@@ -153,10 +153,10 @@ export function encodeMessage(flavour: LegacyFlavour, message: LegacyMessage): U
 }
 
 /** Decodes a message, dropping fields that upstream nodes don't know. Returns `undefined` if the body is invalid. */
-export function decodeMessage(flavour: LegacyFlavour, body: Uint8Array): LegacyMessage | undefined {
-  const fields = new LegacyFields(flavour, parseJson(body));
+export function decodeMessage(flavour: UpstreamFlavour, body: Uint8Array): UpstreamMessage | undefined {
+  const fields = new UpstreamFields(flavour, parseJson(body));
   const info = fields.inside('node_info', (value) => readNodeInfo(flavour, value));
-  const message: LegacyMessage = {
+  const message: UpstreamMessage = {
     type: fields.text('type'),
     from: fields.text('from'),
     to: fields.text('to'),
@@ -172,14 +172,14 @@ export function decodeMessage(flavour: LegacyFlavour, body: Uint8Array): LegacyM
 }
 
 /** A join request has the same content as a node_info, with different field names. */
-export function encodeJoin(flavour: LegacyFlavour, self: LegacyNodeInfo): Uint8Array {
+export function encodeJoin(flavour: UpstreamFlavour, self: UpstreamNodeInfo): Uint8Array {
   const { id, address, port, http_port, enclave } = self;
   return Buffer.from(stringify(flavour, { node_id: id, address, gossip_port: port, http_port, enclave }));
 }
 
 /** Returns the joining node, or `undefined` if the request is invalid. */
-export function decodeJoin(flavour: LegacyFlavour, body: Uint8Array): LegacyNodeInfo | undefined {
-  const fields = new LegacyFields(flavour, parseJson(body));
+export function decodeJoin(flavour: UpstreamFlavour, body: Uint8Array): UpstreamNodeInfo | undefined {
+  const fields = new UpstreamFields(flavour, parseJson(body));
   const info = {
     id: fields.text('node_id'),
     address: fields.text('address'),
@@ -191,24 +191,24 @@ export function decodeJoin(flavour: LegacyFlavour, body: Uint8Array): LegacyNode
 }
 
 /** The response to a join request lists all known nodes, with the responder last. */
-export function encodeJoinAnswer(flavour: LegacyFlavour, peers: readonly LegacyNodeInfo[]): Uint8Array {
+export function encodeJoinAnswer(flavour: UpstreamFlavour, peers: readonly UpstreamNodeInfo[]): Uint8Array {
   return answerText(flavour, stringify(flavour, { success: true, peers }));
 }
 
 /** Returns the listed nodes, or `undefined` if the response is invalid. */
-export function decodeJoinAnswer(flavour: LegacyFlavour, body: Uint8Array): readonly LegacyNodeInfo[] | undefined {
-  const fields = new LegacyFields(flavour, parseJson(body));
+export function decodeJoinAnswer(flavour: UpstreamFlavour, body: Uint8Array): readonly UpstreamNodeInfo[] | undefined {
+  const fields = new UpstreamFields(flavour, parseJson(body));
   const infos = fields.list('peers').map((value) => readNodeInfo(flavour, value));
   return fields.ok ? infos.filter((info) => info !== undefined) : undefined;
 }
 
-function headerOf(flavour: LegacyFlavour): string {
+function headerOf(flavour: UpstreamFlavour): string {
   return flavour === 'sopholeth' ? 'x-gossip-signature' : 'x-repram-signature';
 }
 
 /** Signs a body with a hex-encoded HMAC-SHA256. The key is the secret in UTF-8. */
 export function signatureHeader(
-  flavour: LegacyFlavour,
+  flavour: UpstreamFlavour,
   secret: string,
   body: Uint8Array,
 ): Readonly<Record<string, string>> {
@@ -220,7 +220,7 @@ export function signatureHeader(
  * nodes.
  */
 export function signatureFault(
-  flavour: LegacyFlavour,
+  flavour: UpstreamFlavour,
   secret: string,
   body: Uint8Array,
   headers: Readonly<Record<string, string | undefined>>,
@@ -241,12 +241,12 @@ export function signatureFault(
 export class MessageIds {
   readonly #clock: Clock;
   readonly #rng: Rng;
-  readonly #flavour: LegacyFlavour;
+  readonly #flavour: UpstreamFlavour;
   #counter = 0;
   #lastMs = -1;
   #fraction = 0;
 
-  constructor(ports: { readonly clock: Clock; readonly rng: Rng }, flavour: LegacyFlavour) {
+  constructor(ports: { readonly clock: Clock; readonly rng: Rng }, flavour: UpstreamFlavour) {
     this.#clock = ports.clock;
     this.#rng = ports.rng;
     this.#flavour = flavour;
@@ -281,43 +281,43 @@ export class MessageIds {
   }
 }
 
-type LegacyBody = Partial<Omit<LegacyMessage, 'type' | 'from' | 'timestamp'>>;
+type UpstreamBody = Partial<Omit<UpstreamMessage, 'type' | 'from' | 'timestamp'>>;
 
 export class Composer {
   readonly #clock: Clock;
   readonly #ids: MessageIds;
-  readonly #self: LegacyNodeInfo;
+  readonly #self: UpstreamNodeInfo;
 
-  constructor(clock: Clock, ids: MessageIds, self: LegacyNodeInfo) {
+  constructor(clock: Clock, ids: MessageIds, self: UpstreamNodeInfo) {
     this.#clock = clock;
     this.#ids = ids;
     this.#self = self;
   }
 
-  ping(to: string): LegacyMessage {
+  ping(to: string): UpstreamMessage {
     return this.#message('PING', { to });
   }
 
-  pong(to: string): LegacyMessage {
+  pong(to: string): UpstreamMessage {
     return this.#message('PONG', { to, node_info: this.#self });
   }
 
   /** Builds a SYNC that describes this node, or another node if `info` is given. */
-  sync(info: LegacyNodeInfo = this.#self): LegacyMessage {
+  sync(info: UpstreamNodeInfo = this.#self): UpstreamMessage {
     return this.#message('SYNC', { node_info: info });
   }
 
-  put(key: string, bytes: Uint8Array, ttl: number): LegacyMessage {
+  put(key: string, bytes: Uint8Array, ttl: number): UpstreamMessage {
     const data = Buffer.from(bytes).toString('base64');
     return this.#message('PUT', { key, data, ttl, message_id: this.#ids.forWrite(key) });
   }
 
   /** An ACK reuses the write's message id. */
-  ack(put: LegacyMessage): LegacyMessage {
+  ack(put: UpstreamMessage): UpstreamMessage {
     return this.#message('ACK', { to: put.from, key: put.key ?? '', message_id: put.message_id });
   }
 
-  #message(type: string, body: LegacyBody): LegacyMessage {
+  #message(type: string, body: UpstreamBody): UpstreamMessage {
     const timestamp = Math.floor(this.#clock.nowMs() / 1000);
     return { type, from: this.#self.id, timestamp, ...body, message_id: body.message_id ?? this.#ids.forOther() };
   }
