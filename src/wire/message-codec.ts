@@ -50,7 +50,7 @@ import {
   readNodeInfo,
   readNodeList,
 } from './node-info.js';
-import { readHops } from './sopholeth.js';
+import { readHops, readInReplyTo } from './sopholeth.js';
 import { readUpdates, updateJson } from './update-codec.js';
 import { readWitness, witnessRow } from './voter-list-codec.js';
 
@@ -78,7 +78,12 @@ function otherFields(message: Exclude<Message, PutMessage | PutsMessage | AckMes
     case 'PING':
       return { ...base, ...probeFields(message), x: extensionJson(pingJson(message), message) };
     case 'PONG':
-      return { ...base, ...probeFields(message), x: extensionJson(pongJson(message), message) };
+      return {
+        ...base,
+        ...probeFields(message),
+        in_reply_to: message.inReplyTo || undefined,
+        x: extensionJson(pongJson(message), message),
+      };
     case 'SYNC':
       return {
         ...base,
@@ -165,7 +170,7 @@ export function messageOf(object: JsonObject): MessageResult {
   return { ok: true, message };
 }
 
-type ProbeFields = Omit<PongMessage, 'type' | 'known' | 'knownIsGone' | 'room' | 'updates'>;
+type ProbeFields = Omit<PongMessage, 'type' | 'inReplyTo' | 'known' | 'knownIsGone' | 'room' | 'updates'>;
 
 /** Returns `undefined` only if a field is invalid. */
 type MessageDecoder = (fields: FieldReader) => Message | undefined;
@@ -183,7 +188,11 @@ const READERS = {
     ...fields.optional('x', readAckExtension),
   }),
   PING: (fields) => ({ ...readProbe('PING', fields), ...fields.optional('x', readPingExtension) }),
-  PONG: (fields) => ({ ...readProbe('PONG', fields), ...fields.optional('x', readPongExtension) }),
+  PONG: (fields) => ({
+    ...readProbe('PONG', fields),
+    ...readInReplyTo(fields),
+    ...fields.optional('x', readPongExtension),
+  }),
   SYNC: readSync,
   SYNC_REQUEST: (fields) => {
     const sync = readSync(fields);

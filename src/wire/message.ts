@@ -290,6 +290,8 @@ export interface PingMessage extends MessageBase {
 export interface PongMessage extends MessageBase {
   readonly type: 'PONG';
   readonly to: string;
+  /** The PING's message id (`in_reply_to`). Sopholeth ignores a PONG without it, and evicts the sender. */
+  readonly inReplyTo?: string;
   readonly nodeInfo?: NodeInfo;
   /**
    * The responder's record of the PING's sender, if that record is newer than the sender's own description (`x.known`).

@@ -2,7 +2,7 @@
 
 import { formatHostPort, parseHostPort } from '../basics/address.js';
 import type { FieldReader } from './fields.js';
-import type { NodeInfo, PutMessage } from './message.js';
+import type { NodeInfo, PongMessage, PutMessage } from './message.js';
 
 /** A write that has been forwarded this often is stored, but goes no further. */
 export const MAX_HOPS = 8;
@@ -10,6 +10,11 @@ export const MAX_HOPS = 8;
 export function readHops(fields: FieldReader): Pick<PutMessage, 'hops'> {
   const hops = fields.parsed('hops', (value) => (Number.isInteger(value) ? Number(value) : undefined));
   return hops ? { hops: hops < 0 ? MAX_HOPS : Math.min(hops, MAX_HOPS) } : {};
+}
+
+export function readInReplyTo(fields: FieldReader): Pick<PongMessage, 'inReplyTo'> {
+  const inReplyTo = fields.optionalMessageId('in_reply_to');
+  return inReplyTo === '' ? {} : { inReplyTo };
 }
 
 type Route = Pick<NodeInfo, 'address' | 'httpPort' | 'isHttps'>;

@@ -69,3 +69,12 @@ test('a disputed member does not end the answer to a SYNC_REQUEST', async () => 
   await bench.clock.run(0);
   expect(bench.transport.of('SYNC').map(({ message }) => message.nodeInfo.id)).toEqual(['disputed', 'other', 'self']);
 });
+
+test('the PONG to an upstream node names its PING and its recipient', async () => {
+  const bench = new ClusterBench();
+  await bench.verify(infoOf('s0'));
+  bench.cluster.inbox.receive(decode({ type: 'PING', to: 'self', message_id: 'probe-7' }).message);
+  await bench.clock.run(0);
+  const pongs = bench.transport.of('PONG').map(({ message }) => JSON.parse(String(encodeMessage(message))));
+  expect(pongs).toMatchObject([{ from: 'self', to: 's0', in_reply_to: 'probe-7', node_info: { id: 'self' } }]);
+});

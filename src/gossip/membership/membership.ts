@@ -172,7 +172,7 @@ export class Membership {
       ...this.updateSender.along(pinger),
     });
     if (message.wantsReply) return { kind: 'ok', reply: pong };
-    void sender.send(pinger, pong);
+    void sender.send(pinger, { ...pong, inReplyTo: message.messageId });
     return OK;
   }
 
