@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { usageOf } from '../../src/api/status/usage.js';
 import { MAX_EXPIRED_VERSIONS } from '../../src/store/expiry.js';
+import { PREVIOUS_PROTOCOL } from '../../src/wire/protocol.js';
 import { adding, cluster, newId, times } from './world/job-cluster.js';
 import { runInBursts } from './world/slowness.js';
 
@@ -369,16 +370,14 @@ test("the leader's long write timeout doesn't delay the others' purge", async ()
   expect([voters[0].id, nodes[2].metrics.value('repram_store_purged_total') >= 60]).toEqual(['n1', true]);
 });
 
-test('a member purges by itself if all voters run the previous release', async () => {
-  const { site, nodes, churn } = await setUp(8);
-  const spare = nodes.find(({ core }) => !core.state.now.isVoter);
-  const { latency } = spare.core.cluster;
-  const old = latency.votersInOrder.map(({ instance, member }) => ({ instance, member: { ...member, protocol: 18 } }));
-  Object.defineProperty(latency, 'votersInOrder', { value: old });
-  for (const { core } of nodes) if (core !== spare.core) core.cluster.purger.stop();
+test('a voter of the previous release leads the purges of the other members', async () => {
+  const { site, nodes, voters, churn } = await setUp(3, (machine) =>
+    machine === 1 ? { protocol: PREVIOUS_PROTOCOL } : {},
+  );
   await churn();
   await site.run(20);
-  expect(spare.metrics.value('repram_purges_total', { outcome: 'done' })).toBeGreaterThan(0);
+  const leaders = nodes.filter(({ metrics }) => metrics.value('repram_purges_total', { outcome: 'done' }) > 0);
+  expect([voters[0].id, leaders.map(({ id }) => id)]).toEqual(['n1', ['n1']]);
 });
 
 test('purges go on if a different member freezes each time', async () => {

@@ -9,7 +9,6 @@ import type { Member } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import type { Timer } from '../../ports/ports.js';
-import { PROTOCOL } from '../../wire/protocol.js';
 import type { ReplicaReply, ReplicaRequest } from '../../wire/requests.js';
 import type { VoterList } from '../../wire/voter-list.js';
 import { costOf } from '../pages.js';
@@ -97,7 +96,7 @@ export class Purger {
   /** Returns true if more may be purged at once. */
   async #run(signal: AbortSignal): Promise<boolean> {
     const { latency, state } = this.#peers;
-    const voters = latency.votersInOrder.filter(({ member }) => (member?.protocol ?? PROTOCOL) >= PROTOCOL);
+    const voters = latency.votersInOrder;
     if (!state.now.hasCaughtUp || state.now.isNonVoting || this.#leader.unfitNodes()) return false;
     const [leader, { isDue, wantsValues }] = [voters[0]?.member, this.#needs(voters)];
     const entries = isDue ? await this.#search(wantsValues) : [];
