@@ -134,8 +134,7 @@ export class VoterSurvey {
   }
 
   #counts(member: Member, answer: ReplicaAnswer<SurveyOp>, list: VoterList): boolean {
-    // 0.9.0 names no list when it lists keys.
-    const theirs = answer.op === 'keys' && answer.witness === undefined ? list : answer.witness?.list;
+    const theirs = answer.witness?.list;
     const isSame = theirs !== undefined && compareLists(theirs, list) === 0;
     if (!isSame) this.#peers.voterTable.doubts.add(member);
     return isSame && answer.cover !== undefined && isIn(list.voters, answer);

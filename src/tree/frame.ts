@@ -242,7 +242,7 @@ export interface KeyRead {
   readonly held?: Version | undefined;
 }
 
-/** The quorum reads from one turn of the child's event loop. It needs protocol 19. */
+/** The quorum reads from one turn of the child's event loop. It needs a CBOR link. */
 export interface ReadsFrame {
   readonly type: 'reads';
   readonly reads: readonly KeyRead[];

@@ -69,15 +69,8 @@ export function flag<T extends boolean = true>(name: string): Field<T | undefine
   return { write, read: (map, shift) => (read(map, shift) || undefined) as T | undefined };
 }
 
-/**
- * Every property needs a field, so the build fails if a new property has none. Unknown fields are ignored.
- *
- * @param extra returns fields that are only written
- */
-export function table<T>(
-  fields: NoInfer<{ readonly [Name in keyof Required<T>]: Field<T[Name]> }>,
-  extra?: (message: NoInfer<T>) => JsonObject,
-): Table<T> {
+/** Every property needs a field, so the build fails if a new property has none. Unknown fields are ignored. */
+export function table<T>(fields: NoInfer<{ readonly [Name in keyof Required<T>]: Field<T[Name]> }>): Table<T> {
   const rows = Object.entries<Field<unknown>>(fields as never).map(([name, { write, read }]) => ({
     name,
     write,
@@ -86,7 +79,6 @@ export function table<T>(
   return {
     write: (message, map) => {
       for (const { name, write } of rows) write((message as JsonObject)[name], map);
-      if (extra) Object.assign(map, extra(message));
     },
     read: (map, shift, into = {}) => {
       for (const { name, read } of rows) {

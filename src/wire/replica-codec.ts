@@ -1,7 +1,6 @@
 import type { Entry } from '../basics/entry.js';
 import {
   MAX_CURSOR_BYTES,
-  MAX_EXPIRY_MS,
   MAX_ID_BYTES,
   MAX_INSTANCE_BYTES,
   MAX_LISTED_KEYS,
@@ -51,7 +50,6 @@ import {
 } from './replica-fields.js';
 import {
   type ExpiredKey,
-  type HeldKey,
   PURGE_STEPS,
   type ReplicaAnswer,
   type ReplicaOp,
@@ -118,14 +116,6 @@ const copies = rowsOr(entryRows, entries, ({ length }) => length > 1);
 const expiredKey = table<ExpiredKey>({ key, version, expiresAtMs: required('expired', readExpiry, Math.round) });
 const expired = ifHas('expired', many('expired', ...nested(expiredKey)));
 
-const heldKey = table<HeldKey>({
-  key,
-  version,
-  bytes: required('bytes', upTo(MAX_VALUE_BYTES)),
-  gone: optional('gone', () => true),
-  keptMs: optional('kept', upTo(MAX_EXPIRY_MS)),
-});
-
 const ticket = table<Ticket>({
   to: required('to', readInstance),
   serial: required('serial', readCount),
@@ -151,9 +141,6 @@ const listingEnd = table<Omit<ReplicaReply<'keys'>, 'op' | 'purges' | keyof List
   cover,
   witness,
 });
-
-// Without `markers`, 0.9.0 would leave out the markers of expired keys. Without `rows`, it would send a map for each item.
-const rowsAndMarkers = (): JsonObject => ({ markers: true, rows: true });
 
 const TABLES: { readonly [Op in ReplicaOp]: OpTables<Op> } = {
   ...VOTE_TABLES,
@@ -228,22 +215,18 @@ const TABLES: { readonly [Op in ReplicaOp]: OpTables<Op> } = {
   },
   leaves: {
     question: table({ branches: required('branches', listOf(BRANCHES, upTo(BRANCHES - 1))) }),
-    reply: table({ leaves: required('leaves', digestsOf(0, LEAVES)), ...terms }, () => ({ markers: true })),
+    reply: table({ leaves: required('leaves', digestsOf(0, LEAVES)), ...terms }),
   },
   list: {
-    question: table({ leaves, cursor, ...terms }, rowsAndMarkers),
-    reply: table({
-      // 0.9.0 sends fewer than two items as maps.
-      items: rowsOr(required('data', decodeListedRows, encodeListedRows), many('items', ...nested(heldKey)), Boolean),
-      cursor,
-    }),
+    question: table({ leaves, cursor, ...terms }),
+    reply: table({ items: required('data', decodeListedRows, encodeListedRows), cursor }),
   },
   fetch: {
-    question: table({ keys, isBulk }, () => ({ rows: true })),
+    question: table({ keys, isBulk }),
     reply: table({ entries: copies, pauseMs }),
   },
   pull: {
-    question: table({ leaves, cursor, ...terms, isBulk }, rowsAndMarkers),
+    question: table({ leaves, cursor, ...terms, isBulk }),
     reply: table({ entries: copies, cursor, longer: optional('longer', () => true) }),
   },
 };

@@ -212,7 +212,7 @@ interface Replies {
   /** `cursor` is set if there are more keys. */
   readonly keys: {
     readonly keys: readonly string[];
-    /** One for each key. Only for `isCurrent`, which 0.9.0 ignores. */
+    /** One for each key. Only for `isCurrent`. */
     readonly versions?: readonly Version[];
     /** The keys in this page's range whose last vote hasn't reached the responder's store. */
     readonly open?: readonly string[];

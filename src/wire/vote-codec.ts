@@ -292,17 +292,13 @@ export const VOTE_TABLES: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       isMerge: flag('merge'),
       fromHash: optional('hash', readCount),
     }),
-    reply: table(
-      {
-        cover,
-        scope: optional('scope', readScope),
-        isIntact: flag('intact'),
-        blocked: optional('blocked', decodeBlockedKeys, encodeBlockedKeys),
-        waitMs,
-        page: ifHas('data', page),
-      },
-      // Without this flag, 0.9.0 takes a missing cover for a `share`.
-      (reply) => ({ behind: (reply.page && !reply.cover) || undefined }),
-    ),
+    reply: table({
+      cover,
+      scope: optional('scope', readScope),
+      isIntact: flag('intact'),
+      blocked: optional('blocked', decodeBlockedKeys, encodeBlockedKeys),
+      waitMs,
+      page: ifHas('data', page),
+    }),
   },
 };

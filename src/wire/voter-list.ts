@@ -212,7 +212,7 @@ export const MIN_TOLERANT_VOTERS = 3;
 
 /**
  * Returns how many of the `available` nodes become voters. A list in an enclave with upstream nodes has one, three or
- * five voters, because 0.9.0 would change any other.
+ * five voters, because 0.10.0 would change any other.
  */
 export function votersFor(available: number, isMixed: boolean): number {
   if (!isMixed) return Math.min(available, MAX_VOTERS);

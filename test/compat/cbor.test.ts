@@ -1,4 +1,3 @@
-import { decode } from 'cbor-x';
 import { describe, expect, it } from 'vitest';
 import { CborCodec } from '../../src/tree/messages/codecs.js';
 import { decodePutsCbor, encodePutsCbor } from '../../src/wire/puts-cbor.js';
@@ -12,8 +11,6 @@ import { OPEN } from '../support/frames.js';
 import { timeOf } from '../support/virtual-clock.js';
 
 const NOW_MS = 1_800_000_000_000;
-const SENDER = { from: 'b', instance: '1f', sentMs: NOW_MS, clusterMs: NOW_MS };
-const VERSION = { ms: NOW_MS, logical: 3, origin: 'nöde' };
 
 const clock = timeOf(NOW_MS);
 
@@ -28,7 +25,7 @@ function requestAgain(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * The exact bytes that 0.9.0 writes and requires: CBOR heads in their shortest form, and timestamps as doubles
+ * The exact bytes that 0.10.0 writes and requires: CBOR heads in their shortest form, and timestamps as doubles
  * or 64-bit integers.
  */
 const RECORDED: readonly (readonly [name: string, hex: string, again: (bytes: Uint8Array) => string | Uint8Array])[] = [
@@ -84,47 +81,8 @@ const RECORDED: readonly (readonly [name: string, hex: string, again: (bytes: Ui
   ],
 ];
 
-/** 0.9.0 lists a single key as a map. */
-const KEY_LISTING =
-  'a7626f70646c6973746466726f6d416268696e7374616e6365423166626174fb427a3185c50000006474696d65fb427a' +
-  '3185c5000000656974656d7381a4636b6579416b6562797465731a000111706776657273696f6e83fb427a3185c50000' +
-  '0003456ec3b6646564676f6e65f566637572736f724163';
-
-describe('CBOR from 0.9.0', () => {
+describe('CBOR from 0.10.0', () => {
   it.each(RECORDED)('round-trips byte for byte: %s', (_name, hex, again) => {
     expect(Buffer.from(again(Buffer.from(hex, 'hex'))).toString('hex')).toBe(hex);
-  });
-
-  it("is read for a replica's key listing", () => {
-    expect(decodeReplicaAnswer(Buffer.from(KEY_LISTING, 'hex'), 'list', clock)).toEqual({
-      op: 'list',
-      ...SENDER,
-      items: [{ key: 'k', bytes: 70_000, version: VERSION, gone: true }],
-      cursor: 'c',
-    });
-  });
-});
-
-describe('CBOR for 0.9.0', () => {
-  const request = (question) => decode(encodeReplicaRequest({ ...SENDER, enclave: 'default', ...question }));
-  const answer = (reply) => decode(encodeReplicaAnswer({ ...SENDER, ...reply }));
-
-  it.each(['list', 'pull', 'fetch'])('asks for rows in a %s request', (op) => {
-    expect(request({ op, leaves: [1], keys: ['k'] }).rows).toBe(true);
-  });
-
-  it('says that this node stores markers', () => {
-    const messages = [
-      request({ op: 'list', leaves: [1] }),
-      request({ op: 'pull', leaves: [1] }),
-      answer({ op: 'leaves', leaves: new Uint8Array() }),
-    ];
-    expect(messages.map(({ markers }) => markers)).toEqual([true, true, true]);
-  });
-
-  it('marks a `learn` reply as behind if it has a page but no cover', () => {
-    const page = { records: [], floor: VERSION, next: 0, isLast: true };
-    const replies = [{ page }, { page, cover: 'share' }, {}].map((parts) => answer({ op: 'learn', ...parts }));
-    expect(replies.map(({ behind }) => behind)).toEqual([true, undefined, undefined]);
   });
 });

@@ -1,4 +1,4 @@
-// During an upgrade, a node of 0.9.0 may receive our messages, and rejects those beyond its limits. If a new field
+// During an upgrade, a node of 0.10.0 may receive our messages, and rejects those beyond its limits. If a new field
 // doesn't fit, nest it in another field, or send it only to nodes whose protocol version has room for it.
 
 import { decode } from 'cbor-x';
@@ -22,7 +22,7 @@ import { OPEN } from '../support/frames.js';
 
 const MIB = 2 ** 20;
 
-/** These limits are those of 0.9.0. They are copies, and must not follow the source. */
+/** These limits are those of 0.10.0. They are copies, and must not follow the source. */
 const RELEASED = {
   keys: 64,
   depth: 8,
@@ -222,7 +222,7 @@ describe('replica channel', () => {
   };
   const sender = { ...texts('from instance enclave cluster'), ...numbers('sentMs clusterMs'), purges };
 
-  test.each(Object.keys(REQUESTS))('the largest %s and its reply fit 0.9.0', (op) => {
+  test.each(Object.keys(REQUESTS))('the largest %s and its reply fit 0.10.0', (op) => {
     expectCborWithin(RELEASED.replica, encodeReplicaRequest(complete({ op, ...sender, ...REQUESTS[op] })));
     expectCborWithin(RELEASED.replica, encodeReplicaAnswer(complete({ op, ...sender, ...REPLIES[op] })));
   });
@@ -275,7 +275,7 @@ describe('frames', () => {
     answer: { id: 1, status: 'ok', body: new Uint8Array(limits.MAX_REPLICA_BYTES) },
   };
 
-  test.each(Object.keys(FRAMES))('the largest %s fits 0.9.0', (type) => {
+  test.each(Object.keys(FRAMES))('the largest %s fits 0.10.0', (type) => {
     const frame = createFrameCodec('cbor', OPEN).encode(complete({ type, ...FRAMES[type] }));
     expectCborWithin(RELEASED[type] ?? RELEASED.frame, decode(frame).p);
   });
@@ -287,12 +287,12 @@ describe('JSON messages', () => {
   const updates = times(limits.MAX_UPDATES, { kind: 'task', operation, ageMs: 1 });
   const dialed = { host: nodeInfo.address, port: 1 };
 
-  test.each(['PUT', 'PING', 'PONG', 'SYNC', 'LEAVE', 'NEWS', 'PINGREQ'])('the largest %s fits 0.9.0', (type) => {
+  test.each(['PUT', 'PING', 'PONG', 'SYNC', 'LEAVE', 'NEWS', 'PINGREQ'])('the largest %s fits 0.10.0', (type) => {
     const message = { ...put, type, nodeInfo, updates, dialed, known: nodeExtension };
     expectJsonWithin(RELEASED.gossip, encodeMessage(message));
   });
 
-  test('the largest join request fits 0.9.0', () => {
+  test('the largest join request fits 0.10.0', () => {
     const links = { isSeed: true, ...texts('expects'), seedDigests: times(limits.MAX_SEED_DIGESTS, limits.MAX_HASH) };
     const [check, token] = [times(limits.MAX_CHECKED_HOSTS, dialed.host), 't'.repeat(limits.MAX_JOIN_TOKEN_BYTES)];
     const request = {
@@ -311,7 +311,7 @@ describe('JSON messages', () => {
   test.each([
     ['long', nodeInfo],
     ['short', { ...nodeInfo, ...all('n', 'id address enclave') }],
-  ])('a list of the most nodes with %s names fits 0.9.0', (_, info) => {
+  ])('a list of the most nodes with %s names fits 0.10.0', (_, info) => {
     const peers = [...times(MAX_MEMBERS, info), { ...info, id: 'seed' }];
     expectJsonWithin(RELEASED.nodeList, encodeNodesAnswer(peers, updates, 1));
     const answer = encodeBootstrapAnswer({ peers, atMs: 1 });

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import type { RawData, WebSocket } from 'ws';
 import { faultOf } from '../../basics/error.js';
 import { SIGNATURE_HEADER } from '../../network/envelope/authentication.js';
-import { MESSAGE_PATH, MUX_HEADER, MUX_PATH, MUX_WITH_CBOR, REPLICA_PATH } from '../../network/envelope/paths.js';
+import { MESSAGE_PATH, MUX_PATH, REPLICA_PATH } from '../../network/envelope/paths.js';
 import { FIRST_REPORT_MS } from '../../network/envelope/transfers.js';
 import type { PeerReply } from '../../network/http/replies.js';
 import { clientAddress, type RequestAdmission } from '../../network/http/request-admission.js';
@@ -90,8 +90,6 @@ export class MuxServer extends WebSocketEndpoint {
   close(): void {
     for (const ws of this.#open.keys()) ws.close(CLOSE.goingAway);
   }
-
-  protected override readonly headerLines: readonly string[] = [`${MUX_HEADER}: ${MUX_WITH_CBOR}`];
 
   protected get mayAccept(): boolean {
     return !this.#admission.state.now.isDraining && (this.#open.size < MAX_MUXES || this.#unused !== undefined);

@@ -106,8 +106,8 @@ export function isAvailable(member: Member): boolean {
 
 /**
  * Whether the member's copies count towards a quorum. They don't if it is a learner: a node that is about to replace
- * another, or a replaced node of 0.9.0. Learners still count when the quorum size is calculated, so a migration never
- * reduces the number of copies a write needs. A non-voting volunteer counts for neither.
+ * another. Learners still count when the quorum size is calculated, so a migration never reduces the number of copies
+ * a write needs. A non-voting volunteer counts for neither.
  */
 export function countsForQuorum(member: Member): boolean {
   return member.verified && countsOnceVerified(member);

@@ -10,9 +10,6 @@ export const TREE_PATH = '/v1/ws';
 export const MUX_PATH = '/v1/gossip/mux';
 export const MUX_HEADER = 'x-repram-mux';
 
-/** The value of `MUX_HEADER` in the handshake response. 0.9.0 sends writes as CBOR only after it has seen this. */
-export const MUX_WITH_CBOR = '2';
-
 /** The join request header that carries the joiner's `--tls-mode`, if set. */
 export const TLS_HEADER = 'x-repram-tls';
 

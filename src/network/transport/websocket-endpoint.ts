@@ -39,11 +39,10 @@ export abstract class WebSocketEndpoint {
     this.#path = path;
     this.#limit = limit;
     this.#counters = counters;
-    this.#server = new WebSocketServer({ ...options, noServer: true, clientTracking: false })
-      .on('wsClientError', (error) => {
-        this.#fault = error.message;
-      })
-      .on('headers', (lines) => lines.push(...this.headerLines));
+    this.#server = new WebSocketServer({ ...options, noServer: true, clientTracking: false });
+    this.#server.on('wsClientError', (error) => {
+      this.#fault = error.message;
+    });
   }
 
   /** Whether there is room for another WebSocket. */
@@ -53,9 +52,6 @@ export abstract class WebSocketEndpoint {
   protected get started(): Promise<void> | undefined {
     return undefined;
   }
-
-  /** Extra header lines for the handshake response. */
-  protected readonly headerLines: readonly string[] = [];
 
   /** Accepts a WebSocket that has just opened. It must set its handlers before it returns. */
   protected abstract opened(opened: Opened): void;

@@ -151,17 +151,10 @@ export class ClusterView {
   }
 }
 
-/**
- * Includes voters that this node hasn't met, and one unknown replica unless this node may be alone. A child of 0.9.0
- * compares this count with the ACKs that an upstream parent gave it, and must not take a single ACK for a quorum.
- */
-function replicasFor({ cluster, self }: ParentParts, enclave: string): number {
-  const { members, voterTable, quorums, formation } = cluster;
-  const known = voterTable.decidesFor(enclave)
-    ? Math.max(quorums.replicas, voterTable.list?.voters.length ?? 0)
-    : members.replicaCount(enclave);
-  const isAlone = known === 1 && enclave === self.enclave && members.otherReplicas === 0;
-  return isAlone && !formation.mayBeAlone ? 2 : known;
+/** Includes voters that this node hasn't met. If there are no replicas, the child doesn't wait for its writes. */
+function replicasFor({ cluster: { members, voterTable, quorums } }: ParentParts, enclave: string): number {
+  if (!voterTable.decidesFor(enclave)) return members.replicaCount(enclave);
+  return Math.max(quorums.replicas, voterTable.list?.voters.length ?? 0);
 }
 
 /** Includes voters that this node hasn't met, because they died before it started. */

@@ -243,8 +243,7 @@ describe('a node with a cluster secret', () => {
   it('stores a batch of CBOR writes with one signature, and signs the ACK', async () => {
     const ws = new WebSocket(`ws://127.0.0.1:${node.port}${MUX_PATH}`);
     clients.push(ws);
-    const [[{ headers }]] = await Promise.all([once(ws, 'upgrade'), once(ws, 'open')]);
-    expect(headers['x-repram-mux']).toBe('2');
+    await once(ws, 'open');
     const ms = Date.now();
     const puts = ['a', 'b'].map((key, logical) => ({
       ...{ from: 'x', timestampS: Math.floor(ms / 1000), sentMs: ms, key, data: Buffer.from(key), ttlSeconds: 600 },

@@ -126,7 +126,7 @@ describe('a digest on the wire', () => {
   });
 });
 
-it('sends a slot and the support for migrations under the names that 0.9.0 reads', () => {
+it('sends a slot and the support for migrations under the names that 0.10.0 reads', () => {
   const heldSlot = { group: 'g', size: 3, slot: 2, since: 5, start: 'abc' };
   const extension = { incarnation: 1, instance: 'i', protocol: PROTOCOL, heldSlot, canMigrate: true } as const;
   const json = {

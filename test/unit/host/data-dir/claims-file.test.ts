@@ -62,7 +62,7 @@ describe('earlier releases', () => {
     expect(readWith({ instances: undefined, learners: RECORD.instances })).toEqual(RECORD);
   });
 
-  test('wrote fields that 0.9.0 still requires', () => {
+  test('wrote fields that 0.10.0 still requires', () => {
     expect(JSON_OF_RECORD).toMatchObject({ ...EARLIER, up: THEN.upMs });
   });
 });

@@ -134,7 +134,7 @@ describe('a view', () => {
     ).toEqual(['x', 'y']);
   });
 
-  it("counts voters that the parent has not met, so that the child does not take the parent's ACK for a quorum", () => {
+  it('counts voters that the parent has not met', () => {
     bench.cluster.members = [];
     bench.cluster.list = listOf('self a b');
     expect(bench.greet('child').of('view')[0]?.replicas).toBe(3);
