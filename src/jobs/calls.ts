@@ -117,7 +117,7 @@ const CALLS = {
      * the attempt.
      */
     draftMs: optional(isNatural),
-    /** Links to the task before it in its list. See `queues/list-order.ts`. 0.9.0 ignores it. */
+    /** Links to the task before it in its list. See `queues/list-order.ts`. */
     after: optional(isLink),
   },
   take: { ...TIMED, queue: isQueueName, leaseId: isRandomId, leaseSeconds: isSeconds, worker: optional(isWorkerName) },
@@ -134,11 +134,11 @@ const CALLS = {
   clear: { ...TIMED, queue: isQueueName, cursor: optional(isCursor) },
   queues: { prefix: isText, cursor: optional(isQueueName) },
   release: { queue: isQueueName, leaseId: isRandomId },
-  /** After this call and after `requeue`, the task has at least `ttlSeconds` left. 0.9.0 ignores that field. */
-  restore: { ...TIMED, queue: isQueueName, id: isTaskId, ttlSeconds: optional(isSeconds) },
+  /** After this call and after `requeue`, the task has at least `ttlSeconds` left. */
+  restore: { ...TIMED, queue: isQueueName, id: isTaskId, ttlSeconds: isSeconds },
   requeue: { ...TIMED, queue: isQueueName, id: isTaskId, attemptId: isAttemptId, ttlSeconds: isSeconds },
   stats: { queue: isQueueName },
-  /** The part of `tasks` that 0.9.0 knows. */
+  /** The part of `tasks` that serves `/set-aside`. 0.10.0 sends it too, and takes only its short cursors there. */
   aside: { queue: isQueueName, cursor: optional(isCursor) },
   tasks: {
     queue: isQueueName,
@@ -162,8 +162,8 @@ const STATS = {
   delayed: isNatural,
   aside: isNatural,
   oldestMs: isNatural,
-  /** See `ExpiredTasks`. 0.9.0 doesn't count them. */
-  expired: optional(isNatural),
+  /** See `ExpiredTasks`. */
+  expired: isNatural,
 };
 const ATTEMPTS = { attempts: isNatural, failure: optional(oneOf(...FAILURES)), message: optional(isData) };
 /** `leaseMs` and `delayMs` are the time that is left of a lease or a delay. */
@@ -189,8 +189,7 @@ const OUTCOMES = {
   ok: { isSetAside: isFlag, state: optional(oneOf(...STATES)) },
   /**
    * `mark` tells tasks with the same id apart, and `data` is the result. Unless it changes, a task expires in `leftMs`.
-   * `own` has the task's data, under a name that 0.9.0 passes on as bytes.
-   * A wait doesn't get it, and 0.9.0 doesn't send it.
+   * `own` has the task's data, but a wait doesn't get it.
    */
   task: {
     ...ATTEMPTS,
@@ -204,7 +203,7 @@ const OUTCOMES = {
   },
   cleared: { count: isNatural, cursor: optional(isCursor) },
   queues: {
-    queues: listOf({ name: isQueueName, ...STATS, dataBytes: optional(isNatural) }),
+    queues: listOf({ name: isQueueName, ...STATS, dataBytes: isNatural }),
     cursor: optional(isQueueName),
   },
   /** The task isn't in the state that the call needs. For a worker, the lease is lost. */

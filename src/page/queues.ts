@@ -3,7 +3,7 @@ import { byId, html, Keyed, set, setText, setTexts } from './dom.js';
 import { count, duration } from './format.js';
 import { QueuePanel } from './queue-panel.js';
 
-const EMPTY = { waiting: 0, running: 0, delayed: 0, set_aside: 0, oldest_age: null };
+const EMPTY = { waiting: 0, running: 0, delayed: 0, set_aside: 0, expired: 0, oldest_age: null };
 /** The key of the panel's row. No queue can have this name. */
 const PANEL = '';
 
@@ -72,7 +72,7 @@ export class QueueTable {
 }
 
 function drawRow(row: HTMLElement, queue: Overview['queues'][number], isOpen: boolean): void {
-  const { waiting, running, delayed, set_aside: setAside, expired = 0, oldest_age: age } = queue;
+  const { waiting, running, delayed, set_aside: setAside, expired, oldest_age: age } = queue;
   const texts = [
     ...[waiting, running, delayed, setAside, expired].map(count),
     age === null ? '' : duration(1000 * age),

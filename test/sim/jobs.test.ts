@@ -126,7 +126,7 @@ test('a task returns when its lease ends, is set aside after its last attempt, a
   await site.run(11);
   expect(await take()).toBeUndefined();
   expect(await run({ kind: 'aside', queue })).toMatchObject({ tasks: [{ id: 'a', attempts: 2 }] });
-  await run({ kind: 'restore', queue, id: 'a' });
+  await run({ kind: 'restore', queue, id: 'a', ttlSeconds: 1 });
   expect(await take()).toMatchObject({ id: 'a', attempts: 1 });
 });
 

@@ -81,11 +81,7 @@ export const queueStats = object({
   running: whole,
   delayed: whole,
   set_aside: whole,
-  expired: whole
-    .optional()
-    .describe(
-      'Tasks that expired in the last day before a worker finished them. Absent if a node of 0.9.0 coordinates.',
-    ),
+  expired: whole.describe('Tasks that expired in the last day before a worker finished them.'),
   oldest_age: whole.nullable().describe('Seconds since the oldest waiting task was added. `null` if none is waiting.'),
 });
 export type QueueStatsJson = Infer<typeof queueStats>;

@@ -135,7 +135,7 @@ const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
     summary: "Read a task's state, or wait for its end",
     description:
       'With any `wait`, a recent outcome is reported even without a `result_ttl`. `wait=1ms` checks once. ' +
-      "Without `wait`, the answer has the task's value, age and worker, unless the task is done or cancelled, or a node of 0.9.0 coordinates.",
+      "Without `wait`, the answer has the task's value, age and worker, unless the task is done or cancelled.",
     responses: { 200: json('The state at the end of the task or the wait.', 'QueueTask') },
   },
   cancel: {

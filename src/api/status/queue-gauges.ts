@@ -1,6 +1,5 @@
 import type { Scope } from '../../config/scope.js';
-import type { QueueStats } from '../../jobs/calls.js';
-import type { TaskIndex } from '../../jobs/queues/task-index.js';
+import type { IndexStats, TaskIndex } from '../../jobs/queues/task-index.js';
 import type { PrometheusMetrics } from '../../runtime/metrics.js';
 import type { Core } from '../parts/core.js';
 
@@ -37,7 +36,7 @@ export function metricsFor(scope: Scope, text: string): string {
   );
 }
 
-type LabelledStats = readonly [label: string, stats: QueueStats];
+type LabelledStats = readonly [label: string, stats: IndexStats];
 
 /** Names the queues that have had tasks the longest, so a queue keeps its label. The rest still count for alerts. */
 function statsByLabel(index: TaskIndex, maxNames: number): readonly LabelledStats[] {

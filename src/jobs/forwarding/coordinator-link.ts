@@ -16,9 +16,6 @@ const PROBE_MS = 250;
 /** A call may wait for the two rounds of the call ahead, and then needs two of its own. */
 const WINDOW_ROUNDS = 4;
 
-/** A healthy coordinator of 0.9.0 declines these calls, so that is no reason to avoid it. */
-const NEW_CALLS: ReadonlySet<JobCall['kind']> = new Set(['tasks', 'requeue']);
-
 export interface LinkParts {
   readonly clock: Clock;
   readonly client: Pick<ReplicaClient, 'ask'>;
@@ -151,7 +148,7 @@ export class CoordinatorLink {
     open.isSent ||= reported === RUNNING;
     if (typeof reported !== 'object' && this.#parts.clock.monotonicMs() < open.deadlineMs) return this.#queue(open);
     const outcome = typeof reported === 'object' ? reported : UNKNOWN;
-    this.#isAvoided ||= isFailure(outcome) && !(outcome.kind === 'declined' && NEW_CALLS.has(open.call.kind));
+    this.#isAvoided ||= isFailure(outcome);
     this.#open.delete(open);
     open.resolve(outcome);
   }

@@ -131,7 +131,7 @@ export class Queues {
   async #restore(call: CallOf<'restore'>): Promise<JobOutcome> {
     const step: Step = (task, nowMs) =>
       stateOf(task, nowMs) === 'aside'
-        ? { ...withTtl(withoutLease(task), nowMs, call.ttlSeconds ?? 0), attempts: 0, dueMs: 0 }
+        ? { ...withTtl(withoutLease(task), nowMs, call.ttlSeconds), attempts: 0, dueMs: 0 }
         : 'keep';
     return outcomeOf(await this.#keys.change(call, step));
   }

@@ -18,6 +18,9 @@ import {
   type TaskState,
 } from './task.js';
 
+/** The index forgets expired tasks. `ExpiredTasks` counts them. */
+export type IndexStats = Omit<QueueStats, 'expired'>;
+
 /** The heap that a task takes in the index besides its id, and that a queue takes. Both count towards the storage cap. */
 const TASK_BYTES = 512;
 const QUEUE_BYTES = 2048;
@@ -169,7 +172,7 @@ export class QueueIndex {
     return this.#counts.waiting;
   }
 
-  stats(nowMs: number): QueueStats {
+  stats(nowMs: number): IndexStats {
     const { waiting, running, reserved, delayed, aside } = this.#counts;
     const oldestMs = Math.max(0, nowMs - (this.first?.addedMs ?? nowMs));
     return { waiting, running: running + reserved, delayed, aside, oldestMs };
@@ -339,7 +342,7 @@ export class TaskIndex implements StoreObserver {
     return queue;
   }
 
-  stats(name: string): QueueStats {
+  stats(name: string): IndexStats {
     return (this.queue(name) ?? new QueueIndex()).stats(this.#clock.nowMs());
   }
 

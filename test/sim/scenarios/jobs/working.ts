@@ -82,7 +82,7 @@ export class Working {
     this.checkLeases();
     for (const id of await this.#aside()) {
       this.#leases.delete(id);
-      await this.#settled({ kind: 'restore', queue, id });
+      await this.#settled({ kind: 'restore', queue, id, ttlSeconds: 1 });
     }
   }
 
