@@ -44,12 +44,7 @@ export function repramQueue(clients: readonly Repram[]): BatchQueue {
   };
   return {
     add: () => first.add(TASK),
-    async addBatch() {
-      // Clients up to 0.8.0 have no `addMany`.
-      if (typeof first.addMany !== 'function') return Promise.all(batch.map(({ value }) => first.add(value)));
-      for (const { error } of await first.addMany(batch)) if (error) throw error;
-      return undefined;
-    },
+    addBatch: () => first.addMany(batch),
     size,
     work,
   };

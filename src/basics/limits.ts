@@ -108,7 +108,7 @@ export const MAX_WIRE_TTL_S = 2_147_483_647;
 /** The longest TTL that a private cluster grants without `--max-ttl`: 400 days. */
 export const PRIVATE_MAX_TTL_S = 34_560_000;
 
-/** The same with a root list, upstream members or members of 0.9.0: a day. */
+/** The same with a root list or upstream members: a day. */
 export const USUAL_MAX_TTL_S = 86_400;
 
 /** Latest possible expiry time, in milliseconds since the epoch. */

@@ -262,7 +262,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
     maxTtlSeconds: {
       name: 'max-ttl',
       summary:
-        'Maximum TTL that this node grants to clients. If unset: 400 days, or one day with a root list, upstream members or members of 0.9.0. An attached node follows its parent',
+        'Maximum TTL that this node grants to clients. If unset: 400 days, or one day with a root list or upstream members. An attached node follows its parent',
       type: lifetime({ min: 1, max: MAX_WIRE_TTL_S }),
       fallback: undefined,
     },

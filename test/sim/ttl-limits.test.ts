@@ -1,7 +1,8 @@
 // Without `--max-ttl`, the limit follows the members, and an attached node follows its parent.
 import { expect, test } from 'vitest';
 import { PREVIOUS_PROTOCOL } from '../../src/wire/protocol.js';
-import { Site } from './world/site.js';
+import { at, Site } from './world/site.js';
+import { startUpstream } from './world/upstream-host.js';
 
 const DAY_S = 86_400;
 
@@ -14,10 +15,18 @@ async function setUp(config = {}) {
   return { site, nodes, child, days };
 }
 
-test('the limit is a day while a node of 0.9.0 is a member or may return', async () => {
+test('a member of the previous release leaves the limit at 400 days', async () => {
+  const { site, nodes, days } = await setUp();
+  site.start('previous', 4, { seeds: [1], config: { protocol: PREVIOUS_PROTOCOL } });
+  await site.run(5);
+  expect(nodes[0].peers).toContain('previous');
+  expect(days()).toEqual([400, 400, 400, 400]);
+});
+
+test('the limit is a day while an upstream node is a member or may return', async () => {
   const { site, days } = await setUp();
   expect(days()).toEqual([400, 400, 400, 400]);
-  const old = site.start('old', 4, { seeds: [1], config: { protocol: PREVIOUS_PROTOCOL } });
+  const old = startUpstream(site.world, { id: 'old', address: at(4), flavour: 'go', seeds: [at(1)] });
   await site.run(5);
   expect(days()).toEqual([1, 1, 1, 1]);
   site.world.kill(old);

@@ -12,8 +12,8 @@ import { decodeMuxFrames, decodeReplica, encodeMuxFrame, encodeReplica } from '.
 export const HOST = '127.0.0.1';
 export const ENCLAVE = 'default';
 export const PASS_HEADER = 'x-repram-pass';
-/** The version of release 0.9.0. */
-export const PROTOCOL = 18;
+/** The version of release 0.10.0. */
+export const PROTOCOL = 19;
 const ANSWER_MS = 5000;
 
 /** A `node_info` with its extension. */
@@ -128,7 +128,7 @@ export class Volunteer {
   /** Becomes a new process, which announces the fields in `x`. */
   restart(x: JsonObject): void {
     const incarnation = Math.max(Date.now(), this.info.x.incarnation + 1);
-    const features = { protocol: PROTOCOL, spreads: true, remarks: true, moves: true };
+    const features = { protocol: PROTOCOL, moves: true };
     this.info = { ...this.info, x: { incarnation, instance: newInstance(), ...features, ...x } };
   }
 

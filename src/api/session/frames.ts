@@ -150,7 +150,7 @@ function writeFacts(
   if (told === undefined) {
     frame.fill(0, at + ANSWER.ttl, at + ANSWER.headBytes);
     frame.writeUInt32LE(retryAfter, at + ANSWER.ttl);
-    // A client of 0.9.0 repeats calls only if it finds this.
+    // The manual of 0.10.0 lets a client use request ids only if it finds this.
     if (status === TIME_STATUS) frame.writeUInt32LE(1, at + ANSWER.size);
     if (status === TIME_STATUS || status === LATE_STATUS) frame.writeDoubleLE(clock.clusterMs(), at + ANSWER.created);
     return;

@@ -116,7 +116,7 @@ export const WARNINGS = {
     value: ({ view }) => view && noRootList(view.believed),
   }),
   too_old: field({
-    description: 'Present if the node has recently refused nodes of release 0.8.0 or earlier.',
+    description: 'Present if the node has recently refused nodes of release 0.9.0 or earlier.',
     schema: ({ object, list, text }) => object({ detail: text, nodes: list(text).describe('Ids of those nodes.') }),
     value: ({ core }) => {
       const { recent } = core.cluster.members.tooOld;

@@ -20,7 +20,7 @@ export const DEADLINE_FIELD: string = DEADLINE_HEADER.toLowerCase();
 export const DEADLINE_FORM: string = `FROM-UNTIL, two times in milliseconds on the clock of ${CLUSTER_TIME_HEADER}`;
 export const LATE_TEXT = 'The call missed its deadline: send it again with a new one';
 
-/** Clients of 0.9.0 append `-id` if the request has an id. */
+/** The manual of 0.10.0 tells programs to append `-id` if the request has an id. */
 const SPAN = /^(\d{1,15})-(\d{1,15})(?:-id)?$/;
 
 export function parseDeadline(text: string | readonly string[] | undefined): Parsed<Deadline | undefined> {

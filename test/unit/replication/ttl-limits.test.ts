@@ -62,7 +62,7 @@ test.each<[string, number, object[], object?]>([
 });
 
 test('--max-ttl applies beside upstream nodes too', () => {
-  expect(defaultLimits([{ protocol: 18, state: 'alive' }], {}, 'member', 7 * DAY).maxSeconds).toBe(7 * DAY);
+  expect(defaultLimits([{ protocol: 0, state: 'alive' }], {}, 'member', 7 * DAY).maxSeconds).toBe(7 * DAY);
 });
 
 test.each([
