@@ -97,14 +97,21 @@ export class PeerTable {
     return this.infos.filter((info) => info.enclave === enclave);
   }
 
-  /**
-   * Adds or updates a peer; the latest address wins. Ignores this node itself, and entries without an id or address.
-   */
+  /** Adds or updates a peer. Ignores this node itself, and entries without an id or address. */
   learn(info: UpstreamNodeInfo): void {
-    if (info.id === this.#selfId || info.id === '' || info.address === '' || info.http_port === 0) return;
+    const { host, port } = httpAddress(info);
+    if (info.id === this.#selfId || info.id === '' || host === '' || port === 0) return;
     const known = this.#peers.get(info.id);
     if (known === undefined) this.#peers.set(info.id, { info, failedPings: 0 });
     else known.info = info;
+  }
+
+  forget(id: string): void {
+    this.#peers.delete(id);
+  }
+
+  hasFailedPings(id: string): boolean {
+    return (this.#peers.get(id)?.failedPings ?? 0) > 0;
   }
 
   pingFailed(id: string): void {
@@ -156,14 +163,18 @@ export class UpstreamSender {
 
   /** Returns true if the peer accepted the message. */
   async send(to: UpstreamNodeInfo, message: UpstreamMessage): Promise<boolean> {
-    const body = encodeMessage(this.#flavour, message);
-    return (await this.#request(httpAddress(to), MESSAGE_PATH, body)) !== undefined;
+    return (await this.exchange(to, message))?.status === 200;
+  }
+
+  /** Sends a message and returns the response, if one arrives in time. */
+  exchange(to: UpstreamNodeInfo, message: UpstreamMessage): Promise<UpstreamResponse | undefined> {
+    return this.#request(httpAddress(to), MESSAGE_PATH, encodeMessage(this.#flavour, message));
   }
 
   /** Requests a seed's node list. Returns `undefined` on failure. */
   async join(seed: HostPort, self: UpstreamNodeInfo): Promise<readonly UpstreamNodeInfo[] | undefined> {
-    const body = await this.#request(seed, BOOTSTRAP_PATH, encodeJoin(this.#flavour, self));
-    return body && decodeJoinAnswer(this.#flavour, body);
+    const response = await this.#request(seed, BOOTSTRAP_PATH, encodeJoin(this.#flavour, self));
+    return response?.status === 200 ? decodeJoinAnswer(this.#flavour, response.body) : undefined;
   }
 
   /** Stops sending, and discards the responses to requests in flight. */
@@ -171,7 +182,7 @@ export class UpstreamSender {
     this.#closed = true;
   }
 
-  async #request(to: HostPort, path: string, body: Uint8Array): Promise<Uint8Array | undefined> {
+  async #request(to: HostPort, path: string, body: Uint8Array): Promise<UpstreamResponse | undefined> {
     if (this.#closed) return undefined;
     const signature = this.#secret ? signatureHeader(this.#flavour, this.#secret, body) : {};
     const response = await this.#post(
@@ -181,28 +192,27 @@ export class UpstreamSender {
       { 'content-type': 'application/json', ...signature },
       SEND_TIMEOUT_MS,
     );
-    return response?.status === 200 && !this.#closed ? response.body : undefined;
+    return this.#closed ? undefined : response;
   }
 }
-
-/** How long a message id is remembered. */
-const DEDUP_MS = 60_000;
 
 /** Deduplicates writes by message id. */
 export class SeenIds {
   readonly #clock: Clock;
-  /** When each id was first seen, oldest first. `isNew` drops entries older than 60 s. */
+  /** When each id was first seen, oldest first. `isNew` drops the expired entries. */
   readonly #seenMs = new Map<string, number>();
+  readonly #rememberMs: number;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, rememberMs: number) {
     this.#clock = clock;
+    this.#rememberMs = rememberMs;
   }
 
-  /** Returns true and records the id, unless it was already recorded in the last 60 s. */
+  /** Returns true and records the id, unless it is still remembered. */
   isNew(id: string): boolean {
     const nowMs = this.#clock.monotonicMs();
     for (const [old, seenMs] of this.#seenMs) {
-      if (nowMs - seenMs < DEDUP_MS) break;
+      if (nowMs - seenMs < this.#rememberMs) break;
       this.#seenMs.delete(old);
     }
     if (this.#seenMs.has(id)) return false;
@@ -223,18 +233,29 @@ interface UpstreamStoredValue {
   readonly deadlineMs: number;
 }
 
+/** What Sopholeth charges for an entry, on top of its key and value. */
+const ENTRY_OVERHEAD_BYTES = 256;
+
+function chargeOf(key: string, bytes: Uint8Array): number {
+  return Buffer.byteLength(key) + bytes.length + ENTRY_OVERHEAD_BYTES;
+}
+
 /** An upstream node's store. Values have no versions: the last write to arrive wins, and its TTL starts on arrival. */
 export class UpstreamStore {
   readonly #clock: Clock;
   /** Stored values by key. `sweep` drops the expired ones. */
   readonly #held = new Map<string, UpstreamStoredValue>();
+  capacityBytes: number = Number.POSITIVE_INFINITY;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  put(key: string, bytes: Uint8Array, ttlS: number): void {
+  /** Returns false if the value doesn't fit. A full store evicts nothing, and keeps the key's old value. */
+  put(key: string, bytes: Uint8Array, ttlS: number): boolean {
+    if (!this.#fits(key, bytes)) return false;
     this.#held.set(key, { bytes, deadlineMs: this.#clock.monotonicMs() + ttlS * 1000 });
+    return true;
   }
 
   get(key: string): UpstreamValue | undefined {
@@ -247,6 +268,15 @@ export class UpstreamStore {
     for (const [key, held] of this.#held) if (this.#isOver(held)) this.#held.delete(key);
   }
 
+  #fits(key: string, bytes: Uint8Array): boolean {
+    if (this.capacityBytes === Number.POSITIVE_INFINITY) return true;
+    let usedBytes = chargeOf(key, bytes);
+    for (const [other, held] of this.#held) {
+      if (other !== key && !this.#isOver(held)) usedBytes += chargeOf(other, held.bytes);
+    }
+    return usedBytes <= this.capacityBytes;
+  }
+
   #isOver(held: UpstreamStoredValue): boolean {
     return this.#clock.monotonicMs() >= held.deadlineMs;
   }
@@ -255,8 +285,12 @@ export class UpstreamStore {
 /** How long a write waits for its quorum. */
 const WRITE_TIMEOUT_MS = 5000;
 
+/** Decides whether an ACK from this sender counts as another copy of one write. */
+export type AckFilter = (from: string) => boolean;
+
 interface UpstreamPendingWrite {
   copies: number;
+  readonly counts: AckFilter;
   readonly quorum: number;
   readonly timer: Timer;
   readonly done: (status: 201 | 202) => void;
@@ -267,7 +301,7 @@ export function quorumOf(enclaveNodes: number, replication: number): number {
   return Math.floor(Math.min(enclaveNodes, replication) / 2) + 1;
 }
 
-/** Writes that are waiting for ACKs. Every ACK counts as another copy, even a duplicate from the same sender. */
+/** Writes that are waiting for ACKs. */
 export class PendingWrites {
   readonly #timers: Timers;
   /** Pending writes by message id. Each entry is removed within the 5 s write timeout. */
@@ -279,18 +313,18 @@ export class PendingWrites {
   }
 
   /** Resolves to 201 once a quorum is reached, counting the local copy, or to 202 on timeout. */
-  wait(id: string, quorum: number): Promise<201 | 202> {
+  wait(id: string, quorum: number, counts: AckFilter): Promise<201 | 202> {
     if (quorum <= 1) return Promise.resolve(201);
     if (this.#ended) return Promise.resolve(202);
     return new Promise((done) => {
       const timer = this.#timers.set(WRITE_TIMEOUT_MS, () => this.#finish(id, 202));
-      this.#pending.set(id, { copies: 1, quorum, timer, done });
+      this.#pending.set(id, { copies: 1, counts, quorum, timer, done });
     });
   }
 
-  ack(id: string): void {
+  ack(id: string, from: string): void {
     const write = this.#pending.get(id);
-    if (write !== undefined && ++write.copies >= write.quorum) this.#finish(id, 201);
+    if (write?.counts(from) && ++write.copies >= write.quorum) this.#finish(id, 201);
   }
 
   /** Resolves all pending writes with 202. Later writes return immediately. */
@@ -308,13 +342,20 @@ export class PendingWrites {
   }
 }
 
+/** Sends messages whose outcome the node ignores. */
+export interface Outbox {
+  send(to: UpstreamNodeInfo, message: UpstreamMessage): unknown;
+}
+
 /** Dependencies shared by a node's components. */
 export interface UpstreamParts {
   readonly flavour: UpstreamFlavour;
+  readonly self: UpstreamNodeInfo;
   readonly clock: Clock;
   readonly rng: Rng;
   readonly timers: Timers;
   readonly peers: PeerTable;
   readonly sender: UpstreamSender;
+  readonly outbox: Outbox;
   readonly composer: Composer;
 }

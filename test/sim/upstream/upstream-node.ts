@@ -1,5 +1,6 @@
 import { type HostPort, sameHostPort } from '../../../src/basics/address.js';
 import type { Clock, Rng } from '../../../src/ports/ports.js';
+import type { Membership } from './membership.js';
 import {
   BOOTSTRAP_PATH,
   MESSAGE_PATH,
@@ -12,7 +13,11 @@ import {
   UpstreamStore,
   type UpstreamValue,
 } from './parts.js';
-import { Heartbeat, Replication, UpstreamTopology } from './rounds.js';
+import { Replication } from './replication.js';
+import { RepramMembership } from './repram-membership.js';
+import { SendQueues } from './send-queues.js';
+import { bodyRefusal, messageRefusal, type Refusal, recordRefusal, writeRefusal } from './sopholeth-checks.js';
+import { SopholethMembership } from './sopholeth-membership.js';
 import {
   answerText,
   Composer,
@@ -20,7 +25,6 @@ import {
   decodeJoin,
   decodeMessage,
   encodeJoinAnswer,
-  httpAddress,
   MessageIds,
   signatureFault,
   type UpstreamFlavour,
@@ -47,48 +51,51 @@ export interface UpstreamNodeOptions {
   /** Announced to peers but never dialled. Defaults to 9090. */
   readonly gossipPort?: number;
   readonly secret?: string;
+  /** Sopholeth only: whether it announces that it accepts children. Defaults to true. The model attaches none. */
+  readonly inbound?: boolean;
+  /** Sopholeth only: the origin that it announces, such as a proxy's. */
+  readonly httpOrigin?: string;
 }
 
 const SWEEP_INTERVAL_MS = 30_000;
-const SOPHOLETH_VALUE_BYTES = 100 * 1024;
+const INVALID_JSON: Refusal = { status: 400, text: 'Invalid JSON' };
 
 /**
- * Models the upstream Go and TypeScript nodes (wire v1), including their flaws: SYNC storms, evicted peers that
- * reappear, ACKs counted per message instead of per replica, and unversioned values. Each instance is one process, so a
- * restart needs a new instance.
+ * Models a member that runs upstream's code, including its flaws: unversioned values, evicted peers that reappear,
+ * and REPRAM's SYNC storms. It has no rate limits, and is neither a parent nor a child. Each instance is one process,
+ * so a restart needs a new instance. The tests in `test/compat` compare it with recordings of the real nodes.
  */
 export class UpstreamNode {
   readonly #options: UpstreamNodeOptions;
-  readonly #self: UpstreamNodeInfo;
   readonly #parts: UpstreamParts;
+  readonly #isSopholeth: boolean;
   readonly #store: UpstreamStore;
-  readonly #heartbeat: Heartbeat;
-  readonly #topology: UpstreamTopology;
+  readonly #membership: Membership;
   readonly #replication: Replication;
 
   constructor(ports: UpstreamNodePorts, options: UpstreamNodeOptions) {
-    const { id, address, enclave, flavour, replication = 3, minTtl = 300 } = options;
+    const { enclave, flavour, replication = 3, minTtl = 300 } = options;
     const { clock, rng, post } = ports;
+    const self = infoOf(options);
+    const peers = new PeerTable(self.id);
+    const sender = new UpstreamSender(post, flavour, options.secret);
     this.#options = options;
-    this.#self = {
-      id,
-      address: address.host,
-      port: options.gossipPort ?? DEFAULT_GOSSIP_PORT,
-      http_port: address.port,
-      enclave,
-    };
+    this.#isSopholeth = flavour === 'sopholeth';
     this.#parts = {
       flavour,
+      self,
       clock,
       rng,
       timers: new Timers(clock),
-      peers: new PeerTable(id),
-      sender: new UpstreamSender(post, flavour, options.secret),
-      composer: new Composer(clock, new MessageIds(ports, flavour), this.#self),
+      peers,
+      sender,
+      outbox: this.#isSopholeth ? new SendQueues(clock, peers, sender) : sender,
+      composer: new Composer(clock, new MessageIds(ports, flavour), self),
     };
     this.#store = new UpstreamStore(clock);
-    this.#heartbeat = new Heartbeat(this.#parts);
-    this.#topology = new UpstreamTopology(this.#parts, replication);
+    this.#membership = this.#isSopholeth
+      ? new SopholethMembership(this.#parts, replication)
+      : new RepramMembership(this.#parts, replication);
     this.#replication = new Replication(this.#parts, this.#store, { enclave, replication, minTtl });
   }
 
@@ -101,12 +108,11 @@ export class UpstreamNode {
     return this.#parts.peers.infos;
   }
 
-  /** Starts the periodic tasks and contacts the seeds, which are never retried. Call only once. */
+  /** Starts the periodic tasks and contacts the seeds. Call only once. */
   start(): void {
-    this.#heartbeat.start();
-    this.#topology.start();
+    const { address, seeds } = this.#options;
     this.#parts.timers.every(SWEEP_INTERVAL_MS, () => this.#store.sweep());
-    void this.#join();
+    this.#membership.start(seeds.filter((seed) => !sameHostPort(seed, address)));
   }
 
   /** Cancels all timers and stops sending. Pending writes finish as if they had timed out. */
@@ -116,8 +122,15 @@ export class UpstreamNode {
     this.#parts.timers.end();
   }
 
-  put(key: string, bytes: Uint8Array, ttlSeconds: number): Promise<201 | 202> {
-    return this.#replication.put(key, bytes, ttlSeconds);
+  /** Sets the store's capacity, as Sopholeth counts it. With 0 the node refuses every write. `Infinity` lifts it. */
+  limitStorage(bytes: number): void {
+    this.#store.capacityBytes = bytes;
+  }
+
+  /** Returns the HTTP status of a client's write. */
+  put(key: string, bytes: Uint8Array, ttlSeconds: number): Promise<201 | 202 | 400 | 413 | 507> {
+    const refusal = this.#isSopholeth && writeRefusal(key, bytes.length);
+    return refusal ? Promise.resolve(refusal.status) : this.#replication.put(key, bytes, ttlSeconds);
   }
 
   get(key: string): UpstreamValue | undefined {
@@ -126,65 +139,57 @@ export class UpstreamNode {
 
   /** Handles a POST from a peer. */
   answer(path: string, headers: Readonly<Record<string, string | undefined>>, body: Uint8Array): UpstreamResponse {
-    if (path !== MESSAGE_PATH && path !== BOOTSTRAP_PATH) return this.#refusal(404, 'Not found');
-    const fault = this.#options.secret && signatureFault(this.#options.flavour, this.#options.secret, body, headers);
-    if (fault) return this.#refusal(403, fault);
+    const { flavour, secret } = this.#options;
+    if (path !== MESSAGE_PATH && path !== BOOTSTRAP_PATH) return this.#respond({ status: 404, text: 'Not found' });
+    const refusal = this.#isSopholeth && bodyRefusal(path, body.length);
+    if (refusal) return this.#respond(refusal);
+    const fault = secret && signatureFault(flavour, secret, body, headers);
+    if (fault) return this.#respond({ status: 403, text: fault });
     return path === MESSAGE_PATH ? this.#receive(body) : this.#admit(body);
   }
 
-  /** Tries the seeds in order until one answers, or all of them as Sopholeth. If none answers, this node starts a new cluster. */
-  async #join(): Promise<void> {
-    const { address, seeds } = this.#options;
-    for (const seed of seeds) {
-      if (sameHostPort(seed, address)) continue;
-      const infos = await this.#parts.sender.join(seed, this.#self);
-      if (infos === undefined) continue;
-      for (const info of infos) this.#parts.peers.learn(info);
-      if (this.#options.flavour !== 'sopholeth') return;
-    }
-  }
-
-  /** Only the Go nodes announce a new member to their peers. */
   #admit(body: Uint8Array): UpstreamResponse {
-    const { flavour } = this.#options;
+    const { flavour, self, peers } = this.#parts;
     const joiner = decodeJoin(flavour, body);
-    if (joiner === undefined) return this.#refusal(400, 'Invalid JSON');
-    if (this.#disputes(joiner)) return this.#refusal(200, '{"success":false,"peers":null}');
-    this.#parts.peers.learn(joiner);
-    if (flavour !== 'ts') this.#topology.spread(joiner);
-    return { status: 200, body: encodeJoinAnswer(flavour, [...this.#parts.peers.infos, this.#self]) };
+    if (joiner === undefined) return this.#respond(INVALID_JSON);
+    const refusal = this.#isSopholeth && recordRefusal(joiner, self);
+    if (refusal) return this.#respond(refusal);
+    if (!this.#membership.admit(joiner)) return this.#respond({ status: 200, text: '{"success":false,"peers":null}' });
+    return { status: 200, body: encodeJoinAnswer(flavour, [...peers.infos, self]) };
   }
 
   #receive(body: Uint8Array): UpstreamResponse {
     const message = decodeMessage(this.#options.flavour, body);
-    if (message === undefined) return this.#refusal(400, 'Invalid JSON');
-    if (
-      this.#options.flavour === 'sopholeth' &&
-      Buffer.byteLength(message.data ?? '', 'base64') > SOPHOLETH_VALUE_BYTES
-    )
-      return this.#refusal(413, 'too large');
-    if (message.type.startsWith('SYNC') && this.#disputes(message.node_info)) return this.#refusal(500, 'disputed');
-    this.#dispatch(message);
-    return { status: 200, body: answerText(this.#options.flavour, '{"success":true}') };
+    if (message === undefined) return this.#respond(INVALID_JSON);
+    const refusal = this.#isSopholeth && messageRefusal(message, this.#parts.self);
+    if (refusal) return this.#respond(refusal);
+    const error = this.#dispatch(message);
+    if (error !== undefined) return this.#respond({ status: 500, text: `Gossip error: ${error}` });
+    return this.#respond({ status: 200, text: '{"success":true}' });
   }
 
-  /** Sopholeth lets no message change a peer's address or enclave. */
-  #disputes(info: UpstreamNodeInfo | undefined): boolean {
-    const known = info && this.#parts.peers.get(info.id);
-    if (this.#options.flavour !== 'sopholeth' || info === undefined || known === undefined) return false;
-    return !sameHostPort(httpAddress(info), httpAddress(known)) || info.enclave !== known.enclave;
+  /** Returns an error text if the message failed. */
+  #dispatch(message: UpstreamMessage): string | undefined {
+    if (message.type === 'PUT') return this.#replication.receivePut(message);
+    if (message.type !== 'ACK') return this.#membership.receive(message);
+    this.#replication.receiveAck(message);
+    return undefined;
   }
 
-  /** Unknown message types are ignored. */
-  #dispatch(message: UpstreamMessage): void {
-    if (message.type === 'PUT') this.#replication.receivePut(message);
-    else if (message.type === 'ACK') this.#replication.receiveAck(message);
-    else if (message.type === 'PING') this.#heartbeat.receivePing(message);
-    else if (message.type === 'PONG') this.#heartbeat.receivePong(message);
-    else this.#topology.receive(message);
-  }
-
-  #refusal(status: number, text: string): UpstreamResponse {
+  #respond({ status, text }: { readonly status: number; readonly text: string }): UpstreamResponse {
     return { status, body: answerText(this.#options.flavour, text) };
   }
+}
+
+function infoOf(options: UpstreamNodeOptions): UpstreamNodeInfo {
+  const { id, address, enclave, flavour, httpOrigin, gossipPort = DEFAULT_GOSSIP_PORT, inbound = true } = options;
+  return {
+    id,
+    address: address.host,
+    port: gossipPort,
+    http_port: address.port,
+    ...(httpOrigin !== undefined && { http_origin: httpOrigin }),
+    enclave,
+    ...(flavour === 'sopholeth' && { inbound: String(inbound) }),
+  };
 }

@@ -4,7 +4,7 @@ import { type Clock, type Rng, randomInt } from '../../../src/ports/ports.js';
 
 /** REPRAM's two implementations. They differ in field order, message ids and handling of bad input. */
 export const FLAVOURS = ['go', 'ts'] as const;
-/** Sopholeth descends from the Go node. Its model follows its source, because we have no recordings of it. */
+/** Sopholeth descends from the Go node. */
 export type UpstreamFlavour = (typeof FLAVOURS)[number] | 'sopholeth';
 
 /** Go's HTTP helpers append a newline to text and JSON responses. The TypeScript node doesn't. */
@@ -54,9 +54,9 @@ class UpstreamFields {
     return typeof value === 'string' ? value : this.#bad(value, '');
   }
 
-  whole(name: string): number {
+  whole(name: string, max: number = Number.MAX_SAFE_INTEGER): number {
     const value = this.#fields[name];
-    return Number.isSafeInteger(value) ? (value as number) : this.#bad(value, 0);
+    return Number.isSafeInteger(value) && (value as number) <= max ? (value as number) : this.#bad(value, 0);
   }
 
   /** Reads standard base64. The TypeScript node decodes as much of an invalid string as it can. */
@@ -98,23 +98,39 @@ export interface UpstreamNodeInfo {
   readonly address: string;
   readonly port: number;
   readonly http_port: number;
+  /** Sopholeth only. It is dialled in place of `address` and `http_port`. */
+  readonly http_origin?: string;
   readonly enclave: string;
+  /** Sopholeth only. Whether the node accepts children: "true" or "false". */
+  readonly inbound?: string;
 }
 
-function readNodeInfo(flavour: UpstreamFlavour, value: unknown): UpstreamNodeInfo | undefined {
+/** A join request has the same content as a node_info, but names two fields differently. */
+function readNodeInfo(
+  flavour: UpstreamFlavour,
+  value: unknown,
+  names = { id: 'id', port: 'port' },
+): UpstreamNodeInfo | undefined {
   const fields = new UpstreamFields(flavour, value);
+  const origin = flavour === 'sopholeth' ? fields.text('http_origin') : '';
+  const inbound = flavour === 'sopholeth' ? fields.text('inbound') : '';
   const info = {
-    id: fields.text('id'),
+    id: fields.text(names.id),
     address: fields.text('address'),
-    port: fields.whole('port'),
+    port: fields.whole(names.port),
     http_port: fields.whole('http_port'),
+    ...(origin !== '' && { http_origin: origin }),
     enclave: fields.text('enclave') || DEFAULT_ENCLAVE,
+    ...(inbound !== '' && { inbound }),
   };
   return fields.ok ? info : undefined;
 }
 
 export function httpAddress(info: UpstreamNodeInfo): HostPort {
-  return { host: info.address, port: info.http_port };
+  if (info.http_origin === undefined) return { host: info.address, port: info.http_port };
+  const { protocol, hostname, port } = new URL(info.http_origin);
+  const defaultPort = protocol === 'https:' ? 443 : 80;
+  return { host: hostname.replace(/^\[|\]$/g, ''), port: Number(port) || defaultPort };
 }
 
 /**
@@ -132,13 +148,28 @@ export interface UpstreamMessage {
   /** Whole seconds since the Unix epoch. */
   readonly timestamp: number;
   readonly message_id: string;
+  /** Sopholeth only. How often a PUT has been forwarded. */
   readonly hops?: number;
+  /** Sopholeth only. The id of the PING that a PONG answers. */
+  readonly in_reply_to?: string;
   readonly node_info?: UpstreamNodeInfo;
 }
 
 const FIELD_ORDER = {
   go: ['type', 'from', 'to', 'key', 'data', 'ttl', 'timestamp', 'message_id', 'node_info'],
-  sopholeth: ['type', 'from', 'to', 'key', 'data', 'ttl', 'timestamp', 'message_id', 'hops', 'node_info'],
+  sopholeth: [
+    'type',
+    'from',
+    'to',
+    'key',
+    'data',
+    'ttl',
+    'timestamp',
+    'message_id',
+    'hops',
+    'in_reply_to',
+    'node_info',
+  ],
   ts: ['type', 'from', 'timestamp', 'message_id', 'to', 'key', 'data', 'ttl', 'node_info'],
 } as const satisfies Record<UpstreamFlavour, readonly (keyof UpstreamMessage)[]>;
 
@@ -152,6 +183,9 @@ export function encodeMessage(flavour: UpstreamFlavour, message: UpstreamMessage
   return Buffer.from(stringify(flavour, fields));
 }
 
+/** Sopholeth reads a TTL into a signed 32-bit integer. */
+const MAX_SOPHOLETH_TTL_S = 2 ** 31 - 1;
+
 /** Decodes a message, dropping fields that upstream nodes don't know. Returns `undefined` if the body is invalid. */
 export function decodeMessage(flavour: UpstreamFlavour, body: Uint8Array): UpstreamMessage | undefined {
   const fields = new UpstreamFields(flavour, parseJson(body));
@@ -162,32 +196,23 @@ export function decodeMessage(flavour: UpstreamFlavour, body: Uint8Array): Upstr
     to: fields.text('to'),
     key: fields.text('key'),
     data: fields.base64('data'),
-    ttl: fields.whole('ttl'),
+    ttl: fields.whole('ttl', flavour === 'sopholeth' ? MAX_SOPHOLETH_TTL_S : undefined),
     timestamp: fields.whole('timestamp'),
     message_id: fields.text('message_id'),
-    ...(flavour === 'sopholeth' && { hops: fields.whole('hops') }),
+    ...(flavour === 'sopholeth' && { hops: fields.whole('hops'), in_reply_to: fields.text('in_reply_to') }),
     ...(info !== undefined && { node_info: info }),
   };
   return fields.ok ? message : undefined;
 }
 
-/** A join request has the same content as a node_info, with different field names. */
 export function encodeJoin(flavour: UpstreamFlavour, self: UpstreamNodeInfo): Uint8Array {
-  const { id, address, port, http_port, enclave } = self;
-  return Buffer.from(stringify(flavour, { node_id: id, address, gossip_port: port, http_port, enclave }));
+  const { id, address, port, ...rest } = self;
+  return Buffer.from(stringify(flavour, { node_id: id, address, gossip_port: port, ...rest }));
 }
 
 /** Returns the joining node, or `undefined` if the request is invalid. */
 export function decodeJoin(flavour: UpstreamFlavour, body: Uint8Array): UpstreamNodeInfo | undefined {
-  const fields = new UpstreamFields(flavour, parseJson(body));
-  const info = {
-    id: fields.text('node_id'),
-    address: fields.text('address'),
-    port: fields.whole('gossip_port'),
-    http_port: fields.whole('http_port'),
-    enclave: fields.text('enclave') || DEFAULT_ENCLAVE,
-  };
-  return fields.ok ? info : undefined;
+  return readNodeInfo(flavour, parseJson(body), { id: 'node_id', port: 'gossip_port' });
 }
 
 /** The response to a join request lists all known nodes, with the responder last. */
@@ -298,8 +323,12 @@ export class Composer {
     return this.#message('PING', { to });
   }
 
-  pong(to: string): UpstreamMessage {
-    return this.#message('PONG', { to, node_info: this.#self });
+  pong(ping: UpstreamMessage): UpstreamMessage {
+    return this.#message('PONG', { to: ping.from, in_reply_to: ping.message_id, node_info: this.#self });
+  }
+
+  syncRequest(): UpstreamMessage {
+    return this.#message('SYNC_REQUEST', { node_info: this.#self });
   }
 
   /** Builds a SYNC that describes this node, or another node if `info` is given. */
