@@ -8,11 +8,11 @@ import {
   encodeBootstrapAnswer,
   encodeBootstrapRequest,
 } from '../../src/wire/node-info.js';
-import { gossipBodies, loadRecordings, RECORDING_NAMES, type Recording } from '../support/recordings.js';
+import { gossipBodies, loadRecordings, REPRAM_RECORDINGS, type Recording } from '../support/recordings.js';
 
-const bodies = RECORDING_NAMES.flatMap(gossipBodies);
+const bodies = REPRAM_RECORDINGS.flatMap(gossipBodies);
 const wellFormed = bodies.filter(({ body }) => body !== '{not json' && !body.includes('WAT'));
-const bootstraps = RECORDING_NAMES.flatMap((name) =>
+const bootstraps = REPRAM_RECORDINGS.flatMap((name) =>
   loadRecordings(name).records.filter((record) => record.kind.includes('/v1/bootstrap')),
 );
 
@@ -63,7 +63,7 @@ describe('gossip messages recorded from upstream nodes', () => {
   );
 
   it('assigns versions in the order that each sender wrote', () => {
-    for (const name of RECORDING_NAMES) {
+    for (const name of REPRAM_RECORDINGS) {
       const puts = gossipBodies(name)
         .filter((record) => record.fromTheField && /"message_id":"[^"]*-\d{19}/.test(record.body))
         .map(({ body }) => decoded(body))

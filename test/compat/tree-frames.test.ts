@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest';
 import type { Frame, GoodbyeFrame, HelloFrame, WelcomeFrame } from '../../src/tree/frame.js';
 import { createFrameCodec } from '../../src/tree/messages/codecs.js';
 import { OPEN, signerOf } from '../support/frames.js';
-import { loadRecordings, RECORDING_NAMES } from '../support/recordings.js';
+import { loadRecordings, REPRAM_RECORDINGS } from '../support/recordings.js';
 
-const recorded = RECORDING_NAMES.flatMap((name) => {
+const recorded = REPRAM_RECORDINGS.flatMap((name) => {
   const { secret, records } = loadRecordings(name);
   return records.flatMap(({ kind, frame }, index) =>
     frame === undefined

@@ -1,46 +1,8 @@
+// Compares the simulator's model of REPRAM's nodes with recordings of the real nodes.
 import { describe, expect, test } from 'vitest';
-import { formatHostPort, type HostPort } from '../../src/basics/address.js';
-import type { UpstreamPost, UpstreamResponse } from '../sim/upstream/parts.js';
-import { UpstreamNode, type UpstreamNodeOptions } from '../sim/upstream/upstream-node.js';
-import { SeededRng } from '../support/ports.js';
+import type { UpstreamNode } from '../sim/upstream/upstream-node.js';
 import { loadRecordings, type Recording } from '../support/recordings.js';
-import { VirtualClock } from '../support/virtual-clock.js';
-
-/** One-way network delay. */
-const DELAY_MS = 1;
-
-type Endpoint = (path: string, headers: Readonly<Record<string, string>>, body: Uint8Array) => UpstreamResponse;
-
-/**
- * A minimal network for `UpstreamNode`, the simulator's model of upstream nodes. These tests compare that model with
- * recordings of the real nodes.
- */
-class UpstreamNetwork {
-  readonly clock: VirtualClock = new VirtualClock();
-  /** Keyed by address, with one entry per node in the test. */
-  readonly #endpoints = new Map<string, Endpoint>();
-
-  /** Creates a node without starting it. */
-  node(options: Omit<UpstreamNodeOptions, 'address'> & { readonly address: HostPort }): UpstreamNode {
-    return new UpstreamNode({ clock: this.clock, rng: new SeededRng(1), post: this.#post }, options);
-  }
-
-  listen(address: HostPort, endpoint: Endpoint): void {
-    this.#endpoints.set(formatHostPort(address), endpoint);
-  }
-
-  readonly #post: UpstreamPost = async (to, path, body, headers, timeoutMs) => {
-    await this.clock.sleep(DELAY_MS);
-    const response = this.#endpoints.get(formatHostPort(to))?.(path, headers, body);
-    await this.clock.sleep(response === undefined ? timeoutMs - DELAY_MS : DELAY_MS);
-    return response;
-  };
-}
-
-interface Recorded extends Recording {
-  readonly reqBody?: string;
-  readonly reqHeaders?: Readonly<Record<string, string>>;
-}
+import { UpstreamNetwork } from '../support/upstream-network.js';
 
 /**
  * Masks ids, times and generated numbers, which differ between runs. The rest is compared as text, so field order
@@ -60,13 +22,13 @@ const bytesOf = (text: string): Uint8Array =>
  * Excludes what the model can't replay: ACKs for ids from the recorded run, WebSocket attachments, and the joiner
  * without an id.
  */
-const isPlayable = ({ kind, request, frame, body }: Recorded): boolean =>
+const isPlayable = ({ kind, request, frame, body }: Recording): boolean =>
   !(kind.startsWith('sent') && kind.endsWith(' ACK')) &&
   frame === undefined &&
   request !== '[]' &&
   !body?.includes('"key":"child-key"');
 
-async function put(node: UpstreamNode, { kind, reqHeaders, reqBody }: Recorded): Promise<number> {
+async function put(node: UpstreamNode, { kind, reqHeaders, reqBody }: Recording): Promise<number> {
   const url = new URL(kind.slice('PUT '.length), 'http://node');
   const ttl = Number(url.searchParams.get('ttl') ?? reqHeaders?.['x-ttl']);
   return await node.put(decodeURIComponent(url.pathname.slice('/v1/data/'.length)), bytesOf(reqBody ?? ''), ttl);
@@ -76,7 +38,9 @@ async function put(node: UpstreamNode, { kind, reqHeaders, reqBody }: Recorded):
  * Replays the recorder's side against the model. Returns the model's responses, the recorded responses, and the
  * messages that the model sent.
  */
-async function play(records: readonly Recorded[]): Promise<{ answers: string[]; expected: string[]; heard: string[] }> {
+async function play(
+  records: readonly Recording[],
+): Promise<{ answers: string[]; expected: string[]; heard: string[] }> {
   const network = new UpstreamNetwork();
   const join = JSON.parse(records[0]?.body ?? '{}');
   const address = { host: join.address, port: join.http_port };
@@ -122,7 +86,7 @@ async function play(records: readonly Recorded[]): Promise<{ answers: string[]; 
 }
 
 describe.each(['go-open', 'ts-open'] as const)('UpstreamNode replaying %s', (name) => {
-  const records: readonly Recorded[] = loadRecordings(name).records.filter(isPlayable);
+  const records: readonly Recording[] = loadRecordings(name).records.filter(isPlayable);
 
   test('returns the same responses as the real node, byte for byte', async () => {
     const { answers, expected } = await play(records);

@@ -1,9 +1,16 @@
 import { readFileSync } from 'node:fs';
+import type { UpstreamFlavour } from '../sim/upstream/wire.js';
 
 /** One recorded exchange with an upstream node. The fields depend on `kind`; see the note in each recording file. */
 export interface Recording {
-  readonly impl: 'go' | 'ts';
+  readonly impl: UpstreamFlavour;
   readonly kind: string;
+  /** When the recorder acted, counted from the node's first request. Only in Sopholeth's recordings. */
+  readonly atMs?: number;
+  /** The recorder's port that the node contacted. Only in Sopholeth's recordings. */
+  readonly port?: number;
+  readonly reqHeaders?: Readonly<Record<string, string>>;
+  readonly reqBody?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly status?: number;
   readonly body?: string;
@@ -14,22 +21,36 @@ export interface Recording {
 
 export interface RecordingFile {
   readonly secret: string;
+  /** The node's environment variables. Only in Sopholeth's recordings. */
+  readonly settings?: Readonly<Record<string, string>>;
   readonly records: readonly Recording[];
 }
 
-export type RecordingName = 'go-open' | 'ts-open' | 'ts-transient-signed';
+export const REPRAM_RECORDINGS = ['go-open', 'ts-open', 'ts-transient-signed'] as const;
 
-export const RECORDING_NAMES: readonly RecordingName[] = ['go-open', 'ts-open', 'ts-transient-signed'];
+export const SOPHOLETH_RECORDINGS = [
+  'sopholeth-member-open',
+  'sopholeth-member-signed',
+  'sopholeth-member-rounds',
+  'sopholeth-transient-open',
+  'sopholeth-transient-signed',
+] as const;
+
+export type RecordingName = (typeof REPRAM_RECORDINGS | typeof SOPHOLETH_RECORDINGS)[number];
+
+/** To keep the files small, `x{{300}}` stands for 300 times `x`. */
+const LONG_RUN = /(\w)\{\{(\d+)\}\}/g;
 
 export function loadRecordings(name: RecordingName): RecordingFile {
   const url = new URL(`../compat/recordings/recorded-${name}.json`, import.meta.url);
-  return JSON.parse(readFileSync(url, 'utf8')) as RecordingFile;
+  const text = readFileSync(url, 'utf8').replace(LONG_RUN, (_, char: string, count) => char.repeat(Number(count)));
+  return JSON.parse(text) as RecordingFile;
 }
 
 /** A recorded body. `at` locates it in the recordings and is used in test names. */
 export interface RecordedBody {
   readonly at: string;
-  readonly impl: 'go' | 'ts';
+  readonly impl: UpstreamFlavour;
   /** True if an upstream node produced the body, false if the recorder did. */
   readonly fromTheField: boolean;
   readonly body: string;
