@@ -36,7 +36,7 @@ export function sopholethVariables(variables: Readonly<NodeJS.ProcessEnv>): Reco
   return {
     NODE_CLUSTER_SECRET: '',
     NODE_INBOUND: 'true',
-    NODE_MAX_VALUE_BYTES: String(10 * 1024 * 1024),
+    NODE_MAX_VALUE_BYTES: String(7_848_480),
     ...Object.fromEntries(renamed),
   };
 }
