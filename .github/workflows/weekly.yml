@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [seeds, properties, mutants, model, releases, patient, storage, node, python, windows, kubernetes]
+        part: [seeds, properties, mutants, model, releases, patient, storage, endurance, node, python, windows, kubernetes]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -12,6 +12,7 @@ import {
 } from './check.js';
 import { Arena } from './cluster/arena.js';
 import { crashesGroup, idlenessGroup } from './cluster/crashes.js';
+import { enduranceGroup } from './cluster/endurance.js';
 import { type Kind, kindOf, OWN_WORD } from './cluster/nodes.js';
 import { parentsGroup } from './cluster/parents.js';
 import {
@@ -21,6 +22,7 @@ import {
   replicationGroup,
   secretsGroup,
 } from './cluster/replication.js';
+import { sopholethClusterGroup } from './cluster/sopholeth-cluster.js';
 import { transientsGroup } from './cluster/transients.js';
 import { treesGroup } from './cluster/trees.js';
 import { ListBench, ListCommands, listedNode } from './lists/list-bench.js';
@@ -34,6 +36,7 @@ import { dialectsGroup } from './single/dialects.js';
 import { hostileGroup } from './single/hostile.js';
 import { childGuardsGroup } from './single/hostile-children.js';
 import { latePongGroup, livenessGroup, oldPeersGroup, topologySyncGroup } from './single/membership.js';
+import { peerChildrenGroup } from './single/peer-children.js';
 import { childSignaturesGroup, signaturesGroup } from './single/signatures.js';
 import { Subject, type SubjectOptions } from './single/subject.js';
 import { keysGroup, ttlGroup, valuesGroup } from './single/values.js';
@@ -51,6 +54,8 @@ interface SoloRun {
 
 const SECRET = 'wire-compat sécret';
 
+const CHILD_GROUPS = [childrenGroup, childWritesGroup, peerChildrenGroup];
+
 /**
  * Order matters: with `--node`, all of these run against the same node. Checks that may leave bogus members behind
  * therefore come late.
@@ -60,7 +65,7 @@ const SOLO_RUNS: readonly SoloRun[] = [
   { about: 'peers', groups: [joiningGroup, writesGroup, deliveriesGroup] },
   { about: 'dialects', groups: [dialectsGroup] },
   { about: 'membership', groups: [latePongGroup, livenessGroup, topologySyncGroup, oldPeersGroup] },
-  { about: 'children', groups: [childrenGroup, childWritesGroup] },
+  { about: 'children', groups: CHILD_GROUPS },
   { about: 'hostile children', groups: [childGuardsGroup] },
   { about: 'with a secret', groups: [signaturesGroup, childSignaturesGroup], secret: SECRET },
   { about: 'hostile input', groups: [hostileGroup] },
@@ -72,6 +77,7 @@ const PEER_GROUPS = [dialectsGroup, joiningGroup, writesGroup, deliveriesGroup, 
 /** repram-node must also pass these. */
 const SOPHOLETH_RUNS: readonly SoloRun[] = [
   { about: 'Sopholeth peers', groups: PEER_GROUPS, dialect: SOPHOLETH },
+  { about: 'Sopholeth children', groups: CHILD_GROUPS, dialect: SOPHOLETH },
   {
     about: 'Sopholeth peers with a secret',
     groups: [...PEER_GROUPS, signaturesGroup],
@@ -92,16 +98,17 @@ const CLUSTER_LANES: readonly (readonly CheckGroup<Arena>[])[] = [
   [secretsGroup],
   [parentsGroup],
   [transientsGroup],
+  [sopholethClusterGroup],
   [treesGroup],
   [crashesGroup],
 ];
 
 /** Returns the selected checks as text, for `--list`. */
-function listChecks(selection: Selection): string {
+function listChecks(selection: Selection, { endurance }: CompatOptions): string {
   const single = section('Single node', selection.of(SINGLE_GROUPS));
   const lists = section('Signed root lists', selection.of(LIST_GROUPS));
   const open = section('Open network', selection.of(OPEN_GROUPS));
-  const cluster = section('Cluster', selection.of(CLUSTER_LANES.flat()));
+  const cluster = section('Cluster', selection.of([...CLUSTER_LANES.flat(), ...(endurance ? [enduranceGroup] : [])]));
   return [...single, ...lists, ...open, ...cluster].join('\n');
 }
 
@@ -144,7 +151,8 @@ class Targets {
 
   /**
    * Checks the `--node` targets one by one, then the spawned targets in two stages. The second stage starts over a
-   * hundred processes. Beside it, the fake peers of the first stage would answer probes late, and be evicted.
+   * hundred processes. Beside it, the fake peers of the first stage would answer probes late, and be evicted. The
+   * endurance checks allow no eviction either, so they come last.
    */
   async run(): Promise<readonly TargetReport[]> {
     const given: TargetReport[] = [];
@@ -165,8 +173,12 @@ class Targets {
     // Only repram-node gets the root list checks. Other implementations use separate programs for root lists, and the
     // harness can't run those.
     if (own !== undefined && this.#selects(LIST_GROUPS)) second.push(this.#runLists(own));
-    if (kinds.length > 0 && this.#selects(CLUSTER_LANES.flat())) second.push(this.#runCluster(kinds));
-    return [...given, ...withFakePeers, ...(await Promise.all(second))];
+    if (kinds.length > 0 && this.#selects(CLUSTER_LANES.flat())) second.push(this.#runCluster(kinds, CLUSTER_LANES));
+    const reports = [...given, ...withFakePeers, ...(await Promise.all(second))];
+
+    if (kinds.length > 0 && this.#options.endurance && this.#selects([enduranceGroup]))
+      reports.push(await this.#runCluster(kinds, [[enduranceGroup]]));
+    return reports;
   }
 
   /** Stops everything that is still running. Never throws. */
@@ -291,10 +303,10 @@ class Targets {
     }
   }
 
-  async #runCluster(kinds: readonly Kind[]): Promise<TargetReport> {
+  async #runCluster(kinds: readonly Kind[], allLanes: typeof CLUSTER_LANES): Promise<TargetReport> {
     const arena = this.#arena(kinds);
     const name = `Cluster of ${kinds.map((kind) => kind.label).join(' + ')}`;
-    const lanes = CLUSTER_LANES.map((groups) => this.#selection.of(groups)).filter((groups) => groups.length > 0);
+    const lanes = allLanes.map((groups) => this.#selection.of(groups)).filter((groups) => groups.length > 0);
     try {
       const checks = await Promise.all(
         lanes.map(async (groups) => {
@@ -344,9 +356,11 @@ async function main(args: readonly string[]): Promise<number> {
     process.stdout.write(HELP);
     return EXIT_OK;
   }
-  const checks = listChecks(selection);
+  const checks = listChecks(selection, options);
   if (checks === '')
-    throw new UsageError(`--only ${options.only.join(' --only ')} matches no check; use --list to see the ids`);
+    throw new UsageError(
+      `--only ${options.only.join(' --only ')} matches no check; use --list --endurance to see all ids`,
+    );
   if (options.list) {
     process.stdout.write(`${checks}\n`);
     return EXIT_OK;

@@ -2,7 +2,7 @@ import { parseFlags, parseWhole, UsageError } from '../lib/usage.js';
 import type { CheckGroup } from './check.js';
 import { REPORT_SCHEMA } from './check.js';
 import { commandOf, OWN_COMMAND, PLACEHOLDERS } from './cluster/nodes.js';
-import { DIALECTS, type Dialect } from './wire/dialect.js';
+import { DIALECTS, type Dialect, SOPHOLETH_MAX_VALUE_BYTES } from './wire/dialect.js';
 
 /** Selects the checks to run. A plain pattern matches any part of an id. A pattern with `*` must match the whole id. */
 export class Selection {
@@ -37,6 +37,7 @@ export interface CompatOptions {
   readonly report?: string;
   readonly only: readonly string[];
   readonly strict: boolean;
+  readonly endurance: boolean;
   readonly list: boolean;
   readonly help: boolean;
   readonly recorderAddress?: string;
@@ -53,6 +54,7 @@ const FLAGS = {
   report: { type: 'string' },
   only: { type: 'string', multiple: true },
   strict: { type: 'boolean' },
+  endurance: { type: 'boolean' },
   list: { type: 'boolean' },
   help: { type: 'boolean', short: 'h' },
   'recorder-address': { type: 'string' },
@@ -81,6 +83,7 @@ export function parseOptions(args: readonly string[]): CompatOptions {
     ...(report === undefined ? {} : { report }),
     only: values.only ?? [],
     strict: values.strict ?? false,
+    endurance: values.endurance ?? false,
     list: values.list ?? false,
     help: values.help ?? false,
     ...(address === undefined ? {} : { recorderAddress: address }),
@@ -137,6 +140,8 @@ Targets
 
 Checks and output
   --only PATTERN          Run only checks whose id contains PATTERN (repeatable). A pattern with * must match the whole id
+  --endurance             Also run the endurance.* checks. They write for 130 s, which outlasts the ping rounds after
+                          which upstream nodes evict a peer
   --list                  List the checks and exit
   --report FILE.json      Also write the results as JSON
   --strict                Fail on the known deviations of upstream nodes too. Always on for a spawned repram-node
@@ -153,19 +158,21 @@ Testing other implementations
   REPRAM_MIN_TTL, REPRAM_RATE_LIMIT and, if a check needs it, REPRAM_CLUSTER_SECRET. Transients also get
   REPRAM_INBOUND=false, and parents get REPRAM_MAX_CHILDREN. Free ports are chosen automatically.
   For Sopholeth, the command gets the same settings as NODE_* variables, with NODE_INBOUND=true for members and a
-  NODE_MAX_VALUE_BYTES of 10 MiB.
+  NODE_MAX_VALUE_BYTES of ${SOPHOLETH_MAX_VALUE_BYTES}, which is the most that it accepts.
   To pass settings as flags, use these placeholders: ${PLACEHOLDERS.map((name) => `{${name}}`).join(' ')}
   The command must stay in the foreground. Its whole process group is stopped afterwards.
 
   Test a Go node, alone and in a cluster of three:
     npm run wire-compat -- --spawn ./repram
+  Mix repram-node with Sopholeth:
+    npm run wire-compat -- --spawn ours --spawn ./sopholeth --endurance
   Test an upstream TypeScript node:
-    npm run wire-compat -- --spawn 'node old/dist/index.js'
+    npm run wire-compat -- --spawn 'node old/dist/index.js --standalone'
   Mix repram-node with both:
-    npm run wire-compat -- --spawn ours --spawn ./repram --spawn 'node old/dist/index.js' --report mixed.json
+    npm run wire-compat -- --spawn ours --spawn ./repram --spawn 'node old/dist/index.js --standalone' --report mixed.json
   Pass flags, or use a shell:
     npm run wire-compat -- --spawn './repram --port {http_port} --peers {peers}'
-    npm run wire-compat -- --spawn "sh -c 'cd old && exec node dist/index.js'"
+    npm run wire-compat -- --spawn "sh -c 'cd old && exec node dist/index.js --standalone'"
   Test only attachments, with repram-node as the parent and as the child of a Go node:
     npm run wire-compat -- --spawn ours --spawn ./repram --only 'child.*' --only 'parent.*' --only 'transient.*' --only 'tree.*'
   Run only the topology checks against a running node that has a secret:

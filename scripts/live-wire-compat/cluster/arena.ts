@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { eventually } from '../../lib/node-process.js';
 import { type CheckFunction, type CheckVerdict, expect, failed, noted, passed, skipped, verdictOf } from '../check.js';
+import { type Dialect, dialectOfHeader, REPRAM, SOPHOLETH } from '../wire/dialect.js';
 import { type ClusterOptions, type Kind, type KindNode, MixedCluster } from './nodes.js';
 
 interface ArenaOptions {
@@ -24,6 +25,7 @@ export class Arena {
   readonly options: ArenaOptions;
   readonly run: string = randomBytes(3).toString('hex');
   readonly #clusters: MixedCluster[] = [];
+  readonly #dialects = new Map<Kind, Promise<Dialect>>();
   #main: Promise<MixedCluster> | undefined;
   #formedMs = 0;
 
@@ -71,6 +73,13 @@ export class Arena {
     return this.options.strict || kind.own;
   }
 
+  /** Returns the implementation's own dialect. To find out, starts a node once. */
+  dialectOf(kind: Kind): Promise<Dialect> {
+    const dialect = this.#dialects.get(kind) ?? this.#findDialect(kind);
+    this.#dialects.set(kind, dialect);
+    return dialect;
+  }
+
   key(name: string): string {
     return `wc-${this.run}-${name}`;
   }
@@ -110,6 +119,14 @@ export class Arena {
     return cluster;
   }
 
+  async #findDialect(kind: Kind): Promise<Dialect> {
+    if (kind.own) return REPRAM;
+    const node = await this.newCluster({ prefix: `wc-${this.run}-dialect` }).add(kind);
+    const { headers } = await node.request('/v1/health');
+    await node.kill();
+    return dialectOfHeader(headers.get('x-repram-node'));
+  }
+
   async #formMain(): Promise<MixedCluster> {
     const cluster = await this.form('node');
     this.#formedMs = await cluster.untilComplete(this.options.topologyTimeoutMs);
@@ -132,6 +149,16 @@ export function checkOfEachKind(
     );
     return sumUp(await Promise.all(judged));
   };
+}
+
+/** Like `checkOfEachKind`, but only for Sopholeth and repram-node, which speaks both dialects. */
+export function checkOfSopholethSpeakers(
+  run: (arena: Arena, kind: Kind) => Promise<CheckVerdict | undefined>,
+): CheckFunction<Arena> {
+  return checkOfEachKind(async (arena, kind) => {
+    const speaks = kind.own || (await arena.dialectOf(kind)) === SOPHOLETH;
+    return speaks ? run(arena, kind) : skipped("does not speak Sopholeth's dialect");
+  });
 }
 
 /** Combines verdicts into the worst one and joins their details. */

@@ -10,11 +10,13 @@ import {
   passed,
   quiet,
   show,
+  skipped,
 } from '../check.js';
 import type { ChildRecorder } from '../recorders/child-recorder.js';
 import type { Recorder } from '../recorders/recorder.js';
-import { Nursery } from '../single/nursery.js';
+import { Nursery, WRITES_OVER_HTTP } from '../single/nursery.js';
 import { Subject } from '../single/subject.js';
+import { SOPHOLETH } from '../wire/dialect.js';
 import type { WireFrame } from '../wire/frame.js';
 import { isObject } from '../wire/message.js';
 import { type Arena, checkOfEachKind } from './arena.js';
@@ -144,6 +146,7 @@ export const parentsGroup = group<Arena>(
     'parent.shutdown-writes: A write that a child sends between the goodbye and the close reaches the mesh (none: upstream nodes have no grace period)':
       checkOfEachKind((arena, kind) =>
         withParent(arena, kind, 10, async ({ nursery, node, subject, strict, peers: [home] }) => {
+          if (subject.dialect === SOPHOLETH) return skipped(WRITES_OVER_HTTP);
           const child = await nursery.attach('last-words').catch(errorText);
           if (typeof child === 'string') return lacking(strict, child);
           const stopping = node.stop();

@@ -8,148 +8,63 @@ import {
   expect,
   expectEqual,
   group,
-  lacking,
   passed,
   quiet,
   show,
+  skipped,
 } from '../check.js';
-import { type ParentOptions, ParentRecorder, type Visit } from '../recorders/child-recorder.js';
-import { putOf, under } from '../recorders/recorder.js';
-import { noteSignatures } from '../single/nursery.js';
-import { CBOR_SUBPROTOCOL, type FrameForm, type WireFrame } from '../wire/frame.js';
-import { isObject, type WireNodeInfo } from '../wire/message.js';
+import { isPutOf, putOf, under } from '../recorders/recorder.js';
+import { noteSignatures, WRITES_OVER_HTTP } from '../single/nursery.js';
+import { SOPHOLETH } from '../wire/dialect.js';
+import { CBOR_SUBPROTOCOL, type FrameForm } from '../wire/frame.js';
+import { isObject } from '../wire/message.js';
 import { type Arena, checkOfEachKind } from './arena.js';
-import type { Kind, KindNode, MixedCluster } from './nodes.js';
-
-const ENCLAVE = 'wire-compat';
-/** How long a node may take to find a parent. Allows for a backoff between two rounds of attempts. */
-const ATTACH_MS = 15_000;
-
-interface BenchSettings {
-  readonly form?: FrameForm;
-  readonly secret?: string;
-  readonly selects?: string;
-  /** Ids of extra, unreachable members to list in each welcome. */
-  readonly others?: readonly string[];
-}
-
-/** A node started as a transient, together with the recorders that act as its parents. */
-export class TransientBench {
-  readonly kind: Kind;
-  readonly strict: boolean;
-  readonly #arena: Arena;
-  readonly #settings: BenchSettings;
-  readonly #cluster: MixedCluster;
-  /** The fake parents. The list stays small, because a check opens only two or three. */
-  readonly #parents: ParentRecorder[] = [];
-
-  constructor(arena: Arena, kind: Kind, settings: BenchSettings = {}) {
-    const { secret } = settings;
-    this.kind = kind;
-    this.strict = arena.isStrictFor(kind);
-    this.#arena = arena;
-    this.#settings = settings;
-    this.#cluster = arena.newCluster({
-      prefix: `wc-${arena.run}-transient`,
-      enclave: ENCLAVE,
-      environment: { REPRAM_INBOUND: 'false', REPRAM_WRITE_TIMEOUT: '2', REPRAM_MIN_TTL: '2' },
-      ...(secret === undefined ? {} : { secret }),
-    });
-  }
-
-  /** How long the node may take to find a parent. */
-  get attachMs(): number {
-    return Math.min(ATTACH_MS, this.#arena.options.topologyTimeoutMs);
-  }
-
-  async parent(name: string, port = 0, options: Partial<ParentOptions> = {}): Promise<ParentRecorder> {
-    const { form = 'typescript', secret, selects, others = [] } = this.#settings;
-    const recorder = await ParentRecorder.open(
-      {
-        id: `wc-${this.#arena.run}-${name}`,
-        enclave: ENCLAVE,
-        form,
-        ...(secret === undefined ? {} : { secret }),
-        ...(selects === undefined ? {} : { selects }),
-        ...options,
-      },
-      port,
-    );
-    recorder.conduct.others = others.map(silent);
-    this.#parents.push(recorder);
-    return recorder;
-  }
-
-  /** Starts the node with `parents` as its seeds, in that order. */
-  start(parents: readonly ParentRecorder[]): Promise<KindNode> {
-    return this.#cluster.add(this.kind, { peers: parents.map(({ endpoint }) => endpoint) });
-  }
-
-  /** Kills the node, because a graceful shutdown takes seconds and is checked elsewhere. */
-  async close(): Promise<void> {
-    await Promise.all(this.#cluster.nodes.map((node) => node.kill()));
-    await Promise.all(this.#parents.map((parent) => parent.close()));
-  }
-}
-
-/** An unreachable member for a parent to list. */
-function silent(id: string): WireNodeInfo {
-  return { id, address: '192.0.2.1', port: 9, http_port: 9, enclave: ENCLAVE };
-}
-
-/** How long to wait when checking that something does not happen. */
-const QUIET_MS = 700;
-
-/**
- * The verdict for a node that never opens a WebSocket despite REPRAM_INBOUND=false. Such a node has no transient mode.
- */
-function withoutMode({ strict }: TransientBench, why: string): CheckVerdict {
-  return lacking(strict, `does not attach to a parent: ${why}`);
-}
-
-const SECRET = 'wire-compat sécret';
-
-interface Attached {
-  readonly arena: Arena;
-  readonly bench: TransientBench;
-  readonly node: KindNode;
-  readonly parent: ParentRecorder;
-  readonly visit: Visit & { readonly hello: WireFrame };
-}
-
-/** Starts a transient of the given kind, waits for it to attach to a recorder, and runs `probe`. */
-async function whenAttached(
-  arena: Arena,
-  kind: Kind,
-  settings: BenchSettings,
-  probe: (attached: Attached) => Promise<CheckVerdict | undefined>,
-): Promise<CheckVerdict | undefined> {
-  const bench = new TransientBench(arena, kind, settings);
-  try {
-    const parent = await bench.parent('parent');
-    const node = await bench.start([parent]);
-    const visit = await parent.visit(0, bench.attachMs).catch(errorText);
-    if (typeof visit === 'string') return withoutMode(bench, visit);
-    return await probe({ arena, bench, node, parent, visit });
-  } finally {
-    await bench.close();
-  }
-}
+import type { Kind, KindNode } from './nodes.js';
+import {
+  type Attached,
+  type AttachedProbe,
+  type BenchSettings,
+  ENCLAVE,
+  QUIET_MS,
+  SECRET,
+  TransientBench,
+  whenAttached,
+  withoutMode,
+} from './transient-bench.js';
 
 /** Makes a check that runs against an attached transient of each kind. */
-function transientCheck(
-  probe: (attached: Attached) => Promise<CheckVerdict | undefined>,
-  settings: BenchSettings = {},
-): CheckFunction<Arena> {
+function transientCheck(probe: AttachedProbe, settings: BenchSettings = {}): CheckFunction<Arena> {
   return checkOfEachKind((arena, kind) => whenAttached(arena, kind, settings, probe));
 }
 
+/** Makes a check of the writes that a transient sends in frames. */
+function frameWriteCheck(probe: AttachedProbe, settings: BenchSettings = {}): CheckFunction<Arena> {
+  return checkOfEachKind(async (arena, kind) =>
+    (await arena.dialectOf(kind)) === SOPHOLETH
+      ? skipped(WRITES_OVER_HTTP)
+      : whenAttached(arena, kind, settings, probe),
+  );
+}
+
+/** Two more members, which acknowledge a write only if the parent says so. */
+const THREE_MEMBERS: BenchSettings = {
+  others: async (bench) => [await bench.parent('silent-1'), await bench.parent('silent-2')],
+};
+
 /** Writes through the node. Returns the message that reached the parent and a promise for the HTTP response. */
-async function writeUp({ arena, bench, node, parent, visit }: Attached, name: string) {
+async function writeUp({ arena, bench, node, parent }: Attached, name: string) {
   const key = arena.key(`transient-${name}`);
   const answering = node.write(key, name);
-  const frame = await visit.socket.frames.waitFor(`the PUT at ${parent.id}`, 0, bench.attachMs, putOf(key));
-  return { key, message: frame.message, answering };
+  // A check that fails kills the node without waiting for this response.
+  answering.catch(() => undefined);
+  const message = await parent.writes.waitFor(`the PUT at ${parent.id}`, 0, bench.attachMs, isPutOf(key));
+  return { key, message, answering };
+}
+
+/** Asserts that a write is confirmed, and that one of the fake parents has it by then. */
+async function expectConfirmed(bench: TransientBench, node: KindNode, key: string, what: string): Promise<void> {
+  expectEqual((await node.write(key, 'x')).status, 201, what);
+  expect(bench.holds(key), `${what}: confirmed, but lost`);
 }
 
 const HELLO_FIELDS = ['node_id', 'enclave', 'address', 'http_port', 'capabilities'];
@@ -197,47 +112,41 @@ export const transientsGroup = group<Arena>(
         return passed(visit.offered.length === 0 ? undefined : `offers ${visit.offered.join(' and ')}`);
       }),
     'transient.writes: A client write goes to the parent as a put frame, and returns 201 once a quorum of the nodes in the welcome has ACKed (WebSocket attachment)':
-      transientCheck(
-        async (attached) => {
-          const { parent, node, bench } = attached;
-          const [second = ''] = parent.conduct.others.map(({ id }) => id);
-          parent.conduct.acknowledges = () => [parent.id, second];
-          const { message, answering } = await writeUp(attached, 'quorum');
-          expectEqual(message?.type, 'PUT', 'type');
-          expectEqual(message?.from, node.id, 'from');
-          expectEqual(message?.data, Buffer.from('quorum').toString('base64'), 'data');
-          expect((message?.message_id ?? '') !== '', 'message_id is missing');
-          const { status } = await answering;
-          if (status === 202) return deviation(bench.strict, 'returned 202 although two of three nodes acknowledged');
-          expectEqual(status, 201, 'status');
-          return passed();
-        },
-        { others: ['silent-1', 'silent-2'] },
-      ),
+      frameWriteCheck(async (attached) => {
+        const { parent, others, node, bench } = attached;
+        const [second = ''] = others.map(({ id }) => id);
+        parent.conduct.acknowledges = () => [parent.id, second];
+        const { message, answering } = await writeUp(attached, 'quorum');
+        expectEqual(message.type, 'PUT', 'type');
+        expectEqual(message.from, node.id, 'from');
+        expectEqual(message.data, Buffer.from('quorum').toString('base64'), 'data');
+        expect(message.message_id !== '', 'message_id is missing');
+        const { status } = await answering;
+        if (status === 202) return deviation(bench.strict, 'returned 202 although two of three nodes acknowledged');
+        expectEqual(status, 201, 'status');
+        return passed();
+      }, THREE_MEMBERS),
     'transient.no-quorum: A write without a quorum returns 202; repeated ACKs and ACKs from unknown nodes or the node itself do not count (WebSocket attachment)':
-      transientCheck(
-        async (attached) => {
-          const { parent, node, bench } = attached;
-          const found = new Deviations();
-          const cases: readonly (readonly [string, readonly string[]])[] = [
-            ['none', []],
-            ['parent-thrice', [parent.id, parent.id, parent.id]],
-            ['strangers', ['stranger-1', 'stranger-2', 'stranger-3']],
-            ['itself', [parent.id, node.id]],
-          ];
-          parent.conduct.acknowledges = ({ key }) => cases.find(([name]) => key?.endsWith(`-${name}`))?.[1] ?? [];
-          // The cases overlap, because each one waits for the write timeout.
-          const writes = cases.map(async ([name]) => {
-            const { answering, key } = await writeUp(attached, name);
-            const { status } = await answering;
-            found.unless(status === 202, `ACK case ${name}: status ${status}`);
-            expectEqual((await node.read(key)).status, 200, `GET in ACK case ${name}`);
-          });
-          await Promise.all(writes);
-          return found.verdict(bench.strict);
-        },
-        { others: ['silent-1', 'silent-2'] },
-      ),
+      frameWriteCheck(async (attached) => {
+        const { parent, node, bench } = attached;
+        const found = new Deviations();
+        const cases: readonly (readonly [string, readonly string[]])[] = [
+          ['none', []],
+          ['parent-thrice', [parent.id, parent.id, parent.id]],
+          ['strangers', ['stranger-1', 'stranger-2', 'stranger-3']],
+          ['itself', [parent.id, node.id]],
+        ];
+        parent.conduct.acknowledges = ({ key }) => cases.find(([name]) => key?.endsWith(`-${name}`))?.[1] ?? [];
+        // The cases overlap, because each one waits for the write timeout.
+        const writes = cases.map(async ([name]) => {
+          const { answering, key } = await writeUp(attached, name);
+          const { status } = await answering;
+          found.unless(status === 202, `ACK case ${name}: status ${status}`);
+          expectEqual((await node.read(key)).status, 200, `GET in ACK case ${name}`);
+        });
+        await Promise.all(writes);
+        return found.verdict(bench.strict);
+      }, THREE_MEMBERS),
     'transient.takes-writes: A PUT from the parent is stored and not sent back (WebSocket attachment)': transientCheck(
       async ({ arena, node, parent, visit }) => {
         const key = arena.key('transient-down');
@@ -264,12 +173,12 @@ export const transientsGroup = group<Arena>(
         await arena.untilReadable([node], key, 'x');
         const closed = await visit.socket.untilEnded('after the move', bench.attachMs).catch(() => undefined);
         found.unless(closed?.code === 1000, `the old socket: ${closed === undefined ? 'still open' : closed.code}`);
-        expectEqual((await node.write(arena.key('transient-moved'), 'x')).status, 201, 'write through the new parent');
+        await expectConfirmed(bench, node, arena.key('transient-moved'), 'write through the new parent');
         return found.verdict(bench.strict);
       }),
     'transient.redirected: When refused with "at capacity", the node attaches to an alternative from the goodbye (WebSocket attachment)':
       checkOfEachKind(async (arena, kind) => {
-        const bench = new TransientBench(arena, kind);
+        const bench = await TransientBench.open(arena, kind);
         try {
           const [full, free] = [await bench.parent('full'), await bench.parent('free')];
           full.conduct.answer = 'goodbye';
@@ -279,18 +188,14 @@ export const transientsGroup = group<Arena>(
           if (typeof refused === 'string') return withoutMode(bench, refused);
           const arrival = await free.visit(0, bench.attachMs).catch(errorText);
           if (typeof arrival === 'string') return deviation(bench.strict, arrival);
-          expectEqual(
-            (await node.write(arena.key('transient-redirected'), 'x')).status,
-            201,
-            'write through the alternative parent',
-          );
+          await expectConfirmed(bench, node, arena.key('transient-redirected'), 'write through the alternative parent');
           return passed(`after ${Math.round(arrival.atMs - refused.atMs)} ms`);
         } finally {
           await bench.close();
         }
       }),
     'transient.cut: If the parent dies without a goodbye, the node attaches to another and resends unacknowledged writes with the same message id (WebSocket attachment)':
-      transientCheck(async (attached) => {
+      frameWriteCheck(async (attached) => {
         const { arena, bench, node, parent, visit } = attached;
         const second = await bench.parent('second');
         // Announce the second parent like any node that joins.
@@ -302,14 +207,13 @@ export const transientsGroup = group<Arena>(
         const cutMs = performance.now();
         const arrival = await second.visit(0, bench.attachMs).catch(errorText);
         if (typeof arrival === 'string') return deviation(bench.strict, `known defect: does not reattach: ${arrival}`);
-        const id = message?.message_id ?? '';
         const again = await arrival.socket.frames
-          .waitFor('the resent PUT', 0, bench.attachMs, under(id, 'put'))
+          .waitFor('the resent PUT', 0, bench.attachMs, under(message.message_id, 'put'))
           .catch(() => undefined);
         if (again === undefined) return deviation(bench.strict, 'does not resend unacknowledged writes');
         expectEqual(again.message?.key, key, 'key of the resent PUT');
-        expectEqual(again.message?.data, message?.data, 'data of the resent PUT');
-        expectEqual((await node.write(arena.key('transient-after-cut'), 'x')).status, 201, 'the next write');
+        expectEqual(again.message?.data, message.data, 'data of the resent PUT');
+        await expectConfirmed(bench, node, arena.key('transient-after-cut'), 'the next write');
         const backMs = Math.round(arrival.atMs - cutMs);
         return passed(`reattached after ${backMs} ms`, { backMs });
       }),
@@ -317,7 +221,7 @@ export const transientsGroup = group<Arena>(
       transientCheck(async ({ bench, parent }) => {
         await parent.close();
         await quiet(2 * QUIET_MS);
-        const again = await bench.parent('parent', parent.info.http_port);
+        const again = await bench.parent('parent', { port: parent.info.http_port });
         const back = await again.visit(0, bench.attachMs).catch(errorText);
         return typeof back === 'string' ? deviation(bench.strict, `known defect: ${back}`) : passed();
       }),
@@ -350,7 +254,7 @@ export const transientsGroup = group<Arena>(
           expectHello(attached);
           expectEqual(visit.hello.isBinary, true, 'whether the hello is binary');
           const { answering, message } = await writeUp(attached, 'cbor');
-          expectEqual(message?.data, Buffer.from('cbor').toString('base64'), 'data');
+          expectEqual(message.data, Buffer.from('cbor').toString('base64'), 'data');
           expectEqual((await answering).status, 201, 'status');
           const key = arena.key('transient-cbor-down');
           visit.socket.send('put', parent.message('PUT', { key, data: 'AP+AAQ==', ttl: 600 }));
@@ -368,7 +272,7 @@ export const transientsGroup = group<Arena>(
     'transient.impostor: The node skips a parent with a different secret and tries the next seed (WebSocket attachment)':
       transientCheck(
         async ({ arena, bench, node, parent }) => {
-          const other = await bench.parent('impostor', 0, { secret: `${SECRET}x` });
+          const other = await bench.parent('impostor', { secret: `${SECRET}x` });
           await node.kill();
           await node.restart([other.endpoint, parent.endpoint]);
           const arrival = await parent.visit(1, bench.attachMs).catch(errorText);

@@ -7,6 +7,7 @@ import {
   deviation,
   expect,
   expectEqual,
+  failed,
   group,
   lacking,
   passed,
@@ -14,12 +15,12 @@ import {
   remembered,
   verdictOf,
 } from '../check.js';
-import type { ParentRecorder } from '../recorders/child-recorder.js';
 import { Nursery } from '../single/nursery.js';
 import { Subject } from '../single/subject.js';
+import { REPRAM } from '../wire/dialect.js';
 import { type Arena, distinctKinds, sumUp } from './arena.js';
 import type { Kind, KindNode, MixedCluster } from './nodes.js';
-import { TransientBench } from './transients.js';
+import { TransientBench } from './transient-bench.js';
 
 /** The tree roles that an implementation supports. Each field is `true`, or the reason why the role isn't supported. */
 interface Modes {
@@ -29,14 +30,14 @@ interface Modes {
 }
 
 /**
- * Three substrates, with a transient attached to the first. `planted` holds an error message if this tree can't be
- * built.
+ * Three substrates, with a transient attached to the first. `planted` holds the verdict for every check if this tree
+ * can't be built.
  */
 interface Tree {
   readonly parentKind: Kind;
   readonly childKind: Kind;
   readonly name: string;
-  readonly planted: Planted | string;
+  readonly planted: Planted | CheckVerdict;
 }
 
 interface Planted {
@@ -71,9 +72,9 @@ async function canBeParent(arena: Arena, kind: Kind): Promise<true | string> {
 }
 
 async function canBeTransient(arena: Arena, kind: Kind): Promise<true | string> {
-  const bench = new TransientBench(arena, kind);
+  const bench = await TransientBench.open(arena, kind);
   try {
-    const parent: ParentRecorder = await bench.parent('mode');
+    const parent = await bench.parent('mode');
     await bench.start([parent]);
     const found = await parent.visit(0, bench.attachMs).catch(errorText);
     return typeof found === 'string' ? found : true;
@@ -85,17 +86,22 @@ async function canBeTransient(arena: Arena, kind: Kind): Promise<true | string> 
 /** Builds one tree for every combination of parent implementation and transient implementation. */
 const plantTrees = remembered(async (arena: Arena): Promise<readonly Tree[]> => {
   const modes = await modesOfKinds(arena);
-  return Promise.all(modes.flatMap((parent) => modes.map((child) => plant(arena, parent, child))));
+  return Promise.all(modes.flatMap((parent) => modes.map((child) => treeOf(arena, parent, child))));
 });
 
-async function plant(arena: Arena, parent: Modes, child: Modes): Promise<Tree> {
-  const [parentKind, childKind] = [parent.kind, child.kind];
-  const name = `${childKind.label} under ${parentKind.label}`;
-  const about = { parentKind, childKind, name };
+async function treeOf(arena: Arena, parent: Modes, child: Modes): Promise<Tree> {
+  const parentKind = parent.kind;
+  const childKind = child.kind;
+  const about = { parentKind, childKind, name: `${childKind.label} under ${parentKind.label}` };
+  const isDue = arena.isStrictFor(parentKind) && arena.isStrictFor(childKind);
   if (parent.parent !== true)
-    return { ...about, planted: `${parentKind.label} does not accept children: ${parent.parent}` };
+    return { ...about, planted: lacking(isDue, `${parentKind.label} does not accept children: ${parent.parent}`) };
   if (child.transient !== true)
-    return { ...about, planted: `${childKind.label} does not attach to a parent: ${child.transient}` };
+    return { ...about, planted: lacking(isDue, `${childKind.label} does not attach to a parent: ${child.transient}`) };
+  return { ...about, planted: await plant(arena, about).catch((error) => failed(errorText(error))) };
+}
+
+async function plant(arena: Arena, { parentKind, childKind, name }: Omit<Tree, 'planted'>): Promise<Planted> {
   const index = arena.options.kinds.indexOf(parentKind) * arena.options.kinds.length;
   const prefix = `wc-${arena.run}-tree-${index + arena.options.kinds.indexOf(childKind)}`;
   const cluster = arena.newCluster({ prefix });
@@ -109,10 +115,14 @@ async function plant(arena: Arena, parent: Modes, child: Modes): Promise<Tree> {
     environment: { REPRAM_INBOUND: 'false' },
   });
   await untilWritesPass(arena, transient, `planted-${name}`);
-  return { ...about, planted: { cluster, substrates, transient } };
+  // Sopholeth's transient confirms writes without a parent, so only its topology shows that it has attached.
+  const isAttached = async (): Promise<boolean> =>
+    (await transient.json<{ attached?: boolean }>('/v1/topology')).attached !== false;
+  await eventually(isAttached, `${transient.name} to attach`, WRITE_MS);
+  return { cluster, substrates, transient };
 }
 
-/** Waits until a write on the node returns 201, which shows that it is attached and its writes are forwarded. */
+/** Waits until a write on the node returns 201, which shows that its writes reach the members. */
 async function untilWritesPass(arena: Arena, node: KindNode, what: string): Promise<number> {
   const passes = async (): Promise<boolean> => {
     const { status } = await node.write(arena.key(what), 'x');
@@ -125,14 +135,13 @@ async function untilWritesPass(arena: Arena, node: KindNode, what: string): Prom
 const QUIET_MS = 1000;
 
 /** Makes a check that runs against every tree in parallel. */
-function treeCheck(
+export function treeCheck(
   run: (arena: Arena, tree: Tree, planted: Planted) => Promise<CheckVerdict | undefined>,
 ): CheckFunction<Arena> {
   return async (arena) => {
     const judged = (await plantTrees(arena)).map(async (tree) => {
-      const { planted, parentKind, childKind, name } = tree;
-      const isDue = arena.isStrictFor(parentKind) && arena.isStrictFor(childKind);
-      if (typeof planted === 'string') return [name, lacking(isDue, planted)] as const;
+      const { planted, name } = tree;
+      if ('kind' in planted) return [name, planted] as const;
       return [name, await verdictOf(() => run(arena, tree, planted))] as const;
     });
     return sumUp(await Promise.all(judged));
@@ -152,7 +161,9 @@ async function withoutParent(
   try {
     const backMs = await untilWritesPass(arena, transient, `${how}-${name}`).catch(errorText);
     if (typeof backMs === 'string') return deviation(arena.isStrictFor(childKind), backMs);
-    const found = await whoReaches(arena, transient, others, `after-${how}-${name}`);
+    const key = arena.key(`up-${how}-${parent.id}`);
+    if ((await transient.put(key, 'up')) === 201) await arena.untilReadable(others, key, 'up');
+    const found = await whoReaches(arena, transient, others, `after-${how}-${parent.id}`);
     return found.verdict(
       arena.options.kinds.every((kind) => arena.isStrictFor(kind)),
       backText(backMs),
@@ -170,10 +181,13 @@ function backText(backMs: number): string {
   return `writes return 201 again after ${Math.round(backMs)} ms`;
 }
 
-/**
- * Checks that writes on each substrate reach the transient. If only one substrate fails, that is reported as a
- * deviation: some upstream nodes don't forward client writes to their children.
- */
+/** Returns the substrates with a known defect: a REPRAM node doesn't send its clients' writes to its children. */
+export async function mayNotReachChildren(arena: Arena, substrates: readonly KindNode[]): Promise<readonly KindNode[]> {
+  const dialects = await Promise.all(substrates.map(({ kind }) => arena.dialectOf(kind)));
+  return substrates.filter(({ kind }, index) => !arena.isStrictFor(kind) && dialects[index] === REPRAM);
+}
+
+/** Checks that writes on each substrate reach the transient. Only the parent may have the known defect. */
 async function whoReaches(
   arena: Arena,
   transient: KindNode,
@@ -181,13 +195,16 @@ async function whoReaches(
   name: string,
 ): Promise<Deviations> {
   const found = new Deviations();
+  const exempt = await mayNotReachChildren(arena, substrates);
   let reached = 0;
   for (const node of substrates) {
     const key = arena.key(`${name}-${node.id}`);
     await node.write(key, 'after');
     const isThere = await arena.becomesReadable([transient], key, 'after');
     if (isThere) reached += 1;
-    found.unless(isThere, `client writes on ${node.name} do not reach the transient`);
+    const loss = `client writes on ${node.name} do not reach the transient`;
+    expect(isThere || exempt.includes(node), loss);
+    found.unless(isThere, loss);
   }
   expect(reached >= substrates.length - 1, 'writes no longer reach the transient');
   return found;
@@ -207,12 +224,12 @@ export const treesGroup = group<Arena>('Trees for each pair of kinds', {
   'tree.writes-down: A write on any substrate is readable on the transient (WebSocket attachment)': treeCheck(
     async (arena, { name, parentKind }, { transient, substrates }) => {
       const found = new Deviations();
+      const exempt = await mayNotReachChildren(arena, substrates.slice(0, 1));
       for (const [index, node] of substrates.entries()) {
         const key = arena.key(`down-${index}-${name}`);
         expectEqual((await node.write(key, 'down')).status, 201, `PUT on ${node.name}`);
         const isThere = await arena.becomesReadable([transient], key, 'down');
-        // The only known defect is that some nodes don't forward their own clients' writes to their children.
-        expect(isThere || index === 0, `writes on ${node.name} do not reach the transient`);
+        expect(isThere || exempt.includes(node), `writes on ${node.name} do not reach the transient`);
         found.unless(isThere, 'known defect: client writes on the parent do not reach its child');
       }
       return found.verdict(arena.isStrictFor(parentKind));

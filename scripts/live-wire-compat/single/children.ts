@@ -3,9 +3,10 @@ import { RawWebSocket } from '../../lib/raw-websocket.js';
 import { Deviations, deviation, expect, expectEqual, group, passed, quiet, show, skipped } from '../check.js';
 import type { ChildRecorder } from '../recorders/child-recorder.js';
 import { putOf, under } from '../recorders/recorder.js';
+import { SOPHOLETH } from '../wire/dialect.js';
 import { CBOR_SUBPROTOCOL, type WireFrame } from '../wire/frame.js';
 import { isObject, parseNodeInfo, parseObject, type WireMessage } from '../wire/message.js';
-import { childCheck, type Nursery } from './nursery.js';
+import { childCheck, deliverFromPeer, type Nursery, relayCheck, WRITES_OVER_HTTP } from './nursery.js';
 import type { Subject } from './subject.js';
 
 /** Asserts the welcome rules that all implementations follow, and returns the node ids in its topology. */
@@ -54,6 +55,8 @@ export const childrenGroup = group<Subject>('Children', {
       const given = await home.post(subject.url, '/v1/bootstrap', JSON.stringify(request));
       const refusal = subject.refusalOf(given);
       if (refusal !== undefined) return skipped(refusal);
+      if (given.status === 400 && subject.ownDialect === SOPHOLETH)
+        return deviation(subject.strict, "refuses port 0; Sopholeth's embedded nodes listen on a port");
       expectEqual(given.status, 200, 'bootstrap status');
       const peers = parseObject(given.text)?.['peers'];
       const listed = (Array.isArray(peers) ? peers : []).map(parseNodeInfo);
@@ -100,7 +103,8 @@ export const childrenGroup = group<Subject>('Children', {
       child.socket.send('zz-message', child.message('ACK'));
       const put = child.message('PUT', { key: subject.key('tree-unknown'), data: 'eA==', ttl: 600 });
       child.socket.send('put', { zz: { deep: [] }, ...put });
-      await child.socket.frames.waitFor('the ACK', 0, subject.timing.answerMs, under(put.message_id, 'ack'));
+      if (subject.dialect === SOPHOLETH) await child.socket.pinged(subject.timing.answerMs);
+      else await child.untilAcked(put.message_id, subject.timing.answerMs);
       expect(child.socket.isOpen, 'the socket was closed');
     },
   ),
@@ -150,6 +154,7 @@ export const childrenGroup = group<Subject>('Children', {
       const child = await nursery.attach('child');
       await quiet(subject.timing.quietMs);
       const isListed = await subject.lists(child.id);
+      if (isListed && subject.dialect === SOPHOLETH) return skipped("Sopholeth's children join as peers");
       return isListed ? deviation(subject.strict, 'children are listed as peers') : passed();
     },
   ),
@@ -203,20 +208,16 @@ export const childrenGroup = group<Subject>('Children', {
 const isPut = (messageId: string) => (message: WireMessage) =>
   message.type === 'PUT' && message.message_id === messageId;
 
+/** In Sopholeth's dialect, the writer itself sends each write to the children that it can dial. */
+const HIDDEN = { isHidden: true } as const;
+
 /** An enclave with a single member, so the node can't pick a random member to forward to. */
 const APART = 'tree-elsewhere';
 
 /** Waits for traffic to settle, then counts the PUTs for `key` that each child received. */
 async function copiesOf(subject: Subject, key: string, children: readonly ChildRecorder[]): Promise<readonly number[]> {
   await quiet(subject.timing.quietMs);
-  return children.map(({ socket }) => socket.frames.since(0, putOf(key)).length);
-}
-
-async function deliverFromPeer(subject: Subject, key: string): Promise<string> {
-  const home = await subject.peer('home');
-  const message = home.message('PUT', { key, data: 'eA==', ttl: 600 });
-  await home.deliver(subject.url, message);
-  return message.message_id;
+  return children.map((child) => child.copiesOf(key));
 }
 
 async function attachBoth(nursery: Nursery, enclave: string): Promise<[ChildRecorder, ChildRecorder]> {
@@ -230,18 +231,28 @@ export const childWritesGroup = group<Subject>('Writes to and from children', {
       const child = await nursery.attach('child');
       const key = subject.key('tree-acked');
       const id = child.put(key, 'by a child');
-      const { answerMs } = subject.timing;
-      const ack = await child.socket.frames.waitFor("the parent's ACK", 0, answerMs, (frame) => {
-        return under(id, 'ack')(frame) && frame.message?.from === subject.nodeId;
-      });
-      expectEqual(ack.message?.type, 'ACK', 'type');
-      expectEqual(ack.message?.to, child.id, 'to');
+      const ack = await child.untilAcked(id, subject.timing.answerMs, subject.nodeId);
+      expectEqual(ack.to, child.id, 'to');
       const read = await subject.read(key);
       expectEqual(read.status, 200, 'GET');
       expectEqual(read.text, 'by a child', 'value');
     }),
-  "child.write-relayed: The node relays a child's PUT once to HTTP peers, as its own and with the same message id, and forwards their ACKs to the child (WebSocket attachment)":
+  'child.write-frame: A PUT frame from a child that is no peer is stored, and never acknowledged otherwise (WebSocket attachment)':
     childCheck(async (nursery) => {
+      const { subject } = nursery;
+      const { answerMs } = subject.timing;
+      const child = await nursery.dial('framer');
+      await child.attach(answerMs);
+      const key = subject.key('tree-frame');
+      const ack = await child.untilAcked(child.put(key, 'x'), answerMs).catch(() => undefined);
+      if (ack === undefined && subject.ownDialect === SOPHOLETH)
+        return deviation(subject.strict, `drops the frame, because ${WRITES_OVER_HTTP}`);
+      expect(ack !== undefined, 'the write got no ACK');
+      expectEqual((await subject.read(key)).status, 200, 'GET');
+      return passed();
+    }),
+  "child.write-relayed: The node relays a child's PUT once to HTTP peers, as its own and with the same message id, and forwards their ACKs to the child (WebSocket attachment)":
+    relayCheck(async (nursery) => {
       const { subject } = nursery;
       const home = await subject.peer('home');
       const chance = await subject.chanceOfFanOut();
@@ -267,7 +278,8 @@ export const childWritesGroup = group<Subject>('Writes to and from children', {
   "child.write-siblings: A child's PUT reaches another child in its enclave once and is not sent back to the writer (WebSocket attachment)":
     childCheck(async (nursery) => {
       const { subject } = nursery;
-      const [writer, reader] = [await nursery.attach('writer'), await nursery.attach('reader')];
+      const writer = await nursery.attach('writer');
+      const reader = await nursery.attach('hidden', HIDDEN);
       const key = subject.key('tree-siblings');
       const id = writer.put(key, 'x');
       await reader.socket.frames.waitFor('the PUT at the sibling', 0, subject.timing.answerMs, under(id, 'put'));
@@ -282,16 +294,18 @@ export const childWritesGroup = group<Subject>('Writes to and from children', {
       const child = await nursery.attach('child');
       const key = subject.key('tree-client');
       await subject.store(key, 'x');
-      await child.socket.frames.waitFor('it', 0, subject.timing.answerMs, putOf(key)).catch(() => undefined);
+      await child.untilPut(key, subject.timing.answerMs).catch(() => undefined);
       const [copies] = await copiesOf(subject, key, [child]);
       expect((copies ?? 0) <= 1, `${copies} copies`);
-      return copies === 1 ? passed() : deviation(subject.strict, 'known defect: client writes do not reach children');
+      // Only a REPRAM node is known to lose these writes.
+      const isStrict = subject.strict || subject.ownDialect === SOPHOLETH;
+      return copies === 1 ? passed() : deviation(isStrict, 'known defect: client writes do not reach children');
     },
   ),
   "child.mesh-write: A peer's PUT reaches children in the same enclave once and no children in other enclaves (WebSocket attachment)":
     childCheck(async (nursery) => {
       const { subject } = nursery;
-      const near = await nursery.attach('near');
+      const near = await nursery.attach('hidden', HIDDEN);
       const far = await nursery.attach('far', { enclave: 'elsewhere' });
       const key = subject.key('tree-mesh');
       const id = await deliverFromPeer(subject, key);
@@ -301,7 +315,7 @@ export const childWritesGroup = group<Subject>('Writes to and from children', {
       expectEqual(strayed, 0, 'PUTs at the child in another enclave');
     }),
   'child.other-enclave: A PUT from a child in another enclave goes only to the members and children of that enclave (WebSocket attachment)':
-    childCheck(async (nursery) => {
+    relayCheck(async (nursery) => {
       const { subject } = nursery;
       const [home, foreigner] = [await subject.peer('home'), await subject.peer('tree-elsewhere', APART)];
       const near = await nursery.attach('near');
@@ -325,7 +339,7 @@ export const childWritesGroup = group<Subject>('Writes to and from children', {
       return found.verdict(subject.strict);
     }),
   'child.write-repeated: A PUT that a child resends on a new socket is acknowledged again but not applied again (WebSocket attachment)':
-    childCheck(async (nursery) => {
+    relayCheck(async (nursery) => {
       const { subject } = nursery;
       const { answerMs } = subject.timing;
       const watcher = await nursery.attach('watcher');

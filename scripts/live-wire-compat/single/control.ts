@@ -4,12 +4,7 @@ import { SOPHOLETH } from '../wire/dialect.js';
 import { isObject } from '../wire/message.js';
 import { dataPath, type Subject } from './subject.js';
 
-const FIELD_METRICS = [
-  'repram_peers_active',
-  'repram_peer_evictions_total',
-  'repram_peer_joins_total',
-  'repram_ping_failures_total',
-] as const;
+const PEER_METRICS = ['peers_active', 'peer_evictions_total', 'peer_joins_total', 'ping_failures_total'] as const;
 
 export const identityGroup = group<Subject>('Identity and state', {
   "identity.health: /v1/health returns the node's id, network and enclave (Client API: /v1/health)": async (
@@ -53,7 +48,7 @@ export const identityGroup = group<Subject>('Identity and state', {
       expectOneOf(answer.status, [200, 404], 'status');
       if (answer.status === 404) return deviation(subject.strict, 'no metrics (404), like the TypeScript node');
       const found = new Deviations();
-      for (const name of FIELD_METRICS)
+      for (const name of PEER_METRICS.map((metric) => `${subject.ownDialect.metricPrefix}_${metric}`))
         found.unless(new RegExp(`^${name}[ {]`, 'm').test(answer.text), `${name} missing`);
       const type = String(answer.headers['content-type']);
       expect(type.startsWith('text/plain'), `Content-Type ${show(type)}`);

@@ -1,5 +1,6 @@
 import { eventually } from '../../lib/node-process.js';
 import { expect, expectEqual, group, lacking, passed, quiet, skipped } from '../check.js';
+import { isPutOf } from '../recorders/recorder.js';
 import { DIALECTS, type Dialect, SOPHOLETH } from '../wire/dialect.js';
 import { signatureHeaders, type WireMessage } from '../wire/message.js';
 import type { Subject } from './subject.js';
@@ -58,7 +59,7 @@ export const dialectsGroup = group<Subject>('Dialects', {
       const attempts = (key: string): number => inbox.since(0, (message) => message.key === key).length;
       conduct.status = ({ key }) => {
         if (key === large) return 413;
-        return key === missed && attempts(missed) === 0 ? 500 : 200;
+        return key === missed && attempts(missed) === 0 ? 503 : 200;
       };
       try {
         for (const key of [large, missed]) await subject.store(key, 'x');
@@ -67,6 +68,34 @@ export const dialectsGroup = group<Subject>('Dialects', {
         expectEqual(attempts(large), 1, 'attempts with the refused value');
       } finally {
         conduct.status = () => 200;
+      }
+    },
+  'dialect.keys: A key with a slash is not sent to a Sopholeth peer, and later writes are (Sopholeth: keys)': async (
+    subject,
+  ) => {
+    if (subject.dialect !== SOPHOLETH) return skipped('only Sopholeth refuses such a write');
+    const home = await subject.peer('home');
+    const slash = subject.key('with/slash');
+    const plain = subject.key('without-slash');
+    await subject.put(slash, 'x');
+    await subject.store(plain, 'x');
+    await home.processed.waitFor('the later write', 0, subject.timing.answerMs, isPutOf(plain));
+    expectEqual(home.inbox.since(0, isPutOf(slash)).length, 0, 'PUTs with that key');
+    return passed();
+  },
+  'dialect.full [info]: A write that a full peer refuses with 500 reaches it once it has room, although it ignores the same message id (Sopholeth: full nodes)':
+    async (subject) => {
+      if (subject.dialect !== SOPHOLETH) return skipped('only Sopholeth remembers such a write');
+      const home = await subject.peer('home');
+      const key = subject.key('full');
+      home.conduct.status = (message) =>
+        message.key === key && home.inbox.since(0, isPutOf(key)).length === 0 ? 500 : 200;
+      try {
+        await subject.store(key, 'x');
+        await home.processed.waitFor('the write to be stored', 0, subject.timing.answerMs, isPutOf(key));
+        return passed();
+      } finally {
+        home.conduct.status = () => 200;
       }
     },
 });

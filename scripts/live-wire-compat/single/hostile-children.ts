@@ -1,11 +1,8 @@
-import { eventually } from '../../lib/node-process.js';
 import { frame, OPCODE, RawWebSocket } from '../../lib/raw-websocket.js';
 import { Deviations, deviation, expect, group } from '../check.js';
 import type { ChildRecorder } from '../recorders/child-recorder.js';
-import type { Recorder } from '../recorders/recorder.js';
 import { encodeFrame } from '../wire/frame.js';
-import { isObject } from '../wire/message.js';
-import { besideHonest, childCheck, type Nursery, noteEnd, promptMs } from './nursery.js';
+import { besideHonest, childCheck, type Nursery, noteEnd, promptMs, untilReached } from './nursery.js';
 import type { Subject } from './subject.js';
 
 type Bytes = Uint8Array;
@@ -79,20 +76,6 @@ async function noteClaim(found: Deviations, nursery: Nursery, id: string): Promi
   const claimant = await nursery.dial('claimant', { id });
   await noteRefusal(found, nursery.subject, claimant, `after a hello as ${id}`);
   claimant.socket.terminate();
-}
-
-/** Waits until the peer has answered a probe in time. Upstream nodes show no peer states, so they aren't waited for. */
-async function untilReached(subject: Subject, { id, acceptedPongs }: Recorder): Promise<void> {
-  const isReached = async (): Promise<boolean> => {
-    const hasAnswered = acceptedPongs.since(0, ({ to }) => to === subject.nodeId).length > 0;
-    const { peers } = await subject.json('/v1/topology?verbose');
-    const peer = (Array.isArray(peers) ? peers : []).filter(isObject).find((listed) => listed['id'] === id);
-    const details = peer?.['x'];
-    if (!isObject(details)) return peer !== undefined;
-    // The node also accepts the PONG of a probe that has timed out.
-    return hasAnswered && details['state'] === 'alive' && details['strikes'] === 0;
-  };
-  await eventually(isReached, `${id} to answer a probe in time`, subject.timing.silenceMs, 50);
 }
 
 /** Sends the bytes on a new connection and returns whether the node closes it. */

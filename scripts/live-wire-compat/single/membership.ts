@@ -1,6 +1,7 @@
 import { eventually } from '../../lib/node-process.js';
 import { deviation, expect, expectEqual, group, lacking, passed, quiet, show, skipped } from '../check.js';
 import type { Received, Recorder } from '../recorders/recorder.js';
+import { SOPHOLETH } from '../wire/dialect.js';
 import type { WireMessage } from '../wire/message.js';
 import { faultByOldRules } from '../wire/message.js';
 import type { Subject } from './subject.js';
@@ -19,6 +20,19 @@ export const livenessGroup = group<Subject>('Liveness', {
       expectEqual(message.node_info?.id, subject.nodeId, 'node_info.id');
       expectEqual(message.node_info?.enclave ?? 'default', subject.enclave, 'node_info.enclave');
       expect((message.node_info?.http_port ?? 0) > 0, 'node_info.http_port');
+    },
+  "liveness.pong-named: A PONG repeats the PING's message id in in_reply_to, or Sopholeth evicts the node (Sopholeth: in_reply_to)":
+    async (subject) => {
+      if (subject.dialect !== SOPHOLETH) return skipped('only Sopholeth has that field');
+      const recorder = await subject.peer('home');
+      const mark = recorder.inbox.mark();
+      const ping = recorder.message('PING', { to: subject.nodeId });
+      await recorder.deliver(subject.url, ping);
+      const pong = await recorder.inbox.waitFor('the PONG', mark, subject.timing.answerMs, (message) => {
+        return message.type === 'PONG' && message.from === subject.nodeId;
+      });
+      expectEqual(pong.in_reply_to, ping.message_id, 'in_reply_to');
+      return passed();
     },
   'liveness.pong-each: Three PINGs get three PONGs (Messages: PING)': async (subject) => {
     const recorder = await subject.peer('home');
@@ -46,10 +60,13 @@ export const livenessGroup = group<Subject>('Liveness', {
     const recorder = await subject.peer('home');
     const mark = recorder.inbox.mark();
     const message = recorder.message('PONG', { to: subject.nodeId, node_info: recorder.info });
-    expectEqual((await recorder.deliver(subject.url, message)).status, 200, 'status');
+    const { status } = await recorder.deliver(subject.url, message);
     await quiet(subject.timing.quietMs);
     const pongs = recorder.inbox.since(mark, (candidate) => candidate.type === 'PONG');
     expectEqual(pongs.length, 0, 'PONGs in reply');
+    if (status === 500 && subject.ownDialect === SOPHOLETH) return deviation(subject.strict, 'refuses it with 500');
+    expectEqual(status, 200, 'status');
+    return passed();
   },
   'liveness.busy-peer: A peer that answers PINGs with 429 for five seconds is not evicted (Client API: rate limit)':
     async (subject) => {

@@ -1,4 +1,5 @@
 import { errorText } from '../../../src/basics/error.js';
+import { eventually } from '../../lib/node-process.js';
 import {
   type CheckFunction,
   type CheckVerdict,
@@ -8,10 +9,13 @@ import {
   lacking,
   noted,
   remembered,
+  skipped,
 } from '../check.js';
 import { ChildRecorder } from '../recorders/child-recorder.js';
-import { under } from '../recorders/recorder.js';
+import type { Recorder } from '../recorders/recorder.js';
+import { SOPHOLETH } from '../wire/dialect.js';
 import type { FrameForm, WireFrame } from '../wire/frame.js';
+import { isObject } from '../wire/message.js';
 import type { Subject } from './subject.js';
 
 interface ChildSettings {
@@ -19,6 +23,8 @@ interface ChildSettings {
   readonly form?: FrameForm;
   /** Overrides the id derived from the name. */
   readonly id?: string;
+  /** Makes a Sopholeth transient that nobody can dial. */
+  readonly isHidden?: boolean;
 }
 
 /** The children that one check attaches to the node under test. */
@@ -32,7 +38,7 @@ export class Nursery {
   }
 
   /** Opens a socket without sending a hello. */
-  async dial(name: string, settings: ChildSettings = {}): Promise<ChildRecorder> {
+  async dial(name: string, settings: ChildSettings = {}, peer?: Recorder): Promise<ChildRecorder> {
     const { url, run, enclave, secret } = this.subject;
     const child = await ChildRecorder.dial({
       url,
@@ -40,6 +46,7 @@ export class Nursery {
       enclave: settings.enclave ?? enclave,
       form: settings.form ?? 'typescript',
       ...(secret === undefined ? {} : { secret }),
+      ...(peer === undefined ? {} : { peer }),
     });
     this.#children.push(child);
     return child;
@@ -50,8 +57,14 @@ export class Nursery {
   }
 
   async welcomed(name: string, settings: ChildSettings = {}): Promise<{ child: ChildRecorder; welcome: WireFrame }> {
-    const child = await this.dial(name, settings);
+    const child = await this.dial(name, settings, await this.join(name, settings));
     return { child, welcome: await child.attach(this.subject.timing.answerMs) };
+  }
+
+  /** A Sopholeth transient joins as a peer before it says hello under the same id. Other transients don't. */
+  async join(name: string, { enclave, isHidden = false }: ChildSettings = {}): Promise<Recorder | undefined> {
+    if (this.subject.dialect !== SOPHOLETH) return undefined;
+    return this.subject.peer(name, enclave, { isTransient: true, isHidden });
   }
 
   /** Waits until all sockets are closed, so that the ids can be reused. */
@@ -77,11 +90,19 @@ export function childCheck(run: ChildRun): CheckFunction<Subject> {
   };
 }
 
+export const WRITES_OVER_HTTP = "Sopholeth's children write to each member over HTTP";
+
+/** Makes a check of how a parent passes on the writes in a child's frames. */
+export function relayCheck(run: ChildRun): CheckFunction<Subject> {
+  return async (subject) => (subject.dialect === SOPHOLETH ? skipped(WRITES_OVER_HTTP) : childCheck(run)(subject));
+}
+
 /** Returns the reason why the node doesn't accept children, or undefined if it does. */
 const refusalOfChildren = remembered(async (subject: Subject): Promise<string | undefined> => {
   const nursery = new Nursery(subject);
   try {
-    await nursery.attach('first-child');
+    // This child doesn't join. A node that refuses only children that have joined must fail the checks.
+    await (await nursery.dial('first-child')).attach(subject.timing.answerMs);
     return undefined;
   } catch (error) {
     return errorText(error);
@@ -129,13 +150,32 @@ async function expectUnmoved(subject: Subject, child: ChildRecorder): Promise<vo
   expect(child.socket.isOpen, 'the honest child lost its socket');
   expectEqual(child.socket.frames.since(0, ({ type }) => type === 'goodbye').length, 0, 'goodbyes to the honest child');
   await child.socket.pinged(answerMs);
-  const mark = child.socket.frames.mark();
-  const id = child.put(subject.key(`honest-${Date.now()}`), 'x');
-  await child.socket.frames.waitFor('the ACK for the honest child', mark, answerMs, under(id, 'ack'));
+  await child.untilAcked(child.put(subject.key(`honest-${Date.now()}`), 'x'), answerMs);
+  const key = subject.key(`to-honest-${Date.now()}`);
+  await deliverFromPeer(subject, key);
+  await child.untilPut(key, answerMs);
+}
+
+/** Waits until the peer has answered a probe in time. Upstream nodes show no peer states, so they aren't waited for. */
+export async function untilReached(subject: Subject, { id, acceptedPongs }: Recorder): Promise<void> {
+  const isReached = async (): Promise<boolean> => {
+    const hasAnswered = acceptedPongs.since(0, ({ to }) => to === subject.nodeId).length > 0;
+    const { peers } = await subject.json('/v1/topology?verbose');
+    const peer = (Array.isArray(peers) ? peers : []).filter(isObject).find((listed) => listed['id'] === id);
+    const details = peer?.['x'];
+    if (!isObject(details)) return peer !== undefined;
+    // The node also accepts the PONG of a probe that has timed out.
+    return hasAnswered && details['state'] === 'alive' && details['strikes'] === 0;
+  };
+  await eventually(isReached, `${id} to answer a probe in time`, subject.timing.silenceMs, 50);
+}
+
+/** Sends the node a write from one of its members. Returns the message id. */
+export async function deliverFromPeer(subject: Subject, key: string): Promise<string> {
   const home = await subject.peer('home');
-  const put = home.message('PUT', { key: subject.key(`to-honest-${Date.now()}`), data: 'eA==', ttl: 600 });
-  await home.deliver(subject.url, put);
-  await child.socket.frames.waitFor('a PUT for the honest child', mark, answerMs, under(put.message_id, 'put'));
+  const message = home.message('PUT', { key, data: 'eA==', ttl: 600 });
+  await home.deliver(subject.url, message);
+  return message.message_id;
 }
 
 /**

@@ -125,7 +125,7 @@ export const childSignaturesGroup = group<Subject>('Frame signatures', {
       for (const form of ['typescript', 'go'] as const) {
         const child = await nursery.attach(`signs-as-${form}`, { form });
         const id = child.put(subject.key(`tree-<${form}> & "ü"`), form);
-        await child.socket.frames.waitFor(`the ACK for a ${form}-style frame`, 0, answerMs, under(id, 'ack'));
+        await child.untilAcked(id, answerMs);
       }
       const child = await nursery.dial('signs-as-cbor', { form: 'cbor' }).catch(() => undefined);
       if (child === undefined) return deviation(subject.strict, 'the node does not select repram.tree.1');

@@ -3,7 +3,7 @@ import { eventually, type ListedPeer } from '../../lib/node-process.js';
 import { expect, expectEqual, show } from '../check.js';
 import { addressFacing, type HttpProbe, patientExchange, type TimedAnswer } from '../http.js';
 import { Recorder } from '../recorders/recorder.js';
-import { type Dialect, REPRAM, SOPHOLETH } from '../wire/dialect.js';
+import { type Dialect, dialectOfHeader } from '../wire/dialect.js';
 import { isObject, type JsonObject, parseObject } from '../wire/message.js';
 
 /** How long checks wait, in milliseconds. */
@@ -34,6 +34,12 @@ export interface SubjectOptions {
   readonly restart?: () => Promise<void>;
 }
 
+export interface PeerSettings {
+  readonly isTransient?: boolean;
+  /** Makes a peer that sends requests but answers none, as if it were behind NAT. */
+  readonly isHidden?: boolean;
+}
+
 interface TtlBounds {
   readonly min: number;
   readonly max: number;
@@ -56,7 +62,7 @@ export class Subject {
   readonly network: string;
   /** The value of X-REPRAM-Node, for the report. */
   readonly implementation: string;
-  /** The dialect of the node's client API. Sopholeth dropped X-REPRAM-Node when it renamed the signature header. */
+  /** The dialect of the node's client API. */
   readonly ownDialect: Dialect;
   /** What the fake peers speak. */
   readonly dialect: Dialect;
@@ -77,7 +83,7 @@ export class Subject {
     this.enclave = String(identity['enclave'] || 'default');
     this.network = String(identity['network'] ?? '');
     this.implementation = String(health.headers['x-repram-node'] ?? '');
-    this.ownDialect = this.implementation === '' ? SOPHOLETH : REPRAM;
+    this.ownDialect = dialectOfHeader(this.implementation);
     this.dialect = options.dialect ?? this.ownDialect;
     this.#address = address;
     this.#restart = options.restart;
@@ -172,10 +178,10 @@ export class Subject {
   }
 
   /** Returns the recorder with this name, joining it to the node on first use. It stays up until the end of the run. */
-  peer(name: string, enclave: string = this.enclave): Promise<Recorder> {
+  peer(name: string, enclave: string = this.enclave, settings: PeerSettings = {}): Promise<Recorder> {
     const known = this.#peers.get(name);
     if (known !== undefined) return known;
-    const joining = this.open(name, enclave).then((recorder) => this.join(recorder));
+    const joining = this.open(name, enclave, settings).then((recorder) => this.join(recorder));
     joining.catch(() => undefined);
     this.#peers.set(name, joining);
     return joining;
@@ -186,14 +192,17 @@ export class Subject {
   }
 
   /** Opens a recorder without joining it to the node. */
-  async open(name: string, enclave: string = this.enclave): Promise<Recorder> {
+  async open(name: string, enclave: string = this.enclave, settings: PeerSettings = {}): Promise<Recorder> {
+    const { isTransient = false, isHidden = false } = settings;
     const recorder = await Recorder.open({
       id: `wc-${this.run}-${name}`,
       enclave,
       address: this.#address,
       dialect: this.dialect,
+      isTransient,
       ...(this.secret === undefined ? {} : { secret: this.secret }),
     });
+    recorder.conduct.answers = !isHidden;
     recorder.book.give(this.nodeId, this.url);
     this.#opened.push(recorder);
     return recorder;
@@ -207,7 +216,8 @@ export class Subject {
     } else {
       expectEqual(answer.status, 200, `bootstrap of ${recorder.id} (${answer.text.trim()})`);
     }
-    await this.untilListed(recorder.id);
+    // A node needn't count a transient among its peers.
+    if (recorder.info.inbound !== 'false') await this.untilListed(recorder.id);
     return recorder;
   }
 

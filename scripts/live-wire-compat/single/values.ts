@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { eventually } from '../../lib/node-process.js';
 import { Deviations, deviation, expect, expectEqual, expectOneOf, group, passed, show, skipped } from '../check.js';
-import { SOPHOLETH } from '../wire/dialect.js';
+import { SOPHOLETH, SOPHOLETH_MAX_VALUE_BYTES } from '../wire/dialect.js';
 import { isObject, parseObject } from '../wire/message.js';
 import { dataPath, type Subject } from './subject.js';
 
@@ -91,18 +91,20 @@ export const valuesGroup = group<Subject>('Values', {
     await subject.store(key, 'second');
     expectEqual((await subject.read(key)).text, 'second', 'value');
   },
-  'values.largest: A value of exactly 10 MiB is accepted and can be read back (Client API: PUT)': async (subject) => {
-    const bytes = Buffer.alloc(MAX_VALUE_BYTES, 'repram');
-    const { min } = await subject.ttlBounds();
-    const answer = await subject.put(subject.key('largest'), bytes, { 'X-TTL': String(min) });
-    if (answer.status === 413 && subject.ownDialect === SOPHOLETH) return skipped('NODE_MAX_VALUE_BYTES is lower');
-    if (answer.status === 507) return skipped('the node is out of space (507)');
-    expectOneOf(answer.status, [201, 202], 'status');
-    const got = await subject.read(subject.key('largest'));
-    if (got.status === 404) return skipped('expired before it could be read');
-    expect(got.body.equals(bytes), `the value came back changed (${got.body.length} bytes)`);
-    return passed(`${answer.status} in ${Math.round(answer.elapsedMs)} ms`);
-  },
+  'values.largest: A value of exactly 10 MiB, or 7,848,480 bytes on Sopholeth, is accepted and can be read back (Client API: PUT)':
+    async (subject) => {
+      const size = subject.ownDialect === SOPHOLETH ? SOPHOLETH_MAX_VALUE_BYTES : MAX_VALUE_BYTES;
+      const bytes = Buffer.alloc(size, 'repram');
+      const { min } = await subject.ttlBounds();
+      const answer = await subject.put(subject.key('largest'), bytes, { 'X-TTL': String(min) });
+      if (answer.status === 413 && subject.ownDialect === SOPHOLETH) return skipped('NODE_MAX_VALUE_BYTES is lower');
+      if (answer.status === 507) return skipped('the node is out of space (507)');
+      expectOneOf(answer.status, [201, 202], 'status');
+      const got = await subject.read(subject.key('largest'));
+      if (got.status === 404) return skipped('expired before it could be read');
+      expect(got.body.equals(bytes), `the value came back changed (${got.body.length} bytes)`);
+      return passed(`${answer.status} in ${Math.round(answer.elapsedMs)} ms`);
+    },
   'values.too-large: A value larger than 10 MiB is rejected with 413 (Client API: PUT)': async (subject) => {
     const path = dataPath(subject.key('too-large'));
     const body = Buffer.alloc(MAX_VALUE_BYTES + 1, 'x');

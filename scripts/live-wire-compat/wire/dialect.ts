@@ -9,6 +9,10 @@ export interface Dialect {
   /** Set if message ids have a fixed format. */
   readonly newId?: () => string;
   readonly defaultTtlSeconds: number;
+  /** The start of the names of the metrics about peers. */
+  readonly metricPrefix: string;
+  /** The headers by which a node's responses differ from those of the other dialect. */
+  readonly responseHeaders: Readonly<Record<string, string>>;
 }
 
 export const REPRAM: Dialect = {
@@ -16,6 +20,8 @@ export const REPRAM: Dialect = {
   signatureHeader: 'x-repram-signature',
   syncRequest: 'SYNC',
   defaultTtlSeconds: 3600,
+  metricPrefix: 'repram',
+  responseHeaders: { 'X-REPRAM-Node': '1.0.0' },
 };
 
 export const SOPHOLETH: Dialect = {
@@ -24,11 +30,21 @@ export const SOPHOLETH: Dialect = {
   syncRequest: 'SYNC_REQUEST',
   newId: () => randomBytes(16).toString('hex'),
   defaultTtlSeconds: 1800,
+  metricPrefix: 'gossip',
+  responseHeaders: {},
 };
 
 export const DIALECTS: readonly Dialect[] = [REPRAM, SOPHOLETH];
 
-/** Returns the same settings under Sopholeth's names. It accepts no children, and no large values, unless it is told to. */
+/** Sopholeth doesn't start with a higher limit, because such a value wouldn't fit into its frames of 10 MiB. */
+export const SOPHOLETH_MAX_VALUE_BYTES = 7_848_480;
+
+/** Sopholeth dropped X-REPRAM-Node when it renamed the signature header. */
+export function dialectOfHeader(nodeHeader: string | null): Dialect {
+  return nodeHeader ? REPRAM : SOPHOLETH;
+}
+
+/** Returns the same settings under Sopholeth's names. By default, it accepts no children and no large values. */
 export function sopholethVariables(variables: Readonly<NodeJS.ProcessEnv>): Record<string, string> {
   const renamed = Object.entries(variables)
     .filter(([name]) => name.startsWith('REPRAM_'))
@@ -36,7 +52,7 @@ export function sopholethVariables(variables: Readonly<NodeJS.ProcessEnv>): Reco
   return {
     NODE_CLUSTER_SECRET: '',
     NODE_INBOUND: 'true',
-    NODE_MAX_VALUE_BYTES: String(7_848_480),
+    NODE_MAX_VALUE_BYTES: String(SOPHOLETH_MAX_VALUE_BYTES),
     ...Object.fromEntries(renamed),
   };
 }

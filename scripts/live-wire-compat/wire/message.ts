@@ -8,6 +8,10 @@ export interface WireNodeInfo {
   readonly port: number;
   readonly http_port: number;
   readonly enclave?: string;
+  /** Sopholeth: replaces the address and the port. */
+  readonly http_origin?: string;
+  /** Sopholeth: whether the node accepts children. */
+  readonly inbound?: 'true' | 'false';
 }
 
 export interface WireMessage {
@@ -19,6 +23,8 @@ export interface WireMessage {
   readonly ttl?: number;
   readonly timestamp: number;
   readonly message_id: string;
+  /** Sopholeth: the message id of the PING that a PONG answers. */
+  readonly in_reply_to?: string;
   readonly node_info?: WireNodeInfo;
 }
 
@@ -38,16 +44,10 @@ export function parseObject(text: string): JsonObject | undefined {
   }
 }
 
-/** Returns undefined if the text isn't a message. See `messageFrom`. */
-export function parseMessage(text: string): WireMessage | undefined {
-  const fields = parseObject(text);
-  return fields && messageFrom(fields);
-}
-
 /** Returns undefined if the type or sender is missing. Other fields are ignored if they have the wrong type. */
 export function messageFrom(fields: JsonObject): WireMessage | undefined {
   if (typeof fields['type'] !== 'string' || typeof fields['from'] !== 'string') return undefined;
-  const { to, key, data, ttl, timestamp, message_id: messageId } = fields;
+  const { to, key, data, ttl, timestamp, message_id: messageId, in_reply_to: inReplyTo } = fields;
   const info = parseNodeInfo(fields['node_info']);
   return {
     type: fields['type'],
@@ -58,13 +58,14 @@ export function messageFrom(fields: JsonObject): WireMessage | undefined {
     ...(typeof ttl === 'number' ? { ttl } : {}),
     timestamp: typeof timestamp === 'number' ? timestamp : Number.NaN,
     message_id: typeof messageId === 'string' ? messageId : '',
+    ...(typeof inReplyTo === 'string' ? { in_reply_to: inReplyTo } : {}),
     ...(info === undefined ? {} : { node_info: info }),
   };
 }
 
 export function parseNodeInfo(value: unknown): WireNodeInfo | undefined {
   if (!isObject(value)) return undefined;
-  const { id, address, port, http_port: httpPort, enclave } = value;
+  const { id, address, port, http_port: httpPort, enclave, http_origin: origin } = value;
   if (typeof id !== 'string' || typeof address !== 'string' || typeof httpPort !== 'number') return undefined;
   return {
     id,
@@ -72,6 +73,7 @@ export function parseNodeInfo(value: unknown): WireNodeInfo | undefined {
     port: typeof port === 'number' ? port : 0,
     http_port: httpPort,
     ...(typeof enclave === 'string' && enclave !== '' ? { enclave } : {}),
+    ...(typeof origin === 'string' && origin !== '' ? { http_origin: origin } : {}),
   };
 }
 
@@ -131,6 +133,7 @@ const FIELDS: Readonly<Record<string, Rule>> = {
   hops: isInteger,
   timestamp: isInteger,
   message_id: isText,
+  in_reply_to: isText,
 };
 
 const NODE_INFO_FIELDS: Readonly<Record<string, Rule>> = {
@@ -139,6 +142,7 @@ const NODE_INFO_FIELDS: Readonly<Record<string, Rule>> = {
   port: isInteger,
   http_port: isInteger,
   http_origin: isText,
+  inbound: isText,
   enclave: isText,
 };
 
