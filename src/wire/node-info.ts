@@ -308,6 +308,7 @@ export function encodeBootstrapRequest(request: BootstrapRequest): Uint8Array {
       address: hostOnTheWire(request.address),
       gossip_port: request.gossipPort,
       http_port: request.httpPort,
+      http_origin: originOf(request),
       enclave: request.enclave,
       x: request.extension && {
         ...nodeExtensionJson(request.extension),

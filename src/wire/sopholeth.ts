@@ -33,7 +33,11 @@ function routeTo(origin: unknown): Route | undefined {
   return proxy && { address: proxy.host, httpPort: proxy.port, ...(secure && { isHttps: true }) };
 }
 
-/** Returns `undefined` for plain HTTP, because the address and port are then enough. */
+/**
+ * Returns `undefined` if the address and port are enough. They aren't for IPv6: REPRAM needs brackets in `address`, and
+ * Sopholeth adds a second pair and rejects the result.
+ */
 export function originOf({ address, httpPort, isHttps }: Route): string | undefined {
-  return isHttps && `https://${formatHostPort({ host: address, port: httpPort })}`;
+  if (!isHttps && !(address.includes(':') && httpPort !== 0)) return undefined;
+  return `${isHttps ? 'https' : 'http'}://${formatHostPort({ host: address, port: httpPort })}`;
 }

@@ -17,7 +17,7 @@ export interface MemberChange {
 }
 
 export function addressOf(info: NodeInfo): Seed {
-  const url = originOf(info);
+  const url = info.isHttps && originOf(info);
   return { host: info.address, port: info.httpPort, ...(url && { url }) };
 }
 

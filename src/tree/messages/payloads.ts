@@ -73,8 +73,8 @@ export interface FrameCodec {
 
 /** Maximum number of values in a welcome, including CBOR map keys. */
 const MAX_WELCOME_VALUES: number = 32 * MAX_WELCOME_MEMBERS;
-/** A member's `briefInfo` takes up to 39 of those values. */
-const MAX_SENT_MEMBERS: number = MAX_WELCOME_VALUES / 40;
+/** A member's `briefInfo` takes up to 41 of those values. */
+const MAX_SENT_MEMBERS = 7500;
 
 const UNKNOWN: FrameResult = { ok: true, frame: { type: 'unknown' } };
 
