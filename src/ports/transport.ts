@@ -16,9 +16,10 @@ import type { ReplicaAnswer, ReplicaOp, ReplicaRequest } from '../wire/requests.
  *   The response to a SYNC has `updates` and the peer's `nodes`, itself first. An empty list means that both nodes have
  *   the same view.
  * - `busy`: the peer is alive but overloaded (429, 503). Retry later.
- * - `rejected`: the peer is alive but rejected the message (any other status).
+ * - `rejected`: the peer is alive but rejected the message (any other status). A 400 has the peer's text as `reason`,
+ *   safe to log.
  * - `stale`: the peer is alive, but the clock skew between the nodes is too large.
- * - `misdirected`: another node answers at this address (421).
+ * - `misdirected`: another node answers at this address (421, or Sopholeth's 500).
  * - `foreign`: a node with the member's id but a different cluster identity answered a probe.
  * - `refused`: nothing is listening, or the address may not be dialled. `unreachable` is set if the error came from the
  *   network, the resolver or this node rather than from the peer's machine.
@@ -37,7 +38,7 @@ export type SendOutcome =
   | { readonly kind: 'refused'; readonly unreachable?: true }
   | { readonly kind: 'reset' | 'timeout' | 'aborted' | 'overflow' | 'misdirected' | 'foreign' | 'stale' }
   | { readonly kind: 'busy'; readonly retryAfterMs: number | undefined }
-  | { readonly kind: 'rejected'; readonly status: number };
+  | { readonly kind: 'rejected'; readonly status: number; readonly reason?: string };
 
 /**
  * The result of a request on the replica channel. See `SendOutcome`. `unreadable` means that the response doesn't match
@@ -55,8 +56,8 @@ export type ReplicaOutcome<Op extends ReplicaOp = ReplicaOp> =
  * - `other-cluster`: the seed has a different cluster identity. `members` is a sample of its cluster.
  * - `self`: the seed is this node (421).
  * - `id-taken`: the seed is a different node with this node's id (409).
- * - `turned-away`: the seed rejected this node, for example because the secrets differ (403). `reason` is the seed's
- *   response, safe to log, or the reason the TLS handshake failed.
+ * - `turned-away`: the seed rejected this node, for example because the secrets differ (403) or the id is too
+ *   long (400). `reason` is the seed's response, safe to log, or the reason the TLS handshake failed.
  * - `vacant`: the seed's machine refused the connection.
  * - `failed`: there was no usable response. `status` is the HTTP status, if something answered at all.
  */

@@ -6,7 +6,7 @@ import type { Membership } from '../membership/membership.js';
 import { isGone, isUpstream, type Member, type MemberEvent } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { FULL_FAN_OUT } from '../peers/quorum.js';
-import { askUpstreamNode, syncOneByOne } from './upstream-sync.js';
+import { UpstreamSync } from './upstream-sync.js';
 import { View, type ViewAnswer } from './view.js';
 
 /**
@@ -50,6 +50,7 @@ export class TopologySync {
   readonly #membership: SyncMembership;
   readonly #intervalMs: number;
   readonly #view: View;
+  readonly #upstream: UpstreamSync;
   readonly #counters;
   /** When each peer was last answered. Bounded by the member table and pruned on every tick. */
   readonly #answered = new Map<string, SyncSent>();
@@ -68,6 +69,7 @@ export class TopologySync {
     this.#membership = membership;
     this.#intervalMs = intervalMs;
     this.#view = new View(ports.rng, peers.self, peers.members);
+    this.#upstream = new UpstreamSync(ports.log, peers);
     this.#counters = counters(ports.metrics, {
       repram_syncs_suppressed_total: 'Repeated SYNC requests that were not answered.',
     });
@@ -123,7 +125,7 @@ export class TopologySync {
       return undefined;
     }
     if (!wantsReply) {
-      void syncOneByOne(this.#peers, member);
+      void this.#upstream.answer(member);
       return undefined;
     }
     const { nodes, updates } = this.#view.answer(member.id, digest);
@@ -150,7 +152,7 @@ export class TopologySync {
    * that the reply lists.
    */
   #ask(member: Member): void {
-    if (isUpstream(member)) return void askUpstreamNode(this.#peers, member);
+    if (isUpstream(member)) return void this.#upstream.ask(member);
     const { sender, composer } = this.#peers;
     const digest = this.#view.digest();
     const { detector, operations, updateReceiver } = this.#membership;

@@ -35,9 +35,9 @@ export const MAX_CONNECTED_PEERS = 4096;
 /** The reply that a message expects in the HTTP response. */
 type ReplyKind = 'none' | 'message' | 'nodes';
 
-/** Maximum response size for each kind of reply, in bytes. */
+/** Maximum response size for each kind of reply, in bytes. Even `none` has room for the text of a rejection. */
 const MAX_REPLY_BYTES: Readonly<Record<ReplyKind, number>> = {
-  none: 0,
+  none: 1024,
   message: MAX_ANSWER_BYTES,
   nodes: MAX_BOOTSTRAP_ANSWER_BYTES,
 };
@@ -50,6 +50,11 @@ const AWAITED: ReadonlySet<ReplicaOp> = new Set(['read', 'vote', 'change', 'job'
 
 /** Replica requests whose responses are small enough to share a WebSocket with other messages. */
 const SHORT: ReadonlySet<ReplicaOp> = new Set(['digest', 'vote', 'job', 'voters', 'succeed']);
+
+/** The statuses with which a seed rejects a joiner. 426 means that the seed requires TLS. */
+const TURNED_AWAY: ReadonlySet<number> = new Set([400, 403, 426]);
+
+const MAX_REASON_CHARACTERS = 200;
 
 const JSON_TYPE = { 'content-type': 'application/json' } as const;
 
@@ -208,9 +213,8 @@ export class HttpTransport implements Transport {
     this.#isAttached.set(formatSeed(seed), saysAttached(result.answer));
     if (status === 409) return { kind: 'id-taken' };
     if (status === 421) return { kind: 'self' };
-    // 426 means that the seed requires TLS.
-    if (status === 403 || status === 426 || saysNoSuccess(result.answer))
-      return { kind: 'turned-away', reason: quoted(Buffer.from(result.answer.body).toString()) };
+    if (TURNED_AWAY.has(status) || saysNoSuccess(result.answer))
+      return { kind: 'turned-away', reason: reasonIn(result.answer) };
     if (status !== 200) return { kind: 'failed', reason: `status ${status}`, status };
     const outcome = this.#welcomeIn(seed, result.answer);
     if (isLoopback(request.address) && isLoopback(seed.host)) this.#keepOnLoopback(seed, outcome);
@@ -342,7 +346,10 @@ export class HttpTransport implements Transport {
     return { kind: 'ok', nodes: list.nodes, ...(list.updates && { updates: list.updates }) };
   }
 
-  #statusOf(from: HostPort, { status, headers }: PeerAnswer): SendOutcome {
+  #statusOf(from: HostPort, answer: PeerAnswer): SendOutcome {
+    const { status, headers } = answer;
+    if (status === 400) return { kind: 'rejected', status, reason: reasonIn(answer) };
+    if (saysMisdirected(answer)) return { kind: 'misdirected' };
     if (status === 403 && this.#ageOf(from).isStaleRefusal(from, headerText(headers[TIME_HEADER]))) {
       return { kind: 'stale' };
     }
@@ -393,6 +400,16 @@ function replyWantedBy(message: Message): ReplyKind {
 /** Sopholeth refuses a joiner with status 200. */
 function saysNoSuccess({ status, body }: PeerAnswer): boolean {
   return status === 200 && Buffer.from(body.subarray(0, 32)).includes('{"success":false,"peers"');
+}
+
+/** Sopholeth answers 500 to a message for another id, such as the id that it had before a restart. */
+function saysMisdirected({ status, body }: PeerAnswer): boolean {
+  return status === 500 && Buffer.from(body).includes('Gossip error: message addressed to a different node');
+}
+
+/** Returns the start of a response's text, quoted and safe to log. */
+function reasonIn({ body }: PeerAnswer): string {
+  return quoted(Buffer.from(body).toString().trim(), MAX_REASON_CHARACTERS);
 }
 
 function saysAttached({ status, body }: PeerAnswer): boolean {
