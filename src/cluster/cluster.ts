@@ -17,7 +17,7 @@ import type { LoopLag } from '../gossip/peers/loop-lag.js';
 import type { MemberTable } from '../gossip/peers/member-table.js';
 import { Peers } from '../gossip/peers/peers.js';
 import type { Self } from '../gossip/peers/self.js';
-import { SEND_TIMEOUT_MS } from '../gossip/peers/sender.js';
+import { SEND_TIMEOUT_MS, type Sender } from '../gossip/peers/sender.js';
 import type { SilentPeers } from '../gossip/peers/silent-peers.js';
 import type { VolunteerFilter } from '../gossip/peers/volunteer-filter.js';
 import type { VoterTable } from '../gossip/peers/voter-table.js';
@@ -70,6 +70,7 @@ export class Cluster {
   readonly state: OwnState;
   readonly members: MemberTable;
   readonly voterTable: VoterTable;
+  readonly sender: Pick<Sender, 'sendToChild'>;
   readonly silent: SilentPeers;
   readonly latency: Latency;
   readonly lag: Omit<LoopLag, 'start' | 'stop'>;
@@ -191,6 +192,7 @@ export class Cluster {
     this.state = state;
     this.members = members;
     this.voterTable = voterTable;
+    this.sender = peers.sender;
     this.silent = peers.silent;
     this.latency = peers.latency;
     this.lag = lag;

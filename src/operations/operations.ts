@@ -13,6 +13,7 @@ import {
 } from '../gossip/peers/member.js';
 import type { Self } from '../gossip/peers/self.js';
 import { addressOf, newMember } from '../gossip/peers/transitions.js';
+import { isAbsentTransient } from '../gossip/peers/upstream-transients.js';
 import type { NodeInfo, Operation, OperationStep } from '../wire/message.js';
 import { PROTOCOL } from '../wire/protocol.js';
 import { type NodeFacts, quorumFactsOf, withVoters } from './assessment.js';
@@ -103,7 +104,8 @@ export class ClusterOperations {
   /** Lists this node, then the others sorted by id. Queries each live node for its status. */
   async nodes(): Promise<readonly NodeReport[]> {
     const { cluster, self } = this.#parts;
-    const known = await Promise.all([...cluster.members.all()].map((member) => this.#reportOf(member)));
+    const listed = [...cluster.members.all()].filter((member) => !isAbsentTransient(member));
+    const known = await Promise.all(listed.map((member) => this.#reportOf(member)));
     const lost = await Promise.all(lostMembers(cluster, self, known).map((member) => this.#reportOf(member)));
     return withVoters([this.#ownReport(), ...[...known, ...lost].sort((a, b) => (a.id < b.id ? -1 : 1))], cluster);
   }

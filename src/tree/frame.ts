@@ -108,7 +108,11 @@ export interface Candidate {
   /** Host name or IP address, IPv6 without brackets. */
   readonly address: string;
   readonly httpPort: number;
+  /** See `NodeInfo.isHttps`. */
+  readonly isHttps?: true;
   readonly enclave: string;
+  /** False if the node accepts no children at all. Children list such a member, but never dial it. */
+  readonly inbound?: false;
   /** How many more children the node accepts, if known. */
   readonly room?: number;
 }
@@ -123,8 +127,16 @@ export function briefInfo({ extension, ...info }: NodeInfo): NodeInfo {
   };
 }
 
-export function candidateOf({ id, address, httpPort, enclave }: NodeInfo, room?: number): Candidate {
-  return { id, address, httpPort, enclave, ...(room !== undefined && { room }) };
+export function candidateOf({ id, address, httpPort, isHttps, enclave, inbound }: NodeInfo, room?: number): Candidate {
+  return {
+    id,
+    address,
+    httpPort,
+    ...(isHttps && { isHttps }),
+    enclave,
+    ...(inbound === false && { inbound }),
+    ...(room !== undefined && { room }),
+  };
 }
 
 export interface HelloFrame {
@@ -135,6 +147,8 @@ export interface HelloFrame {
   readonly address: string;
   /** The child's HTTP port, or 0 if it didn't send one. */
   readonly httpPort: number;
+  /** See `NodeInfo.isHttps`. */
+  readonly isHttps?: true;
   /** Whether the child claims to accept inbound connections. */
   readonly inbound: boolean;
   readonly extension?: FrameExtension;

@@ -12,7 +12,7 @@ import { Transient, type TransientOptions } from './transient/transient.js';
  */
 export type Role = 'substrate' | 'transient';
 
-export type ClusterForTree = ClusterForParent & ClusterForChild & Pick<Cluster, 'lag' | 'life'>;
+export type ClusterForTree = ClusterForParent & ClusterForChild & Pick<Cluster, 'lag' | 'life' | 'sender'>;
 
 export type TreeOptions = SubstrateOptions & TransientOptions;
 
@@ -34,6 +34,7 @@ export class TreeManager {
     this.transient = new Transient(ports, self, options, cluster, seeds);
     cluster.applier.writes.subscribe((put) => this.substrate.sendDown(put));
     cluster.members.subscribe((event) => this.substrate.memberChanged(event));
+    cluster.sender.sendToChild = (id, message) => this.substrate.sendReply(id, message);
     this.#checkMajorityOnceSettled();
     cluster.voterTable.changes.subscribe(() => this.substrate.checkMajority());
     cluster.silent.changes.subscribe(() => this.substrate.checkMajority());

@@ -23,6 +23,8 @@ export interface NodeInfo {
   /** Set for a Sopholeth node behind an HTTPS proxy. `address` and `httpPort` are then the proxy's. */
   readonly isHttps?: true;
   readonly enclave: string;
+  /** Whether the node accepts children. Only Sopholeth says so. */
+  readonly inbound?: boolean;
   /** Absent if an upstream node sent or forwarded the description. */
   readonly extension?: NodeExtension;
 }
@@ -450,6 +452,7 @@ export interface BootstrapRequest {
   readonly httpPort: number;
   readonly isHttps?: true;
   readonly enclave: string;
+  readonly inbound?: boolean;
   readonly extension?: NodeExtension;
   /** Asks the seed to check whether the joining node is reachable at its advertised address (`x.reach`). */
   readonly wantsReach?: true;

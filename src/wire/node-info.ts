@@ -38,7 +38,7 @@ import type {
   OtherCluster,
   ViewDigest,
 } from './message.js';
-import { originOf, readRoute } from './sopholeth.js';
+import { originOf, readInbound, readRoute } from './sopholeth.js';
 
 export const MAX_MAJORITY_MS = 1000;
 
@@ -48,6 +48,7 @@ export function readNodeInfo(fields: FieldReader): NodeInfo {
     ...readRoute(fields),
     port: fields.anyPort('port'),
     enclave: fields.enclave('enclave'),
+    ...readInbound(fields),
   };
   const extension = fields.optional('x', readNodeExtension);
   return extension === undefined ? info : { ...info, extension };
@@ -137,6 +138,7 @@ export function nodeInfoJson(info: NodeInfo): JsonObject {
     http_port: info.httpPort,
     http_origin: originOf(info),
     enclave: info.enclave,
+    inbound: info.inbound?.toString(),
     x: nodeExtensionJson(info.extension),
   };
 }
@@ -258,6 +260,7 @@ export function decodeBootstrapRequest(bytes: Uint8Array): BootstrapRequestResul
     ...readRoute(fields),
     gossipPort: fields.anyPort('gossip_port'),
     enclave: fields.enclave('enclave'),
+    ...readInbound(fields),
   };
   const extension = fields.optional('x', readJoinerExtension);
   if (fields.wrongField !== undefined) return { ok: false, error: `Invalid request: ${fields.wrongField}` };

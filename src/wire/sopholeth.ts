@@ -7,6 +7,9 @@ import type { NodeInfo, PongMessage, PutMessage } from './message.js';
 /** A write that has been forwarded this often is stored, but goes no further. */
 export const MAX_HOPS = 8;
 
+/** Sopholeth's frames have at most 10 MiB. This is the largest value that fits in one, and that it can ever store. */
+export const MAX_VALUE_BYTES_IN_FRAME = 7_848_480;
+
 export function readHops(fields: FieldReader): Pick<PutMessage, 'hops'> {
   const hops = fields.parsed('hops', (value) => (Number.isInteger(value) ? Number(value) : undefined));
   return hops ? { hops: hops < 0 ? MAX_HOPS : Math.min(hops, MAX_HOPS) } : {};
@@ -17,7 +20,17 @@ export function readInReplyTo(fields: FieldReader): Pick<PongMessage, 'inReplyTo
   return inReplyTo === '' ? {} : { inReplyTo };
 }
 
-type Route = Pick<NodeInfo, 'address' | 'httpPort' | 'isHttps'>;
+/** Sopholeth sends "true" or "false". Anything else means that we don't know. */
+export function inboundOf(value: unknown): boolean | undefined {
+  return value === 'true' || value === 'false' ? value === 'true' : undefined;
+}
+
+export function readInbound(fields: FieldReader): Pick<NodeInfo, 'inbound'> {
+  const inbound = fields.parsed('inbound', (value) => ({ value: inboundOf(value) }))?.value;
+  return inbound === undefined ? {} : { inbound };
+}
+
+export type Route = Pick<NodeInfo, 'address' | 'httpPort' | 'isHttps'>;
 
 const ORIGIN = /^http(s?):\/\/([^/]+)\/?$/i;
 
@@ -27,7 +40,8 @@ export function readRoute(fields: FieldReader): Route {
   return fields.parsed('http_origin', (origin) => (origin === '' ? own : routeTo(origin))) ?? own;
 }
 
-function routeTo(origin: unknown): Route | undefined {
+/** Returns `undefined` unless `origin` is an HTTP or HTTPS origin. */
+export function routeTo(origin: unknown): Route | undefined {
   const [, secure, authority = ''] = (typeof origin === 'string' && ORIGIN.exec(origin)) || [];
   const proxy = parseHostPort(authority) ?? parseHostPort(`${authority}:${secure ? 443 : 80}`);
   return proxy && { address: proxy.host, httpPort: proxy.port, ...(secure && { isHttps: true }) };

@@ -258,7 +258,7 @@ describe('frames', () => {
   });
   const members = times(MAX_MEMBERS, { ...briefInfo(nodeInfo), room: 1 });
   const FRAMES = {
-    hello: { ...texts('nodeId enclave address'), httpPort: 1, inbound: true, extension },
+    hello: { ...texts('nodeId enclave address'), httpPort: 1, isHttps: undefined, inbound: true, extension },
     welcome: { ...texts('parentId'), topology: members, depth: 1, extension },
     goodbye: { reason: key, alternatives: members },
     view: { replicas: 1, members, cutOffFrom: members, dead: members, maxTtlSeconds: 1, weakness: 'write-timeout' },

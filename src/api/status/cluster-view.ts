@@ -1,6 +1,7 @@
 import type { Notice } from '../../basics/notice.js';
 import type { Scope } from '../../config/scope.js';
 import type { Member } from '../../gossip/peers/member.js';
+import { isAbsentTransient } from '../../gossip/peers/upstream-transients.js';
 import {
   type Assessment,
   assess,
@@ -86,7 +87,8 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Reports)
     };
   }
   const answers = cluster.members.live().map(({ id, address }) => ({ address, answer: survey.answerOf(id) }));
-  const members = [...cluster.members.all(), ...lostMembers(cluster, self, answers)].sort(byId);
+  const listed = [...cluster.members.all()].filter((member) => !isAbsentTransient(member));
+  const members = [...listed, ...lostMembers(cluster, self, answers)].sort(byId);
   const others = members.map((member): NodeFacts => {
     const { id, enclave, state } = member;
     // A node may stall so badly that it can't report it in time. Its gossip says so too.

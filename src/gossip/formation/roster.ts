@@ -2,6 +2,7 @@ import { type HostPort, sameHostPort } from '../../basics/address.js';
 import { holdsForMajority } from '../../basics/majority.js';
 import { isGone, isLive, lastSignMs, type Member } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
+import { isUpstreamTransient } from '../peers/upstream-transients.js';
 import { type Counted, isUp } from '../peers/voter-table.js';
 
 export interface RosterEntry {
@@ -49,7 +50,7 @@ export class Roster {
   update(id: string): void {
     const member = this.#peers.members.get(id);
     if (member === undefined) return;
-    if (member.state === 'removed' || member.saidGoodbye) this.#entries.delete(id);
+    if (member.state === 'removed' || member.saidGoodbye || this.#isDispensable(member)) this.#entries.delete(id);
     else if (member.verified && isLive(member)) this.#add(member);
   }
 
@@ -72,6 +73,11 @@ export class Roster {
    */
   dropAbsent(): void {
     for (const { id } of this.absent) this.#entries.delete(id);
+  }
+
+  /** Nobody waits for an upstream transient. A live replica is listed only so that a restarted node finds it again. */
+  #isDispensable(member: Member): boolean {
+    return isUpstreamTransient(member) && (!isLive(member) || member.enclave !== this.#peers.self.enclave);
   }
 
   #add({ id, address, enclave }: Member): void {

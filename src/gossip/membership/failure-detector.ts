@@ -6,6 +6,7 @@ import { isGone, isLive, type Member, type MemberEvent, type MemberEventKind } f
 import type { MemberTable } from '../peers/member-table.js';
 import type { Peers } from '../peers/peers.js';
 import { REFUSALS_TO_EVICT } from '../peers/transitions.js';
+import { isUpstreamTransient } from '../peers/upstream-transients.js';
 import type { ProbeRound, RoundResult } from './probe.js';
 import { DeadMemberRetry, outOfTurn, ProbeLane, ProbeRota } from './probe-queue.js';
 import type { SuspicionWatch } from './suspicion.js';
@@ -159,8 +160,7 @@ export class FailureDetector {
     const next = this.#rota.next(live, this.#ports.clock.clusterMs());
     if (next?.state === 'alive') this.#enqueue(next);
     for (const member of outOfTurn(live, (other) => this.#laneOf(other).isUnderProbe(other.id))) this.#enqueue(member);
-    const dead = this.#dead.next();
-    if (dead !== undefined) this.#enqueue(dead);
+    for (const dead of this.#dead.next()) this.#enqueue(dead);
     this.#work(this.#verifiedLane);
     this.#work(this.#unverifiedLane);
   }
@@ -260,7 +260,8 @@ export class FailureDetector {
   /**
    * Records a failed probe. At most one is recorded per half period, so that probes that fail together count once. If
    * another node answers at the member's address, the member is marked as replaced. That takes three such probes, or
-   * one if the member is already dead.
+   * one if the member is already dead. An upstream transient is only evicted: it may be running behind NAT, with the
+   * default address `localhost:8080`.
    */
   #failed(member: Member, result: Exclude<RoundResult, 'answered' | 'vouched' | 'open'>): void {
     const sinceLastMs = this.#ports.clock.monotonicMs() - member.failedProbeMs;
@@ -268,7 +269,7 @@ export class FailureDetector {
     if (isLive(member)) this.#counters.repram_ping_failures_total.inc();
     const isCertain = !isSilence(result);
     const isEnough = member.state === 'dead' || member.refusals + 1 >= REFUSALS_TO_EVICT;
-    if (result === 'misdirected' && isEnough) this.#members.replaced(member.id);
+    if (result === 'misdirected' && isEnough && !isUpstreamTransient(member)) this.#members.replaced(member.id);
     else this.#parts.watch.probeFailed(member, result === 'misdirected' ? 'refused' : result);
     if (isCertain && isLive(member)) this.#lookAgain(member.id);
     this.#ports.log.debug('probe failed', { peer: member.id, result, failedProbes: member.strikes });

@@ -1,6 +1,7 @@
 import { type Ports, randomInt } from '../../ports/ports.js';
 import { lastSignMs, type Member } from '../peers/member.js';
 import { MAX_MEMBERS, type MemberTable } from '../peers/member-table.js';
+import { isUpstreamTransient } from '../peers/upstream-transients.js';
 
 /**
  * Number of probe periods between routine probes. A lower value detects an unresponsive member sooner, but costs
@@ -148,6 +149,7 @@ export class DeadMemberRetry {
   readonly #ports: Pick<Ports, 'clock' | 'rng'>;
   readonly #members: MemberTable;
   #turn: number;
+  #transientTurn = 0;
   #nextMs: number;
 
   constructor(ports: Pick<Ports, 'clock' | 'rng'>, members: MemberTable) {
@@ -158,17 +160,27 @@ export class DeadMemberRetry {
     this.#nextMs = this.#ports.clock.monotonicMs() + this.#pauseMs();
   }
 
-  /** Returns the dead member to probe now, if any. Call once per period. */
-  next(): Member | undefined {
+  /**
+   * Returns the dead members to probe now. Call once per period. Upstream transients have their own turns, so that many
+   * closed laptops can't delay the end of a partition.
+   */
+  next(): readonly Member[] {
     const nowMs = this.#ports.clock.monotonicMs();
     const isTime = nowMs >= this.#nextMs;
     if (isTime) this.#nextMs = nowMs + this.#pauseMs();
     const isDue = (member: Member) => member.verified && (isTime || nowMs - member.sinceMs < LATELY_MS);
     const due = this.#members.dead().filter(isDue);
-    return due.length === 0 ? undefined : due[this.#turn++ % due.length];
+    const transients = isTime ? [...this.#members.all()].filter(isDeadTransient) : [];
+    const member = due.length === 0 ? undefined : due[this.#turn++ % due.length];
+    const transient = transients.length === 0 ? undefined : transients[this.#transientTurn++ % transients.length];
+    return [member, transient].filter((each) => each !== undefined);
   }
 
   #pauseMs(): number {
     return RETRY_INTERVAL_MS * (1 + JITTER * (2 * this.#ports.rng.next() - 1));
   }
+}
+
+function isDeadTransient(member: Member): boolean {
+  return member.state === 'dead' && isUpstreamTransient(member);
 }

@@ -57,6 +57,7 @@ import {
   verification,
   vouched,
 } from './transitions.js';
+import { isUpstreamTransient } from './upstream-transients.js';
 
 /** Maximum number of nodes in the table, including dead and departed members. */
 export const MAX_MEMBERS = 10_000;
@@ -166,8 +167,9 @@ export class MemberTable {
     return this.#live;
   }
 
+  /** Returns the dead members that the cluster misses. That excludes upstream transients. */
   dead(): readonly Member[] {
-    this.#dead ??= [...this.#members.values()].filter((member) => member.state === 'dead');
+    this.#dead ??= [...this.#members.values()].filter((each) => each.state === 'dead' && !isUpstreamTransient(each));
     return this.#dead;
   }
 
@@ -604,7 +606,7 @@ export class MemberTable {
   #change(member: MutableMember, { fields, kind }: MemberChange): MemberEventKind | undefined {
     const previous = kind && { ...member };
     const entersState = fields.state !== undefined && fields.state !== member.state;
-    const { verified, enclave, protocol, address, reachable } = member;
+    const { verified, enclave, protocol, inbound, address, reachable } = member;
     const incarnation = incarnationOf(member);
     const wasGone = isGone(member);
     const wasVoter = countsForQuorum(member);
@@ -617,7 +619,10 @@ export class MemberTable {
     if (wasGone && !isGone(member)) member.memberSinceMs = member.sinceMs;
     // Every message updates a member, so invalidate the cached lists only if a field they depend on has changed.
     const isOfOtherKind =
-      countsForQuorum(member) !== wasVoter || member.protocol !== protocol || member.verified !== verified;
+      countsForQuorum(member) !== wasVoter ||
+      member.protocol !== protocol ||
+      member.inbound !== inbound ||
+      member.verified !== verified;
     const hasMoved = member.enclave !== enclave || member.address !== address;
     if (entersState || isOfOtherKind || hasMoved) {
       this.#classify(member);

@@ -17,6 +17,8 @@ export interface Member {
   readonly address: Seed;
   readonly gossipPort: number;
   readonly enclave: string;
+  /** See `NodeInfo.inbound`. */
+  readonly inbound?: boolean | undefined;
   /**
    * Absent if the node never supported the protocol extension. If an upstream node has replaced a repram-node process,
    * this still describes the replaced process. Its incarnation is the lower bound for later ones.
@@ -66,7 +68,7 @@ export interface Member {
   /**
    * Whether the member has both sent a message to this node and answered a request. Only verified members and voters
    * count towards a quorum, so second-hand reports can't affect writes. Stays set when the member dies, and is cleared
-   * when it leaves.
+   * when it leaves. An upstream transient loses it when it dies too.
    */
   readonly verified: boolean;
   /** Whether the member announced that it was leaving. Any further messages from this incarnation are stale. */
@@ -164,6 +166,7 @@ export function memberInfo(member: Member): NodeInfo {
     httpPort: member.address.port,
     ...(isHttps(member.address) && { isHttps: true }),
     enclave: member.enclave,
+    ...(member.inbound !== undefined && { inbound: member.inbound }),
     ...(member.extension && { extension: member.extension }),
   };
 }

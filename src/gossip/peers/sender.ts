@@ -12,6 +12,7 @@ import type { MemberTable } from './member-table.js';
 import type { RoundTrips } from './round-trips.js';
 import type { SilentPeers } from './silent-peers.js';
 import { hasStalled, type Stalls } from './stalls.js';
+import { isUpstreamTransient } from './upstream-transients.js';
 import type { VolunteerFilter } from './volunteer-filter.js';
 
 export type MessageCounters = Readonly<Record<Message['type'], Counter>>;
@@ -107,6 +108,8 @@ type Taken = Extract<SendOutcome, { readonly kind: 'ok' }>;
 export class Sender {
   /** Emits the replies found in HTTP responses. Listeners see a reply before the corresponding send resolves. */
   readonly replies: EventQueue<Message>;
+  /** Set by the tree. Returns true if the member is attached to this node, and its socket has taken the message. */
+  sendToChild: ((id: string, message: Message) => boolean) | undefined;
   readonly #ports: Omit<ClusterPorts, 'store'>;
   readonly #parts: SenderParts;
   readonly #sent: MessageCounters;
@@ -131,11 +134,22 @@ export class Sender {
    *
    * @param patience a first attempt that exceeds this timeout counts as lost and is retried
    */
-  async send(
+  send(
     member: Member,
     message: Message,
     withinMs: number = SEND_TIMEOUT_MS,
     patience?: FirstAttemptTimeout,
+  ): Promise<SendOutcome> {
+    // Only its parent can reach an upstream transient behind NAT.
+    const isSent = isUpstreamTransient(member) && !member.reachable && this.sendToChild?.(member.id, message);
+    return isSent ? Promise.resolve({ kind: 'ok' }) : this.#sendWithRetries(member, message, withinMs, patience);
+  }
+
+  async #sendWithRetries(
+    member: Member,
+    message: Message,
+    withinMs: number,
+    patience: FirstAttemptTimeout | undefined,
   ): Promise<SendOutcome> {
     const { clock, rng } = this.#ports;
     const deadlineMs = clock.monotonicMs() + withinMs;

@@ -1,8 +1,9 @@
 import { isHttps, type Seed, sameHostPort } from '../../basics/address.js';
 import type { NodeExtension, NodeInfo } from '../../wire/message.js';
 import { protocolOf } from '../../wire/protocol.js';
-import { originOf } from '../../wire/sopholeth.js';
+import { originOf, type Route } from '../../wire/sopholeth.js';
 import { incarnationOf, isGone, isLive, isUpstream, type Member, type MemberEventKind } from './member.js';
+import { isUpstreamTransient } from './upstream-transients.js';
 
 /** A member is evicted after this many probes in a row are refused or reset. */
 export const REFUSALS_TO_EVICT = 3;
@@ -16,7 +17,7 @@ export interface MemberChange {
   readonly kind?: MemberEventKind;
 }
 
-export function addressOf(info: NodeInfo): Seed {
+export function addressOf(info: Route): Seed {
   const url = info.isHttps && originOf(info);
   return { host: info.address, port: info.httpPort, ...(url && { url }) };
 }
@@ -58,6 +59,7 @@ export function newMember(info: NodeInfo, evidence: Evidence, nowMs: number, arr
     address: addressOf(info),
     gossipPort: info.port,
     enclave: info.enclave,
+    inbound: info.inbound,
     extension: info.extension,
     protocol: protocolOf(info.extension),
     state: 'alive',
@@ -172,7 +174,7 @@ export function probeFailed(known: Member, certain: boolean, nowMs: number): Mem
   if (!isLive(known)) return known.reachable ? { fields: { reachable: false } } : undefined;
   const refusals = certain ? known.refusals + 1 : known.refusals;
   const fields = { strikes: known.strikes + 1, refusals, failedProbeMs: nowMs };
-  if (refusals >= REFUSALS_TO_EVICT) return { fields: { ...fields, ...EVICTED }, kind: 'evicted' };
+  if (refusals >= REFUSALS_TO_EVICT) return { fields: { ...fields, ...evicted(known) }, kind: 'evicted' };
   return known.state === 'alive' ? { fields: { ...fields, state: 'suspect' }, kind: 'suspected' } : { fields };
 }
 
@@ -183,10 +185,13 @@ export function accused(known: Member): MemberChange | undefined {
 
 /** Evicts a suspect, provided that one of this node's own probes has failed. */
 export function markedDead(known: Member): MemberChange | undefined {
-  return known.state === 'suspect' && known.strikes > 0 ? { fields: EVICTED, kind: 'evicted' } : undefined;
+  return known.state === 'suspect' && known.strikes > 0 ? { fields: evicted(known), kind: 'evicted' } : undefined;
 }
 
-const EVICTED = { state: 'dead', reachable: false } as const;
+/** A dead member still counts for the quorum. A transient doesn't, because a closed laptop must not block writes. */
+function evicted(known: Member): Partial<Member> {
+  return { state: 'dead', reachable: false, ...(isUpstreamTransient(known) && { verified: false }) };
+}
 
 /** The member answered a request, which resets the count of failed probes. */
 export function answered(known: Member): MemberChange {
@@ -237,7 +242,10 @@ export function verification(known: Member): MemberChange | undefined {
   return known.verified ? undefined : { fields: { verified: true }, kind: 'verified' };
 }
 
-type MemberDetails = Pick<Member, 'address' | 'formerInstance' | 'gossipPort' | 'enclave' | 'extension' | 'protocol'>;
+type MemberDetails = Pick<
+  Member,
+  'address' | 'formerInstance' | 'gossipPort' | 'enclave' | 'inbound' | 'extension' | 'protocol'
+>;
 
 /**
  * Extracts a member's details from `info`. Reuses the address object if the address is unchanged. If an upstream node
@@ -252,6 +260,7 @@ function detailsOf(info: NodeInfo, known: Member): MemberDetails {
     address: hasMoved(info, known) ? addressOf(info) : known.address,
     gossipPort: info.port,
     enclave: info.enclave,
+    inbound: info.inbound,
     extension,
     formerInstance: isSameProcess(info, known) ? known.formerInstance : known.extension?.instance,
     protocol: protocolOf(info.extension && extension),

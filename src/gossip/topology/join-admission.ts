@@ -6,7 +6,7 @@ import { isDialable } from '../../wire/node-info.js';
 import type { Formation } from '../formation/formation.js';
 import { describeCluster, isRelated } from '../formation/merge-rule.js';
 import { barredProcess, wordToRemoved } from '../membership/word-to-removed.js';
-import { isLive, type Member, memberInfo } from '../peers/member.js';
+import { isLive, isUpstream, type Member, memberInfo } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { isForeign, selfInfo } from '../peers/self.js';
 import { addressOf, isSameProcess } from '../peers/transitions.js';
@@ -150,10 +150,13 @@ export class JoinAdmission {
     return request.wantsReach ? withReach(this.#receive(request)) : this.#receive(request);
   }
 
-  /** Returns the live member that has the joiner's id, if that is another process at another address. */
+  /**
+   * Returns the live member that has the joiner's id, if that is another process at another address. A REPRAM node doesn't
+   * count, because it accepts a PING for any id. Sopholeth, which sends `inbound`, accepts only its own.
+   */
   #namesakeOf(joiner: NodeInfo): Member | undefined {
     const known = this.#peers.members.get(joiner.id);
-    if (known?.state !== 'alive' || known.extension === undefined || joiner.extension === undefined) return undefined;
+    if (known?.state !== 'alive' || (isUpstream(known) && known.inbound === undefined)) return undefined;
     // A root gets its id back from a volunteer.
     if (!known.isRoot && this.#peers.members.roots.has(addressOf(joiner))) return undefined;
     return isSameProcess(joiner, known) || sameHostPort(addressOf(joiner), known.address) ? undefined : known;
@@ -164,8 +167,10 @@ export class JoinAdmission {
     if (member === undefined) return false;
     const { address, extension } = member;
     const outcome = await this.#ports.transport.send(address, this.#peers.composer.ping(member), DIAL_BACK_MS);
-    const reply = outcome.kind === 'ok' ? outcome.reply : undefined;
-    return reply?.type === 'PONG' && reply.nodeInfo?.extension?.instance === extension?.instance;
+    if (outcome.kind !== 'ok') return false;
+    const { reply } = outcome;
+    if (reply === undefined) return isUpstream(member);
+    return reply.type === 'PONG' && reply.nodeInfo?.extension?.instance === extension?.instance;
   }
 
   /** Whether this process is already known to be reachable at this address, from an earlier request or from gossip. */
@@ -240,8 +245,8 @@ export class JoinAdmission {
    * It still gets the node list. Otherwise it would act as a cluster of its own and lose the writes it receives.
    */
   #mayBeMember(joiner: NodeInfo): boolean {
-    const isUpstream = joiner.extension === undefined;
-    return isDialable(joiner) && !(isUpstream && sameHostPort(addressOf(joiner), this.#peers.self.address));
+    const claimsOwnAddress = sameHostPort(addressOf(joiner), this.#peers.self.address);
+    return isDialable(joiner) && !(joiner.extension === undefined && claimsOwnAddress);
   }
 
   /** Lists all live nodes, including the joiner and this node. */
@@ -285,6 +290,7 @@ function infoOf(request: BootstrapRequest): NodeInfo {
     httpPort: request.httpPort,
     ...(request.isHttps && { isHttps: true }),
     enclave: request.enclave,
+    ...(request.inbound !== undefined && { inbound: request.inbound }),
     ...(request.extension && { extension: request.extension }),
   };
 }

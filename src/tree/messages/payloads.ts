@@ -30,6 +30,7 @@ import { messageFields, messageOf } from '../../wire/message-codec.js';
 import { hostOnTheWire, isDialable } from '../../wire/node-info.js';
 import { readStamp, stampRow } from '../../wire/purge-fields.js';
 import { nameUpTo, readCount, upTo } from '../../wire/replica-fields.js';
+import { inboundOf, originOf, type Route, routeTo } from '../../wire/sopholeth.js';
 import {
   ANSWER_STATUSES,
   ASK_KINDS,
@@ -222,9 +223,25 @@ const EXTENSION = table<FrameExtension>({
 /** Only repram-node writes `x`, so a malformed `x` invalidates the whole frame. */
 const extension = optional('x', ...inner(EXTENSION));
 
+/** Adds `http_origin` to the fields of a node. If it is valid, it replaces the address and the port. */
+function withOrigin<T extends Route>(fields: Field<Omit<T, 'isHttps'>>): Field<T> {
+  return {
+    write: (node, map) => {
+      fields.write(node, map);
+      if (node.isHttps) map['http_origin'] = originOf(node);
+    },
+    read: (map, shift) => ({ ...fields.read(map, shift), ...routeTo(map['http_origin']) }) as T,
+  };
+}
+
+const inbound: Field<false | undefined> = {
+  write: optional('inbound', inboundOf, String).write,
+  read: (map) => (inboundOf(map['inbound']) === false ? false : undefined),
+};
+
 /** Upstream nodes have been seen sending just `{"enclave":"default"}` as a candidate. */
 function candidates(most: number, roomField: Field<number | undefined>): ReturnType<typeof listed<Candidate>> {
-  const candidate = table<Candidate>({
+  const candidate = table<Omit<Candidate, 'isHttps'>>({
     id: required('id', readName),
     address: required(
       'address',
@@ -233,9 +250,10 @@ function candidates(most: number, roomField: Field<number | undefined>): ReturnT
     ),
     httpPort: required('http_port', (value) => (isPort(value) ? value : undefined)),
     enclave,
+    inbound,
     room: roomField,
   });
-  return listed(most, ...inner(candidate));
+  return listed(most, ...inner(withOrigin<Candidate>(candidate)));
 }
 
 /** A goodbye nests `room` under `x`, because upstream nodes read that frame too. */
@@ -321,19 +339,21 @@ const lossWarning: Field<LossWarning | undefined> = {
 type TableFrame = Exclude<Frame, { readonly message: unknown }>;
 
 const PAYLOADS: { readonly [Each in TableFrame as Each['type']]: Field<Omit<Each, 'type'>> } = {
-  hello: table({
-    nodeId: required('node_id', readName),
-    enclave,
-    // A child is never dialled, so its address may be invalid.
-    address: required(
-      'address',
-      (value = '') => (typeof value === 'string' ? (normaliseHost(value) ?? '') : undefined),
-      hostOnTheWire,
-    ),
-    httpPort: required('http_port', (value = 0) => (isPort(value) ? value : Number.isInteger(value) ? 0 : undefined)),
-    inbound: required('capabilities', saysInbound, (inbound) => ({ inbound: String(inbound) })),
-    extension,
-  }),
+  hello: withOrigin(
+    table({
+      nodeId: required('node_id', readName),
+      enclave,
+      // A child is never dialled, so its address may be invalid.
+      address: required(
+        'address',
+        (value = '') => (typeof value === 'string' ? (normaliseHost(value) ?? '') : undefined),
+        hostOnTheWire,
+      ),
+      httpPort: required('http_port', (value = 0) => (isPort(value) ? value : Number.isInteger(value) ? 0 : undefined)),
+      inbound: required('capabilities', saysInbound, (inbound) => ({ inbound: String(inbound) })),
+      extension,
+    }),
+  ),
   welcome,
   goodbye: table({
     reason: required('reason', (value = '') => (typeof value === 'string' ? reasonOf(value) : undefined), reasonOf),

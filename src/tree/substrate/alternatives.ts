@@ -23,7 +23,8 @@ export function chooseUnreached(
   { members, silent }: ClusterForParent,
   enclave: string,
 ): readonly Candidate[] {
-  const isUnreached = (member: Member): boolean => member.state !== 'alive' || silent.has(member);
+  const isUnreached = (member: Member): boolean =>
+    member.inbound !== false && (member.state !== 'alive' || silent.has(member));
   const unreached = [...members.all()].filter((each) => each.enclave === enclave && each.verified && isUnreached(each));
   return sample(rng, unreached, MAX_ALTERNATIVES).map((member) => candidateOf(memberInfo(member)));
 }
@@ -37,7 +38,7 @@ export function chooseAlternatives(
   members: readonly Candidate[],
   child: { readonly id: string; readonly enclave: string },
 ): readonly Candidate[] {
-  const others = members.filter(({ id }) => id !== child.id);
+  const others = members.filter(({ id, inbound }) => id !== child.id && inbound !== false);
   const free = others.filter(({ room }) => room !== 0);
   const chosen = free.length > 0 ? free : others;
   const near = chosen.filter(({ enclave }) => enclave === child.enclave);

@@ -9,6 +9,7 @@ import type { ChildSocket } from './child-socket.js';
 import type { AdmissionResult } from './child-state.js';
 import type { Children } from './children.js';
 import type { ClusterForParent, ParentParts } from './cluster-for-parent.js';
+import { isPeerChild } from './peer-children.js';
 
 /** How long a child's existing socket has to answer a ping when a new socket claims the same id, in milliseconds. */
 const CONTEST_MS = 2000;
@@ -130,7 +131,8 @@ export class ChildAdmission {
     return chooseAlternatives(this.#parts.rng, memberCandidates(this.#parts.cluster), child);
   }
 
-  #verdictOn({ nodeId: id, address, httpPort, enclave, extension }: HelloFrame): AdmissionResult {
+  #verdictOn(hello: HelloFrame): AdmissionResult {
+    const { nodeId: id, address, httpPort, enclave, extension } = hello;
     if (isForeign(this.#parts.self, extension)) {
       this.#parts.cluster.members.otherClusters.keptOut({ id, address, httpPort, ...(extension && { extension }) });
       return 'foreign';
@@ -143,15 +145,21 @@ export class ChildAdmission {
     tooOld.forget(id, where);
     if (extension !== undefined && !childAge(this.#parts).admitsFrom(id, extension.sentMs)) return 'outdated';
     this.#parts.age.met(id, extension?.clockMs);
-    const isRoots = this.#parts.cluster.members.rootAddressOf(id) !== undefined;
-    if (id === this.#parts.self.id || isRoots) return 'id-taken';
-    if (isAliveMember(this.#parts.cluster, id)) {
-      const instance = this.#parts.cluster.members.get(id)?.extension?.instance;
-      return instance !== undefined && instance === extension?.instance ? 'still-member' : 'id-taken';
-    }
+    const conflict = this.#conflictOver(hello);
+    if (conflict !== undefined) return conflict;
     if (this.#parts.children.isClosed) return 'draining';
     if (extension?.majority && !this.#provesMajority(enclave, extension.cutOffMs)) return 'no-majority';
     return this.#placeFor(id, enclave, extension);
+  }
+
+  /** Says why the child can't have its id, if this node, a root or a live member has it. */
+  #conflictOver({ nodeId: id, address, httpPort, extension }: HelloFrame): AdmissionResult | undefined {
+    const { self, cluster } = this.#parts;
+    if (id === self.id || cluster.members.rootAddressOf(id) !== undefined) return 'id-taken';
+    const child = { id, isOurs: extension !== undefined, address: { host: address, port: httpPort } };
+    if (!isAliveMember(cluster, id) || isPeerChild(cluster, child)) return undefined;
+    const instance = cluster.members.get(id)?.extension?.instance;
+    return instance !== undefined && instance === extension?.instance ? 'still-member' : 'id-taken';
   }
 
   /**

@@ -1,3 +1,4 @@
+import type { HostPort } from '../../basics/address.js';
 import type { Clock, Timer } from '../../ports/ports.js';
 import type { Silence } from '../../ports/questions.js';
 import { fullBucket, type TokenBucket, takeToken } from '../../ports/timers.js';
@@ -137,6 +138,11 @@ export class ChildSocket {
 
   get enclave(): string {
     return this.#hello?.enclave ?? '';
+  }
+
+  /** The address that the child advertises. */
+  get address(): HostPort {
+    return { host: this.#hello?.address ?? '', port: this.#hello?.httpPort ?? 0 };
   }
 
   /** True for repram-node, false for an upstream node. */

@@ -4,7 +4,7 @@ import { type Self, selfInfo } from '../../gossip/peers/self.js';
 import { whyNotReady } from '../../gossip/state/node-state.js';
 import { budgetsOf } from '../../ports/budgets.js';
 import type { Counter, Metrics } from '../../ports/ports.js';
-import type { PutMessage } from '../../wire/message.js';
+import type { Message, PutMessage } from '../../wire/message.js';
 import {
   briefInfo,
   type DecodedFrame,
@@ -21,6 +21,7 @@ import { ChildWrites } from './child-writes.js';
 import { Children, ChildrenRelease } from './children.js';
 import type { ClusterForParent, ParentParts } from './cluster-for-parent.js';
 import { ClusterView } from './cluster-view.js';
+import { isPeerChild, replyFrameOf } from './peer-children.js';
 import { QuestionHandler } from './question-handler.js';
 import { Rebalancer } from './rebalancer.js';
 
@@ -122,10 +123,21 @@ export class Substrate implements ChildListener {
   memberChanged(event: MemberEvent): void {
     this.#view.memberChanged(event);
     // A child may take the id of a suspect, which is usually its own previous process. This suspect has recovered.
-    const { id } = event.member;
-    const [child, { cluster }] = [this.#children.get(id), this.#parts];
-    if (child && isAliveMember(cluster, id) && cluster.members.get(id)?.extension?.instance !== child.instance)
-      child.feed('id-taken');
+    const { id, extension, inbound } = event.member;
+    const { cluster } = this.#parts;
+    const child = this.#children.get(id);
+    if (child === undefined || !isAliveMember(cluster, id) || isPeerChild(cluster, child)) return;
+    // Nothing tells two REPRAM nodes with one id apart.
+    if (extension?.instance !== child.instance || inbound !== undefined) child.feed('id-taken');
+  }
+
+  /** Sends a reply through the socket of an upstream child. Returns false if there is no such child, or no such frame. */
+  sendReply(id: string, message: Message): boolean {
+    const child = this.#children.get(id);
+    const frame = replyFrameOf(message);
+    if (child === undefined || child.isOurs || frame === undefined) return false;
+    child.send(frame);
+    return true;
   }
 
   /** Called when this node has found its cluster or has a new voter list. Its children may consider it cut off. */
@@ -187,6 +199,8 @@ export class Substrate implements ChildListener {
     this.#counters.attached.inc();
     socket.send(this.#welcome(socket));
     this.#view.sendTo(socket);
+    // Sopholeth ignores the welcome's topology when it writes. This makes it add its parent as a peer, and describe itself.
+    if (!socket.isOurs) this.sendReply(socket.id, { ...this.#parts.composer.sync(), isRequest: true });
     this.#view.start();
     this.#rebalancer.wake();
     this.#emit('attached', socket, cause);

@@ -5,6 +5,7 @@ import { inBatches } from '../messages/batches.js';
 import { isAliveMember } from './child-admission.js';
 import type { ChildSocket } from './child-socket.js';
 import type { ParentParts } from './cluster-for-parent.js';
+import { fitsPeerChild, isPeerChild } from './peer-children.js';
 
 /** Sending runs for `TURN_MS`, then yields to other work for at least `PAUSE_MS`. */
 const TURN_MS = 1;
@@ -80,14 +81,28 @@ export class WriteRounds {
       this.#waiting = [];
       this.#waitingBytes = 0;
       for (const child of this.#parts.children.all()) {
-        if (isAliveMember(this.#parts.cluster, child.id)) continue;
-        const { frames, writes } = round.shareOf(child, child.takesBatches);
+        const { frames, writes } = this.#shareOf(child, round);
         if (writes > 0) child.sendAll(frames);
         this.#counters.repram_tree_writes_down_total.inc(writes);
         yield;
       }
       this.#parts.children.dropSlowest();
     }
+  }
+
+  /**
+   * A child that is also a member gets the writes from their authors. Sopholeth's transients get them here too, because
+   * some members may be unable to dial a laptop. They ignore the second copy.
+   */
+  #shareOf(child: ChildSocket, round: FanOutRound): Share {
+    const { cluster } = this.#parts;
+    if (isPeerChild(cluster, child)) {
+      const share = round.shareOf(child, false);
+      if (share.frames.every(fitsPeerChild)) return share;
+      const frames = share.frames.filter(fitsPeerChild);
+      return { frames, writes: frames.length };
+    }
+    return isAliveMember(cluster, child.id) ? NOTHING : round.shareOf(child, child.takesBatches);
   }
 }
 
@@ -96,6 +111,8 @@ interface Share {
   readonly frames: readonly Frame[];
   readonly writes: number;
 }
+
+const NOTHING: Share = { frames: [], writes: 0 };
 
 /**
  * The writes of one round. Children with the same enclave and format share one array of frames, so it is encoded only

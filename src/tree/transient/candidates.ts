@@ -1,5 +1,6 @@
-import { formatSeed, type HostPort, hasUrl, type Seed, sameHostPort, seedIsAt } from '../../basics/address.js';
+import { formatSeed, type HostPort, hasUrl, isHttps, type Seed, sameHostPort, seedIsAt } from '../../basics/address.js';
 import type { Self } from '../../gossip/peers/self.js';
+import { addressOf } from '../../gossip/peers/transitions.js';
 import { counters, type Ports, type Rng, shuffledByWeight } from '../../ports/ports.js';
 import { type Candidate, MAX_ALTERNATIVES, MAX_VIEW_MEMBERS } from '../frame.js';
 import type { SeedList } from '../ports.js';
@@ -157,6 +158,7 @@ export class Candidates {
     const seen = new Set<string>();
     const allowed = this.areSeedsOnly ? new Set(this.seeds.map(formatSeed)) : undefined;
     return targets.filter((target) => {
+      if (target.inbound === false) return false;
       const name = formatSeed(target.address);
       const isNew = !seen.has(name) && (allowed?.has(name) ?? true) && this.#isUsable(target);
       seen.add(name);
@@ -175,10 +177,25 @@ export class Candidates {
   }
 }
 
-function targetOf({ id, address, httpPort, enclave, room }: Candidate): ParentTarget {
-  return { address: { host: address, port: httpPort }, id, enclave, ...(room !== undefined && { room }) };
+function targetOf(candidate: Candidate): ParentTarget {
+  const { id, enclave, inbound, room } = candidate;
+  return {
+    address: addressOf(candidate),
+    id,
+    enclave,
+    ...(inbound === false && { inbound }),
+    ...(room !== undefined && { room }),
+  };
 }
 
-function candidateOf({ id = '', address, enclave = '', room }: ParentTarget): Candidate {
-  return { id, address: address.host, httpPort: address.port, enclave, ...(room !== undefined && { room }) };
+function candidateOf({ id = '', address, enclave = '', inbound, room }: ParentTarget): Candidate {
+  return {
+    id,
+    address: address.host,
+    httpPort: address.port,
+    ...(isHttps(address) && { isHttps: true }),
+    enclave,
+    ...(inbound === false && { inbound }),
+    ...(room !== undefined && { room }),
+  };
 }

@@ -10,6 +10,8 @@ export interface ParentTarget {
   readonly address: Seed;
   readonly id?: string;
   readonly enclave?: string;
+  /** See `Candidate.inbound`. */
+  readonly inbound?: false;
   /** How many more children the node accepts, if known. */
   readonly room?: number;
 }

@@ -185,6 +185,14 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
       { kind: 'busy', retryAfterMs: undefined },
     ],
     [{ status: 421 }, { kind: 'misdirected' }],
+    [
+      { status: 500, body: Buffer.from('Gossip error: message addressed to a different node: PING for a') },
+      { kind: 'misdirected' },
+    ],
+    [
+      { status: 400, body: Buffer.from('id is 200 bytes\n') },
+      { kind: 'rejected', status: 400, reason: '"id is 200 bytes"' },
+    ],
     [{ status: 403 }, { kind: 'rejected', status: 403 }],
     [{ status: 507 }, { kind: 'rejected', status: 507 }],
     [{ status: 204 }, { kind: 'rejected', status: 204 }],
@@ -285,7 +293,12 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
 
   it('escapes the reason for a rejected bootstrap, so that it is safe to log', async () => {
     world.behave({ status: 403, body: Buffer.from('Invalid signature\u001b[2J\n') });
-    expect(await join()).toEqual({ kind: 'turned-away', reason: '"Invalid signature\\x1b[2J\\x0a"' });
+    expect(await join()).toEqual({ kind: 'turned-away', reason: '"Invalid signature\\x1b[2J"' });
+  });
+
+  it('shows the start of the text of a 400 to a bootstrap', async () => {
+    world.behave({ status: 400, body: Buffer.from('x'.repeat(5000)) });
+    expect(await join()).toEqual({ kind: 'turned-away', reason: `"${'x'.repeat(200)}…"` });
   });
 
   it('reports a vacant address if nothing is listening for a bootstrap', async () => {

@@ -289,7 +289,7 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
             topology: Array.from({ length: 10_001 }, () => ({ ...node, extension: { incarnation: 1, instance: 'i' } })),
           },
           // With real descriptions, more members would exceed the limit on values.
-          { topology: { length: 8000 } },
+          { topology: { length: 7500 } },
         ],
       ];
       for (const [frame, expected] of long) {

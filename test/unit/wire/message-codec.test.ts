@@ -29,7 +29,7 @@ describe('encodeMessage', () => {
 
   it('brackets IPv6 addresses, which upstream nodes paste into URLs, and writes an unknown port as 0', () => {
     expect(text({ ...base, type: 'SYNC', nodeInfo: node })).toBe(
-      '{"type":"SYNC","from":"a","timestamp":7,"message_id":"","node_info":{"id":"n","address":"[::1]","port":0,"http_port":8080,"enclave":"e"}}',
+      '{"type":"SYNC","from":"a","timestamp":7,"message_id":"","node_info":{"id":"n","address":"[::1]","port":0,"http_port":8080,"http_origin":"http://[::1]:8080","enclave":"e"}}',
     );
   });
 

@@ -10,6 +10,7 @@ const node = {
   address: '::1',
   port: 9090,
   http_port: 8080,
+  http_origin: 'http://[::1]:8080',
   enclave: 'e',
   x: { incarnation: 5, instance: 'ab', protocol: PROTOCOL },
 };

@@ -79,7 +79,7 @@ describe('hello', () => {
 
   it('from an upstream node is answered without extensions or a view', () => {
     const link = bench.greet('child', { foreign: true });
-    expect(link.types).toEqual(['welcome']);
+    expect(link.types).toEqual(['welcome', 'topology_sync']);
     expect(link.of('welcome')[0]).not.toHaveProperty('extension');
     expect(bench.substrate.children[0]?.ours).toBe(false);
   });

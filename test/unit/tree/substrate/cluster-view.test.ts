@@ -26,7 +26,12 @@ function change(kind: MemberEventKind, id: string): MemberEvent {
 }
 
 const views = (link: FakeLink): string[][] => link.of('view').map(({ members }) => members.map(({ id }) => id));
-const syncs = (link: FakeLink): string[] => link.of('topology_sync').map(({ message }) => message.nodeInfo.id);
+/** The members that were announced after the request that follows the welcome. */
+const syncs = (link: FakeLink): string[] =>
+  link
+    .of('topology_sync')
+    .slice(1)
+    .map(({ message }) => message.nodeInfo.id);
 
 describe('membership changes', () => {
   it('are batched into one view for repram-node children, and sent one by one to upstream nodes', () => {

@@ -34,6 +34,20 @@ describe('Candidates', () => {
     expect(round()).toEqual(['named', 'own', 'foreign', 'seed']);
   });
 
+  it('lists a member that accepts no children, but never tries it', () => {
+    const members = [candidate('laptop', { inbound: false }), candidate('foreign', { enclave: 'other' })];
+    candidates.setMembers(members);
+    expect([round(), candidates.knowsHome(addressOf('foreign'))]).toEqual([['foreign'], false]);
+    expect(candidates.members).toEqual(members);
+  });
+
+  it('dials a member behind an HTTPS proxy with TLS', () => {
+    candidates.setMembers([candidate('proxied', { isHttps: true })]);
+    candidates.addMember(candidate('plain'));
+    const urls = candidates.round('any').map(({ address }) => address.url);
+    expect(urls.sort()).toEqual(['https://proxied.test:8080', undefined]);
+  });
+
   it('tries each address once, at its first position', () => {
     seeds = ['a', 'b', 'a'];
     candidates.setMembers([candidate('b'), candidate('a')]);
