@@ -93,7 +93,7 @@ export interface NodeFacts {
   readonly isVoter?: true;
   /** Set on a root of a public network. The other nodes of such a network are volunteers. */
   readonly isRoot?: true;
-  /** Upstream nodes don't answer quorum reads. */
+  /** Upstream nodes hold copies, but don't vote or answer quorum reads. */
   readonly isUpstream?: boolean;
   /** Set on a missing manager that its group should replace. */
   readonly healing?: Healing;
@@ -111,9 +111,9 @@ export interface NodeFacts {
 export interface ListRules {
   /** The length of the list. It may name voters that are no longer members of the enclave. */
   readonly seats: number;
-  /** False with a low `--replication` or upstream nodes. Applies to quorum reads too. */
+  /** False with a low `--replication`, or if `isMixed`. Applies to quorum reads too. */
   readonly writesNeedVoters: boolean;
-  /** With upstream nodes, a removal needs a majority of the replicas instead. */
+  /** See `VoterTable.isMixed`. A removal then needs a majority of the replicas instead. */
   readonly isMixed: boolean;
   /** The copies that a write needs in any case. If unknown, they follow from the number of replicas. */
   readonly copies: number | undefined;
@@ -321,6 +321,8 @@ export function stopWarning(nodes: readonly NodeFacts[], replication: number): s
   if (left === undefined) return 'it is the only node in its enclave, so its values will be lost';
   const because = (result: string): string => [...problemsOf(others), result].join('; ');
   if (!others.some(isUp)) return because('no other node in its enclave is up, so its values may be lost');
+  if (others.filter(isUp).every(({ isUpstream }) => isUpstream))
+    return because('only upstream nodes will be left, so its locks, tasks and keys with a slash will be lost');
   if (left.live < left.quorum && self.rules?.isMixed === false && votersIn(after)?.total === 1) {
     return because('one node will be left, so writes will have a single copy, or return 202 if you set --replication');
   }
@@ -334,8 +336,9 @@ function afterStop(self: NodeFacts, others: readonly NodeFacts[]): readonly Node
   const { isVoter, rules, ...stopped } = { ...self, state: 'left' as const };
   if (rules === undefined) return others;
   if (!isVoter || lacksVoters([self, ...others])) return [{ ...stopped, rules }, ...others];
-  const next = others.map(({ isVoter: _, ...node }): NodeFacts => (isUp(node) ? { ...node, isVoter: true } : node));
-  return [{ ...stopped, rules: { ...rules, copies: undefined, seats: others.filter(isUp).length } }, ...next];
+  const votes = (node: NodeFacts): boolean => isUp(node) && !node.isUpstream;
+  const next = others.map(({ isVoter: _, ...node }): NodeFacts => (votes(node) ? { ...node, isVoter: true } : node));
+  return [{ ...stopped, rules: { ...rules, copies: undefined, seats: others.filter(votes).length } }, ...next];
 }
 
 /**
@@ -598,6 +601,7 @@ function upstreamIn(nodes: readonly NodeFacts[], name: string): readonly string[
 }
 
 function adviceOnUpstream(nodes: readonly NodeFacts[], home: EnclaveCount, replication: number): Tip | undefined {
+  if (votersForWrites(nodes.filter(({ enclave }) => enclave === home.name)) !== undefined) return undefined;
   const upstream = upstreamIn(nodes, home.name);
   const areTooMany = home.replicas - upstream.length < readQuorumSize(home.replicas, replication);
   const message = `if you need quorum reads, replace the upstream nodes: ${listed(upstream)}`;

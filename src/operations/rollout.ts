@@ -80,10 +80,16 @@ export function nextNode(
   return { ok: true, detail: `all ${here.length} ${kind} are ready${cautionOn([...enclaves.values()])}` };
 }
 
+/** Only our nodes count, because they copy nothing back from upstream nodes after a restart. */
 function cautionOn(enclaves: readonly (readonly NodeReport[])[]): string {
-  const [single] = enclaves.find(({ length }) => length === 1) ?? [];
-  if (single) return `, but do not stop ${single.id}: it is the only node in enclave ${single.enclave}`;
-  const hasPair = enclaves.some(({ length }) => length === 2);
+  const ours = enclaves.map((nodes) => nodes.filter(({ isUpstream }) => !isUpstream));
+  const [single] = ours.find(({ length }) => length === 1) ?? [];
+  if (single) {
+    const isAlone = enclaves.some((nodes) => nodes.length === 1 && nodes[0] === single);
+    const kind = isAlone ? 'node' : 'repram-node';
+    return `, but do not stop ${single.id}: it is the only ${kind} in enclave ${single.enclave}`;
+  }
+  const hasPair = ours.some(({ length }) => length === 2);
   return hasPair ? ', but stop them gracefully: if one of two crashes, default calls fail' : '';
 }
 
@@ -154,7 +160,7 @@ function votersObjection({ id, answer }: NodeReport, replicas: readonly NodeRepo
   const learning = reporting.find((node) => running.includes(node.id) && !votes(node));
   const spares = reporting.filter((node) => !running.includes(node.id) && node.uncounted !== 'non-voting');
   // A new voter is needed if a voter's process has exited, or if the voter list still has to grow.
-  const isMixed = replicas.some((node) => node.isUpstream);
+  const isMixed = replicas.some(({ rules }) => rules?.isMixed);
   const hasVacancy = running.length < Math.max(seats, votersFor(running.length + spares.length, isMixed));
   const awaited = learning ?? (hasVacancy ? spares[0] : undefined);
   return awaited && `${awaited.id} cannot vote on conditional writes yet`;

@@ -34,7 +34,7 @@ export function zoneReport(facts: readonly NodeFacts[]): ZoneReport | undefined 
   const self = facts.find(({ isSelf }) => isSelf);
   if (self?.rules === undefined || self.state === 'removed') return undefined;
   const { rules, enclave } = self;
-  const counts = (node: NodeFacts) => node.isVoter || (isReplica(node) && node.uncounted === undefined);
+  const counts = (node: NodeFacts) => node.isVoter || (isReplica(node) && !node.uncounted && !node.isUpstream);
   const nodes = facts.filter((node) => node.enclave === enclave && counts(node));
   if (nodes.every(({ zone }) => zone === undefined)) return withoutZones(nodes.filter(isUp).length, rules);
   const list = byZone(nodes);

@@ -13,6 +13,8 @@ export interface AckWaiter {
   queued?(count: number): void;
   /** Called with each member's result. `isTaken` is true if the member accepted the write. */
   settled(member: Member, isTaken: boolean, lossWarning?: LossWarning, witness?: Witness): void;
+  /** Called if an upstream node can't take the write. */
+  excuse?(member: Member): void;
   /** Set by `UpstreamNodes` while it keeps this waiter. The waiter must call it when it no longer takes ACKs. */
   onEnd?: (() => void) | undefined;
 }

@@ -199,7 +199,7 @@ export class QuorumReader {
     const members = this.#parts.peers.members;
     const [{ replication }, timeoutMs] = [this.#parts.quorums, this.#parts.timeoutMs];
     const peers = members.enclavePeers();
-    const others = readQuorumSize(members.replicaCount(), replication) - members.ownCopies;
+    const others = readQuorumSize(this.#replicas, replication) - members.ownCopies;
     const needed = members.ownCopies + (this.#parts.formation.mayBeAlone ? others : Math.max(1, others));
     const askable = peers.filter((member) => countsForQuorum(member) && isOurs(member));
     const reading = new ReadTally(this.#ownVersion(key), members.ownCopies, this.#parts.peers.state.now.hasCaughtUp);
@@ -222,6 +222,12 @@ export class QuorumReader {
       });
     });
     return failure ?? this.#conclude(key, reading);
+  }
+
+  /** If writes need a majority of our nodes, no upstream node can have one that all those who answer lack. */
+  get #replicas(): number {
+    const { members, voterTable } = this.#parts.peers;
+    return this.#parts.quorums.writesNeedVoters ? voterTable.electorate : members.replicaCount();
   }
 
   /**

@@ -1,5 +1,5 @@
 import { majorityOf } from '../basics/majority.js';
-import { isOurs } from '../gossip/peers/member.js';
+import { countsForQuorum, isLive, isOurs, isUpstream, type Member } from '../gossip/peers/member.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import { quorumSize } from '../gossip/peers/quorum.js';
 import type { Counted } from '../gossip/peers/voter-table.js';
@@ -14,11 +14,10 @@ export interface ReplicationOptions {
 
 /**
  * Decides what a plain write and a quorum read need. A write always needs the copies that `--replication` asks for.
- * Normally both also need a majority of the voter list. There are two exceptions, in which a write needs only its
- * copies, and a read must reach nearly all replicas:
+ * Normally both also need a majority of the voter list. An upstream node can supply a copy, but no vote.
  *
- * - The operator set `--replication` to 1 or 2, and its majority is smaller than the list's.
- * - The enclave has upstream nodes.
+ * If the operator set `--replication` to 1 or 2, and its majority is smaller than the list's, a write needs only its
+ * copies. A read must then reach nearly all replicas. The same holds while `VoterTable.isMixed`.
  */
 export class Quorums {
   readonly #peers: Peers;
@@ -35,10 +34,23 @@ export class Quorums {
 
   /** The number of verified replicas. By default, a sole voter leaves out dead replicas. */
   get replicas(): number {
-    const { members, voterTable } = this.#peers;
-    const isSole = voterTable.list?.voters.length === 1 && !this.#options.isReplicationSet && !voterTable.isMixed;
-    if (!isSole) return members.replicaCount();
+    const { members } = this.#peers;
+    if (!this.#isSoleVoter) return members.replicaCount();
     return Number(!members.isNonVoting) + members.votingPeers().filter(({ verified }) => verified).length;
+  }
+
+  /** Returns the upstream nodes that count in the size of an enclave. `undefined` stands for this node's enclave. */
+  upstreamIn(enclave: string | undefined): readonly Member[] {
+    const { members, voterTable } = this.#peers;
+    const isCounted = (member: Member): boolean =>
+      member.enclave === enclave && countsForQuorum(member) && isUpstream(member);
+    if (enclave !== undefined) return [...members.all()].filter(isCounted);
+    return voterTable.upstreamReplicas.filter((member) => isLive(member) || !this.#isSoleVoter);
+  }
+
+  get #isSoleVoter(): boolean {
+    const { voterTable } = this.#peers;
+    return voterTable.list?.voters.length === 1 && !this.#options.isReplicationSet && !voterTable.isMixed;
   }
 
   /** The number of copies that a write needs in any case, including the writer's own. */
@@ -46,18 +58,22 @@ export class Quorums {
     return this.copiesFor(0);
   }
 
-  /** Like `copies`, for a child that may have a higher `--replication` than this node. */
-  copiesFor(replication: number): number {
+  /**
+   * Like `copies`, for a child that may have a higher `--replication` than this node.
+   *
+   * @param unable how many of the replicas are upstream nodes that can't take the write
+   */
+  copiesFor(replication: number, unable = 0): number {
     return quorumSize(
-      this.replicas + this.#peers.voterTable.unverified.length,
+      this.replicas - unable + this.#peers.voterTable.unverified.length,
       Math.max(replication, this.replication),
     );
   }
 
-  /** Whether a write needs a majority of the voters. Until there is a list, it needs a majority of the replicas. */
+  /** Whether a write needs a majority of the voters. Until there is a list, it needs a majority of our replicas. */
   get writesNeedVoters(): boolean {
-    const { members, voterTable } = this.#peers;
-    return !voterTable.isMixed && this.#covers(voterTable.list?.voters.length ?? members.replicaCount());
+    const { voterTable } = this.#peers;
+    return !voterTable.isMixed && this.#covers(voterTable.list?.voters.length ?? voterTable.electorate);
   }
 
   /** Whether no write can get a quorum, because a new cluster lacks most of its seeds. A smaller quorum is spared. */
@@ -70,15 +86,20 @@ export class Quorums {
     return this.#peers.voterTable.list !== undefined && this.writesNeedVoters;
   }
 
-  /** Whether these ACKs are a quorum of another enclave. This node doesn't know its list, so the voters name it. */
-  isReachedIn(enclave: string, acks: readonly (Witness | undefined)[], replication: number): boolean {
-    const replicas = this.#peers.members.replicaCount(enclave);
+  /**
+   * Whether these ACKs are a quorum of another enclave. This node doesn't know its list, so the voters name it.
+   *
+   * @param unable see `copiesFor`
+   */
+  isReachedIn(enclave: string, acks: readonly (Witness | undefined)[], replication: number, unable: number): boolean {
+    const replicas = this.#peers.members.replicaCount(enclave) - unable;
     if (acks.length < quorumSize(replicas, Math.max(replication, this.replication))) return false;
-    if (!this.#countsByList(this.#peers.voterTable.replicasIn(enclave))) return true;
+    const deciding = this.#peers.voterTable.replicasIn(enclave);
+    if (!this.#countsByList(deciding)) return true;
     const witnesses = acks.filter((witness) => witness !== undefined);
     return witnesses.some(({ list }) => list !== undefined)
       ? areMostVoters(witnesses)
-      : acks.length >= majorityOf(replicas);
+      : witnesses.length >= majorityOf(deciding.length);
   }
 
   /**
@@ -89,7 +110,7 @@ export class Quorums {
     return this.#countsByList(replicas) && replicas.length <= MAX_VOTERS;
   }
 
-  /** False if that enclave has upstream nodes, or `--replication` asks for less than a majority of its voters. */
+  /** False if upstream nodes decide there, or `--replication` asks for less than a majority of its voters. */
   #countsByList(replicas: readonly Counted[]): boolean {
     return replicas.every((node) => typeof node !== 'object' || isOurs(node)) && this.#covers(replicas.length);
   }

@@ -55,3 +55,11 @@ export function originOf({ address, httpPort, isHttps }: Route): string | undefi
   if (!isHttps && !(address.includes(':') && httpPort !== 0)) return undefined;
   return `${isHttps ? 'https' : 'http'}://${formatHostPort({ host: address, port: httpPort })}`;
 }
+
+/** Whether Sopholeth accepts this key. */
+export function isSopholethKey(key: string): boolean {
+  return !key.includes('/') && key !== '.' && key !== '..';
+}
+
+/** The keys that Sopholeth refuses, in words for the log. */
+export const SOPHOLETH_LACKS = 'no keys with a slash, nor the keys "." and ".."';

@@ -211,8 +211,8 @@ export const MAX_VOTERS = 7;
 export const MIN_TOLERANT_VOTERS = 3;
 
 /**
- * Returns how many of the `available` nodes become voters. A list in an enclave with upstream nodes has one, three or
- * five voters, because 0.10.0 would change any other.
+ * Returns how many of the `available` nodes become voters. Beside upstream nodes, 0.10.0 would change any list that
+ * doesn't have one, three or five voters.
  */
 export function votersFor(available: number, isMixed: boolean): number {
   if (!isMixed) return Math.min(available, MAX_VOTERS);

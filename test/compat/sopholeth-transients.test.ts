@@ -116,6 +116,7 @@ test('a transient gets every write that fits in a frame of 10 MiB', async () => 
     data: new Uint8Array(MAX_VALUE_BYTES_IN_FRAME),
   });
   parent.tree.substrate.sendDown(putOf('a', 'too-large', { data: new Uint8Array(MAX_VALUE_BYTES_IN_FRAME + 1) }));
+  parent.tree.substrate.sendDown(putOf('a', 'refused', { key: 'a/b' }));
   parent.tree.substrate.sendDown(largest);
   await bench.clock.run(10);
   expect(link.of('put').map(({ key }) => key)).toEqual([largest.key]);

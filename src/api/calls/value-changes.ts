@@ -57,7 +57,7 @@ export class ValueChanges {
 
   #answerTo(outcome: Ending): ChangeAnswer {
     if (typeof outcome === 'object' && 'status' in outcome) return outcome;
-    const weakness = outcome === 'pending' ? this.#core.cluster.calls.weakness : undefined;
+    const weakness = outcome === 'pending' ? this.#core.cluster.calls.weaknessOfWrites : undefined;
     return weakness === undefined ? answerToChange(outcome) : { ...answerToChange(outcome), weakness };
   }
 

@@ -98,7 +98,7 @@ const KNOWN = header('If-None-Match', 'The `ETag` of the value you already have.
 const CURRENT = query(
   CURRENT_PARAMETER,
   'See every change that was confirmed before the call, or get 503. Overrides `consistency`. ' +
-    'A node with upstream peers, `--replication` below 3 or `--write-timeout 0` reads its own copy instead.',
+    'A node with an upstream parent, `--replication` below 3 or `--write-timeout 0` reads its own copy instead.',
   FLAG,
 );
 

@@ -1,8 +1,8 @@
 import type { Weakness } from '../../ports/uplink.js';
 import type { DataPlane } from '../parts/core.js';
 
-const RESULT =
-  "So the clients' default reads use this node's own copy, which may be outdated, and their default writes accept a 202, which may be lost";
+const ON_READS = "So the clients' default reads use this node's own copy, which may be outdated";
+const ON_WRITES = ', and their default writes accept a 202, which may be lost';
 
 /** Says why this node can't promise current reads and confirmed writes, if it can't. */
 export function weaknessOf({ cluster, state }: DataPlane): { reason: Weakness; detail: string } | undefined {
@@ -10,10 +10,11 @@ export function weaknessOf({ cluster, state }: DataPlane): { reason: Weakness; d
   if (reason === undefined) return undefined;
   const who = state.now.role === 'attached' ? 'this node or its parent' : 'this node';
   const causes: Record<Weakness, string> = {
-    upstream: "this node's enclave has upstream nodes",
+    upstream: "this node's parent is an upstream node, or its enclave has both upstream nodes and nodes of 0.10.0",
     enclave: "this node's parent is in another enclave",
     replication: `${who} has --replication 1 or 2`,
     'write-timeout': `${who} has --write-timeout 0`,
   };
-  return { reason, detail: `${causes[reason]}. ${RESULT}` };
+  const result = cluster.calls.weaknessOfWrites === undefined ? ON_READS : ON_READS + ON_WRITES;
+  return { reason, detail: `${causes[reason]}. ${result}` };
 }

@@ -105,12 +105,18 @@ export class Calls {
 
   /**
    * Set if this node can't promise current reads and confirmed writes. The clients' default reads then use its own
-   * copy, and their default writes accept a 202.
+   * copy.
    */
   get weakness(): Weakness | undefined {
     const { replication, writeTimeoutMs } = this.#options;
     if (replication < MIN_TOLERANT_VOTERS) return 'replication';
     return writeTimeoutMs === 0 ? 'write-timeout' : this.backend.weakness;
+  }
+
+  /** Set if the clients' default writes accept a 202, because an operator has chosen that. */
+  get weaknessOfWrites(): Weakness | undefined {
+    const { weakness } = this;
+    return weakness === 'upstream' ? undefined : weakness;
   }
 
   /** Starts a plain write. See `PlainWrites.begin`. */

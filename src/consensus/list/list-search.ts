@@ -1,3 +1,4 @@
+import { majorityOf } from '../../basics/majority.js';
 import { incarnationOf, isAvailable, isLive, isOurs, isUpstream, type Member } from '../../gossip/peers/member.js';
 import { FULL_FAN_OUT } from '../../gossip/peers/quorum.js';
 import { sample } from '../../ports/ports.js';
@@ -5,8 +6,8 @@ import type { ReplicaOutcome } from '../../ports/transport.js';
 import { MAX_VOTERS, type VoterList } from '../../wire/voter-list.js';
 import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import type { ListParts } from './list-parts.js';
-
 import { AGAIN_MS } from './review.js';
+import { UpstreamCensus } from './upstream-census.js';
 
 /** Number of members that a node without a list asks for one. */
 const ASKED = 3;
@@ -18,6 +19,7 @@ export const PATIENCE_MS = 10_000;
 
 /** Asks the members for their voter lists, and tells them about this node's. */
 export class ListSearch {
+  readonly census: UpstreamCensus;
   readonly #parts: ListParts;
   /** Monotonic time at which this node found that its enclave has no list. */
   unlistedMs: number | undefined;
@@ -26,6 +28,7 @@ export class ListSearch {
 
   constructor(parts: ListParts) {
     this.#parts = parts;
+    this.census = new UpstreamCensus(parts);
   }
 
   /**
@@ -85,12 +88,14 @@ export class ListSearch {
    * other member could know more.
    */
   async lookForFirst(): Promise<boolean> {
+    const counting = this.#parts.adopter.isSettled ? this.census.update() : undefined;
+    if (counting !== undefined) await counting;
     const isAlone = this.capable.length === 0;
     // If another node answers at a member's address, that member may only have moved.
     const mayHaveMoved = ({ state, saidGoodbye }: Member): boolean => isAlone && state === 'left' && !saidGoodbye;
     const mayKnowMore = (member: Member): boolean =>
       member.verified ? member.state !== 'alive' : (isLive(member) && member.strikes === 0) || mayHaveMoved(member);
-    const isComplete = this.#parts.adopter.isSettled && !this.likelyVoters.some(mayKnowMore);
+    const isComplete = this.#parts.adopter.isSettled && this.#hasMetStrangers && !this.likelyVoters.some(mayKnowMore);
     const oldest = oldestOf(this.capable, ASKED);
     const outcomes = await this.#askAt(oldest);
     const hasAsked = isComplete && outcomes.every(isAnswer);
@@ -105,6 +110,16 @@ export class ListSearch {
     this.unlistedMs ??= this.#parts.clock.monotonicMs();
     this.#parts.peers.voterTable.foundNone();
     return true;
+  }
+
+  /**
+   * Strangers count as our nodes. Each must have answered or failed a probe, and the silent ones must be a minority.
+   */
+  get #hasMetStrangers(): boolean {
+    const { strangers, isComplete } = this.census;
+    const met = 1 + this.capable.length;
+    const isBeingProbed = (member: Member): boolean => isLive(member) && member.strikes === 0;
+    return isComplete && !strangers.some(isBeingProbed) && met >= majorityOf(met + strangers.length);
   }
 
   /** The longest-running nodes become voters, so a list would have some of these members. */

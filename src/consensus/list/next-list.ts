@@ -33,7 +33,7 @@ export interface Roll {
   readonly writtenOff: readonly Voter[];
   /** The members that have stopped or died. An earlier list may have dropped them. */
   readonly departed: readonly Voter[];
-  /** Whether the enclave has upstream nodes. */
+  /** See `VoterTable.isMixed`. */
   readonly isMixed: boolean;
   /** False for a volunteer in an enclave that the roots run. */
   readonly isEligible: (voter: Voter) => boolean;

@@ -1,4 +1,5 @@
 import { formatHostPort } from '../../basics/address.js';
+import { isUpstream } from '../../gossip/peers/member.js';
 import { isIn, MAX_VOTERS, type VoterList } from '../../wire/voter-list.js';
 import type { ListParts } from './list-parts.js';
 import { type ListSearch, PATIENCE_MS } from './list-search.js';
@@ -52,7 +53,8 @@ export class VoterStatus {
     if (this.#parts.peers.voterTable.whyUnfounded !== undefined) return false;
     const isLate =
       this.#parts.clock.monotonicMs() - (this.#search.unlistedMs ?? Number.POSITIVE_INFINITY) >= PATIENCE_MS;
-    const isAlone = this.#parts.peers.members.votingPeers().length === 0 && this.#parts.adopter.memory.leftMs === 0;
+    const isAlone =
+      this.#parts.peers.members.votingPeers().every(isUpstream) && this.#parts.adopter.memory.leftMs === 0;
     return (this.#search.capable.length > 0 || isAlone) && !isLate;
   }
 
@@ -60,7 +62,8 @@ export class VoterStatus {
   get awaited(): readonly string[] {
     if (this.#parts.adopter.list !== undefined || this.#parts.peers.voterTable.isUnlisted)
       return this.#parts.adopter.rightToVote.awaited;
-    return this.#search.likelyVoters.filter(({ verified, state }) => verified && state === 'dead').map(({ id }) => id);
+    const needed = [...this.#search.likelyVoters.filter(({ verified }) => verified), ...this.#search.census.strangers];
+    return needed.filter(({ state }) => state === 'dead').map(({ id }) => id);
   }
 
   get report(): VotersReport {

@@ -59,6 +59,16 @@ export class Composer {
     };
   }
 
+  /**
+   * Gives a write a message id that no node has seen, but the same version. Sopholeth remembers the id of a write that
+   * it had no room for, and answers 200 to a repeat without storing it.
+   */
+  underNewId({ writeId, ...put }: PutMessage): PutMessage {
+    if (writeId === undefined) return put;
+    const instance = this.#self.instance + (++this.#sequence).toString(16);
+    return { ...put, messageId: formatMessageId(writeId.version, instance) };
+  }
+
   /** @param part the range of nodes that the receiver should forward the writes to */
   puts(puts: readonly PutMessage[], part?: Part): PutsMessage {
     const sentMs = this.#clock.clusterMs();

@@ -96,6 +96,11 @@ export function isUpstream(member: Member): boolean {
   return member.protocol === 0;
 }
 
+/** Whether only upstream nodes have described the member. They drop our extension, so it may run repram-node. */
+export function isStranger(member: Member): boolean {
+  return isUpstream(member) && !member.verified && !member.reachable;
+}
+
 /** The opposite of `isUpstream`: the member runs repram-node, and so understands all our extensions. */
 export function isOurs(member: Member): member is Member & { readonly extension: NodeExtension } {
   return !isUpstream(member);

@@ -4,8 +4,18 @@ import { holdsForMajority, type Majority, overlapOf } from '../../basics/majorit
 import { listed } from '../../basics/text.js';
 import { EventQueue } from '../../ports/event-queue.js';
 import type { Log } from '../../ports/ports.js';
+import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
 import { electorsOf, isIn, isNamed, type Voter, type VoterList, voterOf, type Witness } from '../../wire/voter-list.js';
-import { countsForQuorum, countsOnceVerified, isGone, isLive, isUpstream, type Member } from './member.js';
+import {
+  countsForQuorum,
+  countsOnceVerified,
+  isGone,
+  isLive,
+  isOurs,
+  isStranger,
+  isUpstream,
+  type Member,
+} from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { Self } from './self.js';
 
@@ -22,6 +32,8 @@ interface Counts {
   readonly ownCopies: number;
   readonly list: VoterList | undefined;
   readonly isMixed: boolean;
+  /** The replicas that run an upstream node, including dead ones. */
+  readonly upstream: readonly Member[];
   /** By enclave. Bounded by the number of enclaves that callers ask about. */
   readonly majorities: Map<string, Majority>;
   hasVoters?: boolean;
@@ -32,8 +44,8 @@ interface Counts {
  * Holds the voter list of this node's enclave, and answers every question about a majority. `ListAdopter` changes the
  * list.
  *
- * A majority is a majority of the list. The replicas in the member table count instead if this node has no list for the
- * enclave, or if the enclave is mixed, because its list then leaves nodes out.
+ * A majority is a majority of the list. Our replicas in the member table count instead if this node has no list for the
+ * enclave. An upstream node is a replica without a vote, so it is part of no majority.
  */
 export class VoterTable {
   /** Fires after the list has changed, or has turned out not to exist, or other seeds are missing. */
@@ -130,9 +142,22 @@ export class VoterTable {
     return isIn(voters, this.#self) ? { ...this.#witness, listSize: voters.length } : this.#witness;
   }
 
-  /** Whether the enclave has upstream nodes, which don't count writes by the list. */
+  /**
+   * Whether the enclave has both upstream nodes and members of 0.10.0. That release counts upstream nodes towards its
+   * majorities, and needs no voters for a write, so all nodes must do the same. Delete this and its uses with 0.10.0.
+   */
   get isMixed(): boolean {
     return this.#counted.isMixed;
+  }
+
+  /** The replicas of this node's enclave that run an upstream node, including dead ones. */
+  get upstreamReplicas(): readonly Member[] {
+    return this.#counted.upstream;
+  }
+
+  /** The number of this enclave's replicas that could vote, including dead ones and learners. */
+  get electorate(): number {
+    return this.#members.replicaCount() - (this.isMixed ? 0 : this.upstreamReplicas.length);
   }
 
   /** Whether the list says who counts in this enclave. */
@@ -214,14 +239,14 @@ export class VoterTable {
     const { id, address } = voter;
     if (id === this.#self.id) return 'self';
     const known = this.#members.get(id);
-    const member = known?.enclave === this.#self.enclave ? known : undefined;
+    const member = known?.enclave === this.#self.enclave && mayBeVoter(known) ? known : undefined;
     if (member !== undefined && isLive(member)) return member;
     const isFree = (other: string): boolean => !voters.some((each) => each.id === other);
     const mayBeSelf = this.#earlier.includes(voter.instance) || !(voter.isNamed || isNamed(this.#self));
     if (mayBeSelf && address === formatHostPort(this.#self.address) && isFree(this.#self.id)) return 'self';
     if (voter.isNamed) return member;
     const isThere = (other: Member): boolean =>
-      !isNamed(other.extension) && formatHostPort(other.address) === address && isFree(other.id);
+      mayBeVoter(other) && !isNamed(other.extension) && formatHostPort(other.address) === address && isFree(other.id);
     return this.#members.enclavePeers().find(isThere) ?? member;
   }
 
@@ -302,15 +327,29 @@ export class VoterTable {
     return this.#list && this.decidesFor(enclave) ? this.nodesOf(this.#list.voters) : this.replicasIn(enclave);
   }
 
-  /** Returns an enclave's replicas, including dead ones. Learners are left out, so that a migration shifts nothing. */
+  /**
+   * Returns the replicas that make up an enclave's majorities, including dead ones. Learners are left out, so that a
+   * migration shifts nothing.
+   */
   replicasIn(enclave: string): readonly Counted[] {
-    const others = [...this.#members.all()].filter((member) => member.enclave === enclave && isReplica(member));
+    const others = this.#deciding([...this.#members.all()].filter((member) => member.enclave === enclave));
     return enclave === this.#self.enclave && this.#members.ownCopies > 0 ? ['self', ...others] : others;
   }
 
-  /** Returns the replicas of all enclaves in one pass, without this node. */
+  /** Like `replicasIn` for all enclaves in one pass, without this node. */
   replicasByEnclave(): ReadonlyMap<string, readonly Member[]> {
-    return groupBy([...this.#members.all()].filter(isReplica), ({ enclave }) => enclave);
+    const enclaves = groupBy([...this.#members.all()], ({ enclave }) => enclave);
+    return new Map([...enclaves].map(([name, members]) => [name, this.#deciding(members)]));
+  }
+
+  /** Returns the replicas among one enclave's members. Upstream nodes count only if the enclave has none of ours. */
+  #deciding(members: readonly Member[]): readonly Member[] {
+    const replicas = members.filter(isReplica);
+    const isHome = members[0]?.enclave === this.#self.enclave;
+    const protocols = members.filter((member) => !isGone(member)).map(({ protocol }) => protocol);
+    // See `isMixed`.
+    if (protocols.includes(PREVIOUS_PROTOCOL) || (isHome && this.#self.protocol === PREVIOUS_PROTOCOL)) return replicas;
+    return isHome || replicas.some(isOurs) ? replicas.filter(isOurs) : replicas;
   }
 
   majorityIn(enclave: string): Majority {
@@ -337,11 +376,20 @@ export class VoterTable {
       this.#counts.ownCopies !== ownCopies ||
       this.#counts.list !== this.#list
     ) {
-      const isMixed = this.replicasIn(this.#self.enclave).some((node) => typeof node === 'object' && isUpstream(node));
-      this.#counts = { revision, ownCopies, list: this.#list, isMixed, majorities: new Map() };
+      const { enclave } = this.#self;
+      const isMixed = this.replicasIn(enclave).some((node) => typeof node === 'object' && isUpstream(node));
+      const upstream = [...this.#members.all()].filter(
+        (member) => member.enclave === enclave && isReplica(member) && isUpstream(member),
+      );
+      this.#counts = { revision, ownCopies, list: this.#list, isMixed, upstream, majorities: new Map() };
     }
     return this.#counts;
   }
+}
+
+/** An upstream node may have taken a voter's id or address, but never takes its place. */
+function mayBeVoter(member: Member): boolean {
+  return isOurs(member) || isStranger(member);
 }
 
 function isReplica(member: Member): boolean {

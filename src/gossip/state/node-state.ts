@@ -62,7 +62,7 @@ export interface NodeState {
   readonly parent: 'ahead' | 'unaskable' | 'offline' | undefined;
 
   // Its vote.
-  /** Whether it knows a voter list. A `mixed` enclave has upstream nodes, so its list doesn't decide plain writes. */
+  /** Whether it knows a voter list. For `mixed`, see `VoterTable.isMixed`. */
   readonly list: 'none' | 'mixed' | 'known';
   /** It is about to become a voter, or is still learning past decisions. */
   readonly isVoteDue: boolean;

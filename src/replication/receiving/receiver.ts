@@ -1,5 +1,5 @@
 import { type Entry, endOf, expiredEntry } from '../../basics/entry.js';
-import { compareVersions, type Version, versionOf, writeIdOf } from '../../basics/version.js';
+import { compareVersions, isLock, type Version, versionOf, writeIdOf } from '../../basics/version.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { isForeign } from '../../gossip/peers/self.js';
 import type { OwnState } from '../../gossip/state/own-state.js';
@@ -123,6 +123,12 @@ export class Applier {
     return id !== undefined && this.purges.refuses({ key: message.key, version: id.version });
   }
 
+  /** Whether a write that started on an upstream node would replace a lock. That node can't know of the lock. */
+  meetsLock(message: PutMessage): boolean {
+    const held = writeIdOf(message) === undefined ? this.#store.get(message.key) : undefined;
+    return held !== undefined && isLock(held.version);
+  }
+
   /** @param holder `undefined` if the version is known to be current */
   #refuses(copy: KeyVersion, holder: PurgeStamp | undefined): boolean {
     const isRefused = holder !== undefined && this.purges.refuses(copy, holder);
@@ -224,7 +230,7 @@ export class Applier {
  * - `applied`: this node has stored the write and should acknowledge it.
  * - `outdated`: like `applied`, but this node has a newer version of the key.
  * - `repeated`: the write is a duplicate and was already applied.
- * - `ignored`: the write has expired.
+ * - `ignored`: the write has expired, or comes from an upstream node and would replace a lock.
  * - `full`: the store has no room. The write may be retried.
  */
 export type ReceiveOutcome = 'applied' | 'outdated' | 'repeated' | 'ignored' | 'full';
@@ -316,6 +322,7 @@ export class Receiver {
   take(message: PutMessage): ReceiveOutcome {
     const { dedup, writes } = this.#applier;
     const isStamped = message.writeId !== undefined;
+    if (this.#applier.meetsLock(message)) return 'ignored';
     if (!isStamped && !dedup.add(message.messageId)) {
       this.#counters.repram_writes_repeated_total.inc();
       return 'repeated';

@@ -117,8 +117,8 @@ export class HandOver {
    * member remains. After `settled` resolves, it syncs with the members again to cover writes that arrived in the
    * meantime. Call only once.
    *
-   * Upstream nodes can't be queried. They are assumed to have everything except the writes they are known to have
-   * missed.
+   * Upstream nodes can't be queried. They are assumed to have everything that they take, except the writes they are
+   * known to have missed.
    */
   async run(settled: Promise<unknown>, signal: AbortSignal): Promise<void> {
     void this.#askDead();

@@ -1,12 +1,16 @@
 import type { Entry } from '../../basics/entry.js';
+import { PLACE_PREFIX } from '../../basics/reserved-keys.js';
 import { ownedText, textBytes } from '../../basics/text.js';
-import { compareVersions, type Version } from '../../basics/version.js';
+import { compareVersions, isDeletion, type Version } from '../../basics/version.js';
 import { isGone, isOurs, isUpstream, type Member } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { counters } from '../../ports/ports.js';
 import { Ticker } from '../../ports/timers.js';
 import type { SendOutcome } from '../../ports/transport.js';
+import { LEAVES } from '../../wire/key-space.js';
+import type { PutMessage } from '../../wire/message.js';
+import { takesKey } from '../upstream-keys.js';
 
 /** Maximum number of hints, across all upstream nodes. */
 export const MAX_HINTS = 65_536;
@@ -16,10 +20,7 @@ export const MAX_HINT_TEXT_BYTES: number = 8 * 1024 * 1024;
 
 /** Interval between attempts to resend missed writes. */
 const PERIOD_MS = 1000;
-/**
- * How long a write may be resent to an upstream node. It must be shorter than the deduplication window. Otherwise nodes
- * would treat a forwarded copy as a new write, and upstream nodes would keep the value for another full TTL.
- */
+/** How long a write may be resent. An upstream node counts the TTL from arrival, so its copy lasts that much longer. */
 export const RESEND_TO_UPSTREAM_MS = 55_000;
 const RESEND_TIMEOUT_MS = 5000;
 /** After this many failures, a round skips the hints that were refused before. A full node refuses all of them. */
@@ -55,8 +56,8 @@ export class HintedHandoff {
   readonly #ticker: Ticker;
   /** Keyed by member id. Bounded by `MAX_HINTS` and `MAX_HINT_TEXT_BYTES` in total. */
   readonly #hints = new Map<string, Hints>();
-  /** The members whose refusal has been logged. */
-  readonly #warned = new WeakSet<Member>();
+  /** The size of the smallest value that each member has rejected for good, in bytes. */
+  readonly #rejectedBytes = new WeakMap<Member, number>();
   #count = 0;
   #textBytes = 0;
   readonly #counters;
@@ -96,7 +97,7 @@ export class HintedHandoff {
   add(member: Member, key: string): void {
     const { id, verified } = member;
     const held = this.#ports.store.entry(key);
-    if (held === undefined || isGone(this.#peers.members.get(id) ?? member)) return;
+    if (held === undefined || !takesKey(member, key) || isGone(this.#peers.members.get(id) ?? member)) return;
     const share = verified ? 1 : 1 / 2;
     const bytes = textBytesOf(key, held.version);
     if (this.#count >= MAX_HINTS * share || this.#textBytes + bytes > MAX_HINT_TEXT_BYTES * share)
@@ -112,17 +113,18 @@ export class HintedHandoff {
   }
 
   /** Returns true, and counts the write as dropped, if the member will never accept it. */
-  dropIfRejected(member: Member, outcome: SendOutcome): boolean {
+  dropIfRejected(member: Member, { data }: PutMessage, outcome: SendOutcome): boolean {
     if (outcome.kind !== 'rejected' || !FINAL_STATUSES.has(outcome.status)) return false;
     this.#counters.repram_hints_dropped_total.inc();
-    if (!this.#warned.has(member)) {
+    const smallest = this.#rejectedBytes.get(member);
+    if (smallest === undefined) {
       const fields = { peer: member.id, status: outcome.status };
       this.#ports.log.warn(
         'an upstream node rejected a value, which will not be resent; on Sopholeth, 413 means that it exceeds NODE_MAX_VALUE_BYTES',
         fields,
       );
     }
-    this.#warned.add(member);
+    this.#rejectedBytes.set(member, Math.min(smallest ?? data.byteLength, data.byteLength));
     return true;
   }
 
@@ -147,7 +149,21 @@ export class HintedHandoff {
       .enclavePeers()
       .filter((member) => member.state === 'alive' && isUpstream(member));
     await Promise.all(upstream.map((member) => this.#resend(member)));
-    return Math.min(...upstream.map(({ id }) => this.keptFor(id)));
+    return Math.min(...upstream.map((member) => this.keptFor(member.id) + this.#neverSentTo(member)));
+  }
+
+  /** Counts the values whose key or size the member doesn't take. */
+  #neverSentTo(member: Member): number {
+    const { inventory } = this.#ports.store;
+    const tooManyBytes = this.#rejectedBytes.get(member) ?? Number.POSITIVE_INFINITY;
+    const isLacked = ({ key, bytes }: Entry): boolean => !takesKey(member, key) || bytes.byteLength >= tooManyBytes;
+    const nowMs = this.#ports.clock.nowMs();
+    // Nothing is lost with a place in a waiting line.
+    const isValue = ({ key, version, expiresAtMs }: Entry): boolean =>
+      expiresAtMs > nowMs && !isDeletion(version) && !key.startsWith(PLACE_PREFIX);
+    let count = 0;
+    for (let leaf = 0; leaf < LEAVES; leaf++) count += inventory.entries(leaf).filter(isValue).filter(isLacked).length;
+    return count;
   }
 
   /**
@@ -200,10 +216,10 @@ export class HintedHandoff {
       return 'done';
     }
     if (member.state !== 'alive' || !member.verified) return 'absent';
-    const put = composer.put(key, bytes, ttlSeconds, version);
+    const put = composer.underNewId(composer.put(key, bytes, ttlSeconds, version));
     const outcome = await sender.once(member, { ...put, wantsReply: true }, RESEND_TIMEOUT_MS);
     if (outcome.kind === 'ok') this.#counters.repram_hints_delivered_total.inc();
-    if (outcome.kind === 'ok' || this.dropIfRejected(member, outcome)) return 'done';
+    if (outcome.kind === 'ok' || this.dropIfRejected(member, put, outcome)) return 'done';
     // A server may reset the connection instead of reading a large body.
     return outcome.kind === 'rejected' || outcome.kind === 'reset' ? 'refused' : 'stalled';
   }

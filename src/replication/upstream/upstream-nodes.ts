@@ -2,13 +2,14 @@ import { dropOldest } from '../../basics/bounded.js';
 import { isGone, isOurs, isUpstream, type Member } from '../../gossip/peers/member.js';
 import type { Peers } from '../../gossip/peers/peers.js';
 import { fanOut, forwards, writeTargets } from '../../gossip/peers/quorum.js';
-import type { Ports, Rng } from '../../ports/ports.js';
+import type { Log, Ports, Rng } from '../../ports/ports.js';
 import type { AckMessage, PutMessage, Receipt } from '../../wire/message.js';
 import { MAX_HOPS } from '../../wire/sopholeth.js';
 import type { AckWaiter, OutgoingWrite } from '../outgoing-write.js';
 import type { Receiver } from '../receiving/receiver.js';
 import type { HintedHandoff } from '../repair/hinted-handoff.js';
 import type { Repair } from '../repair/repair.js';
+import { takesKey, whatItLacks } from '../upstream-keys.js';
 
 const OK: Receipt = { kind: 'ok' };
 
@@ -30,6 +31,7 @@ interface Expected {
 export class UpstreamNodes {
   readonly hints: HintedHandoff;
   readonly #rng: Rng;
+  readonly #log: Log;
   readonly #peers: Peers;
   readonly #receiver: Receiver;
   readonly #repair: Pick<Repair, 'missed'>;
@@ -38,11 +40,13 @@ export class UpstreamNodes {
   readonly #expected = new Map<string, Expected>();
   /** The latest writes that have ended, but take late ACKs. Bounded by `MAX_ENDED`. */
   readonly #ended = new Map<string, Expected>();
+  /** The members that the log has named as lacking keys. */
+  readonly #named = new WeakSet<Member>();
   #known: { readonly enclave: readonly Member[]; readonly hasUpstream: boolean } | undefined;
 
   /** @param timeoutMs how long to keep trying to send a write */
   constructor(
-    ports: Pick<Ports, 'rng'>,
+    ports: Pick<Ports, 'rng' | 'log'>,
     peers: Peers,
     receiver: Receiver,
     repair: Pick<Repair, 'missed'>,
@@ -50,6 +54,7 @@ export class UpstreamNodes {
     timeoutMs: number,
   ) {
     this.#rng = ports.rng;
+    this.#log = ports.log;
     this.#peers = peers;
     this.#receiver = receiver;
     this.#repair = repair;
@@ -85,17 +90,28 @@ export class UpstreamNodes {
     const verified = upstream.filter((member) => member.verified);
     const fresh = upstream.filter((member) => !member.verified);
     for (const write of writes) {
-      for (const member of [...verified, ...fanOut(this.#rng, fresh)]) this.#sendTo(member, write);
+      for (const member of [...verified, ...fanOut(this.#rng, fresh)]) {
+        if (takesKey(member, write.message.key)) this.#sendTo(member, write);
+        else if (member.verified) this.#sayWhatItLacks(member);
+      }
     }
+  }
+
+  #sayWhatItLacks(member: Member): void {
+    if (this.#named.has(member)) return;
+    this.#named.add(member);
+    this.#log.warn(`an upstream member gets ${whatItLacks(member)}`, { peer: member.id });
   }
 
   /** Sends a write to members of another enclave. Batches only travel within an enclave, so this needs a plain PUT. */
   sendToEnclave(enclave: string, message: PutMessage, waiter: AckWaiter): void {
     const { members, sender } = this.#peers;
     this.#expect(message.messageId, enclave, waiter);
-    const peers = members.live().filter((member) => member.enclave === enclave);
+    const peers = members.live().filter((member) => member.enclave === enclave && takesKey(member, message.key));
     for (const member of writeTargets(this.#rng, peers)) {
-      void sender.send(member, { ...message, wantsReply: true }, this.#timeoutMs);
+      void sender.send(member, { ...message, wantsReply: true }, this.#timeoutMs).then(({ kind }) => {
+        if (kind === 'rejected') waiter.excuse?.(member);
+      });
     }
   }
 
@@ -162,7 +178,8 @@ export class UpstreamNodes {
     const put: PutMessage = message.from === this.#peers.self.id ? { ...message, wantsReply: true } : message;
     void this.#peers.sender.send(member, put, this.#timeoutMs).then((outcome) => {
       if (outcome.kind === 'ok') return;
-      if (!this.hints.dropIfRejected(member, outcome)) this.#repair.missed(member, put.key);
+      if (!this.hints.dropIfRejected(member, put, outcome)) this.#repair.missed(member, put.key);
+      if (outcome.kind === 'rejected') waiter?.excuse?.(member);
       waiter?.settled(member, false);
     });
   }

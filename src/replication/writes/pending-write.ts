@@ -6,6 +6,7 @@ import { bothWarnings, type LossWarning, OVERTAKEN } from '../../wire/loss-warni
 import { isIn, isLater, type Witness } from '../../wire/voter-list.js';
 import type { AckWaiter } from '../outgoing-write.js';
 import type { Quorums } from '../quorums.js';
+import { takesKey } from '../upstream-keys.js';
 
 /** What all pending writes of a node share. */
 export interface WriteContext {
@@ -72,10 +73,13 @@ export class PendingWrite implements AckWaiter {
   #lost: readonly string[] = NOBODY;
   /** Members that answered but had no room for the write. */
   #full: readonly string[] = NOBODY;
+  /** Upstream nodes that can't take the write. It needs as many copies as it would without them. */
+  #unable: readonly string[] = NOBODY;
 
   /** @param onSettled called once */
   constructor(
     context: WriteContext,
+    key: string,
     asked: readonly string[] | undefined,
     onSettled: (reached: boolean) => void,
     terms: WriteTerms = OWN_WRITE,
@@ -83,6 +87,11 @@ export class PendingWrite implements AckWaiter {
     this.#context = context;
     this.#terms = terms;
     this.#own = context.peers.voterTable.witness;
+    const mayHaveUpstream = terms.enclave !== undefined || context.peers.voterTable.upstreamReplicas.length > 0;
+    if (mayHaveUpstream) {
+      const unable = context.quorums.upstreamIn(terms.enclave).filter((member) => !takesKey(member, key));
+      this.#unable = unable.map(({ id }) => id);
+    }
     this.#copies = this.#copiesNeeded;
     this.#isEarly = context.peers.voterTable.list === undefined && !context.peers.voterTable.isUnlisted;
     this.#asked = asked;
@@ -117,6 +126,7 @@ export class PendingWrite implements AckWaiter {
         enclave,
         this.#holders.map(({ witness }) => witness),
         replication,
+        this.#unable.length,
       );
     if (this.#context.quorums.lacksSeeds) return false;
     const { voterTable } = this.#context.peers;
@@ -159,6 +169,15 @@ export class PendingWrite implements AckWaiter {
     this.#addHolder(member, witness);
     const { voterTable } = this.#context.peers;
     if (this.#terms.enclave === undefined && isLater(witness?.list, voterTable.list)) voterTable.doubts.add(member);
+    if (this.isReached) this.settle(true);
+  }
+
+  /** Records that an upstream node has rejected the write, because it is too large or that node is full. */
+  excuse({ id }: Member): void {
+    const isCounted = this.#context.quorums.upstreamIn(this.#terms.enclave).some((member) => member.id === id);
+    if (!isCounted || this.#unable.includes(id)) return;
+    this.#unable = [...this.#unable, id];
+    this.#copies = Math.min(this.#copies, this.#copiesNeeded);
     if (this.isReached) this.settle(true);
   }
 
@@ -235,7 +254,7 @@ export class PendingWrite implements AckWaiter {
   }
 
   get #copiesNeeded(): number {
-    return this.#context.quorums.copiesFor(this.#terms.replication) - this.#ownCopies;
+    return this.#context.quorums.copiesFor(this.#terms.replication, this.#unable.length) - this.#ownCopies;
   }
 
   get #hasVoters(): boolean {
@@ -247,7 +266,7 @@ export class PendingWrite implements AckWaiter {
       if (witness === undefined || isLater(witness.list, list)) continue;
       if (list === undefined || isIn(list.voters, witness)) count++;
     }
-    return count >= majorityOf(list?.voters.length ?? members.replicaCount());
+    return count >= majorityOf(list?.voters.length ?? voterTable.electorate);
   }
 
   #lose(memberId: string): void {

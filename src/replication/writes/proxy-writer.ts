@@ -21,7 +21,7 @@ const ALONE_MS = 200;
  * - `held`: this node stores the write, or a newer one for the key, and has forwarded it.
  * - `passed`: this node forwarded the write without storing it, because it is for another enclave or the store is full.
  * - `asked`: this node stores the write later, unless the voters are full.
- * - `dropped`: the write has expired. Nothing was sent.
+ * - `dropped`: the write has expired, or an upstream child's write would replace a lock. Nothing was sent.
  */
 export type ProxyOutcome = 'held' | 'passed' | 'asked' | 'dropped';
 
@@ -79,6 +79,7 @@ export class ProxyWriter {
   write(put: PutMessage, source: WriteSource, isVouched = false): ProxyOutcome {
     const message = this.#asOwn(put, source.enclave);
     const isOurs = source.enclave === this.#parts.peers.self.enclave;
+    if (isOurs && this.#applier.meetsLock(message)) return 'dropped';
     const isLate = isOurs && isVouched && this.#applier.isTooLate(message);
     if (isLate && !this.#storeLate(message, source)) return 'dropped';
     const outcome = isOurs ? (this.#askFirst(message, source) ?? this.#store(message)) : 'passed';

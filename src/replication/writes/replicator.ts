@@ -97,6 +97,7 @@ export class Replicator {
     };
     const waiter: PendingWrite = new PendingWrite(
       this.#parts,
+      message.key,
       forwards(copies.length) ? undefined : copies,
       onSettled,
       terms,
@@ -142,7 +143,10 @@ export class Replicator {
       spreader.announce(keep(reached), (id) => !ids.includes(id));
       done(reached ? 'quorum' : 'pending', waiter);
     };
-    const waiter: PendingWrite = new PendingWrite(this.#parts, ids, onSettled, { isHeld: false, replication });
+    const waiter: PendingWrite = new PendingWrite(this.#parts, message.key, ids, onSettled, {
+      isHeld: false,
+      replication,
+    });
     const check = new RoomCheck(clock, spreader, message, waiter, ids);
     const deadline = this.#pending.add({ waiter, write: check.write });
     spreader.sendNow(check.write, roots);
@@ -153,7 +157,6 @@ export class Replicator {
   findRoom(message: PutMessage, done: OnRoom): void {
     const { list, isMixed } = this.#parts.peers.voterTable;
     const voters = this.#countingPeers.filter(({ id }) => list?.voters.some((voter) => voter.id === id) ?? true);
-    // An upstream node keeps no reserve, so there is nothing to ask.
     if (isMixed || voters.length === 0) return done(this.isAlone ? 'full' : 'found');
     const waiter = new RoomSearch(done);
     const asked = voters.map(({ id }) => id);

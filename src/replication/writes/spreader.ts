@@ -84,7 +84,7 @@ export class Spreader implements BatchListener {
     const { members, voterTable } = this.#peers;
     const { copies, writesNeedVoters } = this.#quorums;
     if (write.waiter !== undefined) this.#upstream.expectAcks(write.message, write.waiter);
-    const least = writesNeedVoters && voterTable.list === undefined ? majorityOf(members.replicaCount()) : 0;
+    const least = writesNeedVoters && voterTable.list === undefined ? majorityOf(voterTable.electorate) : 0;
     const acks = Math.max(copies, least) - members.ownCopies;
     const writes = [write];
     const isOneGroup = this.#place.otherGroups.length === 0;

@@ -3,8 +3,8 @@
 
 import { type HostPort, sameHostPort } from '../../basics/address.js';
 import { isUpstreamTransient } from '../../gossip/peers/upstream-transients.js';
-import type { Message } from '../../wire/message.js';
-import { MAX_VALUE_BYTES_IN_FRAME } from '../../wire/sopholeth.js';
+import type { Message, PutMessage } from '../../wire/message.js';
+import { isSopholethKey, MAX_VALUE_BYTES_IN_FRAME } from '../../wire/sopholeth.js';
 import type { Frame } from '../frame.js';
 import type { ClusterForParent } from './cluster-for-parent.js';
 
@@ -21,9 +21,9 @@ export function isPeerChild({ members }: ClusterForParent, { id, isOurs, address
   return member !== undefined && isUpstreamTransient(member) && sameHostPort(member.address, address);
 }
 
-/** Whether Sopholeth can read the frame. A longer frame would make it close the socket. */
-export function fitsPeerChild(frame: Frame): boolean {
-  return frame.type !== 'put' || frame.message.data.byteLength <= MAX_VALUE_BYTES_IN_FRAME;
+/** Whether Sopholeth takes the write. A larger value would make it close the socket. */
+export function fitsPeerChild({ key, data }: PutMessage): boolean {
+  return isSopholethKey(key) && data.byteLength <= MAX_VALUE_BYTES_IN_FRAME;
 }
 
 /**

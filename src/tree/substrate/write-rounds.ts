@@ -1,5 +1,7 @@
+import { isReservedKey } from '../../basics/reserved-keys.js';
 import type { Composer } from '../../gossip/peers/composer.js';
 import { counters, type Timer } from '../../ports/ports.js';
+import type { PutMessage } from '../../wire/message.js';
 import { costOf, type Frame, type PutFrame } from '../frame.js';
 import { inBatches } from '../messages/batches.js';
 import { isAliveMember } from './child-admission.js';
@@ -96,14 +98,17 @@ export class WriteRounds {
    */
   #shareOf(child: ChildSocket, round: FanOutRound): Share {
     const { cluster } = this.#parts;
-    if (isPeerChild(cluster, child)) {
-      const share = round.shareOf(child, false);
-      if (share.frames.every(fitsPeerChild)) return share;
-      const frames = share.frames.filter(fitsPeerChild);
-      return { frames, writes: frames.length };
-    }
-    return isAliveMember(cluster, child.id) ? NOTHING : round.shareOf(child, child.takesBatches);
+    if (isPeerChild(cluster, child)) return only(fitsPeerChild, round.shareOf(child, false));
+    if (isAliveMember(cluster, child.id)) return NOTHING;
+    const share = round.shareOf(child, child.takesBatches);
+    return child.isOurs ? share : only(({ key }) => !isReservedKey(key), share);
   }
+}
+
+/** Leaves out the single writes that an upstream child doesn't take. Keeps the shared array if it takes all. */
+function only(takes: (put: PutMessage) => boolean, share: Share): Share {
+  const frames = share.frames.filter((frame) => frame.type !== 'put' || takes(frame.message));
+  return frames.length === share.frames.length ? share : { frames, writes: frames.length };
 }
 
 /** What one child gets in a round. */

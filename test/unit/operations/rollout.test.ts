@@ -151,11 +151,19 @@ describe('voters', () => {
     expect(nextWith(one, none, none).ok).toBe(false);
   });
 
-  test('two nodes may have one voter only while the enclave has an upstream node', () => {
+  test('two nodes may have one voter only beside both an upstream node and 0.10.0', () => {
     const withVoters = (id, voters) => node(id, { answer: { ...node(id).answer, voters } });
-    const next = (c) => nextNode([withVoters('a', one), withVoters('b', none), node('c', c)], []);
-    expect(next({ isUpstream: true }).ok).toBe(true);
-    expect(next({})).toEqual({ ok: false, detail: 'b cannot vote on conditional writes yet' });
+    const next = (isMixed) => {
+      const self = { ...withVoters('a', one), isVoter: true, rules: { seats: 1, writesNeedVoters: !isMixed, isMixed } };
+      return nextNode([self, withVoters('b', none), node('c', { isUpstream: true })], [], 3);
+    };
+    expect(next(true).ok).toBe(true);
+    expect(next(false)).toEqual({ ok: false, detail: 'b cannot vote on conditional writes yet' });
+  });
+
+  test('our only node must not stop, even beside upstream nodes', () => {
+    const nodes = [node('a'), node('b', { isUpstream: true }), node('c', { isUpstream: true })];
+    expect(nextNode(nodes, [], 3).detail).toContain('do not stop a: it is the only repram-node');
   });
 
   test.each([

@@ -7,6 +7,7 @@ import { ListAdopter } from '../../../src/consensus/list/list-adopter.js';
 import { readQuorumSize } from '../../../src/gossip/peers/quorum.js';
 import type { ReplicaOutcome } from '../../../src/ports/transport.js';
 import type { ReadOutcome } from '../../../src/replication/read-outcome.js';
+import { PREVIOUS_PROTOCOL } from '../../../src/wire/protocol.js';
 import type { ReplicaReply, ReplicaRequest } from '../../../src/wire/requests.js';
 import { ClusterBench, infoOf } from '../../support/cluster-bench.js';
 import { entry } from '../../support/entries.js';
@@ -301,9 +302,9 @@ describe('QuorumReader without a voter list', () => {
   });
 
   it('does not query or count upstream nodes', async () => {
+    bench.transport.onBootstrap = () => ({ kind: 'joined', answer: { peers: [] } });
     await bench.verify(infoOf('old1'), infoOf('old2'));
-    expect(await read()).toMatchObject({ kind: 'unreached', answered: 1, needed: 2 });
-    expect(await read()).toMatchObject({ why: expect.stringContaining('upstream nodes do not support quorum reads') });
+    expect(await read()).toEqual({ kind: 'absent' });
     expect(bench.transport.questions).toEqual([]);
   });
 
@@ -314,6 +315,7 @@ describe('QuorumReader without a voter list', () => {
   });
 
   it('reaches a quorum if only one of three nodes is an upstream node', async () => {
+    bench.transport.onBootstrap = () => ({ kind: 'joined', answer: { peers: [] } });
     await joined('a');
     await bench.verify(infoOf('old'));
     answers.set('a', { entry: made(1000, 'newest') });
@@ -406,10 +408,10 @@ describe('QuorumReader without a voter list', () => {
   });
 });
 
-describe('a read beside an upstream node, which ignores the voter list', () => {
+describe('a read beside an upstream node and 0.10.0, which ignores the voter list', () => {
   it('counts the replicas that it did not need to ask, and says what to do about dead ones', async () => {
     await joined('a', 'b', 'c');
-    await bench.verify(infoOf('d'));
+    await bench.verify(infoOf('d'), infoOf('c', { incarnation: 2, protocol: PREVIOUS_PROTOCOL }));
     bench.cluster.voterTable.set(listOf('a b c'));
     for (const id of ['c', 'd']) await evict(bench.cluster.members, id);
     const why = /^4 replicas must answer, but only 3 can; dead nodes count .*repram-node status/;

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { Quorums, type ReplicationOptions } from '../../../src/replication/quorums.js';
+import { PREVIOUS_PROTOCOL } from '../../../src/wire/protocol.js';
 import { infoOf } from '../../support/cluster-bench.js';
 import { evict, meet } from '../../support/formation.js';
 import { currentInfoOf, listOf, VoterBench } from '../../support/voter-bench.js';
@@ -52,9 +53,11 @@ test('a read does not rely on voters before there is a list', async () => {
   expect([quorums.writesNeedVoters, quorums.readsAskVoters]).toEqual([true, false]);
 });
 
-test('only copies count until the last upstream node is replaced', async () => {
+test('beside 0.10.0, only copies count until the last upstream node is replaced', async () => {
   const { members, needVoters } = await enclaveOf(4);
   await meet(members, infoOf('old'));
+  expect(needVoters()).toEqual(BY_VOTERS);
+  await meet(members, currentInfoOf('previous', { protocol: PREVIOUS_PROTOCOL }));
   expect(needVoters()).toEqual(BY_COPIES);
   await meet(members, currentInfoOf('old', { incarnation: 2 }));
   expect(needVoters()).toEqual(BY_VOTERS);

@@ -3,7 +3,7 @@ import { CandidatePicker, DROP_AFTER_MS } from '../../../../src/consensus/list/c
 import { MemberTable } from '../../../../src/gossip/peers/member-table.js';
 import { Roots } from '../../../../src/gossip/peers/roots.js';
 import { VoterTable } from '../../../../src/gossip/peers/voter-table.js';
-import { PROTOCOL } from '../../../../src/wire/protocol.js';
+import { PREVIOUS_PROTOCOL, PROTOCOL } from '../../../../src/wire/protocol.js';
 import { RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
@@ -131,8 +131,12 @@ describe('a leaving node', () => {
   });
 });
 
-describe('beside an upstream node', () => {
-  const OLDER = { z: { protocol: 0, extension: undefined } };
+test('an upstream node changes nothing', async () => {
+  expect((await choosing({ b: {}, z: { protocol: 0, extension: undefined } }).wanted('a')).names).toBe('ab');
+});
+
+describe('beside an upstream node and a node of 0.10.0', () => {
+  const MIXED = { y: { ...LEARNER, protocol: PREVIOUS_PROTOCOL }, z: { protocol: 0, extension: undefined } };
 
   test.each([
     ['a healthy list stays', 'abc', healthy('bcd'), undefined],
@@ -146,18 +150,18 @@ describe('beside an upstream node', () => {
     ['an unverified member is not added', 'a', { b: { verified: false }, c: {}, d: {} }, 'acd'],
     ['a learner is not added', 'a', { b: LEARNER, c: {}, d: {} }, 'acd'],
   ])('%s', async (_, current, peers, names) => {
-    expect((await choosing({ ...peers, ...OLDER }).wanted(current)).names).toBe(names);
+    expect((await choosing({ ...peers, ...MIXED }).wanted(current)).names).toBe(names);
   });
 
   test('a leaving node gives up its seat', async () => {
-    expect((await choosing({ ...healthy('bcd'), ...OLDER }, { isLeaving: true }).wanted('abc')).names).toBe('bcd');
+    expect((await choosing({ ...healthy('bcd'), ...MIXED }, { isLeaving: true }).wanted('abc')).names).toBe('bcd');
   });
 
   test.each([
     ['is not ready', NOT_READY],
     ['has restarted', OTHER_PROCESS],
   ])('waits rather than choose two voters if a candidate %s', async (_, c) => {
-    expect(await choosing({ b: {}, c, ...OLDER }).wanted('a')).toEqual({ names: undefined, isLater: true });
+    expect(await choosing({ b: {}, c, ...MIXED }).wanted('a')).toEqual({ names: undefined, isLater: true });
   });
 });
 

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { PREVIOUS_PROTOCOL } from '../../../../src/wire/protocol.js';
 import { infoOf, SELF } from '../../../support/cluster-bench.js';
 import { evict, meet } from '../../../support/formation.js';
 import { currentInfoOf, ERA, listOf, VoterBench, voterNamed } from '../../../support/voter-bench.js';
@@ -86,8 +87,15 @@ describe('a majority', () => {
 });
 
 describe('a mixed enclave', () => {
+  test('needs a member of 0.10.0', async () => {
+    const { members, table, places } = await following('self a', 'a');
+    await meet(members, infoOf('old'));
+    expect([table.isMixed, places()]).toEqual([false, ['self', 'a']]);
+  });
+
   test('counts its replicas until an upstream node has left, even if that node is dead', async () => {
     const { members, table, places } = await following('self', 'a');
+    await meet(members, currentInfoOf('a', { incarnation: 2, protocol: PREVIOUS_PROTOCOL }));
     await meet(members, infoOf('old'));
     await evict(members, 'old');
     expect([table.isMixed, places()]).toEqual([true, ['self', 'a', 'old']]);

@@ -100,7 +100,7 @@ describe('JoinAdmission', () => {
     bench.cluster.joinAdmission.receive(request('joiner'));
     expect(await plainWrite(bench.cluster.calls, 'k', new Uint8Array(1), 600)).toBe('quorum');
     await bench.clock.run(3000);
-    expect(bench.member('joiner').state).toBe('dead');
+    expect(bench.events).toContainEqual(['evicted', 'joiner']);
     expect(await plainWrite(bench.cluster.calls, 'k', new Uint8Array(1), 600)).toBe('quorum');
   });
 

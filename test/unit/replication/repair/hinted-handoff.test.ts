@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { writeIdOf } from '../../../../src/basics/version.js';
 import { MAX_HINTS, RESEND_TO_UPSTREAM_MS } from '../../../../src/replication/repair/hinted-handoff.js';
 import { answerOf, ClusterBench, infoOf } from '../../../support/cluster-bench.js';
 import { entry } from '../../../support/entries.js';
@@ -27,13 +28,14 @@ const sent = () => bench.transport.of('PUT', 'old.test').map(({ message }) => me
 const kept = () => bench.metrics.value('repram_hints');
 
 describe('hinted handoff to an upstream node', () => {
-  it('resends a missed write with the same id and TTL', async () => {
+  it('resends a missed write with the same version and TTL, under a new id', async () => {
     await write('k');
     expect(kept()).toBe(1);
     isDeaf = false;
     await bench.clock.run(20_000);
     const [first, second, ...more] = sent();
-    expect(second?.messageId).toBe(first?.messageId);
+    expect(second?.messageId).not.toBe(first?.messageId);
+    expect(writeIdOf(second)?.version).toEqual(writeIdOf(first)?.version);
     expect([second?.ttlSeconds, more, kept()]).toEqual([600, [], 0]);
   });
 

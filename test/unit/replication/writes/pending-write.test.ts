@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Quorums, type ReplicationOptions } from '../../../../src/replication/quorums.js';
 import { PendingWrite } from '../../../../src/replication/writes/pending-write.js';
+import { PREVIOUS_PROTOCOL } from '../../../../src/wire/protocol.js';
 import type { Witness } from '../../../../src/wire/voter-list.js';
 import { infoOf } from '../../../support/cluster-bench.js';
 import { evict, meet } from '../../../support/formation.js';
@@ -14,7 +15,7 @@ interface Setting extends Partial<ReplicationOptions> {
   readonly asked?: string | undefined;
   readonly isForwarded?: boolean;
   readonly isHeld?: boolean;
-  /** Adds an upstream node to the members. */
+  /** Adds an upstream node to the members, and lets the others run 0.10.0. */
   readonly isMixed?: boolean;
 }
 
@@ -23,14 +24,17 @@ async function writing({ others, voters, asked = others, isForwarded, isHeld, is
   const bench = new VoterBench();
   const { peers } = bench;
   const { members } = peers;
-  await meet(members, ...others.split(' ').map((id) => currentInfoOf(id)));
+  await meet(
+    members,
+    ...others.split(' ').map((id) => currentInfoOf(id, isMixed ? { protocol: PREVIOUS_PROTOCOL } : {})),
+  );
   if (isMixed) await meet(members, infoOf('old'));
   if (voters === undefined) peers.voterTable.foundNone();
   else peers.voterTable.set(listOf(voters, { number: 2 }));
   const quorums = new Quorums(peers, { replication: 3, ...options });
   const outcomes: boolean[] = [];
   const ids = isForwarded ? undefined : asked.split(' ');
-  const write = new PendingWrite({ peers, quorums }, ids, (reached) => void outcomes.push(reached), {
+  const write = new PendingWrite({ peers, quorums }, 'k', ids, (reached) => void outcomes.push(reached), {
     isHeld: isHeld ?? true,
     replication: 0,
   });

@@ -24,7 +24,7 @@ async function open(
   outcomes = [];
   bench = new ClusterBench({ maxBytes: 10_000, writeTimeoutMs: WRITE_TIMEOUT_MS, ...limits });
   await bench.verify(describePeer('a'), describePeer('b'));
-  bench.cluster.voterTable.set(listOf('self a b'));
+  bench.cluster.voterTable.set(listOf(describePeer('a').extension ? 'self a b' : 'self'));
   ackFrom = holdAcks(bench);
 }
 
@@ -182,7 +182,8 @@ describe.each([
     // Without this node's copy, a majority of the voters takes both members.
     expect(acks).toEqual([]);
     await ackFrom('b');
-    expect(acks).toEqual(['a', 'b']);
+    // Upstream copies can't stand in for the only voter.
+    expect(acks).toEqual(describePeer('a').extension ? ['a', 'b'] : []);
     expect(write({ ...large, data: new Uint8Array(10) })).toBe('held');
   });
 
@@ -220,6 +221,7 @@ describe.each([
   it('gives back the bytes of a value once it has its quorum', async () => {
     bench = new ClusterBench();
     await bench.verify(infoOf('a'), infoOf('b'));
+    bench.cluster.voterTable.set(listOf('self'));
     const data = new Uint8Array(FULL_BUDGETS.peerQueue / 8);
     for (let i = 0; i < 10; i++) {
       write(putOf('child', `m${i}`, { data }));

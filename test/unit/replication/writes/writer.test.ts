@@ -17,6 +17,7 @@ describe('Writer', () => {
 
   beforeEach(() => {
     bench = new ClusterBench();
+    bench.cluster.voterTable.foundNone();
   });
 
   afterEach(() => bench.cluster.life.stop());
@@ -55,6 +56,7 @@ describe('Writer', () => {
   /** Switches to a node that is still looking for its cluster. */
   function searching(): void {
     bench = new ClusterBench({ start: { seeds: new FakeSeeds('a') } });
+    bench.cluster.voterTable.foundNone();
   }
 
   it('holds a write while looking for the cluster, and counts the members found in the meantime', async () => {
