@@ -145,7 +145,7 @@ function buildDataPlane(
   );
   const { search, parentSeeds } = buildDiscovery(ports, self, config.recoveryIntervalMs, cluster, seeds);
   const tree = buildTree(
-    { ...ports, store, age: ageBound, signer: keys },
+    { ...ports, store, transport, age: ageBound, signer: keys },
     self,
     {
       ...config,

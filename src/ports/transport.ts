@@ -96,6 +96,8 @@ export interface Transport {
     signal?: AbortSignal,
     patience?: AnswerTimeout,
   ): Promise<BootstrapOutcome>;
+  /** Returns the peers that a node's `/v1/topology` lists, or `undefined` if that request fails. */
+  listMembers(at: Seed, timeoutMs: number): Promise<readonly NodeInfo[] | undefined>;
   /** Opens a connection for writes if there is none, and extends its idle timeout. */
   keepConnected(address: HostPort): void;
   /** Closes the connections to an address that no member uses. Returns whether there were any. */

@@ -2,6 +2,7 @@ import type { Seed } from '../basics/address.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { Ports } from '../ports/ports.js';
 import type { Store } from '../ports/store.js';
+import type { Transport } from '../ports/transport.js';
 import type { FrameCodec } from './messages/payloads.js';
 
 /** The WebSocket subprotocol for CBOR frames, used between two repram-node processes. */
@@ -122,6 +123,8 @@ export interface TreePorts extends Ports {
   readonly clock: ClusterClock;
   readonly store: Store;
   readonly dialer: LinkDialer;
+  /** Reaches the members directly, if the parent runs Sopholeth. */
+  readonly transport: Pick<Transport, 'send' | 'listMembers'>;
   readonly age: FrameAge;
   /** All links share these codecs, so that a frame sent on many links is encoded only once. */
   readonly codecs: Readonly<Record<LinkCodec, FrameCodec>>;

@@ -343,6 +343,12 @@ export function decodeBootstrapAnswer(bytes: Uint8Array): BootstrapAnswerResult 
   return { ok: true, answer: { peers: nodes, ...readAnswerExtension(object['x']) }, skipped };
 }
 
+/** Decodes the peers in an upstream node's `/v1/topology`. Never throws. Malformed entries are skipped. */
+export function decodeTopology(bytes: Uint8Array): readonly NodeInfo[] | undefined {
+  const entries = parseJsonObject(bytes, NODE_LIST_BOUNDS)?.['peers'];
+  return Array.isArray(entries) ? readNodeList(entries).nodes : undefined;
+}
+
 /** Room for everything in a seed's response except its nodes. */
 const ANSWER_FRAME_BYTES = 4096;
 

@@ -1,7 +1,7 @@
 import type { HostPort } from '../../src/basics/address.js';
 import type { Clock } from '../../src/ports/ports.js';
 import type { BootstrapOutcome, ReplicaOutcome, SendOutcome, Transport } from '../../src/ports/transport.js';
-import type { BootstrapRequest, Message } from '../../src/wire/message.js';
+import type { BootstrapRequest, Message, NodeInfo } from '../../src/wire/message.js';
 import type { ReplicaAnswer, ReplicaOp, ReplicaRequest } from '../../src/wire/requests.js';
 
 export interface Sent<M extends Message = Message> {
@@ -25,6 +25,8 @@ export class ScriptedTransport implements Transport {
   readonly asked: HostPort[] = [];
   readonly questions: SentReplicaRequest[] = [];
   readonly forgotten: HostPort[] = [];
+  /** What `listMembers` returns. */
+  members: readonly NodeInfo[] | undefined;
   onSend: (to: HostPort, message: Message, timeoutMs: number) => SendOutcome | Promise<SendOutcome> = () => ({
     kind: 'ok',
   });
@@ -62,6 +64,10 @@ export class ScriptedTransport implements Transport {
   async bootstrap(seed: HostPort, request: BootstrapRequest): Promise<BootstrapOutcome> {
     this.asked.push(seed);
     return this.onBootstrap(seed, request);
+  }
+
+  async listMembers(): Promise<readonly NodeInfo[] | undefined> {
+    return this.members;
   }
 
   keepConnected(): void {}

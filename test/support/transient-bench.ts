@@ -30,6 +30,7 @@ import { decodeFrame, encodeFrame, fakeFrameCodec } from './fake-frame-codec.js'
 import { type Dial, FakeDialer, FakeLink } from './fake-link.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from './ports.js';
 import { Replica } from './replica.js';
+import { ScriptedTransport } from './scripted-transport.js';
 import { settle, timeOf, VIRTUAL_START_MS, VirtualClock } from './virtual-clock.js';
 
 export const CHILD: Self = {
@@ -68,6 +69,8 @@ export class FakeSubstrate {
   /** How it responds to a hello. */
   onHello: 'welcome' | 'goodbye' | 'silent' | 'close' | 'refuse' | 'malformed' | 'unsigned' = 'welcome';
   isOurs = true;
+  /** Applies only if `isOurs` is false. */
+  isSopholeth = false;
   /** The version in the welcome. */
   protocol: number = PROTOCOL;
   enclave = 'default';
@@ -183,15 +186,15 @@ export class FakeSubstrate {
     if (this.isOurs && this.replicas !== undefined) this.view(this.replicas, this.members, link);
   }
 
-  /** Builds the welcome frame. An upstream node doesn't list itself in it. */
+  /** Builds the welcome frame. A REPRAM node doesn't list itself in it. */
   welcome(): WelcomeFrame {
-    const listed = this.isOurs ? [this.#own(), ...this.members] : this.members;
+    const listed = this.isOurs || this.isSopholeth ? [this.#own(), ...this.members] : this.members;
     const extension = { incarnation: 1, instance: this.instance, sentMs: this.#clock.nowMs(), protocol: this.protocol };
     const hasMajority = this.cutOffFrom === undefined;
     return {
       type: 'welcome',
       parentId: this.parentId,
-      topology: listed.map(infoOf),
+      topology: listed.map((node) => ({ ...infoOf(node), ...(this.isSopholeth && { inbound: node.id !== 'laptop' }) })),
       depth: 1,
       ...(this.isOurs && { extension: { ...extension, ...(hasMajority && { majority: true }) } }),
     };
@@ -236,6 +239,7 @@ export class TransientBench {
   readonly metrics: ReadableMetrics = new ReadableMetrics();
   readonly log: RecordingLog = new RecordingLog();
   readonly dialer: FakeDialer = new FakeDialer(this.clock);
+  readonly transport: ScriptedTransport = new ScriptedTransport(this.clock);
   /** The child's data. */
   readonly replica: Replica = new Replica(this.clock);
   readonly received: PutMessage[] = [];
@@ -265,6 +269,7 @@ export class TransientBench {
     };
     const ports = {
       ...{ clock: new ClusterClock(clock), metrics, log, dialer, rng: new SeededRng(seed), store: this.replica.store },
+      transport: this.transport,
       codecs: { json: fakeFrameCodec, cbor: fakeFrameCodec },
       age: { admitsFrom: () => this.isTimely, admitsData: () => true, met: () => undefined },
     };

@@ -1,5 +1,6 @@
 import { LRUCache } from 'lru-cache';
 import { formatHostPort, formatSeed, type HostPort, type Seed } from '../../basics/address.js';
+import { NO_BYTES } from '../../basics/entry.js';
 import { MAX_BOOTSTRAP_ANSWER_BYTES, MAX_REPLICA_BYTES } from '../../basics/limits.js';
 import { isLoopback } from '../../config/checks.js';
 import type { TlsMode } from '../../config/node-config.js';
@@ -11,7 +12,7 @@ import { quoted } from '../../runtime/text.js';
 import { EncodedOnce } from '../../wire/encoded-once.js';
 import type { BootstrapRequest, Message, NodeInfo, PutsMessage } from '../../wire/message.js';
 import { decodeAnswer, decodeNodesAnswer, encodeMessage, MAX_ANSWER_BYTES } from '../../wire/message-codec.js';
-import { decodeBootstrapAnswer, encodeBootstrapRequest } from '../../wire/node-info.js';
+import { decodeBootstrapAnswer, decodeTopology, encodeBootstrapRequest } from '../../wire/node-info.js';
 import { decodeAckCbor, encodePutsCbor } from '../../wire/puts-cbor.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../wire/replica-codec.js';
 import type { ReplicaOp, ReplicaQuestion, ReplicaRequest } from '../../wire/requests.js';
@@ -24,7 +25,7 @@ import {
   TIME_HEADER,
 } from '../envelope/authentication.js';
 import { OwnPasses, PASS_FOR_HEADER, PASS_HASH_HEADER, PASS_HEADER, type PassAnswer } from '../envelope/passes.js';
-import { BOOTSTRAP_PATH, MESSAGE_PATH, REPLICA_PATH, TLS_HEADER } from '../envelope/paths.js';
+import { BOOTSTRAP_PATH, MESSAGE_PATH, REPLICA_PATH, TLS_HEADER, TOPOLOGY_PATH } from '../envelope/paths.js';
 import { encodeValueHeader, type NamedValue, VALUE_HEADER, versionName } from '../envelope/transfers.js';
 import { NO_SIGNATURE, withBothSignatures } from '../envelope/upstream-signature.js';
 import type { DialPeer, PeerAnswer, PeerLink, PeerRequest, PeerResult } from './peer-link.js';
@@ -219,6 +220,19 @@ export class HttpTransport implements Transport {
     const outcome = this.#welcomeIn(seed, result.answer);
     if (isLoopback(request.address) && isLoopback(seed.host)) this.#keepOnLoopback(seed, outcome);
     return outcome;
+  }
+
+  async listMembers(at: Seed, timeoutMs: number): Promise<readonly NodeInfo[] | undefined> {
+    const request: PeerRequest = {
+      method: 'GET',
+      path: TOPOLOGY_PATH,
+      body: NO_BYTES,
+      headers: {},
+      lane: 'join',
+      timeoutMs,
+    };
+    const result = await this.#post(at, request, MAX_BOOTSTRAP_ANSWER_BYTES);
+    return 'answer' in result && result.answer.status === 200 ? decodeTopology(result.answer.body) : undefined;
   }
 
   /** Whether the seed's last answer to a join request came from an attached node. */

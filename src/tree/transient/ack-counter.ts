@@ -8,7 +8,7 @@ import type { ChildParts } from './cluster-for-child.js';
 import type { Outbox } from './outbox.js';
 import type { ParentInfo } from './parent.js';
 
-/** The adapter for upstream parents, which relay ACKs instead of reporting outcomes. */
+/** The adapter for REPRAM parents, which relay ACKs instead of reporting outcomes. */
 export class AckCounter {
   readonly #parts: ChildParts;
   readonly #outbox: Outbox;
@@ -39,7 +39,7 @@ export class AckCounter {
 
   attached(parent: ParentInfo, welcome: WelcomeFrame): void {
     this.#named = undefined;
-    if (parent.isOurs) return;
+    if (parent.isOurs || parent.isSopholeth) return;
     // Count an upstream parent unless it reports another enclave. It stores its children's writes, and often reports no
     // enclave at all.
     const isOwn = parent.enclave === undefined || parent.enclave === this.#parts.self.enclave;

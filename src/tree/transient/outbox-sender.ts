@@ -4,6 +4,7 @@ import { ceilingMs } from '../../ports/backoff.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Clock, Timer } from '../../ports/ports.js';
 import { inBatches } from '../messages/batches.js';
+import type { DirectWrites } from './direct-writes.js';
 import type { Outbox } from './outbox.js';
 import type { Parent } from './parent.js';
 
@@ -16,6 +17,7 @@ const RETRY_MS = 20;
 export class OutboxSender {
   readonly #clock: Clock;
   readonly #outbox: Outbox;
+  readonly #direct: DirectWrites;
   readonly #composer: Composer;
   readonly #isOffline: () => boolean;
   #parent: Parent | undefined;
@@ -25,10 +27,11 @@ export class OutboxSender {
   #resends = 0;
   #resendMs = Number.POSITIVE_INFINITY;
 
-  constructor(clock: ClusterClock, self: Self, outbox: Outbox, isOffline: () => boolean) {
+  constructor(clock: ClusterClock, self: Self, outbox: Outbox, direct: DirectWrites, isOffline: () => boolean) {
     this.#isOffline = isOffline;
     this.#clock = clock;
     this.#outbox = outbox;
+    this.#direct = direct;
     this.#composer = new Composer(clock, self);
   }
 
@@ -105,6 +108,10 @@ export class OutboxSender {
   #sendNext(parent: Parent): boolean {
     const { takesBatches, batchBytes } = parent;
     const writes = this.#outbox.next(takesBatches ? batchBytes : 0);
+    if (parent.info.isSopholeth) {
+      for (const write of writes) this.#direct.send(write);
+      return writes.length > 0;
+    }
     const frames = takesBatches
       ? inBatches(this.#composer, writes)
       : writes.map((message) => ({ type: 'put', message }) as const);

@@ -28,6 +28,8 @@ export interface ParentInfo {
   readonly address: HostPort;
   /** True for repram-node, false for an upstream node. */
   readonly isOurs: boolean;
+  /** Such a parent drops its children's writes. See `DirectWrites`. */
+  readonly isSopholeth: boolean;
   /** May be `undefined` for an upstream node that doesn't list itself in its welcome. */
   readonly enclave: string | undefined;
 }
@@ -190,7 +192,7 @@ export function isAskable({ isOurs, enclave }: ParentInfo, self: Self): boolean 
 }
 
 /**
- * An upstream parent doesn't list itself in its welcome, so fall back to the enclave that other nodes reported for it.
+ * A REPRAM parent doesn't list itself in its welcome, so fall back to the enclave that other nodes reported for it.
  */
 export function infoOf(target: ParentTarget, { parentId, topology, extension }: WelcomeFrame): ParentInfo {
   const listed = topology.find(({ id }) => id === parentId);
@@ -199,6 +201,7 @@ export function infoOf(target: ParentTarget, { parentId, topology, extension }: 
     id: parentId,
     address: target.address,
     isOurs: extension !== undefined,
+    isSopholeth: extension === undefined && listed?.inbound !== undefined,
     enclave: listed?.enclave ?? known,
   };
 }

@@ -20,6 +20,7 @@ import { Attachment, type AttachmentListener, type DetachCause, type TransientSt
 import { Cache } from './cache.js';
 import { identityOf } from './cluster-check.js';
 import type { ChildParts, ClusterForChild } from './cluster-for-child.js';
+import { DirectWrites } from './direct-writes.js';
 import { Outbox, type OutboxOptions } from './outbox.js';
 import { OutboxSender } from './outbox-sender.js';
 import { isAskable, type LossCause, type Parent, type ParentInfo } from './parent.js';
@@ -84,6 +85,7 @@ export class Transient implements Uplink, AttachmentListener {
   readonly #timeoutMs: number;
   readonly #attachment: Attachment;
   readonly #acks: AckCounter;
+  readonly #direct: DirectWrites;
   readonly #outbox: Outbox;
   readonly #sender: OutboxSender;
   readonly #cache: Cache;
@@ -105,12 +107,14 @@ export class Transient implements Uplink, AttachmentListener {
     this.#timeoutMs = options.writeTimeoutMs || SEND_TIMEOUT_MS;
     this.#outbox = new Outbox(ports, options, cluster.applier.purges.unconfirmed);
     this.#acks = new AckCounter(parts, this.#outbox);
-    this.#sender = new OutboxSender(ports.clock, self, this.#outbox, () => this.#attachment.isOffline);
+    this.#direct = new DirectWrites(parts, this.#outbox);
+    this.#sender = new OutboxSender(ports.clock, self, this.#outbox, this.#direct, () => this.#attachment.isOffline);
     this.#cache = new Cache(parts, this.#outbox);
     this.#repair = new ParentRepair(parts, options, this.#cache);
     this.#reattachments = new Reattachments(ports);
     this.#sweeper = new Ticker(ports.clock, SWEEP_PERIOD_MS, () => {
       this.#outbox.sweep();
+      void this.#direct.refresh();
       this.#sender.resend();
       this.#sender.send();
     });
@@ -230,6 +234,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#leftBehind ??= this.#outbox.unacknowledged;
     this.#sender.flush();
     await this.#attachment.stop();
+    this.#direct.stop();
     await this.#repair.stop();
   }
 
@@ -239,6 +244,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#parts.cluster.ttl.parentSeconds = undefined;
     this.#sweeper.stop();
     this.#sender.flush();
+    this.#direct.stop();
     this.#outbox.clear();
     void this.#attachment.stop();
     void this.#repair.stop();
@@ -394,6 +400,7 @@ export class Transient implements Uplink, AttachmentListener {
     // later.
     else this.#parts.clock.metRoots();
     this.#acks.attached(info, welcome);
+    this.#direct.attached(info, welcome.topology);
     this.checkers = welcome.topology.filter(({ extension }) => extension !== undefined).map(addressOf);
     this.#takeTerms(info, welcome);
     this.#reattachments.add(cause, durationMs);
