@@ -26,7 +26,6 @@ import { TaskQueue } from './jobs/queue.js';
 import type { QueueContext } from './jobs/requests.js';
 import { listQueues, listQueuesJson, type StatsJson } from './jobs/stats.js';
 import { MAX_POLLS } from './jobs/take.js';
-import { WorkerName } from './jobs/worker-name.js';
 import { PrefixMirror } from './mirror/mirror.js';
 import { Reader } from './reader.js';
 import { IF_ABSENT } from './session-format.js';
@@ -129,7 +128,7 @@ export class Client extends Reader implements Repram {
       adds: new Slots(MAX_ADDS),
       batches: new Batches(nodes),
       ttlWarnings: this.#ttlWarnings,
-      worker: new WorkerName(defaults.name),
+      worker: defaults.name,
       calls: this.#waits,
       leases: this.#renewals,
     };

@@ -199,13 +199,13 @@ export function unknownCall(url: string): Refused {
   return new Refused(`${url} has no counters or queues${help}, or is too old for this call`, 501, 'unknown_call');
 }
 
-/** The versions of our releases before 0.9.0. Upstream nodes send 1.0.0 or more. */
-const TOO_OLD = /^0\.[0-8]\./;
+/** The versions of our releases before 0.10.0. Upstream nodes send 1.0.0 or more. */
+const TOO_OLD = /^0\.\d\./;
 
 /** Returns an error if `version`, the value of `NODE_HEADER`, names a release that this client can't use. */
 export function tooOld(url: string, version: string | null): Refused | undefined {
   if (version === null || !TOO_OLD.test(version)) return undefined;
-  const advice = 'upgrade the nodes first, to 0.9.0 and then to this release';
+  const advice = 'upgrade the nodes first, to 0.10.0 and then to this release';
   return new Refused(
     `${url} runs repram-node ${version}, which is too old for this client; ${advice}`,
     501,

@@ -500,8 +500,8 @@ export interface QueueStats {
   readonly running: number;
   readonly delayed: number;
   readonly setAside: number;
-  /** How many tasks have lately expired unfinished. `undefined` on nodes of 0.9.0. */
-  readonly expired: number | undefined;
+  /** How many tasks have lately expired unfinished. */
+  readonly expired: number;
   /** Seconds since the oldest waiting task was added. `undefined` if none is waiting. */
   readonly oldestAge: number | undefined;
 }

@@ -124,7 +124,7 @@ test.concurrent.for(classes('test_clusters.TwoClusters'))('%s passes with a seco
   await runPythonTests(name, [...cluster.nodes, other]).finally(() => other.stop());
 });
 
-test.concurrent.for(classes('test_errors.TooOld'))('%s passes with a node of 0.8.0', async (name, { skip }) => {
+test.concurrent.for(classes('test_errors.TooOld'))('%s passes with a node of 0.9.0', async (name, { skip }) => {
   const command = earlierRelease(skip, '0.9.0');
   const node = new NodeProcess('earlier', await freePort(), {});
   try {

@@ -59,7 +59,7 @@ class Codes(unittest.TestCase):
 
 
 class TooOld(unittest.TestCase):
-    """The first node runs 0.8.0, and the others are a cluster of this release."""
+    """The first node runs 0.9.0, and the others are a cluster of this release."""
 
     def test_every_call_names_the_node_and_its_release(self):
         for call in (
@@ -77,7 +77,7 @@ class TooOld(unittest.TestCase):
             with connect(URLS[0]) as client, self.assertRaises(repram.Refused) as raised:
                 call(client)
             self.assertEqual(raised.exception.code, "node_too_old")
-            self.assertRegex(str(raised.exception), f"{URLS[0]} runs repram-node 0.8.0, .*to 0.9.0")
+            self.assertRegex(str(raised.exception), f"{URLS[0]} runs repram-node 0.9.0, .*to 0.10.0")
         with urlopen(f"{URLS[0]}/v1/queues/q") as stats:
             self.assertEqual(json.load(stats)["running"], 0)
 

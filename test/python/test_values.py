@@ -344,7 +344,7 @@ class Values(unittest.TestCase):
                 self.assertEqual(connect("http://node.invalid:81/at").get("a"), "by proxy")
             with mock.patch.dict(os.environ, {"http_proxy": url, "no_proxy": ""}):
                 self.assertIsNone(connect(URLS).get("nothing"))
-        url = "http://node.invalid:81/at/v1/data/a?consistency=quorum&current=true"
+        url = "http://node.invalid:81/at/v1/data/a?current=true"
         self.assertEqual(seen, [(url, "node.invalid:81", "Basic bWU6c2VjcmV0")])
 
 

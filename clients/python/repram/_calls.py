@@ -108,11 +108,10 @@ class Calls:
         return str(ttl) if self.exact_ttl is False or ttl == KEEP else f"exact:{ttl}"
 
     def read_path(self, key: str) -> str:
-        # Nodes of 0.9.0 ignore `current`, so they need `consistency`.
-        return path_of(key) + {None: f"{QUORUM}&{CURRENT}", True: QUORUM, False: ""}[self.quorum]
+        return path_of(key) + QUORUM if self.quorum else self.current(path_of(key))
 
     def current(self, path: str) -> str:
-        """Asks a listing, a long poll or a read of many keys to see every confirmed change."""
+        """Asks a read, a listing or a long poll to see every confirmed change."""
         return path if self.quorum is False else with_parameter(path, CURRENT)
 
     def under(self, limits: Limits) -> Calls:

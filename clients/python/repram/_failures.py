@@ -14,8 +14,8 @@ from ._request import Answer
 
 LOGIN_HELP = " (put a valid user:password@ in the proxy's URL)"
 
-# The versions of our releases before 0.9.0. Upstream nodes send 1.0.0 or more.
-_TOO_OLD = re.compile(r"0\.[0-8]\.")
+# The versions of our releases before 0.10.0. Upstream nodes send 1.0.0 or more.
+_TOO_OLD = re.compile(r"0\.\d\.")
 
 
 def _route_to(url: str) -> str:
@@ -50,7 +50,7 @@ def too_old(url: str, answer: Answer) -> Optional[Refused]:
     version = answer.headers.get("x-repram-node", "")
     if not _TOO_OLD.match(version):
         return None
-    advice = "upgrade the nodes first, to 0.9.0 and then to this release"
+    advice = "upgrade the nodes first, to 0.10.0 and then to this release"
     message = f"{url} runs repram-node {version}, which is too old for this client; {advice}"
     return with_code(Refused(message, 501), "node_too_old")
 

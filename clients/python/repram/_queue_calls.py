@@ -31,8 +31,6 @@ from ._waiting import LEAST_WAIT, Wait
 _NAME = re.compile(r"\w[\w.:-]{0,127}", re.ASCII)
 MAX_TASK_BYTES = 60 * 1024
 _MAX_ATTEMPTS = 1000
-# Seconds for which takes go without a name after a node has rejected it.
-_NAME_PAUSE = 60
 
 Ask = Callable[[Call], Awaitable[Answer]]
 ListedState = Literal["running", "waiting", "delayed", "set_aside"]
@@ -42,9 +40,8 @@ def attempts(max_attempts: Optional[int]) -> Optional[int]:
     return None if max_attempts is None else whole_number("max_attempts", max_attempts, 1, _MAX_ATTEMPTS)
 
 
-def _counts(stats: Any) -> Tuple[int, int, int, int, Optional[int], Optional[int]]:
-    expired = stats.get("expired")
-    return stats["waiting"], stats["running"], stats["delayed"], stats["set_aside"], stats["oldest_age"], expired
+def _counts(stats: Any) -> Tuple[int, int, int, int, Optional[int], int]:
+    return stats["waiting"], stats["running"], stats["delayed"], stats["set_aside"], stats["oldest_age"], stats["expired"]
 
 
 async def list_queues(calls: Calls, prefix: str) -> List[QueueInfo]:
@@ -58,24 +55,6 @@ async def list_queues(calls: Calls, prefix: str) -> List[QueueInfo]:
         queues += (QueueInfo(*_counts(item), item["name"]) for item in page["queues"])
         if not (cursor := page.get("next_cursor")):
             return queues
-
-
-class WorkerName:
-    """The name that takes send. A node of 0.9.0 rejects the parameter, so they leave it out for a while after that."""
-
-    def __init__(self, calls: Calls):
-        self._calls = calls
-        self._paused_until = now()
-
-    def current(self) -> Optional[str]:
-        return None if now() < self._paused_until else self._calls.name
-
-    def pause_if_rejected(self, error: ClientError) -> bool:
-        """Returns whether the take should be repeated."""
-        is_rejected = re.search("Unknown parameter .worker", str(error)) is not None
-        if is_rejected:
-            self._paused_until = now() + _NAME_PAUSE
-        return is_rejected
 
 
 class QueueCalls:
@@ -103,7 +82,6 @@ class QueueCalls:
         self.max_attempts = attempts(max_attempts)
         self.result_ttl = lifetime(result_ttl, "result_ttl")
         self.time_limit = lifetime(time_limit, "time_limit")
-        self.worker = WorkerName(calls)
         self._quiet_until = now()
 
     def exactly(self, exact_ttl: Optional[bool]) -> QueueCalls:
@@ -204,7 +182,9 @@ class QueueCalls:
 
     async def requeue(self, id: str, attempt_id: Optional[str]) -> bool:
         utf8("id", id)
-        if attempt_id is None and (attempt_id := await self._running_attempt(id)) is None:
+        if attempt_id is None:
+            attempt_id = (await self.get(id) or {}).get("attempt_id")
+        if attempt_id is None:
             return False
         call = self.post("requeue", self.calls.open, id=id, attempt_id=attempt_id)
         doubt = f"{self.subject_of(id)} may or may not have been requeued"
@@ -212,13 +192,6 @@ class QueueCalls:
         if call.is_in_doubt and not is_requeued:
             raise OutcomeUnknown(f"{doubt}: a response was lost, and that attempt is not running now")
         return is_requeued
-
-    async def _running_attempt(self, id: str) -> Optional[str]:
-        item = await self.get(id) or {}
-        if item.get("state") == "running" and "attempt_id" not in item:
-            # A coordinator of 0.9.0 doesn't name the attempt, but it leaves listings to the newer nodes.
-            item = {each["id"]: each async for each in self.tasks("running")}.get(id, {})
-        return item.get("attempt_id")
 
     async def restore(self, id: str, ttl: Optional[Duration]) -> bool:
         utf8("id", id)
@@ -233,17 +206,17 @@ class QueueCalls:
         return QueueStats(*_counts(await self._get("")))
 
     async def set_aside(self) -> List[Any]:
-        return [item async for item in self._listed("/set-aside", None)]
+        return [item async for item in self._listed("set_aside")]
 
     def tasks(self, state: Optional[ListedState]) -> AsyncGenerator[Any, None]:
         if state is not None and state not in get_args(ListedState):
             raise BadUsage(f"option 'state' must be one of {', '.join(get_args(ListedState))}")
-        return self._listed("/tasks", state)
+        return self._listed(state)
 
-    async def _listed(self, path: str, state: Optional[str]) -> AsyncGenerator[Any, None]:
+    async def _listed(self, state: Optional[str]) -> AsyncGenerator[Any, None]:
         cursor = None
         while True:
-            page = await self._get(with_query(path, state=state, cursor=cursor))
+            page = await self._get(with_query("/tasks", state=state, cursor=cursor))
             for item in page["tasks"]:
                 yield item
             if not (cursor := page.get("next_cursor")):

@@ -217,8 +217,8 @@ class QueueStats:
     set_aside: int
     oldest_age: Optional[int]
     """The age of the oldest waiting task in seconds, if there is one."""
-    expired: Optional[int]
-    """The tasks that have lately expired unfinished. `None` on nodes of 0.9.0."""
+    expired: int
+    """The tasks that have lately expired unfinished."""
 
 
 @dataclass(frozen=True)

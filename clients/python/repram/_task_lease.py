@@ -161,8 +161,7 @@ class TaskLease(Lease):
         Sends another task's `done`, whose parameters are `ending`, together with this take. Returns `None` if `done`
         must be repeated alone.
         """
-        lease, worker = self._calls.ttl_text(self._asked), self.queue.worker.current()
-        taking = {"next": self._lease_id, "lease": lease, "worker": worker}
+        taking = {"next": self._lease_id, "lease": self._calls.ttl_text(self._asked), "worker": self._calls.name}
         call = replace(done, path=f"{done.path}&{with_query('', **taking)[1:]}", is_guarded=False)
         try:
             answer = await ask_together(self.queue, "done", {**ending, **taking}, call)
@@ -200,16 +199,8 @@ class TaskLease(Lease):
             line.leave()
 
     async def _poll_for_task(self, waiting: Wait) -> Any:
-        worker = self.queue.worker.current()
-        try:
-            return await self._poll_as(worker, waiting)
-        except ClientError as error:
-            if worker is None or not self.queue.worker.pause_if_rejected(error):
-                raise
-        return await self._poll_as(None, waiting)
-
-    async def _poll_as(self, worker: Optional[str], waiting: Wait) -> Any:
-        call = self._call("take", waiting.limits, lease=self._calls.ttl_text(self._asked), worker=worker)
+        lease = self._calls.ttl_text(self._asked)
+        call = self._call("take", waiting.limits, lease=lease, worker=self._calls.name)
         path, settles_until = call.path, max(now(), waiting.end) + self._calls.nodes.timeout
         call.path_for = lambda seconds: f"{path}&wait={milliseconds(seconds)}"
 

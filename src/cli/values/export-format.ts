@@ -25,7 +25,7 @@ export interface ExportedValue {
   readonly bytes: Uint8Array;
   /** Unix time. */
   readonly expiresAtMs: number;
-  /** Left out of the checksum, which 0.9.0 computes without it. */
+  /** Left out of the checksum, because the format had no such field at first. */
   readonly isLock?: boolean;
 }
 

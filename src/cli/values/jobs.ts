@@ -94,7 +94,7 @@ export async function runStats(io: CliIo, name: string, flags: ClientFlags): Pro
 }
 
 function statsOf({ setAside, oldestAge, expired, ...counts }: QueueStats): object {
-  return { ...counts, set_aside: setAside, oldest_age: oldestAge ?? null, expired: expired ?? null };
+  return { ...counts, set_aside: setAside, oldest_age: oldestAge ?? null, expired };
 }
 
 function dataOf(task: Pick<Entry, 'bytes'>, encoding: 'utf8' | 'base64'): string | undefined {
@@ -277,7 +277,7 @@ export interface ListFlags extends ClientFlags {
 /** `queue ls`: lists the queues with their counts. */
 export async function runQueues(io: CliIo, flags: ListFlags): Promise<number> {
   const queues = await (await clusterClient(io, flags)).queues({ prefix: flags.prefix });
-  const rows = queues.map(({ name, waiting, running, delayed, setAside, oldestAge, expired = '-' }) =>
+  const rows = queues.map(({ name, waiting, running, delayed, setAside, oldestAge, expired }) =>
     [name, waiting, running, delayed, setAside, oldestAge === undefined ? '-' : `${oldestAge}s`, expired].map(String),
   );
   const header = [

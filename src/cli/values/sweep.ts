@@ -103,12 +103,9 @@ export class Sweep {
       return;
     }
     if (etag === undefined) return;
-    // The value has changed or expired.
-    const entry = await this.#client.getEntry(key, { quorum: true });
+    // The value has changed or expired. Unlike `getEntry`, `getMany` shows the mark of a lock.
+    const entry = (await this.#client.getMany([key], { quorum: true })).get(key);
     if (entry === undefined) return;
-    // Only `getMany` shows the mark, but on a node of 0.9.0 only `getEntry` is current.
-    const listed = (await this.#client.getMany([key], { quorum: true })).get(key);
-    if (listed && ReadEntry.isListedAsLock(listed)) return this.locks.add(key);
     const target = await this.#check(entry);
     if (target === undefined) return;
     return attempt < MAX_ATTEMPTS ? this.#delete(target, attempt + 1) : this.changing.add(key);

@@ -85,7 +85,7 @@ export class ChangeLists {
       answer = await nodes.ask({ method: 'POST', path: CHANGE_PATH, body, list, requestId, signal, isOnce: true });
     } catch (error) {
       if (error instanceof OutcomeUnknown) return (request) => inDoubt(request, error.cause as Error);
-      // Nodes of 0.9.0 and some proxies refuse the path.
+      // Upstream nodes and some proxies refuse the path.
       if (performance.now() < endMs && !signal?.aborted && !isInterruption(error)) return alone;
       return (request) => {
         this.#tellMirrors(request, undefined);

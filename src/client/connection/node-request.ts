@@ -135,11 +135,10 @@ export function waitMsOf({ untilMs, job }: NodeRequest): number {
 }
 
 export function pathOf(call: NodeRequest, url: string, canFailOver: boolean): string {
-  const [{ job, value, isCurrent }, waitMs] = [call, waitMsOf(call)];
+  const { job, isCurrent } = call;
+  const waitMs = waitMsOf(call);
   if (job !== undefined) return withQuery(call.path, job.query(url, waitMs));
-  // 0.9.0 ignores `current`, but it can read one key from a quorum.
-  const forOlder = value !== undefined && waitMs === 0 ? 'consistency=quorum&' : '';
-  const path = isCurrent ? withQuery(call.path, `${forOlder}${CURRENT_PARAMETER}=true`) : call.path;
+  const path = isCurrent ? withQuery(call.path, `${CURRENT_PARAMETER}=true`) : call.path;
   if (waitMs > 0) return withFailover(withQuery(path, `wait=${waitMs / 1000}s`), canFailOver);
   return withFailover(path, canFailOver && kindOf(call) === 'put');
 }

@@ -9,8 +9,7 @@ import { type QueueContext, queueRequest } from './requests.js';
 export const STATES = { running: 'running', waiting: 'waiting', delayed: 'delayed', setAside: 'set_aside' } as const;
 
 interface ListedJson extends TaskJson, ErrorJson, ProgressJson {
-  /** The listing of set-aside tasks has no state. */
-  readonly state?: (typeof STATES)[keyof typeof STATES];
+  readonly state: (typeof STATES)[keyof typeof STATES];
   readonly age: number;
   readonly expires_in: number;
 }
@@ -25,20 +24,18 @@ export interface TaskPage {
   readonly cursor: string | undefined;
 }
 
-/** @param call nodes of 0.9.0 know only `ASIDE`, which takes no state */
 export async function pageOfTasks(
   { nodes, cipher }: QueueContext,
   queue: string,
-  call: 'TASKS' | 'ASIDE',
   { state, cursor, size, signal }: PageOptions,
 ): Promise<TaskPage> {
   if (state !== undefined && !Object.hasOwn(STATES, state))
     throw new BadUsage(`option 'state' must be one of ${Object.keys(STATES).join(', ')}`);
   const query = queryOf({ state: state && STATES[state], cursor, page_size: size });
-  const answer = await nodes.ask(queueRequest(call, queue, query, signal));
+  const answer = await nodes.ask(queueRequest('TASKS', queue, query, signal));
   const page = jsonIn<{ readonly tasks: readonly ListedJson[]; readonly next_cursor?: string }>(answer, 'tasks');
   const tasks = page.tasks.map(
-    async ({ state: given = 'set_aside', ...task }): Promise<ListedTask> => ({
+    async ({ state: given, ...task }): Promise<ListedTask> => ({
       ...(await contentOf(cipher, queue, task)),
       state: given === 'set_aside' ? 'setAside' : given,
       error: await errorOf(cipher, queue, task),

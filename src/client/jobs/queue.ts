@@ -170,23 +170,23 @@ export class TaskQueue implements Queue {
 
   listSetAside(options: CallOptions = {}): Listing<SetAsideTask> {
     this.#context.calls.checkCall('listSetAside', options, ['signal']);
-    return listing(() => this.#list('ASIDE', options));
+    return listing(() => this.#list({ ...options, state: 'setAside' }));
   }
 
   listTasks(options: ListTasksOptions = {}): Listing<ListedTask> {
     this.#context.calls.checkCall('listTasks', options, ['state', 'signal']);
-    return listing(() => this.#list('TASKS', options));
+    return listing(() => this.#list(options));
   }
 
   /** For the commands and the MCP tools, whose callers keep the cursor. */
   pageOfTasks(options: PageOptions): Promise<TaskPage> {
-    return pageOfTasks(this.#context, this.name, 'TASKS', options);
+    return pageOfTasks(this.#context, this.name, options);
   }
 
-  async *#list(call: 'TASKS' | 'ASIDE', options: ListTasksOptions): AsyncGenerator<ListedTask, void, undefined> {
+  async *#list(options: ListTasksOptions): AsyncGenerator<ListedTask, void, undefined> {
     let cursor: string | undefined;
     do {
-      const page = await pageOfTasks(this.#context, this.name, call, { ...options, cursor });
+      const page = await pageOfTasks(this.#context, this.name, { ...options, cursor });
       yield* page.tasks;
       cursor = page.cursor;
     } while (cursor);
@@ -194,22 +194,13 @@ export class TaskQueue implements Queue {
 
   async requeue(id: string, options: RequeueOptions = {}): Promise<boolean> {
     this.#context.calls.checkCall('requeue', options, ['attemptId', 'signal']);
-    const attemptId = options.attemptId ?? (await this.#runningAttempt(id, options.signal));
+    const attemptId = options.attemptId ?? (await this.get(id, { signal: options.signal }))?.attemptId;
     if (attemptId === undefined) return false;
     const query = queryOf({ id: taskId(id), attempt_id: attemptId });
     const answer = await this.#change(queueRequest('REQUEUE', this.name, query, options.signal));
     const { requeued } = jsonIn<{ readonly requeued: boolean }>(answer, 'requeued');
     if (!requeued && answer.doubt !== undefined) throw answer.doubt;
     return requeued;
-  }
-
-  async #runningAttempt(id: string, signal: AbortSignal | undefined): Promise<string | undefined> {
-    const task = await this.get(id, { signal });
-    if (task?.state !== 'running' || task.attemptId !== undefined) return task?.attemptId;
-    // A coordinator of 0.9.0 doesn't name the attempt, but it leaves listings to the newer nodes.
-    for await (const each of this.#list('TASKS', { state: 'running', signal }))
-      if (each.id === id) return each.attemptId;
-    return undefined;
   }
 
   async restore(id: string, options: RestoreOptions = {}): Promise<boolean> {

@@ -8,7 +8,6 @@ import { OPERATIONS } from '../session-format.js';
 import type { Slots } from '../slots.js';
 import type { TtlWarnings } from '../ttls.js';
 import type { Grace } from './grace.js';
-import type { WorkerName } from './worker-name.js';
 
 export type ListOperation = 'ADD_MANY' | 'DONE_MANY';
 
@@ -46,7 +45,8 @@ export interface QueueContext {
   readonly adds: Slots;
   readonly batches: Lists;
   readonly ttlWarnings: TtlWarnings;
-  readonly worker: WorkerName;
+  /** The name that takes send. */
+  readonly worker: string | undefined;
   /** Set within `work`. */
   readonly grace?: Grace;
   warn(message: string): void;
@@ -70,7 +70,6 @@ const ROUTES = {
   TASK: ['GET', '/task'],
   TASKS: ['GET', '/tasks'],
   STATS: ['GET', ''],
-  ASIDE: ['GET', '/set-aside'],
 } as const;
 
 /** See `whileMajority`. A node holds this read while its coordinator is frozen, so it is quicker to ask again. */

@@ -4,10 +4,8 @@ import { queryOf } from '../query.js';
 import { OPERATIONS } from '../session-format.js';
 import type { QueueInfo, QueueStats, QueuesOptions } from '../types.js';
 
-export interface StatsJson extends Pick<QueueInfo, 'name' | 'waiting' | 'running' | 'delayed'> {
+export interface StatsJson extends Pick<QueueInfo, 'name' | 'waiting' | 'running' | 'delayed' | 'expired'> {
   readonly set_aside: number;
-  /** 0.9.0 doesn't send it. */
-  readonly expired?: number;
   readonly oldest_age: number | null;
   /** Only in listings. */
   readonly data_bytes?: number;

@@ -114,7 +114,7 @@ export class Take {
     if (this.#isInDone || this.#terms.signal.aborted) return {};
     this.#isInDone = true;
     this.#sendingTo(url);
-    return { next: this.#leaseId, lease: this.#terms.lease, worker: this.#context.worker.current() };
+    return { next: this.#leaseId, lease: this.#terms.lease, worker: this.#context.worker };
   }
 
   readDone(answer: ClientAnswer): void {
@@ -160,22 +160,19 @@ export class Take {
   }
 
   async #ask(untilMs: number | undefined): Promise<TakenJson | null> {
-    const [{ nodes, worker }, { queue, lease, signal, agent, isForWork }] = [this.#context, this.#terms];
+    const { nodes, worker } = this.#context;
+    const { queue, lease, signal, agent, isForWork } = this.#terms;
+    const name = (agent ?? worker) || undefined;
     const query = (url: string, waitMs: number): string => {
       this.#sendingTo(url);
-      return queryOf({ wait: `${waitMs}ms`, lease, lease_id: this.#leaseId, worker: worker.current(agent) });
+      return queryOf({ wait: `${waitMs}ms`, lease, lease_id: this.#leaseId, worker: name });
     };
     const isOptional = this.#terms.waitMs > 0 && !isForWork;
     const request = { ...queueRequest('TAKE', queue, query, signal), untilMs, isOptional };
-    const ask = (mayRepeat: boolean): Promise<ClientAnswer> =>
-      nodes.ask(request).catch((error: unknown) => {
-        this.#isInDoubt ||= error instanceof OutcomeUnknown;
-        // If an earlier attempt is in doubt, the rejection is only the cause.
-        if (mayRepeat && worker.pauseIfRejected(error instanceof OutcomeUnknown ? error.cause : error))
-          return ask(false);
-        throw error;
-      });
-    const answer = await ask(true);
+    const answer = await nodes.ask(request).catch((error: unknown) => {
+      this.#isInDoubt ||= error instanceof OutcomeUnknown;
+      throw error;
+    });
     const { task, more = false } = jsonIn<TakeJson>(answer, 'task');
     this.#hasMore = more;
     return task;

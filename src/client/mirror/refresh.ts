@@ -71,9 +71,9 @@ export class Refresh {
   }
 
   /**
-   * A node of 0.9.0 lists only its own copy, so a difference may mean that it is behind. A quorum read for each would take
-   * far longer than a new load, and such a node lacks the latest changes. So a quorum settles the keys that changed last
-   * in the copy, until a whole batch shows no lag. Removes the settled keys from `differences`.
+   * A node that can't promise current reads lists only its own copy, so a difference may mean that it is behind. A quorum
+   * read for each would take far longer than a new load, and such a node lacks the latest changes. So a quorum settles
+   * the keys that changed last in the copy, until a whole batch shows no lag. Removes the settled keys from `differences`.
    */
   async #confirmRecent(differences: Map<string, Hint>): Promise<void> {
     const copy = this.#copy;

@@ -86,21 +86,14 @@ test('only a client with the secret reads a listed value', async () => {
   expect(() => task.text()).toThrow(/secret/);
 });
 
-test.each([
-  ['has its name on every task', false, 'bob'],
-  ['goes without a name on a node of 0.9.0', true, undefined],
-])('a worker %s', async (_, isOld, worker) => {
-  const send: typeof fetch = async (url, init) =>
-    isOld && String(url).includes('worker=')
-      ? new Response("Unknown parameter 'worker': this call takes queue", { status: 400 })
-      : fetch(url, init);
-  const queue = queueOf({ name: 'bob', fetch: send });
+test('a worker has its name on every task', async () => {
+  const queue = queueOf({ name: 'bob' });
   await queue.addMany([1, 2, 3].map((value) => ({ value })));
   const [stop, seen] = [new AbortController(), []];
   await queue.work(async ({ id }) => seen.push((await queue.get(id)).worker) === 3 && stop.abort(), {
     signal: stop.signal,
   });
-  expect(seen).toEqual([worker, worker, worker]);
+  expect(seen).toEqual(['bob', 'bob', 'bob']);
 });
 
 test('the shell finds a task and puts it back', async () => {

@@ -127,7 +127,7 @@ describe('the client', () => {
     ['says 504 for each key', answering([{ status: 504 }, { status: 504 }])],
     ['has no results', answering(null)],
     ['comes from a second copy', (send) => send().then(send)],
-    ['is 404', async () => new Response('Not found', { status: 404, headers: { 'x-repram-node': '0.9.0' } })],
+    ['is 404', async () => new Response('Not found', { status: 404, headers: { 'x-repram-node': '2.0.0' } })],
     ['is a proxy’s 403', async () => new Response('Forbidden', { status: 403 })],
   ])('each key gets its true result if the answer %s', async (name, onList) => {
     await using client = connect(node.url, {

@@ -33,7 +33,7 @@ test.for<[string, (repram: Repram) => PromiseLike<unknown>]>([
 ])('%s names the node that is too old, and its release', async ([, call]) => {
   await expect(call(client([old.url]))).rejects.toMatchObject({
     code: 'node_too_old',
-    message: expect.stringMatching(`^${old.url} runs repram-node 0.8.0, .*to 0.9.0`),
+    message: expect.stringMatching(`^${old.url} runs repram-node 0.9.0, .*to 0.10.0`),
   });
 });
 
@@ -54,5 +54,5 @@ test('with several URLs, the client uses another node and warns once', async () 
   const repram = client([old.url, node.url], onWarning);
   expect(new Set(await Promise.all(Array.from({ length: 200 }, () => repram.get('k'))))).toEqual(new Set(['new']));
   expect(await repram.increment('n')).toMatchObject({ value: 1 });
-  expect(onWarning).toHaveBeenCalledExactlyOnceWith(expect.stringContaining(`${old.url} runs repram-node 0.8.0`));
+  expect(onWarning).toHaveBeenCalledExactlyOnceWith(expect.stringContaining(`${old.url} runs repram-node 0.9.0`));
 });

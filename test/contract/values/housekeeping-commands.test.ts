@@ -14,7 +14,7 @@ let secret: string;
 const worldWith = (world: World) =>
   new FakeWorld({ answer: request, ...world, env: { REPRAM_URL: `127.0.0.1:${node.port}`, ...world.env } });
 const cli = (line: string, world: World = {}) => worldWith(world).run(...line.split(' '));
-/** Like a node of 0.9.0, so that each key gets a request of its own. */
+/** Like a proxy that refuses lists, so that each key gets a request of its own. */
 const withoutLists = (call: HttpCall) =>
   call.path.startsWith('/v1/change') ? answer(404, 'Not found') : request(call);
 const fill = (prefix: string, count: number, size = 1) =>

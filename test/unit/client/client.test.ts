@@ -25,7 +25,7 @@ test('tries the node that answered last first, and fails over to the next', asyn
   expect(await repram.get('k')).toBe('x');
   expect(await repram.get('k')).toBe('x');
   expect(hosts()).toEqual(['a:8080', 'b:1', 'b:1']);
-  expect(asked.at(-1)?.path).toBe('/proxy/v1/data/k?consistency=quorum&current=true');
+  expect(asked.at(-1)?.path).toBe('/proxy/v1/data/k?current=true');
   answerWith(unreached);
   await expect(repram.get('k')).rejects.toThrow(/b:1.*: connection refused.*; .*a:8080.*: connection refused/);
   await expect(repram.get('k')).rejects.toBeInstanceOf(NotReachable);

@@ -21,7 +21,7 @@ const isCheck = ({ path }: FetchCall) => path === '/v1/health';
 const answerWith = (script: Script) => answerAllWith((call) => (isCheck(call) ? new Response('{}') : script(call)));
 const paths = () => asked.filter((call) => !isCheck(call)).map(({ host, path }) => `${host[0]} ${path}`);
 
-const READ = '/v1/data/k?consistency=quorum&current=true';
+const READ = '/v1/data/k?current=true';
 
 const later = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
 

@@ -10,7 +10,7 @@ import { answer, FakeWorld, jsonAnswer, run } from '../harness.js';
 
 const BINARY = Uint8Array.from([0, 255, 10, 13, 128]);
 
-const CURRENT = 'consistency=quorum&current=true';
+const CURRENT = 'current=true';
 
 const VALUE_HEADERS = { 'x-created-at': '2026-01-01T00:00:00.000Z', 'x-original-ttl': '600', 'x-remaining-ttl': '599' };
 

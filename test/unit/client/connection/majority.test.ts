@@ -51,7 +51,7 @@ describe('if its node is cut off, a client', () => {
     expect(await repram.get('k')).toBe('c');
     asked.length = 0;
     await repram.get('k');
-    expect(requests()).toEqual(['c GET /v1/data/k?consistency=quorum&current=true']);
+    expect(requests()).toEqual(['c GET /v1/data/k?current=true']);
   });
 
   test('moves a call that the node holds, but only if another node is better', async () => {
