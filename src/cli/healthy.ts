@@ -4,7 +4,8 @@ import { get as getHttps } from 'node:https';
 import { durationText } from '../basics/duration.js';
 import { RepramError } from '../basics/error.js';
 import { printable } from '../basics/text.js';
-import { NODE_HEADER } from '../client/http-api.js';
+import { HEALTH_PATH, NODE_HEADER, READY_PATH } from '../client/http-api.js';
+import { isUpstreamHealth, type Reply } from '../client/upstream.js';
 import { resolveConfig } from '../config/resolve.js';
 import type { ConfigInput } from '../config/sources.js';
 import { readBody } from '../network/requests/http-call.js';
@@ -27,13 +28,13 @@ export async function runHealthy(io: CliIo, flags: HealthyFlags, nodeFlags: Conf
   try {
     const hasNodeFlags = Object.keys(nodeFlags).length > 0;
     const origin = (hasNodeFlags ? undefined : readUrlFile(io)) ?? configuredUrl(io, nodeFlags);
-    const url = `${origin}${flags.ready ? '/readyz' : '/livez'}`;
-    const fault = await faultAt(url, flags.timeout);
+    const path = flags.ready ? READY_PATH : '/livez';
+    const fault = await faultAt(origin, path, flags.timeout);
     if (fault === undefined) {
       await io.stdout.write(`${origin} is ${flags.ready ? 'ready' : 'alive'}\n`);
       return EXIT.ok;
     }
-    await say(io, printable(`${url} ${fault}`));
+    await say(io, printable(`${origin}${path} ${fault}`));
   } catch (error) {
     await say(io, messageOf(error));
   }
@@ -48,24 +49,29 @@ function configuredUrl({ env }: CliIo, flags: ConfigInput['flags']): string {
   throw usageError('cannot find a node on port 0; set REPRAM_URL_FILE for the node and this check');
 }
 
-/**
- * Returns what is wrong with the response, or `undefined` if a node answered 200. It doesn't load undici, because the
- * check runs every few seconds and counts against the node's memory limit.
- */
-async function faultAt(url: string, timeoutMs: number): Promise<string | undefined> {
+/** Returns what is wrong with the response, or `undefined` if a node answered 200. */
+async function faultAt(origin: string, path: string, timeoutMs: number): Promise<string | undefined> {
   const signal = AbortSignal.timeout(timeoutMs);
-  const get = url.startsWith('https:') ? getHttps : getHttp;
   try {
-    // Skip verification: the certificate is for the node's public name, and a restart wouldn't renew it.
-    const request = get(url, { agent: false, rejectUnauthorized: false, signal });
-    const [answer] = (await once(request, 'response')) as [IncomingMessage];
-    // Later errors also end the body, which reports them.
-    request.on('error', () => undefined);
-    if (answer.headers[NODE_HEADER.toLowerCase()] === undefined)
-      return `answered ${answer.statusCode}, but is not a node`;
-    const text = Buffer.from(await readBody(answer, MAX_ANSWER_BYTES)).toString();
-    return answer.statusCode === 200 ? undefined : `answered ${answer.statusCode}: ${text.trim()}`;
+    const { status, headers, body } = await ask(origin + path, signal);
+    // Upstream nodes have neither route, so their health check has to do.
+    if (status === 404 && isUpstreamHealth(await ask(origin + HEALTH_PATH, signal)))
+      return path === READY_PATH ? 'answered 404: an upstream node cannot tell whether it is ready' : undefined;
+    if (headers.get(NODE_HEADER) === null) return `answered ${status}, but is not a node`;
+    return status === 200 ? undefined : `answered ${status}: ${Buffer.from(body).toString().trim()}`;
   } catch (error) {
     return signal.aborted ? `did not answer within ${durationText(timeoutMs)}` : `did not answer: ${reasonOf(error)}`;
   }
+}
+
+/** Doesn't load undici, because the check runs every few seconds and counts against the node's memory limit. */
+async function ask(url: string, signal: AbortSignal): Promise<Reply> {
+  const get = url.startsWith('https:') ? getHttps : getHttp;
+  // Skip verification: the certificate is for the node's public name, and a restart wouldn't renew it.
+  const request = get(url, { agent: false, rejectUnauthorized: false, signal });
+  const [answer] = (await once(request, 'response')) as [IncomingMessage];
+  // Later errors also end the body, which reports them.
+  request.on('error', () => undefined);
+  const headers = { get: (name: string) => answer.headers[name.toLowerCase()]?.toString() ?? null };
+  return { status: answer.statusCode ?? 0, headers, body: await readBody(answer, MAX_ANSWER_BYTES) };
 }

@@ -65,10 +65,15 @@ export function taskId(id: unknown): string {
 /** A valid `If-Match` value: `*`, or a list of quoted ETags. */
 const TAGS = /^(\*|"[!#-~]*"(, *"[!#-~]*")*)$/;
 
+/** Starts the version of a value on an upstream node. */
+const WRITE_TIME = /^\d{4}-\d\d-\d\dT/;
+
 /** Returns the `If-Match` value for the `etag` option. Throws `BadUsage` if the option is invalid. */
 export function tagOf(etag: unknown): string {
   const tag = typeof etag === 'object' && etag !== null ? (etag as { version?: unknown }).version : etag;
   if (typeof tag === 'string' && TAGS.test(tag)) return tag;
+  if (typeof tag === 'string' && WRITE_TIME.test(tag))
+    throw new BadUsage(`the version '${tag}' is from an upstream node, which does not support conditional writes`);
   throw new BadUsage(
     `option 'etag' must be an entry, the result of a write, or a version including its double quotes; got ${shown(tag)}`,
   );

@@ -102,7 +102,7 @@ const TABLE = {
   task_not_found: { happened: 'no', repeat: 'no' },
   /** A proxy or another server rejected the request. */
   not_a_node: { happened: 'no', repeat: 'elsewhere' },
-  /** A proxy or another server returned 5xx. */
+  /** A proxy or another server returned 5xx, or an unidentified server accepted a write. */
   proxy_failed: { happened: 'maybe', repeat: 'yes' },
   /** The client can't use the response. */
   bad_response: { happened: 'maybe', repeat: 'no' },
@@ -112,7 +112,7 @@ const TABLE = {
   node_too_old: { happened: 'maybe', repeat: 'elsewhere' },
   /** An upstream node doesn't have this call. */
   unknown_call: { happened: 'no', repeat: 'elsewhere' },
-  /** An upstream node wrote the value, but ignored the condition or exact TTL. */
+  /** An upstream node wrote the value, but changed the exact TTL. Behind a proxy, it may also have ignored a condition. */
   option_ignored: { happened: 'partly', repeat: 'no' },
   /** The value isn't text or JSON, or has a newer encryption format. */
   not_readable: { happened: 'no', repeat: 'no' },

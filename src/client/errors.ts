@@ -9,9 +9,10 @@ import {
   retryAfterMs,
   SECRET_VARIABLE,
 } from './http-api.js';
-import { unsendableKeyText } from './key-paths.js';
+import { type Unsendable, unsendableKeyText } from './key-paths.js';
 import { TimeUp } from './time.js';
 import type { Added, FailedAdd } from './types.js';
+import { STORED, unidentifiedText } from './upstream.js';
 
 /** Base class of all errors that this client throws. */
 export class ClientError extends Error {
@@ -181,6 +182,8 @@ export function refusal(
   const againMs = retryAfterMs(status, headers.get('retry-after'));
   if (isFromNode(response)) return refusalOf(url, status, headers.get(ERROR_HEADER), body, againMs);
   const place = redirected ? `${url} (redirected to ${response.url.replace(/[?#].*/s, '')})` : url;
+  if (STORED.includes(status))
+    return Object.assign(new Refused(unidentifiedText(place, status), status, 'proxy_failed'), { isFromNode: false });
   const who = `${place} is not a REPRAM node: it`;
   if (status < 400) return new NotReachable(refusalText(who, status, NOTHING));
   const message = refusalText(who, status, body) + (pathHelp(url, status) || PROXY_HINT);
@@ -189,14 +192,14 @@ export function refusal(
 }
 
 /** Builds the error for a key that can't reach this node intact. Another URL may still work. */
-export function unsendableKey(url: string): Refused {
-  return Object.assign(new Refused(unsendableKeyText(url), 400, 'unsendable_key'), { isFromNode: false });
+export function unsendableKey(url: string, why: Unsendable): Refused {
+  return Object.assign(new Refused(unsendableKeyText(url, why), 400, 'unsendable_key'), { isFromNode: why === 'dots' });
 }
 
-/** Builds the error for a call on a counter or a queue that a node answered with 404. */
-export function unknownCall(url: string): Refused {
+/** Builds the error for a call that upstream nodes don't have. */
+export function unknownCall(url: string, feature: string): Refused {
   const help = pathHelp(url, 404) || ' (upstream nodes serve only plain values)';
-  return new Refused(`${url} has no counters or queues${help}, or is too old for this call`, 501, 'unknown_call');
+  return new Refused(`${url} does not support ${feature}${help}`, 501, 'unknown_call');
 }
 
 /** The versions of our releases before 0.10.0. Upstream nodes send 1.0.0 or more. */
@@ -253,7 +256,7 @@ export function refusalOf(
   againMs: number,
 ): Refused {
   const code = codeOfRefusal(status, sentCode);
-  const help = tokenHelp(status, code, body) || pathHelp(who, status);
+  const help = tokenHelp(status, code, body) || pathHelp(who, status) || keyHelp(status, sentCode, body);
   return refusedWith(refusalText(who, status, body) + help, status, code, againMs);
 }
 
@@ -269,6 +272,11 @@ function tokenHelp(status: number, code: ErrorCode, body: Uint8Array): string {
   if (status === 403 && body.byteLength === 0)
     return ' (set REPRAM_CLIENT_TOKEN to a valid token that may use this key)';
   return code === 'token_required' || code === 'forbidden' ? ' (set REPRAM_CLIENT_TOKEN to a valid token)' : '';
+}
+
+/** The answer to HEAD has no text. Our nodes would send a code. */
+function keyHelp(status: number, sentCode: string | null | undefined, body: Uint8Array): string {
+  return status === 400 && !sentCode && body.byteLength === 0 ? ' (upstream nodes refuse keys with a slash)' : '';
 }
 
 function pathHelp(who: string, status: number): string {

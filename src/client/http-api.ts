@@ -1,8 +1,8 @@
 // Header names are spelled as nodes send them. Use lowercase to look them up in the headers of node:http or undici.
 
 /**
- * Nodes send their version in this header, which distinguishes their responses from those sent by any other server. Go
- * nodes omit it for unknown paths.
+ * Nodes send their version in this header, which distinguishes their responses from those sent by any other server. Some
+ * upstream nodes omit it: see `UpstreamCheck`.
  */
 export const NODE_HEADER = 'X-REPRAM-Node';
 
@@ -90,6 +90,8 @@ export const DATA_PREFIX = '/v1/data/';
 
 /** Creates and deletes many keys. */
 export const CHANGE_PATH = '/v1/change';
+
+export const LOCKS_PATH = '/v1/locks';
 
 /** Returns 200 if the node is ready for clients. It needs no token and isn't rate limited. */
 export const READY_PATH = '/readyz';

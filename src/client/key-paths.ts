@@ -1,4 +1,4 @@
-import { DATA_PREFIX, KEY_HEADER, NODE_HEADER } from './http-api.js';
+import { DATA_PREFIX, ERROR_HEADER, KEY_HEADER, NODE_HEADER } from './http-api.js';
 
 /** Matches a percent-encoded key with an empty, `.` or `..` segment, which proxies merge or resolve. */
 const ODD_SEGMENT = /(?:^|%2F)(?:\.|%2E){0,2}(?:%2F|$)/;
@@ -26,7 +26,11 @@ interface KeyRequester<T extends KeyResponse> {
   hasHeader(reply: T, name: string): boolean;
 }
 
-export function unsendableKeyText(url: string): string {
+/** Why a key can't reach a node: something would rewrite it, or it is `.` or `..` and the node is an upstream node. */
+export type Unsendable = 'rewritten' | 'dots';
+
+export function unsendableKeyText(url: string, why: Unsendable): string {
+  if (why === 'dots') return `${url} is an upstream node, so a key must not be "." or ".."`;
   const advice = 'Make the proxy pass paths and queries unchanged';
   return `${url} cannot take this key: a proxy or the node would rewrite it in the URL path. ${advice}`;
 }
@@ -43,11 +47,11 @@ export class KeyPaths {
   readonly #passed = new Set<string>();
 
   /**
-   * Makes the call. Returns `undefined`, having changed nothing, if the key can't reach this node intact.
+   * Makes the call. Returns the reason, having changed nothing, if the key can't reach this node intact.
    *
    * @param path any API path with its query string. A key must be encoded as a single segment.
    */
-  send<T extends KeyResponse>(url: string, path: string, exchange: KeyRequester<T>): Promise<T | undefined> {
+  send<T extends KeyResponse>(url: string, path: string, exchange: KeyRequester<T>): Promise<T | Unsendable> {
     if (!path.startsWith(DATA_PREFIX)) return exchange.send(path);
     const end = path.includes('?') ? path.indexOf('?') : path.length;
     const [key, query] = [path.slice(DATA_PREFIX.length, end), path.slice(end)];
@@ -57,14 +61,14 @@ export class KeyPaths {
     if (!hasOddSegment && !ODD_CHARACTER.test(key)) return exchange.send(inPath);
     const inQuery = `${DATA_PREFIX}?key=${key}${query.replace('?', '&')}`;
     const probePath = hasOddSegment ? PROBES.segment : PROBES.character;
-    return this.#sendFragile(url, { inQuery, inPath, probePath }, exchange);
+    return this.#sendFragile(url, { key, inQuery, inPath, probePath }, exchange);
   }
 
   async #sendFragile<T extends KeyResponse>(
     url: string,
-    { inQuery, inPath, probePath }: Readonly<Record<'inQuery' | 'inPath' | 'probePath', string>>,
+    { key, inQuery, inPath, probePath }: Readonly<Record<'key' | 'inQuery' | 'inPath' | 'probePath', string>>,
     { send, get, hasHeader }: KeyRequester<T>,
-  ): Promise<T | undefined> {
+  ): Promise<T | Unsendable> {
     if (this.#passed.has(url + probePath)) return send(inPath);
     const reply = await send(inQuery);
     if (hasHeader(reply, KEY_HEADER) || !NOT_UNDERSTOOD.includes(reply.status)) return reply;
@@ -72,9 +76,12 @@ export class KeyPaths {
     // The token, the load or a gateway is at fault, so the call itself would get the same answer.
     if (probe.status > 400 && !NOT_UNDERSTOOD.includes(probe.status)) return probe;
     // If no node answered at all, the URL is wrong and the key isn't to blame.
-    if (!hasHeader(probe, NODE_HEADER)) return hasHeader(reply, NODE_HEADER) ? undefined : reply;
+    if (!hasHeader(probe, NODE_HEADER)) return hasHeader(reply, NODE_HEADER) ? 'rewritten' : reply;
+    // Upstream nodes refuse every key with a slash, and send no code. The probe has a slash too.
+    if (probePath === PROBES.segment && probe.status === 400 && !hasHeader(probe, ERROR_HEADER))
+      return key.includes('%2F') ? probe : 'dots';
     // A 404 with a body means that the path is unknown, not that the key is missing.
-    if (probe.status !== 200 && !(probe.status === 404 && probe.body.length === 0)) return undefined;
+    if (probe.status !== 200 && !(probe.status === 404 && probe.body.length === 0)) return 'rewritten';
     this.#passed.add(url + probePath);
     return send(inPath);
   }

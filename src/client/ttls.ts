@@ -51,7 +51,7 @@ export function secondsIn(ttl: AskedTtl): number | undefined {
   return ttl === KEEP_TTL ? undefined : ttl;
 }
 
-/** Upstream nodes ignore a TTL that they can't parse. */
+/** Upstream nodes adjust a TTL to their limits instead of refusing it. */
 export function checkExact(key: string, asked: AskedTtl, given: number): void {
   if (!isExact(asked) || secondsIn(asked) === given) return;
   const message = `the node stored ${JSON.stringify(key)} for ${given} s instead of exactly ${secondsIn(asked)} s`;

@@ -17,8 +17,9 @@ export interface TtlOptions {
 export interface QuorumOptions {
   /**
    * By default, a read sees every confirmed change, and a write throws `Unconfirmed` unless a majority confirms it. Pass
-   * false to use one node's own copy, which also works offline. A cluster with upstream members, `--replication` 1 or 2,
-   * or `--write-timeout 0` does that by default. There, true makes writes and reads of one key insist on a quorum.
+   * false to use one node's own copy, which also works offline. A cluster with `--replication` 1 or 2, or
+   * `--write-timeout 0`, does that by default. There, true makes writes and reads of one key insist on a quorum. An
+   * upstream node always reads its own copy.
    */
   readonly quorum?: boolean | undefined;
 }

@@ -72,6 +72,11 @@ export class Contact {
     return this.#core.cluster.calls.weakness !== undefined;
   }
 
+  /** Whether a store may return without a quorum by default. Upstream nodes are no excuse, because they confirm writes. */
+  get excusesPending(): boolean {
+    return this.isWeak && this.#core.cluster.calls.weakness !== 'upstream';
+  }
+
   /** Whether this node has ever had a parent. Until then, it holds only its own writes. */
   get hasAttached(): boolean {
     return this.#hasAttached;

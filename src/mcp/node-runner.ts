@@ -30,7 +30,9 @@ const CONTACT_CHANGED = Symbol('contact changed');
 export async function runOnNode(contact: Contact, call: ToolCall, worksOffline = false): Promise<ToolAnswer> {
   if (!contact.needsParent) return runOnce(contact, call, false);
   contact.checkParent();
-  const mayBeLocal = (worksOffline || contact.isWeak) && (isPlainRead(call) || isPlainStore(call));
+  const mayBeLocal = isPlainStore(call)
+    ? worksOffline || contact.excusesPending
+    : (worksOffline || contact.isWeak) && isPlainRead(call);
   await untilAttached(contact, call, mayBeLocal);
   const endMs = performance.now() + waitMsOf(call);
   for (let attempt = call; ; attempt = withWaitUntil(call, endMs)) {
@@ -73,7 +75,7 @@ async function runMarked(contact: Contact, call: ToolCall, isLocal: boolean): Pr
   const copy = isLocal ? new OwnCopy(contact, call.context) : undefined;
   const acceptsUnconfirmed = (): boolean => {
     const kind = (contact.outage ?? before)?.kind;
-    return kind === 'offline' || kind === 'searching' || contact.isWeak;
+    return kind === 'offline' || kind === 'searching' || contact.excusesPending;
   };
   try {
     const answer = await runTool(call, { copy, ...(isLocal && { acceptsUnconfirmed }) });

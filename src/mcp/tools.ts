@@ -155,7 +155,7 @@ async function storePlainly(
   return { key, ...expiryOf(ttl, asked), ...(!quorum && NO_QUORUM) };
 }
 
-/** Tools by name. The first four have the same names, arguments and results as in the MCP server of upstream nodes. */
+/** Tools by name. The first four have the same names, arguments and results as in REPRAM's MCP server. */
 export const TOOLS: Readonly<Record<string, Tool>> = {
   repram_store: tool(
     'destroys',

@@ -69,6 +69,7 @@ test.concurrent.for(
     'test_values.ManyValues',
     'test_values.Enums',
     'test_errors.Codes',
+    'test_upstream.Sopholeth',
     'test_clusters.StandIns',
     'test_clusters.Choice',
     'test_clusters.Growth',

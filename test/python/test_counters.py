@@ -33,7 +33,7 @@ class Counters(unittest.IsolatedAsyncioTestCase):
                 self.assertRaisesRegex(repram.OutcomeUnknown, "incremented", client.increment, "once")
         with served(refusing(503)) as busy, served(refusing(404)) as old, dead_node() as dead:
             self.assertEqual(connect([busy, dead, old, URLS[0]]).increment("once").value, 2)
-            self.assertRaisesRegex(repram.Refused, "has no counters", connect(old).increment, "once")
+            self.assertRaisesRegex(repram.Refused, "does not support counters", connect(old).increment, "once")
             self.assertRaises(repram.NotReachable, connect([old, dead]).increment, "once")
 
     def test_rejects_anything_but_whole_numbers(self):

@@ -249,20 +249,22 @@ class Restart(Case):
 
 class Requests(Case):
     @with_both
-    async def test_an_upstream_node_gets_ordinary_ttls_and_may_answer_202(self, client, key):
-        ttls = []
+    async def test_an_upstream_node_gets_ordinary_ttls_and_its_202_is_unconfirmed(self, client, key):
+        ttls, statuses = [], [202, 202, 201, 201, 201]
 
         def respond(method, path):
             if method == "PUT":
                 ttls.append(path.partition("ttl=")[2])
-                return 202, {}, ""
-            return 200, {"X-Original-TTL": ttls[-1] if ttls[-1].isdigit() else 3600}, ""
+                return statuses.pop(0) if statuses else 202, {}, ""
+            return 200, {"X-Original-TTL": max(300, int(ttls[-1]))}, ""
 
         with patience(), served(stand_in(respond)) as url:
             own = client(url)
             self.assertEqual([(await result(own.put(key, 1, 600))).ttl for _ in range(2)], [600, 600])
-            self.assertEqual(ttls, ["exact:600", "600", "600"])
-            await self.error_of("option_ignored", own.put, key, 1, 600, exact_ttl=True)
+            self.assertEqual(ttls, ["exact:600", "600", "600", "600"])
+            await self.error_of("option_ignored", own.put, key, 1, 5, exact_ttl=True)
+            self.assertFalse((await result(own.put(key, 1, 600, quorum=False))).quorum)
+            await self.error_of("unconfirmed", client(url, timeout=1).put, key, 1)
 
     def test_a_wait_in_a_session_is_current_unless_it_accepts_the_own_copy(self):
         modes, encode = [], repram._sessions.poll_call

@@ -142,7 +142,7 @@ class Queues(unittest.TestCase):
         with served(refusing(404)) as old:
             jobs = connect(old).queue("q")
             for call in (jobs.stats, jobs.take, lambda: jobs.add("x"), lambda: jobs.work(print, concurrency=2)):
-                self.assertRaisesRegex(repram.Refused, "has no queues", call)
+                self.assertRaisesRegex(repram.Refused, "does not support queues", call)
             self.assertTrue(connect([old, URLS[0]]).queue(self.jobs.name).add("x").added)
 
     def test_rejects_bad_arguments(self):

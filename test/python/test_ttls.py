@@ -64,9 +64,9 @@ class Presences(unittest.IsolatedAsyncioTestCase):
                     entry = client.wait("present", after=entry)
         self.assertEqual(sum("cannot renew 'present'" in line and "why" in line for line in logs.output), 1)
 
-    def test_falls_back_to_the_minimum_ttl_of_an_older_node(self):
-        older = stand_in(lambda method, _: (201 if method == "PUT" else 200, {"X-Original-TTL": 300}, ""))
-        with served(older) as url, connect(url) as client, self.assertLogs("repram"):
+    def test_falls_back_to_the_minimum_ttl_of_an_upstream_node(self):
+        upstream = stand_in(lambda method, _: (201 if method == "PUT" else 200, {"X-Original-TTL": 300}, ""))
+        with served(upstream) as url, connect(url) as client, self.assertLogs("repram"):
             self.assertEqual(client.keep("k", 1, ttl=3).ttl, 300)
 
     async def test_runs_the_function_in_the_event_loop_until_the_client_closes(self):

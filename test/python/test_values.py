@@ -283,8 +283,8 @@ class Values(unittest.TestCase):
         with self.assertRaisesRegex(repram.NotReachable, "connection refused"):
             connect(url).get("a")
 
-    def test_works_with_an_older_node(self):
-        class Older(Silent):
+    def test_works_with_an_upstream_node(self):
+        class Upstream(Silent):
             def do_PUT(self):
                 self.rfile.read(int(self.headers["Content-Length"]))
                 self.answer(201)
@@ -301,10 +301,10 @@ class Values(unittest.TestCase):
                     self.send_header(name, value)
                 self.end_headers()
 
-        with served(Older) as url:
+        with served(Upstream) as url:
             written = connect(url).put("old", "x", ttl=60)
             self.assertEqual((written.ttl, written.adjusted, written.version), (300, "raised", "2026-11-20T22:55:40Z"))
-            with self.assertRaisesRegex(repram.Refused, "returned 404"):
+            with self.assertRaisesRegex(repram.Refused, "does not support watch"):
                 next(connect(url).watch())
             self.repram.put("older/1", "x")
             self.assertEqual(next(connect([url, URLS[0]]).watch("older/", existing=True)).key, "older/1")

@@ -94,6 +94,9 @@ def tag_of(etag: object) -> str:
     tag = getattr(etag, "version", etag)
     if isinstance(tag, str) and _TAGS.fullmatch(tag):
         return text_of(tag)
+    # On an upstream node, the version is the time of the write.
+    if isinstance(tag, str) and re.match(r"\d{4}-\d\d-\d\dT", tag):
+        raise BadUsage(f"the version {tag!r} is from an upstream node, which does not support conditional writes")
     raise BadUsage(
         f"option 'etag' must be an entry, the result of a write, or a version including its double quotes; got {tag!r}"
     )

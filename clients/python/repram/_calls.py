@@ -191,15 +191,14 @@ class Calls:
     ) -> Written:
         if not isinstance(cache, bool):
             raise BadUsage("option 'cache' must be True or False")
-        # An upstream node takes its default instead of an exact TTL, and only an answer shows the kind of node.
-        was_upstream, began = self.nodes.is_upstream, now()
-        answer = await self._put(key, body, asked, cache, was_upstream)
-        if self.quorum is not False and answer.is_unconfirmed:
-            answer, was_upstream = await self._repeat(key, body, asked, cache, began), False
-        if answer.is_upstream_write != was_upstream and asked is not None and self.exact_ttl is None:
+        began = now()
+        answer, has_right_ttl = await self._put(key, body, asked, cache)
+        if not has_right_ttl:
             with unconfirmed_if(lambda: True, key):
-                answer = await self._put(key, body, asked, cache, answer.is_upstream_write)
-        if answer.status == 202 and (not answer.is_weak if self.quorum is None else self.quorum):
+                answer, _ = await self._put(key, body, asked, cache)
+        if self.quorum is not False and answer.is_unconfirmed:
+            answer = await self._repeat(key, body, asked, cache, began)
+        if answer.status == 202 and self.quorum:
             raise _unconfirmed(key)
         told = answer
         if answer.is_upstream_write:
@@ -211,15 +210,16 @@ class Calls:
     async def _repeat(self, key: str, body: bytes, asked: Optional[int], cache: bool, began: float) -> Answer:
         """
         Repeats a write until a majority confirms it. Each repeat follows a current read, which waits for a majority.
-        Otherwise the repeats would fill an offline node's outbox.
+        Otherwise the repeats would fill an offline node's outbox. Upstream nodes have no repair, so only a repeat
+        brings the value to a peer that has missed it.
         """
         pause = AGAIN
         try:
             while now() + pause < began + self.nodes.timeout:
                 await self.open.pause(pause)
                 await self.nodes.ask(Call("HEAD", self.read_path(key), self.open, spent=now() - began))
-                answer = await self._put(key, body, asked, cache, False, now() - began)
-                if not answer.is_unconfirmed:
+                answer, has_right_ttl = await self._put(key, body, asked, cache, now() - began)
+                if has_right_ttl and not answer.is_unconfirmed:
                     return answer
                 pause = min(2 * pause, _MAX_PAUSE)
         except ClientError as error:
@@ -229,9 +229,15 @@ class Calls:
         raise _unconfirmed(key)
 
     async def _put(
-        self, key: str, body: bytes, asked: Optional[int], cache: bool, for_upstream: bool, spent: float = 0
-    ) -> Answer:
-        is_exact = not for_upstream if self.exact_ttl is None else self.exact_ttl
+        self, key: str, body: bytes, asked: Optional[int], cache: bool, spent: float = 0
+    ) -> Tuple[Answer, bool]:
+        """
+        Also returns whether the value got the right TTL. An upstream node takes its default instead of an exact TTL,
+        and only an answer shows the kind of node.
+        """
+        wants_exact = self.exact_ttl is not False
+        for_upstream = self.nodes.is_upstream
+        is_exact = wants_exact and not for_upstream
         path = path_of(key) + ("" if asked is None else f"?ttl={self.ttl_text(asked) if is_exact else asked}")
         if cache:
             path = with_parameter(path, "cache=true")
@@ -244,7 +250,7 @@ class Calls:
         call.stores, call.assumed_ttl = key, assumed_ttl(asked, is_exact)
         answer = await self.nodes.ask(call)
         self.nodes.is_upstream = answer.is_upstream_write
-        return answer
+        return answer, asked is None or not wants_exact or for_upstream == answer.is_upstream_write
 
     def is_own_claim(self, stored: Entry, start: bytes) -> bool:
         """A value that can't be decrypted belongs to a holder with a different secret, or with none."""
@@ -344,7 +350,7 @@ class Calls:
         """Reports and returns how the node changed the TTL of a value."""
         how = adjustment(asked, given)
         if how and self.exact_ttl:
-            # Upstream nodes ignore a TTL that they can't parse.
+            # Upstream nodes adjust a TTL to their limits instead of refusing it.
             message = f"the node stored {key!r} for {given} s instead of exactly {asked} s"
             raise with_code(Refused(f"{message} (upstream nodes have no exact TTLs)", 400), "option_ignored")
         if warns:

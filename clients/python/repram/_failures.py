@@ -11,6 +11,7 @@ from typing import Optional
 from ._errors import Busy, ClientError, Full, NotReachable, Refused, TimeUp, TooLarge, with_code
 from ._proxies import proxy_for
 from ._request import Answer
+from ._upstream import STORED
 
 LOGIN_HELP = " (put a valid user:password@ in the proxy's URL)"
 
@@ -55,10 +56,20 @@ def too_old(url: str, answer: Answer) -> Optional[Refused]:
     return with_code(Refused(message, 501), "node_too_old")
 
 
+def unknown_call(url: str, feature: str) -> Refused:
+    """Returns the error for a call that upstream nodes don't have."""
+    message = f"{url} does not support {feature} (upstream nodes serve only plain values)"
+    return with_code(Refused(message, 404), "unknown_call")
+
+
 def refusal(url: str, answer: Answer) -> ClientError:
     """Converts an unexpected response to an error."""
     status, code, is_from_node = answer.status, answer.code, answer.is_from_node
     route = url if is_from_node else _route_to(url)
+    if status in STORED and not is_from_node:
+        # It may be a node that has stored the value.
+        message = f"{route} returned {status}, but we cannot tell from /v1/health whether it is a REPRAM node"
+        return with_code(Refused(message, status, is_from_node=False), "proxy_failed")
     if route != url:
         who = f"the request to {route}"
     else:
@@ -74,6 +85,9 @@ def refusal(url: str, answer: Answer) -> ClientError:
         message += f" (set REPRAM_CLIENT_TOKEN to a valid token{scope})"
     elif code == "not_allowed" and not words:
         message += " (see --allow-from and --allow-origin on the node)"
+    elif status == 400 and is_from_node and not words and "x-repram-error" not in answer.headers:
+        # The answer to HEAD has no text.
+        message += " (upstream nodes refuse keys with a slash)"
     elif status == 407 and route != url:
         message += LOGIN_HELP
     elif status < 500 and not is_from_node:

@@ -19,7 +19,7 @@ from ._arguments import DATA, base_url
 from ._clock import now
 from ._deadlines import Deadlines
 from ._errors import BadUsage, ClientError, NotReachable, Refused, TimeUp, is_passing, with_code
-from ._failures import refusal, too_old, unreachable
+from ._failures import refusal, too_old, unknown_call, unreachable
 from ._http import Connection
 from ._identities import Identities
 from ._io import TICK, Limits, in_background, run_blocking
@@ -31,6 +31,7 @@ from ._retries import Retries
 from ._sessions import Sessions
 from ._survey import Survey
 from ._unconfirmed import UnconfirmedWrites
+from ._upstream import is_ours, is_upstream_health, looks_upstream
 
 # The least time between two warnings about a node that is cut off, in seconds.
 _WARNING_REST = 60
@@ -63,6 +64,9 @@ _NOT_UNDERSTOOD = (400, 404, 405)
 
 # The seconds that a call gets after its list has failed. With less, it could turn a refusal into an unknown outcome.
 _LEAST_LEFT = 1
+
+# Upstream nodes rate limit their health checks too. We ask this often, once a second.
+_RATE_LIMITED_TRIES = 5
 
 _NO_CONTACT = ("not_reachable", "unconfirmed")
 
@@ -133,6 +137,8 @@ class Nodes:
         self._path_only: Set[Tuple[str, str]] = set()
         # Whether an upstream node answered the last plain write.
         self.is_upstream = False
+        # The URLs whose latest health check showed an upstream node.
+        self._upstream_urls: Set[str] = set()
         # Ends the query string of a wait or a watch. It asks the node to tell us early if it is cut off.
         self.failover_query = "&failover=true" if self.can_fail_over else ""
         # The latest search for a node that isn't cut off, and when a search last found none.
@@ -371,20 +377,37 @@ class Nodes:
         if self.identities.of[url].cluster or self.identities.enclave.of[url]:
             # Even if the call gets no answer, it must not be repeated in another cluster or enclave.
             self.identities.use(url)
+        # An upstream node would ignore a condition and write.
+        if url in self._upstream_urls and call.needs and await self._is_still_upstream(url, attempt):
+            raise unknown_call(url, call.needs)
         if call.uses_session:
             return await self._sessions[url].ask(call, attempt)
         return await self._request(url, call, attempt)
+
+    async def _is_still_upstream(self, url: str, attempt: Attempt) -> bool:
+        """One of our nodes may have replaced the upstream node."""
+        await self._ask_aside(url, attempt.call.aside(_HEALTH), attempt)
+        return url in self._upstream_urls
+
+    async def _ask_aside(self, url: str, aside: Call, attempt: Attempt) -> Answer:
+        """Sends a request that precedes the attempt's call. If it is lost, that call has still not been applied."""
+        try:
+            return await self._exchange(url, aside, attempt)
+        except NotReachable as error:
+            error._may_have_happened = False
+            raise
 
     async def _request(self, url: str, call: Call, attempt: Attempt) -> Answer:
         send = self._exchange_key if call.path.startswith(DATA) else self._exchange
         answer = await send(url, call, attempt)
         if answer.is_from_node and call.is_expected(answer):
             return answer
-        if call.feature and answer.is_from_node and answer.status == 404:
-            why = "(upstream nodes serve only plain values), or is too old for this call"
-            message = f"{url} has no {call.feature} {why}"
-            raise with_code(Refused(message, 404), "unknown_call")
-        raise refusal(url, answer)
+        raise _rejection(url, call, answer)
+
+    async def stream_rejection(self, url: str, call: Call, attempt: Attempt, answer: Answer) -> ClientError:
+        """Returns the error for an unexpected response from `open`."""
+        await self._identify(url, call, attempt, answer)
+        return _rejection(url, call, answer)
 
     async def _exchange_key(self, url: str, call: Call, attempt: Attempt) -> Answer:
         """
@@ -401,24 +424,26 @@ class Nodes:
             answer = await self._exchange(url, replace(call, path=in_query), attempt)
             if answer.status not in _NOT_UNDERSTOOD or "x-repram-key" in answer.headers:
                 return answer
-            await self._probe(url, Call("GET", probe_path, call.limits), attempt, answer)
+            await self._probe(url, key, Call("GET", probe_path, call.limits), attempt, answer)
             self._path_only.add((url, probe_path))
         path = call.path if has_odd_segment else call.path.replace("%2F", "/")
         in_path = Call(call.method, path, call.limits, call.headers, call.body, call.waits, call.changes, call.clock)
         return await self._exchange(url, in_path, attempt)
 
-    async def _probe(self, url: str, probe: Call, attempt: Attempt, rejection: Answer) -> None:
+    async def _probe(self, url: str, key: str, probe: Call, attempt: Attempt, rejection: Answer) -> None:
         """Raises unless the probe reaches a node as a valid key. `rejection` is the response to the query form."""
-        try:
-            answer = await self._exchange(url, probe, attempt)
-        except NotReachable as error:
-            # Only the probe was lost. The call itself has not been applied.
-            error._may_have_happened = False
-            raise
+        answer = await self._ask_aside(url, probe, attempt)
         if answer.status >= 400 and answer.status not in _NOT_UNDERSTOOD:
             raise refusal(url, answer)
         if not (answer.is_from_node or rejection.is_from_node):
             raise refusal(url, rejection)
+        # Upstream nodes refuse every key with a slash, and send no code. That probe has a slash too.
+        is_upstream_refusal = answer.is_from_node and answer.status == 400 and "x-repram-error" not in answer.headers
+        if is_upstream_refusal and _ODD_SEGMENT.search(key):
+            if "/" in key:
+                raise refusal(url, answer)
+            message = f'{url} is an upstream node, so a key must not be "." or ".."'
+            raise with_code(Refused(message, 400), "unsendable_key")
         if not (answer.is_from_node and probe.is_expected(answer)):
             message = (
                 f"{url} cannot take this key: a proxy or the node would rewrite it in the URL path. "
@@ -436,9 +461,36 @@ class Nodes:
                 raise unreachable(url, error, True) from error
             raise
         self.connections.keep(call.limits.io, connection)
+        await self._identify(url, call, attempt, answer)
         if call.path == _HEALTH and _passes_check(answer):
             self.identities.enclave.heard_health(url, answer.body)
         return answer
+
+    async def _identify(self, url: str, call: Call, attempt: Attempt, answer: Answer) -> None:
+        """
+        Adds the node's header if the answer comes from an upstream node that omits it. The first such answer costs a
+        health check. Our own nodes always send that header, so they get no extra request.
+        """
+        is_health = call.path == _HEALTH and answer.status == 200
+        if is_health and is_upstream_health(answer):
+            self._upstream_urls.add(url)
+        elif url in self._upstream_urls and (is_health or is_ours(answer)):
+            self._upstream_urls.discard(url)
+        if answer.is_from_node or not looks_upstream(call.path, answer):
+            return
+        if call.path != _HEALTH:
+            await self._ask_if_upstream(url, call.aside(_HEALTH), attempt)
+        if url in self._upstream_urls:
+            answer.headers = {**answer.headers, "x-repram-node": ""}
+            self._heard(url, call, answer)
+
+    async def _ask_if_upstream(self, url: str, health: Call, attempt: Attempt) -> None:
+        # The call has had its response. A refused connection must not make it look unsent.
+        with suppress(NotReachable):
+            for _ in range(_RATE_LIMITED_TRIES):
+                if url in self._upstream_urls or (await self._exchange(url, health, attempt)).status != 429:
+                    return
+                await attempt.pause(min(1, attempt.timeout()))
 
     async def open(self, url: str, call: Call, attempt: Attempt) -> Tuple[Connection, Answer]:
         """Returns the response as soon as its headers arrive. Follows redirects from nodes that have been replaced."""
@@ -481,6 +533,12 @@ class Nodes:
         if self.can_fail_over and self.identities.is_chosen and self._surveyed_by != os.getpid():
             self._surveyed_by = os.getpid()
             in_background(partial(_survey, weakref.ref(self)))
+
+
+def _rejection(url: str, call: Call, answer: Answer) -> ClientError:
+    if call.needs and answer.is_from_node and answer.status == 404:
+        return unknown_call(url, call.needs)
+    return refusal(url, answer)
 
 
 def _passes_check(health: Answer) -> bool:

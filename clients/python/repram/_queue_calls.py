@@ -41,7 +41,14 @@ def attempts(max_attempts: Optional[int]) -> Optional[int]:
 
 
 def _counts(stats: Any) -> Tuple[int, int, int, int, Optional[int], int]:
-    return stats["waiting"], stats["running"], stats["delayed"], stats["set_aside"], stats["oldest_age"], stats["expired"]
+    return (
+        stats["waiting"],
+        stats["running"],
+        stats["delayed"],
+        stats["set_aside"],
+        stats["oldest_age"],
+        stats["expired"],
+    )
 
 
 async def list_queues(calls: Calls, prefix: str) -> List[QueueInfo]:

@@ -72,14 +72,9 @@ class Answer:
         return "x-original-ttl" not in self.headers
 
     @property
-    def is_weak(self) -> bool:
-        """For a 202: whether the node's cluster can't promise confirmed writes."""
-        return self.is_upstream_write or "x-repram-weak" in self.headers
-
-    @property
     def is_unconfirmed(self) -> bool:
-        """Whether this write lacks its quorum on a node that promises confirmed writes."""
-        return self.status == 202 and not self.is_weak
+        """Whether this write lacks its quorum, and the node hasn't said that it can't promise confirmed writes."""
+        return self.status == 202 and "x-repram-weak" not in self.headers
 
     @property
     def words(self) -> str:
@@ -186,6 +181,19 @@ class Call:
         if self.method == "PUT":
             return "put"
         return "queue" if self.has_deadline else "read"
+
+    @property
+    def needs(self) -> str:
+        """Names what the call needs from a node, if upstream nodes don't have it."""
+        if self.feature:
+            return self.feature
+        if self.is_claim or self.path.startswith("/v1/locks"):
+            return "locks"
+        if self.path.startswith("/v1/watch"):
+            return "watch"
+        if self.method == "DELETE":
+            return "deletes"
+        return "conditional writes" if self.changes else ""
 
     def aside(self, path: str) -> Call:
         """Returns a GET with this call's limits and clock, such as a health check."""

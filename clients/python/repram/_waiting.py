@@ -27,7 +27,7 @@ WAIT = 20
 # The shortest wait that a node tells apart from no wait, in seconds.
 LEAST_WAIT = 0.001
 
-# Minimum interval between polls, in seconds. A poll ends at once if it finds no connection, or reaches an upstream node.
+# Minimum interval between polls, in seconds. A poll ends at once if it finds no connection or reaches an upstream node.
 PAUSE = 1
 
 # Maximum number of long polls over HTTP, for all nodes together.

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 from contextlib import suppress
-from dataclasses import replace
 from datetime import datetime
 from math import inf
 from typing import Any, AsyncGenerator, Dict, List, Mapping, Optional, Set, Tuple
@@ -13,8 +12,8 @@ from typing import Any, AsyncGenerator, Dict, List, Mapping, Optional, Set, Tupl
 from ._arguments import Duration, end_after, is_zero, path_of, utf8
 from ._calls import Calls
 from ._clock import now
-from ._errors import Busy, ClientError, Ended, NotReachable, Refused, final_denial, is_denial, is_passing, is_unsuitable
-from ._failures import refusal, unreachable
+from ._errors import Busy, ClientError, Ended, NotReachable, final_denial, is_denial, is_passing, is_unsuitable
+from ._failures import unknown_call, unreachable
 from ._io import Limits, closing
 from ._listing import aged, list_keys, with_query
 from ._liveness import FAIL
@@ -166,8 +165,7 @@ class _Watch:
         if is_denial(error):
             self._was_denied = True
             await self._nodes.denied_by(url, self._limits)
-        # Upstream nodes have no `/v1/watch` and return 404, so try the next node.
-        elif not (is_passing(error) or is_unsuitable(error) or (isinstance(error, Refused) and error.status == 404)):
+        elif not (is_passing(error) or is_unsuitable(error)):
             raise error
         may_be_final = self._was_denied and len(self._errors) == len(self._nodes.urls)
         if may_be_final and (denial := final_denial(self._errors, self._last[0] if self._last else None)):
@@ -177,7 +175,7 @@ class _Watch:
         """Reports the existing values from one listing, without opening a stream."""
         async for item in list_keys(self._calls, self._prefix, self._limits, {"details": "true", **self._values}):
             if isinstance(item, str):
-                raise Refused("the node is an upstream node, which does not support watch", 200)
+                raise unknown_call(self._nodes.urls[0], "watch")
             if change := await self._written(item, None):
                 yield change
 
@@ -263,7 +261,8 @@ class _Watch:
         connection, response = await self._nodes.open(url, call, attempt)
         try:
             if response.status != 200 or not response.is_from_node:
-                raise refusal(url, replace(response, body=await connection.read_all(attempt)))
+                response.body = await connection.read_all(attempt)
+                raise await self._nodes.stream_rejection(url, call, attempt, response)
             text, attempt.held = b"", inf
             # A forked child reconnects, because reading from this connection would take events from its parent.
             pid = os.getpid()

@@ -50,7 +50,7 @@ export interface NodeStatus extends Infer<typeof nodeStatus> {}
 /** The root list section of a node's status. Nodes may add fields, states and codes. */
 export interface RootListStatus extends NonNullable<NodeStatus['omega']> {}
 
-const children = z.array(object({ id: z.string(), enclave: z.string().optional() }));
+const children = listOf(object({ id: z.string(), enclave: z.string().optional() }));
 
 export const topologyPeer = openObject({
   id: z.string(),

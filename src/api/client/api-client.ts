@@ -18,6 +18,7 @@ import {
   retryAfterMs,
 } from '../../client/http-api.js';
 import { KeyPaths, unsendableKeyText } from '../../client/key-paths.js';
+import { UpstreamCheck } from '../../client/upstream.js';
 import {
   BEGIN_PATH,
   DRAIN_PATH,
@@ -70,6 +71,7 @@ import {
   notANode,
   type RequestLocation,
   refused,
+  replyOf,
   ttlQuery,
   unreachable,
 } from './exchange.js';
@@ -101,6 +103,7 @@ export class ApiClient {
   /** The header that carries the client token, if one is set. */
   readonly #shown: Pick<HttpCall, 'headers'>;
   readonly #keyPaths = new KeyPaths();
+  readonly #upstream = new UpstreamCheck();
   #isCutOff = false;
 
   constructor(ports: ApiClientPorts, options: ApiClientOptions) {
@@ -138,9 +141,7 @@ export class ApiClient {
 
   /** Rejects unless the node responds. A proxy's 5xx doesn't count. */
   async ping(signal: AbortSignal): Promise<void> {
-    const { origin, prefix } = this.#node;
-    const limits = { signal, timeoutMs: this.#timeoutMs, maxBytes: MAX_JSON_BYTES };
-    const answer = await this.#ports.request({ method: 'GET', origin, path: prefix + HEALTH_PATH, ...limits });
+    const answer = await this.#askHealth(signal);
     if (answer.status >= 500) expectNode(this.url, answer);
   }
 
@@ -344,7 +345,9 @@ export class ApiClient {
     const open = async (place: RequestLocation, timeoutMs: number) => {
       const shown = this.#shownAt(place, path);
       const stream = await openStream({ ...place, ...shown, silenceMs: MAX_SILENCE_MS, signal, timeoutMs });
-      return stream.status === 200 ? stream : { ...stream, body: await readBody(stream.body, MAX_JSON_BYTES) };
+      if (stream.status === 200) return stream;
+      const { status, headers = {} } = stream;
+      return this.#identified(path, { status, headers, body: await readBody(stream.body, MAX_JSON_BYTES) });
     };
     const { body, ...head } = await this.#ask(path, (place, ms) => followRedirects(place, ms, open), signal);
     if (body instanceof Uint8Array) throw refused(this.url, { ...head, body });
@@ -378,7 +381,9 @@ export class ApiClient {
   /** Sends a management request. Never follows redirects, so the admin token only reaches the configured node. */
   #manage(method: HttpCall['method'], path: string, body?: Uint8Array): Promise<HttpAnswer> {
     const call = { method, headers: this.#authorization, maxBytes: MAX_JSON_BYTES, ...(body && { body }) };
-    return this.#ask(path, (place, timeoutMs) => this.#ports.request({ ...call, ...place, timeoutMs }));
+    return this.#ask(path, async (place, timeoutMs) =>
+      this.#identified(path, await this.#ports.request({ ...call, ...place, timeoutMs })),
+    );
   }
 
   #call(call: ClientCall): Promise<HttpAnswer> {
@@ -388,18 +393,31 @@ export class ApiClient {
         get: (path) => this.#send({ method: 'GET', path, maxBytes: MAX_VALUE_BYTES }, timeoutMs),
         hasHeader: (reply, name) => headerText(reply, name) !== undefined,
       });
-      if (answer !== undefined) return answer;
-      throw new RepramError('REQUEST_FAILED', unsendableKeyText(this.url), {
+      if (typeof answer !== 'string') return answer;
+      throw new RepramError('REQUEST_FAILED', unsendableKeyText(this.url, answer), {
         meta: { url: this.url, code: 'unsendable_key' },
       });
     });
   }
 
-  #send({ path, ...call }: ClientCall, timeoutMs: number): Promise<HttpAnswer> {
+  async #send({ path, ...call }: ClientCall, timeoutMs: number): Promise<HttpAnswer> {
     const { origin, prefix } = this.#node;
     const request = (place: RequestLocation, leftMs: number) =>
       this.#ports.request({ ...call, ...place, ...this.#shownAt(place, path), timeoutMs: leftMs });
-    return followRedirects({ origin, path: prefix + path }, timeoutMs, request);
+    return this.#identified(path, await followRedirects({ origin, path: prefix + path }, timeoutMs, request));
+  }
+
+  /** Adds `NODE_HEADER` if the answer comes from an upstream node that omits it. */
+  async #identified(path: string, answer: HttpAnswer): Promise<HttpAnswer> {
+    const askHealth = async () => replyOf(await this.#askHealth());
+    if (!(await this.#upstream.vouchesFor(path, replyOf(answer), askHealth))) return answer;
+    return { ...answer, headers: { ...answer.headers, [NODE_HEADER.toLowerCase()]: '' } };
+  }
+
+  #askHealth(signal?: AbortSignal): Promise<HttpAnswer> {
+    const { origin, prefix } = this.#node;
+    const limits = { ...(signal && { signal }), timeoutMs: this.#timeoutMs, maxBytes: MAX_JSON_BYTES };
+    return this.#ports.request({ method: 'GET', origin, path: prefix + HEALTH_PATH, ...limits });
   }
 
   /**

@@ -15,6 +15,7 @@ import {
   parseNodeUrl,
   refusalText,
 } from '../../client/http-api.js';
+import { type Reply, STORED, unidentifiedText } from '../../client/upstream.js';
 import { bearerToken } from '../../config/tokens.js';
 import { LIFETIME_FORM } from '../../config/value-types.js';
 import { pathSegment } from '../../network/envelope/paths.js';
@@ -65,6 +66,10 @@ export function headerText({ headers }: Pick<HttpStream, 'headers'>, name: strin
   return typeof value === 'string' ? value : value?.[0];
 }
 
+export function replyOf(answer: HttpAnswer): Reply {
+  return { status: answer.status, body: answer.body, headers: { get: (name) => headerText(answer, name) ?? null } };
+}
+
 export function headerSeconds(answer: HttpAnswer, name: string): number | undefined {
   const text = headerText(answer, name);
   return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined;
@@ -89,7 +94,11 @@ export function reasonOf(error: unknown, timeoutMs: number): string {
 export function refused(url: string, answer: Head & Pick<HttpAnswer, 'body'>): RepramError {
   const { status, body } = answer;
   const code = codeOfRefusal(status, headerText(answer, ERROR_HEADER));
-  return new RepramError('REQUEST_FAILED', printable(refusalText(url, status, body)), { meta: { url, status, code } });
+  // Our nodes send a code with every refusal.
+  const isUnknownToUpstream = status === 404 && headerText(answer, ERROR_HEADER) === undefined;
+  const help = isUnknownToUpstream ? ' (upstream nodes do not support this call)' : '';
+  const message = printable(refusalText(url, status, body)) + help;
+  return new RepramError('REQUEST_FAILED', message, { meta: { url, status, code } });
 }
 
 /** Builds the error for a response that no REPRAM node would send. */
@@ -106,6 +115,8 @@ export function notANode(url: string, path: string): RepramError {
 export function expectNode(url: string, answer: Head & { readonly body: unknown }): void {
   if (headerText(answer, NODE_HEADER) !== undefined) return;
   const { status, body } = answer;
+  if (STORED.includes(status))
+    throw new RepramError('REQUEST_FAILED', unidentifiedText(url, status), { meta: { url, code: 'proxy_failed' } });
   const who = `${url} is not a REPRAM node: it`;
   const words = refusalText(who, status, status >= 400 && body instanceof Uint8Array ? body : new Uint8Array(0));
   const code = status < 500 ? 'not_a_node' : 'proxy_failed';

@@ -68,7 +68,7 @@ export class Changes {
     if (status === 412) return undefined;
     const seconds = secondsIn(asked) ?? 0;
     const { ttl = seconds, expiresIn, version, fence } = facts;
-    // Upstream nodes ignore the condition and always write.
+    // An upstream node gets such a call only if a proxy hid it from our health check. It ignores the condition.
     if (fence === undefined) {
       const message = `the node does not support conditional writes and wrote '${key}' unconditionally`;
       throw new Refused(message, status, 'option_ignored');

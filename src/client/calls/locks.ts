@@ -2,6 +2,7 @@ import { claimIn, holdingOf } from '../claim-text.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ValueMetadata } from '../connection/stream.js';
 import { readableBytes } from '../entry.js';
+import { LOCKS_PATH } from '../http-api.js';
 import { jsonIn } from '../json-answers.js';
 import type { LockInfo } from '../types.js';
 import type { ListQuery } from './keys.js';
@@ -17,7 +18,7 @@ export async function* listLocks(nodes: Nodes, values: Values, query: ListQuery)
   const { prefix, signal, isCurrent } = query;
   let cursor = query.after;
   do {
-    const path = `/v1/locks?${new URLSearchParams({ prefix, ...(cursor && { cursor }) })}`;
+    const path = `${LOCKS_PATH}?${new URLSearchParams({ prefix, ...(cursor && { cursor }) })}`;
     const page = jsonIn<LockPage>(await nodes.ask({ method: 'GET', path, signal, isCurrent }), 'locks');
     for (const item of page.locks) {
       const entry = await values.entryOf(item, query);

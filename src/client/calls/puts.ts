@@ -23,6 +23,12 @@ export interface PlainPut extends Pick<NodeRequest, 'signal' | 'timeoutMs'> {
   readonly isForced?: boolean | undefined;
 }
 
+interface Sent {
+  readonly answer: ClientAnswer;
+  /** Only an answer shows which kind of node this is. If we guessed wrong, the value has the wrong TTL. */
+  readonly hasRightTtl: boolean;
+}
+
 /** Sends plain writes, and checks that the node did what the caller asked for. */
 export class Puts {
   readonly #nodes: Nodes;
@@ -36,30 +42,30 @@ export class Puts {
   async write(put: PlainPut, body: RequestBody): Promise<Written> {
     const { key, ttl: asked, signal, timeoutMs } = put;
     const endMs = performance.now() + (timeoutMs ?? this.#nodes.timeoutMs);
-    let [sent, answer] = await this.#send(put, body);
-    if (put.quorum !== false && isUnconfirmed(answer)) [sent, answer] = await this.#repeat(put, body, endMs);
     const failAfterStoring = (error: unknown): never => {
       throw signal?.aborted ? error : unconfirmedAfter(key, error);
     };
-    // Only an answer shows which kind of node this is. If we guessed wrong, the value has the wrong TTL.
-    if (sent !== this.#ttlFor(put, isUpstream(answer)))
-      [sent, answer] = await this.#send(put, body).catch(failAfterStoring);
+    let sent = await this.#send(put, body);
+    if (!sent.hasRightTtl) sent = await this.#send(put, body).catch(failAfterStoring);
+    const needsRepeat = put.quorum !== false && isUnconfirmed(sent.answer);
+    const answer = needsRepeat ? await this.#repeat(put, body, endMs) : sent.answer;
     const quorum = answer.status === 201;
-    if (!quorum && (put.quorum ?? !(answer.isWeak || isUpstream(answer)))) throw unconfirmed(key);
+    if (!quorum && put.quorum) throw unconfirmed(key);
     const { ttl = asked ?? 0, version } = isUpstream(answer)
       ? (await this.#nodes.ask({ method: 'HEAD', path: dataPath(key), signal, timeoutMs }).catch(failAfterStoring))
           .facts
       : answer.facts;
-    checkExact(key, sent, ttl);
+    checkExact(key, askedTtl('ttl', asked, put.exactTtl ?? !isUpstream(answer)), ttl);
     const written = { key, ttl, quorum, version };
     return asked === undefined || asked === ttl ? written : { ...written, adjusted: ttl > asked ? 'raised' : 'cut' };
   }
 
   /**
    * Repeats a write until a majority confirms it. Each repeat follows a current read, which waits for a majority.
-   * Otherwise the repeats would fill an offline node's outbox.
+   * Otherwise the repeats would fill an offline node's outbox. Upstream nodes have no repair, so only a repeat brings
+   * the value to a peer that has missed it.
    */
-  async #repeat(put: PlainPut, body: RequestBody, endMs: number): Promise<[AskedTtl, ClientAnswer]> {
+  async #repeat(put: PlainPut, body: RequestBody, endMs: number): Promise<ClientAnswer> {
     const { key, signal } = put;
     const read = { method: 'HEAD', path: dataPath(key), value: { key }, isCurrent: true, signal } as const;
     const leftMs = (): number => endMs - performance.now();
@@ -67,8 +73,8 @@ export class Puts {
       for (let pauseMs = AGAIN_MS; pauseMs < leftMs(); pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
         await pause(pauseMs, signal);
         await this.#nodes.ask({ ...read, timeoutMs: leftMs() });
-        const [sent, answer] = await this.#send({ ...put, timeoutMs: leftMs() }, body);
-        if (!isUnconfirmed(answer)) return [sent, answer];
+        const { answer, hasRightTtl } = await this.#send({ ...put, timeoutMs: leftMs() }, body);
+        if (hasRightTtl && !isUnconfirmed(answer)) return answer;
       }
     } catch (cause) {
       throw cause instanceof ClientError && !signal?.aborted ? unconfirmed(key, { cause }) : cause;
@@ -77,10 +83,10 @@ export class Puts {
   }
 
   #ttlFor({ ttl, exactTtl }: PlainPut, isForUpstream: boolean): AskedTtl {
-    return askedTtl('ttl', ttl, exactTtl ?? !isForUpstream);
+    return askedTtl('ttl', ttl, exactTtl !== false && !isForUpstream);
   }
 
-  async #send(put: PlainPut, body: RequestBody): Promise<[AskedTtl, ClientAnswer]> {
+  async #send(put: PlainPut, body: RequestBody): Promise<Sent> {
     const { key, isCache, isForced, signal, timeoutMs } = put;
     const ttl = this.#ttlFor(put, this.#isUpstream);
     const query = [ttl !== undefined && `ttl=${ttl}`, isCache && 'cache=true', isForced && 'force=true'];
@@ -88,7 +94,7 @@ export class Puts {
     const value = { key, ttl, isCache, isForced };
     const answer = await this.#nodes.ask({ method: 'PUT', path, value, body, signal, timeoutMs });
     this.#isUpstream = isUpstream(answer);
-    return [ttl, answer];
+    return { answer, hasRightTtl: ttl === this.#ttlFor(put, this.#isUpstream) };
   }
 }
 

@@ -340,7 +340,7 @@ class Watch {
 }
 
 function isMissing(error: unknown): boolean {
-  return error instanceof Refused && error.status === 404;
+  return error instanceof Refused && (error.status === 404 || error.code === 'unknown_call');
 }
 
 /** Sessions mark their answers instead of sending this event. */

@@ -18,11 +18,13 @@ import {
 import { KeyPaths } from '../key-paths.js';
 import { MAX_BODY_BYTES } from '../session-format.js';
 import { noAnswerWithin, within } from '../time.js';
+import { UpstreamCheck } from '../upstream.js';
 import type { Attempt } from './attempt.js';
 import type { Deadlines } from './deadlines.js';
 import type { Exchange, ExchangeRequest, Fetch, HttpReply } from './exchange.js';
 import { DROPPED_MS, LEAVE_MS, type Liveness, type Reach, STALE_MS } from './liveness.js';
 import {
+  featureOf,
   isChange,
   isExpected,
   isOnQueue,
@@ -65,6 +67,7 @@ export class HttpChannel {
   readonly #liveness: Liveness;
   readonly #report: Report;
   readonly #keyPaths = new KeyPaths();
+  readonly #upstream = new UpstreamCheck();
   /** Whether the node has reported its time, and so allows `DEADLINE_HEADER`. */
   #isTimed = false;
   /** An estimate, because `fetch` hides its connections. */
@@ -119,14 +122,23 @@ export class HttpChannel {
 
   async #send(attempt: Attempt, signal: AbortSignal): Promise<ClientAnswer | Error> {
     const { method, body } = attempt.call;
+    const feature = this.#upstream.isUpstream && featureOf(attempt.call);
+    // An upstream node would ignore a condition and write.
+    if (feature && (await this.#isStillUpstream(signal))) return unknownCall(this.#url, feature);
     const { path, headers } = this.#headOf(attempt);
     const reply = await this.#keyPaths.send<HttpReply>(this.#url, path, {
       send: (sent) => this.#read(sent, { method, headers, body, signal }),
       get: (sent) => this.#read(sent, { method: 'GET', signal }),
       hasHeader: (answer, name) => answer.headers.has(name),
     });
-    if (reply === undefined) return unsendableKey(this.#url);
+    if (typeof reply === 'string') return unsendableKey(this.#url, reply);
     return tooOld(this.#url, reply.headers.get(NODE_HEADER)) ?? answerIn(this.#url, attempt.call, reply);
+  }
+
+  /** One of our nodes may have replaced the upstream node. */
+  async #isStillUpstream(signal: AbortSignal): Promise<boolean> {
+    await this.#read(HEALTH_PATH, { method: 'GET', signal });
+    return this.#upstream.isUpstream;
   }
 
   #headOf(attempt: Attempt): { readonly path: string; readonly headers: Readonly<Record<string, string>> } {
@@ -145,10 +157,19 @@ export class HttpChannel {
 
   async #read(path: string, request: ExchangeRequest): Promise<HttpReply> {
     this.#idleConnections = Math.max(0, this.#idleConnections - 1);
-    const reply = await this.#parts.exchange(this.#url, path, request);
+    const reply = await this.#exchange(path, request);
     this.#idleConnections = Math.min(MAX_REQUESTS, this.#idleConnections + 1);
     this.#hear(reply, path);
     return reply;
+  }
+
+  /** Every response from a node then passes `isFromNode`. */
+  async #exchange(path: string, request: ExchangeRequest): Promise<HttpReply> {
+    const { exchange } = this.#parts;
+    const { signal } = request;
+    const reply = await exchange(this.#url, path, request);
+    const askHealth = () => exchange(this.#url, HEALTH_PATH, { method: 'GET', signal });
+    return (await this.#upstream.vouchesFor(path, reply, askHealth, signal)) ? asFromNode(reply) : reply;
   }
 
   /** Returns false for a proxy's report that it can't reach the node. */
@@ -213,7 +234,7 @@ export class HttpChannel {
   }
 
   #get(path: string, ms: number, signal: AbortSignal | undefined): Promise<HttpReply> {
-    return within(ms, signal, (limited) => this.#parts.exchange(this.#url, path, { method: 'GET', signal: limited }));
+    return within(ms, signal, (limited) => this.#exchange(path, { method: 'GET', signal: limited }));
   }
 
   /** See `streamEvents`. */
@@ -232,8 +253,18 @@ export class HttpChannel {
         if (waitsMs > 0) this.#liveness.heard();
         return result;
       });
-    return streamEvents<T>(open, signal, limit, (response, body) => refusal(this.#url, response, body));
+    return streamEvents<T>(open, signal, limit, (response, body) => this.#streamRefusal(response, body));
   }
+
+  #streamRefusal(response: Response, body: Uint8Array): Error {
+    const isUnknown = response.status === 404 && (this.#upstream.isUpstream || isFromNode(response));
+    return isUnknown ? unknownCall(this.#url, 'streams of changes') : refusal(this.#url, response, body);
+  }
+}
+
+function asFromNode({ status, redirected, url, body, headers }: HttpReply): HttpReply {
+  const get = (name: string): string | null => (name === NODE_HEADER ? '' : headers.get(name));
+  return { status, redirected, url, body, headers: { get, has: (name) => get(name) !== null } };
 }
 
 /** Upstream nodes name their enclave only in the body of their health. */
@@ -250,7 +281,8 @@ function needsQuorum(call: NodeRequest): boolean {
 
 function answerIn(url: string, call: NodeRequest, response: HttpReply): ClientAnswer | Error {
   const { status, body } = response;
-  if (call.job !== undefined && status === 404 && isFromNode(response)) return unknownCall(url);
+  const feature = status === 404 && call.value === undefined && isFromNode(response) && featureOf(call);
+  if (feature) return unknownCall(url, feature);
   const facts = factsIn(response.headers);
   // A 404 with a body means that the path is unknown, not that the key is missing. DELETE is the exception.
   const size = call.method === 'HEAD' ? facts.size : body.length;

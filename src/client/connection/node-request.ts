@@ -1,6 +1,6 @@
 import type { RequestBody } from '../arguments.js';
 import type { ClientAnswer } from '../entry.js';
-import { CURRENT_PARAMETER } from '../http-api.js';
+import { CURRENT_PARAMETER, LOCKS_PATH } from '../http-api.js';
 import { OPERATIONS } from '../session-format.js';
 import type { Stopwatch } from '../time.js';
 import type { AskedTtl } from '../ttls.js';
@@ -112,6 +112,14 @@ export function kindOf({ method, value, job, list, isGuarded, settleMs }: NodeRe
   return isGuarded || settleMs !== undefined ? 'exclusive' : 'change';
 }
 
+/** Names what the call needs from a node, if upstream nodes don't have it. */
+export function featureOf({ method, path, value, job, list }: NodeRequest): string | undefined {
+  if (job !== undefined && job.operation !== OPERATIONS.TURN) return 'counters or queues';
+  if (job !== undefined || value?.isLock || path.startsWith(LOCKS_PATH)) return 'locks';
+  if (method === 'DELETE') return 'deletes';
+  return list !== undefined || value?.condition !== undefined ? 'conditional writes' : undefined;
+}
+
 /** Whether an unanswered attempt leaves the call's outcome unknown. */
 export function risksDoubt(call: NodeRequest): boolean {
   return canBeInDoubt(kindOf(call));
@@ -157,9 +165,9 @@ export function isExpected({ method, value, job }: NodeRequest, status: number, 
   return (isConditional ? EXPECTED_OF_CHANGE : (EXPECTED[method] as readonly number[])).includes(status);
 }
 
-/** Whether a write lacks its quorum on a node that promises confirmed writes. Upstream nodes send no TTL. */
-export function isUnconfirmed({ status, isWeak, facts }: ClientAnswer): boolean {
-  return status === 202 && !isWeak && facts.ttl !== undefined;
+/** Whether a write lacks its quorum, and the node hasn't said that it can't promise confirmed writes. */
+export function isUnconfirmed({ status, isWeak }: ClientAnswer): boolean {
+  return status === 202 && !isWeak;
 }
 
 export function withQuery(path: string, query: string | undefined): string {

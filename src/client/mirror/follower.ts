@@ -4,7 +4,15 @@ import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { WatchEvent } from '../connection/stream.js';
 import type { ClientAnswer } from '../entry.js';
-import { ClientError, isDenial, isInterruption, isPassing, NotReachable, unreachable } from '../errors.js';
+import {
+  ClientError,
+  isDenial,
+  isInterruption,
+  isPassing,
+  isUnsuitable,
+  NotReachable,
+  unreachable,
+} from '../errors.js';
 import { every, onAbort, type Stopwatch, stopwatch } from '../time.js';
 import { ClientNews } from './client-news.js';
 import { type Copy, type Held, leftMs } from './copy.js';
@@ -135,7 +143,8 @@ export class Follower {
   async ready(signal: AbortSignal | undefined): Promise<void> {
     const [waited, { timeoutMs }] = [stopwatch(), this.#nodes];
     const isReady = () => this.#copy.state !== 'incomplete';
-    const isRefused = () => this.#failure !== undefined && !isPassing(this.#failure);
+    const isLasting = () => !isPassing(this.#failure) || (isUnsuitable(this.#failure) && !this.#nodes.canFailOver);
+    const isRefused = () => this.#failure !== undefined && isLasting();
     await this.#until(() => isReady() || isRefused() || waited() >= timeoutMs, signal);
     if (isReady()) return;
     const message = `got no copy of '${this.#prefix}' from a node with a majority within ${durationText(timeoutMs)}`;

@@ -181,7 +181,7 @@ test('work rejects if the nodes have no queues or the token is wrong', async () 
     client({ fetch: (url) => answering(String(url).endsWith('/v1/health') ? 200 : status)() })
       .queue('jobs')
       .work(() => undefined);
-  await expect(work(404)).rejects.toThrow('has no counters or queues');
+  await expect(work(404)).rejects.toThrow('does not support counters or queues');
   await expect(work(401)).rejects.toThrow('REPRAM_CLIENT_TOKEN');
 });
 

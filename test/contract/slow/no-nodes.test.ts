@@ -14,6 +14,9 @@ import { startTestNode } from '../support/test-node.js';
 const LOGIN = '<html><form>password</form></html>';
 const HTML = { 'content-type': 'text/html', etag: '"1"', 'x-original-ttl': '300' };
 
+/** A 201 may come from a node whose health a proxy hides, so the client doesn't say that this is no node. */
+const NO_NODE = /^http:.* is not a REPRAM node: it returned (?!201)\d+|returned 201, but we cannot tell/;
+
 /** Servers that a client may reach instead of a node, because of a wrong URL or a proxy. */
 const SERVERS: Readonly<Record<string, RequestListener>> = {
   'a 404': (_req, res) => res.writeHead(404).end(),
@@ -56,9 +59,7 @@ describe.each(Object.entries(SERVERS))('%s', (name, listener) => {
       ...[repram.get('k'), repram.getInfo('k'), repram.exists('k'), repram.get('k', { quorum: true })],
       ...[repram.wait('k', { for: 1 }), hasty.keep('k', 'v'), repram.keys(), repram.list(), first()],
     ];
-    await Promise.all(
-      calls.map((call) => expect(call).rejects.toThrow(/^http:.* is not a REPRAM node: it returned \d+/)),
-    );
+    await Promise.all(calls.map((call) => expect(call).rejects.toThrow(NO_NODE)));
   });
 
   test('is skipped if a real node is also listed', async () => {
@@ -82,7 +83,7 @@ describe.each(Object.entries(SERVERS))('%s', (name, listener) => {
       client.node('n'),
       client.events().next(),
     ];
-    await Promise.all(calls.map((call) => expect(call).rejects.toThrow(/not a REPRAM node/)));
+    await Promise.all(calls.map((call) => expect(call).rejects.toThrow(NO_NODE)));
   });
 });
 

@@ -13,7 +13,7 @@ function from({ method, origin, path }: HttpCall, isCutOff: boolean): HttpAnswer
 test.each([
   [['get', 'k'], 'c', 'a'],
   [['ls'], 'c\n', 'a\n'],
-  [['put', 'k', 'v'], 'stored\n', 'pending\n'],
+  [['put', 'k', 'v', '--consistency', 'one'], 'stored\n', 'pending\n'],
 ])('%j prefers a node that is not cut off, and otherwise uses the first answer', async (words, best, first) => {
   const env = { REPRAM_URL: 'a,b,c' };
   const oneIsWell = (call: HttpCall) => from(call, call.origin !== 'http://c:8080');

@@ -10,7 +10,7 @@ const reply = (status: number, text = '', headers = ['x-repram-node']) => ({
 });
 type Scripted = ReturnType<typeof reply>;
 
-const INVALID = reply(400, 'Invalid key');
+const INVALID = reply(400, 'Invalid key', ['x-repram-node', 'x-repram-error']);
 const MISSING = reply(404);
 const WRITTEN = reply(201, 'OK');
 const OF_PROXY = reply(404, '<html>', []);
@@ -60,7 +60,7 @@ describe('if the node does not know the query form', () => {
     const paths = new KeyPaths();
     await send('100%', [INVALID, MISSING, WRITTEN], paths);
     expect((await send('a/b?', [WRITTEN], paths)).sent).toEqual(['/v1/data/a/b%3F?ttl=9']);
-    expect((await send('100%', [INVALID, INVALID], paths, 'http://b')).result).toBeUndefined();
+    expect((await send('100%', [INVALID, INVALID], paths, 'http://b')).result).toBe('rewritten');
     const { sent } = await send('..', [INVALID, MISSING, WRITTEN], paths);
     expect(sent.slice(1)).toEqual(['probe /v1/data/.%2F', '/v1/data/%2E%2E?ttl=9']);
   });
@@ -71,7 +71,13 @@ describe('if the node does not know the query form', () => {
     ['is rejected by a proxy', OF_PROXY],
     ['gets a login page', reply(200, '<html>', [])],
   ])('the key is not sent if the probe %s', async (_name, probe) => {
-    expect(await send('a//b', [INVALID, probe])).toMatchObject({ sent: { length: 2 }, result: undefined });
+    expect(await send('a//b', [INVALID, probe])).toMatchObject({ sent: { length: 2 }, result: 'rewritten' });
+  });
+
+  test("an upstream node's refusal of slashes is not blamed on a proxy", async () => {
+    const refusal = reply(400, 'a key must not contain "/"');
+    expect((await send('a//b', [refusal, refusal])).result).toBe(refusal);
+    expect((await send('..', [refusal, refusal])).result).toBe('dots');
   });
 
   test('a rate limit or a wrong URL is reported as such', async () => {

@@ -46,19 +46,22 @@ describe.each(
 });
 
 test.each([
-  ['has a parent', undefined, [202, 201]],
-  ['is offline', { kind: 'offline', sinceMs: 0, why: 'offline' }, [202]],
-])('a store repeats an unconfirmed note only if it must: its node %s', async (_, outage, expected) => {
+  ['has a parent', {}, [202, 201]],
+  ['has an upstream parent', { isWeak: true, excusesPending: false }, [202, 201]],
+  ['cannot promise confirmed writes', { isWeak: true, excusesPending: true }, [202]],
+  ['is offline', { outage: { kind: 'offline', sinceMs: 0, why: 'offline' } }, [202]],
+])('a store repeats an unconfirmed note only if it must: its node %s', async (_, state, expected) => {
   const statuses: number[] = [];
   answerWith(() => {
     statuses.push(statuses.length === 0 ? 202 : 201);
     return new Response(null, { status: statuses.at(-1), headers: { 'x-original-ttl': '300' } });
   });
-  const [contact, tool] = [{ needsParent: true, isWeak: false, outage, checkParent() {} }, TOOLS['repram_store']];
+  const contact = { needsParent: true, isWeak: false, checkParent() {}, ...state };
+  const tool = TOOLS['repram_store'];
   const context = { notes: createClient('a'), signal: new AbortController().signal };
   const call = { name: 'repram_store', tool, args: tool.check({ key: 'k', data: 'v' }), context };
   const { quorum = true } = Object(await runOnNode(contact as Contact, call, true));
-  expect([quorum, statuses]).toEqual([outage === undefined, expected]);
+  expect([quorum, statuses]).toEqual([expected.includes(201), expected]);
 });
 
 test('a slow read gets its whole patience from the start of an outage', async () => {

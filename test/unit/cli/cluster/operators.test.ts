@@ -3,6 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { codeOfStatus } from '../../../../src/client/error-codes.js';
 import { accepted, answer, FakeWorld, failing, jsonAnswer, run, script } from '../harness.js';
 
 const NODES = [
@@ -190,7 +191,7 @@ describe('nodes rm', () => {
     [409, 'it may be alive', 4],
     [404, 'No node', 1],
   ])("reports the node's error for status %i", async (status, text, code) => {
-    const world = { answer: () => answer(status, text) };
+    const world = { answer: () => answer(status, text, { 'x-repram-error': codeOfStatus(status) }) };
     const ran = await run(world, 'nodes', 'rm', 'b', '--yes');
     expect(ran).toMatchObject({ code, stdout: '' });
     expect(ran.stderr).toContain(

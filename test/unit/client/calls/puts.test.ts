@@ -27,7 +27,8 @@ test.each([
   ['a node that promises confirmed writes', OURS, false, 'accepted'],
   ['a node that cannot promise them', WEAK, undefined, 'accepted'],
   ['a node that cannot promise them', WEAK, true, 'unconfirmed'],
-  ['an upstream node', {}, undefined, 'accepted'],
+  ['an upstream node', {}, undefined, 'unconfirmed'],
+  ['an upstream node', {}, false, 'accepted'],
 ])('a 202 from %s (%o) with quorum %s is %s', async (_, headers, quorum, outcome) => {
   answerPuts(202, headers);
   for (const put of [() => connect('a').put('k', 'v', { quorum }), () => connect('a', { quorum }).put('k', 'v')]) {
@@ -94,7 +95,15 @@ test('an upstream node gets a TTL that it understands, until it is upgraded', as
   expect(onWarning).toHaveBeenCalledOnce();
 });
 
-test('an upstream node fails a write that names exactTtl', async () => {
+test('an unconfirmed write on an upstream node is repeated with a TTL that the node understands', async () => {
+  answerWith(({ method, ms }) =>
+    method === 'PUT' ? new Response(null, { status: ms < 500 ? 202 : 201 }) : new Response(null, { headers: OURS }),
+  );
+  expect(await settled(connect('a').put('k', 'v', { ttl: 300 }))).toMatchObject({ quorum: true, ttl: 300 });
+  expect(ttlsSent()).toEqual(['exact:300', '300', '300', '300']);
+});
+
+test('a write that names exactTtl fails if an upstream node changes the TTL', async () => {
   answerPuts(201, {});
   await expect(connect('a').put('k', 'v', { ttl: 10, exactTtl: true })).rejects.toMatchObject({
     code: 'option_ignored',
