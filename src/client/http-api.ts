@@ -52,9 +52,6 @@ export const REQUEST_ID_PARAMETER = 'request';
  */
 export const UNCONFIRMED_PARAMETER = 'unconfirmed';
 
-/** Sent with the cluster time. Clients of 0.9.0 send request ids only after they have seen it. */
-export const REPEATS_HEADER = 'X-REPRAM-Repeats';
-
 /** Sent with the cluster time once the node knows its cluster. */
 export const CLUSTER_ID_HEADER = 'X-REPRAM-Cluster-Id';
 

@@ -92,7 +92,7 @@ export const OPERATIONS = {
 
 /**
  * An answer with this status or `LATE_STATUS` has the cluster time in `created`. This status also has the cluster's id in
- * place of the ETag, a `size` of 1 in place of `REPEATS_HEADER`, and the node's enclave as its body.
+ * place of the ETag, a `size` of 1, and the node's enclave as its body.
  */
 export const TIME_STATUS = 204;
 

@@ -1,10 +1,4 @@
-import {
-  CLUSTER_ID_HEADER,
-  CLUSTER_TIME_HEADER,
-  DEADLINE_HEADER,
-  ENCLAVE_HEADER,
-  REPEATS_HEADER,
-} from '../../client/http-api.js';
+import { CLUSTER_ID_HEADER, CLUSTER_TIME_HEADER, DEADLINE_HEADER, ENCLAVE_HEADER } from '../../client/http-api.js';
 import { type ClusterClock, LATEST_MS } from '../../ports/cluster-clock.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 
@@ -53,6 +47,5 @@ export function timeHeaders(core: Origin): readonly string[] {
   const [headers, id] = [[CLUSTER_TIME_HEADER, String(core.clock.clusterMs())], clusterIdOf(core)];
   if (id !== '') headers.push(CLUSTER_ID_HEADER, id);
   headers.push(ENCLAVE_HEADER, encodeURIComponent(core.self.enclave));
-  headers.push(REPEATS_HEADER, 'true');
   return headers;
 }

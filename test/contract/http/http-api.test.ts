@@ -83,7 +83,7 @@ describe('CORS', () => {
     expect(answer.headers).toMatchObject({
       'access-control-allow-origin': 'https://app.example',
       'access-control-expose-headers':
-        'ETag, Retry-After, X-Created-At, X-Fencing-Number, X-Original-TTL, X-Remaining-TTL, X-REPRAM-Cut-Off, X-REPRAM-Weak, X-REPRAM-Key, X-REPRAM-Node, X-Value-Size, X-REPRAM-Time, X-REPRAM-Cluster-Id, X-REPRAM-Enclave, X-REPRAM-Repeats, X-REPRAM-Error',
+        'ETag, Retry-After, X-Created-At, X-Fencing-Number, X-Original-TTL, X-Remaining-TTL, X-REPRAM-Cut-Off, X-REPRAM-Weak, X-REPRAM-Key, X-REPRAM-Node, X-Value-Size, X-REPRAM-Time, X-REPRAM-Cluster-Id, X-REPRAM-Enclave, X-REPRAM-Error',
       vary: 'Origin',
     });
     const without = await ask(node.port, method, target);

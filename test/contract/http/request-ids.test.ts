@@ -66,11 +66,11 @@ test.each(['PUT /v1/data/bad', 'DELETE /v1/data/bad', 'POST /v1/increment?key=ba
   },
 );
 
-test('every node names its cluster and enclave, and says that repeats are safe', async () => {
+test('every node names its cluster and enclave', async () => {
   const { cluster_id: id } = json(await ask(ports[0], 'GET', '/v1/status'));
   for (const port of ports) {
     const { headers } = await ask(port, 'GET', '/v1/health');
-    expect([headers['x-repram-cluster-id'], headers['x-repram-repeats']]).toEqual([id, 'true']);
+    expect(headers['x-repram-cluster-id']).toBe(id);
     expect(headers['x-repram-enclave']).toBe('default');
   }
 });
