@@ -156,9 +156,9 @@ describe('an attached transient', () => {
     const child = await tree.child('child', [parent], { writeTimeoutMs: 300 });
     expect(await put(child, 'silent', 'x')).toBe(202);
     const patient = await tree.child('patient', [parent]);
-    peer.received.length = 0;
     const writing = put(patient, 'acknowledged', 'x');
-    peer.acknowledge(await peer.message('PUTS'));
+    // The parent may still resend the first write.
+    peer.acknowledge(await peer.message('PUTS', 'acknowledged'));
     expect(await writing).toBe(201);
     peer.stop();
   });

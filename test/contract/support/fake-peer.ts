@@ -62,9 +62,9 @@ export class FakePeer {
   }
 
   /** Returns the first message of this type, waiting for it if necessary. */
-  async message(type: string): Promise<GossipBody> {
+  async message(type: string, text = ''): Promise<GossipBody> {
     for (;;) {
-      const found = this.received.find((message) => message['type'] === type);
+      const found = this.received.find((message) => message['type'] === type && JSON.stringify(message).includes(text));
       if (found !== undefined) return found;
       await new Promise<void>((resolve) => {
         this.#onMessage = resolve;

@@ -14,7 +14,9 @@ import { hasBeenCache } from './replicas.js';
 const OUTCOMES: Readonly<Record<PutStatus, WriteOutcome>> = {
   201: 'quorum',
   202: 'pending',
+  400: 'refused',
   409: 'refused',
+  413: 'refused',
   503: 'refused',
   507: 'refused',
 };

@@ -194,7 +194,9 @@ const OUTCOMES: Readonly<Record<ChangeOutcome['kind'], RegisterChange['outcome']
 const PLAIN_OUTCOMES: Readonly<Record<PutStatus, RegisterChange['outcome']>> = {
   201: 'done',
   202: 'unknown',
+  400: 'undone',
   409: 'undone',
+  413: 'undone',
   503: 'undone',
   507: 'undone',
 };
