@@ -74,7 +74,7 @@ export class Contact {
 
   /** Whether a store may return without a quorum by default. Upstream nodes are no excuse, because they confirm writes. */
   get excusesPending(): boolean {
-    return this.isWeak && this.#core.cluster.calls.weakness !== 'upstream';
+    return this.#core.cluster.calls.weaknessOfWrites !== undefined;
   }
 
   /** Whether this node has ever had a parent. Until then, it holds only its own writes. */
