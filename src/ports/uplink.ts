@@ -16,7 +16,7 @@ export type Lineage = (key: string) => Promise<readonly Version[] | undefined>;
 export type WriteEnd = 'quorum' | 'pending' | 'full' | 'locked';
 
 /** The result of a write that a transient forwards to the cluster. */
-export type UplinkWrite = WriteEnd | 'overloaded';
+export type UplinkWrite = WriteEnd | 'overloaded' | 'refused';
 export type OnUplinkWrite = (outcome: UplinkWrite, lossWarning?: LossWarning, wasSent?: boolean) => void;
 
 export type UplinkRead =

@@ -53,7 +53,7 @@ export class PlainWrites {
       name: 'repram_writes_total',
       help: 'Client writes, by outcome.',
       label: 'outcome',
-      values: ['quorum', 'pending', 'full', 'overloaded', 'late', 'locked', 'unsure'],
+      values: ['quorum', 'pending', 'full', 'overloaded', 'late', 'locked', 'unsure', 'refused'],
     });
     this.#counters = counters(ports.metrics, {
       repram_writes_rewritten_total:

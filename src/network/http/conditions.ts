@@ -5,6 +5,7 @@ import type { Weakness } from '../../ports/uplink.js';
 import type { WriteOutcome } from '../../replication/writes/writer.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 import type { ChangeOutcome, Condition, PresentValue } from '../../wire/conditional-change.js';
+import { SOPHOLETH_LACKS } from '../../wire/sopholeth.js';
 import { LATE_TEXT } from './deadlines.js';
 
 /** The response to a write or a delete. */
@@ -44,6 +45,10 @@ const WRITE_ANSWERS: Readonly<Record<WriteOutcome, ChangeAnswer>> = {
   full: refusedChange('storage_full', 'Node storage capacity exceeded'),
   overloaded: refusedChange('unavailable', 'Too many writes are waiting for a quorum'),
   unsure: refusedChange('unavailable', 'Nothing was changed: the key may be a lock, and too few nodes are answering'),
+  refused: refusedChange(
+    'invalid_request',
+    `Nothing was changed: this node's parent runs Sopholeth, which takes ${SOPHOLETH_LACKS}, and no values over its NODE_MAX_VALUE_BYTES`,
+  ),
   late: refusedChange('deadline_passed', LATE_TEXT),
   locked: refusedChange(
     'key_is_lock',

@@ -4,7 +4,7 @@ import type { Peers } from '../../gossip/peers/peers.js';
 import type { ClusterClock, Restamp } from '../../ports/cluster-clock.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { within } from '../../ports/timers.js';
-import type { WriteEnd } from '../../ports/uplink.js';
+import type { UplinkWrite } from '../../ports/uplink.js';
 import type { LossWarning } from '../../wire/loss-warnings.js';
 import type { PutMessage } from '../../wire/message.js';
 import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
@@ -28,9 +28,10 @@ export interface WriterOptions {
  * - `locked`: the key is a lock. Nothing was written.
  * - `unsure`: the key may be a lock, and no quorum can tell. Nothing was written.
  * - `overloaded`: too many writes, or too many bytes, are pending. Nothing was written.
+ * - `refused`: the parent runs Sopholeth, whose members refuse the key or the value's size. Nothing was written.
  * - `late`: the deadline passed before the write took effect. The client should send it again.
  */
-export type WriteOutcome = WriteEnd | 'overloaded' | 'late' | 'unsure';
+export type WriteOutcome = UplinkWrite | 'late' | 'unsure';
 
 /** Receives the result of one write attempt. */
 export type OnAttempt = (outcome: WriteOutcome, entry: Entry | undefined, lossWarning?: LossWarning) => void;

@@ -6,11 +6,14 @@ import { addressOf } from '../../gossip/peers/transitions.js';
 import type { SendOutcome } from '../../ports/transport.js';
 import type { NodeInfo, PutMessage } from '../../wire/message.js';
 import { isDialable } from '../../wire/node-info.js';
-import { isSopholethKey, SOPHOLETH_LACKS } from '../../wire/sopholeth.js';
+import { isSopholethKey } from '../../wire/sopholeth.js';
 import type { ChildParts } from './cluster-for-child.js';
 import { MemberQueue } from './member-queue.js';
 import type { Outbox } from './outbox.js';
 import type { ParentInfo } from './parent.js';
+
+/** A write waits for a new member list if the last one is older than this, and waits at most this long. */
+const LIST_MS = 1000;
 
 interface Recipient {
   readonly queue: MemberQueue;
@@ -32,7 +35,10 @@ export class DirectWrites {
   /** The members of this node's enclave, by id. Bounded by the size of a welcome or a member list. */
   readonly #recipients = new Map<string, Recipient>();
   #parent: ParentInfo | undefined;
-  #hasNamedKeys = false;
+  /** The monotonic time at which this node last had or asked for the member list. */
+  #listedMs = 0;
+  /** The writes that wait for the member list. Bounded by the outbox. */
+  #held: PutMessage[] | undefined;
 
   constructor(parts: ChildParts, outbox: Outbox) {
     this.#parts = parts;
@@ -43,10 +49,11 @@ export class DirectWrites {
   attached(parent: ParentInfo, topology: readonly NodeInfo[]): void {
     if (!parent.isSopholeth) return this.stop();
     this.#parent = parent;
+    this.#listedMs = this.#parts.clock.monotonicMs();
     this.#setMembers(parent, topology);
     for (const { id, inbound } of topology) {
       const recipient = this.#recipients.get(id);
-      if (recipient !== undefined && inbound !== false) recipient.isReplica = true;
+      if (recipient !== undefined) recipient.isReplica = inbound !== false;
     }
   }
 
@@ -56,60 +63,102 @@ export class DirectWrites {
     this.#recipients.clear();
   }
 
-  /** Asks the parent for its members, because it doesn't tell its children when they change. Never rejects. */
-  async refresh(): Promise<void> {
-    const parent = this.#parent;
-    const members = parent && (await this.#parts.transport.listMembers(parent.address, SEND_TIMEOUT_MS));
-    if (parent !== undefined && members !== undefined && parent === this.#parent) this.#setMembers(parent, members);
+  send(put: PutMessage): void {
+    if (!isSopholethKey(put.key)) return this.#outbox.ended(put.messageId, 'refused');
+    const isListOld = this.#parts.clock.monotonicMs() - this.#listedMs >= LIST_MS;
+    if (this.#held !== undefined) this.#held.push(put);
+    else if (isListOld && this.#parent !== undefined) void this.#postAfterListing(this.#parent, put);
+    else this.#post(put);
   }
 
-  send(put: PutMessage): void {
-    if (!isSopholethKey(put.key)) return this.#sayWhatTheyLack();
+  /**
+   * The parent passes on every write in the order in which it has stored them, including this node's. A member's
+   * earlier write may have arrived late, and replaced this node's write here. The echo then counts as a new write.
+   */
+  asArrival(put: PutMessage): PutMessage {
+    const { self, store, clock } = this.#parts;
+    const newest = this.#parent && put.from === self.id ? store.lastVersion(put.key) : undefined;
+    if (this.#parent === undefined || newest === undefined || newest.origin === self.id) return put;
+    if (compareVersions(newest, versionOf(put).version) <= 0) return put;
+    const { key, data, ttlSeconds } = put;
+    const timestampS = Math.floor(clock.wallMs() / 1000);
+    return {
+      type: 'PUT',
+      from: this.#parent.id,
+      timestampS,
+      messageId: `echo ${put.messageId}`,
+      key,
+      data,
+      ttlSeconds,
+    };
+  }
+
+  /** The parent doesn't tell its children when its members change. Never rejects. */
+  async #postAfterListing(parent: ParentInfo, put: PutMessage): Promise<void> {
+    const held = [put];
+    this.#held = held;
+    const members = await this.#parts.transport.listMembers(parent.address, LIST_MS);
+    this.#held = undefined;
+    this.#listedMs = this.#parts.clock.monotonicMs();
+    if (parent === this.#parent && members !== undefined) this.#setMembers(parent, members);
+    for (const each of held) this.#post(each);
+  }
+
+  #post(put: PutMessage): void {
+    const createdMs = this.#parts.clock.nowMs() - (put.ageMs ?? 0);
     // The members of a large enclave forward the write, and recognize each other's copies by this id.
     const first = this.#composer.underNewId(put);
-    const holders = new Set<string>();
     const attempt = (isFirst: boolean): PutMessage | undefined => {
-      if (!this.#isOverwritten(put)) return isFirst ? first : this.#composer.underNewId(put);
+      if (!this.#isOverwritten(put, createdMs)) return isFirst ? first : this.#composer.underNewId(put);
       this.#outbox.ended(put.messageId, 'quorum');
       return undefined;
     };
-    for (const [id, recipient] of this.#recipients) {
+    const answers = new Map<Recipient, SendOutcome>();
+    for (const [peer, recipient] of this.#recipients) {
       const answered = (outcome: SendOutcome): void => {
-        if (outcome.kind === 'rejected') return this.#rejected(id, recipient, outcome);
-        recipient.isReplica = true;
-        this.#copied(put.messageId, holders.add(id).size);
+        this.#noteAnswer(peer, recipient, outcome);
+        this.#conclude(put.messageId, answers.set(recipient, outcome));
       };
       recipient.queue.add({ put, attempt, answered });
     }
   }
 
   /** Whether the members have a newer value, which this write would replace there. */
-  #isOverwritten(put: PutMessage): boolean {
+  #isOverwritten(put: PutMessage, createdMs: number): boolean {
+    const { key, data, messageId } = put;
     const { store, self } = this.#parts;
-    const newest = store.lastVersion(put.key);
-    if (newest === undefined || compareVersions(newest, versionOf(put).version) <= 0) return false;
-    return !this.#outbox.has(formatMessageId(newest, self.instance));
+    const held = store.entry(key);
+    // A confirmed write is only on its way to a member that has missed it.
+    if (!this.#outbox.has(messageId)) return held === undefined || Buffer.compare(held.bytes, data) !== 0;
+    if (held === undefined) return false;
+    // A member's write has no version, and may be older than this one although it has arrived later.
+    if (held.version.origin !== self.id) return held.createdMs > createdMs + SEND_TIMEOUT_MS;
+    const isNewer = compareVersions(held.version, versionOf(put).version) > 0;
+    return isNewer && !this.#outbox.has(formatMessageId(held.version, self.instance));
   }
 
-  #copied(messageId: string, copies: number): void {
-    const replicas = [...this.#recipients.values()].filter(({ isReplica }) => isReplica).length;
-    this.#outbox.copied(messageId);
-    if (copies >= quorumSize(replicas, this.#parts.replication)) this.#outbox.ended(messageId, 'quorum');
-  }
-
-  #rejected(
-    peer: string,
-    recipient: Recipient,
-    { kind: _, ...answer }: Extract<SendOutcome, { kind: 'rejected' }>,
-  ): void {
-    if (!recipient.isNamed) this.#parts.log.warn('an upstream member rejected a value', { peer, ...answer });
+  #noteAnswer(peer: string, recipient: Recipient, outcome: SendOutcome): void {
+    recipient.isReplica = true;
+    if (outcome.kind !== 'rejected' || recipient.isNamed) return;
     recipient.isNamed = true;
+    this.#parts.log.warn('an upstream member rejected a value', {
+      peer,
+      status: outcome.status,
+      reason: outcome.reason,
+    });
   }
 
-  #sayWhatTheyLack(): void {
-    if (!this.#hasNamedKeys)
-      this.#parts.log.warn(`the parent runs Sopholeth, which takes ${SOPHOLETH_LACKS}; such writes stay unconfirmed`);
-    this.#hasNamedKeys = true;
+  /** Ends the write if it has its quorum, or if every replica has rejected it. */
+  #conclude(messageId: string, answers: ReadonlyMap<Recipient, SendOutcome>): void {
+    const replicas = [...this.#recipients.values()].filter(({ isReplica }) => isReplica);
+    const statuses = [...answers.values()].flatMap((outcome) => (outcome.kind === 'rejected' ? outcome.status : []));
+    const copies = answers.size - statuses.length;
+    if (copies > 0) this.#outbox.copied(messageId);
+    if (copies >= quorumSize(replicas.length, this.#parts.replication)) return this.#outbox.ended(messageId, 'quorum');
+    if (copies > 0 || !replicas.every((recipient) => answers.has(recipient))) return;
+    // A full member answers 500.
+    if (statuses.every((status) => status === 500)) this.#outbox.ended(messageId, 'full');
+    else if (statuses.includes(413)) this.#outbox.ended(messageId, 'refused');
   }
 
   /** The parent stays, because its member list leaves itself out. It is asked at the address that this node dialled. */

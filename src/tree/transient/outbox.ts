@@ -179,11 +179,11 @@ export class Outbox {
   }
 
   /** Answers the client. Without a quorum, the write stays, unless it was refused and no node has it. */
-  ended(messageId: string, outcome: WriteEnd, lossWarning?: LossWarning): void {
+  ended(messageId: string, outcome: WriteEnd | 'refused', lossWarning?: LossWarning): void {
     const write = this.#writes.get(messageId);
     if (write === undefined) return;
     write.lossWarning = bothWarnings(write.lossWarning, lossWarning);
-    const isRefusal = outcome === 'full' || outcome === 'locked';
+    const isRefusal = outcome !== 'quorum' && outcome !== 'pending';
     if (isRefusal && write.hasLeftOnce) this.#unconfirmed.takeBack(copyOf(write));
     const isFinal = outcome === 'quorum' || (isRefusal && write.mayBeRefused);
     if (isFinal) this.#remove(messageId, write);

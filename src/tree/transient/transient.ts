@@ -114,7 +114,6 @@ export class Transient implements Uplink, AttachmentListener {
     this.#reattachments = new Reattachments(ports);
     this.#sweeper = new Ticker(ports.clock, SWEEP_PERIOD_MS, () => {
       this.#outbox.sweep();
-      void this.#direct.refresh();
       this.#sender.resend();
       this.#sender.send();
     });
@@ -262,7 +261,8 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   get mayRefuse(): boolean {
-    return this.#attachment.parent?.info.isOurs === true;
+    const info = this.#attachment.parent?.info;
+    return info !== undefined && (info.isOurs || info.isSopholeth);
   }
 
   write(message: PutMessage, entry: Entry, done: OnUplinkWrite, isDraft: boolean): void {
@@ -452,7 +452,7 @@ export class Transient implements Uplink, AttachmentListener {
     const isFormer = parent !== this.#attachment.parent;
     switch (frame.type) {
       case 'put':
-        this.#parts.cluster.inbox.receive(frame.message);
+        this.#parts.cluster.inbox.receive(this.#direct.asArrival(frame.message));
         break;
       case 'puts':
         for (const put of frame.message.puts) this.#parts.cluster.inbox.receive(put);

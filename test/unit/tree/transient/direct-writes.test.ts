@@ -22,12 +22,11 @@ async function attached(members = ['b', 'c'], answers = {}) {
     bench.replica.store.put(held);
     return held;
   };
-  const write = (key = 'k', text = 'x') => {
+  const write = (key = 'k', text = 'x', isDraft = false) => {
     const held = store(key, text, CHILD.id);
     const written = { outcome: undefined, version: held.version };
-    bench.transient.write(composer.put(key, held.bytes, held.ttlSeconds, held.version), held, (outcome) => {
-      written.outcome = outcome;
-    });
+    const done = (outcome) => Object.assign(written, { outcome });
+    bench.transient.write(composer.put(key, held.bytes, held.ttlSeconds, held.version), held, done, isDraft);
     return written;
   };
   const sentTo = (id) =>
@@ -93,15 +92,39 @@ test("the parent's other transients get the write, but the quorum doesn't wait f
 test('it follows the members that come and go', async () => {
   const { bench, write, textsAt } = await attached(['b']);
   bench.transport.members = [{ id: 'c', address: 'c.test', port: 0, httpPort: 8080, enclave: 'default' }];
-  await bench.clock.run(10_001);
+  await bench.clock.run(1000);
   write();
   await settle();
   expect(['a', 'b', 'c'].map(textsAt)).toEqual([['x'], [], ['x']]);
 });
 
-test.each(['a/b', '.', '..'])('the key %s is not sent, and its write stays unconfirmed', async (key) => {
+test.each(['a/b', '.', '..'])('the key %s is refused at once', async (key) => {
   const { bench, write } = await attached();
-  const written = write(key);
-  await bench.clock.run(6000);
-  expect([written.outcome, bench.transport.sent]).toEqual(['pending', []]);
+  const written = write(key, 'x', true);
+  await settle();
+  expect([written.outcome, bench.transport.sent]).toEqual(['refused', []]);
+});
+
+test.each([
+  [413, 'refused'],
+  [500, 'full'],
+])('a write that every member rejects with %i ends as %s', async (status, outcome) => {
+  const rejection = { kind: 'rejected', status };
+  const { bench, write } = await attached(['b'], { a: [rejection], b: [rejection] });
+  const written = write('k', 'x', true);
+  await settle();
+  expect([written.outcome, bench.transient.status.outbox.writes]).toEqual([outcome, 0]);
+});
+
+test("a member's earlier write that arrives late neither stops this node's write, nor replaces it for good", async () => {
+  const { bench, parent, store, write, sentTo, textsAt } = await attached([], { a: [{ kind: 'busy' }] });
+  write('k', 'own');
+  await settle();
+  store('k', 'earlier', 'b');
+  await bench.clock.run(500);
+  expect(textsAt('a')).toEqual(['own', 'own']);
+  parent.put(sentTo('a')[1]);
+  await settle();
+  expect(bench.received).toMatchObject([{ from: 'a', key: 'k' }]);
+  expect(writeIdOf(bench.received[0])).toBeUndefined();
 });
