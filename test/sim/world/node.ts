@@ -155,6 +155,7 @@ const STATUS: Readonly<Record<WriteOutcome, PutStatus>> = {
   late: 503,
   locked: 409,
   unsure: 503,
+  refused: 400,
 };
 
 /** There is no server to close, because the simulated machine drops connections when the process exits. */
