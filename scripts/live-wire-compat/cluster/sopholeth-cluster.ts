@@ -87,10 +87,8 @@ export const sopholethClusterGroup = group<Arena>(
       }),
     'transient.posts-cut: If the parent dies, the node dials no peer that says inbound "false", and its writes reach the survivors (Sopholeth: inbound)':
       attachedCheck(async (attached) => {
-        const { bench, parent, others, visit } = attached;
+        const { bench, parent, others } = attached;
         const members = others.filter(({ info }) => info.inbound === 'true');
-        // A Sopholeth transient forgets a welcome if the socket closes right after it.
-        await visit.socket.pinged(bench.attachMs);
         await expectReplicated(attached, 'before the cut', replicasOf(attached));
         // The first round of dials fails, so the node has a reason to try every candidate.
         for (const { conduct } of members) conduct.answer = 'goodbye';

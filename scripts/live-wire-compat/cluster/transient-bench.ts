@@ -131,6 +131,8 @@ export async function whenAttached(
     const node = await bench.start([parent]);
     const visit = await parent.visit(0, bench.attachMs).catch(errorText);
     if (typeof visit === 'string') return withoutMode(bench, visit);
+    // Upstream transients may drop a frame that arrives together with the welcome, or the welcome if a close does.
+    if (!bench.strict) await visit.socket.pinged(bench.attachMs);
     return await probe({ arena, bench, node, parent, others, visit });
   } finally {
     await bench.close();
