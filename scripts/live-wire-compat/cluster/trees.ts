@@ -132,6 +132,21 @@ async function untilWritesPass(arena: Arena, node: KindNode, what: string): Prom
   return eventually(passes, `a write on ${node.name} to return 201 (${what})`, WRITE_MS);
 }
 
+/** Upstream nodes don't vote, so it takes three repram-nodes to confirm writes after one of them has gone. */
+function mayLoseMajority(victim: KindNode, survivors: readonly KindNode[]): boolean {
+  return victim.kind.own && survivors.filter(({ kind }) => kind.own).length === 1;
+}
+
+/** Waits until a write on the node reaches all the members, whether it is confirmed or not. */
+function untilWritesArrive(arena: Arena, node: KindNode, members: readonly KindNode[], what: string): Promise<number> {
+  const key = arena.key(what);
+  const arrives = async (): Promise<boolean> => {
+    await node.write(key, 'x');
+    return arena.becomesReadable(members, key, 'x');
+  };
+  return eventually(arrives, `a write on ${node.name} to reach the members (${what})`, WRITE_MS);
+}
+
 const QUIET_MS = 1000;
 
 /** Makes a check that runs against every tree in parallel. */
@@ -159,7 +174,10 @@ async function withoutParent(
   const how = go === kill ? 'killed' : 'stopped';
   await go(parent);
   try {
-    const backMs = await untilWritesPass(arena, transient, `${how}-${name}`).catch(errorText);
+    const passing = mayLoseMajority(parent, others)
+      ? untilWritesArrive(arena, transient, others, `${how}-${parent.id}`)
+      : untilWritesPass(arena, transient, `${how}-${name}`);
+    const backMs = await passing.catch(errorText);
     if (typeof backMs === 'string') return deviation(arena.isStrictFor(childKind), backMs);
     const key = arena.key(`up-${how}-${parent.id}`);
     if ((await transient.put(key, 'up')) === 201) await arena.untilReadable(others, key, 'up');
@@ -178,7 +196,7 @@ async function withoutParent(
 }
 
 function backText(backMs: number): string {
-  return `writes return 201 again after ${Math.round(backMs)} ms`;
+  return `writes pass again after ${Math.round(backMs)} ms`;
 }
 
 /** Returns the substrates with a known defect: a REPRAM node doesn't send its clients' writes to its children. */
