@@ -196,10 +196,16 @@ test('members that stay dead keep a newcomer on probation for only 60 periods', 
 test('upstream nodes rarely probe and run no checks, so they cause none', async () => {
   bench = new ClusterBench();
   bench.transport.onSend = answerOf;
+  const checks = [];
+  bench.transport.onBootstrap = (_, request) => {
+    checks.push(request.check);
+    return { kind: 'joined', answer: { peers: [infoOf('old')] } };
+  };
   await bench.verify(infoOf('old'));
   bench.cluster.life.start();
   await bench.clock.run(300_000);
-  expect([bench.transport.asked, problem()]).toEqual([[], undefined]);
+  // The one request asks for its members, before the first voter list.
+  expect([checks, problem()]).toEqual([[undefined], undefined]);
 });
 
 test('a member may lack values after an outage, even if it ran a repair during it', async () => {
