@@ -58,6 +58,12 @@ export const CLUSTER_ID_HEADER = 'X-REPRAM-Cluster-Id';
 /** The node's enclave, percent-encoded. Sent with the cluster time. */
 export const ENCLAVE_HEADER = 'X-REPRAM-Enclave';
 
+/**
+ * A client that wants to learn the members sends the tag of its list, or `0`. If the node's list differs, the response
+ * has `TAG CLUSTER-ID ENCLAVE SELF MEMBER… [+]`. See "Learning the members" in docs/reference/http.md.
+ */
+export const MEMBERS_HEADER = 'X-REPRAM-Members';
+
 /** Names the cause of a refusal with one of `ERROR_CODES`. */
 export const ERROR_HEADER = 'X-REPRAM-Error';
 

@@ -49,6 +49,9 @@ export const CALL = {
  *
  * `ABANDON` ends the long poll whose id is in `ttl`. Only that poll gets an answer.
  *
+ * The body of `MEMBERS` is a tag, as in `MEMBERS_HEADER`. The node answers with `MEMBERS_STATUS` each time that its list
+ * differs from the client's, so the call gets any number of answers. Only a session's first such call counts.
+ *
  * The other operations are the calls on counters and queues. The key is the counter's key or the queue's name. The body
  * is the query string of the HTTP call, followed by a line feed and the HTTP body if there is one. The answer has the
  * same status and body as over HTTP.
@@ -88,6 +91,7 @@ export const OPERATIONS = {
   ABANDON: 31,
   TASKS: 34,
   REQUEUE: 35,
+  MEMBERS: 36,
 } as const;
 
 /**
@@ -95,6 +99,9 @@ export const OPERATIONS = {
  * place of the ETag, a `size` of 1, and the node's enclave as its body.
  */
 export const TIME_STATUS = 204;
+
+/** The body of an answer with this status is a list of members, as in `MEMBERS_HEADER`. */
+export const MEMBERS_STATUS = 205;
 
 /**
  * `FAILOVER` says that the client has other nodes to go to. From that call on, a node that is cut off from its cluster

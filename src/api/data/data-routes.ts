@@ -224,6 +224,7 @@ export class DataRoutes {
       countAsWait(res);
       lacked = await this.#parts.waits.hold(waiter, seconds * 1000, (end) => onceGone(res, end));
       markCutOff(res, tree.sendsClientsAway);
+      this.#parts.memberList.tell(req, res);
     }
     if (lacked !== undefined) return this.#answer(req, res, valueIn(lacked), false);
     if (!isNews(req, valueIn(this.#parts.waits.currentEntry(key))) && this.#sendsAway(res, target)) return;
@@ -494,7 +495,8 @@ export class PlainRoutes implements PlainHandler {
     const { method, url, fields } = request;
     const call = CALL_BY_METHOD.get(method);
     if (call === undefined || !fields.isUsual || !url.startsWith(DATA_PREFIX)) return false;
-    const { core, guard, access } = this.#parts;
+    const { core, guard, access, memberList } = this.#parts;
+    if (fields.membersTag !== undefined && memberList.newsFor(fields.membersTag) !== undefined) return false;
     const target = parseTarget(url);
     if (target === undefined || whyNotServing(core.state.now) !== undefined || !guard.admitsPlain(socket)) return false;
     const path = target.path.slice(DATA_PREFIX.length);

@@ -91,7 +91,10 @@ export class JobRoutes {
       onGone: (end) => onceGone(res, end),
     };
     const answer = await this.answer(call, request);
-    if (request.hasWaited) countAsWait(res);
+    if (request.hasWaited) {
+      countAsWait(res);
+      this.#parts.memberList.tell(req, res);
+    }
     this.#reply(res, request, answer);
   }
 

@@ -19,6 +19,7 @@ import { AnswerWriter, UnreadAnswers } from '../../network/http/answers.js';
 import { BodyReader } from '../../network/http/bodies.js';
 import { InFlight } from '../../network/http/connections.js';
 import type { RequestHandler } from '../../network/http/http-server.js';
+import { MEMBERS_FIELD } from '../../network/http/plain-requests.js';
 import {
   BASE_HEADERS,
   logFailure,
@@ -26,6 +27,7 @@ import {
   preflightHeaders,
   type RawHeaders,
   redirect,
+  replyDraining,
   replyRefusal,
   replyRemoved,
   replyText,
@@ -44,6 +46,7 @@ import { RootRelay } from '../admin/root-relay.js';
 import { CallCounts } from '../calls/call-counts.js';
 import { ClientAccess } from '../calls/client-access.js';
 import { JOB_BY_PATH } from '../calls/job-calls.js';
+import { MemberList } from '../calls/member-list.js';
 import {
   EVENTS_PATH,
   isJobPath,
@@ -176,7 +179,9 @@ export class Router {
       watchParent: () => core.tree.transient.watchParent(),
     });
     const [answers, writes] = [new AnswerWriter(ports, unread), new InFlight()];
-    const parts = { core, bodies, answers, admission, counts, changes: new ValueChanges(core, writes), writes, waits };
+    const changes = new ValueChanges(core, writes);
+    const memberList = new MemberList(core);
+    const parts = { core, bodies, answers, admission, counts, changes, writes, waits, memberList };
     this.data = parts;
     const access = new ClientAccess(ports.clientTokens, config, () => {
       this.sessions.endRevokedWaits();
@@ -289,14 +294,18 @@ export class Router {
   async #toClient(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
     const { path } = target;
     const successor = isSharedPath(path) ? this.#core.state.now.successor : undefined;
-    // Redirect clients even during a drain, because the successor can serve them.
-    const isAdmitted = successor
-      ? this.admission.admitEvenIfDraining(req, res, 'clients')
-      : this.admission.admitClient(req, res, allowanceOf(path));
+    const asksForMembers = MEMBERS_FIELD in req.headers && isSharedPath(path);
+    // Even a draining node tells clients where else to go.
+    const isAdmitted =
+      successor || asksForMembers
+        ? this.admission.admitEvenIfDraining(req, res, 'clients')
+        : this.admission.admitClient(req, res, allowanceOf(path));
     if (!isAdmitted) return;
     const scope = this.#access.admit(req, res, path);
     if (scope === undefined) return this.admission.countGuess(req, res, allowanceOf(path));
+    if (asksForMembers) this.data.memberList.tell(req, res);
     if (successor !== undefined) return redirect(res, successor, target);
+    if (this.#core.state.now.isDraining) return replyDraining(res);
     if (this.#core.state.now.removal !== undefined && isSharedPath(path) && path !== EVENTS_PATH)
       return replyRemoved(res);
     if (path.startsWith(DATA_PREFIX)) return this.#values.handle(req, res, target, scope);

@@ -6,6 +6,7 @@ import {
   IF_ABSENT,
   MAX_BODY_BYTES,
   MAX_HELD_S,
+  MEMBERS_STATUS,
   OPERATIONS,
   TIME_STATUS,
 } from '../../client/session-format.js';
@@ -22,6 +23,7 @@ import { readRequestId } from '../../wire/request-id.js';
 import { type CallCounts, UNTIMED } from '../calls/call-counts.js';
 import type { ClientAccess } from '../calls/client-access.js';
 import { JOB_BY_CODE, type JobRoute } from '../calls/job-calls.js';
+import type { MemberList } from '../calls/member-list.js';
 import { type Checked, grantTtl, type Invalid } from '../calls/ttls.js';
 import {
   CACHE_PUT,
@@ -51,6 +53,7 @@ import type { CallAnswer, DecodedCall } from './frames.js';
 import type { Rights, Session } from './session.js';
 
 const MAX_TOKEN_BYTES = 4096;
+const MAX_TAG_BYTES = 64;
 /** A read's body is an ETag or a prefix, and stays in memory while the read waits. */
 const MAX_READ_BODY_BYTES = 4096;
 const LONG_READ_BODY: string = `Invalid body: the ETag or prefix of a read may have ${MAX_READ_BODY_BYTES} bytes`;
@@ -66,6 +69,7 @@ export interface CallParts {
   readonly changes: Pick<ValueChanges, 'start'>;
   readonly counts: Pick<CallCounts, 'countSessionCall'>;
   readonly jobs: Pick<JobRoutes, 'answer'>;
+  readonly memberList: Pick<MemberList, 'newsFor'>;
   readonly waits: Pick<Waits, 'refusalOf' | 'hold' | 'currentEntry'>;
   readonly watch: Pick<WatchRoutes, 'poll'>;
 }
@@ -96,6 +100,7 @@ export class SessionCalls {
     if (call.operation === OPERATIONS.DEADLINE) return this.#takeDeadline(session, call);
     if (call.operation === OPERATIONS.REQUEST_ID) return this.#takeRequestId(session, call.body);
     if (call.operation === OPERATIONS.ABANDON) return session.onGone.get(call.ttlSeconds)?.();
+    if (call.operation === OPERATIONS.MEMBERS) return this.#followMembers(session, call);
     this.#counters.repram_session_calls_total.inc();
     try {
       const declared = CALL_BY_CODE.get(call.operation) ?? JOB_BY_CODE.get(call.operation);
@@ -158,6 +163,25 @@ export class SessionCalls {
     const { core } = this.#parts;
     const enclave = Buffer.from(core.self.enclave);
     session.answer(operation, { id, status: TIME_STATUS, clusterId: clusterIdOf(core), body: enclave });
+  }
+
+  /** Counts only once in a session, because the answer shows whether the token is right. */
+  #followMembers(session: Session, { id, body }: DecodedCall): void {
+    if (session.members !== undefined) return;
+    session.members = { id, tag: body.toString('latin1', 0, MAX_TAG_BYTES) };
+    if (this.#rightsOf(session).read?.status === 403)
+      this.#parts.admission.countGuessOf(session.address, session.token);
+    else this.tellMembers(session);
+  }
+
+  /** Sends the list of members if the client has asked for it and lacks the current one. */
+  tellMembers(session: Session): void {
+    if (session.members === undefined) return;
+    const { id, tag } = session.members;
+    const line = this.#parts.memberList.newsFor(tag);
+    if (line === undefined || this.#rightsOf(session).read !== undefined) return;
+    session.members = { id, tag: line.tag };
+    session.answer(OPERATIONS.MEMBERS, { id, status: MEMBERS_STATUS, body: Buffer.from(line.text) });
   }
 
   /** An invalid id also ends the session. */

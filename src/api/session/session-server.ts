@@ -75,12 +75,18 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
       repram_sessions_displaced_total: 'Sessions closed to free the memory of unread responses.',
     });
     parts.core.state.removals.subscribe(() => this.leave());
+    parts.core.state.reconcilers.add(() => this.#tellMembers());
     metrics.gauge('repram_sessions_open', 'Open client sessions.', () => this.#open.size);
   }
 
   /** Closes each session once its pending calls are answered, so that clients move to another node. */
   leave(): void {
+    this.#tellMembers();
     for (const session of this.#open) session.leave();
+  }
+
+  #tellMembers(): void {
+    for (const session of this.#open) this.#calls.tellMembers(session);
   }
 
   /** Ends the waits and watches of sessions whose token was revoked or narrowed. Those it no longer allows get 403. */

@@ -60,6 +60,8 @@ export class Session {
   wantsMarks = false;
   /** Whether the client has said that it has other nodes, on which it may repeat its writes. */
   mayFailOver = false;
+  /** Set once the client has asked for the members: the id of that call, and the tag of the list that it has. */
+  members: { readonly id: number; readonly tag: string } | undefined;
   /** When the last message arrived, in monotonic milliseconds. */
   usedMs: number = awakeMs();
   /** By call id: ends a long poll if the client abandons it, disconnects or loses access. Bounded by `MAX_CALLS`. */

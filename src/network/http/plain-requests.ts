@@ -1,5 +1,5 @@
 import { ownedText } from '../../basics/text.js';
-import { TTL_HEADER } from '../../client/http-api.js';
+import { MEMBERS_HEADER, TTL_HEADER } from '../../client/http-api.js';
 import type { Condition } from '../../wire/conditional-change.js';
 import { mayBeBrowser } from './admin-access.js';
 import { type Attempt, parseAttempt, REQUEST_ID_FIELD } from './attempts.js';
@@ -27,6 +27,8 @@ export interface PlainFields extends Attempt {
   readonly ttl: string;
   /** Parsed from `If-Match` and `If-None-Match`. */
   readonly condition: Condition | undefined;
+  /** The tag in `MEMBERS_HEADER`. */
+  readonly membersTag: string | undefined;
 
   /** True if the request's condition, deadline and id are valid, all its headers are in `USUAL`, and no browser sent it. */
   readonly isUsual: boolean;
@@ -45,12 +47,16 @@ const FIELD = /^([\w.-]+): ?([!-~][ -~]*)$/;
 /** `TTL_HEADER` as it appears in parsed headers. */
 export const TTL_FIELD: string = TTL_HEADER.toLowerCase();
 
+/** `MEMBERS_HEADER` as it appears in parsed headers. */
+export const MEMBERS_FIELD: string = MEMBERS_HEADER.toLowerCase();
+
 /** Headers that the fast lane either handles or can safely ignore. */
 const USUAL: ReadonlySet<string> = new Set([
   ...['accept', 'accept-encoding', 'accept-language', 'cache-control', 'connection', 'content-length', 'content-type'],
   ...['authorization', 'host', 'if-match', 'if-none-match', 'pragma', 'sec-fetch-mode', 'user-agent', TTL_FIELD],
   DEADLINE_FIELD,
   REQUEST_ID_FIELD,
+  MEMBERS_FIELD,
 ]);
 
 /** Headers that change the body's framing or the state of the connection. */
@@ -121,6 +127,7 @@ function readFields(text: string): PlainFields | undefined {
     condition: condition.ok ? condition.value : undefined,
     deadline: attempt.ok ? attempt.value.deadline : undefined,
     requestId: attempt.ok ? attempt.value.requestId : undefined,
+    membersTag: fields.get(MEMBERS_FIELD),
     isUsual: isUsual && !mayBeBrowser((name) => fields.get(name)),
   };
 }

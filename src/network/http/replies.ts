@@ -246,6 +246,10 @@ export function redirect(res: ServerResponse, successor: HostPort, { path, query
   replyText(res, 307, 'This node has been replaced by another node', ['Location', url]);
 }
 
+export function replyDraining(res: ServerResponse): void {
+  replyText(res, 503, 'Shutting down', ['Retry-After', '1', 'Connection', 'close']);
+}
+
 /** The Allow header of read-only routes. */
 export const READ_METHODS = 'GET, HEAD, OPTIONS';
 

@@ -10,7 +10,7 @@ import { overflowsOf } from '../../ports/overflows.js';
 import type { Clock, Counter, Ports } from '../../ports/ports.js';
 import { fullBucket, type TokenBucket, type TokenLimit, takeToken } from '../../ports/timers.js';
 import { digestOf, shownToken } from './admin-access.js';
-import { type PeerReply, rawResponse, replyText } from './replies.js';
+import { type PeerReply, rawResponse, replyDraining, replyText } from './replies.js';
 
 /**
  * Returns the address that a client's limits are tracked under. IPv6 clients are grouped by /64, because each client
@@ -229,7 +229,7 @@ export class RequestAdmission {
   /** Returns true if a client request is admitted. Otherwise sends the error response and returns false. */
   admitClient(req: IncomingMessage, res: ServerResponse, allowance: Allowance = 'clients'): boolean {
     if (this.state.now.isDraining) {
-      replyText(res, 503, 'Shutting down', ['Retry-After', '1', 'Connection', 'close']);
+      replyDraining(res);
       return false;
     }
     return this.admitEvenIfDraining(req, res, allowance);
