@@ -456,7 +456,10 @@ export interface BootstrapRequest {
   readonly extension?: NodeExtension;
   /** Asks the seed to check whether the joining node is reachable at its advertised address (`x.reach`). */
   readonly wantsReach?: true;
-  /** Asks the seed only to dial these hosts at `httpPort`, and not to admit the node (`x.check`). */
+  /**
+   * Asks the seed only to dial these hosts at `httpPort`, and not to admit the node (`x.check`). Without hosts, it asks
+   * whether a running member has the node's id.
+   */
   readonly check?: readonly string[];
   /** The address at which the joining node has dialled the seed (`x.dialed`). */
   readonly dialed?: HostPort;

@@ -678,6 +678,37 @@ describe('a join refusal lasts only while the refusing node runs', () => {
     },
   );
 
+  test.each([
+    ['its seeds', ALL, 0],
+    ['its seeds, and a late network', ALL, 30],
+    ['no seeds', [], 0],
+    ['no seeds, and a late network', [], 30],
+  ])('a removed machine that boots with %s leaves its replacement alone', async (_, seeds, offlineS) => {
+    const [first, , third] = await site.startAll('n', ALL, (machine) => ({ seeds: ALL, disk: disk(machine) }));
+    site.world.kill(third);
+    await site.run(10);
+    await site.result(first.core.operations.remove(third.id, { force: false }));
+    site.start('n3', 4, { seeds: [1, 2], disk: disk(4) });
+    await site.run(20);
+    const { list } = first.core.cluster.listChanger;
+    expect(list.voters.map(({ address }) => address)).toContain(`${at(4).host}:${at(4).port}`);
+    const moves = [];
+    first.core.cluster.members.subscribe(({ kind }) => void (kind === 'moved' && moves.push(kind)));
+    for (let boots = 0; boots < 4; boots++) {
+      if (offlineS > 0) site.cut([3]);
+      const old = site.start('n3', 3, { seeds, disk: disk(3) });
+      await site.run(offlineS);
+      site.heal();
+      // The first node still has that machine as a seed, and may call before the machine has asked anybody.
+      await site.result(first.core.cluster.joiner.join([at(3)]));
+      await site.run(10);
+      expect([moves, isReady(old)]).toEqual([[], false]);
+      expect(checks(old)).toContain('a running node has the same node id as this node');
+      site.world.kill(old);
+    }
+    expect(first.core.cluster.listChanger.list).toBe(list);
+  });
+
   test('two nodes that fight over an id stop changing the voter list', async () => {
     const [, , third] = await site.startAll('n', ALL, () => ({ seeds: ALL }));
     const { network } = site.world;

@@ -35,14 +35,7 @@ import { Reachability } from './reachability.js';
 import { Roster, type RosterEntry } from './roster.js';
 import { type ConfiguredSeeds, SeedBook } from './seed-book.js';
 import { type ClusterSighting, Sightings } from './sightings.js';
-import {
-  areMostSeedsHere,
-  judgeStart,
-  missingSeeds,
-  type StartFacts,
-  type StartVerdict,
-  seedAgainstId,
-} from './start-rule.js';
+import { areMostSeedsHere, judgeStart, missingSeeds, type StartFacts, type StartVerdict } from './start-rule.js';
 
 /**
  * How long a node that finds no cluster waits to be contacted. A running cluster retries its missing seeds every
@@ -482,7 +475,7 @@ export class Formation {
    * to reject this node.
    */
   #reviewStart(): void {
-    this.#peers.self.isIdTaken = seedAgainstId({ seeds: this.#start.seeds, book: this.book }) !== undefined;
+    this.#peers.self.isIdTaken = this.book.objectorToId !== undefined;
     if (this.#peers.identity.id === '' && this.#seedsLeadNowhere) this.#recall();
     const live = this.#deciders;
     const areAllStarting = live.every(({ verified, extension }) => verified && extension?.seeking);

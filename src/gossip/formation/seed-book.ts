@@ -125,6 +125,11 @@ export class SeedBook {
     return finding?.state === 'closed' ? finding.refusal : undefined;
   }
 
+  /** A seed or former member that has said that a running node has this node's id. */
+  get objectorToId(): Seed | undefined {
+    return [...this.#pages.values()].find(({ seed }) => this.refusalOf(seed)?.cause === 'id-taken')?.seed;
+  }
+
   /** Describes what the seed answered, if that was neither an admission nor a rejection. The text follows its name. */
   oddAnswerOf(seed: Seed): string | undefined {
     const finding = this.findingOf(seed);

@@ -14,7 +14,10 @@ export interface StartFacts {
   readonly members: Pick<MemberTable, 'live'>;
   readonly voterTable: Pick<VoterTable, 'list' | 'nodesOf' | 'isWrittenOff'>;
   readonly seeds: ConfiguredSeeds;
-  readonly book: Pick<SeedBook, 'findingOf' | 'stateOf' | 'refusalOf' | 'oddAnswerOf' | 'onePerMachine'>;
+  readonly book: Pick<
+    SeedBook,
+    'objectorToId' | 'findingOf' | 'stateOf' | 'refusalOf' | 'oddAnswerOf' | 'onePerMachine'
+  >;
   readonly remembered: ClusterRecord | undefined;
   /** The number of copies that make a quorum in a full enclave. */
   readonly quorum: number;
@@ -56,18 +59,13 @@ const WAIT: StartVerdict = { kind: 'wait' };
 const START_CLUSTER: StartVerdict = { kind: 'start', what: 'a cluster' };
 const MAX_NAMED = 3;
 
-/** Returns a seed that has said that a running node has this node's id. */
-export function seedAgainstId({ seeds, book }: Pick<StartFacts, 'seeds' | 'book'>): Seed | undefined {
-  return seeds.current().find((seed) => book.refusalOf(seed)?.cause === 'id-taken');
-}
-
 /**
  * Decides whether a node has found its cluster, may start a new one, or must wait. It never guesses. A rollout stops
  * the next node as soon as this one is ready, so starting a new cluster by mistake would lose the data.
  */
 export function judgeStart(facts: StartFacts): StartVerdict {
   const { self, members } = facts;
-  const objector = seedAgainstId(facts);
+  const objector = facts.book.objectorToId;
   if (objector !== undefined) return refused(facts, objector);
   const live = members.live();
   const settled = live.filter(({ verified, extension }) => verified && extension?.seeking !== true);

@@ -8,7 +8,7 @@ import { describeCluster, isRelated } from '../formation/merge-rule.js';
 import { barredProcess, wordToRemoved } from '../membership/word-to-removed.js';
 import { isLive, isUpstream, type Member, memberInfo } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
-import { isForeign, selfInfo } from '../peers/self.js';
+import { isForeign, selfBootstrapRequest, selfInfo } from '../peers/self.js';
 import { addressOf, isSameProcess } from '../peers/transitions.js';
 import { DIAL_BACK_MS, DialBacks } from './dial-backs.js';
 import { type JoinTokens, TOKEN_FAULTS, TOKEN_PROBLEMS, type TokenFault } from './join-tokens.js';
@@ -99,6 +99,7 @@ export class JoinAdmission {
   async #check(request: BootstrapRequest, seen: string | undefined): Promise<JoinDecision> {
     const { self, members } = this.#peers;
     if (request.nodeId === self.id) return this.#receive(request);
+    if (request.check?.length === 0) return this.#checkId(infoOf(request));
     const [asker, known] = [infoOf(request), members.get(request.nodeId)];
     // A node checks its address after a long pause, just as the others are about to evict it. A check has no pass, so
     // on an open network anybody could have sent it.
@@ -107,6 +108,12 @@ export class JoinAdmission {
     if (reachedAt === undefined) return { kind: 'busy' };
     const peers = this.#formation.attachment() === undefined ? [selfInfo(self)] : [];
     return { kind: 'welcome', answer: { peers, reachable: reachedAt.length > 0, reachedAt } };
+  }
+
+  async #checkId(asker: NodeInfo): Promise<JoinDecision> {
+    const isTaken = await this.#dialBacks.run(1, () => this.#isRunning(this.#namesakeOf(asker)));
+    if (isTaken === undefined) return { kind: 'busy' };
+    return isTaken ? { kind: 'id-taken' } : { kind: 'welcome', answer: { peers: [] } };
   }
 
   /**
@@ -131,6 +138,29 @@ export class JoinAdmission {
     // the seeds may be about to say that this node's id is taken.
     const isUnexpected = (request.links?.expects ?? self.id) !== self.id;
     if (self.isIdTaken || (isUnexpected && this.#formation.isHolding)) return { kind: 'busy' };
+    if (!this.#mayHaveNamesakeAt(request)) return this.#admitJoiner(request);
+    return this.#dialBacks.run(1, () => this.#admitIfIdIsFree(request)) ?? { kind: 'busy' };
+  }
+
+  /**
+   * Whether the joiner's cluster may have given this node's id to another machine. A running cluster keeps calling a
+   * seed's address after that machine was replaced, and may do so before this node has asked any member.
+   */
+  #mayHaveNamesakeAt({ extension, links }: BootstrapRequest): boolean {
+    const { self, members } = this.#peers;
+    const isRunning = extension !== undefined && !extension.seeking;
+    const isOutside = !this.#formation.isSettled || members.live().length === 0;
+    return isRunning && isOutside && links?.expects !== self.id;
+  }
+
+  async #admitIfIdIsFree(request: BootstrapRequest): Promise<JoinDecision> {
+    const question = { ...selfBootstrapRequest(this.#peers.self), check: [] };
+    const outcome = await this.#ports.transport.bootstrap(addressOf(infoOf(request)), question, DIAL_BACK_MS);
+    return outcome.kind === 'id-taken' ? { kind: 'busy' } : this.#admitJoiner(request);
+  }
+
+  #admitJoiner(request: BootstrapRequest): JoinDecision | Promise<JoinDecision> {
+    const joiner = infoOf(request);
     if (!request.wantsReach && this.#namesakeOf(joiner) === undefined) return this.#receive(request);
     if (this.#hasAnswered(joiner)) return withReach(this.#receive(request));
     return this.#dialBacks.run(1, () => this.#receiveAfterLook(request)) ?? { kind: 'busy' };

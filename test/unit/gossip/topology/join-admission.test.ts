@@ -73,10 +73,10 @@ describe('JoinAdmission', () => {
     expect(bench.cluster.joinAdmission.receive(request('self', { extension }))).toEqual({ kind: 'self' });
   });
 
-  it("rejects a joiner that claims this node's address", () => {
+  it("rejects a joiner that claims this node's address", async () => {
     const extension = { incarnation: 1, instance: 'i', protocol: PROTOCOL };
     const claim = request('joiner', { address: 'self.test', extension });
-    expect(bench.cluster.joinAdmission.receive(claim)).toEqual({ kind: 'refused' });
+    expect(await bench.cluster.joinAdmission.receive(claim)).toEqual({ kind: 'refused' });
     expect(bench.cluster.members.get('joiner')).toBeUndefined();
   });
 
