@@ -98,6 +98,8 @@ export interface HeldSlot {
    * hyphens.
    */
   readonly start?: string;
+  /** Set once the manager knows that its group has been complete or resumed. Until then, the group doesn't heal. */
+  readonly wasComplete?: true;
 }
 
 /** Records that a node was deliberately removed. */

@@ -109,8 +109,15 @@ function readHeldSlotOf(fields: FieldReader): { readonly heldSlot?: HeldSlot } {
   return read?.heldSlot === undefined ? {} : { heldSlot: read.heldSlot };
 }
 
-export function heldSlotJson({ group, size, slot, since, start }: HeldSlot): JsonObject {
-  return { group, size, place: slot, since, ...(start !== undefined && { start }) };
+export function heldSlotJson({ group, size, slot, since, start, wasComplete }: HeldSlot): JsonObject {
+  return {
+    group,
+    size,
+    place: slot,
+    since,
+    ...(start !== undefined && { start }),
+    ...(wasComplete && { complete: true }),
+  };
 }
 
 export function readHeldSlot(fields: FieldReader): HeldSlot | undefined {
@@ -121,6 +128,7 @@ export function readHeldSlot(fields: FieldReader): HeldSlot | undefined {
     slot: fields.count('place', MAX_GROUP_SIZE),
     since: fields.count('since', MAX_TIMESTAMP_MS),
     ...(START_ID.test(start) && { start }),
+    ...(fields.flag('complete') && { wasComplete: true as const }),
   };
   return fields.wrongField !== undefined || heldSlot.slot > heldSlot.size ? undefined : heldSlot;
 }

@@ -77,9 +77,9 @@ describe.for([
       res.end();
     });
     const group = { REPRAM_GROUP: 'managers', REPRAM_GROUP_SIZE: '3', REPRAM_HEAL_URL: url, REPRAM_HEAL_AFTER: '1s' };
-    // A manager starts no others until it has met another node.
     const first = await start({ ...group, REPRAM_LOGICAL_ID: 'L1' });
-    await start({ ...group, REPRAM_LOGICAL_ID: 'L2', REPRAM_PEERS: first.endpoint });
-    await expect.poll(() => orders).toContainEqual(expect.objectContaining({ verb: 'start', logical_id: 'L3' }));
+    const resume = () => fetch(`${first.url}/v1/cluster/groups/managers/resume`, { method: 'POST' });
+    await expect.poll(async () => (await resume()).status).toBe(200);
+    await expect.poll(() => orders).toContainEqual(expect.objectContaining({ verb: 'start', logical_id: 'L2' }));
   });
 });

@@ -32,6 +32,8 @@ it('a manager started in the background by the heal command joins, and outlives 
   const second = cluster.add('second', secondPort, { ...peers, REPRAM_LOGICAL_ID: 'L2' });
   const third = new NodeProcess('third', thirdPort, {});
   await Promise.all([first.start(), second.start()]);
+  const resume = () => fetch(`${first.url}/v1/cluster/groups/managers/resume`, { method: 'POST' });
+  await eventually(async () => (await resume()).ok, 'the new group to be resumed', 60_000);
   await eventually(() => third.isUp(), 'the third manager', 60_000);
   await cluster.complete([first, second, third]);
   await cluster.ready([first, second, third]);

@@ -1,6 +1,9 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { observe } from '../../src/api/status/assessment-log.js';
+import { newGroupNotice } from '../../src/api/status/new-group.js';
+import { PREVIOUS_PROTOCOL } from '../../src/wire/protocol.js';
 import { SimManagers, slotOf } from './world/managers.js';
+import { SimDisk } from './world/node.js';
 import { startUpstream } from './world/upstream-host.js';
 import { World } from './world/world.js';
 
@@ -193,6 +196,107 @@ describe('a group that has lost managers', () => {
     await world.run(5 * MINUTE_MS);
     expect(managers.starts).toEqual([]);
     expect(nodes[1].core.groups.plan('managers').detail).toContain('disagree about the group size');
+  });
+});
+
+describe('a new group', () => {
+  const noticeOf = ({ core }) => newGroupNotice(core.groups.all());
+
+  /** Starts L1 and L2 of three. */
+  const incomplete = async (disks = []) => {
+    const managers = new SimManagers(world, { size: 3 });
+    const first = managers.startOne(1, [], undefined, disks[0]);
+    const second = managers.startOne(2, [first.address], undefined, disks[1]);
+    await world.run(2 * MINUTE_MS);
+    return { managers, first, second };
+  };
+
+  test('starts nothing during a slow rolling restart, and heals afterwards', async () => {
+    const seed = world.startNode({ id: 'A' });
+    const managers = new SimManagers(world, { size: 3, seeds: [seed.address] });
+    for (const slot of [1, 2]) {
+      managers.startOne(slot);
+      await world.run(2 * MINUTE_MS);
+    }
+    expect(managers.starts).toEqual([]);
+    expect(noticeOf(seed)).toEqual({
+      detail: expect.stringContaining('the new group managers waits for L3.'),
+      command: 'repram-node group resume managers',
+    });
+    managers.startOne(3);
+    await world.run(5 * SECOND_MS);
+    expect(noticeOf(seed)).toBeUndefined();
+    killAllBut(managers.live, [1]);
+    expect(await completeWithin(managers, 2 * MINUTE_MS)).toBe(true);
+  });
+
+  test('does not promise to replace a dead manager', async () => {
+    const { managers, first, second } = await incomplete();
+    world.kill(second);
+    await world.run(15 * SECOND_MS);
+    expect(observe(first.core).assessment.advice).toMatch(/^restart the /);
+    await world.run(2 * MINUTE_MS);
+    expect(managers.starts).toEqual([]);
+  });
+
+  test('fills its slots once it is resumed', async () => {
+    const { managers, second } = await incomplete();
+    void second.core.groups.resume('managers');
+    expect(await completeWithin(managers, MINUTE_MS)).toBe(true);
+    expect(startedPlaces(managers)).toEqual([3]);
+  });
+
+  test('ignores that an earlier group with its name was resumed', async () => {
+    const seed = world.startNode({ id: 'A' });
+    const managers = new SimManagers(world, { size: 3, seeds: [seed.address] });
+    const earlier = await managers.start();
+    void seed.core.groups.resume('managers');
+    await world.run(SECOND_MS);
+    for (const node of earlier) world.kill(node);
+    await world.run(MINUTE_MS);
+    for (const { id } of earlier) void seed.core.operations.remove(id, { force: true });
+    await world.run(MINUTE_MS);
+    managers.startOne(1);
+    await world.run(2 * MINUTE_MS);
+    expect(managers.starts).toEqual([]);
+  });
+
+  test('counts as complete if it has a manager of 0.10.0', async () => {
+    const { first, second } = await incomplete();
+    second.self.protocol = PREVIOUS_PROTOCOL;
+    second.core.cluster.roster.become({});
+    await world.run(5 * SECOND_MS);
+    expect(first.self.heldSlot.wasComplete).toBe(true);
+  });
+
+  test('is not new any more when it grows', async () => {
+    const { managers, nodes } = await started(2);
+    managers.size = 3;
+    for (const slot of [1, 2]) {
+      world.kill(nodes[slot - 1]);
+      managers.startOne(slot, [managers.live[0].address]);
+      await world.run(10 * SECOND_MS);
+    }
+    expect(await completeWithin(managers, 2 * MINUTE_MS)).toBe(true);
+    expect(startedPlaces(managers)).toEqual([3]);
+  });
+
+  test('remembers that it was complete when all managers restart, and one stays away', async () => {
+    const disks = [new SimDisk(), new SimDisk()];
+    const { managers, first } = await incomplete(disks);
+    managers.startOne(3, [first.address]);
+    await world.run(10 * SECOND_MS);
+    const before = managers.live;
+    for (const node of before) world.kill(node);
+    const again = disks.map((disk, at) => {
+      const { id, address, config } = before[at];
+      return world.startNode({ id, address, config, disk });
+    });
+    await world.run(10 * SECOND_MS);
+    expect(again.map(({ core }) => core.groups.plan('managers').starts)).toMatchObject([
+      [{ logicalId: 'L3' }],
+      [{ logicalId: 'L3' }],
+    ]);
   });
 });
 

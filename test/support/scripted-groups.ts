@@ -8,6 +8,7 @@ export function groupReport(name: string, parts: Partial<GroupReport> = {}): Gro
     quorum: 2,
     leader: 'L1',
     isPaused: false,
+    isNew: false,
     members: [
       { logicalId: 'L1', nodeId: 'a', state: 'alive' },
       { logicalId: 'L2', nodeId: 'b', state: 'suspect' },

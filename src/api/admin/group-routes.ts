@@ -35,13 +35,14 @@ export function groupRoutes({ core: { groups }, relay }: AdminParts): AdminRoute
   };
 }
 
-function groupJson({ name, size, quorum, leader, isPaused, members }: GroupReport): ClusterGroup {
+function groupJson({ name, size, quorum, leader, isPaused, isNew, members }: GroupReport): ClusterGroup {
   return {
     name,
     size,
     quorum,
     leader: leader ?? null,
     paused: isPaused,
+    ...(isNew && { waiting: true }),
     members: members.map(({ logicalId, nodeId, state }) => ({ logical_id: logicalId, node_id: nodeId ?? null, state })),
   };
 }

@@ -221,6 +221,7 @@ export const clusterGroup = openObject({
   /** The leader's logical id. */
   leader: z.string().nullable().describe('`null` if there is no majority.'),
   paused: z.boolean().describe('If true, missing managers are not restarted.'),
+  waiting: z.boolean().optional().describe('Present while a new group waits until it is complete or resumed.'),
   members: z.array(groupMember),
 });
 /** A group of managers that restart each other. Nodes may add fields and states. */

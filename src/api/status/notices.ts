@@ -12,6 +12,7 @@ import { expiredNotice } from './expired-notice.js';
 import { fieldOf, valuesOf } from './field.js';
 import { latestLoss, ownLoss } from './loss.js';
 import { lowReplication } from './low-replication.js';
+import { newGroupNotice } from './new-group.js';
 import { noDataDirOf } from './no-data-dir.js';
 import { noRootList } from './no-root-list.js';
 import { tokenGaps } from './token-gaps.js';
@@ -114,6 +115,12 @@ export const WARNINGS = {
     description: 'Present while members expect a root list and have none. Sent only with `verbose`.',
     schema: ({ object, list, text }) => object({ detail: text, nodes: list(text).describe('Ids of those members.') }),
     value: ({ view }) => view && noRootList(view.believed),
+  }),
+  new_group: field({
+    role: 'member',
+    description: 'Present while a new manager group waits until it is complete or resumed.',
+    schema: ({ object, texts }) => object(texts('detail', 'command')),
+    value: ({ core }) => newGroupNotice(core.groups.all()),
   }),
   too_old: field({
     description: 'Present if the node has recently refused nodes of release 0.9.0 or earlier.',

@@ -41,9 +41,10 @@ export async function runGroupStatus(io: CliIo, name: string | undefined, flags:
 }
 
 /** Repeats the group's own columns in every row, so that each row stands alone. */
-function slotRows(io: CliIo, { name, size, quorum, leader, paused, members }: ClusterGroup): string[][] {
+function slotRows(io: CliIo, { name, size, quorum, leader, paused, waiting, members }: ClusterGroup): string[][] {
   const needed = io.stdout.isTty ? `${quorum} needed` : `${quorum} of ${size}`;
-  const common = [leader ?? 'none', needed, paused ? 'paused' : 'on'];
+  const unlessPaused = waiting ? 'waiting' : 'on';
+  const common = [leader ?? 'none', needed, paused ? 'paused' : unlessPaused];
   return members.map(({ logical_id, node_id, state }) => [name, logical_id, node_id ?? '-', state, ...common]);
 }
 

@@ -279,6 +279,17 @@ export class Formation {
     return this.#memory.saved;
   }
 
+  /** The manager group that the previous process knew to have been complete. */
+  get formerCompleteGroup(): string | undefined {
+    return this.#record?.completeGroup;
+  }
+
+  /** Saves that this manager's group has been complete. A process that never calls this erases the fact. */
+  saveCompleteGroup(name: string): void {
+    this.#memory.completeGroup = name;
+    this.#save();
+  }
+
   get otherClusters(): readonly ClusterSighting[] {
     return this.#sightings.recent;
   }

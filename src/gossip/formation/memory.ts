@@ -19,6 +19,8 @@ export interface ClusterRecord {
   readonly members: readonly RosterEntry[];
   /** Set unless the node was an ordinary member. A saved voter list then doesn't show that it may serve neighbours. */
   readonly role?: 'stand-in' | 'attached' | undefined;
+  /** This manager's group, if it has been complete. */
+  readonly completeGroup?: string | undefined;
 }
 
 export interface ClusterFile {
@@ -37,6 +39,8 @@ export class ClusterMemory {
    * changed.
    */
   readonly former: ClusterRecord | undefined;
+  /** Goes into every record that is saved from now on. */
+  completeGroup: string | undefined;
   readonly #log: Log;
   readonly #self: Self;
   readonly #settings: RememberedSettings;
@@ -74,7 +78,15 @@ export class ClusterMemory {
   save(members: () => readonly RosterEntry[], role?: ClusterRecord['role']): void {
     const { identity, cluster: name, enclave } = this.#self;
     if (this.#file === undefined || identity.id === '') return;
-    this.#next = { identity, name, ...this.#settings, enclave, members: members(), role };
+    this.#next = {
+      identity,
+      name,
+      ...this.#settings,
+      enclave,
+      members: members(),
+      role,
+      completeGroup: this.completeGroup,
+    };
     if (!this.#isWriting) this.#saved = this.#write(this.#file);
   }
 

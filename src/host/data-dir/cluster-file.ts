@@ -13,7 +13,7 @@ const FORMAT = 1;
 
 /** Serializes a record as `cluster.json`. */
 export function clusterFileText(record: ClusterRecord): string {
-  const { identity, name, network, seeds, enclave, members, role } = record;
+  const { identity, name, network, seeds, enclave, members, role, completeGroup } = record;
   const json = {
     format: FORMAT,
     cluster_id: identity.id,
@@ -23,6 +23,7 @@ export function clusterFileText(record: ClusterRecord): string {
     seeds,
     enclave,
     role,
+    complete_group: completeGroup,
     members: members.map((member) => ({
       id: member.id,
       address: formatHostPort(member.address),
@@ -44,11 +45,12 @@ export function readClusterFile(text: string): ClusterRecord | string {
   const network = fields.id('network');
   const seeds = fields.certain('seeds', (value) => (typeof value === 'string' ? value : undefined)) ?? '';
   const enclave = fields.id('enclave');
+  const completeGroup = fields.optionalId('complete_group') || undefined;
   const members = fields.certain('members', listOf(Number.POSITIVE_INFINITY, readMember));
   if (identity === undefined || identity.id === '') return 'invalid "cluster_id"';
   if (members === undefined || fields.wrongField !== undefined) return `invalid "${fields.wrongField}"`;
   const role = (['stand-in', 'attached'] as const).find((each) => each === json['role']);
-  return { identity, name, network, seeds, enclave, members, role };
+  return { identity, name, network, seeds, enclave, members, role, completeGroup };
 }
 
 function readMember(entry: unknown): RosterEntry | undefined {

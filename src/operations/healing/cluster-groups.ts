@@ -1,6 +1,7 @@
 import { majorityOf } from '../../basics/majority.js';
-import { isLive, type MemberState } from '../../gossip/peers/member.js';
+import { isLive, type Member, type MemberState } from '../../gossip/peers/member.js';
 import type { Operation } from '../../wire/message.js';
+import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
 import type { Healing } from '../assessment.js';
 import { operationIdOf } from '../operation-runner.js';
 import type { Parts } from '../parts.js';
@@ -92,6 +93,7 @@ export class ClusterGroups {
     const sinceMs = this.#lineups.get(name)?.sinceMs ?? Number.NEGATIVE_INFINITY;
     // A complete group needs a moment to remove the replaced managers. It leaves those that may only be cut off.
     if (holders.size === size) return nowMs - sinceMs < healAfterMs ? 'under way' : undefined;
+    if (!this.wasComplete(name)) return undefined;
     if (this.isPaused(name)) return 'paused';
     if (size === undefined || this.#mayBeLost(name)) return 'stuck';
     const starts = this.#starts(name);
@@ -111,7 +113,7 @@ export class ClusterGroups {
     return this.#order(name, PAUSE, 'no managers will be started for one day, or until healing is resumed');
   }
 
-  /** Resumes healing and resets the backoff from earlier failures. */
+  /** Resumes healing, also in a new group, and resets the backoff from earlier failures. */
   resume(name: string): Promise<boolean> {
     return this.#order(name, RESUME, 'missing managers will be started again');
   }
@@ -134,9 +136,28 @@ export class ClusterGroups {
   acts(group: GroupNow): readonly Act[] {
     const { clock, healAfterMs } = this.#parts;
     if (group.size === undefined || this.isPaused(group.name) || this.#mayBeLost(group.name)) return [];
+    if (!this.wasComplete(group.name)) return [];
     const live = liveSlots(group);
     const view = { live, sinceMs: this.#sinceMs(group.name, live) };
     return plan(view, { size: group.size, healAfterMs }, this.#starts(group.name), clock.monotonicMs());
+  }
+
+  /**
+   * Whether the group has had all its managers, at any size, or was resumed. A new group starts no managers, because its
+   * empty slots belong to nodes that the operator has yet to start.
+   */
+  wasComplete(name: string): boolean {
+    const { self, cluster } = this.#parts;
+    if (self.heldSlot?.group === name && self.heldSlot.wasComplete) return true;
+    if ([...cluster.members.all()].some((member) => reportsComplete(member, name))) return true;
+    const group = this.now(name);
+    return group !== undefined && (group.holders.size === group.size || this.#wasResumed(group));
+  }
+
+  /** An order that is older than all managers was meant for an earlier group with the same name. */
+  #wasResumed({ name, holders }: GroupNow): boolean {
+    const order = this.#orderOf(name);
+    return order?.kind === RESUME && [...holders.values()].some(({ heldSlot }) => heldSlot.since <= order.changedMs);
   }
 
   /**
@@ -204,7 +225,7 @@ export class ClusterGroups {
     const quorum = majorityOf(size);
     const leader = holders.size < quorum ? undefined : logicalIdOf(Math.min(...holders.keys()));
     const members = Array.from({ length: size }, (_, i) => this.#slotReport(group, i + 1));
-    return { name, size, quorum, leader, isPaused: this.isPaused(name), members };
+    return { name, size, quorum, leader, isPaused: this.isPaused(name), isNew: !this.wasComplete(name), members };
   }
 
   #slotReport({ name, managers, holders }: GroupNow, slot: number): SlotReport {
@@ -228,6 +249,8 @@ export class ClusterGroups {
     }
     const live = `${holders.size} of ${size} managers alive`;
     if (this.isPaused(name)) return `${live}; healing is paused`;
+    if (!this.wasComplete(name))
+      return `${live}; the group is new, so it starts no managers until all have joined, or until healing is resumed`;
     if (this.#mayBeLost(name))
       return `${live}; this node has not met any other node, so it starts no managers until healing is resumed`;
     if (acts.length === 0) return `${live}; a manager is being started`;
@@ -250,8 +273,11 @@ export class ClusterGroups {
    * evicted last when the operation list is full.
    */
   async #order(name: string, kind: typeof PAUSE | typeof RESUME, detail: string): Promise<boolean> {
-    const { cluster, runner } = this.#parts;
-    if (this.now(name) === undefined) return false;
+    const { clock, cluster, runner } = this.#parts;
+    const group = this.now(name);
+    if (group === undefined) return false;
+    // The order must be later than the managers' slots, even if this node's wall clock is behind.
+    for (const { heldSlot } of group.holders.values()) clock.follow({ ms: heldSlot.since, logical: 0 });
     const state = kind === PAUSE ? 'running' : 'done';
     const steps = [{ name: kind, state, detail }] as const;
     await cluster.notices.share(runner.note(runner.blank({ id: orderIdOf(name), kind, target: name }), steps, state));
@@ -261,6 +287,12 @@ export class ClusterGroups {
   #orderOf(name: string): Operation | undefined {
     return this.#parts.cluster.operations.get(orderIdOf(name));
   }
+}
+
+/** Managers of 0.10.0 heal from their start, so their groups count as complete. */
+function reportsComplete({ state, extension }: Member, group: string): boolean {
+  if (state === 'removed' || extension?.heldSlot?.group !== group) return false;
+  return extension.heldSlot.wasComplete === true || extension.protocol <= PREVIOUS_PROTOCOL;
 }
 
 function liveSlots({ holders }: GroupNow): readonly number[] {
@@ -312,6 +344,8 @@ export interface GroupReport {
   /** Logical id of the leader, or `undefined` if there is no majority. */
   readonly leader: string | undefined;
   readonly isPaused: boolean;
+  /** Whether the group has never been complete or resumed. It then starts no managers. */
+  readonly isNew: boolean;
   /** The group's slots, sorted by logical id. */
   readonly members: readonly SlotReport[];
 }

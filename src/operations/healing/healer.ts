@@ -43,6 +43,7 @@ export class Healer {
   #isLooking = false;
   #isLeaving = false;
   #sizesAgree = true;
+  #wasComplete = false;
   /**
    * The earliest time at which this node may start a manager. It is pushed back if other managers refuse their consent,
    * or if a supposedly dead manager answers.
@@ -58,6 +59,8 @@ export class Healer {
     this.#ticker = new Ticker(parts.clock, TICK_MS, () => this.#reconcile());
     parts.cluster.state.reconcilers.add(() => this.#reconcile());
     parts.cluster.inbox.onConsent = (message) => this.#consentsTo(message);
+    // The first save of the cluster record must not erase what the previous process knew.
+    this.#noteCompletion();
     const { metrics } = parts;
     metrics.gauge('repram_group_size', "Target number of managers in this node's group.", () => own.size);
     metrics.gauge('repram_group_managers', "Live managers in this node's group.", () => this.#group?.holders.size ?? 0);
@@ -110,7 +113,23 @@ export class Healer {
     return this.#parts.groups.now(this.#own.group);
   }
 
+  /** Saves and announces that the group has been complete, so that any manager can heal it as the last survivor. */
+  #noteCompletion(): void {
+    const { cluster, groups, self } = this.#parts;
+    const { group, start } = this.#own;
+    if (!this.#wasComplete) {
+      const wasStartedByGroup = start !== undefined;
+      this.#wasComplete =
+        wasStartedByGroup || cluster.formation.formerCompleteGroup === group || groups.wasComplete(group);
+      if (!this.#wasComplete) return;
+      cluster.formation.saveCompleteGroup(group);
+    }
+    if (self.heldSlot === undefined || self.heldSlot.wasComplete) return;
+    cluster.roster.become({ heldSlot: { ...self.heldSlot, wasComplete: true } });
+  }
+
   #reconcile(): void {
+    if (this.#isRunning) this.#noteCompletion();
     const { role, removal } = this.#parts.cluster.state.now;
     const isManaging = this.#isRunning && this.#own.slot !== SPARE && role === 'member';
     if (!isManaging || this.#isLooking) return;
@@ -160,7 +179,8 @@ export class Healer {
     const { clock, cluster, log } = this.#parts;
     const { group, size, slot, start } = this.#own;
     const since = clock.clusterMs();
-    cluster.roster.become({ heldSlot: { group, size, slot, since, ...(start !== undefined && { start }) } });
+    const known = { ...(start !== undefined && { start }), ...(this.#wasComplete && { wasComplete: true as const }) };
+    cluster.roster.become({ heldSlot: { group, size, slot, since, ...known } });
     log.info('this node became a manager', { group, size, logicalId: logicalIdOf(slot) });
     // A surplus manager must not step down before the others have heard this, or nobody would destroy its machine.
     await clock.sleep(TICK_MS);

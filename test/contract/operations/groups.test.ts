@@ -28,14 +28,17 @@ test("any node can report a group's state and why healing fails, and can pause t
   const group = { group: 'managers', groupSize: 2, logicalId: 1, healAfterMs: 200 };
   const manager = await start({ nodeId: 'a', ...group });
   const other = await start({ nodeId: 'b', peers: [{ host: '127.0.0.1', port: manager.port }] });
-  const events = await Promise.all([manager, other].map(nextHealing));
+  const client = clientOf(other);
+  await expect.poll(() => client.groups()).toMatchObject([{ waiting: true }]);
+  const failed = Promise.all([manager, other].map(nextHealing));
+  await client.resumeGroup('managers');
+  const events = await failed;
   const failure = {
     ...{ kind: 'healing-failed', manager: { group: 'managers', logical_id: 'L2' }, by: 'a' },
     cause: expect.stringContaining('no provisioner'),
   };
   expect(events).toMatchObject([failure, failure]);
 
-  const client = clientOf(other);
   // Poll, because the start is retried and another attempt may be in progress on a busy machine.
   await expect
     .poll(() => client.groups())

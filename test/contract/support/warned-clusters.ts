@@ -29,6 +29,7 @@ export const WARNED_CLUSTERS: readonly (readonly [code: string, text: string, st
   ['token_gaps', "n2 asks for the admin token, but n1 doesn't", pair({}, { adminToken: 't'.repeat(32) })],
   ['low_replication', 'n2 has --replication 1', pair({}, { replication: 1 })],
   ['weak', 'this node has --write-timeout 0', pair({ writeTimeoutMs: 0 }, {})],
+  ['new_group', 'the new group g waits for L2', pair({ group: 'g', groupSize: 2, logicalId: 1 }, {})],
   [
     'expired_tasks',
     '1 task expired unfinished in the last day',

@@ -127,13 +127,13 @@ describe('a digest on the wire', () => {
 });
 
 it('sends a slot and the support for migrations under the names that 0.10.0 reads', () => {
-  const heldSlot = { group: 'g', size: 3, slot: 2, since: 5, start: 'abc' };
+  const heldSlot = { group: 'g', size: 3, slot: 2, since: 5, start: 'abc', wasComplete: true } as const;
   const extension = { incarnation: 1, instance: 'i', protocol: PROTOCOL, heldSlot, canMigrate: true } as const;
   const json = {
     incarnation: 1,
     instance: 'i',
     protocol: PROTOCOL,
-    seat: { group: 'g', size: 3, place: 2, since: 5, start: 'abc' },
+    seat: { group: 'g', size: 3, place: 2, since: 5, start: 'abc', complete: true },
     moves: true,
   };
   expect([nodeExtensionJson(extension), readNodeExtension(new FieldReader(json))]).toEqual([json, extension]);
