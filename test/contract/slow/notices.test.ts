@@ -12,9 +12,12 @@ async function noticeOf({ port }: RunningNode, path: string, code: string): Prom
   return (json(await ask(port, 'GET', path))['notices'] as Notice[]).find((notice) => notice.code === code);
 }
 
-test.each(WARNED_CLUSTERS)('status and the page get the same notice for %s', async (code, text, start) => {
-  const node = await start(nodes);
-  const both = () => Promise.all(['/v1/status?verbose', '/v1/overview'].map((path) => noticeOf(node, path, code)));
-  const notice = { code, level: 'warning', message: expect.stringContaining(text) };
-  await expect.poll(both).toEqual([notice, notice]);
-});
+test.each(WARNED_CLUSTERS)(
+  'status and the page get the same notice for %s',
+  async (code, text, start, command = undefined) => {
+    const node = await start(nodes);
+    const both = () => Promise.all(['/v1/status?verbose', '/v1/overview'].map((path) => noticeOf(node, path, code)));
+    const notice = { code, level: 'warning', message: expect.stringContaining(text), command };
+    await expect.poll(both).toEqual([notice, notice]);
+  },
+);

@@ -29,7 +29,7 @@ async function scrapeCluster(nodes: TreeNodes): Promise<string[]> {
   await manager.ready;
   await ask(manager.port, 'POST', '/v1/queues/q/add', { body: 'task' });
   const others = await Promise.all([nodes.substrate('member', [manager]), nodes.child('attached', [manager])]);
-  const resume = () => ask(manager.port, 'POST', '/v1/cluster/groups/managers/resume');
+  const resume = () => fetch(`${manager.url}/v1/cluster/groups/managers/resume`, { method: 'POST' });
   await eventually(async () => (await resume()).status === 200, 'the new group to be resumed', 60_000);
   for (const name of LATE_SERIES) {
     await eventually(async () => (await scrape(manager)).includes(`repram_${name}{`), `a series of ${name}`, 60_000);

@@ -24,12 +24,17 @@ function pair(first: Parameters<TreeNodes['start']>[0], second: typeof first): S
   };
 }
 
-/** For each warning: its code, a part of its message, and how to start a node that gives it. */
-export const WARNED_CLUSTERS: readonly (readonly [code: string, text: string, start: Start])[] = [
+/** For each warning: its code, a part of its message, how to start a node that gives it, and any command. */
+export const WARNED_CLUSTERS: readonly (readonly [code: string, text: string, start: Start, command?: string])[] = [
   ['token_gaps', "n2 asks for the admin token, but n1 doesn't", pair({}, { adminToken: 't'.repeat(32) })],
   ['low_replication', 'n2 has --replication 1', pair({}, { replication: 1 })],
   ['weak', 'this node has --write-timeout 0', pair({ writeTimeoutMs: 0 }, {})],
-  ['new_group', 'the new group g waits for L2', pair({ group: 'g', groupSize: 2, logicalId: 1 }, {})],
+  [
+    'new_group',
+    'the new group g waits for L2',
+    pair({ group: 'g', groupSize: 2, logicalId: 1 }, {}),
+    'repram-node group resume g',
+  ],
   [
     'expired_tasks',
     '1 task expired unfinished in the last day',
