@@ -75,6 +75,8 @@ test.concurrent.for(
     'test_clusters.Growth',
     'test_clusters.Enclaves',
     'test_clusters.Tokens',
+    'test_members.Learning',
+    'test_members.Strays',
     'test_repeats.Serials',
     'test_repeats.Policy',
     'test_repeats.OldAdds',
@@ -161,6 +163,12 @@ describe('failover', () => {
     } finally {
       await own.stop();
     }
+  });
+
+  test.for(classes('test_members.Departures'))('%s passes while nodes stop', async (name, { onTestFinished }) => {
+    const own = new ProcessCluster();
+    onTestFinished(() => own.stop());
+    await runPythonTests(name, (await own.start(3)).nodes);
   });
 
   test.for([

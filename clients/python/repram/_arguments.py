@@ -29,6 +29,7 @@ AskedTtl = Union[int, Literal["keep"], None]
 
 _DURATION = re.compile(r"(\d+(?:\.\d+)?)(ms|s|m|h|d)?", re.ASCII)
 _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
+_SWITCHES = {**dict.fromkeys(("true", "1", "yes", "on"), True), **dict.fromkeys(("false", "0", "no", "off"), False)}
 _TAGS = re.compile(r'\*|"[!#-~]*"(, *"[!#-~]*")*')
 
 DATA = "/v1/data/"
@@ -138,6 +139,18 @@ def body_of(value: object) -> bytes:
 def variable(name: str) -> str:
     """Returns an environment variable, without the white space and quotes that env files leave around it."""
     return re.sub(r"""(?s)^(["'])(.*)\1$""", r"\2", os.environ.get(name, "").strip()).strip()
+
+
+def switch(name: str, given: object, variable_name: str) -> Optional[bool]:
+    """Returns an option that is true, false or unset. It defaults to the environment variable."""
+    if isinstance(given, bool):
+        return given
+    if given is not None:
+        raise BadUsage(f"option '{name}' must be True or False; got {given!r:.100}")
+    text = variable(variable_name)
+    if text and text.lower() not in _SWITCHES:
+        raise BadUsage(f"{variable_name} must be true or false; got {text!r:.100}")
+    return _SWITCHES.get(text.lower())
 
 
 def base_url(node: object) -> str:

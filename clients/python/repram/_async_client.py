@@ -332,6 +332,7 @@ def connect_async(
     exact_ttl: Optional[bool] = None,
     quorum: Optional[bool] = None,
     name: NameOption = None,
+    discover: Optional[bool] = None,
 ) -> AsyncRepram:
     """Like `connect`, for asyncio. It sends nothing, so it needs no `await`."""
     return AsyncRepram(
@@ -344,5 +345,6 @@ def connect_async(
             exact_ttl=exact_ttl,
             quorum=quorum,
             name=name,
+            discover=discover,
         )
     )

@@ -243,8 +243,9 @@ class Calls:
             path = with_parameter(path, "cache=true")
         if self.force:
             path = with_parameter(path, "force=true")
-        if self.nodes.can_fail_over:
-            # A cut-off node must know that this write may be repeated, and then deleted, elsewhere.
+        if len(self.nodes.urls) > 1:
+            # A cut-off node must know that this write may be repeated, and then deleted, elsewhere. Learned members
+            # don't count until one answers, so that a client with one URL can create keys offline.
             path = with_parameter(path, "failover=true")
         call = Call("PUT", path, self.open, body=self.encrypted(key, body), spent=spent)
         call.stores, call.assumed_ttl = key, assumed_ttl(asked, is_exact)

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any, Dict, Generator, Iterable, Iterator, List, Literal, Optional, Union, overload
 
-from ._arguments import TOKEN, Duration, body_of, lifetime, lifetime_or_keep, seconds_of, tag_of, variable
+from ._arguments import TOKEN, Duration, body_of, lifetime, lifetime_or_keep, seconds_of, switch, tag_of, variable
 from ._calls import Calls
 from ._cipher import Cipher
 from ._claims import Claim, acquire, lease_for
@@ -393,6 +393,7 @@ def connect(
     exact_ttl: Optional[bool] = None,
     quorum: Optional[bool] = None,
     name: NameOption = None,
+    discover: Optional[bool] = None,
 ) -> Repram:
     """
     Creates a client for one or more nodes of a cluster. The client sends nothing until the first call.
@@ -410,6 +411,9 @@ def connect(
       one node's copy and accepts unconfirmed writes. `True` makes `get` and `put` need a quorum on any cluster.
     - name: shown as the holder of this client's locks and the worker of its tasks. At most 64 bytes. Defaults to
       `host:pid`. `False` gives no name.
+    - discover: by default, the client learns the other members from its node, and uses them if none of its URLs works.
+      Over `http://`, a client with a token does so only with `True`. `False` keeps it to its URLs. Defaults to
+      `REPRAM_DISCOVER`.
 
     Each call can override `exact_ttl` and `quorum`.
     """
@@ -418,6 +422,7 @@ def connect(
     if shown and not TOKEN.fullmatch(shown):
         raise BadUsage("invalid token: expected only letters, digits and - . _ ~ + /, with = allowed at the end")
     cas = ca_file or variable("REPRAM_CA_FILE") or None
-    cluster = Nodes(urls.split(",") if isinstance(urls, str) else urls, seconds_of("timeout", timeout), shown, cas)
+    given = urls.split(",") if isinstance(urls, str) else urls
+    cluster = Nodes(given, seconds_of("timeout", timeout), shown, cas, switch("discover", discover, "REPRAM_DISCOVER"))
     found = secrets_in(secret)
     return Repram(cluster, Cipher(found) if found else None, name, exact_ttl=exact_ttl, quorum=quorum)

@@ -49,7 +49,7 @@ class Deadlines:
     """
 
     def __init__(self, can_fail_over: bool):
-        self._speed = _SPEED_WITH_FAILOVER if can_fail_over else _SPEED_ALONE
+        self.can_fail_over = can_fail_over
         # The cluster time minus `now()`, in seconds. The wall clock stands in until a node has reported its time.
         self._offset: Optional[float] = None
         # The earliest time that a node has reported, or 0. A span with a request id never starts before it, because a
@@ -79,7 +79,8 @@ class Deadlines:
     def next(self, size: int, timeout: float, limit: float = inf, has_request_id: bool = False) -> Deadline:
         """The span ends within `limit` seconds. If that is negative, it has already ended."""
         now_ms = self._estimate()
-        seconds = min(self._window + max(0, size - _SMALL_BYTES) / self._speed, max(0, timeout), limit)
+        speed = _SPEED_WITH_FAILOVER if self.can_fail_over else _SPEED_ALONE
+        seconds = min(self._window + max(0, size - _SMALL_BYTES) / speed, max(0, timeout), limit)
         from_ms = max(self._floor(now_ms), self._earliest_ms if has_request_id else 0, now_ms - _TOLERANCE_MS)
         return Deadline(from_ms, now_ms + int(seconds * 1000), now() + seconds)
 

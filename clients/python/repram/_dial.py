@@ -28,7 +28,8 @@ async def _connect(url: str, host: str, port: int, attempt: Attempt) -> Connecti
     """Tries each address of the host in turn, and splits the time between them."""
     io = attempt.call.limits.io
     addresses = await io.resolve(host, port, attempt.call.clock)
-    seconds = min(attempt.left(), FAIL if attempt.stays else LEAVE) / len(addresses)
+    stays = attempt.stays or (attempt.liveness is not None and not attempt.liveness.has_others)
+    seconds = min(attempt.left(), FAIL if stays else LEAVE) / len(addresses)
     while True:
         family, kind, protocol, _, address = addresses[0]
         addresses, wire = addresses[1:], None
@@ -45,8 +46,8 @@ async def _connect(url: str, host: str, port: int, attempt: Attempt) -> Connecti
                 raise
 
 
-async def dial(url: str, tls: Callable[[], ssl.SSLContext], lines: str, attempt: Attempt) -> Connection:
-    """`lines` are the client's own headers. Raises `ValueError` if a host name is malformed."""
+async def dial(url: str, tls: Callable[[], ssl.SSLContext], token_line: str, attempt: Attempt) -> Connection:
+    """Raises `ValueError` if a host name is malformed."""
     place = urllib.parse.urlsplit(url)
     name, _, port = place.netloc.rpartition(":")
     address = f"{name.encode('idna').decode()}:{port}"
@@ -77,5 +78,6 @@ async def dial(url: str, tls: Callable[[], ssl.SSLContext], lines: str, attempt:
         raise
     connection.start = url if proxy is not None and place.scheme == "http" else place.path
     host = address.removesuffix(f":{PORTS[place.scheme]}")
-    connection.lines = f"Host: {host}\r\nAccept-Encoding: identity\r\n{for_proxy}{lines}"
+    connection.lines = f"Host: {host}\r\nAccept-Encoding: identity\r\n{for_proxy}"
+    connection.token_line = token_line
     return connection

@@ -45,6 +45,7 @@ class Connection:
         self.start = ""
         # The header lines that every request has.
         self.lines = ""
+        self.token_line = ""
         # When the connection is too old to be reused. 0 if it can't be reused at all.
         self.idle_until = 0.0
         self.idle_since = 0.0
@@ -58,6 +59,10 @@ class Connection:
     async def request(self, call: Call, attempt: Attempt, deadline: Optional[Deadline] = None) -> Answer:
         """Returns the response as soon as its headers arrive."""
         head = f"{call.method} {self.start}{call.path_with(attempt.request_id)} HTTP/1.1\r\n{self.lines}"
+        if not attempt.is_anonymous:
+            head += self.token_line
+        if attempt.members_tag:
+            head += f"X-REPRAM-Members: {attempt.members_tag}\r\n"
         for name, value in call.headers.items():
             head += f"{name}: {value}\r\n"
         if deadline is not None:

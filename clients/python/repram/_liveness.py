@@ -5,13 +5,14 @@ from __future__ import annotations
 import os
 import threading
 import weakref
+from contextlib import suppress
 from functools import partial
 from math import inf
-from typing import Dict, List, Protocol, Tuple
+from typing import Callable, Collection, Dict, List, Optional, Protocol, Tuple
 
 from ._clock import CallClock, now
-from ._errors import TimeUp
-from ._io import POLL, TICK, Limits, in_background
+from ._errors import Ended, TimeUp
+from ._io import POLL, TICK, Limits, in_background, run_blocking
 
 # While only long polls are open, a quiet node is pinged after this many seconds. With one node, there is no hurry.
 _PING = 0.5
@@ -43,6 +44,7 @@ class Cluster(Protocol):
     is_closed: bool
 
     def responds(self, url: str, limits: Limits, needs_new_connection: bool) -> bool: ...
+    async def find_spare(self, failed: Collection[str], limits: Limits) -> Optional[str]: ...
     def move(self, silent: str, responding: str) -> None: ...
     def move_to_majority(self, cut_off: str) -> bool: ...
 
@@ -56,11 +58,9 @@ class Liveness:
     outlives a cancelled call. There is no lock and no list of calls that a fork or a signal handler could corrupt.
     """
 
-    def __init__(self, url: str, cluster: Cluster):
+    def __init__(self, url: str, cluster: Callable[[], Optional[Cluster]]):
         self._url = url
-        # A cycle would keep the sockets of a dropped client open until the next garbage collection.
-        self._cluster = weakref.ref(cluster)
-        self._ping = _PING if cluster.can_fail_over else _PING_ALONE
+        self._cluster = cluster
         self.heard_at = -inf
         self._left_at = self._failed_at = self._left_for_majority_at = -inf
         self.is_cut_off = False
@@ -71,6 +71,11 @@ class Liveness:
     def heard(self, is_cut_off: bool = False) -> None:
         self.is_cut_off = is_cut_off
         self.heard_at = now()
+
+    @property
+    def has_others(self) -> bool:
+        cluster = self._cluster()
+        return cluster is not None and cluster.can_fail_over
 
     @property
     def was_left(self) -> bool:
@@ -95,13 +100,16 @@ class Liveness:
             raise Unresponsive(has_other=False)
         if waited < POLL and not self._inquiries:
             return TICK
-        quiet = now() - self.heard_at
-        to_check, to_ping = CHECK - min(waited - held, quiet), self._ping - min(waited, quiet)
+        quiet, has_others = now() - self.heard_at, self.has_others
+        to_check, to_ping = (
+            CHECK - min(waited - held, quiet),
+            (_PING if has_others else _PING_ALONE) - min(waited, quiet),
+        )
         if min(to_check, to_ping) < POLL:
             self.suspect(CHECK if to_check < POLL else 0)
         elif not self.is_silent:
             return min(to_check, to_ping, TICK)
-        return POLL if self.is_silent and not stays else TICK
+        return POLL if self.is_silent and has_others and not stays else TICK
 
     def suspect(self, overdue: float = CHECK) -> None:
         """Starts an inquiry, or keeps it going. Also serves calls that end too soon to tell that their node hangs."""
@@ -135,6 +143,16 @@ class Liveness:
                 if url == self._url and self.is_cut_off and cluster.move_to_majority(url):
                     self._left_for_majority_at = now()
 
+        def check_spares() -> None:
+            # The given URLs get a head start.
+            since = now()
+            with suppress(Ended):
+                run_blocking(limits.pause(CHECK if len(cluster.urls) > 1 else 0))
+                is_needed = not responding and self._left_at < since
+                if is_needed and (url := run_blocking(cluster.find_spare([self._url], limits))):
+                    responding.append(url)
+                    news.set()
+
         needed_at, end = self._needed_at, clock.now() + _LINGER
         while self.heard_at == heard_at and clock.now() < end and not cluster.is_closed:
             if responding:
@@ -145,11 +163,24 @@ class Liveness:
             if began >= due + FAIL:
                 self._failed_at = now()
             if began >= due + next_check:
-                for url in cluster.urls if next_check >= LEAVE else [self._url]:
+                for url in dict.fromkeys((self._url, *(cluster.urls if next_check >= LEAVE else ()))):
                     in_background(partial(check, url, next_check > 0))
+                if next_check >= LEAVE:
+                    in_background(check_spares)
                 next_check += min(max(next_check, CHECK), _RECHECK)
             news.wait(min(POLL, max(0, due + next_check - began)))
             news.clear()
             clock.waited(began, POLL)
             if self._needed_at != needed_at:
                 needed_at, end = self._needed_at, clock.now() + _LINGER
+
+
+class Livenesses(Dict[str, Liveness]):
+    """Each node's `Liveness`, created on first use."""
+
+    def __init__(self, cluster: Cluster):
+        # A cycle would keep the sockets of a dropped client open until the next garbage collection.
+        self._cluster = weakref.ref(cluster)
+
+    def __missing__(self, url: str) -> Liveness:
+        return self.setdefault(url, Liveness(url, self._cluster))

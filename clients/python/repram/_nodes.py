@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from math import inf
-from typing import Callable, Dict, Iterable, List, Optional, Set, Tuple
+from typing import Callable, Collection, Dict, Iterable, List, Optional, Sequence, Set, Tuple
 
 from ._arguments import DATA, base_url
 from ._clock import now
@@ -23,9 +23,10 @@ from ._failures import refusal, too_old, unknown_call, unreachable
 from ._http import Connection
 from ._identities import Identities
 from ._io import TICK, Limits, in_background, run_blocking
-from ._liveness import FAIL, LEAVE, Liveness, Unresponsive
+from ._liveness import CHECK, FAIL, LEAVE, Livenesses, Unresponsive
+from ._members import Members
 from ._pool import Connections
-from ._request import QUORUM, Answer, Attempt, Call
+from ._request import QUORUM, Answer, Attempt, Call, with_parameter
 from ._request_ids import RequestIds
 from ._retries import Retries
 from ._sessions import Sessions
@@ -38,6 +39,11 @@ _WARNING_REST = 60
 
 _HEALTH = "/v1/health"
 _TOPOLOGY = "/v1/topology"
+_PROBES = (_HEALTH, _TOPOLOGY, "/readyz")
+
+# A stream brings the members only when it starts. So a cheap read asks for them after this many seconds without a call.
+_REFRESH = 2
+_REFRESH_PATH = f"{DATA}repram-members"
 
 # A key is fragile if it matches either of these: proxies would rewrite or reject it in a URL path.
 _ODD_SEGMENT = re.compile(r"(^|/)\.{0,2}(/|\Z)")
@@ -52,6 +58,9 @@ _MOVED = (301, 302, 307, 308)
 
 # Timeout in seconds for asking whether a node is ready. It allows time to set up a new connection.
 _READY = 2
+
+# How often an event loop checks whether a search has found a member, in seconds.
+_SEARCH_STEP = 0.005
 
 # After a search that found no node, the next one starts no sooner than `_REST` seconds later. For `_DOUBT` seconds,
 # calls don't wait for it. If the other nodes are unreachable, waiting would slow down a busy client for as long as the
@@ -72,18 +81,32 @@ _NO_CONTACT = ("not_reachable", "unconfirmed")
 
 
 class _Search:
-    """One search for a node that passes `check`. It asks all nodes at once, each in its own thread."""
+    """
+    One search for a node that passes `check`. It asks all nodes at once, each in its own thread. It asks the `spares`
+    only if none of `urls` passes soon.
+    """
 
-    def __init__(self, urls: List[str], check: Callable[[str], bool], on_end: Callable[[Optional[str]], None]):
+    def __init__(
+        self,
+        urls: Sequence[str],
+        check: Callable[[str], bool],
+        on_end: Callable[[Optional[str]], None] = lambda _: None,
+        spares: Sequence[str] = (),
+    ):
+        self.urls = urls
         self.found: Optional[str] = None
         self.ended = threading.Event()
         # A check can be stuck in a DNS lookup, and a forked child has none of the threads.
         self.until = now() + _READY + TICK
-        self._left = len(urls)
+        self._left = len(urls) + len(spares)
         self._lock = threading.Lock()
         self._on_end = on_end
-        for url in urls:
-            if not in_background(partial(self._ask, url, check)):
+
+        def check_later(url: str) -> bool:
+            return not self.ended.wait(CHECK if urls else 0) and check(url)
+
+        for url in (*urls, *spares):
+            if not in_background(partial(self._ask, url, check if url in urls else check_later)):
                 self._ask(url, lambda _: False)
 
     @property
@@ -105,27 +128,38 @@ class Nodes:
     Sends calls to the nodes of a cluster. Each call goes to the node that last responded and fails over to the others.
     Each node's `Liveness` ends the calls on it if it is silent. If a node says that it is cut off from its cluster,
     calls move to a node that isn't.
+
+    If no given URL works, a search picks one of the learned `Members`. It then leads `urls` until another node serves a
+    call. The other learned addresses stay out of `urls`, so they take no share of a call's timeout.
     """
 
-    def __init__(self, urls: Iterable[str], timeout: float, token: Optional[str], ca_file: Optional[str]):
+    def __init__(
+        self,
+        urls: Iterable[str],
+        timeout: float,
+        token: Optional[str],
+        ca_file: Optional[str],
+        discover: Optional[bool] = None,
+    ):
         self.urls = tuple(dict.fromkeys(map(base_url, urls)))
         if not self.urls:
             raise BadUsage("connect needs at least one node URL, such as 'http://localhost:8080'")
         self.timeout = timeout
+        self.members = Members(self.urls, discover, bool(token), self._update_members)
+        # Whether there is a second node, given or learned.
         self.can_fail_over = len(self.urls) > 1
         self.deadlines = Deadlines(self.can_fail_over)
         self.request_ids = RequestIds()
         self.unconfirmed = UnconfirmedWrites()
+        # This knows only the given URLs.
         self.identities = Identities(self.urls)
         # The latest survey that chooses the cluster. Concurrent calls share it.
         self._choice: Optional[Survey] = None
         # The process that has started the later survey. A forked child doesn't have its thread.
         self._surveyed_by = 0
         self.connections = Connections(ca_file, token, self.deadlines)
-        self.liveness: Dict[str, Liveness] = {url: Liveness(url, self) for url in self.urls}
-        self._sessions = {
-            url: Sessions(url, self.connections, self.liveness[url], self.can_fail_over) for url in self.urls
-        }
+        self.liveness = Livenesses(self)
+        self._sessions: Dict[str, Sessions] = {}
         # Whether a node has ever responded, which shows that the URLs are right.
         self.has_answered = False
         self._no_contact_warning = threading.Lock()
@@ -139,12 +173,79 @@ class Nodes:
         self.is_upstream = False
         # The URLs whose latest health check showed an upstream node.
         self._upstream_urls: Set[str] = set()
-        # Ends the query string of a wait or a watch. It asks the node to tell us early if it is cut off.
-        self.failover_query = "&failover=true" if self.can_fail_over else ""
         # The latest search for a node that isn't cut off, and when a search last found none.
         self._search: Optional[_Search] = None
         self._search_failed = -inf
         self._warned_at = -inf
+        # The latest search for a member that names our cluster, and when a request last asked for the members.
+        self._member_search: Optional[_Search] = None
+        self._members_asked_at = -inf
+
+    def _update_members(self) -> None:
+        """Forgets the addresses that are gone. Calls that still use one keep what they need."""
+        members = self.members
+        kept = {*self.urls, *members.learned}
+        self.can_fail_over = self.deadlines.can_fail_over = len(kept) > 1
+        members.prune(kept)
+        self.connections.keep_only(kept)
+        for table in (self.liveness, self._sessions):
+            for url in set(table.copy()) - kept:
+                table.pop(url, None)
+        self._path_only = {entry for entry in self._path_only.copy() if entry[0] in kept}
+
+    def _spares(self, but: Collection[str]) -> List[str]:
+        return [url for url in self.members.learned if url not in but and url not in self.urls]
+
+    async def find_spare(self, failed: Collection[str], limits: Limits) -> Optional[str]:
+        """Returns a learned member that responds. The caller has tried all of `urls`."""
+        return await self._find_member(self._spares(failed), limits)
+
+    async def _find_member(self, urls: List[str], limits: Limits) -> Optional[str]:
+        """Returns one of these nodes that names our cluster and enclave. Concurrent calls share a search."""
+        if not urls:
+            return None
+        search = self._member_search
+        if search is None or not search.is_running or search.urls != urls:
+            search = self._member_search = _Search(urls, self._is_member)
+        while search.is_running:
+            limits.check()
+            await limits.io.wait(search.ended, min(TICK, limits.until - now()), _SEARCH_STEP)
+        return search.found
+
+    def _is_member(self, url: str) -> bool:
+        call = Call("GET", _HEALTH, Limits())
+        attempt = Attempt(call, now() + min(self.timeout, _READY))
+        attempt.needs_new_connection = True
+        with suppress(ClientError):
+            return run_blocking(self._exchange(url, call, attempt)).status == 200 and self.members.is_ours(url)
+        return False
+
+    async def _reject_if_stray(self, url: str, limits: Limits) -> None:
+        """Raises if the node isn't in the members' cluster, unless that whole cluster has changed its id."""
+        members = self.members
+        is_returning = self.urls[0] not in members.given
+        if members.is_ours(url) or not (members.is_stray(url) or is_returning or url not in members.given):
+            return
+        if members.may_follow(url, self.urls[0]):
+            if await self._find_member(members.witnesses(url), limits) is None:
+                return members.follow(url)
+            members.reject(url)
+        # Another call may have followed the new id meanwhile.
+        if not members.is_ours(url):
+            raise members.rejection(url)
+
+    def refresh_members(self, url: str) -> None:
+        """Asks for the members in the background, unless a call has done so recently."""
+        if now() >= self._members_asked_at + _REFRESH and self.members.may_learn_from(url):
+            self._members_asked_at = now()
+            in_background(partial(self._ask_for_members, url))
+
+    def _ask_for_members(self, url: str) -> None:
+        call = Call("HEAD", _REFRESH_PATH, Limits(), is_once=True)
+        attempt = Attempt(call, now() + _READY)
+        with suppress(ClientError):
+            run_blocking(self.vet(url, attempt))
+            run_blocking(self._exchange(url, call, attempt))
 
     def is_stall(self, error: ClientError) -> bool:
         """Whether the URLs have proved right, and the error only means that nodes are stalled or lack a majority."""
@@ -210,7 +311,10 @@ class Nodes:
         search = self._search
         if search is None or not search.is_running:
             others = [other for other in self.urls if other != url]
-            search = self._search = _Search(others, self._is_with_majority, self._searched)
+            spares = self._spares([url])
+            if not (others or spares):
+                return None
+            search = self._search = _Search(others, self._is_with_majority, self._searched, spares)
         if ago < _DOUBT:
             return None
         await limits.io.wait(search.ended, min(search.until, limits.until) - now())
@@ -222,7 +326,8 @@ class Nodes:
     def cut_off_node(self) -> Optional[str]:
         """Returns a node that has just said that it is cut off. Sends no request."""
         since = now() - _READY
-        return next((url for url, node in self.liveness.items() if node.is_cut_off and node.heard_at > since), None)
+        nodes = ((url, self.liveness[url]) for url in self.urls)
+        return next((url for url, node in nodes if node.is_cut_off and node.heard_at > since), None)
 
     def was_no_better(self) -> None:
         """Reports that the node from `better_than` failed, so that callers stay with their node for a while."""
@@ -244,16 +349,21 @@ class Nodes:
         return answer.status == 200 and not answer.is_cut_off
 
     def avoid(self, url: str) -> None:
-        """Makes later calls try this node last."""
-        self.urls = (*(other for other in self.urls if other != url), url)
+        """Makes later calls try this given URL last. A learned member stays first, because the others have failed."""
+        if url in self.members.given:
+            self.urls = (*(other for other in self.urls if other != url), url)
 
     def _prefer(self, url: str) -> None:
-        self.urls = (url, *(other for other in self.urls if other != url))
+        given, before = self.members.given, self.urls
+        self.urls = (url, *(other for other in before if other != url and other in given))
+        if before[0] != url and not (url in given and before[0] in given):
+            self._update_members()
 
     def move(self, silent: str, responding: str) -> None:
-        first = next(url for url in self.urls if url != silent)
+        first = next((url for url in self.urls if url != silent), None)
         # Other calls may already have moved to a node that works.
-        if self.liveness[first].heard_at < now() - LEAVE:
+        is_stale = first is None or self.liveness[first].heard_at < now() - LEAVE or self.members.is_stray(first)
+        if is_stale or (silent == self.urls[0] and silent not in self.members.given):
             self._prefer(responding)
         self.avoid(silent)
 
@@ -268,7 +378,7 @@ class Nodes:
     def close(self) -> None:
         self.is_closed = True
         self.connections.end()
-        for sessions in self._sessions.values():
+        for sessions in self._sessions.copy().values():
             sessions.join()
 
     def responds(self, url: str, limits: Limits, needs_new_connection: bool) -> bool:
@@ -281,10 +391,12 @@ class Nodes:
             run_blocking(self._reject_if_foreign(url, attempt, True))
         except ClientError:
             return False
+        if url == self.urls[0]:
+            self.refresh_members(url)
         return answer.is_from_node
 
     def attempt(self, url: str, call: Call, end: float, stays: bool = False) -> Attempt:
-        return Attempt(call, end, self.liveness[url], stays or not self.can_fail_over)
+        return Attempt(call, end, self.liveness[url], stays)
 
     def _unanswered(self, attempt: Attempt, error: BaseException) -> None:
         """Checks the node after a call has stopped waiting. Otherwise calls with short deadlines would never move."""
@@ -300,8 +412,12 @@ class Nodes:
         if not self.identities.is_chosen:
             await self.choose_cluster(call.limits)
         preferred = self.urls[0]
-        retries = Retries(self, call, self.urls if urls is None else urls, end)
-        url, answer = await retries.run()
+        retries = Retries(self, call, urls, end)
+        try:
+            url, answer = await retries.run()
+        except ClientError as error:
+            self.members.explain(error)
+            raise
         self.served_by = url
         # A late answer from the node that we preferred at the start must not undo a move that happened since.
         if url != preferred or url in retries.errors:
@@ -333,24 +449,37 @@ class Nodes:
             return answer
         try:
             if call.is_worth_repeating(answer) and call.clock.now() < end:
+                await self._announce_repeat(url, call)
                 _, answer = await Retries(self, call, [better], end, comes_back=False).run()
             self._prefer(better)
         except ClientError:
             self.was_no_better()
         return answer
 
+    async def _announce_repeat(self, url: str, call: Call) -> None:
+        """
+        A client with one URL lets its node keep the keys that it creates offline. Before such a write is repeated
+        elsewhere, the node gets it again with `failover=true`. Otherwise its copy could undo a later delete.
+        """
+        if call.stores and not call.path.endswith("failover=true"):
+            call.path = with_parameter(call.path, "failover=true")
+            # A node that still has peers holds the write, but it already knows that the write may be elsewhere.
+            with suppress(ClientError):
+                await Retries(self, call, [url], call.clock.now() + CHECK, comes_back=False).run()
+
     async def denied_by(self, url: str, limits: Limits) -> None:
         """Notes that a node rejected the token. It counts as reached, so the call can't move on to another cluster."""
         if url == self.served_by:
             self.served_by = None
-        if self.can_fail_over and not self.served_by and self.identities.enclave.of[url] is None:
+        if len(self.members.given) > 1 and not self.served_by and self.identities.enclave.of.get(url, "") is None:
             health = Call("GET", _HEALTH, limits)
             with suppress(ClientError):
                 await self._exchange(url, health, self.attempt(url, health, now() + min(self.timeout, _READY)))
 
     async def vet(self, url: str, attempt: Attempt, must_check: bool = False) -> bool:
         """Raises if the node shouldn't get the attempt's call. Returns whether that took a health check."""
-        is_checked = must_check or self.identities.needs_check(url)
+        is_checked = must_check or self.members.needs_check(url, self.urls[0])
+        is_checked = is_checked or (url in self.identities.of and self.identities.needs_check(url))
         if is_checked:
             health = attempt.call.aside(_HEALTH)
             answer = await self._exchange(url, health, attempt)
@@ -362,6 +491,9 @@ class Nodes:
         return is_checked
 
     async def _reject_if_foreign(self, url: str, attempt: Attempt, may_ask: bool) -> None:
+        await self._reject_if_stray(url, attempt.call.limits)
+        if url not in self.identities.of:
+            return
         while not self.identities.is_chosen and self.identities.of[url].is_known:
             await self._choose(attempt.call.limits, inf, url)
         if self.identities.enclave.is_outside(url):
@@ -374,14 +506,16 @@ class Nodes:
 
     async def send(self, url: str, call: Call, attempt: Attempt) -> Answer:
         """Sends a call once."""
-        if self.identities.of[url].cluster or self.identities.enclave.of[url]:
+        if url in self.identities.of and (self.identities.of[url].cluster or self.identities.enclave.of[url]):
             # Even if the call gets no answer, it must not be repeated in another cluster or enclave.
             self.identities.use(url)
         # An upstream node would ignore a condition and write.
         if url in self._upstream_urls and call.needs and await self._is_still_upstream(url, attempt):
             raise unknown_call(url, call.needs)
         if call.uses_session:
-            return await self._sessions[url].ask(call, attempt)
+            if (sessions := self._sessions.get(url)) is None:
+                sessions = self._sessions.setdefault(url, Sessions(url, self.connections, self.liveness[url]))
+            return await sessions.ask(call, attempt)
         return await self._request(url, call, attempt)
 
     async def _is_still_upstream(self, url: str, attempt: Attempt) -> bool:
@@ -462,7 +596,7 @@ class Nodes:
             raise
         self.connections.keep(call.limits.io, connection)
         await self._identify(url, call, attempt, answer)
-        if call.path == _HEALTH and _passes_check(answer):
+        if call.path == _HEALTH and _passes_check(answer) and url in self.identities.of:
             self.identities.enclave.heard_health(url, answer.body)
         return answer
 
@@ -495,7 +629,12 @@ class Nodes:
     async def open(self, url: str, call: Call, attempt: Attempt) -> Tuple[Connection, Answer]:
         """Returns the response as soon as its headers arrive. Follows redirects from nodes that have been replaced."""
         target, moves = url, 0
+        members, is_probe = self.members, call.path in _PROBES
+        # Another machine may have a learned address by now, so it gets no token before it has named our cluster.
+        is_anonymous = call.path == _HEALTH and url not in members.given
         while True:
+            attempt.is_anonymous = is_anonymous
+            attempt.members_tag = "" if is_probe or moves else members.tag_for(url)
             try:
                 connection, response = await self.connections.send(target, call, attempt)
             except BaseException as error:
@@ -506,31 +645,48 @@ class Nodes:
                 self.liveness[url].heard()
                 self.identities.heard_too_old(url, old)
                 raise old
-            is_moved = moves < _MAX_MOVES and response.status in _MOVED and not call.is_once
+            if attempt.members_tag:
+                self._members_asked_at = now()
+                if line := response.headers.get("x-repram-members"):
+                    members.heard_list(url, line)
+            is_moved = moves < _MAX_MOVES and response.status in _MOVED and not (call.is_once or is_anonymous)
             place = _place_after(target, call.path_with(attempt.request_id), response) if is_moved else None
             if place is None:
                 self._heard(url, call, response)
+                if not is_probe and members.is_stray(url):
+                    await self._discard_if_stray(url, call, connection)
                 return connection, response
             connection.wire.close()
             target, call.path = place, call.retry_path or call.path
             moves += 1
 
+    async def _discard_if_stray(self, url: str, call: Call, connection: Connection) -> None:
+        """A node can restart between two calls. Then only its answer shows that it is in another cluster."""
+        try:
+            await self._reject_if_stray(url, call.limits)
+        except BaseException:
+            connection.wire.close()
+            raise
+
     def _heard(self, url: str, call: Call, response: Answer) -> None:
+        is_given = url in self.identities.of
         # A proxy may reject health checks. Only its 5xx suggests that the node is gone.
         if not response.is_from_node:
             if response.status < 500:
                 self.liveness[url].heard()
-                if call.path == _HEALTH and not self.identities.of[url].is_known:
+                if call.path == _HEALTH and is_given and not self.identities.of[url].is_known:
                     self.identities.heard(url, Answer(response.status, {}))
             return
         self.has_answered = True
         self.identities.too_old.discard(url)
         self.liveness[url].heard(response.is_cut_off)
         if "x-repram-time" in response.headers or (call.path == _HEALTH and response.status == 200):
-            self.identities.heard(url, response)
-        if call.path not in (_HEALTH, _TOPOLOGY, "/readyz"):
+            self.members.heard_name(url, response)
+            if is_given:
+                self.identities.heard(url, response)
+        if is_given and call.path not in _PROBES:
             self.identities.use(url)
-        if self.can_fail_over and self.identities.is_chosen and self._surveyed_by != os.getpid():
+        if len(self.members.given) > 1 and self.identities.is_chosen and self._surveyed_by != os.getpid():
             self._surveyed_by = os.getpid()
             in_background(partial(_survey, weakref.ref(self)))
 

@@ -6,7 +6,7 @@ import ssl
 import weakref
 from contextlib import suppress
 from math import inf
-from typing import Dict, Hashable, List, Mapping, Optional, Tuple
+from typing import Dict, Hashable, List, Mapping, Optional, Set, Tuple
 
 from ._arguments import text_of
 from ._clock import now
@@ -54,7 +54,7 @@ class Connections:
     def __init__(self, ca_file: Optional[str], token: Optional[str], deadlines: Deadlines):
         self._deadlines = deadlines
         self.token = text_of(token) if token else ""
-        self._lines = f"Authorization: Bearer {self.token}\r\n" if token else ""
+        self._token_line = f"Authorization: Bearer {self.token}\r\n" if token else ""
         self._ca_file = ca_file
         self._context = None if ca_file is None else self._load_cas()
         # Keyed by owner and URL. Together, the lists have at most `MAX_CALLS` entries.
@@ -93,7 +93,7 @@ class Connections:
 
     async def dial(self, url: str, attempt: Attempt) -> Connection:
         try:
-            return await dial(url, self._tls, self._lines, attempt)
+            return await dial(url, self._tls, self._token_line, attempt)
         except OSError as error:
             raise unreachable(url, error, False) from error
         except ValueError as error:
@@ -147,6 +147,12 @@ class Connections:
             if isinstance(owner, tuple) and ((loop := owner[1]()) is None or loop.is_closed()):
                 _end_all({place: self._idle.pop(place, [])})
 
+    def keep_only(self, urls: Set[str]) -> None:
+        """Closes the idle connections to all other nodes."""
+        for place in list(self._idle):
+            if place[1] not in urls:
+                _end_all({place: self._idle.pop(place, [])})
+
     def keep(self, io: Io, connection: Connection) -> None:
         """Returns a connection to the pool after its response has been read."""
         idle = self._idle.setdefault((io.owner(), connection.url), [])
@@ -162,5 +168,6 @@ class Connections:
 
 def _end_all(idle: Mapping[Tuple[Hashable, str], List[Connection]]) -> None:
     for connections in list(idle.values()):
-        while connections:
-            connections.pop().wire.close()
+        with suppress(IndexError):  # Another thread took the last one.
+            while connections:
+                connections.pop().wire.close()

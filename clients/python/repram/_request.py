@@ -224,7 +224,7 @@ class Call:
 class Attempt:
     """
     Timeouts for one attempt on one node. It fails at `end` on the call's clock, or if `liveness` finds the node
-    unresponsive. An attempt that `stays` has no other node to go to.
+    unresponsive. An attempt that `stays` doesn't move to another node.
     """
 
     def __init__(self, call: Call, end: float, liveness: Optional[Liveness] = None, stays: bool = False):
@@ -240,6 +240,10 @@ class Attempt:
         # For how many seconds a session saw this program pause. The call's own clock may not have noticed.
         self.paused = 0.0
         self.request_id = ""
+        # Asks the node for its list of members, unless the list still has this tag.
+        self.members_tag = ""
+        # Whether the request leaves out the token.
+        self.is_anonymous = False
         # When the call itself went to the transport, after any health check.
         self.sent_at = 0.0
         # Set when a change is sent.

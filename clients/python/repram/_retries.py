@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import insort
 from math import inf
-from typing import Dict, Iterable, List, Optional, Protocol, Tuple
+from typing import Collection, Dict, Iterable, List, Optional, Protocol, Tuple
 
 from ._clock import STALE_ANSWER, now
 from ._deadlines import Deadline, Deadlines
@@ -27,7 +27,8 @@ from ._errors import (
 from ._failures import unreachable
 from ._identities import Identities
 from ._io import POLL, Limits
-from ._liveness import Liveness, Unresponsive
+from ._liveness import Livenesses, Unresponsive
+from ._members import Members
 from ._request import Answer, Attempt, Call, with_parameter
 from ._request_ids import RequestId, RequestIds
 from ._retry_policy import AfterFault, BeforeAttempt, Fault, FirstStep, can_be_in_doubt, first_step, next_step
@@ -47,7 +48,8 @@ class Sender(Protocol):
     timeout: float
     deadlines: Deadlines
     identities: Identities
-    liveness: Dict[str, Liveness]
+    liveness: Livenesses
+    members: Members
     request_ids: RequestIds
     unconfirmed: UnconfirmedWrites
     served_by: Optional[str]
@@ -55,6 +57,7 @@ class Sender(Protocol):
     def attempt(self, url: str, call: Call, end: float, stays: bool) -> Attempt: ...
     def avoid(self, url: str) -> None: ...
     async def denied_by(self, url: str, limits: Limits) -> None: ...
+    async def find_spare(self, failed: Collection[str], limits: Limits) -> Optional[str]: ...
     async def vet(self, url: str, attempt: Attempt, must_check: bool) -> bool: ...
     async def send(self, url: str, call: Call, attempt: Attempt) -> Answer: ...
 
@@ -81,18 +84,19 @@ def _fault_of(error: ClientError) -> Fault:
 
 class Retries:
     """
-    One call's attempts on the given nodes. `end` is on the call's clock. `comes_back` is false if the caller has an
-    answer to fall back on, and so doesn't wait for a busy node.
+    One call's attempts on `urls`, or else on any node. `end` is on the call's clock. `comes_back` is false if the
+    caller has an answer to fall back on, and so doesn't wait for a busy node.
     """
 
-    def __init__(self, nodes: Sender, call: Call, urls: Iterable[str], end: float, comes_back: bool = True):
+    def __init__(self, nodes: Sender, call: Call, urls: Optional[Iterable[str]], end: float, comes_back: bool = True):
         self.end = end
         self._comes_back = comes_back
         self._nodes = nodes
         self._call = call
         self._kind = call.kind
         # The nodes to try, each with its earliest start.
-        self._queue = [(0.0, url) for url in urls]
+        self._queue = [(0.0, url) for url in (nodes.urls if urls is None else urls)]
+        self._takes_any = urls is None
         # The client's order of nodes when the queue was last sorted.
         self._order: Tuple[str, ...] = ()
         self._has_moved = False
@@ -232,12 +236,14 @@ class Retries:
         # On a node that is too old, the take would cost a task an attempt.
         if self._call.is_take and may_check and self._nodes.liveness[url].heard_at == -inf:
             return "check"
+        # A learned member has none, but it always passes a health check first.
+        identity = self._nodes.identities.of.get(url)
         state = BeforeAttempt(
             self._kind,
             self._call.is_in_doubt,
             self._doubt_age(),
             left=attempt.end - self._call.clock.now(),
-            is_known=self._nodes.identities.of[url].is_known,
+            is_known=identity is None or identity.is_known,
             may_check=may_check,
             was_busy="busy" in faults or "blocked" in faults,
             was_denied=self._was_denied,
@@ -259,6 +265,10 @@ class Retries:
         if may_have_happened(error) or isinstance(error, Ended):
             await self._wait_out(url, attempt)
         fault, faults = _fault_of(error), self._faults.setdefault(url, [])
+        if fault in ("unsent", "broken", "silent", "timeout", "denied") or error.code == "unavailable":
+            nodes.members.doubt()
+        if self._takes_any and nodes.members.learned:
+            await self._add_member(url, error, may_be_stale=fault == "broken" and not faults)
         if fault == "denied":
             self._was_denied = True
             await nodes.denied_by(url, call.limits)
@@ -302,8 +312,25 @@ class Retries:
         order, self._has_moved = nodes.urls, True
         if order is not self._order:
             self._order, ranks = order, {other: rank for rank, other in enumerate(order)}
-            queue.sort(key=lambda place: (place[0], ranks[place[1]]))
+            queue.sort(key=lambda place: (place[0], ranks.get(place[1], -1)))
         return True
+
+    async def _add_member(self, url: str, error: ClientError, may_be_stale: bool) -> None:
+        """
+        Adds the learned member that the client has moved to. If there is none and all nodes have failed, it looks for
+        one. A stale connection says nothing about its node.
+        """
+        nodes, call, queue = self._nodes, self._call, self._queue
+        tried, first = {url, *self.errors}, nodes.urls[0]
+        untried = {other for _, other in queue} - tried
+        if first not in tried and first not in untried:
+            queue.insert(0, (0, first))
+            return
+        is_down = isinstance(error, NotReachable) or error.code == "unavailable" or nodes.liveness[url].is_cut_off
+        if is_down and is_passing(error) and not (may_be_stale or untried) and call.clock.now() < self.end:
+            spare = await nodes.find_spare(tried, call.limits)
+            if spare is not None:
+                queue.insert(0, (0, spare))
 
     def _note_doubt(self, url: str, attempt: Attempt, error: ClientError) -> None:
         call = self._call

@@ -53,8 +53,8 @@ class NoSession(Exception):
 class Sessions:
     """The sessions with one node."""
 
-    def __init__(self, url: str, connections: Connections, liveness: Liveness, can_fail_over: bool):
-        self._new = partial(_Session, url, connections, liveness, can_fail_over)
+    def __init__(self, url: str, connections: Connections, liveness: Liveness):
+        self._new = partial(_Session, url, connections, liveness)
         # By process id, because a forked child has none of its parent's threads.
         self._open: Dict[int, Tuple[threading.Lock, List[_Session]]] = {}
         self._ids = itertools.count()
@@ -95,7 +95,7 @@ class Sessions:
 class _Session:
     """One WebSocket. Its thread does all reading and writing, and consults the node's `Liveness` for all its calls."""
 
-    def __init__(self, url: str, connections: Connections, liveness: Liveness, can_fail_over: bool):
+    def __init__(self, url: str, connections: Connections, liveness: Liveness):
         # The ids of the unanswered polls, even if they were cancelled.
         self.held: Set[int] = set()
         # Set when the session ends.
@@ -104,11 +104,10 @@ class _Session:
         self._url = url
         self._connections = connections
         self._liveness = liveness
-        self._stays = not can_fail_over
         self._call = Call("GET", "/v1/session", Limits())
         self._pid = os.getpid()
         self._callers: Dict[int, Callable[[Optional[Answer]], None]] = {}
-        self._unsent: Deque[bytes] = deque([token_call(connections.token or "", can_fail_over)])
+        self._unsent: Deque[bytes] = deque([token_call(connections.token or "", liveness.has_others)])
         # If this is set, the calls fail over. Otherwise they use HTTP on this node.
         self._fault: Optional[NotReachable] = None
         self._is_dropped = False
@@ -162,7 +161,7 @@ class _Session:
             self._answer(id, None)
 
     def _attempt(self, seconds: float) -> Attempt:
-        return Attempt(self._call, self._call.clock.now() + seconds, self._liveness, self._stays)
+        return Attempt(self._call, self._call.clock.now() + seconds, self._liveness)
 
     async def _connect_and_serve(self) -> int:
         """Returns the seconds before another session may open."""
@@ -195,7 +194,7 @@ class _Session:
         while self._connections.end.alive and os.getpid() == self._pid and not self._is_dropped:
             if self._callers:
                 used = now()
-                self._liveness.consult(opened, used - opened, inf, self._stays)
+                self._liveness.consult(opened, used - opened, inf, stays=False)
             elif now() >= used + _IDLE:
                 return
             while self._unsent:

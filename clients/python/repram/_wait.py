@@ -21,7 +21,9 @@ def key_probe(calls: Calls, key: str) -> Call:
 
 def value_poll(calls: Calls, key: str, known: Optional[str]) -> Call:
     """Nodes wait only for whole seconds, so the caller has to cut the poll short at its deadline."""
-    path, read_path, failover = path_of(key), calls.read_path(key), calls.nodes.failover_query
+    path, read_path = path_of(key), calls.read_path(key)
+    # This asks the node to answer early if it is cut off.
+    failover = "&failover=true" if calls.nodes.can_fail_over else ""
     headers = {"If-None-Match": tag_of(known)} if known and known.endswith('"') else {}
     call = Call("GET", read_path, calls.open, headers, subject=text_of(key))
     call.path_for = lambda seconds: (
@@ -41,7 +43,7 @@ async def wait(calls: Calls, key: str, timeout: Optional[Duration], after: Optio
             return await waiting.ask(call, 0)
         except ClientError as error:
             # If a node is up but has no majority, the URLs are right and the outage may end.
-            is_up = nodes.has_answered and any(node.heard_at >= began for node in nodes.liveness.values())
+            is_up = nodes.has_answered and any(node.heard_at >= began for node in nodes.liveness.copy().values())
             waiting.is_accepted |= is_up and error.code in ("unavailable", "not_reachable")
             raise
 

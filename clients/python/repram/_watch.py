@@ -60,6 +60,9 @@ class _Turns:
             return max(moment, self.ready.get(url, 0))
 
         if not self._plan or urls is not self._urls or start(self._plan[-1]) >= self._plan_end:
+            for url in self.ready.keys() - urls:
+                if self.ready[url] <= moment:
+                    del self.ready[url]
             self._plan, self._plan_end, self._urls = sorted(urls, key=start)[::-1], inf, urls
         return previous if previous and start(previous) <= start(self._plan[-1]) else self._plan[-1]
 
@@ -72,7 +75,7 @@ class _Turns:
             self._plan.clear()
 
     def give_back(self, url: str) -> None:
-        del self.ready[url]
+        self.ready.pop(url, None)
         self._plan.clear()
 
 
@@ -99,12 +102,14 @@ class _Watch:
         # Whether we may have missed changes that a new connection won't replay.
         self._is_behind = existing
         self._has_answer = False
+        # Whether the latest connection has brought an event.
+        self._was_listening = False
         # Why the last connection failed, unless another one has worked since.
         self._failure: Optional[ClientError] = None
         # Each node's latest error since a connection last worked.
         self._errors: Dict[str, ClientError] = {}
         self._was_denied = False
-        # The node to move to, because the previous node is cut off.
+        # The node to move to, because the previous node is cut off or all others have failed.
         self._better: Optional[str] = None
         # The node's wall clock minus `now()`, which gives each event's age. In doubt, it is too high.
         self._lead = -inf
@@ -148,28 +153,37 @@ class _Watch:
             except ClientError as error:
                 if url == better and not (self._last and self._last[0] == url):
                     self._nodes.was_no_better()
-                await self._note_failure(url, error)
+                await self._note_failure(url, error, ready)
                 busy.discard(url)
                 if isinstance(error, Busy) and error.retry_after < inf:
                     ready[url] = max(ready[url], now() + error.retry_after)
                     if ready[url] < end:
                         busy.add(url)
-                if self._has_answer or busy or len(ready) < len(urls):
+                if self._has_answer or busy or self._better or not _has_all(ready, self._nodes.urls):
                     continue
                 if ready[turns.next(urls)] >= contact_end or not self._nodes.awaits_contact(error):
                     raise
 
-    async def _note_failure(self, url: str, error: ClientError) -> None:
+    async def _note_failure(self, url: str, error: ClientError, ready: Mapping[str, float]) -> None:
         """Raises if no other attempt can help."""
+        nodes = self._nodes
+        nodes.members.doubt()
+        nodes.members.explain(error)
         self._failure = self._errors[url] = error
         if is_denial(error):
             self._was_denied = True
-            await self._nodes.denied_by(url, self._limits)
+            await nodes.denied_by(url, self._limits)
         elif not (is_passing(error) or is_unsuitable(error)):
             raise error
-        may_be_final = self._was_denied and len(self._errors) == len(self._nodes.urls)
-        if may_be_final and (denial := final_denial(self._errors, self._last[0] if self._last else None)):
+        if not _has_all(self._errors, nodes.urls):
+            return
+        if self._was_denied and (denial := final_denial(self._errors, self._last[0] if self._last else None)):
             raise denial
+        # A stream that breaks says little about its node, so that node gets another try first.
+        is_down = isinstance(error, NotReachable) or error.code == "unavailable"
+        if is_down and not self._was_listening:
+            resting = [other for other, at in ready.items() if at > now()]
+            self._better = await nodes.find_spare(resting, self._limits)
 
     async def snapshot(self) -> AsyncGenerator[Change, None]:
         """Reports the existing values from one listing, without opening a stream."""
@@ -183,10 +197,10 @@ class _Watch:
         """Reports the changes from one connection. If the node is cut off, sets `_better` and ends."""
         last = self._last[1] if self._last and self._last[0] == url else None
         is_behind, self._is_behind = self._is_behind and last is None, True
-        asked = now()
+        asked, self._was_listening = now(), False
         async with closing(self._events(url, last)) as events:
             async for event in events:
-                kind = event["kind"]
+                kind, self._was_listening = event["kind"], True
                 if kind == "cut-off":
                     better = await self._nodes.better_than(url, self._limits)
                     if better is not None and ready.get(better, 0) <= now():
@@ -252,7 +266,10 @@ class _Watch:
     async def _events(self, url: str, last: Optional[int]) -> AsyncGenerator[Any, None]:
         """Yields the events from one connection until the node closes it."""
         headers = {} if last is None else {"Last-Event-ID": str(int(last))}
-        path = with_query("/v1/watch", prefix=self._prefix, **self._values) + self._nodes.failover_query
+        path = with_query("/v1/watch", prefix=self._prefix, **self._values)
+        # This asks the node to tell us if it is cut off. The client may learn of other nodes during the stream.
+        if self._nodes.can_fail_over or self._nodes.members.is_on:
+            path += "&failover=true"
         call = Call("GET", path, self._limits, headers)
         attempt = self._nodes.attempt(url, call, now() + min(self._nodes.timeout / len(self._nodes.urls), FAIL))
         # An idle connection may have been dropped, and a stream never returns its connection to the pool anyway.
@@ -272,6 +289,7 @@ class _Watch:
                 if added == b"":
                     return
                 self._nodes.liveness[url].heard()
+                self._nodes.refresh_members(url)
                 # Split only after a newline arrives, to avoid rescanning a large event for every chunk. Split only on
                 # line feeds, because keys may contain other line separators.
                 *events, text = (text + added).split(b"\n\n") if b"\n" in added else (text + added,)
@@ -335,6 +353,10 @@ class _Watch:
                 return None
             stored = answer.entry(event["key"])
         return self._calls.decrypted_or_unreadable(stored)
+
+
+def _has_all(table: Mapping[str, object], urls: Tuple[str, ...]) -> bool:
+    return len(table) >= len(urls) and all(url in table for url in urls)
 
 
 def _time_of(event: Mapping[str, Any]) -> float:
