@@ -1,9 +1,12 @@
 import { authorization, followRedirects, headerText, reasonOf } from '../api/client/exchange.js';
+import { discoverIn } from '../client/arguments.js';
 import type { Client } from '../client/client.js';
-import type { Exchange } from '../client/connection/exchange.js';
+import type { Exchange, HttpReply } from '../client/connection/exchange.js';
+import { DISCOVER_VARIABLE } from '../client/http-api.js';
 import { checkServerIdentity } from '../client/server-identity.js';
 import { TimeUp } from '../client/time.js';
 import type { ConnectOptions, WebSocketClass } from '../client/types.js';
+import { variableText } from '../config/variables.js';
 import type { HttpOptions, HttpRequest } from '../network/requests/http-call.js';
 import { isProxyError } from '../network/transport/proxy-error.js';
 import {
@@ -28,13 +31,19 @@ export interface ClientSettings {
   readonly secret?: ConnectOptions['secret'];
   /** Whether the command makes enough calls to be worth loading `ws`. */
   readonly isLasting?: boolean;
+  /** Defaults to `REPRAM_DISCOVER`. */
+  readonly discover?: boolean;
 }
 
 /** Creates one client that fails over between all configured nodes. */
 export async function clusterClient(
   given: ClientIo,
   flags: ConnectFlags,
-  { secret = secretsOf(given), isLasting = false }: ClientSettings = {},
+  {
+    secret = secretsOf(given),
+    isLasting = false,
+    discover = discoverIn(variableText(given.env, DISCOVER_VARIABLE)),
+  }: ClientSettings = {},
 ): Promise<Client> {
   const io: ClientIo & HttpOptions = trustOf(given, flags)
     ? (await import('./trust.js')).trusting(given, flags)
@@ -44,7 +53,7 @@ export async function clusterClient(
   const WebSocket = isLasting && io.proxyEnv === undefined && (await socketsTrusting(io.ca));
   const quorum = flags.consistency && flags.consistency === 'quorum';
   const { exactTtl, name } = flags;
-  const options = { timeout: flags.timeout / 1000, token, secret, WebSocket, quorum, exactTtl, name };
+  const options = { timeout: flags.timeout / 1000, token, secret, WebSocket, quorum, exactTtl, name, discover };
   return io.connect(urls, options, exchangeOver(io.request, token));
 }
 
@@ -68,32 +77,38 @@ async function socketsTrusting(ca: string | undefined): Promise<WebSocketClass> 
 
 /** Lets the client use the commands' HTTP, which starts faster than `fetch`. The client sets the timeouts. */
 function exchangeOver(request: HttpRequest, token: string | undefined): Exchange {
-  return async (url, path, { body, headers: given, ...call }) => {
+  return async (url, path, { body, headers: given, isAnonymous, onHeaders, ...call }) => {
     const { origin } = new URL(url);
-    const headers = { ...given, ...authorization(token) };
+    const headers = { ...given, ...authorization(isAnonymous ? undefined : token) };
     const content = body === undefined ? {} : { body: typeof body === 'string' ? Buffer.from(body) : body };
     let last = url + path;
     const answer = await followRedirects(
       { origin, path: last.slice(origin.length) },
       MAX_TIMEOUT_MS,
-      (place, timeoutMs) => {
+      async (place, timeoutMs) => {
         last = place.origin + place.path;
-        return request({ ...call, ...place, ...content, headers, timeoutMs, maxBytes: MAX_BYTES });
+        const reply = await request({ ...call, ...place, ...content, headers, timeoutMs, maxBytes: MAX_BYTES });
+        if (place.origin === origin) onHeaders?.(headersOf(reply));
+        return reply;
       },
     ).catch((error: unknown) => {
       if (!call.signal.aborted) throw explained(error);
       // The client tries a node again after a `TimeUp`. That may help if the proxy was only slow.
       throw isProxyError(error) ? explained(error, TimeUp) : call.signal.reason;
     });
-    const get = (name: string): string | null => headerText(answer, name) ?? null;
     return {
       status: answer.status,
-      headers: { get, has: (name) => get(name) !== null },
+      headers: headersOf(answer),
       body: new Uint8Array(answer.body),
       redirected: last !== url + path,
       url: last,
     };
   };
+}
+
+function headersOf(answer: Awaited<ReturnType<HttpRequest>>): HttpReply['headers'] {
+  const get = (name: string): string | null => headerText(answer, name) ?? null;
+  return { get, has: (name) => get(name) !== null };
 }
 
 /** The code tells the client whether the request may have been sent, and the command whether a CA is missing. */

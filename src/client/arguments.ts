@@ -1,6 +1,6 @@
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../basics/limits.js';
 import { BadUsage, TooLarge } from './errors.js';
-import { BEARER_TOKEN, parseDuration, withoutSecrets } from './http-api.js';
+import { BEARER_TOKEN, DISCOVER_VARIABLE, parseDuration, withoutSecrets } from './http-api.js';
 import { type Loss, lossIn, typeTagOf } from './json-loss.js';
 
 /** Converts a duration to milliseconds. Throws `BadUsage` if it is invalid or zero. */
@@ -34,6 +34,14 @@ export function delayText(name: string, delay: unknown): string | undefined {
 export function flag(name: string, value: boolean | undefined): boolean | undefined {
   if (value === undefined || typeof value === 'boolean') return value;
   throw new BadUsage(`option '${name}' must be true or false`);
+}
+
+/** Parses the value of `DISCOVER_VARIABLE`. */
+export function discoverIn(text: string | undefined): boolean | undefined {
+  if (!text) return undefined;
+  if (/^(true|1|yes|on)$/i.test(text)) return true;
+  if (/^(false|0|no|off)$/i.test(text)) return false;
+  throw new BadUsage(`${DISCOVER_VARIABLE} must be true or false`);
 }
 
 /** Checks an optional number. */

@@ -1,12 +1,14 @@
 import { orElse } from '../basics/error.js';
-import { bearerToken, checkOptions, flag, milliseconds } from './arguments.js';
+import { bearerToken, checkOptions, discoverIn, flag, milliseconds } from './arguments.js';
 import { Cipher } from './cipher.js';
 import { Client } from './client.js';
+import type { Lookup } from './connection/direct-urls.js';
 import type { Exchange } from './connection/exchange.js';
+import type { Discovery } from './connection/members.js';
 import { Nodes } from './connection/nodes.js';
-import { canShareWork } from './connection/platform.js';
+import { canShareWork, hasCors } from './connection/platform.js';
 import { BadUsage } from './errors.js';
-import { SECRET_VARIABLE } from './http-api.js';
+import { DISCOVER_VARIABLE, SECRET_VARIABLE } from './http-api.js';
 import { nameOf } from './own-name.js';
 import { secretsFrom, secretsIn } from './secrets.js';
 import { wantsExact } from './ttls.js';
@@ -15,13 +17,28 @@ import type { ConnectOptions, WebSocketClass } from './types.js';
 
 const DEFAULT_URL = 'http://localhost:8080';
 const DEFAULT_TIMEOUT = '30s';
-const OPTIONS = ['timeout', 'token', 'secret', 'fetch', 'WebSocket', 'onWarning', 'exactTtl', 'quorum', 'name'];
+const OPTIONS = [
+  'timeout',
+  'token',
+  'secret',
+  'fetch',
+  'WebSocket',
+  'onWarning',
+  'exactTtl',
+  'quorum',
+  'name',
+  'discover',
+];
 
-/** @param exchange replaces `fetch` for everything but streams. The commands use it */
+/**
+ * @param exchange replaces `fetch` for everything but streams. The commands use it
+ * @param lookup without it, the client learns no members
+ */
 export function createClient(
   nodes: string | readonly string[] = ofEnvironment('REPRAM_URL') ?? DEFAULT_URL,
   options: ConnectOptions = {},
   exchange?: Exchange,
+  lookup?: Lookup,
 ): Client {
   checkOptions('connect', options, OPTIONS);
   const { timeout = DEFAULT_TIMEOUT, token = ofEnvironment('REPRAM_CLIENT_TOKEN'), onWarning = warn } = options;
@@ -32,13 +49,30 @@ export function createClient(
   const secrets = 'secret' in options ? secretsIn(options.secret) : secretsOfEnvironment(onWarning);
   const cipher = secrets.length === 0 ? undefined : new Cipher(secrets);
   const timeoutMs = milliseconds('timeout', timeout);
+  const discovery = discoveryOf(options, lookup, Boolean(shown));
   tolerateRefusedTypeOfService();
   return new Client(
-    new Nodes(urls, { timeoutMs, token: shown, send, Socket: webSocketOf(options), exchange, warn: onWarning }),
+    new Nodes(urls, {
+      timeoutMs,
+      token: shown,
+      send,
+      Socket: webSocketOf(options),
+      exchange,
+      discovery,
+      warn: onWarning,
+    }),
     onWarning,
     cipher,
     { exactTtl: wantsExact(options, undefined), quorum: flag('quorum', options.quorum), name: nameOf(options.name) },
   );
+}
+
+function discoveryOf(options: ConnectOptions, lookup: Lookup | undefined, hasToken: boolean): Discovery | undefined {
+  const given = flag('discover', options.discover);
+  // jsdom and bundles for Workers load the entry point for Node.js too.
+  if (lookup === undefined || hasCors() || !canShareWork()) return undefined;
+  const discover = given ?? discoverIn(ofEnvironment(DISCOVER_VARIABLE));
+  return discover === false ? undefined : { lookup, trustsHttp: discover ?? !hasToken };
 }
 
 function warn(message: string): void {

@@ -109,6 +109,9 @@ export const BEARER_TOKEN: RegExp = /^[\w.~+/-]+=*$/;
 export const SECRET_VARIABLE = 'REPRAM_VALUE_SECRET';
 export const SECRET_FILE_VARIABLE = 'REPRAM_VALUE_SECRET_FILE';
 
+/** Stands for the clients' option `discover`. */
+export const DISCOVER_VARIABLE = 'REPRAM_DISCOVER';
+
 export const SECRET_PREFIX = 'repram-secret-';
 
 /** Hides any secret in a message that repeats what the user passed. */

@@ -1,7 +1,8 @@
 // The entry point of `repram-node/client` on Node.js. Its sessions use `ws`, because Node.js 20 has no WebSocket, and
 // the one in later versions needs almost twice the CPU time for a write.
 
-import { connect as connectAnywhere } from './index.js';
+import { createClient } from './create-client.js';
+import { lookUp } from './lookup.js';
 import { type MaskedSocket, Masking } from './masking.js';
 import { checkServerIdentity, hasIpv6Bug } from './server-identity.js';
 import type { ConnectOptions, Repram, WebSocketClass, WebSocketLike } from './types.js';
@@ -87,7 +88,7 @@ export function connect(nodes?: string | readonly string[], options: ConnectOpti
   // Deno, Bun, jsdom and bundles for Workers load this entry point too. Node.js 20 has no `navigator`.
   const isNode = platform.navigator?.userAgent?.startsWith('Node.js') ?? true;
   const isLeftToUs = typeof options === 'object' && options !== null && options.fetch === undefined;
-  if (!isNode || !isLeftToUs || typeof fetch !== 'function') return connectAnywhere(nodes, options);
+  if (!isNode || !isLeftToUs || typeof fetch !== 'function') return createClient(nodes, options, undefined, lookUp);
   const { WebSocket = NodeSocket as unknown as WebSocketClass } = options;
-  return connectAnywhere(nodes, { ...options, WebSocket, fetch: nodeFetch });
+  return createClient(nodes, { ...options, WebSocket, fetch: nodeFetch }, undefined, lookUp);
 }

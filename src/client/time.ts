@@ -154,6 +154,18 @@ export async function within<T>(
   }
 }
 
+/** Like `within`, but returns `undefined` when the time is up. */
+export function orNothing<T>(
+  ms: number,
+  signal: AbortSignal | undefined,
+  task: (signal: AbortSignal) => Promise<T>,
+): Promise<T | undefined> {
+  return within(ms, signal, task).catch((error: unknown) => {
+    if (signal?.aborted || !(error instanceof TimeUp)) throw error;
+    return undefined;
+  });
+}
+
 /** Settles like `work`, but rejects with the abort reason as soon as `signal` aborts. */
 export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   return new Promise((resolve, reject) => {

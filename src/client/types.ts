@@ -44,6 +44,12 @@ export interface ConnectOptions extends TtlOptions, QuorumOptions {
    * the platform has them. Pass `false` for no name.
    */
   readonly name?: string | false | undefined;
+  /**
+   * By default, a client on Node.js learns the cluster's members, and uses them if none of its URLs works. If it has a
+   * token, it does that only over https. Pass true to allow http too, or false to use only the given URLs. Defaults to
+   * the `REPRAM_DISCOVER` environment variable.
+   */
+  readonly discover?: boolean | undefined;
   /** A custom `fetch`, for example to trust a private CA. */
   readonly fetch?: typeof fetch | undefined;
   /**
@@ -53,8 +59,8 @@ export interface ConnectOptions extends TtlOptions, QuorumOptions {
   readonly WebSocket?: WebSocketClass | false | undefined;
   /**
    * Called if a node grants a different TTL than a call asked for, if `keep` can't renew its value, if a read
-   * comes from a node that is cut off, if the client skips a URL, and if the platform denies access to
-   * `REPRAM_VALUE_SECRET`. Defaults to `console.warn`.
+   * comes from a node that is cut off, if the client skips a URL, if none of its URLs is a member any more, and if the
+   * platform denies access to `REPRAM_VALUE_SECRET`. Defaults to `console.warn`.
    */
   readonly onWarning?: ((message: string) => void) | undefined;
 }

@@ -1,6 +1,6 @@
 import { parse, TomlError } from 'smol-toml';
 import { printable } from '../basics/text.js';
-import { SECRET_FILE_VARIABLE, SECRET_VARIABLE } from '../client/http-api.js';
+import { DISCOVER_VARIABLE, SECRET_FILE_VARIABLE, SECRET_VARIABLE } from '../client/http-api.js';
 import type { MemoryLimit } from '../runtime/memory-limit.js';
 import { quoted, type ReadFile, reasonOf, tryRead } from '../runtime/text.js';
 import type { Origin } from './node-config.js';
@@ -177,6 +177,7 @@ const KNOWN_VARIABLES = [
   FOLLOW_VARIABLE,
   RELEASE_VARIABLE,
   CA_FILE_VARIABLE,
+  DISCOVER_VARIABLE,
   SECRET_VARIABLE,
   SECRET_FILE_VARIABLE,
   // See src/cli/url-file.ts.

@@ -122,7 +122,7 @@ export async function runBench(io: CliIo, flags: BenchFlags): Promise<number> {
   }
 
   const body = randomBytes(flags.size);
-  const settings = { secret: false, isLasting: true } as const;
+  const settings = { secret: false, isLasting: true, discover: false } as const;
   const clients = await Promise.all(urls.map((url) => clusterClient(io, { ...flags, url }, settings)));
   const at = (index: number): Repram => clients[index % clients.length] as Repram;
   const put = async (key: string, index: number) => ((await at(index).put(key, body, { ttl })).quorum ? 201 : 202);

@@ -121,7 +121,12 @@ function livenessOf([first, ...others]: NodeClients): Liveness {
       () => () => {},
       () => undefined,
     );
-  const failover = others.length > 0 ? { findOther, moveToMajority: async () => false } : undefined;
+  const failover = {
+    hasOthers: () => others.length > 0,
+    isAnnounced: true,
+    findOther,
+    moveToMajority: async () => false,
+  };
   const liveness: Liveness = new Liveness((_, signal) => first.ping(signal).then(() => liveness.heard()), failover);
   return liveness;
 }

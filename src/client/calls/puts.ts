@@ -91,7 +91,7 @@ export class Puts {
     const ttl = this.#ttlFor(put, this.#isUpstream);
     const query = [ttl !== undefined && `ttl=${ttl}`, isCache && 'cache=true', isForced && 'force=true'];
     const path = withQuery(dataPath(key), query.filter(Boolean).join('&'));
-    const value = { key, ttl, isCache, isForced };
+    const value = { key, ttl, isCache, isForced, isLocal: put.quorum === false };
     const answer = await this.#nodes.ask({ method: 'PUT', path, value, body, signal, timeoutMs });
     this.#isUpstream = isUpstream(answer);
     return { answer, hasRightTtl: ttl === this.#ttlFor(put, this.#isUpstream) };

@@ -1,4 +1,4 @@
-import { finalDenial } from '../connection/faults.js';
+import { finalDenial, isOutage } from '../connection/faults.js';
 import type { Nodes } from '../connection/nodes.js';
 import { Busy, isDenial } from '../errors.js';
 import { pause, TimeUp } from '../time.js';
@@ -9,7 +9,7 @@ const ROUND_MS = 2000;
 /** Chooses the node that a watch or a mirror connects to next, and spaces out the attempts. */
 export class WatchNodes {
   readonly #nodes: Nodes;
-  /** The earliest time to retry each node. Has at most one entry per configured node. */
+  /** The earliest time to retry each node. Learned addresses are dropped once the client has left them. */
   readonly #readyMs = new Map<string, number>();
   /** Each node's latest error since a connection last worked. */
   readonly #errors = new Map<string, Error>();
@@ -23,7 +23,7 @@ export class WatchNodes {
   }
 
   get hasTriedAll(): boolean {
-    return this.#readyMs.size === this.#nodes.urls.length;
+    return this.#nodes.urls.every((url) => this.#readyMs.has(url));
   }
 
   waitMs(url: string): number {
@@ -47,6 +47,8 @@ export class WatchNodes {
   /** Waits until the node may be tried, and counts the attempt. */
   async takeTurn(url: string, signal: AbortSignal): Promise<void> {
     await pause(this.waitMs(url), signal);
+    // A connection has ended since the last turn.
+    if (this.#readyMs.size > 0) this.#nodes.checks?.doubt();
     const readyMs = performance.now() + ROUND_MS;
     this.#readyMs.set(url, readyMs);
     if (this.#plan?.turns.pop() === url) this.#plan.endMs = Math.min(this.#plan.endMs, readyMs);
@@ -59,6 +61,20 @@ export class WatchNodes {
     this.#errors.set(url, error as Error);
     this.#wasDenied ||= isDenial(error);
     if (isDenial(error)) await this.#nodes.deniedBy(url, signal);
+    this.#nodes.members?.explain(error);
+    if (this.#nodes.members !== undefined && isOutage(error) && !isDenial(error)) await this.#moveToSpare(signal);
+  }
+
+  async #moveToSpare(signal: AbortSignal): Promise<void> {
+    const nodes = this.#nodes;
+    for (const url of this.#readyMs.keys()) {
+      if (nodes.urls.includes(url) || this.waitMs(url) > 0) continue;
+      this.#readyMs.delete(url);
+      this.#errors.delete(url);
+    }
+    // This rejects only if the signal aborts, which the next turn notices.
+    const spare = await nodes.findSpare(new Set(this.#errors.keys()), signal).catch(() => undefined);
+    if (spare !== undefined) nodes.prefer(spare);
   }
 
   worked(): void {
@@ -68,7 +84,7 @@ export class WatchNodes {
 
   /** Returns the `finalDenial` once every node has failed. */
   denial(servedBy?: string): Error | undefined {
-    const haveAllFailed = this.#errors.size === this.#nodes.urls.length;
+    const haveAllFailed = this.#nodes.urls.every((url) => this.#errors.has(url));
     return this.#wasDenied && haveAllFailed ? finalDenial(this.#errors, servedBy) : undefined;
   }
 

@@ -25,10 +25,12 @@ import type { Deadline } from './deadlines.js';
 import { type Failure, outcomeUnknown, outweighsDoubt } from './faults.js';
 import { kindOf, type NodeRequest } from './node-request.js';
 import { canBeInDoubt, firstStep, type Kind, nextStep, type Step } from './retry-policy.js';
-import { type Route, requeued, type Turn, widened } from './route.js';
+import { type Route, requeued, startingWith, type Turn, widened } from './route.js';
 
 export interface CallTerms {
   readonly urls: readonly string[];
+  /** What `urls` stands for. Only a call for `any` node goes on to a learned address. A local call is for `given`. */
+  readonly reach?: 'any' | 'given' | undefined;
   /** The client's timeout. */
   readonly timeoutMs: number;
   /** False if the caller has an answer to fall back on, and so doesn't wait for a busy node. */
@@ -100,8 +102,15 @@ type Failing = {
   readonly wasHeard: boolean;
   readonly isCutOff: boolean;
 };
-/** A new deadline can start after `readyMs`. `order` is the client's order of nodes. */
-type Recovered = { readonly kind: 'recovered'; readonly readyMs: number; readonly order: readonly string[] };
+type Recovered = {
+  readonly kind: 'recovered';
+  /** A new deadline can start after this time. */
+  readonly readyMs: number;
+  /** The client's order of nodes. */
+  readonly order: readonly string[];
+  /** A learned address to try next. */
+  readonly spare?: string | undefined;
+};
 /** `paused`: this process slept or stalled during a read, so the result may be outdated. */
 type Setback = Failing | { readonly kind: 'paused' };
 
@@ -220,7 +229,7 @@ function failed(state: Running, event: Failing, nowMs: number): CallStep {
     fault,
     times: times?.[fault] ?? 0,
     wasHeard,
-    hasOthers: call.terms.urls.length > 1,
+    hasOthers: hasOthers(call.terms, failure),
     tookMs,
     retryAfterMs: mayWait ? error.retryAfterMs : Number.POSITIVE_INFINITY,
   });
@@ -228,6 +237,11 @@ function failed(state: Running, event: Failing, nowMs: number): CallStep {
   if (fault === 'denied') effects.push({ kind: 'note-denial' });
   if (fault === 'late') effects.push({ kind: 'note-miss', tookMs });
   return { state: { phase: 'recovering', call, turn, others, failure, next }, effects };
+}
+
+/** If the client has left a silent node for a learned address, a local call can't follow. It returns to its node. */
+function hasOthers({ urls, reach }: CallTerms, { fault }: Failure): boolean {
+  return urls.length > 1 || (reach === 'given' && fault === 'silent');
 }
 
 function afterFault(call: Progress, { failure: { fault }, attempt }: Failing, nowMs: number): Progress {
@@ -276,5 +290,8 @@ function recovered(
   if (call.request.isOnce && call.outcome.kind === 'unknown') return ended(call);
   const atMs = nowMs + (next.step === 'later' ? next.pauseMs : event.readyMs);
   const step: Step = next.step === 'later' && !call.terms.comesBack ? { step: 'next' } : next;
-  return nextTurn(call, requeued(others, { ...turn, atMs }, step, event.order));
+  const route = requeued(others, { ...turn, atMs }, step, event.order);
+  if (event.spare === undefined) return nextTurn(call, route);
+  const terms = { ...call.terms, urls: [...call.terms.urls, event.spare] };
+  return nextTurn({ ...call, terms }, startingWith(route, event.spare));
 }

@@ -1,19 +1,21 @@
 import type { ClientAnswer } from '../entry.js';
-import { NotReachable, unreachable } from '../errors.js';
+import { isPassing, NotReachable, unreachable } from '../errors.js';
 import { OPERATIONS } from '../session-format.js';
-import { pause } from '../time.js';
+import { orNothing, pause } from '../time.js';
 import { Attempt } from './attempt.js';
 import { type CallStep, type CallTerms, type Due, type In, nextCall, type Progress, startCall } from './call-state.js';
 import type { Deadline, Deadlines } from './deadlines.js';
 import {
   type Failure,
   finalError,
+  isOutage,
   moreTelling,
   refusedFailure,
   unansweredFailure,
   unconfirmedAfter,
 } from './faults.js';
 import type { Link } from './link.js';
+import type { MemberChecks } from './member-checks.js';
 import { type NodeRequest, waitMsOf } from './node-request.js';
 import type { OwnCluster } from './own-cluster.js';
 import type { RequestId, RequestIds } from './request-ids.js';
@@ -28,12 +30,15 @@ interface Nodes {
   readonly ids: RequestIds;
   readonly unconfirmed: UnconfirmedWrites;
   readonly cluster: OwnCluster;
+  readonly checks: MemberChecks | undefined;
+  readonly spares: readonly string[];
   readonly servedBy: string | undefined;
   linkTo(url: string): Link;
   deniedBy(url: string, signal: AbortSignal | undefined): Promise<void>;
   avoid(url: string): void;
   moveToMajority(url: string, signal: AbortSignal | undefined): Promise<boolean>;
-  betterThan(url: string, signal: AbortSignal | undefined): Promise<string | undefined>;
+  betterThan(url: string, signal: AbortSignal | undefined, isLocal?: boolean): Promise<string | undefined>;
+  findSpare(failed: ReadonlySet<string>, signal: AbortSignal | undefined): Promise<string | undefined>;
 }
 
 /** How often a read is repeated after a pause. A process that keeps stalling must still get an answer. */
@@ -122,10 +127,10 @@ export class Call {
     };
   }
 
-  #isRisky({ kind, request: { job, signal } }: Progress, { report, liveness }: Link): boolean {
+  #isRisky({ kind, request: { job, signal } }: Progress, { report, liveness, canFailOver }: Link): boolean {
     // On a node that is too old, the take would cost a task an attempt.
     if (job?.operation === OPERATIONS.TAKE) return liveness.responses === 0;
-    const lacksTime = this.#nodes.deadlines.isGuessing && !report.isKnown && liveness.failover !== undefined;
+    const lacksTime = this.#nodes.deadlines.isGuessing && !report.isKnown && canFailOver;
     // Waiting out a deadline from a fast wall clock can take 10 s, and a caller with a signal may not have that long.
     return lacksTime && kind === 'put' && signal !== undefined;
   }
@@ -134,43 +139,49 @@ export class Call {
    * Splits the remaining time so that one slow node can't use all of it. A long poll gets all of it, because the next
    * poll can try another node. It never stays with a silent node, because the others may recover while it waits.
    */
-  #attemptFor({
-    call: { request, endMs, setback, outcome },
-    turn: { times },
-    others,
-  }: In<'checking' | 'sending'>): Attempt {
+  #attemptFor({ call, turn: { times }, others }: In<'checking' | 'sending'>, link: Link): Attempt {
+    const { request, endMs, setback, outcome } = call;
     const leftMs = endMs - this.#nowMs;
     const nodesLeft = others.turns.length + 1;
     // A node that reports a missed deadline is slow but working, and the others are probably no closer.
     const shares = times?.late === undefined ? nodesLeft : Math.min(nodesLeft, 2);
+    const stays = nodesLeft === 1 && setback === 'fault' && !this.#hasSpareLeft(call);
     const attempt =
       request.untilMs === undefined
-        ? new Attempt(request, leftMs / shares, nodesLeft === 1 && setback === 'fault', this.#nowMs)
+        ? new Attempt(request, leftMs / shares, stays, this.#nowMs)
         : new Attempt(request, leftMs + waitMsOf(request), false, this.#nowMs);
     if (outcome.kind === 'unknown') attempt.addAge = outcome.addAge;
     if (times === undefined) return attempt;
     // A client with several URLs marks all its writes. A session can't mark only one.
-    attempt.isRepeatedWrite = outcome.kind === 'unconfirmed' && this.#nodes.urls.length === 1;
+    attempt.isRepeatedWrite = outcome.kind === 'unconfirmed' && !link.canFailOver;
     attempt.mustUseHttp = attempt.isRepeatedWrite || times['needs-http'] !== undefined || (times.closed ?? 0) > 1;
     attempt.mayDrop = times.broken === undefined;
     return attempt;
   }
 
+  #hasSpareLeft({ terms }: Progress): boolean {
+    return terms.reach === 'any' && this.#nodes.spares.some((url) => !terms.urls.includes(url));
+  }
+
   /** Checks the node or sends the call. Throws only if the caller or its framework stopped the call. */
   async #try(state: In<'checking' | 'sending'>): Promise<CallStep> {
     const { call, turn } = state;
-    const attempt = this.#attemptFor(state);
     const link = this.#nodes.linkTo(turn.url);
+    const attempt = this.#attemptFor(state, link);
     const pauses = pausesOf(call, link);
     let result: ClientAnswer | Failure;
     try {
       const reply = await (state.phase === 'sending' ? this.#send(state, link, attempt) : this.#check(state, attempt));
       if (reply === undefined) return nextCall(state as In<'checking'>, { kind: 'passed' }, this.#tick());
-      result = reply instanceof Error ? refusedFailure(reply) : reply;
+      // The answer itself may show that the node has restarted as another cluster.
+      const isSuspect = !(reply instanceof Error) && this.#nodes.checks?.isOurs(link) === false;
+      const checked = isSuspect ? ((await this.#nodes.checks?.refusalOf(link, call.request.signal)) ?? reply) : reply;
+      result = checked instanceof Error ? refusedFailure(checked) : checked;
     } catch (error) {
       if (attempt.deadline !== undefined && call.request.signal?.aborted) this.#rememberWrite(call, attempt.deadline);
       call.request.signal?.throwIfAborted();
       result = unansweredFailure(turn.url, error);
+      this.#nodes.checks?.doubt();
     }
     const nowMs = this.#tick();
     // Values may have expired or changed since, and a failure may only mean that the connection didn't outlast the pause.
@@ -187,13 +198,13 @@ export class Call {
   }
 
   /** Returns an error if the node is unhealthy or belongs to another cluster, or if it is cut off and another isn't. */
-  async #check({ turn: { url }, needsHealth }: In<'checking'>, attempt: Attempt): Promise<Error | undefined> {
+  async #check({ call, turn: { url }, needsHealth }: In<'checking'>, attempt: Attempt): Promise<Error | undefined> {
     const [nodes, link, { signal }] = [this.#nodes, this.#nodes.linkTo(url), attempt.call];
     const health = needsHealth || nodes.cluster.needsReport(link) ? await link.check(attempt) : undefined;
     if (health instanceof Error) return health;
     const refusal = await nodes.cluster.refusalOf(link, signal);
     if (refusal !== undefined || !needsHealth || !health?.isCutOff) return refusal;
-    const hasBetter = (await nodes.betterThan(url, signal)) !== undefined;
+    const hasBetter = (await nodes.betterThan(url, signal, call.terms.reach === 'given')) !== undefined;
     return hasBetter ? new NotReachable(`${url} is cut off from its cluster`) : undefined;
   }
 
@@ -235,7 +246,25 @@ export class Call {
       if (effect.kind === 'note-denial') await nodes.deniedBy(turn.url, call.request.signal);
       if (effect.kind === 'note-miss') readyMs = nodes.deadlines.missed(effect.tookMs);
     }
-    return nextCall(state, { kind: 'recovered', readyMs, order: nodes.urls }, this.#tick());
+    const spare = nodes.checks && call.terms.reach === 'any' ? await this.#spareAfter(state) : undefined;
+    return nextCall(state, { kind: 'recovered', readyMs, order: nodes.urls, spare }, this.#tick());
+  }
+
+  /** Returns a learned address to try next, if the client has moved there or the call's own nodes don't work. */
+  async #spareAfter({ call, turn, failure: { error }, next }: In<'recovering'>): Promise<string | undefined> {
+    const nodes = this.#nodes;
+    const leftMs = call.endMs - performance.now();
+    if (next.step === 'fail' || next.step === 'again' || leftMs <= 0) return undefined;
+    const isCutOff = nodes.linkTo(turn.url).liveness.isCutOff && isPassing(error);
+    if (!isCutOff && !isOutage(error)) return undefined;
+    const failed = new Set(this.#errors?.keys());
+    const find = async (signal: AbortSignal): Promise<string | undefined> => {
+      const current = nodes.urls[0] as string;
+      if (!call.terms.urls.includes(current)) return current;
+      return isCutOff ? nodes.betterThan(turn.url, signal) : nodes.findSpare(failed, signal);
+    };
+    const found = await orNothing(leftMs, call.request.signal, find);
+    return found === undefined || call.terms.urls.includes(found) ? undefined : found;
   }
 
   /** @param unanswered the deadline of an attempt that a node may still store */

@@ -7,7 +7,14 @@ export interface HttpReply extends Pick<Response, 'status' | 'redirected' | 'url
   readonly body: Uint8Array<ArrayBuffer>;
 }
 
-export interface ExchangeRequest {
+export interface RequestExtras {
+  /** Leaves out the token. */
+  readonly isAnonymous?: boolean;
+  /** Gets the headers of the URL's own response, even if that is a redirect. */
+  readonly onHeaders?: (headers: HttpReply['headers']) => void;
+}
+
+export interface ExchangeRequest extends RequestExtras {
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: RequestBody | undefined;
@@ -17,10 +24,12 @@ export interface ExchangeRequest {
 /** Sends one HTTP request with the client's token, follows redirects, and reads the whole response. */
 export type Exchange = (url: string, path: string, request: ExchangeRequest) => Promise<HttpReply>;
 
-export type Fetch = (url: string, path: string, init: RequestInit) => Promise<Response>;
+export type Fetch = (url: string, path: string, init: RequestInit & RequestExtras) => Promise<Response>;
 
 /** Without this, frameworks and HTTP caches would cache responses from upstream nodes. */
 const UNCACHED = { cache: 'no-store' } as const;
+
+const REDIRECTS: readonly number[] = [301, 302, 303, 307, 308];
 
 export function exchangeOver(send: Fetch): Exchange {
   return async (url, path, { body, ...init }) => {
@@ -38,12 +47,13 @@ export function exchangeOver(send: Fetch): Exchange {
  * token on cross-origin redirects. In that case the request is sent to the new URL again, with the token.
  */
 export function fetchOf(send: typeof fetch, token: string | undefined): Fetch {
-  return async (url, path, init) => {
-    if (token === undefined) return send(url + path, { ...init, ...UNCACHED });
-    const headers = { ...(init.headers as Record<string, string>), authorization: `Bearer ${token}` };
-    const call = { ...init, ...UNCACHED, headers };
+  return async (url, path, { isAnonymous, onHeaders, ...init }) => {
+    const call = { ...init, ...UNCACHED };
+    const hasToken = token !== undefined && !isAnonymous;
+    if (hasToken) call.headers = { ...(init.headers as Record<string, string>), authorization: `Bearer ${token}` };
     let place = url + path;
-    let response = await send(place, call);
+    let response = await (onHeaders === undefined ? send(place, call) : sendShowing(send, place, call, onHeaders));
+    if (!hasToken) return response;
     for (let moves = 0; moves < MAX_MOVES && response.status === 401 && isMove(place, path, response); moves++) {
       await response.body?.cancel();
       place = response.url;
@@ -51,6 +61,20 @@ export function fetchOf(send: typeof fetch, token: string | undefined): Fetch {
     }
     return response;
   };
+}
+
+/** `fetch` hides a redirect that it follows. So this stops at a redirect, and then sends the request again. */
+async function sendShowing(
+  send: typeof fetch,
+  place: string,
+  call: RequestInit,
+  onHeaders: (headers: Headers) => void,
+): Promise<Response> {
+  const response = await send(place, { ...call, redirect: 'manual' });
+  onHeaders(response.headers);
+  if (!REDIRECTS.includes(response.status)) return response;
+  await response.body?.cancel();
+  return send(place, call);
 }
 
 /**

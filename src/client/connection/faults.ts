@@ -1,5 +1,6 @@
 import {
   Busy,
+  hasCode,
   isBlock,
   isDenial,
   isLate,
@@ -65,6 +66,12 @@ export function unansweredFailure(url: string, cause: unknown): Failure {
 function silenceOf(cause: unknown): Fault | undefined {
   if (cause instanceof Unresponsive) return cause.hasOther ? 'silent' : 'all-silent';
   return cause instanceof TimeUp ? 'timeout' : undefined;
+}
+
+/** Whether the error shows that the node doesn't serve this client now, and isn't about one call. */
+export function isOutage(error: unknown): boolean {
+  if (error instanceof NotReachable) return !(error instanceof NeedsHttp);
+  return hasCode(error, 'unavailable', 'token_required', 'forbidden', 'not_a_node');
 }
 
 /** Whether the caller must see this refusal even if an earlier attempt may have taken effect. */

@@ -10,6 +10,7 @@ import {
   ERROR_HEADER,
   HEALTH_PATH,
   isFromNode,
+  MEMBERS_HEADER,
   NODE_HEADER,
   READY_PATH,
   REQUEST_ID_PARAMETER,
@@ -21,8 +22,9 @@ import { noAnswerWithin, within } from '../time.js';
 import { UpstreamCheck } from '../upstream.js';
 import type { Attempt } from './attempt.js';
 import type { Deadlines } from './deadlines.js';
-import type { Exchange, ExchangeRequest, Fetch, HttpReply } from './exchange.js';
+import type { Exchange, ExchangeRequest, Fetch, HttpReply, RequestExtras } from './exchange.js';
 import { DROPPED_MS, LEAVE_MS, type Liveness, type Reach, STALE_MS } from './liveness.js';
+import type { MemberNews } from './member-list.js';
 import {
   featureOf,
   isChange,
@@ -56,7 +58,11 @@ export interface HttpParts {
   readonly fetch: Fetch;
   readonly deadlines: Deadlines;
   readonly timeoutMs: number;
+  /** Whether the node is told that the client has other nodes. */
   readonly canFailOver: boolean;
+  /** Whether the client has learned this address. Its probes then go without the token. */
+  readonly isLearned: boolean;
+  readonly members: MemberNews | undefined;
   warn(message: string): void;
 }
 
@@ -127,13 +133,25 @@ export class HttpChannel {
     if (feature && (await this.#isStillUpstream(signal))) return unknownCall(this.#url, feature);
     const { path, headers } = this.#headOf(attempt);
     const reply = await this.#keyPaths.send<HttpReply>(this.#url, path, {
-      send: (sent) => this.#read(sent, { method, headers, body, signal }),
+      send: (sent) => this.#read(sent, this.#askingForMembers(path, { method, headers, body, signal })),
       get: (sent) => this.#read(sent, { method: 'GET', signal }),
       hasHeader: (answer, name) => answer.headers.has(name),
     });
     if (typeof reply === 'string') return unsendableKey(this.#url, reply);
     return tooOld(this.#url, reply.headers.get(NODE_HEADER)) ?? answerIn(this.#url, attempt.call, reply);
   }
+
+  #askingForMembers<T extends Pick<ExchangeRequest, 'headers'>>(path: string, request: T): T & RequestExtras {
+    const { members } = this.#parts;
+    if (members === undefined || isProbe(path)) return request as T & RequestExtras;
+    const headers = { ...request.headers, [MEMBERS_HEADER]: members.tag() };
+    return { ...request, headers, onHeaders: this.#hearMembers };
+  }
+
+  readonly #hearMembers = (headers: HttpReply['headers']): void => {
+    const text = headers.get(MEMBERS_HEADER);
+    if (text !== null) this.#parts.members?.heard(text);
+  };
 
   /** One of our nodes may have replaced the upstream node. */
   async #isStillUpstream(signal: AbortSignal): Promise<boolean> {
@@ -165,11 +183,15 @@ export class HttpChannel {
 
   /** Every response from a node then passes `isFromNode`. */
   async #exchange(path: string, request: ExchangeRequest): Promise<HttpReply> {
-    const { exchange } = this.#parts;
     const { signal } = request;
-    const reply = await exchange(this.#url, path, request);
-    const askHealth = () => exchange(this.#url, HEALTH_PATH, { method: 'GET', signal });
+    const reply = await this.#exchangeOnce(path, request);
+    const askHealth = () => this.#exchangeOnce(HEALTH_PATH, { method: 'GET', signal });
     return (await this.#upstream.vouchesFor(path, reply, askHealth, signal)) ? asFromNode(reply) : reply;
+  }
+
+  #exchangeOnce(path: string, request: ExchangeRequest): Promise<HttpReply> {
+    const { exchange, isLearned } = this.#parts;
+    return exchange(this.#url, path, isLearned && isProbe(path) ? { ...request, isAnonymous: true } : request);
   }
 
   /** Returns false for a proxy's report that it can't reach the node. */
@@ -185,7 +207,9 @@ export class HttpChannel {
     this.#report.enclave = enclaveIn(reply, isHealth) ?? this.#report.enclave ?? (isHealth ? '' : undefined);
     // Upstream nodes report no time. A proxy's rejection of a health check counts only until the node has reported.
     const isReport = isHealth && (reply.status === 200 || !this.#report.isKnown);
-    if (clusterMs !== undefined || isReport) this.#report.heard(reply.headers.get(CLUSTER_ID_HEADER));
+    // Any server may have taken over a learned address, so its old report never counts.
+    const isCheck = this.#parts.isLearned && path === HEALTH_PATH;
+    if (clusterMs !== undefined || isReport || isCheck) this.#report.heard(reply.headers.get(CLUSTER_ID_HEADER));
     return true;
   }
 
@@ -215,7 +239,7 @@ export class HttpChannel {
   }
 
   /** Updates the node's report. Returns false if the node doesn't say where it belongs, or is too old. */
-  async askReport(signal: AbortSignal, ms: number): Promise<boolean> {
+  async askReport(signal: AbortSignal | undefined, ms: number): Promise<boolean> {
     const reply = await this.#get(HEALTH_PATH, ms, signal);
     return this.#hear(reply, HEALTH_PATH) && this.#report.tooOld === undefined && this.#report.enclave !== undefined;
   }
@@ -245,7 +269,7 @@ export class HttpChannel {
   ): AsyncGenerator<T, void, undefined> {
     const { fetch, timeoutMs, canFailOver } = this.#parts;
     const open = (limited: AbortSignal) =>
-      fetch(this.#url, withFailover(path, canFailOver), { headers, signal: limited });
+      fetch(this.#url, withFailover(path, canFailOver), this.#askingForMembers(path, { headers, signal: limited }));
     const limit: Limit = (waitsMs, step) =>
       within(waitsMs + timeoutMs, signal, async (limited, onSilence) => {
         const onDropped = (): void => onSilence(noAnswerWithin(waitsMs + DROPPED_MS));
@@ -260,6 +284,10 @@ export class HttpChannel {
     const isUnknown = response.status === 404 && (this.#upstream.isUpstream || isFromNode(response));
     return isUnknown ? unknownCall(this.#url, 'streams of changes') : refusal(this.#url, response, body);
   }
+}
+
+function isProbe(path: string): boolean {
+  return path === HEALTH_PATH || path === READY_PATH;
 }
 
 function asFromNode({ status, redirected, url, body, headers }: HttpReply): HttpReply {

@@ -31,6 +31,9 @@ interface LinkOwner extends Failover {
  */
 export class Link {
   readonly url: string;
+  /** See `HttpParts` for these two. */
+  readonly canFailOver: boolean;
+  readonly isLearned: boolean;
   readonly liveness: Liveness;
   readonly report: Report = new Report();
   readonly http: HttpChannel;
@@ -45,11 +48,10 @@ export class Link {
 
   constructor(url: string, parts: HttpParts & SessionParts, owner: LinkOwner) {
     this.url = url;
+    this.canFailOver = parts.canFailOver;
+    this.isLearned = parts.isLearned;
     this.#owner = owner;
-    this.liveness = new Liveness(
-      (reach, signal) => this.http.checkHealth(reach, signal),
-      parts.canFailOver ? owner : undefined,
-    );
+    this.liveness = new Liveness((reach, signal) => this.http.checkHealth(reach, signal), owner);
     this.http = new HttpChannel(url, parts, this);
     this.#sessions = new Sessions(url, parts, this);
   }

@@ -62,6 +62,10 @@ export interface OpenCall {
 export type Reach = 'one' | 'known' | 'all';
 
 export interface Failover {
+  /** Whether the client has another node to go to at the moment. */
+  hasOthers(): boolean;
+  /** Whether the node knows that. If so, it ends long polls and streams when it is cut off. */
+  readonly isAnnounced: boolean;
   /** Checks the other nodes. Resolves with a function that moves new calls to the first that responds. */
   findOther(reach: Reach, signal: AbortSignal): Promise<(() => void) | undefined>;
   /** Moves new calls to a node that reaches a majority. Resolves with false if there is none. */
@@ -73,8 +77,7 @@ export interface Failover {
  * any response counts for all open calls, and a quiet node gets a health check. Without open calls, nothing runs.
  */
 export class Liveness {
-  readonly failover: Failover | undefined;
-  readonly pingMs: number;
+  readonly #failover: Failover | undefined;
   readonly #checkHealth: (reach: Reach, signal: AbortSignal) => Promise<unknown>;
   readonly #monitor: Monitor = new Monitor(this);
   #heardMs = Number.NEGATIVE_INFINITY;
@@ -88,8 +91,15 @@ export class Liveness {
   /** @param checkHealth rejects unless the node responds */
   constructor(checkHealth: (reach: Reach, signal: AbortSignal) => Promise<unknown>, failover: Failover | undefined) {
     this.#checkHealth = checkHealth;
-    this.failover = failover;
-    this.pingMs = failover !== undefined && canShareWork() ? PING_MS.often : PING_MS.rarely;
+    this.#failover = failover;
+  }
+
+  get failover(): Failover | undefined {
+    return this.#failover?.hasOthers() ? this.#failover : undefined;
+  }
+
+  get pingMs(): number {
+    return this.failover !== undefined && canShareWork() ? PING_MS.often : PING_MS.rarely;
   }
 
   get responses(): number {
@@ -231,7 +241,8 @@ class Monitor {
   #tick(ms: number): void {
     if (this.#responses !== this.#node.responses) this.#reset();
     const isDue = this.#ageCalls(ms);
-    if (isDue && this.#node.isCutOff) void this.#leaveForMajority();
+    const mayHoldCalls = isDue || this.#node.failover?.isAnnounced === false;
+    if (mayHoldCalls && this.#node.isCutOff) void this.#leaveForMajority();
     if (isDue || this.#isSuspected) {
       this.#silentMs = Math.max(this.#silentMs, 0);
       this.#nextCheckMs = Math.max(this.#nextCheckMs, CHECK_MS);

@@ -1,4 +1,4 @@
-import { unlessAborted } from '../time.js';
+import { orNothing, unlessAborted } from '../time.js';
 import { canShareWork } from './platform.js';
 
 /** After a search that found no node, the next one starts no sooner than this, in milliseconds. */
@@ -9,6 +9,9 @@ const REST_MS = 2000;
  * unreachable, waiting would slow down a busy client for as long as the partition lasts.
  */
 const DOUBT_MS = 10_000;
+
+/** Learned addresses are checked if the client's own URLs haven't passed within this time. */
+const HEAD_START_MS = 500;
 
 type Check = (url: string) => Promise<boolean>;
 
@@ -26,12 +29,16 @@ export class MajoritySearch {
     this.#check = check;
   }
 
-  /** Returns the first of `urls` to pass the check, or `undefined` if the caller should stay with its node for now. */
-  async find(urls: readonly string[], signal: AbortSignal | undefined): Promise<string | undefined> {
+  /** Returns the first node to pass the check, or `undefined` if the caller should stay with its node for now. */
+  async find(
+    urls: readonly string[],
+    spares: readonly string[],
+    signal: AbortSignal | undefined,
+  ): Promise<string | undefined> {
     signal?.throwIfAborted();
     const agoMs = performance.now() - this.#failedMs;
     if (agoMs < REST_MS) return undefined;
-    if (this.#running === undefined || !canShareWork()) this.#running = this.#search(urls);
+    if (this.#running === undefined || !canShareWork()) this.#running = this.#search(urls, spares);
     const running = this.#running;
     if (agoMs < DOUBT_MS) return undefined;
     return unlessAborted(running, signal);
@@ -42,16 +49,31 @@ export class MajoritySearch {
     this.#failedMs = performance.now();
   }
 
-  async #search(urls: readonly string[]): Promise<string | undefined> {
-    const found = await firstToPass(urls, this.#check);
+  async #search(urls: readonly string[], spares: readonly string[]): Promise<string | undefined> {
+    const found = await bestToPass(urls, spares, this.#check);
     this.#failedMs = found === undefined ? performance.now() : Number.NEGATIVE_INFINITY;
     this.#running = undefined;
     return found;
   }
 }
 
+/** Like `firstToPass`, but checks `spares` only if `urls` fail or are slow. */
+export async function bestToPass(
+  urls: readonly string[],
+  spares: readonly string[],
+  check: Check,
+): Promise<string | undefined> {
+  const preferred = firstToPass(urls, check);
+  if (spares.length === 0) return preferred;
+  const early = await orNothing(HEAD_START_MS, undefined, (signal) => unlessAborted(preferred, signal));
+  return early ?? firstFound([preferred, firstToPass(spares, check)]);
+}
+
 /** Checks all nodes at once and returns the first to pass, or `undefined` if none does. */
 export function firstToPass(urls: readonly string[], check: Check): Promise<string | undefined> {
-  const checks = urls.map(async (url) => ((await check(url)) ? url : Promise.reject()));
-  return Promise.any(checks).catch(() => undefined);
+  return firstFound(urls.map(async (url) => ((await check(url)) ? url : undefined)));
+}
+
+function firstFound(searches: readonly Promise<string | undefined>[]): Promise<string | undefined> {
+  return Promise.any(searches.map(async (search) => (await search) ?? Promise.reject())).catch(() => undefined);
 }

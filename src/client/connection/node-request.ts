@@ -88,6 +88,8 @@ interface ValueCall extends Marks {
   readonly condition?: string;
   /** Changes the key even if it is a lock. */
   readonly isForced?: boolean | undefined;
+  /** Marks a plain write that needs no quorum. */
+  readonly isLocal?: boolean;
   /** For a delete: see `UNCONFIRMED_PARAMETER`. */
   readonly unconfirmedSeconds?: number | undefined;
 }
@@ -118,6 +120,11 @@ export function featureOf({ method, path, value, job, list }: NodeRequest): stri
   if (job !== undefined || value?.isLock || path.startsWith(LOCKS_PATH)) return 'locks';
   if (method === 'DELETE') return 'deletes';
   return list !== undefined || value?.condition !== undefined ? 'conditional writes' : undefined;
+}
+
+/** Whether the caller asked for one node's own copy, with `quorum: false`. */
+export function isLocal({ isCurrent, value }: NodeRequest): boolean {
+  return value?.isLocal ?? (isCurrent === false && !value?.isQuorum);
 }
 
 /** Whether an unanswered attempt leaves the call's outcome unknown. */

@@ -1,25 +1,31 @@
 import type { ClientAnswer } from '../entry.js';
 import { BadUsage, hasCode, isInterruption, isPassing, NotReachable, Refused } from '../errors.js';
 import { HEALTH_PATH, parseNodeUrl } from '../http-api.js';
-import { TimeUp } from '../time.js';
+import { orNothing, TimeUp, unlessAborted } from '../time.js';
 import type { WebSocketClass } from '../types.js';
 import { Attempt } from './attempt.js';
 import { Call } from './call.js';
-import type { In } from './call-state.js';
+import type { CallTerms, In } from './call-state.js';
 import { CutOffWarning } from './cut-off-warning.js';
 import { Deadlines } from './deadlines.js';
 import { type Exchange, exchangeOver, fetchOf } from './exchange.js';
+import type { HttpParts } from './http-channel.js';
 import { Link } from './link.js';
 import { LEAVE_MS, type Reach } from './liveness.js';
-import { firstToPass, MajoritySearch } from './majority.js';
-import { isUnconfirmed, type NodeRequest } from './node-request.js';
+import { bestToPass, firstToPass, MajoritySearch } from './majority.js';
+import { MemberChecks } from './member-checks.js';
+import { type Discovery, Members } from './members.js';
+import { isLocal, isUnconfirmed, type NodeRequest } from './node-request.js';
 import { OwnCluster } from './own-cluster.js';
 import { canShareWork } from './platform.js';
 import { RequestIds } from './request-ids.js';
+import type { SessionParts } from './sessions.js';
 import { UnconfirmedWrites } from './unconfirmed-writes.js';
 
 /** Starts the warning of `awaitsContact`. */
 export const NO_CONTACT = 'no node has answered yet, still trying';
+
+type SharedParts = Omit<HttpParts & SessionParts, 'canFailOver' | 'isLearned' | 'members'>;
 
 export interface NodesOptions {
   readonly timeoutMs: number;
@@ -27,6 +33,8 @@ export interface NodesOptions {
   readonly send: typeof fetch | undefined;
   readonly Socket: WebSocketClass | undefined;
   readonly exchange: Exchange | undefined;
+  /** Unset if the client doesn't learn members. */
+  readonly discovery: Discovery | undefined;
   warn(message: string): void;
 }
 
@@ -34,6 +42,8 @@ export interface NodesOptions {
  * What a client knows about its nodes. A `Call` starts with the node that last responded, and fails over to the others.
  * Each node's `Link` sends one attempt, and ends it if the node is silent. If a node says that it is cut off from its
  * cluster, `MajoritySearch` looks for a better one.
+ *
+ * `Members` are spares. If no given URL works, one spare joins `urls`, and stays until the client moves again.
  */
 export class Nodes {
   readonly timeoutMs: number;
@@ -44,48 +54,101 @@ export class Nodes {
   readonly cutOffWarning: CutOffWarning;
   /** One for each open mirror. Called before a call settles, without an answer if it has failed. */
   readonly observers: Set<(request: NodeRequest, answer: ClientAnswer | undefined) => void> = new Set();
-  readonly #links: ReadonlyMap<string, Link>;
+  readonly members: Members | undefined;
+  readonly checks: MemberChecks | undefined;
+  readonly #given: ReadonlySet<string>;
+  readonly #parts: SharedParts;
+  /** The given URLs, and the learned ones that were needed. Each new list of members drops those that are gone. */
+  readonly #links = new Map<string, Link>();
   readonly #majority = new MajoritySearch((url) => this.#isWithMajority(this.linkTo(url)));
   #majorityCheck: Promise<boolean> | undefined;
   #hasAnswered = false;
+  #isClosed = false;
   /** Unset once it has been used. */
   #warnOfNoContact: NodesOptions['warn'] | undefined;
   #servedBy: string | undefined;
   /** Base URLs, starting with the node that last responded. */
   #urls: readonly string[];
 
-  constructor(nodes: readonly string[], { timeoutMs, token, send, Socket, exchange, warn }: NodesOptions) {
+  constructor(nodes: readonly string[], options: NodesOptions) {
+    const { timeoutMs, token, send, Socket, exchange, discovery, warn } = options;
     if (nodes.length === 0) throw new BadUsage("connect needs at least one node URL, such as 'http://localhost:8080'");
     if (send === undefined)
       throw new BadUsage("fetch is not available on this platform; pass it to connect as the 'fetch' option");
-    this.#urls = [...new Set(nodes.map(baseUrl))];
+    this.#given = new Set(nodes.map(baseUrl));
+    this.#urls = [...this.#given];
     this.timeoutMs = timeoutMs;
     this.#warnOfNoContact = warn;
     this.deadlines = new Deadlines(this.canFailOver);
     const request = fetchOf(send, token);
-    const parts = {
+    this.#parts = {
       ...{ fetch: request, exchange: exchange ?? exchangeOver(request), Socket, token },
-      ...{ timeoutMs, deadlines: this.deadlines, canFailOver: this.canFailOver, warn },
+      ...{ timeoutMs, deadlines: this.deadlines, warn },
     };
-    const linkTo = (url: string): Link =>
-      new Link(url, parts, {
-        avoid: () => this.avoid(url),
-        findOther: (reach, signal) => this.#findOther(url, reach, signal),
-        moveToMajority: () => this.moveToMajority(url, undefined),
-      });
-    this.#links = new Map(this.#urls.map((url) => [url, linkTo(url)]));
-    this.cluster = new OwnCluster([...this.#links.values()], { timeoutMs, warn, avoid: this.avoid.bind(this) });
+    const given: Link[] = [];
+    this.members = discovery && new Members(discovery, { given, warn, changed: () => this.#dropOldLinks() });
+    this.checks = this.members && new MemberChecks(this.members, { linkTo: (url) => this.linkTo(url), warn });
+    for (const url of this.#urls) given.push(this.linkTo(url));
+    this.cluster = new OwnCluster(given, { timeoutMs, warn, checks: this.checks, avoid: this.avoid.bind(this) });
     this.cutOffWarning = new CutOffWarning(warn);
   }
 
   close(): void {
+    this.#isClosed = true;
     this.cluster.close();
     for (const link of this.#links.values()) link.close();
   }
 
-  /** @param url one of `urls` */
+  /** @param url a given URL or a learned one */
   linkTo(url: string): Link {
-    return this.#links.get(url) as Link;
+    return this.#links.get(url) ?? this.#addLink(url);
+  }
+
+  #addLink(url: string): Link {
+    const isLearned = !this.#given.has(url);
+    // A lone given URL isn't told about the spares, so that it keeps the writes that it takes offline.
+    const canFailOver = isLearned || this.#given.size > 1;
+    const members = this.members && {
+      tag: () => link.report.members?.tag ?? '0',
+      heard: (text: string) => this.members?.heard(link, text),
+    };
+    const parts = { ...this.#parts, canFailOver, isLearned, members };
+    const link: Link = new Link(url, parts, {
+      isAnnounced: canFailOver,
+      hasOthers: () => canFailOver || this.canFailOver || this.spares.length > 0,
+      avoid: () => this.avoid(url),
+      findOther: (reach, signal) => this.#findOther(url, reach, signal),
+      moveToMajority: () => this.moveToMajority(url, undefined),
+    });
+    if (this.#isClosed) link.close();
+    this.#links.set(url, link);
+    return link;
+  }
+
+  /** Their calls may finish. Their sessions close by themselves when they are idle. */
+  #dropOldLinks(): void {
+    const kept = new Set([...this.#urls, ...this.spares]);
+    for (const url of this.#links.keys()) if (!kept.has(url)) this.#links.delete(url);
+  }
+
+  /** The learned URLs. The client may be using one of them. */
+  get spares(): readonly string[] {
+    return this.members?.spares ?? [];
+  }
+
+  /** Returns a learned URL that answers and is ours, but only if all of `urls` have failed or left the cluster. */
+  async findSpare(failed: ReadonlySet<string>, signal: AbortSignal | undefined): Promise<string | undefined> {
+    const { members, checks } = this;
+    if (members === undefined || checks === undefined) return undefined;
+    if (!this.#urls.every((url) => failed.has(url) || members.hasLeft(this.linkTo(url)))) return undefined;
+    await orNothing(LEAVE_MS, signal, (limited) => unlessAborted(members.settle(), limited));
+    const untried = this.spares.filter((url) => !failed.has(url));
+    const search = firstToPass(untried, (url) => checks.passes(this.linkTo(url)));
+    return unlessAborted(search, signal);
+  }
+
+  #sparesBeside(url: string): readonly string[] {
+    return this.spares.filter((spare) => spare !== url && !this.#urls.includes(spare));
   }
 
   /** Whether a node has ever answered a call, which shows that the URLs are right. */
@@ -136,13 +199,20 @@ export class Nodes {
     return this.#urls.length > 1;
   }
 
-  /** Returns a node to use instead of `url`, which is cut off, or `undefined` if none is better for now. */
-  async betterThan(url: string, signal: AbortSignal | undefined): Promise<string | undefined> {
-    if (!this.canFailOver) return undefined;
-    const others = this.#urls.filter((other) => other !== url);
-    const found = await this.#majority.find(others, signal);
-    // A shared search may have been started because of another node.
-    return found === url ? undefined : found;
+  /**
+   * Returns a node to use instead of `url`, which is cut off, or `undefined` if none is better for now.
+   *
+   * @param onlyGiven leaves out learned addresses
+   */
+  async betterThan(url: string, signal: AbortSignal | undefined, onlyGiven = false): Promise<string | undefined> {
+    const isCandidate = (other: string): boolean => other !== url && (!onlyGiven || this.#given.has(other));
+    const others = this.#urls.filter(isCandidate);
+    // A missing quorum for one write is no reason to leave the given URLs.
+    const spares = this.linkTo(url).liveness.isCutOff ? this.#sparesBeside(url).filter(isCandidate) : [];
+    if (others.length + spares.length === 0) return undefined;
+    const found = await this.#majority.find(others, spares, signal);
+    // A shared search may have been started because of another node, or by another kind of call.
+    return found !== undefined && isCandidate(found) ? found : undefined;
   }
 
   /**
@@ -171,22 +241,30 @@ export class Nodes {
 
   /** Makes later calls try these nodes last. */
   avoid(...urls: readonly string[]): void {
-    const last = new Set(urls);
+    const last = new Set(urls.filter((url) => this.#urls.includes(url)));
     this.#urls = [...this.#urls.filter((other) => !last.has(other)), ...last];
   }
 
-  #prefer(url: string): void {
-    this.#urls = [url, ...this.#urls.filter((other) => other !== url)];
+  /** Makes later calls start with this node, and leaves any other learned address. */
+  prefer(url: string): void {
+    this.#urls = [url, ...this.#urls.filter((other) => other !== url && this.#given.has(other))];
+  }
+
+  /** A local call must not take the other calls away from a learned address. */
+  #preferFor({ reach }: CallTerms, url: string): void {
+    if (reach !== 'given' || this.#given.has(this.#urls[0] as string)) this.prefer(url);
+    else this.avoid(...this.#urls.filter((other) => other !== url && this.#given.has(other)));
   }
 
   async #findOther(url: string, reach: Reach, signal: AbortSignal): Promise<(() => void) | undefined> {
     const others = this.#urls.filter((other) => other !== url);
-    const found = await firstToPass(others, (other) => this.#responds(this.linkTo(other), reach, signal));
+    const responds = (other: string) => this.#responds(this.linkTo(other), reach, signal);
+    const found = await bestToPass(others, this.#sparesBeside(url), responds);
     if (found === undefined) return undefined;
     return () => {
       this.avoid(url);
       // Other calls may already have moved to a node that works.
-      if (!this.linkTo(this.#urls[0] as string).liveness.wasHeardWithin(LEAVE_MS)) this.#prefer(found);
+      if (!this.linkTo(this.#urls[0] as string).liveness.wasHeardWithin(LEAVE_MS)) this.prefer(found);
     };
   }
 
@@ -194,7 +272,7 @@ export class Nodes {
     const better = await this.betterThan(url, signal);
     if (better === undefined) return false;
     this.avoid(url);
-    this.#prefer(better);
+    this.prefer(better);
     return true;
   }
 
@@ -203,6 +281,7 @@ export class Nodes {
   }
 
   async #isWithMajority(link: Link): Promise<boolean> {
+    if (link.isLearned && !(await this.checks?.passes(link))) return false;
     if (!(await link.http.isWithMajority())) return false;
     await this.admit(link.url, undefined);
     return true;
@@ -224,8 +303,8 @@ export class Nodes {
 
   /** Sends a call to each node in turn, or only to those in `urls`. See `retry-policy.ts` for what is repeated. */
   async ask(request: NodeRequest, urls?: readonly string[]): Promise<ClientAnswer> {
-    const preferred = this.#urls[0];
-    const terms = { urls: urls ?? this.#urls, timeoutMs: this.timeoutMs, comesBack: true };
+    const terms = this.#termsOf(request, urls);
+    const preferred = (urls === undefined ? terms.urls : this.#urls)[0];
     let answer: ClientAnswer | undefined;
     try {
       const end = await new Call(this).run(request, terms);
@@ -235,15 +314,27 @@ export class Nodes {
       if (request.path !== HEALTH_PATH) this.#servedBy = url;
       this.cluster.answered(this.linkTo(url));
       // A late answer from the node that we preferred at the start must not undo a move that happened since.
-      if (url !== preferred) this.#prefer(url);
+      if (url !== preferred) this.#preferFor(terms, url);
       // A node whose peers refuse connections answers 202 before it knows that it is cut off.
       if (!(answer.isCutOff || isUnconfirmed(answer)) || urls !== undefined) return answer;
       answer = await this.#leave(end, request);
-      if (end.answer.isCutOff && this.#urls[0] === url) this.cutOffWarning.answered(url, request);
+      if (end.answer.isCutOff && this.#termsOf(request).urls[0] === url) this.cutOffWarning.answered(url, request);
       return answer;
+    } catch (error) {
+      if (terms.reach === 'any') this.members?.explain(error);
+      throw error;
     } finally {
       for (const observe of this.observers) observe(request, answer);
     }
+  }
+
+  #termsOf(request: NodeRequest, urls?: readonly string[]): CallTerms {
+    const { timeoutMs } = this;
+    if (urls !== undefined) return { urls, reach: undefined, timeoutMs, comesBack: true };
+    if (!isLocal(request)) return { urls: this.#urls, reach: 'any', timeoutMs, comesBack: true };
+    const hasLearned = this.#urls.length > this.#given.size;
+    const given = hasLearned ? this.#urls.filter((url) => this.#given.has(url)) : this.#urls;
+    return { urls: given, reach: 'given', timeoutMs, comesBack: true };
   }
 
   /**
@@ -251,14 +342,14 @@ export class Nodes {
    * `answer` if no node does better.
    */
   async #leave({ call, url, answer }: In<'answered'>, request: NodeRequest): Promise<ClientAnswer> {
-    const better = await this.betterThan(url, request.signal);
+    const better = await this.betterThan(url, request.signal, call.terms.reach === 'given');
     if (better === undefined) return answer;
     const timeoutMs = call.endMs - performance.now();
-    const terms = { ...call.terms, urls: [better], comesBack: false };
+    const terms = { ...call.terms, urls: [better], reach: undefined, comesBack: false };
     try {
       const asksAgain = timeoutMs > 0 && isWorthRepeating(request, answer);
       const second = asksAgain ? await new Call(this).run({ ...request, timeoutMs }, terms) : { answer };
-      this.#prefer(better);
+      this.#preferFor(call.terms, better);
       return second.answer;
     } catch (error) {
       if (request.signal?.aborted || isInterruption(error)) throw error;

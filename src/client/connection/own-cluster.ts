@@ -1,7 +1,8 @@
 import { type ClientError, NotReachable, withCode } from '../errors.js';
-import { later, TimeUp, unlessAborted, within } from '../time.js';
+import { later, orNothing, unlessAborted } from '../time.js';
 import type { Link } from './link.js';
 import { DROPPED_MS, LEAVE_MS } from './liveness.js';
+import type { MemberChecks } from './member-checks.js';
 import { OwnEnclave } from './own-enclave.js';
 import { canShareWork } from './platform.js';
 import { majorityOf, survey } from './survey.js';
@@ -14,6 +15,8 @@ const RECHECK_MS = 1000;
 
 interface Client {
   readonly timeoutMs: number;
+  /** Set if the client learns members. */
+  readonly checks: MemberChecks | undefined;
   warn(message: string): void;
   /** Makes later calls try these nodes last. */
   avoid(...urls: readonly string[]): void;
@@ -28,7 +31,8 @@ interface Client {
  * A URL is ours once it has named the same cluster id as another URL of ours. It stays ours if its id changes, so the
  * client follows a merge or a complete restart. A node that names no id is always used.
  *
- * A node must also pass `OwnEnclave`, and must not be too old.
+ * A node must also pass `OwnEnclave` and `MemberChecks`, and must not be too old. A learned address needs only the
+ * member checks.
  */
 export class OwnCluster {
   readonly enclave: OwnEnclave;
@@ -63,9 +67,7 @@ export class OwnCluster {
    */
   async choose(leftMs: number, signal: AbortSignal | undefined): Promise<void> {
     const wait = (limited: AbortSignal) => unlessAborted(this.#choice(undefined), limited);
-    const tie = await within(Math.min(leftMs / 2, DROPPED_MS), signal, wait).catch((error: unknown) => {
-      if (signal?.aborted || !(error instanceof TimeUp)) throw error;
-    });
+    const tie = await orNothing(Math.min(leftMs / 2, DROPPED_MS), signal, wait);
     if (tie) throw tie;
   }
 
@@ -114,6 +116,10 @@ export class OwnCluster {
 
   /** Whether the node may be used, as far as its last report tells. */
   accepts(link: Link): boolean {
+    return (link.isLearned || this.#acceptsGiven(link)) && this.#client.checks?.accepts(link) !== false;
+  }
+
+  #acceptsGiven(link: Link): boolean {
     return this.isChosen && link.report.tooOld === undefined && this.enclave.accepts(link) && this.#isInCluster(link);
   }
 
@@ -132,12 +138,19 @@ export class OwnCluster {
   }
 
   /** Whether a node that isn't accepted should get a health check before `refusalOf`. */
-  needsReport({ report }: Link): boolean {
+  needsReport(link: Link): boolean {
+    const { report } = link;
+    if (this.#client.checks?.accepts(link) === false) return true;
     return report.tooOld !== undefined || report.ageMs > RECHECK_MS || report.enclave === undefined;
   }
 
   /** Returns an error if the node is too old, or belongs to another cluster or enclave. */
   async refusalOf(link: Link, signal: AbortSignal | undefined): Promise<ClientError | undefined> {
+    const refusal = link.isLearned ? link.report.tooOld : await this.#refusalOfGiven(link, signal);
+    return refusal ?? this.#client.checks?.refusalOf(link, signal);
+  }
+
+  async #refusalOfGiven(link: Link, signal: AbortSignal | undefined): Promise<ClientError | undefined> {
     while (!this.isChosen && link.report.tooOld === undefined && link.report.enclave !== undefined) {
       const tie = await unlessAborted(this.#choice(link), signal);
       if (tie !== undefined) return tie;
@@ -150,6 +163,7 @@ export class OwnCluster {
 
   /** Like `refusalOf`, but sends no request. */
   knownRefusalOf(link: Link): ClientError | undefined {
+    if (link.isLearned) return undefined;
     const refusal = link.report.tooOld ?? this.enclave.refusalOf(link);
     const canCompare = this.isChosen && link.report.clusterId !== undefined;
     if (refusal !== undefined || !canCompare || this.#isInCluster(link)) return refusal;
@@ -174,7 +188,7 @@ export class OwnCluster {
 
   /** Called after each answer. Learns the ids of the other nodes early, while they still match. */
   answered(link: Link): void {
-    if (!this.isChosen) return;
+    if (!this.isChosen || link.isLearned) return;
     this.enclave.use(link);
     if (this.#ours.size === 0) this.accepts(link);
     if (this.#endSurvey !== undefined || this.#links.length === 1 || !canShareWork()) return;

@@ -20,6 +20,10 @@ export function routeOf(urls: readonly string[]): Route {
   return { turns: urls.map((url) => ({ url, atMs: 0, times: undefined })), order: undefined };
 }
 
+export function startingWith({ turns }: Route, url: string): Route {
+  return { turns: [...routeOf([url]).turns, ...turns], order: undefined };
+}
+
 /** Adds the nodes that the call has given up on, apart from `current`. */
 export function widened({ turns }: Route, current: string, urls: readonly string[], atMs: number): Route {
   const kept = new Set([current, ...turns.map(({ url }) => url)]);

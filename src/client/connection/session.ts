@@ -2,10 +2,18 @@ import { resolvable } from '../../basics/promises.js';
 import { type Question, Questions } from '../../ports/questions.js';
 import { isArrayBuffer } from '../arguments.js';
 import { LATE_STATUS } from '../http-api.js';
-import { IN_PROCESS, MAX_BATCH_BYTES, OPERATIONS, SESSION_PATH, TIME_STATUS } from '../session-format.js';
+import {
+  IN_PROCESS,
+  MAX_BATCH_BYTES,
+  MEMBERS_STATUS,
+  OPERATIONS,
+  SESSION_PATH,
+  TIME_STATUS,
+} from '../session-format.js';
 import { every, noAnswerWithin, onAbort, platformClock, startTimeout, unlessAborted } from '../time.js';
 import type { WebSocketClass, WebSocketLike } from '../types.js';
 import { DROPPED_MS, type Liveness, STALE_MS, TICK_MS, type Unresponsive } from './liveness.js';
+import type { MemberNews } from './member-list.js';
 import type { Report } from './report.js';
 import { CallBatch, readAnswers, type SessionAnswer, type SessionCall } from './session-frames.js';
 
@@ -15,7 +23,7 @@ const IDLE_MS = 300;
 /** Maximum number of concurrent long polls. This leaves half of a session's capacity for other calls. */
 const MAX_HELD = 512;
 
-/** Only pings and deadlines have this id. */
+/** Only pings, deadlines and the request for members have this id. */
 const PING_ID = 0;
 /** The id of calls that get no answer. */
 const NO_ID = -1;
@@ -28,6 +36,8 @@ interface SessionOwner {
   isCalling(): boolean;
   readonly liveness: Liveness;
   readonly report: Report;
+  readonly canFailOver: boolean;
+  readonly members: MemberNews | undefined;
   toldTime(clusterMs: number): void;
   /** Called when the session opens, at most once. */
   opened(): void;
@@ -90,6 +100,7 @@ export class Session {
     this.#isInProcess = IN_PROCESS in Socket;
     const opened = (): void => {
       if (token !== undefined) this.#send(NO_ID, { operation: OPERATIONS.TOKEN, key: '', body: token });
+      if (owner.members) this.#send(PING_ID, { operation: OPERATIONS.MEMBERS, key: '', body: owner.members.tag() });
       if (this.#phase === 'opening') this.#phase = 'open';
       this.#unusedMs = 0;
       this.#socket.unref?.();
@@ -162,7 +173,7 @@ export class Session {
 
   /** Also carries the session's modes, because a change may need its own mode for another option. */
   #sendDeadline(): void {
-    const modes = { canFailOver: this.#owner.liveness.failover !== undefined, wantsMarks: true };
+    const modes = { canFailOver: this.#owner.canFailOver, wantsMarks: true };
     this.#send(PING_ID, { operation: OPERATIONS.DEADLINE, key: '', body: this.#deadline, ...modes });
   }
 
@@ -250,6 +261,7 @@ export class Session {
         this.#owner.report.heard(answer.tag);
         this.#owner.report.enclave = new TextDecoder().decode(answer.body);
       }
+      if (answer.status === MEMBERS_STATUS) this.#owner.members?.heard(new TextDecoder().decode(answer.body));
       this.#held.delete(id);
       this.#asked.settle(id, answer);
     };

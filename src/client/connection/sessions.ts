@@ -4,6 +4,7 @@ import type { Attempt } from './attempt.js';
 import type { Deadlines } from './deadlines.js';
 import { SessionClosed } from './faults.js';
 import { FAIL_MS, type Liveness } from './liveness.js';
+import type { MemberNews } from './member-list.js';
 import { isOnQueue, type NodeRequest, POLL_MS, waitMsOf } from './node-request.js';
 import { mustUseFetch } from './platform.js';
 import type { Report } from './report.js';
@@ -45,6 +46,7 @@ export interface SessionParts {
   readonly token: string | undefined;
   readonly deadlines: Deadlines;
   readonly canFailOver: boolean;
+  readonly members: MemberNews | undefined;
 }
 
 /**
@@ -159,12 +161,14 @@ export class Sessions {
 
   /** @param ignoredMs how much of a backoff may be left */
   #open(ignoredMs: number): Session | undefined {
-    const { Socket, token, deadlines } = this.#parts;
+    const { Socket, token, deadlines, canFailOver, members } = this.#parts;
     if (this.#sessions.length >= MAX_SESSIONS || performance.now() + ignoredMs < this.#restsUntilMs) return undefined;
     try {
       const session: Session = new Session(Socket as WebSocketClass, this.#url, token, {
         liveness: this.#owner.liveness,
         report: this.#owner.report,
+        canFailOver,
+        members,
         isCalling: () => session === this.#sessions[0] && this.#owner.http.calls > 0,
         toldTime: (clusterMs) => deadlines.heard(clusterMs),
         opened: () => {

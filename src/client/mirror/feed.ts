@@ -81,7 +81,7 @@ async function* stream(source: Watching, since: string, covers: number): AsyncGe
   signal.throwIfAborted();
   const query = new URLSearchParams({ prefix, ...(since && { since }) });
   // The link adds the parameter itself if there are other nodes.
-  const path = withFailover(`/v1/watch?${query}`, !nodes.canFailOver);
+  const path = withFailover(`/v1/watch?${query}`, !nodes.linkTo(url).canFailOver);
   const ended = new AbortController();
   const cleanups = [onAbort(signal, () => ended.abort()), later(STREAM_MS, () => ended.abort())];
   let last: number | undefined;

@@ -8,7 +8,7 @@ const MAX_REDIRECTS = 20;
 /** Returns as much of `fetch` as our client uses: headers are a plain object, and a body is a string or a blob. */
 export function createFetch(options: HttpOptions): typeof fetch {
   const send = createSender(options);
-  return async (input, { method = 'GET', headers: given, body: content, signal } = {}) => {
+  return async (input, { method = 'GET', headers: given, body: content, signal, redirect } = {}) => {
     const body = await bodyOf(content);
     const headers = { ...(given as Record<string, string>) };
     const fail = (cause: unknown): never => {
@@ -19,7 +19,7 @@ export function createFetch(options: HttpOptions): typeof fetch {
       const { origin, pathname, search, href } = url;
       const reply = await send({ origin, path: pathname + search, method, headers, body, signal }).catch(fail);
       const { location } = reply.headers;
-      if (typeof location !== 'string' || !isRedirect(reply.status, method)) {
+      if (typeof location !== 'string' || !isRedirect(reply.status, method) || redirect === 'manual') {
         if (redirects === 0) return responseOf(reply);
         return Object.defineProperties(responseOf(reply), { redirected: { value: true }, url: { value: href } });
       }
