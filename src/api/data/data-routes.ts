@@ -241,6 +241,7 @@ export class DataRoutes {
       ms: seconds * 1000,
       onGone: (end) => onceGone(res, end),
     });
+    this.#parts.memberList.tell(req, res);
     const isFound = outcome.kind === 'found' && isNews(req, outcome.entry);
     if (isFound || !this.#sendsAway(res, target)) this.#answerWith(req, res, outcome);
   }

@@ -5,6 +5,7 @@ import {
   CLUSTER_ID_HEADER,
   CLUSTER_TIME_HEADER,
   CUT_OFF_HEADER,
+  DATA_PREFIX,
   DEADLINE_HEADER,
   ENCLAVE_HEADER,
   ERROR_HEADER,
@@ -18,7 +19,7 @@ import {
 } from '../http-api.js';
 import { KeyPaths } from '../key-paths.js';
 import { MAX_BODY_BYTES } from '../session-format.js';
-import { noAnswerWithin, within } from '../time.js';
+import { everyTick, noAnswerWithin, within } from '../time.js';
 import { UpstreamCheck } from '../upstream.js';
 import type { Attempt } from './attempt.js';
 import type { Deadlines } from './deadlines.js';
@@ -50,6 +51,10 @@ const QUORUM_MS = 6000;
 /** A proxy that compresses drops Content-Length, and upstream nodes give the size only in that header. */
 const UNCOMPRESSED = { 'accept-encoding': 'identity' } as const;
 
+/** A stream brings the members only when it opens. While it lasts, a cheap request asks for them at this interval. */
+const MEMBERS_MS = 3000;
+const MEMBERS_PATH = `${DATA_PREFIX}repram-members`;
+
 type Topology = Partial<Record<'peers' | 'dead', readonly { readonly address: string; readonly http_port: number }[]>>;
 
 export interface HttpParts {
@@ -80,6 +85,7 @@ export class HttpChannel {
   #idleConnections = 0;
   #calls = 0;
   #hasWarned = false;
+  #membersAskedMs = Number.NEGATIVE_INFINITY;
 
   constructor(url: string, parts: HttpParts, { liveness, report }: { liveness: Liveness; report: Report }) {
     this.#url = url;
@@ -259,6 +265,28 @@ export class HttpChannel {
 
   #get(path: string, ms: number, signal: AbortSignal | undefined): Promise<HttpReply> {
     return within(ms, signal, (limited) => this.#exchange(path, { method: 'GET', signal: limited }));
+  }
+
+  /** Keeps the list of members fresh while a stream is open. Returns a function that stops that. */
+  followMembers(): () => void {
+    const { members } = this.#parts;
+    if (members === undefined) return () => {};
+    const ended = new AbortController();
+    const cancel = everyTick(MEMBERS_MS, () => {
+      // Another stream may have just asked.
+      if (performance.now() - this.#membersAskedMs < MEMBERS_MS / 2 || members.isIndirect()) return;
+      this.#membersAskedMs = performance.now();
+      const ask = (signal: AbortSignal) =>
+        this.#exchangeOnce(
+          MEMBERS_PATH,
+          this.#askingForMembers<ExchangeRequest>(MEMBERS_PATH, { method: 'HEAD', signal }),
+        );
+      within(MEMBERS_MS, ended.signal, ask).catch(() => undefined);
+    });
+    return () => {
+      cancel();
+      ended.abort();
+    };
   }
 
   /** See `streamEvents`. */

@@ -117,11 +117,14 @@ export class Link {
     signal: AbortSignal | undefined,
   ): AsyncGenerator<T, void, undefined> {
     const { responses } = this.liveness;
+    const stopFollowing = this.http.followMembers();
     try {
       yield* this.http.stream<T>(path, headers, signal);
     } catch (error) {
       this.#unanswered(error, responses, false);
       throw error;
+    } finally {
+      stopFollowing();
     }
   }
 

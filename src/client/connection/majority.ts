@@ -32,8 +32,8 @@ export class MajoritySearch {
   /** Returns the first node to pass the check, or `undefined` if the caller should stay with its node for now. */
   async find(
     urls: readonly string[],
-    spares: readonly string[],
     signal: AbortSignal | undefined,
+    spares: readonly string[] = [],
   ): Promise<string | undefined> {
     signal?.throwIfAborted();
     const agoMs = performance.now() - this.#failedMs;

@@ -24,6 +24,8 @@ export interface MemberNews {
   /** The tag of the node's last list, or `0`. */
   tag(): string;
   heard(text: string): void;
+  /** Whether the URL is known to lead through a proxy, so that its lists are useless. */
+  isIndirect(): boolean;
 }
 
 /** Returns `undefined` for invalid text, and skips invalid addresses. */

@@ -81,6 +81,10 @@ export class Members {
     return this.#list?.isComplete === true && this.#addressOf(link) !== undefined && !this.isListed(link);
   }
 
+  isIndirect({ url, report: { members } }: Link): boolean {
+    return members !== undefined && this.#direct.leadsTo(url, members.self) === false;
+  }
+
   #addressOf(link: Link): string | undefined {
     return link.isLearned ? link.report.members?.self : this.#addresses.get(link);
   }

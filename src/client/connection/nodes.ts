@@ -111,6 +111,7 @@ export class Nodes {
     const members = this.members && {
       tag: () => link.report.members?.tag ?? '0',
       heard: (text: string) => this.members?.heard(link, text),
+      isIndirect: () => this.members?.isIndirect(link) === true,
     };
     const parts = { ...this.#parts, canFailOver, isLearned, members };
     const link: Link = new Link(url, parts, {
@@ -210,7 +211,7 @@ export class Nodes {
     // A missing quorum for one write is no reason to leave the given URLs.
     const spares = this.linkTo(url).liveness.isCutOff ? this.#sparesBeside(url).filter(isCandidate) : [];
     if (others.length + spares.length === 0) return undefined;
-    const found = await this.#majority.find(others, spares, signal);
+    const found = await this.#majority.find(others, signal, spares);
     // A shared search may have been started because of another node, or by another kind of call.
     return found !== undefined && isCandidate(found) ? found : undefined;
   }
