@@ -6,7 +6,7 @@ import { startReplaced } from '../support/replaced-node.js';
 import { stopAndKeepPort } from '../support/test-node.js';
 import { TreeNodes } from '../support/tree-nodes.js';
 
-const nodes = new TreeNodes();
+const nodes = new TreeNodes({ cluster: 'ours' });
 afterEach(() => nodes.stop());
 
 const TRANSPORTS = [
