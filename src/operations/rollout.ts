@@ -1,4 +1,5 @@
 import { formatHostPort } from '../basics/address.js';
+import { shellWord } from '../basics/notice.js';
 import { RETURN_MS } from '../gossip/formation/formation.js';
 import type { Operation } from '../wire/message.js';
 import { votersFor } from '../wire/voter-list.js';
@@ -62,8 +63,9 @@ export function nextNode(
   const enclaves = byEnclave(here);
   const enclaveOf = ({ enclave }: NodeReport): readonly NodeReport[] => enclaves.get(enclave) ?? [];
   const mostBytes = new Map([...enclaves].map(([name, own]) => [name, Math.max(...own.map(bytesOf))]));
+  const absent = nodes.find((node) => isExpectedBack(node, addresses));
+  if (absent !== undefined) return awaiting(absent);
   const objection =
-    firstOf(nodes, (node) => absence(node, addresses)) ??
     // An expired certificate also keeps the other nodes from answering, so it comes before `fault`.
     firstOf(here, startObjection) ??
     restartObjection(here) ??
@@ -105,10 +107,15 @@ function firstOf(
 }
 
 /** A node that just stopped gracefully is expected back, unless another node has taken its address. */
-function absence({ id, state, address, silentMs }: NodeReport, inUse: ReadonlySet<string>): string | undefined {
-  if (state !== 'left' || silentMs === undefined || silentMs > RETURN_MS) return undefined;
-  const at = formatHostPort(address);
-  return inUse.has(at) ? undefined : `${id} at ${at} has just stopped and is not back yet`;
+function isExpectedBack({ state, address, silentMs }: NodeReport, inUse: ReadonlySet<string>): boolean {
+  return state === 'left' && silentMs !== undefined && silentMs <= RETURN_MS && !inUse.has(formatHostPort(address));
+}
+
+/** A drain may be a restart or a retirement, and only the operator knows which. */
+function awaiting({ id, address }: NodeReport): NextAnswer {
+  const command = `repram-node nodes rm ${shellWord(id)}`;
+  const fact = `${id} at ${formatHostPort(address)} has just stopped and is not back yet`;
+  return { ok: false, detail: `${fact}; if it is gone for good, remove it with "${command}"`, command };
 }
 
 function startObjection({ id, answer }: NodeReport): string | undefined {

@@ -1,5 +1,6 @@
-import { execFile } from 'node:child_process';
-import { afterEach, expect, test } from 'vitest';
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { afterEach, expect, onTestFinished, test } from 'vitest';
 import { CLI, type NodeProcess } from '../../scripts/lib/node-process.js';
 import type { ClusterOperation } from '../../src/api/client/answers.js';
 import { ProcessCluster } from '../support/process-cluster.js';
@@ -65,4 +66,22 @@ test('a paused node is not removed, and a drain that leaves values behind fails 
     stdout: expect.stringContaining('1 value not confirmed on any other node'),
   });
   expect(await first.exited()).toBe(75);
+});
+
+test('after a drain, `next --wait` says at once to remove the node, and says yes once it is removed', async () => {
+  cluster = await new ProcessCluster().start(3);
+  const [first, retired] = [cluster.node(0), cluster.node(2)];
+  expect(await command('drain', '--yes', '--url', retired.url)).toMatchObject({ code: 0 });
+  await retired.exited();
+  const advice = `if it is gone for good, remove it with "repram-node nodes rm ${retired.id}"`;
+  const listingIt = await command('next', '--url', `${retired.url},${first.url}`);
+  expect(listingIt).toMatchObject({ code: 1, stdout: expect.stringContaining(advice) });
+
+  const waiting = spawn(process.execPath, [CLI, 'next', '--wait', '50s', '--url', first.url], { env: {} });
+  onTestFinished(() => void waiting.kill());
+  const exited = once(waiting, 'exit');
+  expect(String((await once(waiting.stderr, 'data'))[0])).toContain(advice);
+  expect(await command('nodes', 'rm', retired.id, '--yes', '--url', first.url)).toMatchObject({ code: 0 });
+  expect((await exited)[0]).toBe(0);
+  expect((await command('next', '--url', `${retired.url},${first.url}`)).stdout).toContain('leave it out of the URLs');
 });

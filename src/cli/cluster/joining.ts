@@ -7,7 +7,7 @@ import { counted, quoted } from '../../runtime/text.js';
 import { askInTurn, type NodeClients, reach } from '../api-clients.js';
 import { type ClientFlags, printResult } from '../client-options.js';
 import { EXIT, isTransient, messageOf } from '../errors.js';
-import { type CliIo, readInput } from '../io.js';
+import { type CliIo, readInput, say } from '../io.js';
 import { colored } from '../terminal.js';
 import type { ChangeFlags } from './following.js';
 import { isConfirmed, operatorClients, tell } from './operator-options.js';
@@ -54,7 +54,13 @@ export async function runNext(io: CliIo, flags: NextFlags): Promise<number> {
   const clients = operatorClients(io, flags);
   const isOver = AbortSignal.timeout(flags.wait ?? 0);
   let verdict = await ask(clients, flags);
+  const told = new Set<string>();
   while (!verdict.ok && flags.wait && !isOver.aborted) {
+    // Waiting may not help, so the operator gets each piece of advice at once.
+    if (verdict.command !== undefined && !told.has(verdict.command)) {
+      told.add(verdict.command);
+      await say(io, `waiting: ${printable(verdict.detail)}`);
+    }
     await io.pause(AGAIN_MS, isOver);
     verdict = await ask(clients, flags);
   }
@@ -73,14 +79,18 @@ async function ask(clients: NodeClients, flags: ClientFlags): Promise<Next> {
         return { ...verdict, detail: verdict.detail + urlHint(client.url) };
       } catch (error) {
         if (!isTransient(error)) throw error;
-        return { ok: false, detail: messageOf(error) };
+        const advice = clients.length > 1 ? '; if that node is gone for good, leave it out of the URLs' : '';
+        return { ok: false, detail: messageOf(error) + advice };
       }
     }),
   );
   const clusters = new Set(verdicts.flatMap(({ cluster_id: id }) => id ?? []));
   if (clusters.size > 1)
     return { ok: false, detail: `the nodes are in different clusters: ${[...clusters].join(', ')}` };
-  return verdicts.find(({ ok }) => !ok) ?? verdicts[0] ?? { ok: false, detail: 'no nodes specified' };
+  const refusals = verdicts.filter(({ ok }) => !ok);
+  return (
+    refusals.find(({ command }) => command) ?? refusals[0] ?? verdicts[0] ?? { ok: false, detail: 'no nodes specified' }
+  );
 }
 
 /** `begin`: makes a waiting node start a new cluster, enclave or voter list. */

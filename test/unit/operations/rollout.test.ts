@@ -60,9 +60,13 @@ test.each([
     'degraded: c is unable to replicate (check the MTU); writes still work',
   ],
   ['does not know all others', answering({ peers: ['a'] }), 'c does not know b yet'],
-  ['has just stopped', { state: 'left', silentMs: 1000 }, 'c at c.test:8080 has just stopped and is not back yet'],
+  [
+    'has just stopped',
+    { state: 'left', silentMs: 1000 },
+    'c at c.test:8080 has just stopped and is not back yet; if it is gone for good, remove it with "repram-node nodes rm c"',
+  ],
 ])('no if a node %s', (_, parts, detail) => {
-  const command = parts.state === 'dead' ? 'repram-node nodes rm --dead' : undefined;
+  const command = { dead: 'repram-node nodes rm --dead', left: 'repram-node nodes rm c' }[parts.state];
   expect(nextNode(three(parts), [])).toEqual({ ok: false, detail, command });
 });
 
