@@ -64,7 +64,8 @@ import { createNodeId, createSelf } from './identity.js';
 import { type Inputs, readInputs } from './inputs.js';
 import { OwnClients } from './own-clients.js';
 import { ownSocket } from './own-socket.js';
-import { commandUrl, ownUrl } from './own-url.js';
+import { commandUrl, loopbackUrlOf, ownUrl } from './own-url.js';
+import { showsJoin, spentTokenOutlook } from './rejoining.js';
 import { OpenFiles } from './resources.js';
 import { drainAndStop, NodeStop } from './shutdown.js';
 
@@ -232,6 +233,7 @@ export async function startNodeWith(
   });
   if (node === undefined) throw new TypeError('the server is listening but no node was created');
   if (chosen !== undefined) logAddress(node.log, chosen);
+  warnOfLoopback(node.log, server.loopback, node.self.address.port);
   keeper?.start(node);
   return Object.assign(run(config, node, replaced), { contact: node.contact });
 }
@@ -253,10 +255,11 @@ function assemble(
   const { clock = systemClock, reached, hasFastLane = true, env = process.env, valueSecrets = [] } = replaced;
   const [rng, metrics] = [systemRng, new PrometheusMetrics()];
   const self = createSelf({ ...config, address }, port, { clock, rng }, dataDir?.nodeId);
+  const loopbackUrl = (): string | undefined => server.loopback && loopbackUrlOf(config, server.loopback, tls);
   const log =
     replaced.log ??
     createLog(
-      { level: config.logLevel, format: config.logFormat, url: commandUrl(config, self.address) },
+      { level: config.logLevel, format: config.logFormat, url: () => commandUrl(config, self.address, loopbackUrl()) },
       self.id,
       metrics,
     );
@@ -360,7 +363,7 @@ function assemble(
   const client = valueSecrets.length === 0 ? plainClient : lazy(() => ownClient(valueSecrets));
   const contact = new Contact(core);
   const router = new Router(
-    { ...ports, ...network, clientTokens, notes, contact, dialTls },
+    { ...ports, ...network, clientTokens, notes, contact, dialTls, loopbackUrl },
     config,
     self,
     core,
@@ -554,6 +557,15 @@ function logAddress(log: Log, { isGuess, ...fields }: ChosenAddress): void {
   if (isGuess)
     log.info('found no route to another seed, so the advertised address is a guess until a peer confirms it', fields);
   else log.info('chose the address to advertise; set --address to override it', fields);
+}
+
+function warnOfLoopback(log: Log, loopback: HostPort | undefined, port: number): void {
+  if (loopback === undefined) {
+    log.warn('cannot listen on loopback, so admin commands need an admin token');
+  } else if (loopback.port !== port) {
+    const instead = `commands on this machine reach it at ${formatHostPort(loopback)}`;
+    log.warn(`port ${port} is taken on loopback, so localhost:${port} is not this node; ${instead}`);
+  }
 }
 
 /** Warns about settings that are valid but probably unintended or meant to be temporary. */

@@ -1,5 +1,6 @@
 import { formatHostPort, type HostPort } from '../basics/address.js';
 import type { NodeConfig } from '../config/node-config.js';
+import type { NodeTls } from '../network/tls/node-tls.js';
 
 /** Returns the URL at which programs on the same machine reach a node that listens on `port`. */
 export function ownUrl(
@@ -10,8 +11,19 @@ export function ownUrl(
   return `${scheme}://${formatHostPort({ host: reachedAt(host), port })}`;
 }
 
-/** Like `ownUrl`, for commands. They check the certificate, which may name only the advertised address. */
-export function commandUrl(config: NodeConfig, address: HostPort): string {
+/** Returns the URL of the node's loopback address, or `undefined` if a command would reject the certificate there. */
+export function loopbackUrlOf(config: NodeConfig, { host, port }: HostPort, tls?: NodeTls): string | undefined {
+  const isPlain = tls === undefined || tls.mode === 'allow';
+  const name = isPlain ? host : [host, 'localhost'].find((each) => tls.covers(each));
+  return name && ownUrl({ ...config, host: name }, port);
+}
+
+/**
+ * Like `ownUrl`, for commands. Without an admin token, they must come through loopback. They also check the
+ * certificate, which may name only the advertised address.
+ */
+export function commandUrl(config: NodeConfig, address: HostPort, loopbackUrl: string | undefined): string {
+  if (config.adminToken === undefined && loopbackUrl !== undefined) return loopbackUrl;
   const url = ownUrl(config, address.port);
   return url.startsWith('https:') ? `https://${formatHostPort(address)}` : url;
 }

@@ -11,8 +11,8 @@ export interface LogOptions {
   readonly level: 'debug' | 'info' | 'warn' | 'error';
   /** `auto` means pretty if standard error is a terminal, and JSON otherwise. */
   readonly format: 'auto' | 'json' | 'pretty';
-  /** The node's own URL. It is added to each line that advises a `command`. */
-  readonly url?: string;
+  /** Returns the node's own URL. It is added to each line that advises a `command`. */
+  readonly url?: () => string;
 }
 
 /** Creates a logger that writes to standard error. Standard output is reserved for data. */
@@ -31,7 +31,7 @@ export function createLog(options: LogOptions, nodeId: string, metrics: Metrics)
       base: { node: nodeId },
       timestamp: pino.stdTimeFunctions.isoTime,
       serializers: { stack: inSource },
-      formatters: { log: (fields) => ('command' in fields ? { ...fields, url: options.url } : fields) },
+      formatters: { log: (fields) => ('command' in fields ? { ...fields, url: options.url?.() } : fields) },
     },
     { write: (line: string) => void standardError.write(render(line), events) },
   );

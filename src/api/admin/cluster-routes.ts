@@ -23,8 +23,8 @@ export class ClusterRoutes {
   readonly #routes;
   readonly #access: AdminAccess;
 
-  constructor(parts: AdminParts, adminToken: string | undefined) {
-    this.#access = new AdminAccess(adminToken);
+  constructor(parts: AdminParts, adminToken: string | undefined, loopbackUrl?: () => string | undefined) {
+    this.#access = new AdminAccess(adminToken, loopbackUrl);
     const tables = [nodeRoutes, rolloutRoutes, invitationRoutes, groupRoutes, migrationRoutes, operationRoutes];
     this.#routes = tables
       .flatMap((table) => Object.entries(table(parts)))

@@ -120,6 +120,8 @@ export interface RouterPorts extends GuardPorts {
   readonly notes: (token: string | undefined) => Repram;
   readonly contact: Contact;
   readonly dialTls?: DialTls | undefined;
+  /** Returns the URL at which commands on this machine are admins without a token. */
+  readonly loopbackUrl?: () => string | undefined;
 }
 
 /**
@@ -222,7 +224,7 @@ export class Router {
 
     const relay = new RootRelay(metrics, core.cluster.members, ports.dialTls);
     const abortAfterMs = config.migrationAbortAfterMs ?? ABORT_AFTER_MS;
-    this.#cluster = new ClusterRoutes({ core, bodies, relay, abortAfterMs }, config.adminToken);
+    this.#cluster = new ClusterRoutes({ core, bodies, relay, abortAfterMs }, config.adminToken, ports.loopbackUrl);
     this.#page = new PageRoutes({ metrics, askNode: ports.askNode, config, self, core });
     const description = descriptionRoute(config, () => this.#paths);
     const compareTokens = (req: IncomingMessage): boolean | undefined =>

@@ -16,9 +16,9 @@ const LOOPBACK_ADDRESS = /^(?:::ffff:)?127\.|^::1$/;
 const LOOPBACK_HOST = /^(?:localhost|127(?:\.\d{1,3}){3}|\[::1\])(?::\d+)?$/i;
 const PROXY_HEADER = /^(?:forwarded|via|x-real-ip|x-forwarded-.+)$/;
 
+const LOCAL_ONLY = 'This node has no admin token, so its admin API only accepts requests from its own machine';
 const ADVICE =
-  'This node has no admin token, so its admin API only accepts requests from its own machine. ' +
-  'Start it with REPRAM_ADMIN_TOKEN or --admin-token-file, and send the token as Authorization: Bearer TOKEN';
+  'Otherwise start it with REPRAM_ADMIN_TOKEN or --admin-token-file, and send the token as Authorization: Bearer TOKEN';
 
 /**
  * Guards the admin routes. If an admin token is configured, every request must carry it. Otherwise only local requests
@@ -27,8 +27,11 @@ const ADVICE =
  */
 export class AdminAccess {
   readonly #digest: Buffer | undefined;
+  readonly #loopbackUrl: () => string | undefined;
 
-  constructor(token: string | undefined) {
+  /** @param loopbackUrl returns the URL at which this node accepts local requests */
+  constructor(token: string | undefined, loopbackUrl: () => string | undefined = () => undefined) {
+    this.#loopbackUrl = loopbackUrl;
     this.#digest = token === undefined ? undefined : digestOf(token);
   }
 
@@ -36,7 +39,9 @@ export class AdminAccess {
   refusalOf(req: IncomingMessage): AccessRefusal | undefined {
     if (this.#digest === undefined) {
       const why = whyNotLocal(req);
-      return why === undefined ? undefined : unauthorized(`${ADVICE}. This request ${why}`);
+      if (why === undefined) return undefined;
+      const url = this.#loopbackUrl();
+      return unauthorized(`${LOCAL_ONLY}${url ? `, at ${url}` : ''}. ${ADVICE}. This request ${why}`);
     }
     const token = shownToken(req);
     if (token === undefined) return unauthorized('Admin token required: send it as Authorization: Bearer TOKEN');

@@ -2,8 +2,9 @@ import cluster from 'node:cluster';
 import { createServer, IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo, createServer as createDoor, type Server as Door, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { formatHostPort } from '../../basics/address.js';
+import { formatHostPort, type HostPort } from '../../basics/address.js';
 import { RepramError } from '../../basics/error.js';
+import { isLoopback, isWildcard } from '../../config/checks.js';
 import { KEEP_ALIVE_MS } from '../../config/keep-alive.js';
 import { clearTimeout, endOfTurn, setTimeout } from '../../runtime/real-time.js';
 import type { NodeTls } from '../tls/node-tls.js';
@@ -41,6 +42,8 @@ export const BACKLOG = 16_384;
 
 /** Above this share of the connection limit, idle connections are closed to make room. */
 export const CROWDED_SHARE = 0.95;
+
+const LOOPBACK = '127.0.0.1';
 
 /** How long a rejected connection stays open for reading, in milliseconds, so that the client receives the response. */
 const LINGER_MS = 1000;
@@ -103,11 +106,14 @@ export interface RequestHandlers {
 }
 
 /**
- * Owns the node's only listening socket. Each connection passes through TLS (if enabled), then the fast lane, which
+ * Owns the node's listening sockets. Each connection passes through TLS (if enabled), then the fast lane, which
  * passes unusual requests on to node:http. Anything that isn't HTTP gets a 4xx response and is disconnected.
  */
 export class HttpServer {
   readonly #door: Door;
+  /** Listens only if `#door` is bound to a single address that isn't loopback. */
+  readonly #loopbackDoor: Door;
+  #loopback: HostPort | undefined;
   readonly #tls: TlsServer | undefined;
   /** Never listens itself. It only parses the connections that we hand to it. */
   readonly #http: Server;
@@ -140,18 +146,26 @@ export class HttpServer {
       this.#onUpgrade(req, socket as Socket, head),
     );
     this.#tls = tls && this.#speakTls(tls);
-    this.#door = createDoor({ noDelay: true }, (socket) => {
+    this.#door = this.#createDoor();
+    this.#loopbackDoor = this.#createDoor();
+    // node:http only starts enforcing request timeouts after this event.
+    this.#door.once('listening', () => this.#http.emit('listening'));
+  }
+
+  #createDoor(): Door {
+    const door = createDoor({ noDelay: true }, (socket) => {
       this.#accepted++;
       if (this.#tls === undefined) this.#take(socket);
       else this.#tls.take(socket);
     });
-    this.#door.maxConnections = MAX_CONNECTIONS;
-    this.#door.on('drop', () => {
+    door.maxConnections = MAX_CONNECTIONS;
+    door.on('drop', () => {
       this.#accepted++;
       this.#handlers.dropped?.();
     });
-    // node:http only starts enforcing request timeouts after this event.
-    this.#door.once('listening', () => this.#http.emit('listening'));
+    // A failed accept must not end the process.
+    door.on('error', () => undefined);
+    return door;
   }
 
   #speakTls(tls: NodeTls): TlsServer {
@@ -163,6 +177,11 @@ export class HttpServer {
       },
       fault: (address, error) => this.#handlers.handshakeFault?.(address, error),
     });
+  }
+
+  /** The loopback address and port that reach this server. `undefined` if it couldn't bind any. */
+  get loopback(): HostPort | undefined {
+    return this.#loopback;
   }
 
   get openConnections(): number {
@@ -189,34 +208,36 @@ export class HttpServer {
   /** Lowers the limit of open connections. It never exceeds `MAX_CONNECTIONS`. */
   limitConnections(count: number): void {
     this.#door.maxConnections = Math.min(count, MAX_CONNECTIONS);
+    this.#loopbackDoor.maxConnections = this.#door.maxConnections;
   }
 
   /**
    * Binds the port, calls `attach` with it and the bound address, and routes all requests to the returned handlers.
    * Resolves with the bound port.
    */
-  listen(
+  async listen(
     port: number,
     host: string | undefined,
     attach: (port: number, ip: string) => RequestHandlers,
   ): Promise<number> {
-    return new Promise((resolve, reject) => {
-      const fail = (cause: Error): void => reject(cannotBind(port, host, cause));
-      this.#door.once('error', fail);
-      // Without `exclusive`, the workers of node:cluster would share one port, each with its own store.
-      this.#door.listen({ port, exclusive: true, backlog: BACKLOG, ...(host !== undefined && { host }) }, () => {
-        this.#door.removeListener('error', fail);
-        this.#door.on('error', () => undefined);
-        const { port: bound, address } = this.#door.address() as AddressInfo;
-        try {
-          this.#attach(attach(bound, address));
-          resolve(bound);
-        } catch (error) {
-          this.#door.close();
-          reject(error);
-        }
-      });
-    });
+    const bound = await bind(this.#door, port, host);
+    try {
+      this.#attach(attach(bound.port, bound.host));
+    } catch (error) {
+      this.#door.close();
+      throw error;
+    }
+    this.#loopback = await this.#listenOnLoopback(bound);
+    return bound.port;
+  }
+
+  /** Without a token, only loopback clients are admins. If the port is taken there, the system picks another. */
+  async #listenOnLoopback({ host, port }: HostPort): Promise<HostPort | undefined> {
+    if (isLoopback(host)) return { host, port };
+    if (isWildcard(host)) return { host: LOOPBACK, port };
+    return bind(this.#loopbackDoor, port, LOOPBACK)
+      .catch(() => bind(this.#loopbackDoor, 0, LOOPBACK))
+      .catch(() => undefined);
   }
 
   /** Starts serving requests on a connection. */
@@ -252,7 +273,8 @@ export class HttpServer {
    * Upgraded connections get one second to close gracefully before they are destroyed.
    */
   close(): Promise<void> {
-    const closed = new Promise<void>((resolve) => this.#door.close(() => resolve()));
+    const closing = [this.#door, this.#loopbackDoor].map((door) => new Promise((resolve) => door.close(resolve)));
+    const closed = Promise.all(closing).then(() => undefined);
     this.#connections.close();
     this.#tls?.destroy();
     const timer = setTimeout(() => this.#connections.destroy(({ isUpgraded }) => isUpgraded), LINGER_MS);
@@ -265,6 +287,7 @@ export class HttpServer {
   /** Stops accepting connections and destroys the open ones. */
   destroy(): void {
     this.#door.close();
+    this.#loopbackDoor.close();
     this.#connections.destroy();
     this.#tls?.destroy();
     this.#http.close();
@@ -324,6 +347,24 @@ export class HttpServer {
       socket.once('close', () => clearTimeout(timer));
     });
   }
+}
+
+/** Resolves with the bound IP address and port. Rejects with `CANNOT_BIND`. */
+function bind(door: Door, port: number, host: string | undefined): Promise<HostPort> {
+  return new Promise((resolve, reject) => {
+    const succeed = (): void => {
+      door.removeListener('error', fail);
+      const bound = door.address() as AddressInfo;
+      resolve({ host: bound.address, port: bound.port });
+    };
+    const fail = (cause: Error): void => {
+      door.removeListener('listening', succeed);
+      reject(cannotBind(port, host, cause));
+    };
+    door.once('listening', succeed).once('error', fail);
+    // Without `exclusive`, the workers of node:cluster would share one port, each with its own store.
+    door.listen({ port, exclusive: true, backlog: BACKLOG, ...(host !== undefined && { host }) });
+  });
 }
 
 const WORKER_ADVICE =

@@ -19,7 +19,7 @@ test('formats an event as one readable line, escaping control characters', () =>
 test("adds the node's URL to a line with a command, and to no other", () => {
   const write = vi.spyOn(standardError, 'write').mockImplementation(() => undefined as never);
   onTestFinished(() => write.mockRestore());
-  const log = createLog({ level: 'info', format: 'json', url: 'http://a:1' }, 'a', new PrometheusMetrics());
+  const log = createLog({ level: 'info', format: 'json', url: () => 'http://a:1' }, 'a', new PrometheusMetrics());
   log.warn('blocked', { command: 'repram-node begin' });
   log.warn('slow');
   expect(write.mock.calls.map(([line]) => JSON.parse(String(line)).url)).toEqual(['http://a:1', undefined]);
