@@ -14,7 +14,7 @@ import { type Inputs, readJoinToken, standIn } from './inputs.js';
  * Reads every seed source once, before the node exists. Logs nothing, because the node reads them again and reports
  * their problems.
  *
- * @throws RepramError `BAD_CONFIG` if the join token or a root list's key is invalid
+ * @throws RepramError `BAD_CONFIG` if a root list's key is invalid
  */
 export async function firstSeeds(
   config: NodeConfig,
@@ -22,7 +22,8 @@ export async function firstSeeds(
   env: Environment,
 ): Promise<KnownSeeds> {
   const { ports, self } = standIn(config);
-  const invitation = joinToken && readJoinToken(config, joinToken);
+  // Only the data directory can tell whether the node needs its token, and that isn't open yet.
+  const invitation = joinToken && readJoinToken(config, joinToken, true);
   const http = createHttpGet(new ForwardProxy(ports, env, () => false));
   const omega = createOmega?.(config, self, ports, { http });
   const domains = new SeedDomains(ports, config.seedDomains ?? []);

@@ -13,6 +13,8 @@ import type { NodeConfig } from '../config/node-config.js';
 import type { Self } from '../gossip/peers/self.js';
 import { JoinTokens } from '../gossip/topology/join-tokens.js';
 import { checkDataDir } from '../host/data-dir/data-dir.js';
+import { DefaultKeeper } from '../host/data-dir/default-keeper.js';
+import { stateFolder } from '../host/data-dir/default-path.js';
 import { systemFiles } from '../host/data-dir/files.js';
 import { JoinTokenSource, type TokenPlace, tokenPlaceOf } from '../host/seeds/join-token-source.js';
 import { ClusterKeys } from '../network/envelope/authentication.js';
@@ -25,6 +27,7 @@ import type { Ports } from '../ports/ports.js';
 import { PrometheusMetrics } from '../runtime/metrics.js';
 import { systemClock, systemRng } from '../runtime/system-clock.js';
 import { createSelf } from './identity.js';
+import { showsJoin } from './rejoining.js';
 
 type CreateOmega = typeof import('../host/omega-io/create-omega.js')['createOmega'];
 
@@ -76,10 +79,12 @@ export async function readInputs(config: NodeConfig): Promise<Inputs> {
  */
 export async function checkStart(config: NodeConfig): Promise<void> {
   const { createOmega, joinToken } = await readInputs(config);
-  if (config.dataDir !== undefined) await checkDataDir(config.dataDir, config.nodeId);
+  const saved = config.dataDir === undefined ? undefined : await checkDataDir(config.dataDir, config.nodeId);
   const { ports, self } = standIn(config);
   createOmega?.(config, self, ports);
-  if (joinToken !== undefined) readJoinToken(config, joinToken);
+  if (joinToken === undefined) return;
+  const record = saved ?? (await new DefaultKeeper(config, stateFolder(process.env)).peek());
+  readJoinToken(config, joinToken, showsJoin(config, record));
 }
 
 const ignore = (): void => undefined;
@@ -94,11 +99,15 @@ export function standIn(config: NodeConfig): {
   return { ports, self: createSelf(config, config.httpPort, ports) };
 }
 
-/** @throws RepramError `BAD_CONFIG` if the token is invalid */
-export function readJoinToken(config: NodeConfig, { place, read, isOnlyWay }: GivenJoinToken): JoinTokenSource {
+/** @throws RepramError `BAD_CONFIG` if the token is invalid, unless it is optional */
+export function readJoinToken(
+  config: NodeConfig,
+  { place, read, isOnlyWay }: GivenJoinToken,
+  isOptional: boolean,
+): JoinTokenSource {
   const { ports, self } = standIn(config);
   const tokens = new JoinTokens(ports, self, new ClusterKeys(ports, config.clusterSecrets, config.alsoAcceptUnsigned));
   const source = new JoinTokenSource(ports, place);
-  source.start({ tokens, joiner: { token: undefined } }, read, isOnlyWay);
+  source.start({ tokens, joiner: { token: undefined }, hasJoined: () => isOptional }, read, isOnlyWay);
   return source;
 }

@@ -58,7 +58,7 @@ import { systemClock, systemRng } from '../runtime/system-clock.js';
 import { Thaw } from '../runtime/thaw.js';
 import { BRANCHES } from '../wire/key-space.js';
 import { createAskNode } from './ask-node.js';
-import { type CorePorts, createCore } from './core.js';
+import { type CorePorts, createCore, type WholeCore } from './core.js';
 import { firstSeeds } from './first-seeds.js';
 import { createNodeId, createSelf } from './identity.js';
 import { type Inputs, readInputs } from './inputs.js';
@@ -299,13 +299,13 @@ function assemble(
   const thaw = new Thaw(server);
   const network = { dial, dialer, resolveName, askNode, localNetwork: systemNetwork };
   const platform = { ...network, thaw, provisioner: createProvisioner(config) };
-  const core = createCore(
+  const core: WholeCore = createCore(
     config,
     self,
     {
       ...ports,
       ...platform,
-      outlook: () => combined([listRenewal?.outlook, tls?.outlook(clock.nowMs())]),
+      outlook: () => combined([listRenewal?.outlook, tls?.outlook(clock.nowMs()), spentTokenOutlook(config, core)]),
       migrations: dataDir?.migrations,
       claimsFile: dataDir?.claims,
       clusterFile: dataDir?.cluster,
@@ -319,9 +319,7 @@ function assemble(
       sources: sources.filter((source) => source !== undefined),
     },
   );
-  if (joinToken !== undefined) {
-    tokenSource?.start({ tokens: core.tokens, joiner: core.cluster.joiner }, joinToken.read, joinToken.isOnlyWay);
-  }
+  startJoinToken(config, core, dataDir, tokenSource, joinToken);
   const events = new EventLog(ports);
   observeCore(core, events);
   const clients = new OwnClients();
@@ -435,6 +433,19 @@ function assemble(
     contact,
   };
   return parts;
+}
+
+function startJoinToken(
+  config: NodeConfig,
+  { tokens, cluster, clock }: WholeCore,
+  dataDir: DataDir | undefined,
+  source: JoinTokenSource | undefined,
+  given: Inputs['joinToken'],
+): void {
+  if (source === undefined || given === undefined) return;
+  const hasJoined = (): boolean => showsJoin(config, dataDir?.savedCluster());
+  source.start({ tokens, joiner: cluster.joiner, hasJoined }, given.read, given.isOnlyWay);
+  if (dataDir === undefined && config.joinTokenFile !== undefined) source.poll(clock);
 }
 
 function reportDataDir({ log, metrics }: Pick<CorePorts, 'log' | 'metrics'>, dataDir: DataDir | undefined): void {

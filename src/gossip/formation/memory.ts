@@ -32,6 +32,16 @@ export interface ClusterFile {
 
 type RememberedSettings = Pick<ClusterRecord, 'network' | 'seeds'>;
 
+/** Returns a saved record, unless the cluster name or the network has changed since. */
+export function ifApplicable(
+  record: ClusterRecord | undefined,
+  name: string | undefined,
+  network: string,
+): ClusterRecord | undefined {
+  const isRenamed = record?.name !== undefined && name !== undefined && record.name !== name;
+  return isRenamed || record?.network !== network ? undefined : record;
+}
+
 /** Keeps the cluster record in the data directory up to date, one write at a time. */
 export class ClusterMemory {
   /**
@@ -56,9 +66,7 @@ export class ClusterMemory {
     this.#log = log;
     this.#self = self;
     this.#file = file;
-    const name = file?.former?.name;
-    const isRenamed = name !== undefined && self.cluster !== undefined && name !== self.cluster;
-    this.former = isRenamed || file?.former?.network !== settings.network ? undefined : file?.former;
+    this.former = ifApplicable(file?.former, self.cluster, settings.network);
   }
 
   get saved(): Promise<void> {

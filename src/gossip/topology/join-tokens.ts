@@ -189,6 +189,12 @@ export class JoinTokens {
     return use.nodeId === nodeId && use.instance === extension.instance ? undefined : 'used';
   }
 
+  /** Whether a token has expired or is used up, so that it admits no other node. */
+  isSpent(text: string): boolean {
+    const check = this.check(text);
+    return check.ok ? this.#used.has(check.token.id) : check.fault === 'expired';
+  }
+
   /** Marks an admitted joiner's token as used, if it is single-use. */
   use({ token: text = '', nodeId, enclave, extension }: BootstrapRequest): void {
     const check = this.check(text, enclave);

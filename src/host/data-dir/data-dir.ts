@@ -52,6 +52,8 @@ export interface DataDir {
   /** Stores the voter list and the expiry of this node's votes. */
   readonly claims: ClaimsFile;
   readonly cluster: ClusterFile;
+  /** Returns the cluster record that a restart would find now. */
+  savedCluster(): ClusterRecord | undefined;
   /** A readable reason why the directory could not be locked, or `undefined` if it is locked. */
   readonly unlocked: string | undefined;
   /** Releases the directory so that another process can use it. */
@@ -108,12 +110,18 @@ export async function openDataDir(
     };
     const migrations = { memory, remembered: await remembered(directory, nodeId) };
     const unlocked = lock.kind === 'impossible' ? faultText(lock.reason) : undefined;
+    let saved = await readCluster(directory);
     const cluster: ClusterFile = {
-      former: await readCluster(directory),
-      write: (record) => files.write(CLUSTER_FILE, clusterFileText(record)),
+      former: saved,
+      async write(record) {
+        const fault = await files.write(CLUSTER_FILE, clusterFileText(record));
+        if (fault === undefined) saved = record;
+        return fault;
+      },
     };
     const close = (): Promise<void> => files.close().then(() => release(lock));
-    return { nodeId, migrations, claims: await openClaims(directory, files), cluster, unlocked, close };
+    const claims = await openClaims(directory, files);
+    return { nodeId, migrations, claims, cluster, savedCluster: () => saved, unlocked, close };
   } catch (error) {
     await release(lock);
     throw error;
@@ -125,16 +133,17 @@ export async function openDataDir(
  * ancestor must be writable.
  *
  * @param given the configured node id
+ * @returns the saved cluster record
  * @throws RepramError `BAD_CONFIG`
  */
-export async function checkDataDir(path: string, given: string | undefined): Promise<void> {
+export async function checkDataDir(path: string, given: string | undefined): Promise<ClusterRecord | undefined> {
   const directory = resolve(path);
   let existing = directory;
   while (!existsSync(existing)) existing = dirname(existing);
   const isRead = existing === directory ? constants.R_OK : 0;
   await orRefuse(directory, access(existing + sep, isRead | constants.W_OK | constants.X_OK));
   if (given === undefined) await readId(join(directory, ID_FILE));
-  await readCluster(directory);
+  return readCluster(directory);
 }
 
 interface Saved {

@@ -1,5 +1,6 @@
 import { formatHostPort } from '../../basics/address.js';
 import { RepramError } from '../../basics/error.js';
+import type { ClusterRecord } from '../../gossip/formation/memory.js';
 import type { Log } from '../../ports/ports.js';
 import { reasonOf } from '../../runtime/text.js';
 import { type DataDir, emptyDataDir, openDataDir, readSaved } from './data-dir.js';
@@ -49,6 +50,16 @@ export async function openDefaultDir(
     if (error instanceof RepramError && error.code === 'CANNOT_BIND' && (await isOfNeighbour()))
       return openDefaultDir(folder, port, owner, createId, [...taken, path]);
     return { fault: error instanceof RepramError ? error.message : `cannot write to ${path}: ${reasonOf(error)}` };
+  }
+}
+
+/** Returns the cluster record that `openDefaultDir` would find. Changes nothing, and never rejects. */
+export async function peekDefaultDir(folder: string, port: number, owner: Owner): Promise<ClusterRecord | undefined> {
+  try {
+    const path = await defaultPath(folder, port, owner, []);
+    return (await whyUnfit(path, owner)) === undefined ? (await readSaved(path))?.cluster : undefined;
+  } catch {
+    return undefined;
   }
 }
 

@@ -2,16 +2,17 @@ import { faultOf } from '../../basics/error.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import { isWildcard } from '../../config/checks.js';
 import type { NodeConfig } from '../../config/node-config.js';
+import type { ClusterRecord } from '../../gossip/formation/memory.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { Log } from '../../ports/ports.js';
 import type { LocalNetwork } from '../address/local-network.js';
 import type { KnownSeeds } from '../address/own-address.js';
-import { type DefaultDir, logDefaultDir, openDefaultDir } from './default-dir.js';
+import { type DefaultDir, logDefaultDir, openDefaultDir, peekDefaultDir } from './default-dir.js';
 import { dirsOfPort } from './default-path.js';
 import { allowsDefault, isLone, locate, seedNames } from './default-rule.js';
 import { thisMachine } from './machine.js';
 import { pathsOfNode, setAside } from './outdated-dirs.js';
-import { canRunBeside } from './owner-file.js';
+import { canRunBeside, type Owner } from './owner-file.js';
 
 interface KeptNode {
   readonly log: Log;
@@ -52,15 +53,20 @@ export class DefaultKeeper {
   ): Promise<DefaultDir | undefined> {
     const config = this.#config;
     if (!allowsDefault(config)) return undefined;
-    const owner = {
-      machine: await thisMachine(),
-      host: this.#host,
-      isLone: isLone(config),
-      seeds: isLone(config) ? [] : seedNames(config, await locate((await seeds()).all, network)),
-      nodeId: config.nodeId,
-    };
-    this.#opened = await openDefaultDir(this.#folder, config.httpPort, owner, createId);
+    const names = isLone(config) ? [] : seedNames(config, await locate((await seeds()).all, network));
+    this.#opened = await openDefaultDir(this.#folder, config.httpPort, await this.#owner(names), createId);
     return this.#opened;
+  }
+
+  /** Returns the cluster record that `open` would find, if the seeds haven't changed. Changes nothing. */
+  async peek(): Promise<ClusterRecord | undefined> {
+    if (this.#folder === undefined || !allowsDefault(this.#config)) return undefined;
+    return peekDefaultDir(this.#folder, this.#config.httpPort, await this.#owner([]));
+  }
+
+  async #owner(seeds: readonly string[]): Promise<Owner> {
+    const config = this.#config;
+    return { machine: await thisMachine(), host: this.#host, isLone: isLone(config), seeds, nodeId: config.nodeId };
   }
 
   start(node: KeptNode): void {

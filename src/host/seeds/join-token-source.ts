@@ -6,7 +6,8 @@ import { flagOf, variableOf } from '../../config/value-types.js';
 import { type JoinTokens, TOKEN_PROBLEMS } from '../../gossip/topology/join-tokens.js';
 import type { Joiner } from '../../gossip/topology/joiner.js';
 import type { FileRead, Files } from '../../omega/ports.js';
-import type { Log } from '../../ports/ports.js';
+import type { Clock, Log } from '../../ports/ports.js';
+import { Ticker } from '../../ports/timers.js';
 import type { Reloads } from '../../runtime/reloads.js';
 import { cannotStart, isAwaited } from '../../runtime/start-faults.js';
 import { quoted } from '../../runtime/text.js';
@@ -18,10 +19,14 @@ import { RefreshedSeeds } from './refreshed-seeds.js';
  */
 const MAX_FILE_BYTES: number = 2 * MAX_JOIN_TOKEN_BYTES;
 
+const POLL_MS = 2000;
+
 /** The components that validate and use the token. */
 interface Holder {
   readonly tokens: Pick<JoinTokens, 'check'>;
   readonly joiner: Pick<Joiner, 'token'>;
+  /** Whether the data directory says that this node has joined. It then starts without a token. */
+  readonly hasJoined?: () => boolean;
 }
 
 /** The file or variable that contains this node's join token. */
@@ -57,6 +62,9 @@ export class JoinTokenSource extends RefreshedSeeds {
   #holder: Holder | undefined;
   #seeds: readonly HostPort[] = [];
   #isOnlyWay = false;
+  #poller: Ticker | undefined;
+  /** The last problem that was logged although the node needs no token. */
+  #ignored: string | undefined;
 
   /** A caller that never refreshes the token needs no `reloads`. */
   constructor({ log, reloads }: { readonly log: Log; readonly reloads?: Reloads }, place: TokenPlace) {
@@ -70,13 +78,26 @@ export class JoinTokenSource extends RefreshedSeeds {
    * Applies the token that was read at startup.
    *
    * @param isOnlyWay true if the node has no other seeds
-   * @throws RepramError `BAD_CONFIG` if the token is invalid. The error never contains the token.
+   * @throws RepramError `BAD_CONFIG` if the token is invalid and needed. The error never contains the token.
    */
   start(holder: Holder, first: FileRead, isOnlyWay: boolean): void {
     this.#holder = holder;
     this.#isOnlyWay = isOnlyWay;
     const problem = this.#take(holder, first);
-    if (problem !== undefined) throw cannotStart(`${this.#place.name}: ${problem}`, isAwaited(first));
+    if (problem === undefined) return;
+    if (!holder.hasJoined?.()) throw cannotStart(`${this.#place.name}: ${problem}`, isAwaited(first));
+    this.#ignore(problem, first);
+  }
+
+  /** Keeps reading the token, so that `next` knows if a node that needs it at every start has lost it. */
+  poll(clock: Clock): void {
+    this.#poller = new Ticker(clock, POLL_MS, () => this.refreshNow());
+    this.#poller.start();
+  }
+
+  override stop(): void {
+    super.stop();
+    this.#poller?.stop();
   }
 
   seeds(): readonly HostPort[] {
@@ -89,25 +110,34 @@ export class JoinTokenSource extends RefreshedSeeds {
     if (holder === undefined || this.isStopped) return;
     const before = holder.joiner.token;
     const problem = this.#take(holder, read);
-    if (problem !== undefined) return this.#reject(problem);
+    if (problem !== undefined && !holder.hasJoined?.()) return this.#reject(problem);
     this.#reloads?.succeeded('join_token');
+    if (problem !== undefined) this.#ignore(problem, read);
     if (holder.joiner.token !== before) this.changed();
   }
 
   /** Applies the token if it is valid. Otherwise returns the problem and keeps the previous token. */
-  #take({ tokens, joiner }: Holder, read: FileRead): string | undefined {
+  #take({ tokens, joiner, hasJoined }: Holder, read: FileRead): string | undefined {
     if (read.kind === 'failed') return `cannot read the file: ${read.reason}`;
     const text = read.text.trim();
     const check = tokens.check(text);
     // The members decide whether the token has expired, because this machine's clock may be wrong.
     if (!check.ok && check.fault !== 'expired') return TOKEN_PROBLEMS[check.fault];
-    if (!check.ok && joiner.token !== text) {
+    if (!check.ok && joiner.token !== text && !hasJoined?.()) {
       this.#log.warn(`${this.#place.name}: the join token has expired by this machine's clock; trying it anyway`);
     }
     joiner.token = text;
     // The seeds in an old token may be out of date, so they are the last resort.
     if (check.ok || this.#isOnlyWay) this.#seeds = check.token.seeds;
     return undefined;
+  }
+
+  /** A deleted or emptied file is normal. Any other content may be a failed attempt to invite the node again. */
+  #ignore(problem: string, read: FileRead): void {
+    if (problem === this.#ignored) return;
+    this.#ignored = problem;
+    const text = `ignoring ${this.#place.name}, because this node has already joined: ${problem}`;
+    this.#log[isAwaited(read) ? 'info' : 'warn'](text);
   }
 
   #reject(text: string): void {

@@ -44,6 +44,19 @@ test('presents the token, and uses its members as seeds', () => {
   expect([file.seeds(), joiner.token]).toEqual([[{ host: 'a.test', port: 8080 }], token]);
 });
 
+test.each([
+  ['is gone', { kind: 'failed', reason: 'ENOENT' } as const, 'info'],
+  ['is empty', textFile(''), 'info'],
+  ['is invalid', textFile('hunter2'), 'warn'],
+] as const)('a node that has joined starts if its token %s, and says so once', async (_, read, level) => {
+  content = read;
+  file.start({ tokens: joinTokensOf(clock), joiner, hasJoined: () => true }, read, true);
+  await file.refresh();
+  await file.refresh();
+  expect([joiner.token, reloads.rejected]).toEqual([undefined, []]);
+  expect(log.messages(level)).toEqual([expect.stringContaining('this node has already joined')]);
+});
+
 describe('the start fails', () => {
   test.each([
     ['cannot be read', (): FileRead => ({ kind: 'failed', reason: 'ENOENT' }), 'cannot read the file: ENOENT'],
