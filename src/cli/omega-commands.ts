@@ -4,7 +4,7 @@ import { type HostPort, normaliseHost } from '../basics/address.js';
 import { parseDuration } from '../client/http-api.js';
 import { domainName } from '../config/omega-types.js';
 import { ROOT_LIST_VERSION } from '../omega/root-list.js';
-import { caFileOption, joined, timeoutOption } from './client-options.js';
+import { addClientOptions, caFileOption, joined, timeoutOption } from './client-options.js';
 import { pathOption } from './help/help.js';
 import type { Lazily } from './io.js';
 
@@ -97,6 +97,12 @@ function addChecks(omega: Command, lazily: Lazily): void {
   show.option('--json', 'Print JSON').action(lazily(async () => (await load()).runShow));
 }
 
+function addRefresh(omega: Command, lazily: Lazily): void {
+  const refresh = omega.command('refresh').description('Make a node fetch its root list now and pass it on');
+  addClientOptions(refresh, 'URL of the node to act on; only the first in a list');
+  refresh.action(lazily(async () => (await import('./omega-refresh.js')).runRefresh));
+}
+
 function addServe(omega: Command, lazily: Lazily): void {
   const serve = omega.command('serve').description('Serve a root list over DNS and HTTP, re-signing it periodically');
   addSigning(serve);
@@ -111,5 +117,6 @@ export function addOmega(program: Command, lazily: Lazily): void {
   const omega = program.command('omega').description('Sign, verify and publish root lists').helpCommand(false);
   addKeys(omega, lazily);
   addChecks(omega, lazily);
+  addRefresh(omega, lazily);
   addServe(omega, lazily);
 }

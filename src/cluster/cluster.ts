@@ -11,6 +11,7 @@ import { Notices } from '../gossip/membership/notices.js';
 import type { OperationBook } from '../gossip/membership/operation-book.js';
 import type { PresenceCheck } from '../gossip/membership/presence.js';
 import type { RoomTable } from '../gossip/membership/room.js';
+import type { RootListGossip } from '../gossip/membership/root-list-gossip.js';
 import { JoinGate } from '../gossip/peers/join-gate.js';
 import type { Latency } from '../gossip/peers/latency.js';
 import type { LoopLag } from '../gossip/peers/loop-lag.js';
@@ -76,6 +77,7 @@ export class Cluster {
   readonly lag: Omit<LoopLag, 'start' | 'stop'>;
   readonly filter: VolunteerFilter;
   readonly rooms: RoomTable;
+  readonly rootLists: RootListGossip;
   readonly operations: OperationBook;
   readonly notices: Notices;
   readonly presence: PresenceCheck;
@@ -198,6 +200,7 @@ export class Cluster {
     this.lag = lag;
     this.filter = peers.filter;
     this.rooms = membership.rooms;
+    this.rootLists = membership.rootLists;
     this.operations = operations;
     this.notices = notices;
     this.presence = membership.presence;

@@ -143,7 +143,7 @@ function buildDataPlane(
       loopbackTrap: localNetwork && loopbackTrap(ports, config, boundIp, seeds, localNetwork),
     },
   );
-  const { search, parentSeeds } = buildDiscovery(ports, self, config.recoveryIntervalMs, cluster, seeds);
+  const { search, rootWatch, parentSeeds } = buildDiscovery(ports, self, config.recoveryIntervalMs, cluster, seeds);
   const tree = buildTree(
     { ...ports, store, transport, age: ageBound, signer: keys },
     self,
@@ -178,6 +178,7 @@ function buildDataPlane(
     state: cluster.state,
     search,
     seeds,
+    rootWatch,
     tree,
     formation: cluster.formation,
     askedTokens: {

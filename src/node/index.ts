@@ -13,6 +13,7 @@ export type {
   Next,
   NodeStatus,
   PlannedStart,
+  RefreshedRoots,
   RootListStatus,
   Topology,
 } from '../api/client/answers.js';

@@ -1,6 +1,10 @@
 import type { Self } from '../gossip/peers/self.js';
 import type { Ports } from '../ports/ports.js';
+import { passesRootLists } from '../wire/protocol.js';
+import { NO_ROOT_LIST } from '../wire/root-list-stamp.js';
 import type { ClusterForDiscovery } from './cluster-for-discovery.js';
+import { PassedLists } from './passed-lists.js';
+import { stampOf } from './root-list.js';
 import { RootWatch } from './root-watch.js';
 import { SeedSearch } from './seed-search.js';
 import { type Seeds, throttled } from './seeds.js';
@@ -8,6 +12,8 @@ import { type Seeds, throttled } from './seeds.js';
 interface Discovery {
   /** Contacts the seeds for as long as this node is a member. */
   readonly search: SeedSearch;
+  /** Set if this node uses a root list. */
+  readonly rootWatch: RootWatch | undefined;
   /** The seeds for a transient, which looks for a parent instead of running the search. */
   readonly parentSeeds: Pick<Seeds, 'current' | 'subscribe'> & { refresh(): void };
 }
@@ -24,6 +30,7 @@ export function buildDiscovery(
   cluster.formation.addressCheck.moves.subscribe(() => watch?.announce());
   // Subscribe before the search does, so that this node's first join request says whether it is a root.
   seeds.subscribe(() => watch?.announce());
+  if (passesRootLists(self.protocol)) passListsOn(ports, cluster, seeds);
   const { book } = cluster.formation;
   if (seeds.roots?.isPublic) {
     book.subscribe(() => {
@@ -42,6 +49,7 @@ export function buildDiscovery(
   });
   return {
     search,
+    rootWatch: watch,
     parentSeeds: {
       current: () => seeds.current(),
       subscribe: (listener) => seeds.subscribe(listener),
@@ -50,4 +58,19 @@ export function buildDiscovery(
       refresh: throttled(ports.clock, intervalMs, () => seeds.refresh()),
     },
   };
+}
+
+/** Lets this node take root lists from other nodes, and pass on each new list. */
+function passListsOn(ports: Ports, { rootLists, members }: ClusterForDiscovery, seeds: Seeds): void {
+  const { roots } = seeds;
+  if (roots === undefined) return;
+  rootLists.keeper = new PassedLists(ports, roots, members);
+  let known = roots.current();
+  rootLists.spread(known ? stampOf(known) : NO_ROOT_LIST);
+  seeds.subscribe(() => {
+    const list = roots.current();
+    if (list === undefined || list === known) return;
+    known = list;
+    rootLists.spread(stampOf(list));
+  });
 }

@@ -104,6 +104,11 @@ export class RootRefresher {
     return this.#failures > 0 && (this.#cached?.expiresS ?? 0) * 1000 <= this.#ports.clock.nowMs();
   }
 
+  /** Whether the latest refresh found no usable list. */
+  get hasFailed(): boolean {
+    return this.#failures > 0;
+  }
+
   get isStopped(): boolean {
     return this.#isStopped;
   }

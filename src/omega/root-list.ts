@@ -1,12 +1,12 @@
 import { distinctHostPorts, type HostPort, parseHostPort } from '../basics/address.js';
+import { hashOfText } from '../basics/hash.js';
 import type { Clock } from '../ports/ports.js';
 import { decodeBase64, encodeBase64 } from '../wire/fields.js';
+import { MAX_LINE_BYTES, type RootListStamp } from '../wire/root-list-stamp.js';
 import type { Signatures } from './ports.js';
 
 /** The format version that this node trusts and signs. */
 export const ROOT_LIST_VERSION = 'omega-v1';
-/** Maximum line length in UTF-8 bytes, which is the size limit of a DNS record. */
-export const MAX_LINE_BYTES = 65_535;
 export const MAX_NODES = 1000;
 export const SIGNATURE_BYTES = 64;
 
@@ -79,6 +79,10 @@ export function rootsOf(list: UnsignedRootList): readonly HostPort[] {
   return distinctHostPorts(list.nodes.flatMap((node) => parseHostPort(node) ?? []));
 }
 
+export function stampOf({ expiresS, nodes }: UnsignedRootList): RootListStamp {
+  return { expiresS, hash: hashOfText(nodes.toSorted().join(',')) };
+}
+
 /**
  * Whether `list` replaces `previous`. The later expiry wins. On a tie, the text that sorts last wins, so that all nodes
  * agree regardless of which list they saw first.
@@ -122,7 +126,7 @@ const LIST_FAULTS = {
   WRONG_VERSION: 'the list has an unsupported version',
   EXPIRED: 'the list has expired; sign and publish a new one, and check the system clock',
   BAD_SIGNATURE: 'the signature matches no trusted key; check the key and that the list was not modified',
-  OLDER: 'this node has already seen a newer list; sign one with a later expiry',
+  OLDER: 'this node has already seen a newer list; if the source is up to date, sign a list with a later expiry',
 };
 
 /** Every way in which a source can fail to return a root list. */

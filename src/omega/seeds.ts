@@ -1,8 +1,9 @@
 import { distinctHostPorts, formatSeed, type HostPort, hasUrl, type Seed } from '../basics/address.js';
 import type { ConfiguredSeeds, SeedGroup } from '../gossip/formation/seed-book.js';
 import type { Clock } from '../ports/ports.js';
-import type { VerifiedRootList } from './root-list.js';
+import type { ListFault, VerifiedRootList } from './root-list.js';
 import { type ResolveName, SeedNames } from './seed-names.js';
+import type { SourceFailure } from './sources.js';
 
 /** This node's signed root list. */
 export interface RootSource {
@@ -16,6 +17,10 @@ export interface RootSource {
   current(): VerifiedRootList | undefined;
   /** Looks for a newer list. */
   refresh(): void;
+  /** Asks the sources now, even if they have just answered. Has a `failure` if none has a usable list. */
+  fetch(): Promise<{ readonly failure?: SourceFailure | undefined }>;
+  /** Verifies a list from another node, and uses it if it is the newest. Returns the fault, if any. */
+  offer(line: string, from: string): ListFault | undefined;
 }
 
 /** A dynamic source of seeds, such as DNS or a root list. */

@@ -140,6 +140,7 @@ export class SourcePoller {
   /** Called when a source returns a valid list. Ends the current poll. */
   #onFound: () => void = () => undefined;
   #lastFailure: SourceFailure | undefined;
+  #fetched: VerifiedRootList | undefined;
   /**
    * The errors already logged for each source since its last valid list. Bounded by the number of sources and error
    * codes.
@@ -170,6 +171,11 @@ export class SourcePoller {
     return this.#lastFailure;
   }
 
+  /** The newest list that a source has returned. The holder may have a newer list from the cache or another node. */
+  get fetched(): VerifiedRootList | undefined {
+    return this.#fetched;
+  }
+
   /** Responses that arrive after this call are ignored. */
   stop(): void {
     this.#isStopped = true;
@@ -191,12 +197,22 @@ export class SourcePoller {
     for (const source of this.#sources) void this.#ask(source);
   }
 
+  /** Verifies a line, and offers it to the holder. Returns its error code, or `undefined` if it is valid. */
+  offer(line: string, source: string): ListFault | undefined {
+    const verdict = this.verifier.verify(line, this.#ports.clock.nowMs());
+    if (!verdict.ok) return verdict.code;
+    const offer = this.holder.offer(verdict.list);
+    if (offer === 'older') return 'OLDER';
+    if (offer === 'taken') this.#ports.log.info('accepted a new root list', { source, ...aboutList(verdict.list) });
+    return undefined;
+  }
+
   async #ask(source: RootListSource): Promise<boolean> {
     const fetched = await within(this.#ports.clock, source.fetch(), SOURCE_TIMEOUT_MS);
     if (this.#isStopped) return false;
     const answer = fetched ?? failed('TIMED_OUT');
     if (answer.kind === 'failed') return this.#fail(source, answer.code, answer.reason);
-    const codes = answer.lines.map((line) => this.#offer(source, line));
+    const codes = answer.lines.map((line) => this.#offerFetched(source, line));
     // One valid list is enough. The other lines may be signed with a key that only other nodes trust.
     if (codes.includes(undefined)) {
       this.#reported.delete(source);
@@ -207,14 +223,11 @@ export class SourcePoller {
   }
 
   /** Returns the line's error code, or `undefined` if it is valid. */
-  #offer(source: RootListSource, line: string): ListFault | undefined {
-    const verdict = this.verifier.verify(line, this.#ports.clock.nowMs());
-    if (!verdict.ok) return verdict.code;
-    const offer = this.holder.offer(verdict.list);
-    if (offer === 'older') return 'OLDER';
+  #offerFetched(source: RootListSource, line: string): ListFault | undefined {
+    const code = this.offer(line, source.name);
+    if (code !== undefined) return code;
     this.#lastFailure = undefined;
-    if (offer === 'taken')
-      this.#ports.log.info('accepted a new root list', { source: source.name, ...aboutList(verdict.list) });
+    this.#fetched = this.holder.newest;
     return undefined;
   }
 

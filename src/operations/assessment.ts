@@ -8,6 +8,7 @@ import { STALLING_ADVICE } from '../gossip/peers/loop-lag.js';
 import { isUpstream, type Member, type MemberState } from '../gossip/peers/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
 import { type Counted, FOUNDING_ADVICE } from '../gossip/peers/voter-table.js';
+import { PREVIOUS_PROTOCOL } from '../wire/protocol.js';
 import type { ClusterForOperations } from './cluster-for-operations.js';
 import type { Outlook } from './expiries.js';
 
@@ -77,6 +78,18 @@ export interface Problems extends Outlook {
   readonly blocked?: Blocked | undefined;
   readonly rejected?: readonly RejectedFile[];
   readonly slots?: { readonly used: number; readonly free: number };
+  readonly root_list?: RootListReport;
+}
+
+/** See `root_list` in `REPORT_FIELDS`. */
+export interface RootListReport {
+  readonly expires: number;
+  readonly hash: number;
+  readonly dropped?: readonly string[] | undefined;
+  readonly missing?: readonly string[] | undefined;
+  readonly unlisted_voters?: readonly string[] | undefined;
+  readonly children_behind?: readonly string[] | undefined;
+  readonly unreached?: readonly string[] | undefined;
 }
 
 export type Healing = 'under way' | 'paused' | 'stuck';
@@ -93,6 +106,11 @@ export interface NodeFacts {
   readonly isVoter?: true;
   /** Set on a root of a public network. The other nodes of such a network are volunteers. */
   readonly isRoot?: true;
+  /**
+   * A node of 0.10.0 reports its root list only while that list names it. This is that list's expiry, or 0 for a root
+   * that doesn't know yet that it is one.
+   */
+  readonly legacyListS?: number;
   /** Upstream nodes hold copies, but don't vote or answer quorum reads. */
   readonly isUpstream?: boolean;
   /** Set on a missing manager that its group should replace. */
@@ -145,14 +163,16 @@ export interface EnclaveCount {
   readonly quorum: number;
 }
 
-export function quorumFactsOf(member: Member): Pick<NodeFacts, 'uncounted' | 'isRoot' | 'isUpstream'> {
+export function quorumFactsOf(member: Member): Pick<NodeFacts, 'uncounted' | 'isRoot' | 'isUpstream' | 'legacyListS'> {
   const { verified, extension, isNonVoting } = member;
   const asReplica = verified ? extension?.learner && 'learner' : 'unverified';
   const uncounted = isNonVoting ? 'non-voting' : asReplica;
+  const listS = extension?.rootListS ?? (member.isRoot ? 0 : undefined);
   return {
     ...(uncounted && { uncounted }),
     ...(member.isRoot && { isRoot: true }),
     ...(isUpstream(member) && { isUpstream: true }),
+    ...(member.protocol === PREVIOUS_PROTOCOL && listS !== undefined && { legacyListS: listS }),
   };
 }
 

@@ -9,6 +9,7 @@ import { PAUSE } from './healing/cluster-groups.js';
 import { sizeText } from './migration/progress.js';
 import type { NodeReport } from './operations.js';
 import { MAX_REASON_LENGTH, restartObjection } from './rejected-files.js';
+import { oldRootsNote, rootChangeObjection } from './root-change.js';
 
 /** Whether it is safe to stop the next node in a rolling update. `detail` explains why, in one line. */
 export interface NextAnswer {
@@ -69,6 +70,7 @@ export function nextNode(
     // An expired certificate also keeps the other nodes from answering, so it comes before `fault`.
     firstOf(here, startObjection) ??
     restartObjection(here) ??
+    rootChangeObjection(known) ??
     firstOf(here, (node) => fault(node, ids) ?? shortage(node, enclaveOf(node), mostBytes)) ??
     operationObjection(operations) ??
     firstOf(here, (node) => votersObjection(node, enclaveOf(node))) ??
@@ -79,7 +81,10 @@ export function nextNode(
     return { ok: false, detail: `${only.id} is the only node; stopping it would lose all values` };
   }
   const kind = here.every(({ isRoot }) => isRoot) ? 'roots' : 'nodes';
-  return { ok: true, detail: `all ${here.length} ${kind} are ready${cautionOn([...enclaves.values()])}` };
+  return {
+    ok: true,
+    detail: `all ${here.length} ${kind} are ready${cautionOn([...enclaves.values()])}${oldRootsNote(known)}`,
+  };
 }
 
 /** Only our nodes count, because they copy nothing back from upstream nodes after a restart. */

@@ -15,6 +15,7 @@ import type {
 } from '../wire/message.js';
 import type { PurgeStamp } from '../wire/purge-stamp.js';
 import type { Sent } from '../wire/requests.js';
+import type { RootListStamp } from '../wire/root-list-stamp.js';
 
 /** Maximum number of alternatives in a goodbye. Upstream nodes ignore any beyond this. */
 export const MAX_ALTERNATIVES = 5;
@@ -226,6 +227,14 @@ export interface ViewFrame extends ParentTerms {
   readonly dead?: readonly Candidate[];
 }
 
+/** Says which root list the sender has. Only sent by nodes that can verify lists. */
+export interface RootListFrame {
+  readonly type: 'roots';
+  readonly stamp: RootListStamp;
+  /** The signed list, if the receiver may lack it. */
+  readonly line?: string | undefined;
+}
+
 export const ASK_KINDS = ['replica', 'read'] as const;
 export type AskKind = (typeof ASK_KINDS)[number];
 
@@ -292,6 +301,7 @@ export type Frame =
   | MessageFrame<'pong', PongMessage>
   | TopologySyncFrame
   | ViewFrame
+  | RootListFrame
   | AskFrame
   | AnswerFrame
   | ReadsFrame

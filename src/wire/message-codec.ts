@@ -25,6 +25,7 @@ import {
   type Message,
   MIGRATION_ASKS,
   type MigrationMessage,
+  type NewsMessage,
   type NodeInfo,
   type Part,
   type PingMessage,
@@ -50,6 +51,7 @@ import {
   readNodeInfo,
   readNodeList,
 } from './node-info.js';
+import { type RootListStamp, readRootListLine, readRootListStamp, rootListStampRow } from './root-list-stamp.js';
 import { readHops, readInReplyTo } from './sopholeth.js';
 import { readUpdates, updateJson } from './update-codec.js';
 import { readWitness, witnessRow } from './voter-list-codec.js';
@@ -94,7 +96,7 @@ function otherFields(message: Exclude<Message, PutMessage | PutsMessage | AckMes
     case 'LEAVE':
       return { ...base, x: extensionJson({ incarnation: message.incarnation }, message) };
     case 'NEWS':
-      return { ...base, x: { news: message.updates.map(updateJson) } };
+      return { ...base, x: { news: message.updates.map(updateJson), root_list: message.signedRootList } };
     case 'PINGREQ':
       return { ...base, to: message.to, x: extensionJson({ timeout_ms: message.timeoutMs }, message) };
     case 'PINGACK':
@@ -114,12 +116,13 @@ function probeFields(message: PingMessage | PongMessage): JsonObject {
   return { to: message.to || undefined, node_info: message.nodeInfo && nodeInfoJson(message.nodeInfo) };
 }
 
-function pingJson({ wantsReply, accused, room, dialed }: PingMessage): JsonObject {
-  return { reply: wantsReply, accused, room, dialed: dialed && formatHostPort(dialed) };
+function pingJson({ wantsReply, accused, room, dialed, rootList }: PingMessage): JsonObject {
+  const roots = rootList && rootListStampRow(rootList);
+  return { reply: wantsReply, accused, room, dialed: dialed && formatHostPort(dialed), roots };
 }
 
-function pongJson({ known, knownIsGone, room }: PongMessage): JsonObject {
-  return { known: nodeExtensionJson(known), gone: knownIsGone, room };
+function pongJson({ known, knownIsGone, room, rootList }: PongMessage): JsonObject {
+  return { known: nodeExtensionJson(known), gone: knownIsGone, room, roots: rootList && rootListStampRow(rootList) };
 }
 
 function syncJson({ wantsReply, digest, tasks }: SyncMessage): JsonObject {
@@ -170,7 +173,7 @@ export function messageOf(object: JsonObject): MessageResult {
   return { ok: true, message };
 }
 
-type ProbeFields = Omit<PongMessage, 'type' | 'inReplyTo' | 'known' | 'knownIsGone' | 'room' | 'updates'>;
+type ProbeFields = Omit<PongMessage, 'type' | 'inReplyTo' | 'known' | 'knownIsGone' | 'room' | 'rootList' | 'updates'>;
 
 /** Returns `undefined` only if a field is invalid. */
 type MessageDecoder = (fields: FieldReader) => Message | undefined;
@@ -199,8 +202,7 @@ const READERS = {
     return sync && { ...sync, isRequest: true };
   },
   LEAVE: (fields) => extended({ type: 'LEAVE', ...readBase(fields) }, fields, readLeaveExtension),
-  NEWS: (fields) =>
-    extended({ type: 'NEWS', ...readBase(fields) }, fields, (x) => ({ updates: [], ...readUpdatesOf(x) })),
+  NEWS: (fields) => extended({ type: 'NEWS', ...readBase(fields) }, fields, readNewsExtension),
   PINGREQ: (fields) =>
     extended({ type: 'PINGREQ', ...readBase(fields), to: fields.id('to') }, fields, readPingReqExtension),
   PINGACK: (fields) =>
@@ -234,20 +236,44 @@ function readMigration(x: FieldReader): Pick<MigrationMessage, 'ask' | 'move' | 
   return { ask, move: x.id('move', MAX_INSTANCE_BYTES), source: x.id('source') };
 }
 
-function readPingExtension(x: FieldReader): WishAndUpdates & Pick<PingMessage, 'accused' | 'room' | 'dialed'> {
+function readPingExtension(
+  x: FieldReader,
+): WishAndUpdates & Pick<PingMessage, 'accused' | 'room' | 'dialed' | 'rootList'> {
   const accused = x.optionalCount('accused', Number.MAX_SAFE_INTEGER);
   const dialed = readDialed(x);
-  return { ...readWishAndUpdates(x), ...(accused !== 0 && { accused }), ...readRoom(x), ...(dialed && { dialed }) };
+  return {
+    ...readWishAndUpdates(x),
+    ...(accused !== 0 && { accused }),
+    ...readRoom(x),
+    ...readRootList(x),
+    ...(dialed && { dialed }),
+  };
 }
 
 function readPongExtension(x: FieldReader): Omit<PongMessage, keyof ProbeFields | 'type'> {
   const known = x.optional('known', readNodeExtension);
   const knownIsGone = x.flag('gone');
-  return { ...(known && { known }), ...(knownIsGone && { knownIsGone }), ...readRoom(x), ...readUpdatesOf(x) };
+  return {
+    ...(known && { known }),
+    ...(knownIsGone && { knownIsGone }),
+    ...readRoom(x),
+    ...readRootList(x),
+    ...readUpdatesOf(x),
+  };
 }
 
 function readRoom(x: FieldReader): { readonly room?: number } {
   return x.has('room') ? { room: x.count('room', MAX_ROOM) } : {};
+}
+
+function readRootList(x: FieldReader): { readonly rootList?: RootListStamp } {
+  const rootList = x.parsed('roots', readRootListStamp);
+  return rootList === undefined ? {} : { rootList };
+}
+
+function readNewsExtension(x: FieldReader): Pick<NewsMessage, 'updates' | 'signedRootList'> {
+  const signedRootList = x.parsed('root_list', readRootListLine);
+  return { updates: [], ...readUpdatesOf(x), ...(signedRootList !== undefined && { signedRootList }) };
 }
 
 function readSync(fields: FieldReader): SyncMessage | undefined {

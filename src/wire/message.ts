@@ -5,6 +5,7 @@
 
 import type { HostPort } from '../basics/address.js';
 import type { WriteId } from '../basics/version.js';
+import type { RootListStamp } from './root-list-stamp.js';
 import type { Witness } from './voter-list.js';
 
 /** A node's description of itself or of another node. */
@@ -55,8 +56,8 @@ export interface NodeExtension {
   /** The operator chose the node's id, so it stays the same after a restart. */
   readonly isNamed?: true;
   /**
-   * Sent by a root: the expiry of its newest root list, in Unix seconds. It tells other nodes that a newer list exists,
-   * but never makes the sender a root.
+   * Sent by a root: the expiry of its newest root list, in Unix seconds. It never makes the sender a root. Nodes of
+   * 0.10.0 fetch their list if it is older.
    */
   readonly rootListS?: number;
   /** Set by a root: its `--max-ttl`. */
@@ -287,6 +288,8 @@ export interface PingMessage extends MessageBase {
   readonly dialed?: HostPort;
   /** How many more nodes may attach to the sender (`x.room`). */
   readonly room?: number;
+  /** The sender's root list, if it can verify lists (`x.roots`). */
+  readonly rootList?: RootListStamp;
   readonly updates?: readonly MembershipUpdate[];
 }
 
@@ -305,6 +308,8 @@ export interface PongMessage extends MessageBase {
   readonly knownIsGone?: true;
   /** How many more nodes may attach to the responder (`x.room`). */
   readonly room?: number;
+  /** The responder's root list, if it can verify lists (`x.roots`). */
+  readonly rootList?: RootListStamp;
   readonly updates?: readonly MembershipUpdate[];
 }
 
@@ -345,6 +350,8 @@ export interface LeaveMessage extends MessageBase {
 /** Membership updates that can't wait to be piggybacked on another message. Not sent to upstream nodes. */
 export interface NewsMessage extends MessageBase {
   readonly type: 'NEWS';
+  /** A root list that the receiver may lack, not yet verified (`x.root_list`). */
+  readonly signedRootList?: string;
   readonly updates: readonly MembershipUpdate[];
 }
 

@@ -11,6 +11,11 @@ export function isTooOld(protocol: number): boolean {
   return protocol > 0 && protocol < PREVIOUS_PROTOCOL;
 }
 
+/** Upstream nodes and those of 0.10.0 neither send nor accept root lists. They only fetch them. */
+export function passesRootLists(protocol: number): boolean {
+  return protocol > PREVIOUS_PROTOCOL;
+}
+
 export function tooOldText(nodeId: string): string {
   return `${nodeId} runs release 0.9.0 or earlier; upgrade it to 0.10.0 first`;
 }

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { PREVIOUS_PROTOCOL } from '../../src/wire/protocol.js';
 import { SimDisk } from './world/node.js';
 import { network, OPEN, OpenSite } from './world/open-site.js';
 import { ALL_WORK, NONE_WORK } from './world/operated-site.js';
@@ -45,7 +46,11 @@ test.each(['stops', 'dies'])('no volunteer takes the seat of a root that %s', as
 });
 
 test('roots that restart without their root list admit each other, and give no volunteer a vote', async () => {
-  const site = await network([1, 2, 3], [4]);
+  const site = new OpenSite();
+  site.publish(1, 2, 3);
+  // Nodes of this release would pass their list on to each restarted root.
+  await site.join([1, 2, 3, 4], { config: { ...OPEN, protocol: PREVIOUS_PROTOCOL } });
+  await site.run(10);
   site.world.discovery.weather = 'down';
   for (const machine of [1, 2, 3]) {
     await site.stop(site.node(machine));

@@ -3,7 +3,7 @@ import { signBody, verifyBody } from '../../src/network/envelope/authentication.
 import type { Candidate, Frame, FrameExtension } from '../../src/tree/frame.js';
 import type { Signer } from '../../src/tree/ports.js';
 import { PROTOCOL } from '../../src/wire/protocol.js';
-import { extensions, hosts, messages, names, nodeInfos, ports } from './messages.js';
+import { extensions, hosts, messages, names, nodeInfos, ports, rootListStamps } from './messages.js';
 
 /** The signer for a cluster without a secret. */
 export const OPEN: Signer = { areGiven: false, sign: () => undefined, verify: () => 'ok' };
@@ -76,6 +76,10 @@ const ownFrames: fc.Arbitrary<Frame> = fc.oneof(
       dead: fc.array(candidates, { maxLength: 8 }),
     },
     { requiredKeys: ['type', 'replicas', 'members'] },
+  ),
+  fc.record(
+    { type: fc.constant('roots' as const), stamp: rootListStamps, line: fc.string() },
+    { requiredKeys: ['type', 'stamp'] },
   ),
   fc.record({
     type: fc.constant('ask' as const),

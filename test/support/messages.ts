@@ -23,6 +23,7 @@ import type {
   Tombstone,
 } from '../../src/wire/message.js';
 import { PREVIOUS_PROTOCOL, PROTOCOL } from '../../src/wire/protocol.js';
+import type { RootListStamp } from '../../src/wire/root-list-stamp.js';
 import { witnesses } from './vote-messages.js';
 
 /** Generators of valid message parts, for property tests. */
@@ -122,6 +123,10 @@ const base = { from: names, timestampS: timestamps };
 const optionalId = fc.oneof(fc.constant(''), messageIds);
 const optionalName = fc.oneof(fc.constant(''), names);
 const probe = { ...base, messageId: optionalId, to: optionalName, nodeInfo: nodeInfos };
+export const rootListStamps: fc.Arbitrary<RootListStamp> = fc.record({
+  expiresS: fc.maxSafeNat(),
+  hash: fc.nat(2 ** 32 - 1),
+});
 const probeKeys = { requiredKeys: ['type', 'from', 'timestampS', 'messageId', 'to'] as const };
 
 const puts = fc.record(
@@ -187,6 +192,7 @@ export const messages: fc.Arbitrary<Message> = fc.oneof(
       ...probe,
       known: extensions,
       knownIsGone: fc.constant(true as const),
+      rootList: rootListStamps,
       updates,
     },
     { requiredKeys: [...probeKeys.requiredKeys] },
@@ -210,12 +216,16 @@ export const messages: fc.Arbitrary<Message> = fc.oneof(
     messageId: optionalId,
     incarnation: fc.maxSafeNat(),
   }),
-  fc.record({
-    type: fc.constant('NEWS' as const),
-    ...base,
-    messageId: optionalId,
-    updates: fc.array(membershipUpdates, { maxLength: MAX_UPDATES, size: 'small' }),
-  }),
+  fc.record(
+    {
+      type: fc.constant('NEWS' as const),
+      ...base,
+      messageId: optionalId,
+      updates: fc.array(membershipUpdates, { maxLength: MAX_UPDATES, size: 'small' }),
+      signedRootList: fc.string(),
+    },
+    { requiredKeys: ['type', 'from', 'timestampS', 'messageId', 'updates'] },
+  ),
   fc.record(
     {
       type: fc.constant('PINGREQ' as const),

@@ -17,6 +17,7 @@ import { groupRoutes } from './group-routes.js';
 import { invitationRoutes } from './invitation-routes.js';
 import { migrationRoutes, operationJson } from './migration-routes.js';
 import { rolloutRoutes } from './rollout-routes.js';
+import { rootListRoutes } from './root-list-routes.js';
 
 /** The admin API, with which operators inspect and manage the cluster. This class checks access for every request. */
 export class ClusterRoutes {
@@ -25,7 +26,15 @@ export class ClusterRoutes {
 
   constructor(parts: AdminParts, adminToken: string | undefined, loopbackUrl?: () => string | undefined) {
     this.#access = new AdminAccess(adminToken, loopbackUrl);
-    const tables = [nodeRoutes, rolloutRoutes, invitationRoutes, groupRoutes, migrationRoutes, operationRoutes];
+    const tables = [
+      nodeRoutes,
+      rolloutRoutes,
+      rootListRoutes,
+      invitationRoutes,
+      groupRoutes,
+      migrationRoutes,
+      operationRoutes,
+    ];
     this.#routes = tables
       .flatMap((table) => Object.entries(table(parts)))
       .map(([route, methods]) => ({ route, pattern: patternOf(route), methods }));

@@ -116,6 +116,15 @@ export const begun = object(texts('status'));
 /** Response of `POST /v1/cluster/begin`: `begun`, or `in_a_cluster` if the node already belongs to one. */
 export interface Begun extends Infer<typeof begun> {}
 
+export const refreshedRoots = object({
+  status: z.string().describe('`updated`, or `unchanged` if the sources have no newer list.'),
+  expires_unix_seconds: z.number(),
+  nodes: z.array(z.string()).describe('The addresses of the roots.'),
+  unreached: z.array(z.string()).describe('Ids of the upstream and 0.10.0 nodes, which only fetch lists.'),
+});
+/** Response of `POST /v1/cluster/refresh-roots`: the root list that the node has now. */
+export interface RefreshedRoots extends Infer<typeof refreshedRoots> {}
+
 export const keysAnswer = z.object({ keys: listOf(z.string()), next_cursor: z.string().optional() });
 
 export const clusterNode = openObject({

@@ -30,6 +30,7 @@ import {
   NEXT_PATH,
   NODES_PATH,
   OPERATIONS_PATH,
+  REFRESH_PATH,
   TOPOLOGY_PATH,
 } from '../../network/envelope/paths.js';
 import { type HttpAnswer, type HttpCall, type HttpStream, readBody } from '../../network/requests/http-call.js';
@@ -47,6 +48,7 @@ import type {
   Merged,
   Next,
   NodeStatus,
+  RefreshedRoots,
   Topology,
 } from './answers.js';
 import type {
@@ -308,6 +310,15 @@ export class ApiClient {
   /** Makes the queried node start a new cluster or enclave when it cannot tell whether one already exists. */
   begin(): Promise<Begun> {
     return this.#order('POST', BEGIN_PATH, ({ begun }) => begun);
+  }
+
+  /**
+   * Makes the queried node fetch its root list now, and pass a newer list on to the other nodes. Returns `undefined` if
+   * it is an upstream node or runs 0.10.0, which lack this route.
+   */
+  async refreshRoots(): Promise<RefreshedRoots | undefined> {
+    const answer = await this.#manage('POST', REFRESH_PATH);
+    return answer.status === 404 ? undefined : this.#read(answer, REFRESH_PATH, ({ refreshedRoots }) => refreshedRoots);
   }
 
   /** Merges this node's cluster into the cluster of the node at `address` (`host:port`). This can't be undone. */

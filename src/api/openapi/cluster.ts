@@ -11,6 +11,7 @@ import {
   NEXT_PATH,
   NODES_PATH,
   OPERATIONS_PATH,
+  REFRESH_PATH,
 } from '../../network/envelope/paths.js';
 import {
   type ApiOperation,
@@ -104,6 +105,19 @@ export const CLUSTER_PATHS: Paths = {
       operationId: 'beginCluster',
       summary: 'Start a new cluster or enclave, or end the wait for old claims',
       responses: { 200: json('`begun`, or `in_a_cluster` if there was nothing to start.', 'Begun'), ...RELAYED },
+    },
+  },
+  [REFRESH_PATH]: {
+    post: {
+      operationId: 'refreshRoots',
+      summary: 'Fetch the root list now, and pass a newer list on to the other nodes',
+      responses: {
+        200: json('The root list that the node has now.', 'RefreshedRoots'),
+        409: text('This node uses no root list.'),
+        502: text('No source has a usable list. The text names the source and the reason.'),
+        503: text('This node is shutting down, or was removed.'),
+        504: text('No source has answered within 8 s.'),
+      },
     },
   },
   [MERGE_PATH]: {

@@ -24,6 +24,7 @@ const SCHEMAS = {
   ...JOB_SCHEMAS,
   AlreadyRemoved: answers.alreadyRemoved,
   Begun: answers.begun,
+  RefreshedRoots: answers.refreshedRoots,
   Merged: answers.merged,
   Group: answers.clusterGroup,
   GroupPlan: answers.clusterGroupPlan,

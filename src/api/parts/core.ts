@@ -6,6 +6,7 @@ import type { JoinTokens } from '../../gossip/topology/join-tokens.js';
 import type { Jobs } from '../../jobs/jobs.js';
 import type { AgeBound, ClusterKeys } from '../../network/envelope/authentication.js';
 import type { HttpTransport } from '../../network/transport/http-transport.js';
+import type { RootWatch } from '../../omega/root-watch.js';
 import type { SeedSearch } from '../../omega/seed-search.js';
 import type { Seeds } from '../../omega/seeds.js';
 import type { ControlPlane } from '../../operations/build.js';
@@ -34,6 +35,7 @@ export interface DataPlane {
   readonly search: SeedSearch;
   readonly tree: TreeManager;
   readonly seeds: Seeds;
+  readonly rootWatch: Pick<RootWatch, 'dropped' | 'missing'> | undefined;
   readonly formation: Formation;
   readonly askedTokens: { readonly client: boolean; readonly admin: boolean };
   readonly reach: () => Reach;

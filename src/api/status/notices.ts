@@ -4,6 +4,7 @@ import { sightingText } from '../../gossip/formation/sightings.js';
 import { slotShortage } from '../../operations/child-slots.js';
 import { expiryReport } from '../../operations/expiries.js';
 import { rejectionReport } from '../../operations/rejected-files.js';
+import { olderRootLists } from '../../operations/root-change.js';
 import { tooOldText } from '../../wire/protocol.js';
 import type { Core } from '../parts/core.js';
 import { attachedSeedsOf } from './attached-seeds.js';
@@ -121,6 +122,11 @@ export const WARNINGS = {
     description: 'Present while a new manager group waits until it is complete or resumed.',
     schema: ({ object, texts }) => object(texts('detail', 'command')),
     value: ({ core }) => newGroupNotice(core.groups.all()),
+  }),
+  older_root_list: field({
+    description: 'Present while members or attached nodes have an older root list. Sent only with `verbose`.',
+    schema: ({ object, list, text }) => object({ detail: text, nodes: list(text).describe('Ids of those nodes.') }),
+    value: ({ view }) => view && olderRootLists(view.known, view.believed),
   }),
   too_old: field({
     description: 'Present if the node has recently refused nodes of release 0.9.0 or earlier.',

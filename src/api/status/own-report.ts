@@ -5,6 +5,7 @@ import type { DataPlane } from '../parts/core.js';
 import { fieldOf, type Values, valuesOf } from './field.js';
 import { ownLoss } from './loss.js';
 import { waitingCommandOf, waitingOf } from './readiness.js';
+import { rootListReport } from './root-list-report.js';
 import { usageOf } from './usage.js';
 
 const field = fieldOf<{ readonly core: DataPlane }>();
@@ -112,6 +113,23 @@ export const REPORT_FIELDS = {
     description: 'True while the node expects a root list and has none.',
     schema: ({ flag }) => flag,
     value: ({ core }) => core.cluster.members.roots.isAwaited || undefined,
+  }),
+  root_list: field({
+    description:
+      'Present if the node uses a root list. Each array has at most 32 items, and is omitted if it is empty.',
+    schema: ({ object, list, text, whole }) =>
+      object({
+        expires: whole.describe("The list's expiry in Unix seconds, or 0 if the node has no list yet."),
+        hash: whole.describe("A hash of the roots' addresses."),
+        dropped: list(text)
+          .optional()
+          .describe("Addresses that were on the node's earlier lists, but are not on this list."),
+        missing: list(text).optional().describe('Addresses of the roots that are not running.'),
+        unlisted_voters: list(text).optional().describe('Ids of the voters that must hand their votes to the roots.'),
+        children_behind: list(text).optional().describe('Ids of the attached nodes that have an older list.'),
+        unreached: list(text).optional().describe('Ids of the upstream and 0.10.0 nodes, which only fetch lists.'),
+      }),
+    value: ({ core }) => rootListReport(core),
   }),
   slots: field({
     role: 'member',

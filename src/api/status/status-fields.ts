@@ -12,6 +12,7 @@ import { fieldOf } from './field.js';
 import { noticesOf, WARNINGS } from './notices.js';
 import { REPORT_FIELDS } from './own-report.js';
 import { readinessOf } from './readiness.js';
+import { unreachedBy } from './root-list-report.js';
 import { contentsFor, usageOf } from './usage.js';
 
 /** What the fields of `GET /v1/status` are computed from. */
@@ -182,8 +183,12 @@ export const STATUS_FIELDS = {
         }).optional(),
         last_refresh_unix_seconds: whole,
         last_failure: object(texts('source', 'code')).optional(),
+        unreached: list(text).optional().describe('Ids of the upstream and 0.10.0 nodes, whose lists may be older.'),
       }),
-    value: ({ omega }) => omega && { ...omega.status() },
+    value: ({ omega, core }) => {
+      const unreached = omega ? unreachedBy(core) : [];
+      return omega && { ...omega.status(), ...(unreached.length > 0 && { unreached }) };
+    },
   }),
   /** Only a substrate sends `children` and `room`. Only a transient sends `attachment` and the fields after it. */
   role: field({

@@ -91,10 +91,14 @@ function storageText({ bytes, max_bytes: max }: NonNullable<NodeStatus['storage'
   return max === null ? sizeText(bytes) : `${sizeText(bytes)} of ${sizeText(max)}`;
 }
 
-function rootListText({ state, list, last_failure: failure }: NonNullable<NodeStatus['omega']>): string {
+function rootListText({ state, list, last_failure: failure, unreached }: NonNullable<NodeStatus['omega']>): string {
   const end = new Date((list?.expires_unix_seconds ?? Number.NaN) * 1000).toJSON()?.replace('.000', '');
   const validity = state === 'valid' ? `valid until ${end}` : `expired at ${end}`;
-  return `${end ? validity : state}${failure ? `; last failure: ${failure.code} from ${failure.source}` : ''}`;
+  return [
+    end ? validity : state,
+    ...(failure ? [`last failure: ${failure.code} from ${failure.source}`] : []),
+    ...(unreached ? [`not passed on to ${listed(unreached)} (0.10.0 or upstream)`] : []),
+  ].join('; ');
 }
 
 function nodeText({ node_id: id, enclave, zone, network, uptime }: NodeStatus): string {

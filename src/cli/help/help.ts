@@ -312,6 +312,7 @@ Examples:
   repram-node omega keygen --out omega.key
   repram-node omega sign --key-file omega.key --nodes a.example.org:8080,b.example.org:8080 --lifetime 168h
   repram-node omega verify --pubkey KEY "$(dig +short TXT _roots.example.org)"
+  repram-node omega refresh --url http://a.example.org:8080
   repram-node omega show --url http://a.example.org:8080
   repram-node omega show --pubkey KEY
   repram-node omega serve --domain net.internal --nodes-file roots.txt --dns-listen 10.0.0.2:53

@@ -29,6 +29,7 @@ import { PresenceCheck } from './presence.js';
 import { ProbeRound } from './probe.js';
 import { Reunion } from './reunion.js';
 import { RoomTable } from './room.js';
+import { RootListGossip } from './root-list-gossip.js';
 import { SuspicionWatch } from './suspicion.js';
 import { type DetectorTiming, LocalHealth } from './timing.js';
 import { silenceSince, UpdateSender } from './update-sender.js';
@@ -63,6 +64,7 @@ const OK: Receipt = { kind: 'ok' };
 export class Membership {
   /** How many more nodes can attach to this node and to each member. */
   readonly rooms: RoomTable;
+  readonly rootLists: RootListGossip;
   readonly updateSender: UpdateSender;
   readonly detector: FailureDetector;
   readonly updateReceiver: UpdateReceiver;
@@ -80,6 +82,7 @@ export class Membership {
     this.#log = ports.log;
     this.#peers = peers;
     this.rooms = new RoomTable(members);
+    this.rootLists = new RootListGossip(ports, peers, 2 * timing.timeoutMs);
     this.updateSender = new UpdateSender(ports, timing, peers, this.rooms);
     this.#indirect = new IndirectProbes(ports, timing, peers);
     const parts = { ...ports, timing, peers, members, health, indirect: this.#indirect, updates: this.updateSender };
@@ -118,12 +121,14 @@ export class Membership {
         this.#learnSpeaker(message);
         this.rooms.said(message.from, message.room);
         this.#receiveUpdates(message);
+        this.rootLists.compare(message.from, message.rootList);
         return OK;
       case 'LEAVE':
         if (message.updates !== undefined) this.#receiveUpdates(message);
         this.updateReceiver.goodbye(message.from, message.incarnation);
         return OK;
       case 'NEWS':
+        if (message.signedRootList !== undefined) this.rootLists.receive(message.from, message.signedRootList);
         this.#receiveUpdates(message);
         return OK;
       case 'PINGREQ':
@@ -165,6 +170,7 @@ export class Membership {
     if (message.accused !== undefined) this.updateReceiver.accused(message.accused);
     const known = conflictingProcess(pinger, message);
     this.rooms.said(message.from, message.room);
+    this.rootLists.compare(message.from, message.rootList);
     const isFree = known !== undefined && (pinger.state === 'dead' || isGone(pinger));
     const pong = composer.pong(pinger.id, {
       ...(known && { known }),

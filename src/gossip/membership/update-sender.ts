@@ -355,10 +355,11 @@ export class UpdateSender {
    * gets that update here, because regular gossip only reaches live members. It can then refute the update if it isn't
    * really leaving.
    */
-  along(member: Member): Pick<PingMessage, 'room' | 'updates'> {
+  along(member: Member): Pick<PingMessage, 'room' | 'rootList' | 'updates'> {
     if (!isOurs(member)) return {};
     const updates = member.state === 'left' ? [departureOf(member)] : this.#queue.take(ALONG.items, ALONG.bytes);
-    return { ...this.#rooms.along(), ...(updates.length > 0 && { updates }) };
+    const { rootList } = this.#peers.self;
+    return { ...this.#rooms.along(), ...(rootList && { rootList }), ...(updates.length > 0 && { updates }) };
   }
 
   #schedule(delayMs: number): Timer {

@@ -89,7 +89,7 @@ export class Composer {
    * @param along extra fields that upstream nodes don't support, such as the suspected incarnation and piggybacked
    * updates
    */
-  ping(to: Addressee, along: Pick<PingMessage, 'accused' | 'room' | 'updates'> = {}): PingMessage {
+  ping(to: Addressee, along: Pick<PingMessage, 'accused' | 'room' | 'rootList' | 'updates'> = {}): PingMessage {
     return { ...this.barePing(to.id), dialed: to.address, nodeInfo: selfInfo(this.#self), wantsReply: true, ...along };
   }
 
@@ -112,7 +112,10 @@ export class Composer {
    * @param along extra fields, such as piggybacked updates or a conflicting process that has the same id as the PING's
    * sender
    */
-  pong(to: string, along: Pick<PongMessage, 'known' | 'knownIsGone' | 'room' | 'updates'> = {}): PongMessage {
+  pong(
+    to: string,
+    along: Pick<PongMessage, 'known' | 'knownIsGone' | 'room' | 'rootList' | 'updates'> = {},
+  ): PongMessage {
     return { type: 'PONG', ...this.#envelope(), to, nodeInfo: selfInfo(this.#self), ...along };
   }
 

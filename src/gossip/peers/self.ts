@@ -1,5 +1,6 @@
 import type { HostPort } from '../../basics/address.js';
 import type { BootstrapRequest, ClusterIdentity, HeldSlot, NodeExtension, NodeInfo } from '../../wire/message.js';
+import type { RootListStamp } from '../../wire/root-list-stamp.js';
 
 /** The state that this node advertises about itself. */
 export interface Self {
@@ -32,6 +33,8 @@ export interface Self {
   readonly zone?: string;
   /** See `NodeExtension.rootListS`. */
   rootListS?: number | undefined;
+  /** Set if this node can verify root lists. Only `RootListGossip` may change it. */
+  rootList?: RootListStamp;
   /** See `NodeExtension.maxTtlSeconds`. */
   maxTtlSeconds?: number | undefined;
   /** See `NodeExtension`. Only `LatencyAnnouncer` may change these two. */

@@ -98,15 +98,15 @@ export function createOmega(
   const faultOf = (line: string): OmegaFault | undefined => {
     const verdict = verifier.verify(line, ports.clock.nowMs());
     if (!verdict.ok) return verdict.code;
-    const { newest } = holder;
-    // It is normal for a file to lag behind another source.
-    return sources.length === 1 && newest && isNewer(newest, verdict.list) ? 'OLDER' : undefined;
+    const { fetched } = poller;
+    // It is normal for a file to lag behind another source, or behind the other nodes.
+    return sources.length === 1 && fetched && isNewer(fetched, verdict.list) ? 'OLDER' : undefined;
   };
   const { reloads } = ports;
   const onFixed = (): void => void refresher.refresh();
   const report = (file: RootListSource) => (reloads ? reportedFile(file, { reloads, faultOf, onFixed }) : file);
   const sources = sourcesOf(config, machine, report);
-  const poller = new SourcePoller(ports, sources, verifier, holder);
+  const poller: SourcePoller = new SourcePoller(ports, sources, verifier, holder);
   const root = new RootStatus(ports, self, holder);
   const refresher = new RootRefresher(ports, poller, cache);
   // Refresh the list when we reject a joiner. The joiner may have a newer list that names this node as a root.
@@ -129,6 +129,11 @@ export function createOmega(
       },
       current: () => holder.current(),
       refresh: () => refresher.refreshNow(),
+      fetch: async () => {
+        await refresher.refresh();
+        return { failure: refresher.hasFailed ? poller.lastFailure : undefined };
+      },
+      offer: (line, from) => poller.offer(line, from),
     },
     start: async () => {
       await refresher.start();

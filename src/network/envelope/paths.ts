@@ -30,6 +30,7 @@ export const JOIN_TOKEN_PATH: string = `${CLUSTER_PREFIX}join-token`;
 export const JOIN_PATH: string = `${CLUSTER_PREFIX}join`;
 export const BEGIN_PATH: string = `${CLUSTER_PREFIX}begin`;
 export const MERGE_PATH: string = `${CLUSTER_PREFIX}merge`;
+export const REFRESH_PATH: string = `${CLUSTER_PREFIX}refresh-roots`;
 export const NEXT_PATH: string = `${CLUSTER_PREFIX}next`;
 
 /** Encodes any well-formed string as a single path segment. */

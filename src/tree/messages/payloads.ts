@@ -30,6 +30,7 @@ import { messageFields, messageOf } from '../../wire/message-codec.js';
 import { hostOnTheWire, isDialable } from '../../wire/node-info.js';
 import { readStamp, stampRow } from '../../wire/purge-fields.js';
 import { nameUpTo, readCount, upTo } from '../../wire/replica-fields.js';
+import { readRootListLine, readRootListStamp, rootListStampRow } from '../../wire/root-list-stamp.js';
 import { inboundOf, originOf, type Route, routeTo } from '../../wire/sopholeth.js';
 import {
   ANSWER_STATUSES,
@@ -360,6 +361,10 @@ const PAYLOADS: { readonly [Each in TableFrame as Each['type']]: Field<Omit<Each
     alternatives: required('alternative_parents', ...candidates(MAX_ALTERNATIVES, nestedRoom)),
   }),
   view,
+  roots: table({
+    stamp: required('roots', readRootListStamp, rootListStampRow),
+    line: optional('root_list', readRootListLine),
+  }),
   outcome: table({
     outcome: required('outcome', oneOf(OUTCOMES)),
     messageIds: required<readonly string[]>('ids', (ids = []) =>

@@ -155,6 +155,11 @@ export class ChildSocket {
     return this.#hello?.extension?.instance;
   }
 
+  /** The child's protocol version, or 0 for an upstream node. */
+  get protocol(): number {
+    return this.#hello?.extension?.protocol ?? 0;
+  }
+
   /** The child's `--replication`, or 0 for an upstream node. */
   get replication(): number {
     return this.#hello?.extension?.replication ?? 0;

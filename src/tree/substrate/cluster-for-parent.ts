@@ -16,6 +16,7 @@ export type ClusterForParent = Pick<
   | 'receiver'
   | 'replica'
   | 'rooms'
+  | 'rootLists'
   | 'silent'
   | 'state'
   | 'ttl'

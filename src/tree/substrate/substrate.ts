@@ -15,6 +15,7 @@ import {
 } from '../frame.js';
 import { type ChildLink, CLOSE, type TreePorts } from '../ports.js';
 import { ChildAdmission, IdContests, isAliveMember } from './child-admission.js';
+import { ChildRootLists } from './child-root-lists.js';
 import { type ChildInfo, type ChildListener, ChildSocket } from './child-socket.js';
 import { CHILD_EVENTS, type ChildEvent, type ChildState, childTransition } from './child-state.js';
 import { ChildWrites } from './child-writes.js';
@@ -48,6 +49,7 @@ export type SubstratePorts = Omit<TreePorts, 'store' | 'dialer'>;
  * and `ClusterView` for membership.
  */
 export class Substrate implements ChildListener {
+  readonly rootLists: ChildRootLists;
   readonly #parts: ParentParts;
   /** All sockets that are still connected. Bounded by the number of children plus `MAX_WAITING_SOCKETS`. */
   readonly #sockets = new Set<ChildSocket>();
@@ -75,6 +77,7 @@ export class Substrate implements ChildListener {
     this.#release = new ChildrenRelease(clock, children);
     this.#view = new ClusterView(parts);
     this.#writes = new ChildWrites(parts);
+    this.rootLists = new ChildRootLists(parts);
     this.#questions = new QuestionHandler(parts);
     this.#rebalancer = new Rebalancer(parts);
     this.#counters = countersOf(metrics);
@@ -212,6 +215,7 @@ export class Substrate implements ChildListener {
     else if (frame.type === 'puts') this.#writes.receive(socket, frame.message.puts);
     else if (frame.type === 'ask') this.#questions.receive(socket, frame);
     else if (frame.type === 'reads') this.#questions.receiveReads(socket, frame.reads);
+    else if (frame.type === 'roots') this.rootLists.receive(socket, frame);
     else if (frame.type === 'ping') socket.send({ type: 'pong', message: this.#parts.composer.pong(socket.id) });
   }
 

@@ -3,7 +3,7 @@ import type { Self } from '../../gossip/peers/self.js';
 import type { SeedList, TreePorts } from '../ports.js';
 
 /** All that an attached node may use of the `Cluster`. */
-export type ClusterForChild = Pick<Cluster, 'applier' | 'formation' | 'repair' | 'state'> & {
+export type ClusterForChild = Pick<Cluster, 'applier' | 'formation' | 'repair' | 'rootLists' | 'state'> & {
   readonly inbox: Pick<Cluster['inbox'], 'receive'>;
   readonly members: Pick<Cluster['members'], 'tooOld'>;
   readonly ttl: Pick<Cluster['ttl'], 'parentSeconds'>;

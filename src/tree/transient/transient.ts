@@ -27,6 +27,7 @@ import { isAskable, type LossCause, type Parent, type ParentInfo } from './paren
 import { SLOWEST_BYTES_PER_MS } from './parent-link.js';
 import { ParentRepair, type ParentRepairOptions } from './parent-repair.js';
 import type { ParentAnswer } from './parent-requests.js';
+import { ParentRootList } from './parent-root-list.js';
 import { replyIn } from './read-reply.js';
 
 export interface TransientOptions extends OutboxOptions, ParentRepairOptions {
@@ -90,6 +91,7 @@ export class Transient implements Uplink, AttachmentListener {
   readonly #sender: OutboxSender;
   readonly #cache: Cache;
   readonly #repair: ParentRepair;
+  readonly #rootList: ParentRootList;
   readonly #reattachments: Reattachments;
   readonly #sweeper: Ticker;
   /** Stays small: components subscribe only while the node is being set up. */
@@ -111,6 +113,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#sender = new OutboxSender(ports.clock, self, this.#outbox, this.#direct, () => this.#attachment.isOffline);
     this.#cache = new Cache(parts, this.#outbox);
     this.#repair = new ParentRepair(parts, options, this.#cache);
+    this.#rootList = new ParentRootList(parts);
     this.#reattachments = new Reattachments(ports);
     this.#sweeper = new Ticker(ports.clock, SWEEP_PERIOD_MS, () => {
       this.#outbox.sweep();
@@ -415,6 +418,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#cache.setSource(this.#isAskable(info));
     if (this.#isAskable(info)) this.#parts.cluster.applier.purges.hear(welcome.extension?.purges);
     this.#sender.setParent(parent);
+    this.#rootList.attached(parent, welcome);
     this.#repair.setParent(this.#isAskable(info) ? parent : undefined);
     this.#report();
     this.#emit({ kind: 'attached', parent: info, cause, durationMs });
@@ -439,6 +443,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#sender.setParent(undefined);
     this.#repair.setParent(undefined);
     this.#acks.detached(info);
+    this.#rootList.detached();
     this.#replicas = undefined;
     this.#parts.log.info('detached from the parent', { parent: info.id, cause });
     this.#report();
@@ -468,6 +473,10 @@ export class Transient implements Uplink, AttachmentListener {
         if (parent.info.isOurs) this.#replicas = frame.replicas;
         if (this.#isAskable(parent.info)) this.#followTerms(frame);
         this.#remember();
+        this.#rootList.retry();
+        break;
+      case 'roots':
+        this.#rootList.receive(parent, frame);
         break;
       case 'topology_sync':
         this.#acks.named(frame.message.nodeInfo);

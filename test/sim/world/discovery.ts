@@ -1,6 +1,6 @@
 import { formatHostPort, type HostPort } from '../../../src/basics/address.js';
 import type { Resolver, TxtAnswer } from '../../../src/omega/ports.js';
-import { formatPublicKey } from '../../../src/omega/root-list.js';
+import { formatPublicKey, type KeyPair } from '../../../src/omega/root-list.js';
 import { pointerName } from '../../../src/omega/sources.js';
 import type { Clock, Rng } from '../../../src/ports/ports.js';
 import { KEYS, MemoryFiles, OTHER_KEYS, signedLine } from '../../support/root-lists.js';
@@ -57,10 +57,10 @@ export class Discovery {
    * Publishes a list that expires at `expiresS`. If necessary, the expiry is raised so that the list is newer than all
    * earlier lists.
    */
-  publish(roots: readonly HostPort[], expiresS: number): void {
+  publish(roots: readonly HostPort[], expiresS: number, keys: KeyPair = KEYS): void {
     const nodes = roots.map(formatHostPort);
     this.#newestS = Math.max(Math.floor(expiresS), this.#newestS + 1);
-    this.#published.push(signedLine({ expiresS: this.#newestS, nodes }));
+    this.#published.push(signedLine({ expiresS: this.#newestS, nodes, keys }));
     this.#genuine.add(nameOf(this.#newestS, nodes));
   }
 

@@ -1,6 +1,7 @@
 import { grantTtl, TTL_RULES } from '../../../src/api/calls/ttls.js';
 import { PeerHandler } from '../../../src/api/peers/peer-handler.js';
 import { waitingOf } from '../../../src/api/status/readiness.js';
+import { rootListReport } from '../../../src/api/status/root-list-report.js';
 import type { HostPort } from '../../../src/basics/address.js';
 import type { Lookup } from '../../../src/cluster/calls/lookups.js';
 import type { NodeConfig } from '../../../src/config/node-config.js';
@@ -422,12 +423,14 @@ async function askMachine({ network, machine }: NodeParts, address: HostPort): P
   const storage = store && { storage: { ...store.held, maxBytes: store.maxBytes } };
   const lost = host instanceof SimNode ? host.core.cluster.members.dead().filter(({ verified }) => verified) : [];
   const known = { children, peers: host.peers, dead: lost.map(memberInfo) };
+  const rootList = host instanceof SimNode ? rootListReport(host.core) : undefined;
   const waiting =
     host instanceof SimNode
       ? {
           ...waitingOf(host.core),
           blocked: host.core.cluster.listChanger.blocked,
           voters: host.core.cluster.listChanger.report,
+          ...(rootList && { root_list: rootList }),
         }
       : {};
   return { role: isTransient(host) ? 'transient' : 'substrate', ...known, ...storage, ...waiting };

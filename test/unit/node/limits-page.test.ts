@@ -59,7 +59,7 @@ import { MAX_CONNECTED_PEERS } from '../../../src/network/transport/http-transpo
 import { HOLD_MS, MAX_HELD, MAX_MUXES, READ_LIMITS } from '../../../src/network/transport/mux.js';
 import { MAX_QUEUED_REQUESTS } from '../../../src/network/transport/peer-link.js';
 import { MAX_FIRST_BYTES } from '../../../src/network/transport/tree-sockets.js';
-import { MAX_LINE_BYTES, MAX_NODES } from '../../../src/omega/root-list.js';
+import { MAX_NODES } from '../../../src/omega/root-list.js';
 import { MAX_CANDIDATES, MAX_DOCUMENT_BYTES, SOURCE_TIMEOUT_MS } from '../../../src/omega/sources.js';
 import { type Budgets, FULL_BUDGETS } from '../../../src/ports/budgets.js';
 import { MAX_PAGE_BYTES } from '../../../src/replication/pages.js';
@@ -92,6 +92,7 @@ import { MAX_UNSENT_QUESTIONS } from '../../../src/tree/transient/parent-request
 import { MAX_DIALS } from '../../../src/tree/transient/parent-search.js';
 import { MAX_DEPTH } from '../../../src/wire/cbor-stream.js';
 import { MAX_DIGEST_BUCKETS } from '../../../src/wire/node-info.js';
+import { MAX_LINE_BYTES } from '../../../src/wire/root-list-stamp.js';
 
 const MIB = 1024 * 1024;
 
