@@ -30,5 +30,5 @@ function textOf(url: string, { status, expires_unix_seconds: expiresS, nodes, un
       ? `${url} has a new root list, and is passing it on. The list names ${list}`
       : `${url} found no newer root list. Its list names ${list}`;
   if (unreached.length === 0) return result;
-  return `${result}. Nodes of 0.10.0 and upstream nodes must fetch it themselves: ${listed(unreached)}`;
+  return `${result}. It is not passed on to ${listed(unreached)} (0.10.0 or upstream), or to nodes attached there`;
 }

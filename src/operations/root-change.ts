@@ -97,7 +97,11 @@ export function oldRootsNote(known: readonly NodeReport[]): string {
   if (ids.length === 0) return '';
   const note = `; the old ${ids.length === 1 ? 'root' : 'roots'} ${listed(ids.sort(), MAX_OLD_ROOTS)} may stop now`;
   const behind = olderRootLists(known, believed)?.nodes ?? [];
-  const unreached = known.find(({ isSelf }) => isSelf)?.answer?.root_list?.unreached ?? [];
+  const unreached = running.flatMap(({ isSelf, isRoot, answer }) => {
+    // A parent without a list of its own passes none on.
+    if (answer?.root_list === undefined) return answer?.children ?? [];
+    return isSelf || isRoot ? (answer.root_list.unreached ?? []) : [];
+  });
   const doubtful = [...new Set([...behind, ...unreached])].filter((id) => !ids.includes(id) && !isRootId(known, id));
   return doubtful.length === 0 ? note : `${note}, but ${listed(doubtful.sort())} may not know the new roots yet`;
 }

@@ -177,6 +177,17 @@ test('a root of 0.10.0 is sent no list, and blocks `next` until it has fetched t
   );
 });
 
+test('`next` names a node whose parent cannot pass a list on', async () => {
+  const site = await network([1, 2, 3], [4]);
+  await site.join([5], { config: { network: 'public' }, seeds: [1] });
+  for (const machine of [1, 2, 3, 4]) void site.node(machine).core.tree.substrate.releaseChildren(0);
+  await site.join([6], ATTACHED);
+  await site.run(10);
+  await refresh(site, 1, [1, 2, 4]);
+  await site.run(10);
+  expect((await site.next(site.node(1))).detail).toMatch(/n3 may stop now, but n6 may not know the new roots yet$/);
+});
+
 test("a volunteer's forged lists cost few signature checks and no fetch, and delay no real list", async () => {
   const site = await network([1, 2, 3], [4, 5]);
   const forged = lineOf(site, [1, 2, 5], 9, OTHER_KEYS);

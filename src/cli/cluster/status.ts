@@ -97,7 +97,7 @@ function rootListText({ state, list, last_failure: failure, unreached }: NonNull
   return [
     end ? validity : state,
     ...(failure ? [`last failure: ${failure.code} from ${failure.source}`] : []),
-    ...(unreached ? [`not passed on to ${listed(unreached)} (0.10.0 or upstream)`] : []),
+    ...(unreached ? [`not passed on to ${listed(unreached)} (0.10.0 or upstream), or to nodes attached there`] : []),
   ].join('; ');
 }
 

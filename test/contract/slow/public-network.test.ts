@@ -19,8 +19,8 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-async function start(nodeId: string, adminToken?: string): Promise<RunningNode> {
-  const omega = { network: 'public', omegaFile, omegaPublicKeys: [encodeBase64(KEYS.publicKey)] } as const;
+async function start(nodeId: string, adminToken?: string, file = omegaFile): Promise<RunningNode> {
+  const omega = { network: 'public', omegaFile: file, omegaPublicKeys: [encodeBase64(KEYS.publicKey)] } as const;
   const cacheDir = join(folder, nodeId);
   const node = await startTestNode({ ...omega, cacheDir, nodeId, adminToken, recoveryIntervalMs: 500 });
   running.push(node);
@@ -85,4 +85,35 @@ test("a volunteer passes commands on to a root, which asks for the roots' admin 
 
   await Promise.all(roots.map(stopAndKeepPort));
   await expect(owner.removeNode('r1', { force: true })).rejects.toMatchObject(refusal(503, 'cannot reach any root'));
+});
+
+test('a refresh on one node changes the roots of all, and their lagging files block nothing', async () => {
+  const publish = (id: string, nodes: readonly RunningNode[], days: number): void => {
+    const addresses = nodes.map(({ port }) => `127.0.0.1:${port}`);
+    const expiresS = Math.floor(Date.now() / 1000) + days * DAY_S;
+    writeFileSync(join(folder, `${id}.list`), signedLine({ nodes: addresses, expiresS }));
+  };
+  const ids = ['a', 'b', 'c', 'd'];
+  const nodes = await Promise.all(ids.map((id) => start(id, TOKEN, join(folder, `${id}.list`))));
+  const [a, b] = nodes.map((node) => clientOf(node, TOKEN)) as [ApiClient, ApiClient];
+  await expect(a.refreshRoots()).rejects.toMatchObject(refusal(502, 'cannot read the file'));
+  for (const id of ids) publish(id, nodes.slice(0, 3), 1);
+  await Promise.all(nodes.map(({ ready }) => ready));
+  await expect.poll(() => b.next()).toMatchObject({ ok: true, detail: 'all 3 roots are ready' });
+  expect(await a.refreshRoots()).toMatchObject({ status: 'unchanged', unreached: [] });
+  await expect(clientOf(nodes[0] as RunningNode).refreshRoots()).rejects.toMatchObject({ meta: { status: 401 } });
+
+  publish('a', nodes.slice(1), 2);
+  await a.refreshRoots();
+  const mayStop = { ok: true, detail: 'all 3 roots are ready; the old root a may stop now' };
+  await expect.poll(() => b.next()).toMatchObject(mayStop);
+  await expect(b.refreshRoots()).rejects.toMatchObject(refusal(502, 'has already seen a newer list'));
+  expect(await b.next()).toMatchObject(mayStop);
+  await expect.poll(async () => (await b.status({ verbose: true })).older_root_list).toBeUndefined();
+});
+
+test('a node without a root list refuses a refresh', async () => {
+  const node = await startTestNode({});
+  running.push(node);
+  await expect(clientOf(node).refreshRoots()).rejects.toMatchObject(refusal(409, 'uses no root list'));
 });

@@ -349,3 +349,16 @@ describe('show --url', () => {
     });
   });
 });
+
+describe('refresh', () => {
+  const list = { expires_unix_seconds: 1_800_000_000, nodes: ['a:1', 'b:1'] };
+
+  test.each([
+    ['updated', [], 'has a new root list, and is passing it on. The list names 2 roots (a:1 and b:1)'],
+    ['unchanged', [], 'found no newer root list'],
+    ['updated', ['old'], 'It is not passed on to old (0.10.0 or upstream)'],
+  ])('reports the outcome: %s, %j', async (status, unreached, text) => {
+    const ran = await run({ answer: () => jsonAnswer({ ...list, status, unreached }) }, 'omega', 'refresh');
+    expect([ran.code, ran.stderr]).toEqual([0, expect.stringContaining(text)]);
+  });
+});
