@@ -85,6 +85,7 @@ export class FakeCluster {
     silent: { majorityIn: () => 'held' } satisfies Calls<'silent', 'majorityIn'>,
     quorums: { replicas: 1 } satisfies Calls<'quorums', 'replicas'>,
     formation: { doubt: undefined } satisfies Calls<'formation', 'doubt'>,
+    rootLists: { changes: { subscribe: () => undefined } },
     rooms: {
       of: (id) => (this.members.some((member) => member.id === id) ? this.rooms.get(id) : undefined),
     } satisfies Calls<'rooms', 'of'>,

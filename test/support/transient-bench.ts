@@ -285,6 +285,7 @@ export class TransientBench {
       state,
       members: { tooOld: this.tooOld },
       ttl: { parentSeconds: undefined },
+      rootLists: { keeper: undefined, lineFor: () => undefined, changes: { subscribe: () => undefined } },
       repair: { stalls: new Stalls(ports), missedWrites } as ClusterForChild['repair'],
       formation: formation as Formation,
       inbox: {

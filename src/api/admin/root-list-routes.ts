@@ -1,3 +1,4 @@
+import { whyNotServing } from '../../gossip/state/node-state.js';
 import { REFRESH_PATH } from '../../network/envelope/paths.js';
 import { replyJson, replyText } from '../../network/http/replies.js';
 import { FAULT_TEXT } from '../../omega/root-list.js';
@@ -23,7 +24,9 @@ export function rootListRoutes({ core }: AdminParts): AdminRoutes {
     if (failure !== undefined)
       return replyText(res, 502, `No usable root list from ${failure.source}: ${FAULT_TEXT[failure.code]}`);
     const list = roots.current();
-    if (list === undefined) return replyText(res, 503, 'This node is shutting down, or was removed');
+    // Such a node has stopped its refresher, so no source was asked.
+    if (list === undefined || whyNotServing(core.state.now) !== undefined)
+      return replyText(res, 503, 'This node is shutting down, or was removed');
     replyJson(res, 200, {
       status: list === before ? 'unchanged' : 'updated',
       expires_unix_seconds: list.expiresS,

@@ -15,6 +15,8 @@ import { Jobs } from '../../../src/jobs/jobs.js';
 import { BodyReader } from '../../../src/network/http/bodies.js';
 import { RequestAdmission } from '../../../src/network/http/request-admission.js';
 import type { RunningNode } from '../../../src/node/node.js';
+import { RootRefresher } from '../../../src/omega/refresher.js';
+import { RootListHolder } from '../../../src/omega/root-list.js';
 import { Invitations } from '../../../src/operations/invitations.js';
 import { ClusterOperations, type RemovalAnswer } from '../../../src/operations/operations.js';
 import type { ChangeOutcome } from '../../../src/wire/conditional-change.js';
@@ -490,6 +492,25 @@ describe('responses match the description for', () => {
     await callRelayed(504).finally(stopRoots);
     await Promise.all(ports.map(keepClosed));
     await callRelayed(503);
+  });
+
+  test('refreshing the root list', async () => {
+    await api.call(node.port, 'refreshRoots', 409);
+    const start = async (omegaList: string) => {
+      const omegaPublicKeys = [Buffer.from(KEYS.publicKey).toString('base64')];
+      const started = await startTestNode({ cacheDir: newCacheDir(), omegaList, omegaPublicKeys });
+      onTestFinished(() => started.stop());
+      return started.port;
+    };
+    await api.call(await start('not a list'), 'refreshRoots', 502);
+    const expiresS = Math.floor(Date.now() / 1000) + DAY_S;
+    const port = await start(signedLine({ nodes: [`127.0.0.1:${scripted.port}`], expiresS }));
+    await api.call(port, 'refreshRoots', 200);
+    await api.call(port, 'getTopology', 200);
+    answerWith(RootListHolder.prototype, 'current', () => undefined);
+    await api.call(port, 'refreshRoots', 503);
+    answerWith(RootRefresher.prototype, 'refresh', () => new Promise(() => undefined));
+    await api.call(port, 'refreshRoots', 504);
   });
 
   test('a request id that a different request has used', async () => {

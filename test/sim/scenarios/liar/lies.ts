@@ -1,5 +1,6 @@
 // One lie for each kind of message. The tables are records, so a new kind doesn't compile until it has an entry.
 
+import { formatHostPort } from '../../../../src/basics/address.js';
 import { candidateOf, type Frame } from '../../../../src/tree/frame.js';
 import { BRANCHES, DIGEST_BYTES } from '../../../../src/wire/key-space.js';
 import {
@@ -14,6 +15,7 @@ import { fitsPutsCbor } from '../../../../src/wire/puts-cbor.js';
 import { encodeReplicaRequest } from '../../../../src/wire/replica-codec.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply, ReplicaRequest } from '../../../../src/wire/requests.js';
 import type { VoteStep } from '../../../../src/wire/votes.js';
+import { DAY_S, OTHER_KEYS, signedLine } from '../../../support/root-lists.js';
 import { pick } from '../random.js';
 import { DAY_MS, ENCLAVE, type Inventions, LOCK } from './inventions.js';
 
@@ -245,6 +247,11 @@ export const FRAMES: Readonly<Record<Frame['type'], FrameLie>> = {
   ping: (lie, child, to) => ({ type: 'ping', message: MESSAGES.PING(lie, lie.one(child, lie.subject()), to) }),
   pong: (lie, child, to) => ({ type: 'pong', message: MESSAGES.PONG(lie, lie.one(child, lie.subject()), to) }),
   topology_sync: (lie, _, to) => ({ type: 'topology_sync', message: MESSAGES.SYNC(lie, lie.subject(), to) }),
+  roots: (lie) => {
+    const expiresS = Math.floor(lie.nowMs / 1000) + 365 * DAY_S;
+    const nodes = [formatHostPort(lie.root().address), 'liar.test:8080'];
+    return { type: 'roots', stamp: { expiresS, hash: 1 }, line: signedLine({ expiresS, nodes, keys: OTHER_KEYS }) };
+  },
   view: (lie) => ({ type: 'view', replicas: 1, members: [candidateOf(lie.subject())] }),
   ask: (lie, child) => {
     const body = encodeReplicaRequest(replicaRequest(lie, anyKind(lie, QUESTIONS), child));
