@@ -101,7 +101,7 @@ class StandIns(unittest.TestCase):
 
     def client(self, *urls: str, **options: Any) -> repram.Repram:
         """Returns a client that has made one call, by default with only the first member's URL."""
-        client = self.stack.enter_context(connect(urls or self.a.url, quorum=False, **options))
+        client = self.stack.enter_context(connect(urls or self.a.url, **options))
         client.get("k")
         return client
 
@@ -133,6 +133,18 @@ class Learning(StandIns):
                 return await client.get("k")
 
         self.assertEqual(asyncio.run(get_twice()), self.b.url)
+
+    def test_local_calls_use_only_the_given_urls(self) -> None:
+        client = self.client()
+        self.a.is_dead = self.c.is_dead = True
+        for _ in ("before the move", "after it"):
+            for call in (client.get, client.exists, lambda key, **options: client.put(key, 1, **options)):
+                self.assertRaises(repram.ClientError, call, "local", quorum=False)
+            self.assertEqual(client.get("k"), self.b.url)
+        self.a.is_dead, self.a.is_cut_off = False, True
+        self.assertEqual(client.get("local", quorum=False), self.a.url)
+        self.assertEqual(client.get("k"), self.b.url)
+        self.assertFalse(any("local" in request.path for request in self.b.requests))
 
     def test_prefers_a_given_url(self) -> None:
         client = self.client(self.a.url, self.c.url)
@@ -197,7 +209,7 @@ class Learning(StandIns):
             self.assertRaisesRegex(repram.BadUsage, "REPRAM_DISCOVER", connect)
 
     def test_a_token_over_http_needs_the_option(self) -> None:
-        self.assertIn("discover=True", self.assert_stays(self.client(token="secret")))
+        self.assertIn("'discover'", self.assert_stays(self.client(token="secret")))
         self.assertEqual(self.b.requests + self.c.requests, [])
 
     def test_checks_a_member_without_the_token(self) -> None:
@@ -232,8 +244,8 @@ class Learning(StandIns):
 
     def test_an_offline_write_counts_as_a_first_try_with_one_url(self) -> None:
         client = self.client()
-        self.a.is_cut_off = self.b.is_dead = self.c.is_dead = True
-        client.put("k", "offline")
+        self.a.is_cut_off = True
+        client.put("k", "offline", quorum=False)
         self.assertEqual([one.path for one in self.a.calls if one.method == "PUT"], ["/v1/data/k"])
 
     def test_a_cut_off_node_hears_that_its_write_is_repeated_elsewhere(self) -> None:
@@ -244,10 +256,10 @@ class Learning(StandIns):
         self.assertEqual([one.path for one in self.b.calls], ["/v1/data/k?failover=true"])
 
     def test_parses_lists(self) -> None:
-        found = list_in("t-1 id a%20b [::1]:1 Node:2 [::1]:1 +", "https://node:2")
+        found = list_in("t-1 id a%20b [::1]:1 Node:2 [::1]:1 +", "https")
         self.assertEqual(found, ("t-1", "id", "a b", "https://[::1]:1", ("https://node:2", "https://[::1]:1"), False))
         for line in ("", "t id e", "t id e a:1 b", "t id e a:1 b:99999", "t id e a:1 u@b:1", "t id e" + " a:1" * 2000):
-            self.assertIsNone(list_in(line, "http://a:1"), line)
+            self.assertIsNone(list_in(line, "http"), line)
 
 
 class Strays(StandIns):
@@ -286,11 +298,20 @@ class Strays(StandIns):
 
     def test_follows_a_whole_cluster_that_restarts(self) -> None:
         client = self.client()
-        for cluster, url in (("second", self.a.url), ("third", self.b.url)):
-            self.a.cluster = self.b.cluster = self.c.cluster = cluster
-            self.assertEqual(client.get("k"), url)
-            self.a.is_dead = self.c.is_dead = True
-            self.assertEqual(client.get("k"), self.b.url)
+        self.a.cluster = self.b.cluster = self.c.cluster = "second"
+        self.assertEqual(client.get("k"), self.a.url)
+        self.a.is_dead = self.c.is_dead = True
+        self.assertEqual(client.get("k"), self.b.url)
+        self.a.cluster = self.b.cluster = self.c.cluster = "third"
+        self.c.is_dead = False
+        self.assertEqual(client.get("k"), self.b.url)
+
+    def test_a_machine_that_has_left_is_not_followed_during_an_outage(self) -> None:
+        self.a.members = [self.b, self.c]
+        client = self.client()
+        self.restart_alone(self.a)
+        self.b.is_dead = self.c.is_dead = True
+        self.assertRaises(repram.NotReachable, client.get, "k")
 
     def test_follows_a_merge_that_reaches_its_own_node_first(self) -> None:
         client = self.client()

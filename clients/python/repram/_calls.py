@@ -89,6 +89,10 @@ class Calls:
         """Shown as the holder of this client's locks and the worker of its tasks."""
         return name_of(self._name)
 
+    @property
+    def is_local(self) -> bool:
+        return self.quorum is False
+
     def using(self, **options: Optional[bool]) -> Calls:
         """Like `under`, for the options `exact_ttl`, `quorum`, `hold` and `force`. `None` keeps our setting."""
         calls = self
@@ -243,11 +247,11 @@ class Calls:
             path = with_parameter(path, "cache=true")
         if self.force:
             path = with_parameter(path, "force=true")
-        if len(self.nodes.urls) > 1:
+        if len(self.nodes.urls_for(self.is_local)) > 1:
             # A cut-off node must know that this write may be repeated, and then deleted, elsewhere. Learned members
             # don't count until one answers, so that a client with one URL can create keys offline.
             path = with_parameter(path, "failover=true")
-        call = Call("PUT", path, self.open, body=self.encrypted(key, body), spent=spent)
+        call = Call("PUT", path, self.open, body=self.encrypted(key, body), spent=spent, is_local=self.is_local)
         call.stores, call.assumed_ttl = key, assumed_ttl(asked, is_exact)
         answer = await self.nodes.ask(call)
         self.nodes.is_upstream = answer.is_upstream_write
@@ -278,14 +282,14 @@ class Calls:
         return None if stored is None else self.decrypted(stored)
 
     async def info(self, key: str) -> Optional[KeyInfo]:
-        answer = await self.nodes.ask(Call("HEAD", self.read_path(key), self.open))
+        answer = await self.nodes.ask(Call("HEAD", self.read_path(key), self.open, is_local=self.is_local))
         if answer.status == 404:
             return None
         size, ttl, expires_in = map(answer.whole, ("content-length", "x-original-ttl", "x-remaining-ttl"))
         return KeyInfo(key, size, ttl, expires_in, answer.version)
 
     async def read_stored(self, key: str, limits: Optional[Limits] = None) -> Optional[Entry]:
-        answer = await self.nodes.ask(Call("GET", self.read_path(key), limits or self.open))
+        answer = await self.nodes.ask(Call("GET", self.read_path(key), limits or self.open, is_local=self.is_local))
         return None if answer.status == 404 else answer.entry(key)
 
     async def write(

@@ -162,6 +162,11 @@ def is_denial(error: ClientError) -> bool:
     return error.code in ("token_required", "forbidden", "not_allowed", "out_of_scope")
 
 
+def is_outage(error: ClientError) -> bool:
+    """Whether the node doesn't serve this client now, whatever the call."""
+    return isinstance(error, NotReachable) or error.code in ("unavailable", "token_required", "forbidden", "not_a_node")
+
+
 def final_denial(errors: Mapping[str, ClientError], served_by: Optional[str]) -> Optional[ClientError]:
     """
     Returns a node's rejection of the token, unless another node probably accepts the token and may recover. `errors`

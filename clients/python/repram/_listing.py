@@ -40,7 +40,8 @@ async def list_keys(
     cursor = {"cursor": after} if after else {}
     while True:
         path = calls.current(with_query("/v1/keys", prefix=prefix, limit=_KEYS_A_PAGE, **details, **cursor))
-        page = json.loads((await calls.nodes.ask(Call("GET", path, limits, is_optional=is_optional), urls)).body)
+        call = Call("GET", path, limits, is_optional=is_optional, is_local=calls.is_local)
+        page = json.loads((await calls.nodes.ask(call, urls)).body)
         items, next_cursor, arrived = page["keys"] or [], page.get("next_cursor"), now()
         if not isinstance(items, list):
             raise Refused("the server is not a REPRAM node: it did not return a list of keys", 200)

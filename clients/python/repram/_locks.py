@@ -34,7 +34,7 @@ def list_locks(calls: Calls, prefix: str, after: Optional[str]) -> AsyncGenerato
 async def _pages(calls: Calls, prefix: str, cursor: Optional[str]) -> AsyncGenerator[LockInfo, None]:
     while True:
         path = calls.current(with_query("/v1/locks", prefix=prefix, cursor=cursor))
-        page = json.loads((await calls.nodes.ask(Call("GET", path, calls.open))).body)
+        page = json.loads((await calls.nodes.ask(Call("GET", path, calls.open, is_local=calls.is_local))).body)
         for item in page["locks"]:
             if stored := entry_in(item) or await calls.read_stored(item["key"]):
                 yield _lock_in(calls, stored, item["waiting"])

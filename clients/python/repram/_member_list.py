@@ -31,12 +31,11 @@ class MemberList(NamedTuple):
         return self.cluster, self.enclave
 
 
-def list_in(line: str, url: str) -> Optional[MemberList]:
-    """Returns `None` if the line is malformed. The members get the scheme of `url`, which has sent the line."""
+def list_in(line: str, scheme: str) -> Optional[MemberList]:
+    """Returns `None` if the line is malformed."""
     found = _LINE.fullmatch(line) if len(line) <= _MAX_LINE else None
     if found is None:
         return None
-    scheme = url.partition(":")[0]
     try:
         own, *urls = (base_url(f"{scheme}://{address}") for address in found[4].split())
     except BadUsage:
@@ -48,6 +47,10 @@ def may_be_direct(url: str) -> bool:
     """Whether requests go straight to the URL's host and port, and have a node's own paths."""
     place = urllib.parse.urlsplit(url)
     return place.path == "" and proxy_for(place) is None
+
+
+def host_and_port(url: str) -> str:
+    return url.partition("://")[2]
 
 
 def port_of(url: str) -> str:

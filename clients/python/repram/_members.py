@@ -13,13 +13,16 @@ from typing import Callable, Dict, List, Optional, Set, Tuple
 from ._clock import now
 from ._errors import ClientError, NotReachable
 from ._io import in_background
-from ._member_list import MemberList, addresses_of, list_in, may_be_direct, port_of
+from ._member_list import MemberList, addresses_of, host_and_port, list_in, may_be_direct, port_of
 from ._request import Answer
 
 # Seconds until a DNS lookup that has failed or hangs is repeated.
 _LOOKUP_REST = 5
 
-_HINT = "the cluster has other members, but over http a client with a token uses them only with discover=True"
+_HINT = (
+    "the cluster has other members, but over http a client with a token uses them only if the option 'discover' or "
+    "REPRAM_DISCOVER is true"
+)
 
 
 class Members:
@@ -39,6 +42,8 @@ class Members:
         self.is_on = discover is not False
         # The members that the client may use beside its given URLs.
         self.learned: Tuple[str, ...] = ()
+        # One https URL is enough, so that a client never leaves TLS.
+        self._scheme = "https" if any(url.startswith("https:") for url in given) else "http"
         # Only TLS proves who answers at a learned address, which then gets the token.
         self._needs_tls = has_token and not discover
         self._is_withheld = False
@@ -55,9 +60,9 @@ class Members:
         # The URLs that have named a cluster since the last failure.
         self._checked: Set[str] = set()
         self._is_in_doubt = False
-        # What each stray named while our cluster was still running.
-        self._rejected: Dict[str, Tuple[str, str]] = {}
-        # The first list without a given URL, under the key 0. `setdefault` lets only one thread warn.
+        # The URLs that have named another cluster while ours was running.
+        self._rejected: Set[str] = set()
+        # Has the key 0 from the warning until a given URL is listed again. `setdefault` lets only one thread warn.
         self._warned: Dict[int, object] = {}
 
     def tag_for(self, url: str) -> str:
@@ -76,14 +81,14 @@ class Members:
         self._checked.add(url)
 
     def heard_list(self, url: str, line: str) -> None:
-        found = list_in(line, url)
+        found = list_in(line, self._scheme)
         if found is None:
             return
         self._named[url] = found.place
         self._checked.add(url)
         if not may_be_direct(url) or port_of(url) != port_of(found.own):
             self._ignore(url, found)
-        elif found.own in (url, self._direct.get(url)):
+        elif host_and_port(url) == host_and_port(found.own) or found.own == self._direct.get(url):
             self._take(url, found)
         elif now() >= self._looked_up_at.get(url, -inf) + _LOOKUP_REST:
             self._looked_up_at[url] = now()
@@ -106,6 +111,7 @@ class Members:
         self._indirect.discard(url)
         if self._list is not None and self._list.place != found.place:
             return
+        self._rejected.discard(url)
         # The other nodes must send their lists again, because this one may be out of date by then.
         self._tags = {other: tag for other, tag in self._tags.copy().items() if other in self._indirect}
         self._tags[url] = found.tag
@@ -119,7 +125,9 @@ class Members:
         self._list, self.learned = found, others
         if on_list := self._on_list():
             on_list()
-        if found.is_complete and own.isdisjoint(found.urls) and not self._warned:
+        if url in self.given and found.own in found.urls:
+            self._warned.clear()
+        elif found.is_complete and own.isdisjoint(found.urls) and not self._warned:
             in_background(partial(self._warn_if_left_behind, found))
 
     def _warn_if_left_behind(self, found: MemberList) -> None:
@@ -127,8 +135,8 @@ class Members:
             token = object()
             if self._warned.setdefault(0, token) is token:
                 logging.getLogger("repram").warning(
-                    "repram: none of this client's URLs is a member of its cluster any more, so the program's next "
-                    "start would fail; the members are now %s",
+                    "repram: none of this client's URLs is a member of the cluster any more; unless one comes back, "
+                    "the next start needs these members: %s",
                     ",".join(found.urls),
                 )
 
@@ -149,8 +157,10 @@ class Members:
 
     def needs_check(self, url: str, current: str) -> bool:
         """`current` is the node that calls use now."""
-        if url not in self.given or current not in self.given:
-            return url != current or url not in self._checked or not self.is_ours(url)
+        if url not in self.given and url != current:
+            return True
+        if current not in self.given:
+            return url not in self._checked or not self.is_ours(url)
         is_unclear = (self._is_in_doubt and url not in self._checked) or self.is_stray(url)
         return is_unclear and bool(self.witnesses(url))
 
@@ -166,12 +176,16 @@ class Members:
         found = self._list
         return [member for member in found.urls if member not in (url, self._direct.get(url))] if found else []
 
-    def may_follow(self, url: str, current: str) -> bool:
-        """A client that has moved to a learned address follows only that node, and only once it has an id."""
-        named = self._named.get(url, ("", ""))
-        if self._rejected.get(url) == named:
-            return False
-        return url in self.given if current in self.given else (url == current and named[0] != "")
+    def has_replaced_ours(self, url: str, has_moved: bool) -> bool:
+        """
+        Call this if no witness names our cluster. They may only be unreachable, so one of them must share the stray's
+        new id. That isn't needed for a given URL that was a member to the end, unless the client `has_moved` away.
+        """
+        found, named = self._list, self._named.get(url, ("", ""))
+        if named[0] and any(self._named.get(other) == named for other in self.witnesses(url)):
+            return True
+        is_listed = found is not None and self._direct.get(url, url) in found.urls
+        return is_listed and not has_moved and url not in self._rejected
 
     def follow(self, url: str) -> None:
         """Accepts the stray's cluster, because no member names the old one: it has merged or restarted."""
@@ -187,12 +201,15 @@ class Members:
 
     def reject(self, url: str) -> None:
         """Remembers the stray, so that it can't win the client back during a later outage."""
-        named = self._named.get(url, ("", ""))
-        if named[0]:
-            self._rejected[url] = named
+        # A node without an id may only be starting.
+        if self._named.get(url, ("", ""))[0] and url in self.given and url not in self._rejected:
+            self._rejected.add(url)
+            logging.getLogger("repram").warning(
+                "repram: %s now belongs to a different cluster, so this client doesn't use it", url
+            )
 
     def rejection(self, url: str) -> NotReachable:
-        return NotReachable(f"{url} is not in this client's cluster and enclave now, so the client doesn't use it")
+        return NotReachable(f"{url} is no longer in this client's cluster, so the client doesn't use it")
 
     def explain(self, error: ClientError) -> None:
         """Names the option, if the members might have served the call."""
@@ -201,7 +218,7 @@ class Members:
             error.args = (f"{error} ({_HINT})",)
 
     def prune(self, kept: Set[str]) -> None:
-        for table in (self._tags, self._direct, self._looked_up_at, self._named, self._rejected):
+        for table in (self._tags, self._direct, self._looked_up_at, self._named):
             for url in set(table.copy()) - kept:
                 table.pop(url, None)
         self._indirect &= kept

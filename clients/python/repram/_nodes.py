@@ -193,6 +193,11 @@ class Nodes:
                 table.pop(url, None)
         self._path_only = {entry for entry in self._path_only.copy() if entry[0] in kept}
 
+    def urls_for(self, is_local: bool) -> Tuple[str, ...]:
+        """A local call uses only the given URLs."""
+        urls, given = self.urls, self.members.given
+        return tuple(url for url in urls if url in given) if is_local and len(urls) > len(given) else urls
+
     def _spares(self, but: Collection[str]) -> List[str]:
         return [url for url in self.members.learned if url not in but and url not in self.urls]
 
@@ -226,10 +231,11 @@ class Nodes:
         is_returning = self.urls[0] not in members.given
         if members.is_ours(url) or not (members.is_stray(url) or is_returning or url not in members.given):
             return
-        if members.may_follow(url, self.urls[0]):
-            if await self._find_member(members.witnesses(url), limits) is None:
+        if url in members.given or url == self.urls[0]:
+            if await self._find_member(members.witnesses(url), limits) is not None:
+                members.reject(url)
+            elif members.has_replaced_ours(url, is_returning):
                 return members.follow(url)
-            members.reject(url)
         # Another call may have followed the new id meanwhile.
         if not members.is_ours(url):
             raise members.rejection(url)
@@ -303,25 +309,23 @@ class Nodes:
                 return self.identities.of[url].cluster, self.identities.enclave.of[url]
         return None
 
-    async def better_than(self, url: str, limits: Limits) -> Optional[str]:
+    async def better_than(self, url: str, limits: Limits, is_local: bool = False) -> Optional[str]:
         """Returns a node to use instead of `url`, which is cut off, or `None` if none is better for now."""
         ago = now() - self._search_failed
-        if not self.can_fail_over or ago < _REST:
+        others = [other for other in self.urls_for(is_local) if other != url]
+        spares = [] if is_local else self._spares([url])
+        if not (others or spares) or ago < _REST:
             return None
         search = self._search
         if search is None or not search.is_running:
-            others = [other for other in self.urls if other != url]
-            spares = self._spares([url])
-            if not (others or spares):
-                return None
             search = self._search = _Search(others, self._is_with_majority, self._searched, spares)
         if ago < _DOUBT:
             return None
         await limits.io.wait(search.ended, min(search.until, limits.until) - now())
         if search.found is None:
             self.was_no_better()
-        # A shared search may have been started because of another node.
-        return None if search.found == url else search.found
+        # A shared search may have been started because of another node, or for a call that isn't local.
+        return search.found if search.found in others or search.found in spares else None
 
     def cut_off_node(self) -> Optional[str]:
         """Returns a node that has just said that it is cut off. Sends no request."""
@@ -358,6 +362,13 @@ class Nodes:
         self.urls = (url, *(other for other in before if other != url and other in given))
         if before[0] != url and not (url in given and before[0] in given):
             self._update_members()
+
+    def _prefer_for(self, call: Call, url: str) -> None:
+        """A local call must not take the other calls away from a learned member."""
+        first, given = self.urls[0], self.members.given
+        self._prefer(url)
+        if call.is_local and url in given and first not in given:
+            self._prefer(first)
 
     def move(self, silent: str, responding: str) -> None:
         first = next((url for url in self.urls if url != silent), None)
@@ -411,22 +422,23 @@ class Nodes:
         end = call.clock.now() + max(self.timeout - call.spent, min(self.timeout, _LEAST_LEFT))
         if not self.identities.is_chosen:
             await self.choose_cluster(call.limits)
-        preferred = self.urls[0]
+        preferred = self.urls_for(call.is_local)[0]
         retries = Retries(self, call, urls, end)
         try:
             url, answer = await retries.run()
         except ClientError as error:
-            self.members.explain(error)
+            if not call.is_local:
+                self.members.explain(error)
             raise
         self.served_by = url
         # A late answer from the node that we preferred at the start must not undo a move that happened since.
         if url != preferred or url in retries.errors:
-            self._prefer(url)
+            self._prefer_for(call, url)
         is_cut_off = answer.is_cut_off
         # A node whose peers refuse connections answers 202 before it knows that it is cut off.
         if (is_cut_off or answer.is_unconfirmed) and urls is None:
             answer = await self._leave(url, call, answer, retries.end)
-            if is_cut_off and self.urls[0] == url:
+            if is_cut_off and self.urls_for(call.is_local)[0] == url:
                 self._warn_of_cut_off(url, call)
         return answer
 
@@ -444,14 +456,14 @@ class Nodes:
         Moves to a node that can reach a majority, and repeats the call there if `answer` may be stale or unconfirmed.
         Returns `answer` if no node does better.
         """
-        better = await self.better_than(url, call.limits)
+        better = await self.better_than(url, call.limits, call.is_local)
         if better is None:
             return answer
         try:
             if call.is_worth_repeating(answer) and call.clock.now() < end:
                 await self._announce_repeat(url, call)
                 _, answer = await Retries(self, call, [better], end, comes_back=False).run()
-            self._prefer(better)
+            self._prefer_for(call, better)
         except ClientError:
             self.was_no_better()
         return answer

@@ -119,6 +119,8 @@ class Call:
     """'counters' or 'queues'. The voters decide these calls, and upstream nodes don't have them."""
     is_optional: bool = False
     """The caller can do without the answer, so the call doesn't wait for a busy node that is cut off."""
+    is_local: bool = False
+    """The caller has asked for one node's copy, so the call goes only to the given URLs."""
     sent_to: str = ""
     sent_at: float = 0
     """Where and when the request was last sent."""

@@ -19,6 +19,7 @@ from ._errors import (
     final_denial,
     is_block,
     is_denial,
+    is_outage,
     is_passing,
     is_unsuitable,
     may_have_happened,
@@ -54,6 +55,7 @@ class Sender(Protocol):
     unconfirmed: UnconfirmedWrites
     served_by: Optional[str]
 
+    def urls_for(self, is_local: bool) -> Tuple[str, ...]: ...
     def attempt(self, url: str, call: Call, end: float, stays: bool) -> Attempt: ...
     def avoid(self, url: str) -> None: ...
     async def denied_by(self, url: str, limits: Limits) -> None: ...
@@ -95,8 +97,10 @@ class Retries:
         self._call = call
         self._kind = call.kind
         # The nodes to try, each with its earliest start.
-        self._queue = [(0.0, url) for url in (nodes.urls if urls is None else urls)]
-        self._takes_any = urls is None
+        self._queue = [(0.0, url) for url in (nodes.urls_for(call.is_local) if urls is None else urls)]
+        self._takes_any = urls is None and not call.is_local
+        # The client may leave this node for a learned member, but a local call can't follow.
+        self._is_bound = urls is None and call.is_local and len(self._queue) == 1
         # The client's order of nodes when the queue was last sorted.
         self._order: Tuple[str, ...] = ()
         self._has_moved = False
@@ -157,7 +161,7 @@ class Retries:
             left = self.end - asked
             share = max(left / (len(queue) + 1), min(left, self._least_share)) + call.waits
             # A long poll lasts long enough for the nodes that have failed to return.
-            stays = self._has_moved and not (queue or call.waits or self._was_denied)
+            stays = self._is_bound or (self._has_moved and not (queue or call.waits or self._was_denied))
             attempt = self._nodes.attempt(url, call, asked + share, stays)
             attempt.needs_new_connection = faults[-1:] == ["broken"]
             attempt.add_age = self._add_age
@@ -326,8 +330,8 @@ class Retries:
         if first not in tried and first not in untried:
             queue.insert(0, (0, first))
             return
-        is_down = isinstance(error, NotReachable) or error.code == "unavailable" or nodes.liveness[url].is_cut_off
-        if is_down and is_passing(error) and not (may_be_stale or untried) and call.clock.now() < self.end:
+        is_down = is_outage(error) or (nodes.liveness[url].is_cut_off and is_passing(error))
+        if is_down and not (may_be_stale or untried) and call.clock.now() < self.end:
             spare = await nodes.find_spare(tried, call.limits)
             if spare is not None:
                 queue.insert(0, (0, spare))

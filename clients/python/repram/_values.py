@@ -70,6 +70,7 @@ async def _items(calls: Calls, keys: List[str]) -> List[Any]:
     """Returns an item for each key that may exist."""
     body = json.dumps({"keys": keys}).encode()
     call = Call("POST", calls.current("/v1/read"), calls.open, {"Content-Type": "application/json"}, body)
+    call.is_local = calls.is_local
     try:
         answer = await calls.nodes.ask(call)
     except Refused as error:

@@ -51,6 +51,7 @@ async def wait(calls: Calls, key: str, timeout: Optional[Duration], after: Optio
         nonlocal status
         # Drop the ETag once the value is deleted, or the node would return 404 immediately instead of waiting.
         call = value_poll(calls, key, None if status == 404 else known)
+        call.is_local = calls.is_local
         # The value is often there already, and a plain read notices a dropped connection sooner.
         is_first = status is None
         held = None if is_first else await waiting.hold(call, seconds, waiting.end)

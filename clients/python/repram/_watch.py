@@ -12,7 +12,17 @@ from typing import Any, AsyncGenerator, Dict, List, Mapping, Optional, Set, Tupl
 from ._arguments import Duration, end_after, is_zero, path_of, utf8
 from ._calls import Calls
 from ._clock import now
-from ._errors import Busy, ClientError, Ended, NotReachable, final_denial, is_denial, is_passing, is_unsuitable
+from ._errors import (
+    Busy,
+    ClientError,
+    Ended,
+    NotReachable,
+    final_denial,
+    is_denial,
+    is_outage,
+    is_passing,
+    is_unsuitable,
+)
 from ._failures import unknown_call, unreachable
 from ._io import Limits, closing
 from ._listing import aged, list_keys, with_query
@@ -177,13 +187,14 @@ class _Watch:
             raise error
         if not _has_all(self._errors, nodes.urls):
             return
-        if self._was_denied and (denial := final_denial(self._errors, self._last[0] if self._last else None)):
-            raise denial
         # A stream that breaks says little about its node, so that node gets another try first.
-        is_down = isinstance(error, NotReachable) or error.code == "unavailable"
-        if is_down and not self._was_listening:
+        if is_outage(error) and not self._was_listening:
             resting = [other for other, at in ready.items() if at > now()]
-            self._better = await nodes.find_spare(resting, self._limits)
+            denying = [other for other, failure in self._errors.items() if is_denial(failure)]
+            self._better = await nodes.find_spare(resting + denying, self._limits)
+        may_be_final = self._was_denied and self._better is None
+        if may_be_final and (denial := final_denial(self._errors, self._last[0] if self._last else None)):
+            raise denial
 
     async def snapshot(self) -> AsyncGenerator[Change, None]:
         """Reports the existing values from one listing, without opening a stream."""
