@@ -47,7 +47,7 @@ class CutOff(unittest.TestCase):
         self.assertEqual(connect(URLS).wait("py/there", 10).text(), "x")
         self.assertEqual(next(connect(URLS).watch("py/", existing=True, timeout=10)).key, "py/there")
         connect(URLS).create("py-created", "x")
-        self.assertEqual([connect(url).get("py-created") for url in URLS], [None, "x"])
+        self.assertEqual([connect(url, discover=False).get("py-created") for url in URLS], [None, "x"])
 
     @mock.patch("repram._liveness.LEAVE", 20)
     def test_stays_and_rests_if_no_node_is_better(self):
@@ -283,7 +283,7 @@ class HungNode(unittest.TestCase):
 
     def test_claim_is_lost_if_it_cannot_be_renewed(self):
         os.kill(NODES[2]["pid"], signal.SIGCONT)
-        client = connect(URLS[2])
+        client = connect(URLS[2], discover=False)
         began = time.monotonic()
         held = client.claim("hanging", ttl=1)
         os.kill(NODES[2]["pid"], signal.SIGSTOP)

@@ -96,8 +96,10 @@ class _Search:
         self.urls = urls
         self.found: Optional[str] = None
         self.ended = threading.Event()
-        # A check can be stuck in a DNS lookup, and a forked child has none of the threads.
+        # A check can be stuck in a DNS lookup.
         self.until = now() + _READY + TICK
+        # A forked child has none of the threads.
+        self._pid = os.getpid()
         self._left = len(urls) + len(spares)
         self._lock = threading.Lock()
         self._on_end = on_end
@@ -111,7 +113,7 @@ class _Search:
 
     @property
     def is_running(self) -> bool:
-        return not self.ended.is_set() and now() < self.until
+        return not self.ended.is_set() and now() < self.until and self._pid == os.getpid()
 
     def _ask(self, url: str, check: Callable[[str], bool]) -> None:
         is_good = check(url)
