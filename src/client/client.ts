@@ -1,4 +1,5 @@
 import { checkPrefix, dataPath, flag, queueName, type RequestBody, tagOf, waitingMs } from './arguments.js';
+import { takesAnyCopy } from './calls/any-copy.js';
 import { type Acquired, type Caller, Claimant, type ClaimContext } from './calls/claims.js';
 import { type ChangeCall, Changes, marksOf } from './calls/conditional.js';
 import { type Kept, keep } from './calls/keep.js';
@@ -177,8 +178,9 @@ export class Client extends Reader implements Repram {
   }
 
   /** For waits and for reads of many keys. They have no stricter form than the default. */
-  #readingOf(options: ReadOptions): { readonly isCurrent: boolean; readonly signal: AbortSignal | undefined } {
-    return { isCurrent: this.#quorumOf(options) !== false, signal: options.signal };
+  #readingOf(options: ReadOptions): { readonly isCurrent?: boolean; readonly signal: AbortSignal | undefined } {
+    const { signal } = options;
+    return takesAnyCopy(options) ? { signal } : { isCurrent: this.#quorumOf(options) !== false, signal };
   }
 
   #listQuery(method: string, prefix: string, options: KeysOptions, ...more: readonly string[]): ListQuery {
@@ -390,7 +392,8 @@ export class Client extends Reader implements Repram {
 
   #read(method: 'GET' | 'HEAD', name: string, key: string, options: ReadOptions = {}): Promise<ClientAnswer> {
     this.#waits.checkCall(name, options, ['quorum', 'signal']);
-    return this.#values.askOne(method, key, { quorum: this.#quorumOf(options), signal: options.signal });
+    const read = { quorum: this.#quorumOf(options), isAnyCopy: takesAnyCopy(options), signal: options.signal };
+    return this.#values.askOne(method, key, read);
   }
 
   wait(key: string, options?: WaitOptions & { readonly for?: undefined }): Promise<Entry>;

@@ -22,7 +22,8 @@ const UNSUPPORTED: readonly number[] = [403, 404, 405];
 /** A key with whatever the node sent about it. `undefined` stands for a key that has no value. */
 type Item = string | ValueMetadata | undefined;
 
-type OneRead = ReadOptions & Pick<NodeRequest, 'timeoutMs'>;
+/** For `isAnyCopy`, see `fromAnyCopy`. */
+type OneRead = ReadOptions & Pick<NodeRequest, 'timeoutMs'> & { readonly isAnyCopy?: boolean };
 
 type Limits = Pick<ListQuery, 'signal' | 'urls' | 'isCurrent'>;
 
@@ -53,8 +54,13 @@ export class Values {
     return new ReadEntry(key, answer, this.#cipher && (await this.#cipher.decrypt(key, answer.bytes)));
   }
 
-  askOne(method: 'GET' | 'HEAD', key: string, { quorum, signal, timeoutMs }: OneRead): Promise<ClientAnswer> {
-    const [isQuorum, isCurrent] = [quorum === true, quorum === undefined];
+  askOne(
+    method: 'GET' | 'HEAD',
+    key: string,
+    { quorum, isAnyCopy, signal, timeoutMs }: OneRead,
+  ): Promise<ClientAnswer> {
+    const isQuorum = quorum === true;
+    const isCurrent = isAnyCopy ? undefined : quorum === undefined;
     const path = dataPath(key) + (isQuorum ? '?consistency=quorum' : '');
     return this.#nodes.ask({ method, path, value: { key, isQuorum }, isCurrent, signal, timeoutMs });
   }

@@ -36,7 +36,7 @@ export interface NodeRequest {
   readonly list?: ListCall;
   /** Replaces the client's own numbering, so that a list and its keys can share one id. */
   readonly requestId?: string;
-  /** Makes a read see every confirmed change. See `CURRENT_PARAMETER`. */
+  /** Makes a read see every confirmed change. See `CURRENT_PARAMETER`. `isLocal` tells false from unset. */
   readonly isCurrent?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
   /** Overrides the client's timeout. */

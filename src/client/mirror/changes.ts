@@ -1,3 +1,4 @@
+import { fromAnyCopy } from '../calls/any-copy.js';
 import { isPassing } from '../errors.js';
 import { onAbort, pause } from '../time.js';
 import type { Change, Entry, Repram, WatchOptions } from '../types.js';
@@ -138,7 +139,7 @@ export class CopyChanges {
 
   async *#fromCluster(): AsyncGenerator<Change, void, undefined> {
     const [{ client }, signal] = [this.#mirror, this.#signal];
-    const present = new Set(await client.keys(this.#prefix, { signal, quorum: false }));
+    const present = new Set(await client.keys(this.#prefix, fromAnyCopy({ signal })));
     for (const key of this.#known.keys()) if (!present.has(key)) yield this.#gone(key) as Change;
     for await (const change of client.watch(this.#prefix, { ...this.#options, existing: true, signal })) {
       const isKnown = change.kind === 'written' && this.#known.get(change.key)?.info.version === change.version;

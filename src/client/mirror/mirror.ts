@@ -1,5 +1,6 @@
 import { compareKeys } from '../../basics/text.js';
 import { checkOptions, checkPrefix, dataPath, wholeNumber } from '../arguments.js';
+import { fromAnyCopy } from '../calls/any-copy.js';
 import { listing } from '../calls/keys.js';
 import { endableWatch } from '../calls/watch.js';
 import type { Cipher } from '../cipher.js';
@@ -111,7 +112,7 @@ export class PrefixMirror extends Reader implements Mirror {
     await this.#follower.settle(keys, options.signal);
     const found = keys.map((key) => this.#find(key));
     const others = keys.filter((_, at) => lacksValue(found[at] as Found));
-    const fetched = this.#client.readEach(others, local(options))[Symbol.asyncIterator]();
+    const fetched = this.#client.readEach(others, fromAnyCopy(options))[Symbol.asyncIterator]();
     for (const held of found)
       yield lacksValue(held) ? (await fetched.next()).value : await this.#entryOf(held, 'tryDecrypt');
   }
@@ -119,7 +120,7 @@ export class PrefixMirror extends Reader implements Mirror {
   keys(prefix: string = this.prefix, options: KeysOptions = {}): Listing<string> {
     checkPrefix('keys', prefix);
     this.#checkCall('keys', options, ['after', 'quorum', 'signal']);
-    const rest = (after: string | undefined) => this.#client.keys(prefix, local({ ...options, after }));
+    const rest = (after: string | undefined) => this.#client.keys(prefix, fromAnyCopy({ ...options, after }));
     return listing(() => this.#pages(prefix, options, (infos) => infos.map(({ key }) => key), rest));
   }
 
@@ -128,7 +129,7 @@ export class PrefixMirror extends Reader implements Mirror {
   list(prefix: string = this.prefix, options: ListOptions = {}): Listing<KeyInfo> {
     checkPrefix('list', prefix);
     this.#checkCall('list', options, ['after', 'values', 'quorum', 'signal']);
-    const rest = (after: string | undefined) => this.#client.list(prefix, local({ ...options, after }));
+    const rest = (after: string | undefined) => this.#client.list(prefix, fromAnyCopy({ ...options, after }));
     const itemsOf = (infos: KeyInfo[]) => (options.values ? this.#withValues(infos, options) : infos);
     return listing(() => this.#pages(prefix, options, itemsOf, rest));
   }
@@ -153,7 +154,7 @@ export class PrefixMirror extends Reader implements Mirror {
 
   readonly #loadEntry: Watched['entryOf'] = async (held, signal) => {
     if (held.value !== undefined) return this.#entryOf(held, 'tryDecrypt');
-    for await (const entry of this.#client.readEach([held.info.key], local({ signal }))) return entry;
+    for await (const entry of this.#client.readEach([held.info.key], fromAnyCopy({ signal }))) return entry;
     return undefined;
   };
 
@@ -185,14 +186,15 @@ export class PrefixMirror extends Reader implements Mirror {
     return !this.#follower.unconfirmedUnder(prefix).some((key) => this.#follower.lacksOwnChange(key));
   }
 
+  /** If the copy can't answer, a node's own copy does, so that a mirror works without a majority. */
   protected async readEntry(name: string, key: string, options: ReadOptions = {}): Promise<Entry | undefined> {
     const found = await this.#read(name, key, options);
-    return lacksValue(found) ? this.#client.getEntry(key, local(options)) : this.#entryOf(found, 'decrypt');
+    return lacksValue(found) ? this.#client.getEntry(key, fromAnyCopy(options)) : this.#entryOf(found, 'decrypt');
   }
 
   async #readInfo(name: string, key: string, options: ReadOptions = {}): Promise<KeyInfo | undefined> {
     const found = await this.#read(name, key, options);
-    if (found === 'unknown') return this.#client.getInfo(key, local(options));
+    if (found === 'unknown') return this.#client.getInfo(key, fromAnyCopy(options));
     return found === 'absent' ? undefined : infoNow(found);
   }
 
@@ -226,11 +228,6 @@ export class PrefixMirror extends Reader implements Mirror {
     this.#closed.signal.throwIfAborted();
     checkOptions(method, options, allowed);
   }
-}
-
-/** If the copy can't answer, the node's own copy does, so that a mirror works without a majority. */
-function local<Options extends ReadOptions>(options: Options): Options {
-  return { ...options, quorum: options.quorum ?? false };
 }
 
 function lacksValue(found: Found): boolean {

@@ -79,6 +79,19 @@ test('a stream of changes learns of members that join while it is open', async (
   expect((await next).value).toMatchObject({ key: 'key/2' });
 });
 
+test('a mirror follows, also with the reads that its copy cannot answer', async () => {
+  const [a, b] = await nodes.substrates('a', 'b', 'c');
+  await a.client.put('outside', 'value');
+  const mirror = clientOf(urlOf(a)).client.mirror('key/');
+  await mirror.ready();
+  await stopAndKeepPort(a);
+  await b.client.put('key/1', 'value');
+  await expect.poll(() => mirror.get('key/1')).toBe('value');
+  expect(await mirror.get('outside')).toBe('value');
+  expect([...(await mirror.getMany(['outside'])).keys()]).toEqual(['outside']);
+  expect(await mirror.keys('out')).toEqual(['outside']);
+});
+
 test('a client learns from the redirect of a replaced node', async () => {
   const replaced = await startReplaced();
   onTestFinished(replaced.stop);
