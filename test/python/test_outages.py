@@ -288,7 +288,7 @@ class Outages(unittest.TestCase):
 
     def test_a_cancelled_wait_ends_on_the_node(self):
         async def main(polled):
-            async with connect_async(URLS[0]) as client:
+            async with connect_async(URLS[0], discover=False) as client:
                 # The second wait keeps the session open.
                 waits = [asyncio.ensure_future(client.wait(secrets.token_hex(8))) for _ in range(2)]
                 for _ in waits:
