@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test, vi } from 'vitest';
 import type { SimNode } from './world/node.js';
 import { startUpstream } from './world/upstream-host.js';
 import { startMany, World } from './world/world.js';
@@ -22,6 +22,19 @@ const remove = (at: SimNode, target: SimNode, force = false) => {
 
 const operationsOf = (node: SimNode) =>
   node.core.operations.all().map(({ kind, target, state }) => [kind, target, state]);
+
+test('the last node removes a stopped seed, although it keeps dialling that address', async () => {
+  world = new World(7);
+  const [seed, last] = (await startMany(world, 2)) as SimNode[];
+  await world.run(5 * SECOND_MS);
+  void world.leave(seed);
+  await world.run(2 * SECOND_MS);
+  // A real transport has an entry for every address that it has just dialled.
+  vi.spyOn(last.core.cluster.roster, 'disconnect').mockReturnValue(true);
+  expect(await remove(last, seed)).toMatchObject({ kind: 'accepted' });
+  await world.run(5 * SECOND_MS);
+  expect(operationsOf(last)).toContainEqual(['remove', seed.id, 'done']);
+});
 
 describe('removing a permanently dead node', () => {
   test.each([0, 1, 2, 20])(
