@@ -17,6 +17,7 @@ import { restart } from './drills/membership/restart.js';
 import { SEED_DRILLS } from './drills/membership/seeds.js';
 import { changes } from './drills/operations/changes.js';
 import { heal, healDisturbed } from './drills/operations/heal.js';
+import { machines } from './drills/operations/machines.js';
 import { moveCrashes, moveLoad } from './drills/operations/moves.js';
 import { tasks } from './drills/operations/tasks.js';
 import { upgrade } from './drills/operations/upgrade.js';
@@ -49,6 +50,7 @@ const ALL: readonly Drill[] = [
   healDisturbed,
   moveCrashes,
   moveLoad,
+  machines,
   soak,
   tasks,
   queue,

@@ -133,6 +133,7 @@ const DEFAULTS = {
   'heal-disturbed': { runs: '1' },
   'move-crashes': { runs: '1' },
   'move-load': { runs: '1', keys: '100000', rate: '500' },
+  machines: {},
   soak: { minutes: '20' },
   tasks: { nodes: '5', keys: '10000' },
   queue: { keys: '1000000', rate: '1700' },
@@ -376,6 +377,13 @@ Drills, with their options and defaults
   move-load [--runs ${DEFAULTS['move-load'].runs}] [--keys ${DEFAULTS['move-load'].keys}] [--rate ${DEFAULTS['move-load'].rate}]
       Migrate one of three nodes that store 1 KiB values and receive --rate writes per second.
       Targets: no write returns 202; every read is correct.
+  machines
+      Follow docs/operate/replace-a-machine.md with TLS, a secret and tokens: move a single node, grow, replace a lost
+      and a running machine, shrink, grow again, turn on healing and replace a running manager. Then lose two of three machines.
+      A JavaScript and a Python program know only the first machine, and write, count and hold a lock throughout.
+      Scripts stand in for ssh, sudo, systemctl and the provisioner. Needs python3, curl and openssl.
+      Targets: every command succeeds; no call fails and no lock is lost while a majority runs; exactly two machines
+      are started; both programs work again within 3 min of the loss.
   soak [--minutes ${DEFAULTS.soak.minutes}]
       Run three nodes at 70% of their peak write rate. Halfway through, kill and restart one node; then do the
       same to another, which stays down longer.
@@ -448,8 +456,8 @@ Options
   --json FILE             Also write every sample as JSON (schema ${REPORT_SCHEMA})
   -h, --help              Show this help
 
-drop, halves, reattach-silent, reattach-cut-off, slow-line, mtu, omega-tick and omega-eviction put each node in its own
-network namespace. So do tasks, history, jobs and one row of changes, if possible.
+drop, halves, reattach-silent, reattach-cut-off, slow-line, mtu, omega-tick, omega-eviction and machines put each node
+in its own network namespace. So do tasks, history, jobs and one row of changes, if possible.
 This needs Linux, unshare and nsenter (package util-linux), ip (iproute2),
 nft (nftables), and either root or permission to create user namespaces. The namespaces disappear when the drill exits,
 for any reason. Nothing is left on the machine, and its own network is not touched.

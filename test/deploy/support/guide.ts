@@ -9,9 +9,12 @@ const CLI = resolve('dist/node/cli/main.js');
 /** How long a command that is just starting may take to record its process id, in milliseconds. */
 const UNDER_WAY_MS = 200;
 
-/** Returns the `sh` code blocks of a Markdown page. */
-export function commandsIn(path: string): readonly string[] {
-  return [...readFileSync(path, 'utf8').matchAll(/^```sh\n(.*?)^```$/gms)].map(([, commands = '']) => commands);
+/** Returns the `sh` code blocks of a Markdown page, or only those between `heading` and the next heading. */
+export function commandsIn(path: string, heading?: string): readonly string[] {
+  const page = readFileSync(path, 'utf8');
+  const text = heading === undefined ? page : page.split(/^##+ /m).find((part) => part.startsWith(`${heading}\n`));
+  if (text === undefined) throw new Error(`${path} has no heading "${heading}"`);
+  return [...text.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, commands = '']) => commands);
 }
 
 /** A temporary folder for running a guide's commands, with `repram-node` on the PATH. */

@@ -6,7 +6,7 @@ import type { ClientCall, ClientResult, DrivenClient } from './client-calls.js';
 
 /** Relative to the project's root, where npm runs the drills. */
 const PROGRAM = 'test/drills/history/python-clients.py';
-const PYTHON = process.env['PYTHON'] ?? 'python3';
+export const PYTHON: string = process.env['PYTHON'] ?? 'python3';
 
 export function hasPython(): boolean {
   return spawnSync(PYTHON, ['-c', 'import sys; sys.exit(sys.version_info < (3, 9))']).status === 0;
