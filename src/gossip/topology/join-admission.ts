@@ -148,7 +148,7 @@ export class JoinAdmission {
    */
   #mayHaveNamesakeAt({ extension, links }: BootstrapRequest): boolean {
     const { self, members } = this.#peers;
-    const isRunning = Boolean(extension?.identity?.id) && !extension?.seeking;
+    const isRunning = extension !== undefined && !extension.seeking;
     const isOutside = !this.#formation.isSettled || members.live().length === 0;
     return isRunning && isOutside && links?.expects !== self.id;
   }

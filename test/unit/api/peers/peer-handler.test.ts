@@ -16,7 +16,13 @@ import { peerGuards } from '../../../support/peer-guards.js';
 const SECRET = 'secret';
 const PUT = encodeMessage(putOf('peer', 'm', { wantsReply: true }));
 const JOIN = encodeBootstrapRequest(
-  selfBootstrapRequest({ ...SELF, id: 'peer', address: { host: 'peer.test', port: 8080 }, instance: 'bbbb' }),
+  selfBootstrapRequest({
+    ...SELF,
+    id: 'peer',
+    address: { host: 'peer.test', port: 8080 },
+    instance: 'bbbb',
+    seeking: true,
+  }),
 );
 
 let bench: ClusterBench;
