@@ -249,7 +249,7 @@ describe('with a secret', () => {
   });
 
   test('does not treat other 403 responses as signature failures', () => {
-    const own = encodeBootstrapRequest(selfBootstrapRequest({ ...SELF, id: 'peer', instance: 'bbbb' }));
+    const own = encodeBootstrapRequest(selfBootstrapRequest({ ...SELF, id: 'peer', instance: 'bbbb', seeking: true }));
     const answer = ask(handler(SECRET), BOOTSTRAP_PATH, own, signBody(SECRET, own));
     expect(answer.status).toBe(403);
     expect(refusesUnsigned(answer)).toBe(false);
