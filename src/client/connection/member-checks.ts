@@ -6,14 +6,16 @@ import type { Members } from './members.js';
 
 interface Client {
   linkTo(url: string): Link;
+  /** Whether the URL is a given one, or the learned one that the client has moved to. */
+  uses(url: string): boolean;
   warn(message: string): void;
 }
 
 /**
  * Keeps a client in the cluster whose members it has learned, because addresses get reused.
  *
- * A learned address must name our cluster id and enclave before it gets a call. A given URL that names another id is
- * used only if its cluster has replaced ours. After any connection has failed, each node is checked again.
+ * A learned address must name our cluster id and enclave before it gets a call. A node in use that names another id
+ * is kept only if its cluster has replaced ours. After any connection has failed, each node is checked again.
  */
 export class MemberChecks {
   readonly #members: Members;
@@ -54,7 +56,7 @@ export class MemberChecks {
 
   /** Judges the node by its last report, which must be recent. */
   async refusalOf(link: Link, signal: AbortSignal | undefined): Promise<NotReachable | undefined> {
-    if (!this.isOurs(link) && !link.isLearned) await unlessAborted(this.#followIfReplaced(link), signal);
+    if (!this.isOurs(link) && this.#client.uses(link.url)) await unlessAborted(this.#followIfReplaced(link), signal);
     if (!this.isOurs(link))
       return new NotReachable(`${link.url} is no longer in this client's cluster, so the client doesn't use it`);
     this.#passed.set(link, this.#doubts);
@@ -91,11 +93,16 @@ export class MemberChecks {
     if (members.list?.clusterId !== list?.clusterId) return;
     if (ids.includes(list?.clusterId)) {
       // A node without an id may only be starting.
-      if (id !== undefined) this.#noteStranger(link);
+      if (id !== undefined && !link.isLearned) this.#noteStranger(link);
+      return;
+    }
+    const isShared = id !== undefined && ids.includes(id);
+    if (link.isLearned) {
+      if (isShared) members.followId(link);
       return;
     }
     const isMember = members.isListed(link) && !this.#strangers.has(link);
-    if (isMember || (id !== undefined && ids.includes(id))) members.startOver(link);
+    if (isMember || isShared) members.startOver(link);
   }
 
   async #idOf(link: Link): Promise<string | undefined> {

@@ -111,6 +111,14 @@ export class Members {
     void this.#consider(link);
   }
 
+  /** Keeps the members, because they have taken the new cluster id that this learned address names. */
+  followId(link: Link): void {
+    const { clusterId, members } = link.report;
+    if (this.#list === undefined || clusterId === undefined) return;
+    this.#set({ ...this.#list, clusterId });
+    if (members?.clusterId === clusterId) void this.#consider(link);
+  }
+
   /** Runs without a pause unless it needs DNS, so that the call that brought the list can use it. */
   async #consider(link: Link): Promise<void> {
     const { report } = link;
@@ -139,11 +147,15 @@ export class Members {
     void this.#matchGivenUrls(list);
   }
 
-  /** A merge or a complete restart changes the id, but keeps the other members. */
+  /**
+   * A merge or a complete restart changes the id, but keeps all other members. If one is missing, it may still run our
+   * cluster, so `MemberChecks` has to ask it.
+   */
   #isOfOurCluster({ clusterId, self, addresses }: MemberList): boolean {
     const ours = this.#list;
     if (ours === undefined || ours.clusterId === clusterId) return true;
-    return addresses.some((address) => address !== self && ours.addresses.includes(address));
+    const others = ours.addresses.filter((address) => address !== self);
+    return others.length > 0 && others.every((address) => addresses.includes(address));
   }
 
   #set(list: MemberList | undefined): void {

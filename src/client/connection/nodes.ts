@@ -87,7 +87,8 @@ export class Nodes {
     };
     const given: Link[] = [];
     this.members = discovery && new Members(discovery, { given, warn, changed: () => this.#dropOldLinks() });
-    this.checks = this.members && new MemberChecks(this.members, { linkTo: (url) => this.linkTo(url), warn });
+    const uses = (url: string): boolean => this.#urls.includes(url);
+    this.checks = this.members && new MemberChecks(this.members, { linkTo: (url) => this.linkTo(url), uses, warn });
     for (const url of this.#urls) given.push(this.linkTo(url));
     this.cluster = new OwnCluster(given, { timeoutMs, warn, checks: this.checks, avoid: this.avoid.bind(this) });
     this.cutOffWarning = new CutOffWarning(warn);

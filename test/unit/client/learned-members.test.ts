@@ -22,7 +22,7 @@ function cluster(url: string, options: ConnectOptions = {}) {
     if (own instanceof Response) return own;
     const headers = new Headers({ ...NODE, 'x-original-ttl': '60', ...own });
     const self = hostname === 'b' ? 'b' : 'a';
-    if (asked.get('x-repram-members') === '0')
+    if (asked.get('x-repram-members') === '0' && !headers.has('x-repram-members'))
       headers.set('x-repram-members', `t1 ours default ${self}:8080 a:8080 b:8080`);
     return new Response(hostname, { status: init?.method === 'PUT' ? 201 : 200, headers });
   };
@@ -89,6 +89,36 @@ test.for([
   requests.length = 0;
   await expect(client.get('key')).rejects.toMatchObject({ code: 'not_reachable' });
   expect(requests.filter(({ url, token }) => url.startsWith('https://b') && token !== null)).toEqual([]);
+});
+
+/** Makes these hosts one cluster. */
+function form(hosts: Hosts, id: string, names: readonly string[]): void {
+  const addresses = names.map((name) => `${name}:8080`).join(' ');
+  for (const name of names)
+    hosts[name] = () => ({
+      'x-repram-cluster-id': id,
+      'x-repram-members': `${id} ${id} default ${name}:8080 ${addresses}`,
+    });
+}
+
+test('two retired machines that start a new cluster together win no client back', async () => {
+  const { client, hosts } = cluster('http://a:8080');
+  form(hosts, 'ours', ['a', 'b', 'c']);
+  expect(await client.get('key')).toBe('a');
+  form(hosts, 'ours', ['c']);
+  form(hosts, 'other', ['a', 'b']);
+  expect(await client.get('key')).toBe('c');
+});
+
+test('a client on a learned address follows a complete restart that changes the id', async () => {
+  const { client, hosts, readAfterLoss } = cluster('http://a:8080');
+  form(hosts, 'ours', ['a', 'b', 'c']);
+  expect(await readAfterLoss()).toBe('b');
+  hosts['b'] = undefined;
+  hosts['c'] = undefined;
+  await expect(client.get('key')).rejects.toMatchObject({ code: 'not_reachable' });
+  form(hosts, 'restarted', ['b', 'c']);
+  expect(await client.get('key')).toBe('b');
 });
 
 test('a cut-off node keeps the local calls, unmarked, and loses the others', async () => {
