@@ -125,6 +125,22 @@ class Learning(StandIns):
         self.b.is_dead, self.c.is_dead = True, False
         self.assertEqual(client.get("k"), self.a.url)
 
+    def test_a_write_outlasts_a_pause_of_the_last_member(self) -> None:
+        """The last of two voters holds writes for a moment when the other one stops."""
+        respond = self.b.respond
+
+        def hold_writes(request: Request) -> Tuple[int, Dict[str, object]]:
+            # Longer than the write's deadline, after which a reused connection counts as dead.
+            time.sleep(1.3 if request.method == "PUT" else 0)
+            return respond(request)
+
+        self.stack.enter_context(mock.patch.object(self.b, "respond", hold_writes))
+        self.stack.enter_context(mock.patch.object(Silent, "protocol_version", "HTTP/1.1"))
+        client = self.client()
+        self.a.is_draining = self.c.is_draining = True
+        with mock.patch("repram._pool._OVERDUE", 0.5):
+            self.assertTrue(client.put("k", "v").quorum)
+
     def test_asyncio_moves_too(self) -> None:
         async def get_twice() -> Optional[str]:
             async with connect_async(self.a.url) as client:

@@ -198,7 +198,10 @@ class Retries:
         """Sends the call at most once. Returns `None` if this node can't be asked."""
         nodes, call = self._nodes, self._call
         step = self._first_step(url, attempt, faults, call.may_check)
+        needs_new_connection = attempt.needs_new_connection
         if await nodes.vet(url, attempt, step == "check"):
+            # On the check's connection, which counts as reused, a slow answer would look like another broken one.
+            attempt.needs_new_connection = needs_new_connection
             # On a slow line, the check may have used up most of this node's share.
             attempt.allow(min(self.end - call.clock.now(), 2 * (now() - attempt.began)))
             step = self._first_step(url, attempt, faults, False)
