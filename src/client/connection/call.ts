@@ -1,5 +1,5 @@
 import type { ClientAnswer } from '../entry.js';
-import { isPassing, NotReachable, unreachable } from '../errors.js';
+import { isPassing, NotReachable, Refused, unreachable } from '../errors.js';
 import { OPERATIONS } from '../session-format.js';
 import { orNothing, pause } from '../time.js';
 import { Attempt } from './attempt.js';
@@ -174,7 +174,8 @@ export class Call {
       const reply = await (state.phase === 'sending' ? this.#send(state, link, attempt) : this.#check(state, attempt));
       if (reply === undefined) return nextCall(state as In<'checking'>, { kind: 'passed' }, this.#tick());
       // The answer itself may show that the node has restarted as another cluster.
-      const isSuspect = !(reply instanceof Error) && this.#nodes.checks?.isOurs(link) === false;
+      const isAnswer = !(reply instanceof Error) || reply instanceof Refused;
+      const isSuspect = isAnswer && this.#nodes.checks?.isOurs(link) === false;
       const checked = isSuspect ? ((await this.#nodes.checks?.refusalOf(link, call.request.signal)) ?? reply) : reply;
       result = checked instanceof Error ? refusedFailure(checked) : checked;
     } catch (error) {

@@ -110,6 +110,14 @@ test('two retired machines that start a new cluster together win no client back'
   expect(await client.get('key')).toBe('c');
 });
 
+test("a retired machine's refusal doesn't reach the caller", async () => {
+  const { client, hosts } = cluster('http://a:8080');
+  await client.get('key');
+  const headers = { ...NODE, 'x-repram-members': 'new other default a:8080 a:8080', 'x-repram-error': 'storage_full' };
+  hosts['a'] = () => new Response('Node storage capacity exceeded', { status: 507, headers });
+  await expect(client.put('key', 'value')).resolves.toMatchObject({ quorum: true });
+});
+
 test('a client on a learned address follows a complete restart that changes the id', async () => {
   const { client, hosts, readAfterLoss } = cluster('http://a:8080');
   form(hosts, 'ours', ['a', 'b', 'c']);
