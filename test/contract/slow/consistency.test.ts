@@ -52,14 +52,10 @@ describe('if one of two members is an upstream node', () => {
   });
   beforeEach(() => peer.join(node.port, { isUpstream: true }));
 
-  test('a quorum read fails and reports how many replicas can answer; a plain read succeeds', async () => {
+  test('a quorum read needs only our node, because the upstream node has no vote', async () => {
     await put(node, 'k', 'value');
     const answer = await get(node, 'k?consistency=quorum');
-    expect(answer).toMatchObject({ status: 503, headers: { 'retry-after': '1' } });
-    expect(answer.body.toString()).toBe(
-      'Quorum not reached: 2 replicas must answer, but only 1 can; upstream nodes do not support quorum reads',
-    );
-    expect(await get(node, 'k')).toMatchObject({ status: 200 });
+    expect([answer.status, answer.body.toString()]).toEqual([200, 'value']);
   });
 });
 
