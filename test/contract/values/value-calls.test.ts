@@ -233,6 +233,7 @@ test('each session code and each method belongs to exactly one call', () => {
     OPERATIONS.DEADLINE,
     OPERATIONS.REQUEST_ID,
     OPERATIONS.ABANDON,
+    OPERATIONS.MEMBERS,
     ...CALLS.flatMap((call) => call.codes),
     ...Object.values(JOB_CALLS).map(({ code }) => code),
   ];

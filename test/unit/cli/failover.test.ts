@@ -30,7 +30,7 @@ const FAILING_OVER = [
   ],
   ...['group status', 'group plan', 'group pause', 'group resume', ...CHANGES],
 ];
-const STOPPING = ['drain -y', 'join', 'begin', 'merge c:1 -y', 'nodes rm n -y --force', 'bench -y'];
+const STOPPING = ['drain -y', 'join', 'begin', 'merge c:1 -y', 'omega refresh', 'nodes rm n -y --force', 'bench -y'];
 
 function namesWithUrl({ commands }: Command): string[] {
   return commands.flatMap((command) => [
