@@ -69,28 +69,33 @@ export async function runNext(io: CliIo, flags: NextFlags): Promise<number> {
   return verdict.ok ? EXIT.ok : EXIT.failure;
 }
 
-/** Combines the verdicts of all nodes. An unreachable node counts as "no", because it may still be restarting. */
+/**
+ * Combines the verdicts of all nodes. An unreachable node counts as "no", because it may still be restarting. A node's
+ * own "no" comes first, because it says what to do.
+ */
 async function ask(clients: NodeClients, flags: ClientFlags): Promise<Next> {
-  const verdicts = await Promise.all(
-    clients.map(async (client): Promise<Next> => {
+  const answers = await Promise.all(
+    clients.map(async (client): Promise<Next | string> => {
       try {
         const verdict = await client.next();
         if (!verdict.command || !needsUrl(clients, flags)) return verdict;
         return { ...verdict, detail: verdict.detail + urlHint(client.url) };
       } catch (error) {
         if (!isTransient(error)) throw error;
-        const advice = clients.length > 1 ? '; if that node is gone for good, leave it out of the URLs' : '';
-        return { ok: false, detail: messageOf(error) + advice };
+        return messageOf(error);
       }
     }),
   );
+  const verdicts = answers.filter((answer) => typeof answer !== 'string');
   const clusters = new Set(verdicts.flatMap(({ cluster_id: id }) => id ?? []));
   if (clusters.size > 1)
     return { ok: false, detail: `the nodes are in different clusters: ${[...clusters].join(', ')}` };
-  const refusals = verdicts.filter(({ ok }) => !ok);
-  return (
-    refusals.find(({ command }) => command) ?? refusals[0] ?? verdicts[0] ?? { ok: false, detail: 'no nodes specified' }
-  );
+  const refusal = verdicts.find(({ ok }) => !ok);
+  if (refusal !== undefined) return refusal;
+  const failure = answers.find((answer) => typeof answer === 'string');
+  const advice = clients.length > 1 ? '; if that node is gone for good, leave it out of the URLs' : '';
+  if (failure !== undefined) return { ok: false, detail: failure + advice };
+  return verdicts[0] ?? { ok: false, detail: 'no nodes specified' };
 }
 
 /** `begin`: makes a waiting node start a new cluster, enclave or voter list. */
