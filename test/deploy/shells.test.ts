@@ -10,7 +10,7 @@ import { useShells } from './support/shells.js';
 describe.each(useShells())('with $name', ({ path }) => {
   test('every sh block in the docs has valid syntax', () => {
     const isValid = (block: string) => spawnSync('sh', ['-n', '-c', block], { env: { PATH: path } }).status === 0;
-    expect(PAGES.flatMap(commandsIn).filter((block) => !isValid(block))).toEqual([]);
+    expect(PAGES.flatMap((page) => commandsIn(page)).filter((block) => !isValid(block))).toEqual([]);
   });
 
   test('rollout.sh waits before each node, and stops with the exit code of a restart that fails', () => {
