@@ -16,14 +16,19 @@ function labelsOf({ metrics }: SimNode, counter: string): readonly string[] {
 }
 
 test('the liar sends every kind of message in a form that the nodes can decode', async () => {
-  const world = new World(2);
-  const liar = await playWith(world, watch(world), ["roots' names", 'the far future', 'responses', 'tree frames']);
-  const node = world.nodes[0] as SimNode;
-  expect(labelsOf(node, 'repram_messages_received_total').toSorted()).toEqual(Object.keys(MESSAGES).sort());
-  expect(labelsOf(node, 'repram_replica_questions_total').toSorted()).toEqual(Object.keys(QUESTIONS).sort());
-  const kinds = [MESSAGES, UPDATES, QUESTIONS].flatMap(Object.keys);
   const frames = Object.keys(FRAMES).map((type) => `${type} frame`);
-  expect([...liar.sent].sort()).toEqual([...kinds, ...frames, 'join'].sort());
+  const kinds = [...[MESSAGES, UPDATES, QUESTIONS].flatMap(Object.keys), ...frames, 'join'];
+  const sent = new Set<string>();
+  // The liar draws the kinds at random, so a single run can miss one.
+  for (let seed = 2; seed < 6 && sent.size < kinds.length; seed++) {
+    const world = new World(seed);
+    const liar = await playWith(world, watch(world), ["roots' names", 'the far future', 'responses', 'tree frames']);
+    const node = world.nodes[0] as SimNode;
+    expect(labelsOf(node, 'repram_messages_received_total').toSorted()).toEqual(Object.keys(MESSAGES).sort());
+    expect(labelsOf(node, 'repram_replica_questions_total').toSorted()).toEqual(Object.keys(QUESTIONS).sort());
+    for (const kind of liar.sent) sent.add(kind);
+  }
+  expect([...sent].sort()).toEqual(kinds.sort());
 });
 
 test("a new root doesn't spread a goodbye that a volunteer has sent under another root's id", async () => {
