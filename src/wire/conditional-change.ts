@@ -10,6 +10,8 @@ export interface Condition {
   readonly ifNoneMatch?: string | undefined;
   /** The client says that the key is mere data, which nobody holds. See `NewValue.holdSeconds`. */
   readonly isData?: boolean | undefined;
+  /** The client has asked for `hold=true`, so the new value is held for its whole TTL, as a lock is. */
+  readonly isLongHeld?: boolean | undefined;
   /** The new value is a lock, so its version gets the mark `LOCKED`. */
   readonly isLock?: boolean | undefined;
   /** The change is refused if the key's value has the mark of a lock. */

@@ -245,6 +245,7 @@ export const VOTE_TABLES: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
         ifMatch: optional('match', readText),
         ifNoneMatch: optional('other', readText),
         isData: flag('unheld'),
+        isLongHeld: flag('held'),
         isLock: flag('lock'),
         sparesLock: flag('spare'),
         isForced: flag('force'),
