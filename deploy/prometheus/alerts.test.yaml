@@ -152,7 +152,7 @@ tests:
           - labels: ALERTS{alertname="RepramStorageNearlyFull", alertstate="firing", job="repram", instance="a", severity="warning"}
             value: 1
 
-  - name: alerts on blocked claims, but not on the short wait after a crash
+  - name: alerts on blocked locks, but not on the short wait after a crash
     interval: 30s
     input_series:
       - *up

@@ -280,10 +280,10 @@ groups:
         labels: { severity: critical }
         annotations:
           runbook: docs/operate/troubleshooting.md#calls-return-503
-          summary: "{{ $labels.instance }} grants no claims for another {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.instance }} grants no locks for another {{ $value | humanizeDuration }}"
           description: >-
-            Most voters have restarted or were removed, so claims, conditional writes and deletes wait until the old
-            claims have expired. If nobody holds a claim from before, "repram-node begin" ends the wait. Otherwise it
+            Most voters have restarted or were removed, so locks, conditional writes and deletes wait until the old
+            locks have expired. If nobody holds a lock from before, "repram-node begin" ends the wait. Otherwise it
             may grant a lock twice.
 
       - alert: RepramKeysBlocked

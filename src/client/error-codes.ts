@@ -37,7 +37,7 @@ const TABLE = {
   deadline_passed: { status: 408, happened: 'no', repeat: 'yes' },
   /** The cluster's state doesn't allow this admin call. */
   conflict: { status: 409, happened: 'no', repeat: 'no' },
-  /** The lease on a task or claim has ended. */
+  /** The lease on a task or lock has ended. */
   lease_lost: { status: 409, happened: 'no', repeat: 'no' },
   /** The task was cancelled. */
   task_cancelled: { status: 409, happened: 'no', repeat: 'no' },
@@ -49,7 +49,7 @@ const TABLE = {
   limit_reached: { status: 409, happened: 'no', repeat: 'no' },
   /** The key is a lock, which this change would break. */
   key_is_lock: { status: 409, happened: 'no', repeat: 'no' },
-  /** The condition doesn't hold, or other claims are waiting. */
+  /** The condition doesn't hold, or other clients are waiting for the lock. */
   condition_failed: { status: 412, happened: 'no', repeat: 'no' },
   /** The value, task or message is too large. */
   too_large: { status: 413, happened: 'no', repeat: 'no' },
@@ -75,7 +75,7 @@ const TABLE = {
   unsupported_header: { status: 501, happened: 'no', repeat: 'no' },
   /** The node is busy, not ready, stopping, removed or without a majority, or it can't tell whether a key exists. */
   unavailable: { status: 503, happened: 'no', repeat: 'yes' },
-  /** The voters are waiting for old claims to expire. */
+  /** The voters are waiting for old locks to expire. */
   blocked: { status: 503, happened: 'no', repeat: 'yes' },
   /** The node or its peers didn't answer in time. */
   outcome_unknown: { status: 504, happened: 'maybe', repeat: 'yes' },

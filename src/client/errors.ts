@@ -95,7 +95,7 @@ export class TasksNotAdded extends ClientError {
   }
 }
 
-/** The abort reason of `Claim.signal` and `Task.signal`. The claim was lost, and another client may hold it. */
+/** The abort reason of `Claim.signal` and `Task.signal`. The lock was lost, and another client may hold it. */
 export class ClaimLost extends ClientError {
   override readonly name = 'ClaimLost';
   override readonly code: ErrorCode = 'lease_lost';
@@ -317,7 +317,7 @@ export function mayPassSoon(error: unknown): boolean {
   return error instanceof TimeUp || (isPassing(error) && !isLasting);
 }
 
-/** Whether the voters wait for old claims to expire. */
+/** Whether the voters wait for old locks to expire. */
 export function isBlock(error: unknown): error is Busy {
   return error instanceof Busy && error.code === 'blocked';
 }

@@ -89,7 +89,7 @@ export interface CallOptions {
 export interface ReadOptions extends CallOptions, QuorumOptions {}
 
 export interface ForceOptions {
-  /** Changes the key even if it is a claim's lock. Its holder finds out within about 5 s. */
+  /** Changes the key even if it is a lock. Its holder finds out within about 5 s. */
   readonly force?: boolean | undefined;
 }
 
@@ -145,11 +145,11 @@ export interface DeleteOptions extends CallOptions, HoldOptions, ForceOptions {
 }
 
 export interface ClaimOptions extends CallOptions, TtlOptions {
-  /** How long the claim stays held if its holder dies. Defaults to 15 s, and may be up to a day. */
+  /** How long the lock stays held if its holder dies. Defaults to 15 s, and may be up to a day. */
   readonly ttl?: Duration | undefined;
-  /** How long to wait if another client holds the claim. 0 means don't wait. By default there is no limit. */
+  /** How long to wait if another client holds the lock. 0 means don't wait. By default there is no limit. */
   readonly wait?: Duration | undefined;
-  /** A string or JSON value to store with the claim. `locks` shows it. */
+  /** A string or JSON value to store with the lock. `locks` shows it. */
   readonly value?: unknown;
 }
 
@@ -238,11 +238,11 @@ export interface Claim {
   /** The TTL that the node applied, in seconds. */
   readonly ttl: number;
   /**
-   * Aborts with `ClaimLost` if the claim is lost or its client is closed. From then on, another client may hold it.
-   * While the claim is held, a listener on this signal keeps the process alive.
+   * Aborts with `ClaimLost` if the lock is lost or its client is closed. From then on, another client may hold it.
+   * While the lock is held, a listener on this signal keeps the process alive.
    */
   readonly signal: AbortSignal;
-  /** Releases the claim. If no node responds, the claim becomes free when its TTL runs out. */
+  /** Releases the lock. If no node responds, the lock becomes free when its TTL runs out. */
   release(): Promise<void>;
   /** Supports `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
@@ -622,8 +622,8 @@ export interface Repram {
   delete(key: string, options?: DeleteOptions): Promise<boolean>;
 
   /**
-   * Acquires an exclusive claim on a key and renews it until it is released or lost. Returns `undefined` if another
-   * client still holds the claim after `wait`.
+   * Acquires an exclusive lock on a key and renews it until it is released or lost. Returns `undefined` if another
+   * client still holds the lock after `wait`.
    */
   claim(key: string, options?: ClaimOptions & { readonly wait?: undefined }): Promise<Claim>;
   claim(key: string, options: ClaimOptions): Promise<Claim | undefined>;
@@ -682,7 +682,7 @@ export interface Repram {
   mirror(prefix?: string, options?: MirrorOptions): Mirror;
 
   /**
-   * Ends watches, mirrors, `work` and `keep`, waits for pending writes, releases claims and tasks, and closes the sessions.
+   * Ends watches, mirrors, `work` and `keep`, waits for pending writes, releases locks and tasks, and closes the sessions.
    * Pending `wait`, `claim` and `take` calls, and all later calls, throw `BadUsage`. Calling it again is harmless.
    */
   close(): Promise<void>;

@@ -332,7 +332,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
     removeDeadAfterMs: {
       name: 'remove-dead-after',
       summary:
-        'Remove dead nodes by force after this long without a majority. Both sides of a longer partition may grant a claim',
+        'Remove dead nodes by force after this long without a majority. Both sides of a longer partition may grant a lock',
       type: duration({ min: SECOND, max: 24 * HOUR }),
     },
     group: {

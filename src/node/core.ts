@@ -197,9 +197,7 @@ function warnOnceIfRoot(roots: Roots, log: Log): void {
   roots.changes.subscribe(() => {
     if (hasWarned || !roots.includesSelf) return;
     hasWarned = true;
-    log.warn(
-      'this root has no data directory, so the roots may forget claims if they restart together; set --data-dir',
-    );
+    log.warn('this root has no data directory, so the roots may forget locks if they restart together; set --data-dir');
   });
 }
 

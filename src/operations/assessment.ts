@@ -492,10 +492,10 @@ function assessAttachment(
 function assessVoting(parent: string, members: readonly NodeFacts[]): AdvisedAssessment | undefined {
   const stalling = reporting(members, 'lagging').filter(({ id }) => id === parent);
   const problems = [
+    ...blockedClause(members),
     ...clause(stalling, STALLING),
     ...clause(members.filter(isUnable), UNABLE),
     ...clause(reporting(members, 'unfounded'), 'waiting for seeds, so conditional writes fail'),
-    ...blockedClause(members),
   ];
   if (problems.length === 0) return undefined;
   const blocked = mostBlocked(members)?.answer?.blocked;
@@ -504,12 +504,16 @@ function assessVoting(parent: string, members: readonly NodeFacts[]): AdvisedAss
   return { state: 'degraded', detail: problems.join('; '), ...advising([tip]), ...(blocked && { blocked }) };
 }
 
-/** Stalls come first, because a path that drops large packets also makes nodes look as if they weren't answering. */
+/**
+ * A block comes first, because users feel it. Stalls come before missing nodes, because a path that drops large packets
+ * also makes nodes look as if they weren't answering.
+ */
 function problemsOf(nodes: readonly NodeFacts[]): readonly string[] {
   const inState = (...states: readonly MemberState[]) => nodes.filter(({ state }) => states.includes(state));
   const stalled = inState('alive', 'suspect').filter(({ answer }) => answer?.stalled !== undefined);
   const waiting = reporting(nodes, 'waiting');
   return [
+    ...blockedClause(nodes),
     ...clause(stalled, 'unable to replicate', stalled[0]?.answer?.stalled),
     ...clause(inState('dead'), 'down'),
     ...clause(
@@ -525,7 +529,6 @@ function problemsOf(nodes: readonly NodeFacts[]): readonly string[] {
     ),
     ...clause(reporting(nodes, 'full'), 'out of storage'),
     ...clause(reporting(nodes, 'unwritable'), 'unable to save votes to disk'),
-    ...blockedClause(nodes),
   ];
 }
 
@@ -573,7 +576,7 @@ function whatWorks(nodes: readonly NodeFacts[], failing: string, otherEnclaves: 
   if (failing !== '') return `plain writes still work${except}, but ${failing} fail`;
   if (reporting(nodes, 'blocked').length > 0) return `plain writes and reads still work${except}`;
   const canVote = reporting(nodes, 'unwritable').length === 0;
-  return canVote ? `writes still work${except}` : `plain writes still work${except}, but claims may fail`;
+  return canVote ? `writes still work${except}` : `plain writes still work${except}, but locks may fail`;
 }
 
 /** Returns "locks", "quorum reads", both, or an empty text. */

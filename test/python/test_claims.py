@@ -71,7 +71,7 @@ class Claims(unittest.TestCase):
         self.assertEqual(len(fences), 15)
 
     def test_reports_a_lost_claim(self):
-        with self.assertRaisesRegex(repram.ClaimLost, "lost the claim on 'lost'"):
+        with self.assertRaisesRegex(repram.ClaimLost, "lost the lock on 'lost'"):
             with self.repram.claim("lost", ttl=1) as held:
                 self.repram.put("lost", "by somebody", force=True)
                 self.assertTrue(held.lost.wait(10))

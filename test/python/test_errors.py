@@ -46,7 +46,7 @@ class Codes(unittest.TestCase):
 
     def test_a_missing_or_unknown_code_counts_as_its_status(self):
         def sending(code):
-            return stand_in(lambda *_: (503, {"X-REPRAM-Error": code} if code else {}, "Claims are blocked for 9 s"))
+            return stand_in(lambda *_: (503, {"X-REPRAM-Error": code} if code else {}, "Locks are blocked for 9 s"))
 
         codes = [self.code_from(sending(code)) for code in (None, "blocked", "from_a_later_release")]
         self.assertEqual(codes, ["unavailable", "blocked", "unavailable"])

@@ -124,8 +124,8 @@ test.each(named(combinations(3).filter((ways) => !ways.includes('remembers') && 
 
 describe('without proof', () => {
   test.each([
-    ['missing', 'wiped', /old data directories of n3$/],
-    ['wiped', 'wiped', /too many data directories were lost$/],
+    ['missing', 'wiped', /old data directories of n3;/],
+    ['wiped', 'wiped', /too many data directories were lost;/],
   ])('a non-voter gives no reason of its own, if the others are %s and %s', async (third, second, reason) => {
     const site = await Voters.of(3);
     site.crash(1, 2, 3);
@@ -135,7 +135,7 @@ describe('without proof', () => {
     learner.core.cluster.roster.become({ learner: true });
     await site.run(30);
     expect(blockedText(site.blocked(1))).toMatch(reason);
-    expect(blockedText(learner.core.cluster.listChanger.blocked)).toMatch(/an unknown holder$/);
+    expect(blockedText(learner.core.cluster.listChanger.blocked)).toMatch(/an unknown holder;/);
   });
 
   test('the block names the missing voter, survives restarts, and ends when that voter returns', async () => {

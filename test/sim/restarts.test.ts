@@ -157,7 +157,7 @@ describe('blocked claims are reported', () => {
     for (const machine of [1, 2]) site.world.kill(nodes[machine - 1]);
     for (const machine of [1, 2]) start(machine);
     await site.run(15);
-    const blocked = expect.stringContaining('with a hold, are blocked for 60 min');
+    const blocked = expect.stringContaining('locks are blocked for 60 min: most voters');
     expect(await reports(parts)).toEqual({
       detail: blocked,
       advice: expect.stringContaining('"repram-node begin" ends the wait'),

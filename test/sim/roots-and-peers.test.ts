@@ -37,7 +37,7 @@ test('only a root without a data directory warns about claims, and only once', a
   const site = new OpenSite();
   site.publish(1, 2);
   site.world.startNode({ id: 'n1', address: at(1), config: OPEN, disk: new SimDisk() });
-  const warnings = () => warn.mock.calls.filter(([text]) => text.includes('may forget claims'));
+  const warnings = () => warn.mock.calls.filter(([text]) => text.includes('may forget locks'));
   await site.run(5);
   expect(warnings()).toEqual([]);
   await site.join([2, 3]);

@@ -6,7 +6,7 @@
     repram.put("note", "for ten minutes", ttl="10m")
     print(repram.get("note"))
     with repram.claim("report") as held:
-        print("this client holds the claim, with fencing number", held.fence)
+        print("this client holds the lock, with fencing number", held.fence)
 
 A client is thread-safe. For asyncio, use `connect_async`. A duration can be a string such as '300s', '10m' or '1h', a
 number of seconds, or a `timedelta`. Encrypting values (the `secret` option) also needs the `cryptography` package.

@@ -60,7 +60,7 @@ class AsyncRepram:
         await self.close()
 
     async def close(self) -> None:
-        """Releases the client's claims and tasks, stops `keep` and ends its calls. Closing is optional."""
+        """Releases the client's locks and tasks, stops `keep` and ends its calls. Closing is optional."""
         self._calls.open.stop.set()
         await asyncio.wrap_future(in_thread(self._calls.close, or_here=True))
 
@@ -287,7 +287,7 @@ class AsyncRepram:
     async def claim(
         self, key: str, ttl: Optional[Duration] = None, *, value: object = None, exact_ttl: Optional[bool] = None
     ) -> AsyncIterator[AsyncClaim]:
-        """Waits for the claim and holds it during an `async with` block. To limit the wait, use `try_claim`."""
+        """Waits for the lock and holds it during an `async with` block. To limit the wait, use `try_claim`."""
         async with self.try_claim(key, ttl, wait=None, value=value, exact_ttl=exact_ttl) as held:
             assert held is not None
             yield held
@@ -302,7 +302,7 @@ class AsyncRepram:
         value: object = None,
         exact_ttl: Optional[bool] = None,
     ) -> AsyncIterator[Optional[AsyncClaim]]:
-        """Like `claim`, but the block gets `None` if the claim is still taken after `wait`."""
+        """Like `claim`, but the block gets `None` if the lock is still taken after `wait`."""
         lease = lease_for(self._calls, key, value)
         try:
             claim = await acquire(self._calls.using(exact_ttl=exact_ttl), lease, ttl, wait)

@@ -54,7 +54,7 @@ _T = TypeVar("_T")
 # The longest pause before an unconfirmed write is repeated, in seconds.
 _MAX_PAUSE = 1
 
-# What a write to a lock is for. A waiter is a claim that repeats the write itself.
+# What a write to a lock is for. A waiter is a `claim` call that repeats the write itself.
 Role = Literal["", "claim", "waiter", "renewal"]
 
 
@@ -69,7 +69,7 @@ class Calls:
         self.nodes = nodes
         self._name = checked_name(name)
         self.open = Limits()
-        # The claims, tasks and kept values. Each is removed when its thread ends.
+        # The locks, tasks and kept values. Each is removed when its thread ends.
         self.renewals: Set[Renewal] = set()
         self.cipher = cipher
         # The lines that have calls in them, by owner, purpose and key.
@@ -302,7 +302,7 @@ class Calls:
         in_line: bool = False,
         role: Role = "",
     ) -> Optional[Decided]:
-        """Returns `None` if the condition fails. For a claim, an earlier attempt of this write may be the reason."""
+        """Returns `None` if the condition fails. For a lock, an earlier attempt of this write may be the reason."""
         path = path_of(key) + ("" if ttl is None else f"?ttl={self.ttl_text(ttl)}")
         if role:
             path = with_parameter(path, "lock=true")
@@ -310,7 +310,7 @@ class Calls:
         call.is_claim, call.may_check = role in ("claim", "waiter"), role != "renewal"
         call.is_optional = role == "waiter"
         if in_line:
-            # If other claims are waiting, the node refuses without a vote. That wouldn't settle an earlier attempt.
+            # If other clients are waiting, the node refuses without a vote. That wouldn't settle an earlier attempt.
             call.path, call.repeat_path = with_parameter(path, "in_line=true"), path
         answer = await self._change(call, "written")
         if answer.status == 412:

@@ -1,4 +1,4 @@
-"""Acquires and holds claims."""
+"""Acquires and holds locks."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _T = TypeVar("_T")
 # In seconds. The node may shorten it, because the caller didn't ask for it.
 _DEFAULT_TTL = 15
 
-# A cancelled call waits this many seconds for the response to its claim, so that it can release the claim.
+# A cancelled call waits this many seconds for the response to its request, so that it can release the lock.
 _GRACE = 2
 
 # The longest poll for a turn if there are other nodes, in seconds. A node that is cut off gives no turns.
@@ -42,23 +42,23 @@ _FAILOVER_WAIT = 5
 _MAX_FAILURES = 3
 _NO_LINE = (400, 403, 404, 405)
 
-# If a claim expires before its response arrives, we keep retrying for one TTL, or this many seconds if that is longer.
+# If a lock expires before its response arrives, we keep retrying for one TTL, or this many seconds if that is longer.
 _MIN_REWRITING = 5
 
-# Without a line, all waiters learn at the same moment that a claim is free. To avoid a stampede, each waits a random
+# Without a line, all waiters learn at the same moment that a lock is free. To avoid a stampede, each waits a random
 # time of up to `_SPREAD` seconds and tries only if no new holder has appeared. The range doubles with each attempt, up
 # to `_MAX_SPREAD`.
 _SPREAD = 0.004
 _MAX_SPREAD = 0.08
 
-# If a holder dies, waiters spread their attempts randomly over this many seconds after its claim expires.
+# If a holder dies, waiters spread their attempts randomly over this many seconds after its lock expires.
 _GONE = 0.7
 
 
 class Claim(Handle):
     """
-    Exclusive ownership of a key, which lasts until it is released or lost. A background thread renews the claim.
-    Leaving a `with` block releases it. A forked child doesn't hold its parent's claims, and can't release them.
+    Exclusive ownership of a key, which lasts until it is released or lost. A background thread renews the lock.
+    Leaving a `with` block releases it. A forked child doesn't hold its parent's locks, and can't release them.
     """
 
     def __init__(self, lease: ClaimLease, written: Decided):
@@ -72,34 +72,34 @@ class Claim(Handle):
         self.ttl = written.ttl
         """The TTL that the node applied, in seconds."""
         self.lost: threading.Event = lease.lost
-        """Set if the claim is lost. From then on, another client may hold it."""
+        """Set if the lock is lost. From then on, another client may hold it."""
         self._lease = lease
 
     @property
     def held(self) -> bool:
-        """Whether this client still holds the claim. Checks the local clock and sends no request."""
+        """Whether this client still holds the lock. Checks the local clock and sends no request."""
         return self._lease.held
 
     @property
     def expires_in(self) -> float:
-        """Seconds until the claim expires unless it is renewed."""
+        """Seconds until the lock expires unless it is renewed."""
         return self._lease.expires_in
 
     def check(self) -> None:
-        """Raises `ClaimLost` if the claim was lost."""
+        """Raises `ClaimLost` if the lock was lost."""
         lease = self._lease
         if lease.is_inherited:
-            raise ClaimLost(f"the claim on {self.key!r} belongs to process {lease.pid}; a forked child doesn't hold it")
+            raise ClaimLost(f"the lock on {self.key!r} belongs to process {lease.pid}; a forked child doesn't hold it")
         if self.lost.is_set():
-            raise ClaimLost(f"lost the claim on {self.key!r}: {lease.why_lost}")
+            raise ClaimLost(f"lost the lock on {self.key!r}: {lease.why_lost}")
 
     def release(self) -> None:
-        """Releases the claim. If no node responds, the claim becomes free when its TTL runs out."""
+        """Releases the lock. If no node responds, the lock becomes free when its TTL runs out."""
         self._lease.over.set()
         self._lease.join()
 
     def __exit__(self, kind: object, *_: object) -> None:
-        """Releases the claim. Raises `ClaimLost` if it was lost, unless the block raised another exception."""
+        """Releases the lock. Raises `ClaimLost` if it was lost, unless the block raised another exception."""
         try:
             is_lost = self.lost.is_set() and not self._lease.is_inherited
             self.release()
@@ -123,20 +123,20 @@ class AsyncClaim:
 
     @property
     def held(self) -> bool:
-        """Whether this client still holds the claim. Checks the local clock and sends no request."""
+        """Whether this client still holds the lock. Checks the local clock and sends no request."""
         return self._claim.held
 
     @property
     def expires_in(self) -> float:
-        """Seconds until the claim expires unless it is renewed."""
+        """Seconds until the lock expires unless it is renewed."""
         return self._claim.expires_in
 
     def check(self) -> None:
-        """Raises `ClaimLost` if the claim was lost."""
+        """Raises `ClaimLost` if the lock was lost."""
         self._claim.check()
 
     async def wait_lost(self) -> bool:
-        """Waits until the claim ends. Returns `True` if it was lost, and `False` if it was released."""
+        """Waits until the lock ends. Returns `True` if it was lost, and `False` if it was released."""
         return await self._claim._lease.wait_lost()
 
 
@@ -144,7 +144,7 @@ def lease_for(calls: Calls, key: str, value: object) -> ClaimLease:
     """The random holder id lets us recognize our own write if the response is lost."""
     fields = {"holder": secrets.token_hex(16), "value": value, "name": calls.name}
     text = body_of({name: field for name, field in fields.items() if field is not None})
-    # Renewals accept any TTL, because a rejected renewal would lose the claim.
+    # Renewals accept any TTL, because a rejected renewal would lose the lock.
     return ClaimLease(calls.using(exact_ttl=False), key, text[:-1])
 
 
@@ -164,10 +164,10 @@ async def acquire(
 
 
 class _Waiter:
-    """One call that waits for a claim. It waits in the nodes' line, or watches the key if the line isn't available."""
+    """One call that waits for a lock. It waits in the nodes' line, or watches the key if the line isn't available."""
 
     def __init__(self, calls: Calls, lease: ClaimLease, ttl: int, end: float):
-        # Whether the last attempt failed. It may have taken the claim, and the line would then wait for its expiry.
+        # Whether the last attempt failed. It may have taken the lock, and the line would then wait for its expiry.
         self._is_in_doubt = False
         self._calls = calls
         self._lease = lease
@@ -192,7 +192,7 @@ class _Waiter:
         try:
             turns.append(turn)
             claim = None if turns[0] is turn else await self._follow(turn)
-            # At the deadline, only a node knows that the claim is still taken.
+            # At the deadline, only a node knows that the lock is still taken.
             if claim is None and (not self._waiting.is_accepted or now() >= self._waiting.end):
                 claim = await self.try_first(in_line=True)
                 if now() >= self._waiting.end:
@@ -281,7 +281,7 @@ class _Waiter:
             self._watches_until = now() + WAIT
             return Next.NOW
         self._failures = 0
-        # A full node may lack the claim, and then gives one useless turn after another.
+        # A full node may lack the lock, and then gives one useless turn after another.
         self._backoff = min(2 * max(self._backoff, _SPREAD), TICK)
         claim = await self._try(in_line=not has_turn)
         if claim is not None or not call.waits or now() >= self._waiting.end:
@@ -295,7 +295,7 @@ class _Waiter:
         return with_query("/v1/turn", key=self._lease.key, wait=wait, waited=waited, request_id=self._request_id)
 
     async def _watch(self, seconds: float) -> Union[Claim, Next, None]:
-        """Waits for news of the key, or tries to acquire the claim if it appears to be free."""
+        """Waits for news of the key, or tries to acquire the lock if it appears to be free."""
         key, holder, waiting = self._lease.key, self._holder, self._waiting
         if now() < self._try_at:
             call = value_poll(self._calls.using(quorum=False), key, holder.version if holder else None)
@@ -313,7 +313,7 @@ class _Waiter:
 
 async def _take(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:
     """
-    Acquires the claim. If that fails, returns the current holder's entry, or `None` if there is no holder.
+    Acquires the lock. If that fails, returns the current holder's entry, or `None` if there is no holder.
     With `in_line`, it also fails if others are waiting.
     """
     calls.open.check()
@@ -357,7 +357,7 @@ async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool)
     condition, end = {"If-None-Match": "*"}, inf
     role: Role = "claim" if lease.wait_end is None else "waiter"
     patient = while_majority(calls, calls.open, lambda: key_probe(calls, lease.key), lease.wait_end or inf)
-    # After an error, we may hold the claim. Only the same text then gets past the other waiters.
+    # After an error, we may hold the lock. Only the same text then gets past the other waiters.
     lease.text = lease.text or b'%s,"since":%d}' % (lease.opening, time.time() * 1000)
     while True:
         began, limits = now(), replace(patient, grace=_GRACE)

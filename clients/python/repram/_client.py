@@ -32,7 +32,7 @@ class Repram:
     """
     A client for a REPRAM cluster. Each call goes to one node and fails over to the others.
 
-    Closing the client is optional. Calling `close` or leaving a `with` block releases its claims and tasks, stops
+    Closing the client is optional. Calling `close` or leaving a `with` block releases its locks and tasks, stops
     `keep` and cancels calls that are waiting in other threads.
     """
 
@@ -334,11 +334,11 @@ class Repram:
         exact_ttl: Optional[bool] = None,
     ) -> Optional[Claim]:
         """
-        Acquires an exclusive claim on a key and renews it until it is released or lost. Returns `None` if another
-        client still holds the claim after `wait`. With `wait=0`, it doesn't wait. To combine `wait` and `with`, use
+        Acquires an exclusive lock on a key and renews it until it is released or lost. Returns `None` if another
+        client still holds the lock after `wait`. With `wait=0`, it doesn't wait. To combine `wait` and `with`, use
         `try_claim`.
 
-        `ttl` (15 s, at most a day) is how long the claim stays held if its holder dies. `locks` shows `value`.
+        `ttl` (15 s, at most a day) is how long the lock stays held if its holder dies. `locks` shows `value`.
         """
         return self._claim(key, ttl, wait, value, exact_ttl)
 
@@ -369,7 +369,7 @@ class Repram:
         exact_ttl: Optional[bool] = None,
     ) -> Iterator[Optional[Claim]]:
         """
-        Like `claim`, for a `with` block that also runs if the claim stays taken. By default it doesn't wait.
+        Like `claim`, for a `with` block that also runs if the lock stays taken. By default it doesn't wait.
 
             with repram.try_claim("report") as held:
                 if held:

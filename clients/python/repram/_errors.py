@@ -77,7 +77,7 @@ class Unconfirmed(OutcomeUnknown):
 
 
 class ClaimLost(ClientError):
-    """A claim or a task's lease was lost, and another client may hold it."""
+    """A lock or a task's lease was lost, and another client may hold it."""
 
     code = "lease_lost"
 
@@ -180,7 +180,7 @@ def final_denial(errors: Mapping[str, ClientError], served_by: Optional[str]) ->
 
 
 def is_block(error: BaseException) -> bool:
-    """Whether the voters wait for old claims to expire."""
+    """Whether the voters wait for old locks to expire."""
     return isinstance(error, Busy) and error.code == "blocked"
 
 

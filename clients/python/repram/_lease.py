@@ -1,4 +1,4 @@
-"""Leases: the rules that claims and tasks share, and the lease on a claim's key."""
+"""Leases: the rules that locks and tasks share, and the lease on a lock's key."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _RELEASES = 3
 # A holder notices a broken lock within this many seconds. With the default TTL, the renewals are frequent enough.
 _CHECK = 5
 
-# While we free a claim that we may have taken: the timeout of a request and the pause between tries, in seconds.
+# While we free a lock that we may have taken: the timeout of a request and the pause between tries, in seconds.
 _FREEING, _FREEING_PAUSE = 2, 1
 
 # A version that no value has.
@@ -126,10 +126,10 @@ class ClaimLease(Lease):
     def __init__(self, calls: Calls, key: str, opening: bytes):
         super().__init__(calls)
         self.key = key
-        # How our value starts. The whole `text` ends in the time of the attempt that took the claim.
+        # How our value starts. The whole `text` ends in the time of the attempt that took the lock.
         self.opening = opening
         self.text = b""
-        # Whether the key may have our value, although no attempt has returned the claim.
+        # Whether the key may have our value, although no attempt has returned the lock.
         self.may_hold = False
         # When the caller's wait ends. It is `None` if the caller tries only once.
         self.wait_end: Optional[float] = None
@@ -173,7 +173,7 @@ class ClaimLease(Lease):
 
     def free(self, ttl: int) -> None:
         """
-        Frees a claim that a failed attempt may have taken. Returns after the first try. Further tries outlast an outage
+        Frees a lock that a failed attempt may have taken. Returns after the first try. Further tries outlast an outage
         until the TTL has passed or the client is closed, but don't keep the program alive.
         """
         self.may_hold, end = False, now() + ttl

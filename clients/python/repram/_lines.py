@@ -85,7 +85,7 @@ class Line:
 
 
 class Claimants:
-    """The calls that want the same claim. Unlike in a `Line`, a call can send requests while it keeps its place."""
+    """The calls that want the same lock. Unlike in a `Line`, a call can send requests while it keeps its place."""
 
     def __init__(self) -> None:
         # The futures that wake the calls, in order of arrival.

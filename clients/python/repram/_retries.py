@@ -35,7 +35,7 @@ from ._request_ids import RequestId, RequestIds
 from ._retry_policy import AfterFault, BeforeAttempt, Fault, FirstStep, can_be_in_doubt, first_step, next_step
 from ._unconfirmed import UnconfirmedWrites
 
-# Whatever the timeout, a claim in doubt gets this many seconds for its repeats. Otherwise its key may stay taken.
+# Whatever the timeout, a lock in doubt gets this many seconds for its repeats. Otherwise its key may stay taken.
 _MIN_SETTLING = 5
 
 # How often a read is repeated after a pause. A program that keeps stalling must still get an answer.

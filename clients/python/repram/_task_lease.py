@@ -67,7 +67,7 @@ def code_of_loss(why: str) -> str:
 
 class TaskLease(Lease):
     """
-    One take, and the lease that it gets. Unlike a claim, a task is never pinned: a program that has dropped its task
+    One take, and the lease that it gets. Unlike a lock, a task is never pinned: a program that has dropped its task
     can't finish it, so the task goes back to the queue.
     """
 

@@ -62,7 +62,7 @@ def warn_if_threads_are_off() -> None:
     """Warns once. Without `--enable-threads`, an idle uWSGI worker keeps the GIL, so other threads don't run."""
     if not getattr(sys.modules.get("uwsgi"), "has_threads", True):
         logging.getLogger("repram").warning(
-            "repram: uWSGI runs without threads, so kept values, claims and task leases aren't renewed between "
+            "repram: uWSGI runs without threads, so kept values, locks and task leases aren't renewed between "
             "requests; start uWSGI with --enable-threads"
         )
 

@@ -1,4 +1,4 @@
-"""The loop behind the waits for values, claims, tasks and outcomes, and the sockets that they may use."""
+"""The loop behind the waits for values, locks, tasks and outcomes, and the sockets that they may use."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ PAUSE = 1
 # Maximum number of long polls over HTTP, for all nodes together.
 _MAX_POLLS = 64
 
-# This many of them are reserved for claims and takes, which use no sessions.
+# This many of them are reserved for `claim` and `take`, which use no sessions.
 _RESERVED = 16
 
 # A proxy denies access with these statuses. Another URL may work, but waiting won't help.

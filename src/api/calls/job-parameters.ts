@@ -68,7 +68,7 @@ const RANDOM_FORM = '16 to 64 random letters, digits, - or _';
 
 /** The parameters of the calls on counters and queues. */
 export const PARAMETERS = {
-  key: text('The counter or claim.', KEY_FORM, isClientKey),
+  key: text('The counter or lock.', KEY_FORM, isClientKey),
   by: integer('What to add. Defaults to 1.'),
   limit: integer('The maximum. If `by` is negative, a limit of 0 or less is the minimum.'),
   initial_ttl: lifetime('The TTL of a new counter. An existing counter keeps its expiry.', TTL_RULES.counter),

@@ -15,7 +15,10 @@ export type Ttl = NewValue['ttlSeconds'];
 
 export type CallCore = Pick<Core, 'clock' | 'store' | 'cluster' | 'jobs' | 'thaw'>;
 
-const OTHERS_WAIT: ChangeAnswer = refusedChange('condition_failed', 'Precondition failed: other claims are waiting');
+const OTHERS_WAIT: ChangeAnswer = refusedChange(
+  'condition_failed',
+  'Precondition failed: other clients are waiting for the lock',
+);
 
 /** The voters keep no larger value in their registers, so they couldn't restore such a lock. */
 const LARGE_LOCK: ChangeAnswer = refusedChange('too_large', "Nothing was changed: a lock's value exceeds 64 KiB");

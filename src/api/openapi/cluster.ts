@@ -103,7 +103,7 @@ export const CLUSTER_PATHS: Paths = {
   [BEGIN_PATH]: {
     post: {
       operationId: 'beginCluster',
-      summary: 'Start a new cluster or enclave, or end the wait for old claims',
+      summary: 'Start a new cluster or enclave, or end the wait for old locks',
       responses: { 200: json('`begun`, or `in_a_cluster` if there was nothing to start.', 'Begun'), ...RELAYED },
     },
   },
@@ -127,7 +127,7 @@ export const CLUSTER_PATHS: Paths = {
       parameters: [{ ...query('with', 'The `host:port` of a node in the other cluster.'), required: true }],
       responses: {
         200: json(
-          '`merged`, or `same_cluster` if both nodes were already in the same cluster. If `complete` is false, some nodes may still grant claims on their own, so repeat the request.',
+          '`merged`, or `same_cluster` if both nodes were already in the same cluster. If `complete` is false, some nodes may still grant locks on their own, so repeat the request.',
           'Merged',
         ),
         400: text('`with` is not a valid `host:port`.'),

@@ -60,7 +60,7 @@ const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
   },
   turn: {
     operationId: 'waitForTurn',
-    summary: 'Wait in line for a claim',
+    summary: 'Wait in line for a lock',
     description: 'Answers when the key is free and the caller is first. Without `wait`, the caller leaves the line.',
     responses: { 200: json('The turn has come, or the wait is over.', 'Turn') },
   },

@@ -53,7 +53,7 @@ export const REPORT_FIELDS = {
     value: ({ core }) => core.cluster.lag.isStalling || undefined,
   }),
   blocked: field({
-    description: 'Present while the node waits for old claims to expire.',
+    description: 'Present while the node waits for old locks to expire.',
     schema: ({ blocked }) => blocked,
     value: ({ core }) => core.cluster.listChanger.blocked,
   }),

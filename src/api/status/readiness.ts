@@ -184,7 +184,7 @@ function joiningWords(
     list === undefined
       ? `may know a voter list that this node lacks: restart ${them}, or remove ${them} with "${command}"`
       : `may have values that no running node has: start ${them}, or run "${command}" to go on without ${them}. ` +
-        'If somebody holds a claim from before, that may grant it twice';
+        'If somebody holds a lock from before, that may grant it twice';
   return { detail: `${listed(awaited)} ${are} down, and ${rest}`, command };
 }
 

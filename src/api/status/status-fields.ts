@@ -46,7 +46,7 @@ export const STATUS_FIELDS = {
         /** What to do about missing nodes and blocked claims. Human-readable. */
         advice: text.optional(),
         problem: text.optional().describe(`The most urgent problem, if a kind fits. ${oneOf(PROBLEM_KINDS)}`),
-        blocked: blocked.optional().describe('Present while conditional writes wait for old claims to expire.'),
+        blocked: blocked.optional().describe('Present while conditional writes wait for old locks to expire.'),
       }),
     value: ({ view }) => view?.assessment,
   }),

@@ -122,6 +122,6 @@ export async function runMerge(io: CliIo, address: string, flags: ChangeFlags): 
   if (answer.complete !== false) return tell(io, flags, answer, text);
   const status = commandLine('repram-node status', flags.url && client.url);
   const advice = `check "${status}" for missing nodes, then run the command again`;
-  await tell(io, flags, answer, `${text}, but some nodes may still grant claims on their own; ${advice}`);
+  await tell(io, flags, answer, `${text}, but some nodes may still grant locks on their own; ${advice}`);
   return EXIT.failure;
 }

@@ -111,7 +111,7 @@ function addJoining(program: Command, run: OperatorAction): void {
 
   const begin = program
     .command('begin')
-    .description('Stop waiting for missing nodes or old claims; unsafe if either still exists');
+    .description('Stop waiting for missing nodes or old locks; unsafe if either still exists');
   addClientOptions(begin, ONE_NODE).action(run(async () => (await load()).runBegin));
 
   const merge = program.command('merge').description('Merge this cluster into another one');

@@ -157,15 +157,15 @@ Examples:
   repram-node claim db/migration -- ./migrate.sh --all
   repram-node claim deploy --ttl 1m --wait 10m -- sh -c 'echo "number $REPRAM_FENCE" && make deploy'
 
-Exits with the command's exit code, with 1 if another client holds the claim, and with 126 or 127 if the
-command can't be run. If the claim is lost, the command gets SIGTERM, then SIGKILL after 5 seconds, and
+Exits with the command's exit code, with 1 if another client holds the lock, and with 126 or 127 if the
+command can't be run. If the lock is lost, the command gets SIGTERM, then SIGKILL after 5 seconds, and
 the exit code is non-zero.
 
-A claim prevents overlapping runs, not repeated ones: the key is free again as soon as the command ends.
+A lock prevents overlapping runs, not repeated ones: the key is free again as soon as the command ends.
 To run a cron job on only one machine, use "put --if-absent" with a TTL below the period, and at most an
 hour (see "repram-node help put").
 
-The claim stores this host's name and the process id. "repram-node get KEY" shows them.
+The lock stores this host's name and the process id. "repram-node get KEY" shows them.
 "put" and "rm" refuse to change the key without --force.`,
   increment: `
 Examples:

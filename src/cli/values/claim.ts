@@ -22,7 +22,7 @@ export interface ClaimFlags extends Omit<ClientFlags, 'json'> {
 /** A shorter wait isn't worth a message, or the read that it takes. */
 const QUIET_MS = 1000;
 
-/** `claim`: runs a command while holding a claim, and returns the command's exit code. */
+/** `claim`: runs a command while holding a lock, and returns the command's exit code. */
 export async function runClaim(
   io: CliIo,
   name: string,
@@ -42,7 +42,7 @@ export async function runClaim(
     .finally(() => answered.abort())
     .catch(async (error: unknown) => {
       if (waiting.signal.aborted) return undefined;
-      // The call may have taken the claim. `close` waits a few seconds for the client to free it, and a signal skips that.
+      // The call may have taken the lock. `close` waits a few seconds for the client to free it, and a signal skips that.
       pass = (signal) => io.exit(SIGNAL_EXIT[signal]);
       await client.close();
       throw error;
@@ -56,7 +56,7 @@ export async function runClaim(
     if (wait === 0 && !io.stderr.isTty) return EXIT.failure;
     const after = wait ? ` after ${durationText(wait)}` : '';
     const holder = (await describeHolder(client, name, waiting.signal)) ?? 'another client';
-    throw notFound(`${quoted(name)} is still claimed by ${holder}${after}; the command was not run`);
+    throw notFound(`${quoted(name)} is still locked by ${holder}${after}; the command was not run`);
   }
   void sayLifetime(io, ttl, claim.ttl);
   const code = await run(io, claim, command, (running) => {
@@ -64,7 +64,7 @@ export async function runClaim(
     if (HAS_SIGNALS) pass = (signal) => pressOn(io, running, signal);
     else pass = () => undefined;
   });
-  // The release can hang on unresponsive nodes, so a signal exits immediately. The claim then expires on its own.
+  // The release can hang on unresponsive nodes, so a signal exits immediately. The lock then expires on its own.
   pass = () => io.exit(code);
   await claim.release();
   return code;
@@ -75,7 +75,7 @@ async function announceWait(io: CliIo, client: Repram, name: string, answered: A
   if (answered.aborted) return;
   const holder = await describeHolder(client, name, answered);
   if (holder !== undefined && !answered.aborted)
-    await say(io, `waiting for ${quoted(name)}, which is claimed by ${holder}`);
+    await say(io, `waiting for ${quoted(name)}, which is locked by ${holder}`);
 }
 
 async function run(

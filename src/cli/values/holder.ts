@@ -19,7 +19,7 @@ export function ownName(): { readonly host: string; readonly pid: number } {
   return { host: hostname(), pid: process.pid };
 }
 
-/** Returns words that follow "claimed by", or `undefined` if the key is free, is ours by now, or can't be read. */
+/** Returns words that follow "locked by", or `undefined` if the key is free, is ours by now, or can't be read. */
 export async function describeHolder(client: Repram, key: string, signal: AbortSignal): Promise<string | undefined> {
   try {
     const entry = await within(READ_MS, signal, (limited) => client.getEntry(key, { quorum: true, signal: limited }));

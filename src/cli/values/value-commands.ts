@@ -79,12 +79,12 @@ function addRm(program: Command, lazily: Lazily): void {
 }
 
 function addClaim(program: Command, lazily: Lazily): void {
-  const claim = program.command('claim').description('Run a command while holding an exclusive claim on a key');
-  claim.argument('<key>', 'Key to claim');
+  const claim = program.command('claim').description('Run a command while holding a lock on a key');
+  claim.argument('<key>', 'Key to lock');
   claim.argument('<command...>', 'Command and arguments, after --');
-  claim.option('-t, --ttl <duration>', 'How long the claim lasts if this machine dies (default: 15s)', seconds);
+  claim.option('-t, --ttl <duration>', 'How long the lock lasts if this machine dies (default: 15s)', seconds);
   addExactTtl(claim);
-  const wait = 'How long to wait for the claim; 0 tries once (default: no limit)';
+  const wait = 'How long to wait for the lock; 0 tries once (default: no limit)';
   claim.option('-w, --wait <duration>', wait, waitingMs);
   addName(claim, 'holder');
   addAccessOptions(claim).action(lazily(async () => (await import('./claim.js')).runClaim));

@@ -190,7 +190,7 @@ export class Claimant {
     const [{ nodes, changes, closers }, key] = [this.#context, this.#key];
     return {
       key,
-      texts: { subject: `the claim on '${key}'`, gone: 'it was overwritten or deleted' },
+      texts: { subject: `the lock on '${key}'`, gone: 'it was overwritten or deleted' },
       nodes,
       closers,
       checkMs: CHECK_MS,
@@ -203,8 +203,6 @@ export class Claimant {
 
 function startOf(value: unknown, name: string | undefined): string {
   const told =
-    value === undefined
-      ? ''
-      : `,"value":${jsonOf(value, 'the value of a claim must be a string or JSON-serializable')}`;
+    value === undefined ? '' : `,"value":${jsonOf(value, 'the value of a lock must be a string or JSON-serializable')}`;
   return `{"holder":"${randomHex(16)}"${told}${name === undefined ? '' : `,"name":${JSON.stringify(name)}`}`;
 }

@@ -91,12 +91,12 @@ export class ListAdopter implements VotersView, ElectorView {
     );
     metrics.gauge(
       'repram_claims_blocked_seconds',
-      'Time until old claims have expired and this node grants claims again.',
+      'Time until old locks have expired and this node grants locks again.',
       () => (this.blocked?.keys === undefined ? (this.blocked?.seconds ?? 0) : 0),
     );
     metrics.gauge(
       'repram_claims_blocked_keys',
-      'Single keys that are blocked until their old claims expire.',
+      'Single keys that are blocked until their old locks expire.',
       () => this.blocked?.keys ?? 0,
     );
     this.#restore();

@@ -58,9 +58,7 @@ export class ProofSearch {
       return haveAllAnswered ? inquiry.endMs : nowMs + LOST_MS;
     }
     if (proof.kind === 'open')
-      this.#parts.log.warn(
-        '--remove-dead-after has passed, so claims go on although a lock may have an unknown holder',
-      );
+      this.#parts.log.warn('--remove-dead-after has passed, so locks go on although a lock may have an unknown holder');
     inquiry.freeMs = nowMs + (proof.kind === 'proven' ? proof.waitSeconds * 1000 : 0);
     rightToVote.awaitProof({ freeMs: inquiry.freeMs });
     return inquiry.freeMs;

@@ -115,28 +115,29 @@ export interface Blocked {
 
 /** @param command `begin` in quotes, perhaps with a URL */
 export function beginAdvice(command: string): string {
-  return `if nobody holds a claim from before and no missing voter still runs, ${command} ends the wait; otherwise it may grant a lock twice`;
+  return `if nobody holds a lock from before and no missing voter still runs, ${command} ends the wait; otherwise it may grant a lock twice`;
 }
 
 export const BEGIN_ADVICE = beginAdvice('"repram-node begin"');
 
 export const LOSS_TEXT = 'values and tasks may be lost, counters may start again, and finished tasks may run again';
 
-const ALL_CLAIMS = 'claims, and conditional writes and deletes with a hold,';
-
-/** Says what is blocked, for how long and why. */
+/** Says what is blocked and for how long, and then why. */
 export function blockedText({ seconds, keys, missing, lost }: Blocked): string {
-  if (missing !== undefined) {
-    const text = `${ALL_CLAIMS} are blocked for as long as the voters can't rule out an unknown holder`;
-    if (missing.length > 0) return `${text}: they need the old data directories of ${missing.join(', ')}`;
-    return lost ? `${text}: too many data directories were lost` : text;
-  }
-  if (keys === undefined) return `${ALL_CLAIMS} are blocked for ${waitText(seconds)}`;
+  const others = 'conditional writes and deletes with a hold wait too';
+  if (missing !== undefined) return `locks are blocked for ${proofText(missing, lost)}; ${others}`;
+  if (keys === undefined) return `locks are blocked for ${waitText(seconds)}; ${others}`;
   const named = keys === 1 ? '1 key' : `${keys} keys`;
-  return `claims, conditional writes and deletes of ${named} are blocked for up to ${waitText(seconds)}`;
+  return `locks, conditional writes and deletes of ${named} are blocked for up to ${waitText(seconds)}`;
 }
 
-export function waitText(seconds: number, held: 'claims' | 'leases' = 'claims'): string {
+function proofText(missing: readonly string[], lost: true | undefined): string {
+  const text = "as long as the voters can't rule out an unknown holder";
+  if (missing.length > 0) return `${text}: they need the old data directories of ${missing.join(', ')}`;
+  return lost ? `${text}: too many data directories were lost` : text;
+}
+
+export function waitText(seconds: number, held: 'locks' | 'leases' = 'locks'): string {
   const time = durationText(1000 * seconds, Math.ceil);
-  return `${time}, until the ${held} from before the restart or removal of most voters have expired`;
+  return `${time}: most voters have restarted or were removed, and older ${held} may still be held`;
 }

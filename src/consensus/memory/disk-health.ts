@@ -71,7 +71,7 @@ export class DiskHealth {
     const tookMs = this.#writtenMs - startMs;
     this.#writeTime.add(tookMs, this.#writtenMs);
     if (!this.isFailing || tookMs >= HUNG_MS) return;
-    this.#log.info('the data directory is writable again; this node votes for new claims');
+    this.#log.info('the data directory is writable again; this node votes for new locks');
     this.#fault = undefined;
     this.#retries.stop();
   }
@@ -80,7 +80,7 @@ export class DiskHealth {
     const isNews = reason !== this.#fault;
     this.#fault = reason;
     if (this.#isStopped) return;
-    if (isNews) this.#log.error('cannot save votes; this node will not vote for new claims until it can', { reason });
+    if (isNews) this.#log.error('cannot save votes; this node will not vote for new locks until it can', { reason });
     this.#retries.start();
   }
 }

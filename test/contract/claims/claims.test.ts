@@ -223,7 +223,7 @@ describe('a claim', () => {
     const claim = await repram.claim('name', { ttl: 1 });
     const lost = aborted(claim.signal);
     node.mishap = () => 503;
-    expect(await lost).toMatchObject({ message: "lost the claim on 'name': it was not renewed in time" });
+    expect(await lost).toMatchObject({ message: "lost the lock on 'name': it was not renewed in time" });
     await claim.release();
   });
 
@@ -231,7 +231,7 @@ describe('a claim', () => {
     'rejects %o as its value, because JSON cannot represent it',
     async (value) => {
       await expect(repram.claim('name', { value })).rejects.toThrow(
-        /^the value of a claim must be a string or JSON-serializable; got /,
+        /^the value of a lock must be a string or JSON-serializable; got /,
       );
       expect(node.calls).toEqual([]);
     },

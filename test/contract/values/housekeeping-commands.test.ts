@@ -218,7 +218,7 @@ describe('claim', () => {
     const claim = await connect(node.url, { name: own, WebSocket: false }).claim('named', { value });
     expect(await cli('claim named -w 0 -- true', { tty: true })).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining(`claimed by ${name};`),
+      stderr: expect.stringContaining(`locked by ${name};`),
     });
     await claim.release();
   });
@@ -239,7 +239,7 @@ describe('claim', () => {
     const ran = world.run('claim', 'stuck', '--', 'true');
     await expect
       .poll(() => String(world.stderr.bytes()))
-      .toContain(`waiting for "stuck", which is claimed by "${hostname()}:${process.pid}" ("ada")`);
+      .toContain(`waiting for "stuck", which is locked by "${hostname()}:${process.pid}" ("ada")`);
     await cli('rm stuck --force');
     const { code, calls } = await ran;
     const { value } = JSON.parse(String(calls.findLast(({ method }) => method === 'PUT')?.body));

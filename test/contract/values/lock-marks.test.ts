@@ -142,7 +142,7 @@ test('a lock in line does not overtake a waiter', async () => {
     await callBySession(port, call),
     await ask(port, 'PUT', '/v1/data/line?lock=true&in_line=true', { headers: [CREATE], body: 'bob' }),
   ])
-    expect(Buffer.from(body).toString()).toBe('Precondition failed: other claims are waiting');
+    expect(Buffer.from(body).toString()).toBe('Precondition failed: other clients are waiting for the lock');
   await ask(port, 'DELETE', '/v1/data/line?force=true');
   expect(json(await waiter)).toEqual({ turn: true });
 });

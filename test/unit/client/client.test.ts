@@ -195,7 +195,7 @@ test('rejects bad arguments with a helpful message and sends nothing', async () 
     [repram.get('\ud800'), /an unpaired surrogate/],
     [repram.put('k', 'a\ud83d'), /^value must be valid Unicode/],
     [repram.put('k', { n: 1n }), /^value must be a string, bytes or JSON-serializable: .*BigInt/],
-    [repram.claim('k', { value: ring }), /^the value of a claim must be .*: .*circular/],
+    [repram.claim('k', { value: ring }), /^the value of a lock must be .*: .*circular/],
     [repram.get('ü'.repeat(513)), /^key must be 1 to 1024 bytes/],
   ];
   for (const [call, message] of mistakes) await expect(call).rejects.toThrow(message);

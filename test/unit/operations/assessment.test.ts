@@ -36,7 +36,7 @@ test.each<[readonly Other[], string]>([
   [['alive', { answer: { full: true } }], 'degraded: n3 is out of storage; writes may return 507'],
   [
     ['alive', { answer: { unwritable: true } }],
-    'degraded: n3 is unable to save votes to disk; plain writes still work, but claims may fail',
+    'degraded: n3 is unable to save votes to disk; plain writes still work, but locks may fail',
   ],
 ])('assesses a node whose peers are %j as "%s"', (others, text) => {
   const { state, detail } = assess(cluster(...others), 3);

@@ -39,7 +39,7 @@ test.each([
   [
     'cannot save votes',
     answering({ unwritable: true }),
-    'degraded: c is unable to save votes to disk; plain writes still work, but claims may fail; check the disk of c; its log says whether the disk is full, broken or hung',
+    'degraded: c is unable to save votes to disk; plain writes still work, but locks may fail; check the disk of c; its log says whether the disk is full, broken or hung',
   ],
   [
     'keeps stalling',

@@ -61,12 +61,12 @@ describe('claim', () => {
     const ran = await run({ client }, 'claim', 'k', '--wait', '2s', ...node('process.exit(0)'));
     expect(ran).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('"k" is still claimed by another client after 2 s'),
+      stderr: expect.stringContaining('"k" is still locked by another client after 2 s'),
     });
   });
 
   test.each([
-    ['claim k --wait 0 true', 'still claimed'],
+    ['claim k --wait 0 true', 'still locked'],
     ['put k v --if-absent', 'already exists'],
   ])('the loser of %s says why only on a terminal', async (line, why) => {
     const client = { claim: async () => undefined, create: async () => undefined } as unknown as Partial<Repram>;

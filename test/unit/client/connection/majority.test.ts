@@ -207,7 +207,7 @@ describe('a claim', () => {
     answerWith(script);
     moveWallClock(16_000);
     await vi.advanceTimersByTimeAsync(ms);
-    expect(signal.reason).toMatchObject({ message: "lost the claim on 'k': it was not renewed in time" });
+    expect(signal.reason).toMatchObject({ message: "lost the lock on 'k': it was not renewed in time" });
   });
 
   test('gets no extra time at its end because of an earlier, shorter sleep', async () => {
