@@ -11,6 +11,7 @@ import {
   type ChangeOutcome,
   type Condition,
   type ConditionalChange,
+  holdAskedBy,
   KEEP_TTL,
   type NewValue,
   type PresentValue,
@@ -183,7 +184,7 @@ export class ConditionalWriter {
     const next: NewValue | undefined = value && {
       bytes: value.bytes,
       ttlSeconds: value.ttlSeconds,
-      holdSeconds: condition.isData ? 0 : value.holdSeconds,
+      holdSeconds: holdAskedBy(condition),
       isLock: condition.isLock,
     };
     const hash = requestId ? hashOfChange(condition, value) : 0;
@@ -196,7 +197,7 @@ export class ConditionalWriter {
       isRepeat: isRepeat(requestId),
       holdSeconds: next?.holdSeconds,
       lastingSeconds: condition.unconfirmedSeconds || undefined,
-      isData: condition.isData,
+      isData: passesBlocks(condition, value === undefined),
       isForced: condition.isForced,
       // Voters save an announced TTL before they answer. So announce it only if the write is likely.
       ttlSeconds: seemsMet ? ttlSeconds : undefined,
@@ -275,7 +276,7 @@ export class ConditionalWriter {
       case 'lost':
         return condition.ifNoneMatch === '*' ? this.#failureOf(key, verdict) : { kind: 'locked' };
       case 'waiting':
-        return this.#blocked(key, verdict, condition.isData ? BEGIN_ADVICE : `${DATA_ADVICE}; ${BEGIN_ADVICE}`);
+        return this.#blocked(key, verdict, adviceOnBlock(condition, isDeleting));
       default:
         return this.#failureOf(key, verdict);
     }
@@ -360,6 +361,15 @@ function canShareVerdict(earlier: Turn, proposal: Proposal, arrival: number): bo
   if (needsVote(earlier.proposal) || needsVote(proposal) || earlier.verdict.kind !== 'kept') return false;
   const { requestId } = proposal;
   return arrival <= earlier.lastArrivalAtStart && !(requestId && earlier.verdict.receipts.mayHave(requestId));
+}
+
+/** A forced delete grants nothing, and the key stays blocked for the next lock. */
+function passesBlocks({ isData = false, isForced = false }: Condition, isDeleting: boolean): boolean {
+  return isData || (isForced && isDeleting);
+}
+
+function adviceOnBlock(condition: Condition, isDeleting: boolean): string {
+  return passesBlocks(condition, isDeleting) ? BEGIN_ADVICE : `${DATA_ADVICE}; ${BEGIN_ADVICE}`;
 }
 
 function lostText(waitMs: number): string {

@@ -16,7 +16,7 @@ export interface Condition {
   readonly isLock?: boolean | undefined;
   /** The change is refused if the key's value has the mark of a lock. */
   readonly sparesLock?: boolean | undefined;
-  /** The change also ends the hold of a lock that a plain write has replaced. */
+  /** The change may end a lock. A forced delete also passes a block. */
   readonly isForced?: boolean | undefined;
   /** The client's node also rejects the write while other claims wait for the key. Never sent to other nodes. */
   readonly isInLine?: boolean | undefined;
@@ -48,16 +48,26 @@ export interface NewValue {
 /** The longest hold. If the voters lose their memory, one long hold can block all locks for as long. */
 export const MAX_HOLD_S = 86_400;
 
+/** The hold of a client's value that is no lock. It covers a cron job that starts on several machines at once. */
+export const BRIEF_HOLD_S = 15;
+
+/** Returns the hold that a client has asked for. `undefined` stands for the value's whole TTL. */
+export function holdAskedBy({ isData, isLock, isLongHeld }: Condition): number | undefined {
+  if (isData) return 0;
+  return isLock || isLongHeld ? undefined : BRIEF_HOLD_S;
+}
+
 /** Returns the hold to record for a value. `undefined` stands for its whole TTL. */
-export function holdOf(ttlSeconds: number, holdSeconds: number | undefined): number | undefined {
-  return (holdSeconds ?? ttlSeconds) > MAX_HOLD_S ? MAX_HOLD_S : holdSeconds;
+export function holdOf(ttlSeconds: number, holdSeconds: number = ttlSeconds): number | undefined {
+  const seconds = Math.min(holdSeconds, MAX_HOLD_S);
+  return seconds < ttlSeconds ? seconds : undefined;
 }
 
 /** A conditional write, or a conditional delete if `value` is absent. */
 export interface ConditionalChange {
   readonly key: string;
   readonly condition: Condition;
-  readonly value?: NewValue | undefined;
+  readonly value?: Pick<NewValue, 'bytes' | 'ttlSeconds'> | undefined;
   /** The deadline, in cluster time. */
   readonly untilMs?: number | undefined;
   readonly requestId?: RequestId | undefined;

@@ -5,6 +5,7 @@ import { budgetsOf } from '../../ports/budgets.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import type { Store } from '../../ports/store.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
+import { BRIEF_HOLD_S } from '../../wire/conditional-change.js';
 import { type Decided, MAX_VOTE_PAUSE_MS, type RegisterRecord } from '../../wire/votes.js';
 
 /** Heap overhead per register and per version, not counting strings. Includes headroom for the garbage collector. */
@@ -139,9 +140,13 @@ export class RegisterBudget {
   }
 }
 
-/** The lease of a task doesn't count, because a full queue must still hand out its tasks. */
+/**
+ * Whether the value keeps its register for long. The lease of a task doesn't count, because a full queue must still
+ * hand out its tasks.
+ */
 function isHeld({ key, decided }: Pick<RegisterRecord, 'key' | 'decided'>): boolean {
-  return decided !== undefined && decided.holdSeconds !== 0 && !isDeletion(decided.version) && !isReservedKey(key);
+  if (decided === undefined || isDeletion(decided.version) || isReservedKey(key)) return false;
+  return decided.holdSeconds === undefined || decided.holdSeconds > BRIEF_HOLD_S;
 }
 
 function bytesOf(key: string, decided: Decided | undefined): number {

@@ -2,7 +2,6 @@ import { endOf } from '../../basics/entry.js';
 import { compareReadings, isDeletion } from '../../basics/version.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Store } from '../../ports/store.js';
-import { MAX_HOLD_S } from '../../wire/conditional-change.js';
 import {
   holdLeftMs,
   LOWEST,
@@ -65,9 +64,8 @@ export class Retention {
   #isSettled({ key, accepted, decided, untilMs }: Retained, endedMs: number): boolean {
     const version = this.#store.lastVersion(key);
     if (accepted === undefined || version === undefined) return false;
-    // A value that outlasts the longest hold is mere data afterwards.
-    const isData =
-      decided?.holdSeconds === 0 || (decided?.holdSeconds === MAX_HOLD_S && holdLeftMs(decided, endedMs) <= 0);
+    // A value that outlasts its hold is mere data afterwards.
+    const isData = decided?.holdSeconds !== undefined && holdLeftMs(decided, endedMs) <= 0;
     if (!(isDeletion(version) || isData)) return false;
     const entry = compareReadings(version, accepted) >= 0 ? this.#store.entryOrMarker(key) : undefined;
     return entry !== undefined && endOf(entry) + (isDeletion(version) ? TRANSIT_MS : LATE_VOTE_MS) >= untilMs;
