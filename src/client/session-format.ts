@@ -111,6 +111,8 @@ export const MEMBERS_STATUS = 205;
  * `IN_LINE` makes a change with `IF_ABSENT` fail while other claims wait for the key. `NO_HOLD` is `hold=false`, and
  * `CACHE` is `cache=true`. `MARKS` asks only for `CUT_OFF_BIT`. `LOCK` is `lock=true`, and `LOCK_IN_LINE` is that and
  * `IN_LINE`. On a `WAIT`, `QUORUM` is `current=true`. The modes can't be combined.
+ *
+ * `HOLD` is `hold=true`. A node of 0.10.0 reads it as `PLAIN`, which holds just as long there.
  */
 export const MODES = {
   PLAIN: 0,
@@ -122,6 +124,7 @@ export const MODES = {
   MARKS: 6,
   LOCK: 7,
   LOCK_IN_LINE: 8,
+  HOLD: 9,
 } as const;
 
 /** In the `ttl` of a GET or HEAD with the mode `QUORUM`, stands for `current=true`. */

@@ -110,9 +110,9 @@ export type Tag = string | { readonly version: string };
 
 export interface HoldOptions {
   /**
-   * What happens if most voters crash. If true, the key is blocked until its value expires, for at most a day. If false,
-   * it goes on from the newest surviving copy, which suits data such as a session. Defaults to false for `update`, and
-   * to true for the other calls.
+   * How long a write holds its key if most voters crash. The key is blocked during the hold, and then goes on from the
+   * newest surviving copy. By default, the hold lasts up to 15 s. With true, it lasts until the value expires, for at
+   * most a day. With false, the call holds nothing and waits for no block. That is the default for `update`.
    */
   readonly hold?: boolean | undefined;
 }

@@ -121,15 +121,18 @@ async function storeIfAbsent(
   notes: ToolContext['notes'],
   key: string,
   data: string,
-  options: { readonly ttl: number | undefined; readonly hold: boolean; readonly signal: AbortSignal },
+  options: { readonly ttl: number | undefined; readonly isData: boolean; readonly signal: AbortSignal },
 ): Promise<ToolAnswer> {
-  const created = await notes.create(key, data, options).catch((error: unknown) => {
-    if (!options.hold || !isBlock(error)) throw error;
-    const advice = 'If nobody uses this key as a lock, call again with not_a_lock: true';
-    throw withCode(new ClientError(`${advice}. Otherwise wait: ${error.message}`), error.code);
-  });
-  if (created !== undefined) return storedOf(created, options.ttl);
-  const left = await timeLeft(key, { notes, signal: options.signal });
+  const { ttl, isData, signal } = options;
+  const created = await notes
+    .create(key, data, { ttl, hold: isData ? false : undefined, signal })
+    .catch((error: unknown) => {
+      if (isData || !isBlock(error)) throw error;
+      const advice = 'If nobody uses this key as a lock, call again with not_a_lock: true';
+      throw withCode(new ClientError(`${advice}. Otherwise wait: ${error.message}`), error.code);
+    });
+  if (created !== undefined) return storedOf(created, ttl);
+  const left = await timeLeft(key, { notes, signal });
   return { stored: false, reason: 'the key already has a value', ...left };
 }
 
@@ -179,7 +182,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
       const asked = Math.ceil(ttl_seconds) || undefined;
       if (only_if_absent && etag !== undefined)
         throw new BadUsage('only_if_absent and only_if_version cannot be used together');
-      if (only_if_absent) return storeIfAbsent(notes, key, data, { ttl: asked, hold: !not_a_lock, signal });
+      if (only_if_absent) return storeIfAbsent(notes, key, data, { ttl: asked, isData: not_a_lock, signal });
       if (etag !== undefined) {
         const ttl = keep_expiry ? 'keep' : asked;
         const replaced = await notes.replace(key, data, { ttl, etag, hold: false, signal }).catch(advise);

@@ -30,6 +30,11 @@ export interface Condition {
 /** Holds only if the key has no value. */
 export const IF_ABSENT: Condition = { ifNoneMatch: '*' };
 
+/** Returns the part of a condition that stands for `hold=true` or `hold=false`. */
+export function holdMark(hold: boolean): Condition {
+  return hold ? { isLongHeld: true } : { isData: true };
+}
+
 /** As a TTL, keeps the expiry of the value that is replaced. The write fails if the key has no value. */
 export const KEEP_TTL = 'keep';
 

@@ -88,7 +88,7 @@ class AsyncRepram:
         ttl: Optional[Duration] = None,
         *,
         exact_ttl: Optional[bool] = None,
-        hold: bool = True,
+        hold: Optional[bool] = None,
     ) -> Optional[Decided]:
         condition = {"If-None-Match": "*"}
         return await self._write(
@@ -108,7 +108,7 @@ class AsyncRepram:
         etag: Tag,
         ttl: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
-        hold: bool = True,
+        hold: Optional[bool] = None,
         force: bool = False,
     ) -> Optional[Decided]:
         condition = {"If-Match": tag_of(etag)}
@@ -171,7 +171,7 @@ class AsyncRepram:
     async def queues(self, prefix: str = "") -> List[QueueInfo]:
         return await self._calls.limited(list_queues, self._calls, prefix)
 
-    async def delete(self, key: str, *, etag: Tag = "*", hold: bool = True, force: bool = False) -> bool:
+    async def delete(self, key: str, *, etag: Tag = "*", hold: Optional[bool] = None, force: bool = False) -> bool:
         return await self._write("delete", self._calls.using(hold=hold, force=force).delete, key, tag_of(etag))
 
     async def get(self, key: str, *, quorum: Optional[bool] = None) -> Optional[str]:

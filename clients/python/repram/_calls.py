@@ -81,7 +81,8 @@ class Calls:
         # For these two, `None` means "if the node can promise it", and `True` means "always".
         self.exact_ttl: Optional[bool] = None
         self.quorum: Optional[bool] = None
-        self.hold = True
+        # `None` leaves the hold to the node.
+        self.hold: Optional[bool] = None
         self.force = False
 
     @property
@@ -338,8 +339,8 @@ class Calls:
 
     async def _change(self, call: Call, what: str) -> Answer:
         """Performs a conditional write or a delete at most once."""
-        if not self.hold:
-            call.path = with_parameter(call.path, "hold=false")
+        if self.hold is not None:
+            call.path = with_parameter(call.path, "hold=true" if self.hold else "hold=false")
         if self.force:
             call.path = with_parameter(call.path, "force=true")
         call.is_guarded = re.fullmatch('"[^"]*"', call.headers.get("If-Match", "")) is not None

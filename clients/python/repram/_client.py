@@ -81,14 +81,15 @@ class Repram:
         ttl: Optional[Duration] = None,
         *,
         exact_ttl: Optional[bool] = None,
-        hold: bool = True,
+        hold: Optional[bool] = None,
     ) -> Optional[Decided]:
         """
         Writes a value only if the key doesn't exist, and returns `None` if it does. If several clients try at once,
         only one succeeds. Like `replace` and `delete`, raises `OutcomeUnknown` if the client cannot tell whether the
         change was applied.
 
-        Pass `hold=False` if the key is data rather than a lock, so that a loss of most voters doesn't block it.
+        A loss of most voters blocks the key for up to 15 s after this write. With `hold=True`, the block lasts until
+        the value expires, for at most a day. With `hold=False`, the call causes no block and waits for none.
         """
         return run_blocking(
             self._calls.using(exact_ttl=exact_ttl, hold=hold).write(
@@ -104,7 +105,7 @@ class Repram:
         etag: Tag,
         ttl: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
-        hold: bool = True,
+        hold: Optional[bool] = None,
         force: bool = False,
     ) -> Optional[Decided]:
         """
@@ -183,7 +184,7 @@ class Repram:
         """Returns the queues that have tasks."""
         return run_blocking(list_queues(self._calls, prefix))
 
-    def delete(self, key: str, *, etag: Tag = "*", hold: bool = True, force: bool = False) -> bool:
+    def delete(self, key: str, *, etag: Tag = "*", hold: Optional[bool] = None, force: bool = False) -> bool:
         """
         Deletes a value, optionally only if its version matches `etag`. Returns `True` if this call deleted it. If
         several clients delete the same value, only one gets `True`.

@@ -2,7 +2,7 @@
 import { ifMatching } from '../../network/http/conditions.js';
 import type { TtlRange } from '../../replication/ttl-limits.js';
 import { accept, refuse } from '../../runtime/text.js';
-import { type Condition, IF_ABSENT } from '../../wire/conditional-change.js';
+import { type Condition, holdMark, IF_ABSENT } from '../../wire/conditional-change.js';
 import { isClientKey, isJsonObject, type JsonObject } from '../../wire/fields.js';
 import { listIn } from './json-lists.js';
 import { type Checked, readTtl, TTL_RULES } from './ttls.js';
@@ -35,12 +35,12 @@ export function changesIn(body: Uint8Array, range: TtlRange): Checked<readonly L
 
 function changeIn(item: JsonObject, range: TtlRange): Checked<ListedChange> {
   const kind = 'create' in item ? 'create' : 'delete';
-  const { [kind]: key, hold = true } = item;
+  const { [kind]: key, hold } = item;
   if (!(kind in item) || Object.keys(item).some((name) => !FIELDS[kind].includes(name)))
     return refuse(`Invalid change: expected either ${FIELDS.create.join(', ')} or ${FIELDS.delete.join(', ')}`);
   if (!isClientKey(key)) return refuse(INVALID_KEY);
-  if (typeof hold !== 'boolean') return refuse('Invalid hold: expected true or false');
-  const marks: Condition = hold ? {} : { isData: true };
+  if (hold !== undefined && typeof hold !== 'boolean') return refuse('Invalid hold: expected true or false');
+  const marks = hold === undefined ? {} : holdMark(hold);
   return kind === 'create' ? createIn(key, item, marks, range) : deleteIn(key, item, marks);
 }
 

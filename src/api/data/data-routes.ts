@@ -69,7 +69,7 @@ import type { TtlRange } from '../../replication/ttl-limits.js';
 import { awakeMs } from '../../runtime/real-time.js';
 import { accept, type Parsed, quoted, refuse } from '../../runtime/text.js';
 import { entityTag, hasNews, isoTime, remainingSeconds, valueIn } from '../../store/entry-facts.js';
-import { type Condition, KEEP_TTL } from '../../wire/conditional-change.js';
+import { type Condition, holdMark, KEEP_TTL } from '../../wire/conditional-change.js';
 import { isClientKey } from '../../wire/fields.js';
 import { readRequestId } from '../../wire/request-id.js';
 import { countAs, countAsWait, UNTIMED } from '../calls/call-counts.js';
@@ -415,14 +415,20 @@ function withLock(condition: Condition | undefined, query: string): Parsed<Condi
 /** Adds what the query says about the condition. A plain write has none, and never holds its key. */
 function withOptions(call: ChangeCall, condition: Condition | undefined, query: string): Parsed<Condition | undefined> {
   if (condition === undefined && call.takesValue) return accept(condition);
-  const hold = encodedValuesIn(query, 'hold').length === 0 ? accept(true) : flagIn(query, 'hold', 'true');
+  const hold = holdIn(query);
   if (!hold.ok) return hold;
+  const marked = hold.value === undefined ? condition : { ...condition, ...holdMark(hold.value) };
   const isCreation = condition?.ifNoneMatch === '*' && condition.ifMatch === undefined;
   if (isCreation && query.split('&').includes('in_line=true'))
-    return hold.value
-      ? accept({ ...condition, isInLine: true })
-      : refuse('in_line and hold=false cannot be used together');
-  return accept(hold.value ? condition : { ...condition, isData: true });
+    return hold.value === false
+      ? refuse('in_line and hold=false cannot be used together')
+      : accept({ ...marked, isInLine: true });
+  return accept(marked);
+}
+
+function holdIn(query: string): Parsed<boolean | undefined> {
+  const isGiven = query.includes('hold') && parameterIn(new URLSearchParams(query), 'hold') !== undefined;
+  return isGiven ? flagIn(query, 'hold') : accept(undefined);
 }
 
 function withUnconfirmed(condition: Condition | undefined, query: string): Parsed<Condition | undefined> {

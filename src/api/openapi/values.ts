@@ -79,11 +79,13 @@ const CONDITIONS = [
     'Only proceed if the current value has this `ETag`, or one from a comma-separated list. `*` matches any value.',
   ),
   header('If-None-Match', 'With `*`, only proceed if the key has no value.'),
-  query('hold', 'With `false`, the key is data rather than a lock, so a loss of voters doesn’t block it.', {
-    type: 'boolean',
-    default: true,
-  }),
-  query('force', 'Change the key even if it is a lock.', FLAG),
+  query(
+    'hold',
+    'How long a loss of most voters can block the new value’s key: 15 s by default, or its TTL up to a day with `true`. ' +
+      'With `false`, the call causes no block and waits for none.',
+    { type: 'boolean' },
+  ),
+  query('force', 'Change the key even if it is a lock. A delete also passes a block.', FLAG),
   ...ATTEMPT,
 ];
 

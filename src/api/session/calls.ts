@@ -401,7 +401,8 @@ interface SessionChange {
 const LINE_FEED = 10;
 
 /** Parses a condition, a line feed and a value. If the call takes no value, the body is an optional condition. */
-function changeIn({ body, isInLine, isLock, isData }: DecodedCall, { takesValue }: ChangeCall): Parsed<SessionChange> {
+function changeIn(call: DecodedCall, { takesValue }: ChangeCall): Parsed<SessionChange> {
+  const { body, isInLine, isLock, isData, isLongHeld } = call;
   const end = takesValue ? body.indexOf(LINE_FEED) : body.length;
   if (end < 0) return refused('Invalid condition: must be followed by a line feed');
   // Copy the value, because a slice would keep the whole message in memory.
@@ -410,7 +411,8 @@ function changeIn({ body, isInLine, isLock, isData }: DecodedCall, { takesValue 
   if (text === '' && !takesValue) return accept({ condition: isData ? { isData } : {}, value });
   const condition = text === IF_ABSENT ? accept({ ...NOTHING_THERE, ...(isInLine && { isInLine }) }) : ifMatching(text);
   if (!condition.ok) return condition;
-  return accept({ condition: { ...condition.value, ...(isData && { isData }), ...(isLock && { isLock }) }, value });
+  const marks = { ...(isData && { isData }), ...(isLongHeld && { isLongHeld }), ...(isLock && { isLock }) };
+  return accept({ condition: { ...condition.value, ...marks }, value });
 }
 
 function withUnconfirmed(condition: Condition, { operation, ttlSeconds }: DecodedCall): Condition {

@@ -17,6 +17,7 @@ export interface DecodedCall {
   readonly isInLine: boolean;
   readonly isLock: boolean;
   readonly isData: boolean;
+  readonly isLongHeld: boolean;
   readonly isCache: boolean;
   readonly canFailOver: boolean;
   readonly wantsMarks: boolean;
@@ -57,6 +58,7 @@ export class CallReader {
       isInLine: mode === MODES.IN_LINE || mode === MODES.LOCK_IN_LINE,
       isLock: mode === MODES.LOCK || mode === MODES.LOCK_IN_LINE,
       isData: mode === MODES.NO_HOLD,
+      isLongHeld: mode === MODES.HOLD,
       isCache: mode === MODES.CACHE,
       canFailOver: mode === MODES.FAILOVER,
       wantsMarks: mode === MODES.MARKS,

@@ -140,8 +140,10 @@ export async function runPut(io: CliIo, key: string, value: string | undefined, 
   if (asked === 'keep' && ifMatch === undefined)
     throw usageError('--ttl keep needs --if-match; other writes take a duration such as 10m');
   if (asked === 'keep' || flags.ifAbsent || ifMatch !== undefined) return putIf(io, key, value, flags);
-  if (flags.hold === false)
-    throw usageError('--no-hold needs --if-absent or --if-match; other writes are never blocked');
+  if (flags.hold !== undefined) {
+    const flag = flags.hold ? '--hold' : '--no-hold';
+    throw usageError(`${flag} needs --if-absent or --if-match; other writes are never blocked`);
+  }
   const client = await clusterClient(io, flags);
   const bytes = await readValue(io, value, flags);
   const { quorum, ttl } = await client.put(key, bytes, { ttl: asked, force: flags.force });

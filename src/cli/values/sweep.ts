@@ -132,7 +132,8 @@ export class Sweep {
     if (etag === undefined) {
       // We force a delete only after a refusal, because a forced call needs a request of its own.
       return client.deleteInList(key, { hold }).catch((error: unknown) => {
-        if (includesLocks && hasCode(error, 'key_is_lock')) return client.delete(key, { hold, force: true });
+        const mayBeLock = hasCode(error, 'key_is_lock') || hasCode(error, 'blocked');
+        if (includesLocks && mayBeLock) return client.delete(key, { hold, force: true });
         throw error;
       });
     }

@@ -17,7 +17,10 @@ function addShowOptions(command: Command): void {
   command.option('-m, --meta', 'Print the size, creation time, TTL and ETag to stderr');
 }
 
-function addNoHold(command: Command): void {
+/** Without `--hold`, commander would make `hold` true by default. */
+function addHold(command: Command, { isShown }: { readonly isShown: boolean }): void {
+  const hold = new Option('--hold', 'If most voters restart, block the key for its whole TTL instead of 15 s');
+  command.addOption(hold.hideHelp(!isShown));
   command.option('--no-hold', "Treat the key as data, not a lock, so that a restart doesn't block it");
 }
 
@@ -57,7 +60,7 @@ function addPut(program: Command, lazily: Lazily): void {
   addExactTtl(put);
   put.addOption(new Option('--if-absent', "Write only if the key doesn't exist").conflicts('ifMatch'));
   put.option('--if-match <tag>', 'Write only if the current ETag matches (see get --meta)');
-  addNoHold(put);
+  addHold(put, { isShown: true });
   put.addOption(new Option('--force', 'Overwrite a lock, even if it is held').conflicts('ifAbsent'));
   addConsistency(put, 'accepts a write that only the node has stored');
   addClientOptions(put).action(lazily(async () => (await import('./data-commands.js')).runPut));
@@ -72,8 +75,9 @@ function addRm(program: Command, lazily: Lazily): void {
   rm.option('--include-locks', 'With --prefix, delete locks too, even if they are held');
   rm.option('-y, --yes', 'Skip the confirmation prompt of --prefix');
   rm.option('--if-match <tag>', 'Delete only if the current ETag matches (see get --meta)');
-  addNoHold(rm);
-  rm.option('--force', 'Delete a lock, even if it is held');
+  // A delete leaves nothing to hold.
+  addHold(rm, { isShown: false });
+  rm.option('--force', 'Delete a lock even if it is held, or a key that is blocked');
   addConsistency(rm, "lets --prefix list the node's own copy");
   addClientOptions(rm).action(lazily(async () => (await import('./data-commands.js')).runRm));
 }

@@ -112,8 +112,8 @@ export class ChangeLists {
 /** Returns `undefined` if the change must go alone. */
 function jsonOf({ value: call, body }: NodeRequest): string | undefined {
   if (call === undefined || call.unconfirmedSeconds !== undefined) return undefined;
-  const { key, condition, ttl, isData } = call;
-  const hold = isData ? false : undefined;
+  const { key, condition, ttl, isData, isLongHeld } = call;
+  const hold = isData ? false : isLongHeld || undefined;
   if (body === undefined) return JSON.stringify({ delete: key, if_match: condition || undefined, hold });
   if (body.length > MAX_BYTES / 8) return undefined;
   return `{${inlineJson(body)},${JSON.stringify({ create: key, ttl, hold }).slice(1)}`;

@@ -23,6 +23,7 @@ export interface ChangeCall extends Pick<NodeRequest, 'signal' | 'isRenewal' | '
   /** Makes a create fail while other claims wait for the key. Needs a `ttl`. */
   readonly isInLine?: boolean | undefined;
   readonly isData?: boolean | undefined;
+  readonly isLongHeld?: boolean | undefined;
   readonly isLock?: boolean | undefined;
   readonly isForced?: boolean | undefined;
   /** May share a request with other calls. */
@@ -31,10 +32,10 @@ export interface ChangeCall extends Pick<NodeRequest, 'signal' | 'isRenewal' | '
   readonly unconfirmedSeconds?: number | undefined;
 }
 
-export type ChangeMarks = Pick<ChangeCall, 'isData' | 'isForced'>;
+export type ChangeMarks = Pick<ChangeCall, 'isData' | 'isLongHeld' | 'isForced'>;
 
-export function marksOf({ hold = true, force }: HoldOptions & ForceOptions): ChangeMarks {
-  return { isData: !flag('hold', hold), isForced: flag('force', force) };
+export function marksOf({ hold, force }: HoldOptions & ForceOptions): ChangeMarks {
+  return { isData: hold === false, isLongHeld: flag('hold', hold), isForced: flag('force', force) };
 }
 
 /** Performs conditional writes and deletes, each at most once. It doesn't order them: see `WriteOrder`. */
@@ -87,12 +88,13 @@ export class Changes {
 }
 
 function requestOf(call: ChangeCall): NodeRequest {
-  const { key, condition, ttl, body, signal, isRenewal, settleMs, isInLine, isData, isLock, isForced } = call;
+  const { key, condition, ttl, body, signal, isRenewal, settleMs } = call;
+  const { isInLine, isData, isLongHeld, isLock, isForced, unconfirmedSeconds } = call;
   return {
     method: body === undefined ? 'DELETE' : 'PUT',
     path: withQuery(dataPath(key), queryOf(call)),
     headers: headersOf(condition),
-    value: { key, ttl, condition, isInLine, isData, isLock, isForced, unconfirmedSeconds: call.unconfirmedSeconds },
+    value: { key, ttl, condition, isInLine, isData, isLongHeld, isLock, isForced, unconfirmedSeconds },
     body,
     signal,
     isRenewal,
@@ -105,9 +107,10 @@ function requestOf(call: ChangeCall): NodeRequest {
   };
 }
 
-function queryOf({ ttl, isInLine, isData, isLock, isForced, unconfirmedSeconds }: ChangeCall): string {
+function queryOf({ ttl, isInLine, isData, isLongHeld, isLock, isForced, unconfirmedSeconds }: ChangeCall): string {
   const unconfirmed = unconfirmedSeconds !== undefined && `${UNCONFIRMED_PARAMETER}=${unconfirmedSeconds}`;
-  const marks = [isInLine && 'in_line=true', isData && 'hold=false', isLock && 'lock=true', isForced && 'force=true'];
+  const hold = (isData && 'hold=false') || (isLongHeld && 'hold=true');
+  const marks = [isInLine && 'in_line=true', hold, isLock && 'lock=true', isForced && 'force=true'];
   return [ttl !== undefined && `ttl=${ttl}`, ...marks, unconfirmed].filter(Boolean).join('&');
 }
 

@@ -23,7 +23,7 @@ function valueCallOf(
 ): SessionCall | undefined {
   if (value === undefined || value.isForced || method === 'POST') return undefined;
   const ttl = isCurrent ? CURRENT_READ : (secondsIn(value.ttl) ?? 0);
-  const { key, known = '', condition, isInLine, isLock, isData, isCache } = value;
+  const { key, known = '', condition, isInLine, isLock, isData, isLongHeld, isCache } = value;
   const isQuorum = isCurrent || value.isQuorum === true;
   if (method === 'DELETE') {
     const { unconfirmedSeconds = 0 } = value;
@@ -31,7 +31,7 @@ function valueCallOf(
   }
   if (condition !== undefined) {
     const operation = changeOperationOf(value.ttl);
-    return changeOf({ operation, key, ttl, canFailOver, isInLine, isLock, isData }, condition, body);
+    return changeOf({ operation, key, ttl, canFailOver, isInLine, isLock, isData, isLongHeld }, condition, body);
   }
   const told = method === 'PUT' ? shortBody(body) : known;
   if (told === undefined) return undefined;

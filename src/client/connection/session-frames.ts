@@ -8,6 +8,8 @@ export interface Marks {
   readonly isInLine?: boolean | undefined;
   /** Set by `hold: false`. */
   readonly isData?: boolean | undefined;
+  /** Set by `hold: true`. */
+  readonly isLongHeld?: boolean | undefined;
   readonly isCache?: boolean | undefined;
   /** Marks the value as a lock. */
   readonly isLock?: boolean | undefined;
@@ -81,11 +83,13 @@ export class CallBatch {
   }
 }
 
-function modeOf({ isQuorum, isLock, isInLine, isData, isCache, canFailOver, wantsMarks }: SessionCall): number {
+function modeOf(call: SessionCall): number {
+  const { isQuorum, isLock, isInLine, isData, isLongHeld, isCache, canFailOver, wantsMarks } = call;
   if (isQuorum) return MODES.QUORUM;
   if (isLock) return isInLine ? MODES.LOCK_IN_LINE : MODES.LOCK;
   if (isInLine) return MODES.IN_LINE;
   if (isData) return MODES.NO_HOLD;
+  if (isLongHeld) return MODES.HOLD;
   if (isCache) return MODES.CACHE;
   if (canFailOver) return MODES.FAILOVER;
   return wantsMarks ? MODES.MARKS : MODES.PLAIN;

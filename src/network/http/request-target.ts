@@ -104,8 +104,8 @@ export function encodedValuesIn(query: string, name: string): string[] {
 }
 
 /** Parses a boolean query parameter. */
-export function flagIn(query: string, name: string, byDefault = 'false'): Parsed<boolean> {
-  const text = parameterIn(new URLSearchParams(query), name) ?? byDefault;
+export function flagIn(query: string, name: string): Parsed<boolean> {
+  const text = parameterIn(new URLSearchParams(query), name) ?? 'false';
   if (text === 'true' || text === 'false') return accept(text === 'true');
   return refuse(`Invalid ${name} ${quoted(text)}: must be true or false`);
 }
