@@ -47,7 +47,7 @@ async function measure(cluster: MixedCluster, count: number): Promise<Sample> {
     const swept = eventually(isSwept, 'the registers to be forgotten', TIMEOUT_MS, POLL_MS);
     const sweep = await slowestDuring(swept, () => client.increment('busy'));
     const bytes = (await own.metric('repram_store_bytes')) / count;
-    const claim = (): Promise<unknown> => client.create(randomUUID(), '', { ttl: 30 });
+    const claim = (): Promise<unknown> => client.create(randomUUID(), '', { ttl: 30, hold: true });
     const readBusy = (): Promise<unknown> => client.get('busy', { quorum: true });
     await Promise.all([claim(), readBusy()]);
     await other.stop();

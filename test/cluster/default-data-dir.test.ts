@@ -29,7 +29,7 @@ async function rootAtHome() {
 
 async function lock(node: NodeProcess, key: string): Promise<number> {
   const init = { method: 'PUT', body: 'x', headers: { 'if-none-match': '*' } };
-  return (await node.request(`/v1/data/${key}?ttl=3600`, init)).status;
+  return (await node.request(`/v1/data/${key}?ttl=3600&hold=true`, init)).status;
 }
 
 /**

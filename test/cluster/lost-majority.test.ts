@@ -45,7 +45,7 @@ describe('while claims are blocked for an hour', () => {
   const cluster = new ProcessCluster();
   const call = (method: string, path: string, headers = {}, body?: string) =>
     cluster.node(0).request(`/v1/${path}`, { method, headers, body });
-  const claim = (key: string) => call('PUT', `data/${key}?ttl=1h`, { 'If-None-Match': '*' }, 'x');
+  const claim = (key: string) => call('PUT', `data/${key}?ttl=1h&hold=true`, { 'If-None-Match': '*' }, 'x');
   const retryAfter = ({ headers }) => Number(headers.get('retry-after'));
 
   beforeAll(async () => {
@@ -122,7 +122,7 @@ test('two recreated containers serve data at once, and locks after `begin`', asy
   expect(await first.put('note', 'x')).toBe(201);
 
   const claim = () =>
-    first.request('/v1/data/lock?ttl=30s', { method: 'PUT', headers: { 'If-None-Match': '*' }, body: 'x' });
+    first.request('/v1/data/lock?ttl=30s&hold=true', { method: 'PUT', headers: { 'If-None-Match': '*' }, body: 'x' });
   expect((await claim()).status).toBe(503);
   // The status has the names from any voter, and this voter may still be asking the members.
   await expect.poll(claim).toMatchObject({ status: 503, text: expect.stringContaining(ids[0]) });

@@ -152,7 +152,7 @@ describe('replica channel', () => {
       key,
       condition: complete({
         ...texts('ifMatch ifNoneMatch'),
-        ...flags('isData isLock sparesLock isForced'),
+        ...flags('isData isLongHeld isLock sparesLock isForced'),
         unconfirmedSeconds: undefined,
       }),
       value: { bytes, ttlSeconds: 1 },

@@ -46,7 +46,11 @@ describe.runIf(canMount)('a full disk', () => {
     const node = cluster.add('alone', await freePort(), { REPRAM_DATA_DIR: disk });
     await node.start({ command: [...withDisk('exec "$0" "$1"'), process.execPath, CLI] });
     const claim = (key, ttl) =>
-      node.request(`/v1/data/${key}?ttl=${ttl}`, { method: 'PUT', headers: { 'If-None-Match': '*' }, body: 'x' });
+      node.request(`/v1/data/${key}?ttl=${ttl}&hold=true`, {
+        method: 'PUT',
+        headers: { 'If-None-Match': '*' },
+        body: 'x',
+      });
     await eventually(async () => (await claim('first', 1)).status === 201, 'the node to become a voter');
     const fill = join(`/proc/${node.pid}/root`, disk, 'fill');
     expect(() => writeFileSync(fill, Buffer.alloc(100_000))).toThrow('ENOSPC');

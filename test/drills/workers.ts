@@ -168,7 +168,7 @@ export class Worker {
     for (let isLost = false; ; await this.#goOn()) {
       const askedMs = performance.now();
       const init = { method: 'PUT', headers: { 'If-None-Match': '*' }, body: text };
-      const answer = await this.#ask(`${key}?ttl=${ttlSeconds}`, init);
+      const answer = await this.#ask(`${key}?ttl=${ttlSeconds}&hold=true`, init);
       if (answer?.status === 201) {
         return { tag: tagOf(answer), fence: Number(answer.headers.get('x-fencing-number')), askedMs };
       }

@@ -58,6 +58,7 @@ describe('session calls', () => {
         isInLine: false,
         isLock: false,
         isData: false,
+        isLongHeld: false,
         isCache: false,
         ttlSeconds,
         key: text === '' ? undefined : text,

@@ -147,10 +147,22 @@ class Holds(unittest.IsolatedAsyncioTestCase):
         changes = [call.args[1] for call in ask.call_args_list if call.args[1].changes]
         self.assertEqual(["hold=false" in call.path for call in changes], [True] * 9)
 
-    def test_an_update_holds_if_asked_to(self):
-        with mock.patch.object(Nodes, "ask", autospec=True, side_effect=Nodes.ask) as ask, connect(URLS[0]) as client:
-            client.update("held update", increment, hold=True)
-        self.assertNotIn("hold=false", ask.call_args.args[1].path)
+    async def test_a_write_asks_for_a_long_hold_only_if_told_to(self):
+        def calls(client, key):
+            yield client.create(key, 1, hold=True)
+            yield client.replace(key, 2, etag="*", hold=True)
+            yield client.update(key, increment, hold=True)
+            yield client.replace(key, 4, etag="*")
+            yield client.delete(key)
+            yield client.create(key, 5)
+
+        with mock.patch.object(Nodes, "ask", autospec=True, side_effect=Nodes.ask) as ask:
+            with repram.connect(URLS[0]) as client:
+                self.assertTrue(all(calls(client, "held")))
+            async with repram.connect_async(URLS[0]) as client:
+                self.assertTrue(all([await call for call in calls(client, "held async")]))
+        paths = [call.args[1].path for call in ask.call_args_list if call.args[1].changes]
+        self.assertEqual([path.partition("hold=")[2] for path in paths], (["true"] * 3 + [""] * 3) * 2)
 
 
 class CacheValues(unittest.IsolatedAsyncioTestCase):

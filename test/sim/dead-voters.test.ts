@@ -1,6 +1,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { DecisionCopier } from '../../src/consensus/learning/decision-copier.js';
 import { DROP_AFTER_MS } from '../../src/consensus/list/candidate-picker.js';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { SimDisk, type SimNode } from './world/node.js';
 import { NodeLog } from './world/node-log.js';
 import { ALL_WORK, NONE_WORK, OperatedSite } from './world/operated-site.js';
@@ -171,7 +172,7 @@ test('the log reports a changed voter list only if other nodes vote', async () =
   const count = (text) => info.mock.calls.filter(([message]) => message === text).length;
   const { number } = first.core.cluster.voterTable.list;
   const value = { bytes: new Uint8Array(1), ttlSeconds: 80_000 };
-  void first.core.cluster.calls.change({ key: 'raises the TTL limit', condition: { ifNoneMatch: '*' }, value });
+  void first.core.cluster.calls.change({ key: 'raises the TTL limit', condition: HELD_IF_ABSENT, value });
   await site.run(5);
   expect(first.core.cluster.voterTable.list.number).toBeGreaterThan(number);
   expect(count('voter list changed')).toBe(0);

@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { readinessOf } from '../../src/api/status/readiness.js';
 import { mergeWith } from '../../src/operations/merge.js';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { DOMAIN, PUBLIC_KEY } from './world/discovery.js';
 import { SimDisk } from './world/node.js';
 import { at, isReady, Site } from './world/site.js';
@@ -355,7 +356,7 @@ describe('a manual merge', () => {
     const a = await site.startAll('a', ALL, () => ({ seeds: ALL }));
     const b = await site.startAll('b', [4, 5, 6], () => ({ seeds: [4] }));
     const create = (node, key) =>
-      site.result(node.core.cluster.calls.writeIf(key, Buffer.from(node.id), 60, { ifNoneMatch: '*' }));
+      site.result(node.core.cluster.calls.writeIf(key, Buffer.from(node.id), 60, HELD_IF_ABSENT));
     for (const key of ALL) {
       await create(a[0], `a${key}`);
       await create(b[0], `b${key}`);

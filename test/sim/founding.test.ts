@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { counting } from './world/job-cluster.js';
 import { SimDisk } from './world/node.js';
 import { Site } from './world/site.js';
 
-const LOCK = { key: 'lock', value: { bytes: Buffer.from('v'), ttlSeconds: 60 }, condition: { ifNoneMatch: '*' } };
+const LOCK = { key: 'lock', value: { bytes: Buffer.from('v'), ttlSeconds: 60 }, condition: HELD_IF_ABSENT };
 
 /** Starts some of the seeds. The others' machines refuse connections. */
 async function startSome(machines, seeds, options = {}) {

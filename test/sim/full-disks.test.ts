@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { Cluster } from '../../src/cluster/cluster.js';
 import { assess } from '../../src/operations/assessment.js';
-import { IF_ABSENT } from '../../src/wire/conditional-change.js';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { SimDisk, type SimNode } from './world/node.js';
 import { World } from './world/world.js';
 
@@ -45,10 +45,10 @@ async function ask<T>(node: SimNode, call: (cluster: Cluster) => Promise<T>): Pr
 }
 
 const claim = (node: SimNode, key = 'lock', ttlSeconds = 50) =>
-  ask(node, ({ calls }) => calls.writeIf(key, Buffer.from(node.id), ttlSeconds, IF_ABSENT));
+  ask(node, ({ calls }) => calls.writeIf(key, Buffer.from(node.id), ttlSeconds, HELD_IF_ABSENT));
 
 const renewLost = (node: SimNode) =>
-  ask(node, ({ calls }) => calls.writeIf('lock', Buffer.from(node.id), 3600, { ifMatch: '*' }));
+  ask(node, ({ calls }) => calls.writeIf('lock', Buffer.from(node.id), 3600, { ifMatch: '*', isLongHeld: true }));
 
 describe.each([
   [1, 1],

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { SimDisk } from './world/node.js';
 import { isReady, Site } from './world/site.js';
 
@@ -17,7 +18,7 @@ async function cluster(size) {
   const kill = (...all) => all.map((n) => site.world.kill(nodes[n]));
   const change = async (n, request) => (await site.result(nodes[n].change(request)))?.kind;
   const create = (n, key, ttlSeconds = 5) =>
-    change(n, { key, condition: { ifNoneMatch: '*' }, value: { bytes: Buffer.from(key), ttlSeconds } });
+    change(n, { key, condition: HELD_IF_ABSENT, value: { bytes: Buffer.from(key), ttlSeconds } });
   const listOf = (n) => nodes[n].core.cluster.listChanger.list;
   /** Expects that the node serves writes and new locks, but doesn't grant the held lock. */
   const expectToServe = async (n) => {

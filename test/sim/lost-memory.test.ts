@@ -2,6 +2,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { readinessOf } from '../../src/api/status/readiness.js';
 import { ListAdopter } from '../../src/consensus/list/list-adopter.js';
 import { KEEP_TTL } from '../../src/wire/conditional-change.js';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { SimDisk } from './world/node.js';
 import { isReady, Site } from './world/site.js';
 
@@ -37,7 +38,7 @@ async function cluster(size, { hasDisks = true, configOf = () => ({}) } = {}) {
   const take = async (leaseSeconds) => (await run({ kind: 'take', queue, leaseId: newId(), leaseSeconds })).kind;
   const claim = async (key, ttlSeconds = 3600) => {
     const value = { bytes: Buffer.from(key), ttlSeconds };
-    return (await site.result(first().change({ key, condition: { ifNoneMatch: '*' }, value }))).kind;
+    return (await site.result(first().change({ key, condition: HELD_IF_ABSENT, value }))).kind;
   };
   const read = async (key) => (await site.result(first().readOnQuorum(key))).kind;
   const votesIn = async (seconds) => {

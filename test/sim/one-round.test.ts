@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { SimDisk } from './world/node.js';
 import { Site } from './world/site.js';
 
 const ROUND_MS = 40;
-const IF_ABSENT = { ifNoneMatch: '*' };
-const IF_PRESENT = { ifMatch: '*' };
+const IF_PRESENT = { ifMatch: '*', isLongHeld: true };
 const VALUE = { bytes: Buffer.from('value'), ttlSeconds: 30 };
 
 async function cluster(size, roundMs = ROUND_MS) {
@@ -19,7 +19,7 @@ async function cluster(size, roundMs = ROUND_MS) {
     return site.result(outcome.then(({ kind }) => `${kind} in ${Math.floor((world.elapsedMs - startMs) / roundMs)}`));
   };
   // This opens the connections.
-  for (const node of nodes) await change(node, node.id, IF_ABSENT, VALUE);
+  for (const node of nodes) await change(node, node.id, HELD_IF_ABSENT, VALUE);
   await site.run(1);
   world.network.setBase({ delay: { kind: 'uniform', minMs: roundMs / 2, maxMs: roundMs / 2 + 1 } });
   const voters = nodes[0].core.cluster.listChanger.list.voters.map(({ id }) => nodes.find((node) => node.id === id));
@@ -34,10 +34,10 @@ describe.each([2, 3, 4, 5, 9])('a quiet cluster of %i', (size) => {
     for (const node of nodes) {
       const key = `lock of ${node.id}`;
       expect([
-        await change(node, key, IF_ABSENT, VALUE),
+        await change(node, key, HELD_IF_ABSENT, VALUE),
         await change(node, key, IF_PRESENT, VALUE),
         await change(node, key, IF_PRESENT),
-        await change(node, key, IF_ABSENT, VALUE),
+        await change(node, key, HELD_IF_ABSENT, VALUE),
       ]).toEqual(['written', 'written', 'deleted', 'written'].map((kind) => `${kind} in ${rounds}`));
     }
   });
@@ -59,20 +59,20 @@ describe.each([3, 5, 9])('a cluster of %i', (size) => {
   test.each(['kill', 'cutPower'])("goes on at once after the first voter's %s", async (fault) => {
     const { world, voters, change } = await cluster(size);
     world[fault](voters[0]);
-    expect(await change(voters[1], 'lock', IF_ABSENT, VALUE)).toMatch(/^written in [1-6]$/);
+    expect(await change(voters[1], 'lock', HELD_IF_ABSENT, VALUE)).toMatch(/^written in [1-6]$/);
     expect(await change(voters[1], 'lock', IF_PRESENT)).toMatch(/^deleted in [12]$/);
   });
 
   test.each([0, 5])('keeps a lock for %i s whose proposer was cut off before it could commit', async (seconds) => {
     const { site, world, nodes, voters, change } = await cluster(size);
     const [proposer, rival] = [voters[0], voters.at(-1)];
-    const granted = proposer.change({ key: 'lock', condition: IF_ABSENT, value: VALUE });
+    const granted = proposer.change({ key: 'lock', condition: HELD_IF_ABSENT, value: VALUE });
     await world.run(ROUND_MS * (size <= 4 ? 0.75 : 1.75));
     for (const { machine } of nodes) world.network.setLink(proposer.machine, machine, { path: 'silent' });
     expect((await site.result(granted)).kind).toBe('written');
     world.kill(proposer);
     await site.run(seconds);
-    expect(await change(rival, 'lock', IF_ABSENT, VALUE)).toMatch(/^unmet/);
+    expect(await change(rival, 'lock', HELD_IF_ABSENT, VALUE)).toMatch(/^unmet/);
   });
 
   test("doesn't create a key over a plain write that the proposer has missed", async () => {
@@ -80,7 +80,7 @@ describe.each([3, 5, 9])('a cluster of %i', (size) => {
     const [writer, proposer] = [voters[0], voters.at(-1)];
     world.network.setLink(writer.machine, proposer.machine, { path: 'silent' });
     expect([await site.put(writer, 'plain'), proposer.get('plain')]).toEqual([201, undefined]);
-    expect(await change(proposer, 'plain', IF_ABSENT, VALUE)).toMatch(/^unmet/);
+    expect(await change(proposer, 'plain', HELD_IF_ABSENT, VALUE)).toMatch(/^unmet/);
   });
 });
 
@@ -97,7 +97,7 @@ describe('a failed offer', () => {
     const written = writer.put('key', Buffer.from('plain'), 600);
     await world.run(2);
     world.after(ROUND_MS * 0.75, () => world.network.setLink(...toTaker, { path: 'silent' }));
-    expect(await change(proposer, 'key', IF_ABSENT, { ...VALUE, ttlSeconds: 60 })).toMatch(/^unmet/);
+    expect(await change(proposer, 'key', HELD_IF_ABSENT, { ...VALUE, ttlSeconds: 60 })).toMatch(/^unmet/);
     expect(await site.result(written)).toBe(201);
     await site.run(seconds);
     for (const link of links) world.network.setLink(...link, undefined);
@@ -114,7 +114,7 @@ describe('a failed offer', () => {
     const kinds = new Set();
     const contend = async (node) => {
       while (world.elapsedMs < endMs) {
-        const { kind } = await node.change({ key: 'lock', condition: IF_ABSENT, value: VALUE });
+        const { kind } = await node.change({ key: 'lock', condition: HELD_IF_ABSENT, value: VALUE });
         kinds.add(kind);
         if (kind === 'written') await node.change({ key: 'lock', condition: IF_PRESENT });
       }
@@ -143,7 +143,7 @@ test('a late renewal does not turn an expiry into a delete', async () => {
   world.network.setBase({});
   const events = [];
   nodes[0].core.store.observe({ stored: () => undefined, removed: (_, why) => events.push(why) });
-  await change(nodes[0], 'lock', IF_ABSENT, { ...VALUE, ttlSeconds: 1 });
+  await change(nodes[0], 'lock', HELD_IF_ABSENT, { ...VALUE, ttlSeconds: 1 });
   await site.run(3);
   expect(await change(nodes[0], 'lock', IF_PRESENT, VALUE)).toMatch('unmet');
   await site.run(5);

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { usageOf } from '../../src/api/status/usage.js';
 import { MAX_EXPIRED_VERSIONS } from '../../src/store/expiry.js';
 import { PREVIOUS_PROTOCOL } from '../../src/wire/protocol.js';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { adding, cluster, newId, times } from './world/job-cluster.js';
 import { runInBursts } from './world/slowness.js';
 
@@ -162,8 +163,8 @@ test('a voter that has missed a purge brings no deleted value back, by a read or
   const [first, second, away] = nodes;
   const value = { bytes: Buffer.from('v'), ttlSeconds: 3600 };
   const change = (node, key, condition) => calls(node).change({ key, value, condition });
-  await site.result(change(away, 'lock', { ifNoneMatch: '*' }));
-  await site.result(change(away, 'held', { ifNoneMatch: '*' }));
+  await site.result(change(away, 'lock', HELD_IF_ABSENT));
+  await site.result(change(away, 'held', HELD_IF_ABSENT));
   await site.put(away, 'k');
   await site.run(1);
   await isolate(3);
@@ -175,8 +176,8 @@ test('a voter that has missed a purge brings no deleted value back, by a read or
   for (const _ of times(40, () => 0)) {
     for (const node of [away, first]) {
       kinds.add(await read(node, 'k'));
-      kinds.add((await site.result(change(node, 'lock', { ifMatch: '*' }))).kind);
-      kinds.add((await site.result(change(node, 'held', { ifNoneMatch: '*' }))).kind);
+      kinds.add((await site.result(change(node, 'lock', { ifMatch: '*', isLongHeld: true }))).kind);
+      kinds.add((await site.result(change(node, 'held', HELD_IF_ABSENT))).kind);
     }
     await site.run(0.25);
   }
@@ -405,7 +406,7 @@ test.each([
 test('a released lock stays free, and a held lock stays held', async () => {
   const { site, nodes, calls, purge } = await setUp();
   const value = { bytes: Buffer.from('v'), ttlSeconds: 3600 };
-  const claim = (node, key) => site.result(calls(node).change({ key, value, condition: { ifNoneMatch: '*' } }));
+  const claim = (node, key) => site.result(calls(node).change({ key, value, condition: HELD_IF_ABSENT }));
   await claim(nodes[0], 'held');
   const first = await claim(nodes[0], 'released');
   await purge('released');

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { isWorthMoving } from '../../src/tree/substrate/rebalancer.js';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { running, SimCluster } from './scenarios/cluster.js';
 import { recovered } from './scenarios/jobs/jobs.js';
 import { finish } from './scenarios/programs/programs.js';
@@ -85,7 +86,7 @@ it('a child with an open conditional write stays, and a plain write survives a m
     return [...new Set(await Promise.all(calls))];
   };
   const create = async ({ core }: SimNode, key: string) =>
-    (await core.cluster.calls.writeIf(key, new Uint8Array(1), 300, { ifNoneMatch: '*' })).kind;
+    (await core.cluster.calls.writeIf(key, new Uint8Array(1), 300, HELD_IF_ABSENT)).kind;
   expect([await callWhileMoving(create), moves()]).toEqual([['written'], 0]);
   const put = async (child: SimNode, key: string) => {
     const write = world.clients.put(child, key, 300);

@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { judgeRestart } from '../../src/consensus/list/restart-rule.js';
 import { blockedText } from '../../src/consensus/memory/blocks.js';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { SimDisk } from './world/node.js';
 import { isReady, Site } from './world/site.js';
 
@@ -37,7 +38,7 @@ class Voters extends Site {
   }
 
   async claim(machine: number, key = `key${this.#keys++}`, ttlSeconds = 30): Promise<boolean> {
-    const change = { key, condition: { ifNoneMatch: '*' }, value: { bytes: Buffer.of(1), ttlSeconds } };
+    const change = { key, condition: HELD_IF_ABSENT, value: { bytes: Buffer.of(1), ttlSeconds } };
     return (await this.result(this.nodes[machine].change(change))).kind === 'written';
   }
 

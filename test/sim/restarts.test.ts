@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { assess } from '../../src/operations/assessment.js';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { SimDisk } from './world/node.js';
 import { isReady, Site } from './world/site.js';
 
 const HOUR_S = 3600;
-const IF_ABSENT = { ifNoneMatch: '*' };
 
 async function cluster(size, hasDisks = true) {
   const site = new Site();
@@ -21,7 +21,7 @@ async function cluster(size, hasDisks = true) {
   await site.run(6);
   const change = (key, condition, ttlSeconds, node = nodes.at(-1)) =>
     site.result(node.change({ key, condition, value: ttlSeconds && { bytes: Buffer.from(key), ttlSeconds } }));
-  const create = async (key, ttlSeconds = 15) => (await change(key, IF_ABSENT, ttlSeconds))?.kind;
+  const create = async (key, ttlSeconds = 15) => (await change(key, HELD_IF_ABSENT, ttlSeconds))?.kind;
   /** Returns the seconds until a key that was never used can be created. */
   const secondsUntilFree = async () => {
     const startMs = site.world.elapsedMs;
@@ -133,7 +133,7 @@ test('more blocked keys than fit in one message all reach a new voter', async ()
   const value = { bytes: Buffer.from('x'), ttlSeconds: HOUR_S };
   for (let from = 0; from < 17_000; from += 1000) {
     const keys = Array.from({ length: 1000 }, (_, at) => `marker ${from + at}`);
-    await site.result(Promise.all(keys.map((key) => nodes[0].change({ key, condition: IF_ABSENT, value }))));
+    await site.result(Promise.all(keys.map((key) => nodes[0].change({ key, condition: HELD_IF_ABSENT, value }))));
   }
   await site.stop(nodes[0]);
   start(1);
@@ -148,7 +148,13 @@ describe('blocked claims are reported', () => {
     const [node] = nodes;
     const { detail, advice } = assess(await site.result(node.core.operations.nodes()), 3);
     const metrics = ['seconds', 'keys'].map((unit) => node.metrics.value(`repram_claims_blocked_${unit}`));
-    return { detail, advice, metrics, why: (await change('marker', IF_ABSENT, 15)).why, next: await site.next(node) };
+    return {
+      detail,
+      advice,
+      metrics,
+      why: (await change('marker', HELD_IF_ABSENT, 15)).why,
+      next: await site.next(node),
+    };
   }
 
   test('for all keys, until `begin` ends the wait', async () => {

@@ -4,6 +4,7 @@ import { DecisionCopier } from '../../src/consensus/learning/decision-copier.js'
 import { ListAdopter } from '../../src/consensus/list/list-adopter.js';
 import { ReplicaClient } from '../../src/replication/replica-client.js';
 import { FIRST_LONGEST_S, leaseLimitOf, voterOf } from '../../src/wire/voter-list.js';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { SimDisk } from './world/node.js';
 import { Site } from './world/site.js';
 
@@ -43,7 +44,7 @@ async function cluster(size, hasDisks = false) {
   const take = (at, leaseSeconds) => run(at, { kind: 'take', leaseId: newId(), leaseSeconds });
   const claim = async (at, key, ttlSeconds = 3600) => {
     const value = { bytes: Buffer.from(key), ttlSeconds };
-    return (await site.result(nodes[at].change({ key, condition: { ifNoneMatch: '*' }, value }))).kind;
+    return (await site.result(nodes[at].change({ key, condition: HELD_IF_ABSENT, value }))).kind;
   };
   for (const machine of machines) start(machine);
   await site.run(6);

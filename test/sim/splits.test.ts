@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { whyNotServing } from '../../src/gossip/state/node-state.js';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { Site } from './world/site.js';
 
 async function cluster(size, { seeds = [1], secret, config, seed } = {}) {
@@ -125,7 +126,7 @@ describe('two halves that have removed each other', () => {
     await site.run(20);
     const change = {
       key: 'lock',
-      condition: { ifNoneMatch: '*' },
+      condition: HELD_IF_ABSENT,
       value: { bytes: Buffer.from('mine'), ttlSeconds: 60 },
     };
     const outcomes = [];

@@ -1,9 +1,11 @@
 // Nodes of 0.9.0 and earlier are kept out. Here they run today's code, but announce protocol 18.
+
 import { beforeEach, expect, test, vi } from 'vitest';
 import { viewOf } from '../../src/api/status/cluster-view.js';
 import { reportOf } from '../../src/api/status/own-report.js';
 import { readinessOf } from '../../src/api/status/readiness.js';
 import { PREVIOUS_PROTOCOL } from '../../src/wire/protocol.js';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { SimDisk } from './world/node.js';
 import { at, isReady, Site } from './world/site.js';
 import { startUpstream } from './world/upstream-host.js';
@@ -18,7 +20,7 @@ beforeEach(() => {
 
 const refusedBy = (node) => node.core.cluster.members.tooOld.recent.map(({ id }) => id);
 const lock = async (node) => {
-  const change = { key: 'lock', condition: { ifNoneMatch: '*' }, value: { bytes: Buffer.from('x'), ttlSeconds: 60 } };
+  const change = { key: 'lock', condition: HELD_IF_ABSENT, value: { bytes: Buffer.from('x'), ttlSeconds: 60 } };
   return (await site.result(node.change(change)))?.kind;
 };
 

@@ -1,6 +1,8 @@
 // Careless volunteers of today's release. The scenario `lying-volunteer` has one that lies.
+
 import { expect, test } from 'vitest';
 import { ABSORBED_MS } from '../../src/ports/cluster-clock.js';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import { SimDisk, type SimNode } from './world/node.js';
 import { network, OPEN, OpenSite } from './world/open-site.js';
 import { ALL_WORK } from './world/operated-site.js';
@@ -11,9 +13,7 @@ const MIB = 1024 * 1024;
 const ROOTS = [1, 2, 3];
 
 function lock(site: OpenSite, node: SimNode, key: string, ttlSeconds = 5, size = 1) {
-  return site.result(
-    node.change({ key, condition: { ifNoneMatch: '*' }, value: { bytes: Buffer.alloc(size), ttlSeconds } }),
-  );
+  return site.result(node.change({ key, condition: HELD_IF_ABSENT, value: { bytes: Buffer.alloc(size), ttlSeconds } }));
 }
 
 function secondsLeft(node: SimNode, key: string): number {

@@ -1,11 +1,11 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { entityTag } from '../../src/store/entry-facts.js';
 import type { ChangeOutcome } from '../../src/wire/conditional-change.js';
+import { HELD_IF_ABSENT } from '../support/holds.js';
 import type { SimNode } from './world/node.js';
 import { World } from './world/world.js';
 
 const SECOND_MS = 1000;
-const IF_ABSENT = { ifNoneMatch: '*' };
 
 let world: World;
 let nodes: SimNode[];
@@ -23,7 +23,7 @@ async function answerOf(node: SimNode, ask: () => Promise<ChangeOutcome>): Promi
 }
 
 function create(node: SimNode, key: string, ttlSeconds = 10): Promise<ChangeOutcome> {
-  return answerOf(node, () => node.core.cluster.calls.writeIf(key, Buffer.from(node.id), ttlSeconds, IF_ABSENT));
+  return answerOf(node, () => node.core.cluster.calls.writeIf(key, Buffer.from(node.id), ttlSeconds, HELD_IF_ABSENT));
 }
 
 function start(count: number): SimNode[] {
@@ -41,7 +41,7 @@ async function raceMs(count: number, seed: number): Promise<number> {
   for (const node of nodes) {
     node.process.input(() => {
       for (let rival = 0; rival < 10; rival++) {
-        const answer = node.core.cluster.calls.writeIf('task', Buffer.from(node.id), 10, IF_ABSENT);
+        const answer = node.core.cluster.calls.writeIf('task', Buffer.from(node.id), 10, HELD_IF_ABSENT);
         void answer.then(({ kind }) => answers.push({ kind, ms: world.elapsedMs - startMs }));
       }
     });
@@ -82,7 +82,7 @@ test("a value's ETag matches regardless of when the value was written", async ()
   let last = await create(node, 'counter');
   // Write once in each millisecond of a second.
   for (let i = 0; i < SECOND_MS && last.kind === 'written'; i++) {
-    const condition = { ifMatch: entityTag(last.entry) };
+    const condition = { ifMatch: entityTag(last.entry), isLongHeld: true };
     await world.run(1);
     last = await answerOf(node, () => node.core.cluster.calls.writeIf('counter', Buffer.from(`${i}`), 10, condition));
   }

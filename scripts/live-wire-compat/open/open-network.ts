@@ -322,7 +322,7 @@ function statusOf(node: NodeProcess): Promise<RootStatus> {
 
 async function lock(node: NodeProcess, key: string): Promise<number> {
   const request = { method: 'PUT', headers: { 'If-None-Match': '*' }, body: 'holder' };
-  return (await node.request(`/v1/data/${key}?ttl=${LOCK_TTL_S}`, request)).status;
+  return (await node.request(`/v1/data/${key}?ttl=${LOCK_TTL_S}&hold=true`, request)).status;
 }
 
 async function expectServes(node: NodeProcess, { value, heldKey, writeKey, lockKey }: Scene): Promise<void> {

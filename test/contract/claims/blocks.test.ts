@@ -26,7 +26,7 @@ beforeAll(async () => {
   dataDir = await mkdtemp(join(tmpdir(), 'blocks-'));
   const first = await startTestNode({ dataDir });
   for (const key of ['a', 'b', 'counter', 'data'])
-    await connect(first.url, { WebSocket: false }).create(key, 'x', { ttl: '1h' });
+    await connect(first.url, { WebSocket: false }).create(key, 'x', { ttl: '1h', hold: true });
   await first.stop();
   member = await startTestNode({ dataDir });
   attached = await startTestNode({ inbound: 'false', peers: [{ host: '127.0.0.1', port: member.port }] });

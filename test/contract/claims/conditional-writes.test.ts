@@ -1,5 +1,8 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { WebSocket } from 'ws';
+import type { Client } from '../../../src/client/client.js';
 import type { SessionAnswer } from '../../../src/client/connection/session-frames.js';
+import { connect } from '../../../src/client/index.js';
 import { BY_HTTP, MAX_BODY_BYTES, OPERATIONS } from '../../../src/client/session-format.js';
 import { Calls } from '../../../src/cluster/calls/calls.js';
 import type { RunningNode } from '../../../src/node/node.js';
@@ -158,6 +161,31 @@ describe('a conditional write in a session', () => {
       expect(await call(CHANGE, body)).toMatchObject({ status: 400, text: expect.stringMatching(/^Invalid /) });
     }
     expect(await call(CHANGE, 'x'.repeat(MAX_BODY_BYTES + 1))).toMatchObject({ status: BY_HTTP });
+  });
+});
+
+describe.each([
+  ['HTTP', false],
+  ['a session', WebSocket],
+] as const)('the hold of a client that uses %s', (_, Socket) => {
+  test.each([
+    [undefined, {}],
+    [true, { isLongHeld: true }],
+    [false, { isData: true }],
+  ])('reaches the voters if it is %s, also from a list', async (hold, marks) => {
+    const send = vi.fn(fetch);
+    const repram = connect(node.url, { WebSocket: Socket, fetch: send }) as Client;
+    onTestFinished(() => repram.close());
+    const { write } = decide({ kind: 'unmet' });
+    const usesHttp = async (): Promise<boolean> => {
+      send.mockClear();
+      await Promise.all([repram.create('a', 'x', { hold }), repram.create('b', 'x', { hold })]);
+      return send.mock.calls.length > 0;
+    };
+    await expect.poll(usesHttp).toBe(!Socket);
+    await Promise.all([repram.createInList('c', 'x', { hold }), repram.createInList('d', 'x', { hold })]);
+    expect(String(send.mock.lastCall?.[0])).toContain('/v1/change');
+    expect(write.mock.calls.slice(-4).map((call) => call[3])).toEqual(Array(4).fill({ ifNoneMatch: '*', ...marks }));
   });
 });
 

@@ -38,8 +38,8 @@ async function perform(client: Repram, { verb, key, value, etag = '*', ttl }: Cl
   if (verb === 'delete') return { outcome: (await client.delete(key, { etag })) ? 'done' : 'unmet' };
   if (verb === 'put') return { outcome: (await client.put(key, value, { ttl })).quorum ? 'done' : 'unknown' };
   const decided = await (verb === 'create'
-    ? client.create(key, value, { ttl })
-    : client.replace(key, value, { etag, ttl }));
+    ? client.create(key, value, { ttl, hold: true })
+    : client.replace(key, value, { etag, ttl, hold: true }));
   return decided ? { outcome: 'done', fence: decided.fence } : { outcome: 'unmet' };
 }
 

@@ -35,9 +35,9 @@ async def perform(first, verb, key="", value=None, etag="*", ttl=None):
     if verb == "put":
         return {"outcome": "done" if (await call(client.put, key, value, ttl)).quorum else "unknown"}
     if verb == "create":
-        decided = await call(client.create, key, value, ttl)
+        decided = await call(client.create, key, value, ttl, hold=True)
     else:
-        decided = await call(client.replace, key, value, etag=etag, ttl=ttl)
+        decided = await call(client.replace, key, value, etag=etag, ttl=ttl, hold=True)
     return {"outcome": "done", "fence": decided.fence} if decided else {"outcome": "unmet"}
 
 

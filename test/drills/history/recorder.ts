@@ -110,9 +110,10 @@ export class Recorder {
   ): Promise<RecordedOutcome> {
     const value = ttlSeconds === undefined ? undefined : `v${++this.#valuesWritten}`;
     const call = { key, node: node.id, invokedMs: this.nowMs, value, lifetimeMs: (ttlSeconds ?? 0) * 1000, ...rules };
+    const query = rules.isPlain ? `ttl=${ttlSeconds}` : `ttl=${ttlSeconds}&hold=true`;
     const reply = await (value === undefined
       ? send(node, `/v1/data/${key}`, { method: 'DELETE', headers })
-      : send(node, `/v1/data/${key}?ttl=${ttlSeconds}`, { method: 'PUT', headers, body: value }));
+      : send(node, `/v1/data/${key}?${query}`, { method: 'PUT', headers, body: value }));
     if (reply === 'refused') return 'undone';
     if (reply === 'lost') {
       this.#operations.push({ kind: 'change', ...call, completedMs: undefined, outcome: 'unknown' });

@@ -139,7 +139,8 @@ export class Contenders {
     this.#world.note('put', `${key} ${what}, expecting ${typeof needs === 'string' ? needs : needs.value}`, node.id);
     const value = write && { bytes: Buffer.from(write.padded ?? write.value), ttlSeconds: write.ttlSeconds };
     node.process.input(async () => {
-      const outcome = await node.change({ key, condition, value });
+      // The oracles expect a value to be held for its whole TTL.
+      const outcome = await node.change({ key, condition: { ...condition, isLongHeld: true }, value });
       this.#world.note('put', `${key} ${what}: ${outcome?.kind ?? 'refused'}`, node.id);
       this.#answered(operation, outcome);
       onAnswer?.({ outcome: operation.outcome, present: presentOf(outcome, write) });

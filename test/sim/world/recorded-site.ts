@@ -1,7 +1,7 @@
 import { decode } from 'cbor-x/index-no-eval';
 import { expect } from 'vitest';
-import { IF_ABSENT } from '../../../src/wire/conditional-change.js';
 import { decodeReplicaRequest } from '../../../src/wire/replica-codec.js';
+import { HELD_IF_ABSENT } from '../../support/holds.js';
 import { type NodeOptions, SimDisk } from './node.js';
 import { at, isReady, Site } from './site.js';
 import { startUpstream } from './upstream-host.js';
@@ -83,7 +83,7 @@ export class RecordedSite extends Site {
 
   claim(id: string, key: string, ttlSeconds = 30) {
     return this.result(
-      this.nodes[id].change({ key, condition: IF_ABSENT, value: { bytes: Buffer.of(1), ttlSeconds } }),
+      this.nodes[id].change({ key, condition: HELD_IF_ABSENT, value: { bytes: Buffer.of(1), ttlSeconds } }),
     );
   }
 

@@ -1,7 +1,7 @@
 import type { Entry } from '../../../src/basics/entry.js';
 import { LARGE_VALUE_BYTES } from '../../../src/replication/repair/arrivals.js';
 import { entityTag } from '../../../src/store/entry-facts.js';
-import type { Condition, NewValue } from '../../../src/wire/conditional-change.js';
+import { type Condition, holdMark, type NewValue } from '../../../src/wire/conditional-change.js';
 import { valueIn } from '../../sim/world/contenders.js';
 import { type Needs, type RegisterChange, type RegisterOperation, SOME_VALUE } from '../history/register/operation.js';
 import { plainWrite } from '../plain-write.js';
@@ -135,7 +135,8 @@ export class Race {
   }
 
   async #make({ cluster }: ShuffledNode, needs: Needs, condition: Condition, value?: NewValue): Promise<Result> {
-    const answer = await cluster.calls.change({ key: this.#key, condition, value });
+    const hold = holdMark(this.#plan.holdSeconds !== 0);
+    const answer = await cluster.calls.change({ key: this.#key, condition: { ...condition, ...hold }, value });
     const call = { needs, ...(value === undefined && { value }) };
     if (answer.kind === 'written') this.#see(answer.entry);
     if ('entry' in answer) return { ...call, outcome: 'done', fence: answer.entry.version.ms };

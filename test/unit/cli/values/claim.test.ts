@@ -229,7 +229,7 @@ describe('conditional writes', () => {
     const replace = vi.fn(async () => undefined);
     const client = { create, replace } as unknown as Partial<Repram>;
     expect(await run({ client }, 'put', 'k', 'v', '--if-absent', '--ttl', '1m')).toMatchObject({ stdout: 'stored\n' });
-    expect(create).toHaveBeenCalledWith('k', Buffer.from('v'), { ttl: 60, hold: true });
+    expect(create).toHaveBeenCalledWith('k', Buffer.from('v'), { ttl: 60 });
     const cut = await run({ client }, 'put', 'k', 'v', '--if-absent', '--ttl', '2m');
     expect(cut.stderr).toContain('the node lowered the TTL from 120 s to 60 s');
     const { stdout } = await run({ client }, 'put', 'k', 'v', '--if-absent', '--json');
@@ -249,7 +249,7 @@ describe('conditional writes', () => {
     const client = { replace } as unknown as Partial<Repram>;
     const put = (...flags: string[]) => run({ client }, 'put', 'k', 'v', '--ttl', 'keep', ...flags);
     expect(await put('--if-match', '"1"')).toMatchObject({ code: 0, stdout: 'stored\n', stderr: '' });
-    expect(replace).toHaveBeenCalledWith('k', Buffer.from('v'), { ttl: 'keep', etag: '"1"', hold: true });
+    expect(replace).toHaveBeenCalledWith('k', Buffer.from('v'), { ttl: 'keep', etag: '"1"' });
     for (const refused of [await put(), await put('--if-absent')])
       expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining('needs --if-match'), calls: [] });
   });
@@ -258,11 +258,11 @@ describe('conditional writes', () => {
     const remove = vi.fn(async (key: string) => key === 'k');
     const client = { delete: remove } as unknown as Partial<Repram>;
     expect(await run({ client }, 'rm', 'k', '--if-match', '"1"')).toMatchObject({ code: 0, stdout: 'deleted\n' });
-    expect(remove).toHaveBeenCalledWith('k', { etag: '"1"', hold: true });
+    expect(remove).toHaveBeenCalledWith('k', { etag: '"1"' });
     expect(await run({ client }, 'rm', 'x')).toMatchObject({
       code: 1,
       stderr: expect.stringContaining('key "x" not found'),
     });
-    expect(remove).toHaveBeenCalledWith('x', { hold: true });
+    expect(remove).toHaveBeenCalledWith('x', {});
   });
 });

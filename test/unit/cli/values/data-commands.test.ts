@@ -384,13 +384,13 @@ describe('bench', () => {
   });
 });
 
-describe('--no-hold', () => {
+describe('--hold and --no-hold', () => {
   const node = {
     answer: ({ method }: HttpCall) => (method === 'GET' ? jsonAnswer({ keys: ['k'] }) : answer(412)),
   };
 
   test.each(['put k v --if-absent', 'put k v --if-match *', 'rm k', 'rm k --if-match *', 'rm -p k -y --include-locks'])(
-    'makes %s send hold=false',
+    '--no-hold makes %s send hold=false',
     async (line) => {
       const pathOf = async (words: string) => (await run(node, ...words.split(' '))).calls.at(-1)?.path;
       expect(await pathOf(`${line} --no-hold`)).toContain('hold=false');
@@ -398,9 +398,13 @@ describe('--no-hold', () => {
     },
   );
 
-  test('needs a condition in put', async () => {
-    const ran = await run(node, 'put', 'k', 'v', '--no-hold');
-    expect(ran).toMatchObject({ code: 2, calls: [], stderr: expect.stringContaining('needs --if-absent') });
+  test.each(['put k v --if-absent', 'put k v --if-match *'])('--hold makes %s send hold=true', async (line) => {
+    expect((await run(node, ...line.split(' '), '--hold')).calls.at(-1)?.path).toContain('hold=true');
+  });
+
+  test.each(['--hold', '--no-hold'])('%s needs a condition in put', async (flag) => {
+    const ran = await run(node, 'put', 'k', 'v', flag);
+    expect(ran).toMatchObject({ code: 2, calls: [], stderr: expect.stringContaining(`${flag} needs --if-absent`) });
   });
 });
 
