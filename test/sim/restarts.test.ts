@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { assess } from '../../src/operations/assessment.js';
+import { BRIEF_HOLD_S, IF_ABSENT } from '../../src/wire/conditional-change.js';
 import { HELD_IF_ABSENT } from '../support/holds.js';
 import { SimDisk } from './world/node.js';
 import { isReady, Site } from './world/site.js';
@@ -141,6 +142,58 @@ test('more blocked keys than fit in one message all reach a new voter', async ()
   const joiner = site.start('n2', 2, { seeds: [1] });
   await site.run(10);
   expect([joiner.core.cluster.listChanger.blocked.keys, await create('marker 16999')]).toEqual([17_000, 'undecided']);
+});
+
+describe('a value that is no lock', () => {
+  const MONTH_S = 30 * 24 * HOUR_S;
+
+  test('can be deleted and created 15 s after a graceful restart, unless it has asked for a hold', async () => {
+    const { site, nodes, start, change, create } = await cluster(1);
+    await change('user', IF_ABSENT, MONTH_S);
+    await change('welcomed', IF_ABSENT, MONTH_S);
+    await create('held', HOUR_S);
+    await site.stop(nodes[0]);
+    start(1);
+    await site.run(16);
+    // As `import` does.
+    for (const key of ['user', 'welcomed', 'held']) await change(key, { ...IF_ABSENT, isData: true }, MONTH_S);
+    expect([(await change('user', {})).kind, await create('welcomed')]).toEqual(['deleted', 'unmet']);
+    await site.run(HOUR_S - 60);
+    expect((await change('held', {})).kind).toBe('undecided');
+    await site.run(60);
+    expect((await change('held', {})).kind).toBe('deleted');
+  });
+
+  test('blocks other keys only briefly after a forced removal, and then goes on from its copy', async () => {
+    const { site, nodes, change, create, secondsUntilFree } = await cluster(3);
+    expect((await change('session', IF_ABSENT, MONTH_S)).kind).toBe('written');
+    for (const node of nodes.slice(0, 2)) site.world.kill(node);
+    await site.run(15);
+    for (const id of ['n1', 'n2']) await site.result(nodes[2].core.operations.remove(id, { force: true }));
+    expect(await secondsUntilFree()).toBeLessThan(90);
+    expect(await create('session')).toBe('unmet');
+  });
+
+  test.each([
+    ['with', true],
+    ['without', false],
+  ])('has one winner among cron jobs, although two voters crash %s data directories', async (_, hasDisks) => {
+    const { site, nodes, start, change } = await cluster(3, hasDisks);
+    const run = async (node) => (await change('cron', IF_ABSENT, 50 * 60, node))?.kind;
+    // The surviving node must not have the value, or its copy alone would stop the second job.
+    site.cut([3]);
+    expect(await run(nodes[0])).toBe('written');
+    const endMs = site.world.elapsedMs + BRIEF_HOLD_S * 1000;
+    for (const machine of [1, 2]) site.world.kill(nodes[machine - 1]);
+    site.heal();
+    for (const machine of [1, 2]) start(machine);
+    expect(site.holders('cron')).toBe('');
+    while ((await run(nodes[2])) !== 'written') {
+      expect(site.world.elapsedMs).toBeLessThan(endMs + 90_000);
+      await site.run(0.5);
+    }
+    expect(site.world.elapsedMs).toBeGreaterThan(endMs);
+  });
 });
 
 describe('blocked claims are reported', () => {

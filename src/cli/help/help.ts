@@ -162,8 +162,8 @@ command can't be run. If the lock is lost, the command gets SIGTERM, then SIGKIL
 the exit code is non-zero.
 
 A lock prevents overlapping runs, not repeated ones: the key is free again as soon as the command ends.
-To run a cron job on only one machine, use "put --if-absent" with a TTL below the period, and at most an
-hour (see "repram-node help put").
+To run a cron job on only one machine, use "put --if-absent" with a TTL below the period (see
+"repram-node help put").
 
 The lock stores this host's name and the process id. "repram-node get KEY" shows them.
 "put" and "rm" refuse to change the key without --force.`,

@@ -5,7 +5,9 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { Busy, type ConnectOptions, connect, type Repram } from '../../../src/client/index.js';
 import { ListChanger } from '../../../src/consensus/list/list-changer.js';
+import { createHttpRequest } from '../../../src/network/requests/http.js';
 import type { RunningNode } from '../../../src/node/node.js';
+import { run } from '../../unit/cli/harness.js';
 import { startTestNode } from '../support/test-node.js';
 
 let dataDir = '';
@@ -20,6 +22,10 @@ function client({ url }: RunningNode, options: ConnectOptions = {}): Repram {
 
 async function read({ url }: RunningNode, path: string): Promise<unknown> {
   return (await fetch(url + path)).json();
+}
+
+async function deletes({ url }: RunningNode, words: string): Promise<boolean> {
+  return (await run({ answer: createHttpRequest() }, 'rm', '--url', url, ...words.split(' '))).code === 0;
 }
 
 beforeAll(async () => {
@@ -71,6 +77,20 @@ test('counters and changes without a hold pass a block, which stays for claims',
     await repram.update('data', () => 2);
     expect(await repram.delete('data', { hold: false })).toBe(true);
     await expect(repram.create('data', 'x')).rejects.toMatchObject({ code: 'blocked' });
+  }
+});
+
+test.each<readonly [string, (node: RunningNode) => Promise<boolean>]>([
+  ['the client', (node) => client(node).delete('data', { force: true })],
+  ['HTTP', async ({ url }) => (await fetch(`${url}/v1/data/data?force=true`, { method: 'DELETE' })).ok],
+  ['rm', (node) => deletes(node, 'data --force')],
+  ['rm --prefix', (node) => deletes(node, '--prefix data --include-locks --yes')],
+])('a forced delete through %s passes a block, which stays for locks', async (_, remove) => {
+  for (const node of [member, attached]) {
+    const repram = client(node);
+    await repram.put('data', 'x');
+    expect([await remove(node), await repram.get('data')]).toEqual([true, undefined]);
+    await expect(repram.claim('data', { wait: 0 })).rejects.toMatchObject({ code: 'blocked' });
   }
 });
 
