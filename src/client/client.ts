@@ -216,6 +216,7 @@ export class Client extends Reader implements Repram {
     const asked = this.#putOf(key, options);
     const put = asked.ttl === undefined ? { ...asked, ttl: PRESENCE_TTL_S, exactTtl: false } : asked;
     const kept: Kept = {
+      key,
       body: () => this.#values.encode(key, typeof value === 'function' ? value() : value),
       put: async (body, limits) => (await this.#puts.write({ ...put, ...limits }, body)).ttl,
       abandoned: (given) => this.#nodes.unconfirmed.add(key, given || assumedTtl(put.ttl)),

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
 import { claimIn } from '../client/claim-text.js';
+import { unconfirmedAfter } from '../client/doubt.js';
 import {
   BadUsage,
   ClientError,
@@ -152,9 +153,10 @@ async function storePlainly(
   context: ToolContext,
 ): Promise<ToolAnswer> {
   const { notes, signal, acceptsUnconfirmed } = context;
-  const put = (quorum?: false) => notes.put(key, data, { ttl: asked, signal, quorum }).catch(advise);
-  const local = acceptsUnconfirmed && (await put(false));
-  const { ttl, quorum } = local && (local.quorum || acceptsUnconfirmed()) ? local : await put();
+  const put = (quorum?: false) => notes.put(key, data, { ttl: asked, signal, quorum });
+  const local = acceptsUnconfirmed && (await put(false).catch(advise));
+  const fail = (error: unknown): never => advise(local ? unconfirmedAfter(key, error) : error);
+  const { ttl, quorum } = local && (local.quorum || acceptsUnconfirmed()) ? local : await put().catch(fail);
   return { key, ...expiryOf(ttl, asked), ...(!quorum && NO_QUORUM) };
 }
 

@@ -77,6 +77,7 @@ test.concurrent.for(
     'test_clusters.Tokens',
     'test_members.Learning',
     'test_members.Strays',
+    'test_doubt.Refusals',
     'test_repeats.Serials',
     'test_repeats.Policy',
     'test_repeats.OldAdds',

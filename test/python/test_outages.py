@@ -203,7 +203,7 @@ class Outages(unittest.TestCase):
             async with connect_async(URLS[0]) as client:
                 await client.queue("q").take()
 
-        with mock.patch("repram._retries.Retries.run", stalled), self.assertRaises(repram.Refused):
+        with mock.patch("repram._retries.Retries.run", stalled), self.assertRaises(repram.OutcomeUnknown):
             asyncio.run(take())
         self.assertAlmostEqual(*ends, delta=1.5)
 

@@ -26,6 +26,7 @@ from typing import (
 from ._arguments import KEEP, AskedTtl, path_of, utf8
 from ._cipher import Cipher
 from ._clock import now
+from ._doubt import unconfirmed_if
 from ._errors import (
     BadUsage,
     ClientError,
@@ -34,7 +35,6 @@ from ._errors import (
     Refused,
     Unconfirmed,
     timed_out,
-    unconfirmed_if,
     with_code,
 )
 from ._io import Limits
@@ -302,8 +302,9 @@ class Calls:
         limits: Optional[Limits] = None,
         in_line: bool = False,
         role: Role = "",
+        on_doubt: Callable[[], None] = lambda: None,
     ) -> Optional[Decided]:
-        """Returns `None` if the condition fails. For a lock, an earlier attempt of this write may be the reason."""
+        """Returns `None` if the condition fails. If a lock's earlier attempt may be the reason, calls `on_doubt`."""
         path = path_of(key) + ("" if ttl is None else f"?ttl={self.ttl_text(ttl)}")
         if role:
             path = with_parameter(path, "lock=true")
@@ -315,6 +316,8 @@ class Calls:
             call.path, call.repeat_path = with_parameter(path, "in_line=true"), path
         answer = await self._change(call, "written")
         if answer.status == 412:
+            if call.is_in_doubt:
+                on_doubt()
             return None
         if "x-fencing-number" not in answer.headers:
             raise with_code(

@@ -15,6 +15,7 @@ from typing import Awaitable, Optional, TypeVar, Union
 from ._arguments import Duration, body_of, end_after, is_zero, lifetime, milliseconds, path_of
 from ._calls import Calls, Role
 from ._clock import now
+from ._doubt import unknown_if
 from ._errors import ClaimLost, ClientError, Ended, OutcomeUnknown, Refused
 from ._io import TICK, Asyncio, Limits, in_thread, run_blocking
 from ._lease import ClaimLease
@@ -157,7 +158,8 @@ async def acquire(
     lease.wait_end = None if is_zero(wait) else end
     waiter = _Waiter(calls.using(exact_ttl=False) if ttl is None else calls, lease, seconds, end)
     try:
-        return await (waiter.try_first(in_line=False) if is_zero(wait) else waiter.take_in_order())
+        with unknown_if(lambda: lease.is_in_doubt, f"{lease.key!r} may or may not have been written"):
+            return await (waiter.try_first(in_line=False) if is_zero(wait) else waiter.take_in_order())
     finally:
         if lease.may_hold:
             in_thread(lambda: lease.free(seconds), daemon=False, or_here=True)
@@ -326,7 +328,7 @@ async def _take(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Uni
         lease.free(ttl)
         raise
     except (OutcomeUnknown, KeyboardInterrupt):
-        lease.may_hold = True
+        lease.note_doubt()
         raise
 
 
@@ -361,8 +363,9 @@ async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool)
     lease.text = lease.text or b'%s,"since":%d}' % (lease.opening, time.time() * 1000)
     while True:
         began, limits = now(), replace(patient, grace=_GRACE)
-        written = await calls.write(lease.key, lease.text, ttl, condition, limits, in_line, role)
+        written = await calls.write(lease.key, lease.text, ttl, condition, limits, in_line, role, lease.note_doubt)
         lease.may_hold = True
+        lease.is_in_doubt |= written is not None
         # The program may be exiting, and then Python 3.12 can't start the renewal thread.
         calls.open.check()
         if written is not None and now() < began + written.ttl:
@@ -381,5 +384,6 @@ async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool)
             # Our own value has expired.
             condition = {"If-None-Match": "*"}
         else:
-            lease.text, lease.may_hold = b"", False
+            lease.text = b""
+            lease.may_hold = lease.is_in_doubt = False
             return there

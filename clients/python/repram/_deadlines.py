@@ -62,6 +62,11 @@ class Deadlines:
         self._window = _WINDOW
         self._needed_at = 0.0
 
+    @property
+    def is_guessing(self) -> bool:
+        """True until a node has reported its time."""
+        return self._offset is None
+
     def heard(self, cluster_ms: int) -> None:
         self._offset = cluster_ms / 1000 - now()
         self._earliest_ms = min(self._earliest_ms or cluster_ms, cluster_ms)

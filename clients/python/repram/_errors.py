@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from contextlib import contextmanager
 from math import inf
-from typing import Any, Callable, Iterator, Mapping, Optional, Tuple, TypeVar
+from typing import Any, Mapping, Optional, Tuple, TypeVar
 
 from ._error_codes import ERROR_CODES, code_of_status
 
@@ -195,20 +194,6 @@ def may_have_happened(error: ClientError) -> bool:
         # A node that is too old may have run the call, but repeating it there can never give a result.
         return ERROR_CODES[error.code].happened == "maybe" and not is_unsuitable(error)
     return isinstance(error, NotReachable) and error._may_have_happened
-
-
-@contextmanager
-def unconfirmed_if(may_be_stored: Callable[[], bool], key: str) -> Iterator[None]:
-    """
-    Raises `Unconfirmed` if a plain write fails after a node may have stored it. A final refusal, such as a wrong token,
-    stays as it is, because it applies to every attempt.
-    """
-    try:
-        yield
-    except ClientError as error:
-        if isinstance(error, Unconfirmed) or not (is_passing(error) and may_be_stored()):
-            raise
-        raise Unconfirmed(f"the write of {key!r} is unconfirmed, but may still take effect: {error}") from error
 
 
 def timed_out(verb: str, key: str, timeout: float, why: str) -> Busy:

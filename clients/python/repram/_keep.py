@@ -12,6 +12,7 @@ from typing import Optional
 from ._arguments import Duration, body_of, lifetime, path_of
 from ._calls import Calls
 from ._clock import now
+from ._doubt import unconfirmed_if
 from ._errors import ClientError, Ended, Unconfirmed, may_pass_soon
 from ._io import TICK, Asyncio, Limits, run_blocking
 from ._renewal import ATTEMPTS, RENEWALS, Handle, Renewal
@@ -34,12 +35,15 @@ class Keeper(Renewal):
         self._value = value
         self._asked = lifetime(ttl)
         self._is_writing = False
+        # Whether a failed write may have taken effect.
+        self._may_be_stored = False
         self._period = 0.0
         self._loop = asyncio.get_running_loop() if isinstance(calls.open.io, Asyncio) else None
 
     async def begin(self) -> Presence:
         """Writes the value and starts renewing it. After any exception, the caller must call `abandon`."""
-        await self._write_first()
+        with unconfirmed_if(lambda: self._may_be_stored, self._key):
+            await self._write_first()
         presence = Presence(self)
         self.start(presence, now() + self._period)
         self._calls.open.check()
@@ -121,7 +125,11 @@ class Keeper(Renewal):
 
     async def _write(self, body: bytes, limits: Limits, timeout: float) -> None:
         calls = self._calls.under(limits.before(now() + timeout))
-        written = await calls.put(self._key, body, self._asked or _DEFAULT_TTL, warns=self._asked is not None)
+        try:
+            written = await calls.put(self._key, body, self._asked or _DEFAULT_TTL, warns=self._asked is not None)
+        except (Unconfirmed, Ended):
+            self._may_be_stored = True
+            raise
         self.ttl, self._period = written.ttl, written.ttl / RENEWALS
 
 

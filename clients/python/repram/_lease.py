@@ -131,6 +131,8 @@ class ClaimLease(Lease):
         self.text = b""
         # Whether the key may have our value, although no attempt has returned the lock.
         self.may_hold = False
+        # Whether a write may have taken the lock, and no read has ruled that out. A plain 412 only sets `may_hold`.
+        self.is_in_doubt = False
         # When the caller's wait ends. It is `None` if the caller tries only once.
         self.wait_end: Optional[float] = None
         self._renew_at = 0.0
@@ -170,6 +172,9 @@ class ClaimLease(Lease):
             # A program that closes its client shouldn't wait for a node that may never return.
             if attempts >= _RELEASES and (not is_outage or now() + AGAIN >= end or self._calls.open.stop.wait(AGAIN)):
                 return
+
+    def note_doubt(self) -> None:
+        self.may_hold = self.is_in_doubt = True
 
     def free(self, ttl: int) -> None:
         """

@@ -12,6 +12,7 @@ from typing import Any, AsyncGenerator, Awaitable, Callable, List, Literal, Opti
 from ._arguments import Duration, end_after, lifetime, milliseconds, text_of, utf8, whole_number
 from ._calls import Calls
 from ._clock import now
+from ._doubt import unknown_if
 from ._errors import (
     BadUsage,
     ClientError,
@@ -180,12 +181,14 @@ class QueueCalls:
 
     async def clear(self) -> int:
         cleared, cursor = 0, None
-        while True:
-            call = self.post("clear", self.calls.open, cursor=cursor)
-            page = json.loads((await self.settle(call, f"queue {self.name!r} may or may not have been cleared")).body)
-            cleared += int(page["cleared"])
-            if not (cursor := page.get("next_cursor")):
-                return cleared
+        with unknown_if(lambda: cleared > 0, f"queue {self.name!r} was only partly cleared"):
+            while True:
+                call = self.post("clear", self.calls.open, cursor=cursor)
+                answer = await self.settle(call, f"queue {self.name!r} may or may not have been cleared")
+                page = json.loads(answer.body)
+                cleared += int(page["cleared"])
+                if not (cursor := page.get("next_cursor")):
+                    return cleared
 
     async def requeue(self, id: str, attempt_id: Optional[str]) -> bool:
         utf8("id", id)

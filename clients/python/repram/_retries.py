@@ -8,6 +8,7 @@ from typing import Collection, Dict, Iterable, List, Optional, Protocol, Tuple
 
 from ._clock import STALE_ANSWER, now
 from ._deadlines import Deadline, Deadlines
+from ._doubt import reason_in, unconfirmed_if
 from ._errors import (
     Busy,
     ClientError,
@@ -23,7 +24,6 @@ from ._errors import (
     is_passing,
     is_unsuitable,
     may_have_happened,
-    unconfirmed_if,
 )
 from ._failures import unreachable
 from ._identities import Identities
@@ -108,6 +108,8 @@ class Retries:
         self._rereads = 0
         # Whether an attempt of this plain write may be stored without a quorum.
         self._is_unconfirmed = False
+        # Whether it has missed a deadline that wasn't a guess. A node may have stored it by then.
+        self._has_overrun = False
         # A missed deadline shows how long an attempt takes on this line.
         self._least_share = 0.0
         # Why each node failed, and all its faults in order.
@@ -124,13 +126,13 @@ class Retries:
         """Returns the first answer, and its node. If the call is still in doubt, an earlier attempt may have worked."""
         try:
             await self._wait_out_earlier()
-            with unconfirmed_if(lambda: self._is_unconfirmed, self._call.stores):
+            with unconfirmed_if(lambda: self._is_unconfirmed or self._has_overrun, self._call.stores):
                 return await self._try_nodes()
         except ClientError as error:
             if isinstance(error, Ended) or not (self._call.is_in_doubt and self._call.doubt_text):
                 raise
             first = self._doubt_error or error
-            later = "" if str(error) in (str(first), "") else f"; a repeat failed too: {error}"
+            later = "" if str(error) in (str(first), "") else f"; a repeat failed too: {reason_in(error)}"
             raise OutcomeUnknown(f"{self._call.doubt_text}: {first}{later}") from error
         finally:
             if self._id is not None:
@@ -224,9 +226,11 @@ class Retries:
         if self._is_unconfirmed and not call.path.endswith("failover=true"):
             # The earlier attempt may have been stored by a process that has since died.
             call.path = with_parameter(call.path, "failover=true")
+        is_guessing = self._nodes.deadlines.is_guessing
         try:
             answer = await self._nodes.send(url, call, attempt)
         except BaseException as error:
+            self._has_overrun |= isinstance(error, Refused) and error.code == "deadline_passed" and not is_guessing
             was_refused = isinstance(error, ClientError) and not (isinstance(error, Ended) or may_have_happened(error))
             if attempt.deadline is not None and not was_refused:
                 self._is_unconfirmed = True

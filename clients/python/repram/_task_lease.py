@@ -14,6 +14,7 @@ from typing import Any, Callable, Mapping, Optional, Tuple, TypeVar
 from ._arguments import Duration, end_after, lifetime, milliseconds
 from ._batches import ask_together
 from ._clock import now
+from ._doubt import unknown_if
 from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, is_block, is_passing, may_pass_soon, with_code
 from ._failures import refusal
 from ._halt import Halt, Overdue
@@ -54,6 +55,7 @@ OVER_LIMIT = "the attempt passed its time limit"
 _CANCELLED = "the task was cancelled"
 _ENDED = "the nodes have ended it"
 _GIVEN_BACK = "the client gave the task back"
+_MAY_BE_TAKEN = "a task may or may not have been taken"
 _LOSSES = {"time_limit_passed": OVER_LIMIT, "task_cancelled": _CANCELLED}
 
 
@@ -211,7 +213,7 @@ class TaskLease(Lease):
                 # A lost response may have carried a task, so even a take that doesn't wait asks again.
                 is_open = call.is_in_doubt and is_passing(error) and not is_block(error)
                 if is_open and waiting.limits.gives_up and waiting.limits.gives_up():
-                    raise OutcomeUnknown(f"a task may or may not have been taken: {NO_MAJORITY}") from error
+                    raise OutcomeUnknown(f"{_MAY_BE_TAKEN}: {NO_MAJORITY}") from error
                 if not (is_open and waiting.end <= now() < settles_until):
                     raise
                 await waiting.limits.pause(AGAIN)
@@ -226,7 +228,8 @@ class TaskLease(Lease):
             return Next.NOW if response.get("more") else None
 
         for _ in range(_MAX_LATE):
-            response = await waiting.run(poll)
+            with unknown_if(lambda: call.is_in_doubt, _MAY_BE_TAKEN):
+                response = await waiting.run(poll)
             if response is None:
                 return None
             item = self._receive(response, call)
@@ -359,7 +362,8 @@ class TaskLease(Lease):
             if answer.code != _NO_ROOM:
                 return call, answer
             renewed, is_in_doubt = now(), False
-        raise full
+        with unknown_if(lambda: is_in_doubt, doubt):
+            raise full
 
     async def end(self, verb: str, body: bytes = b"", delay: Optional[float] = None) -> bool:
         """

@@ -8,6 +8,7 @@ from typing import Dict, Iterable, List, Mapping, Optional, Union, cast
 from ._adds import Add, NewTask
 from ._batches import Outcome, TaskList, item_of
 from ._clock import now
+from ._doubt import reason_in
 from ._errors import (
     BadUsage,
     ClientError,
@@ -52,7 +53,7 @@ async def add_many(queue: QueueCalls, tasks: Iterable[object], shared: NewTask) 
     results = [batch.results[place] for place in range(len(given))]
     if errors := [result.error for result in results if result.error]:
         verb = "may not have been" if any(result.added is None for result in results) else "were not"
-        message = f"{len(errors)} of {len(results)} tasks {verb} added to {queue.name!r}: {errors[0]}"
+        message = f"{len(errors)} of {len(results)} tasks {verb} added to {queue.name!r}: {reason_in(errors[0])}"
         raise TasksNotAdded(message, results) from errors[0]
     return cast(List[Added], results)
 

@@ -1,6 +1,7 @@
 import type { Cipher } from '../../client/cipher.js';
 import { claimIn } from '../../client/claim-text.js';
 import type { Client } from '../../client/client.js';
+import { inDoubt } from '../../client/doubt.js';
 import { Content, ReadEntry, readableBytes } from '../../client/entry.js';
 import { Busy, hasCode, OutcomeUnknown, Refused } from '../../client/errors.js';
 import type { Entry, HoldOptions } from '../../client/types.js';
@@ -121,7 +122,12 @@ export class Sweep {
       const isUnknown = error instanceof OutcomeUnknown;
       const isPassing = isUnknown || (error instanceof Busy && error.code !== 'blocked');
       if (!isPassing || this.deleted === before || attempt === MAX_ATTEMPTS) throw error;
-      if (await this.#send(key, etag, attempt + 1)) return true;
+      const isDeleted = await this.#send(key, etag, attempt + 1).catch((next: unknown) => {
+        // Whatever the first attempt did, the key is a lock now, and the sweep keeps it.
+        if (!isUnknown || hasCode(next, 'key_is_lock')) throw next;
+        throw inDoubt(`'${key}' may or may not have been deleted`, next);
+      });
+      if (isDeleted) return true;
       return isUnknown && (await this.#client.getEntry(key, { quorum: true })) === undefined;
     }
   }

@@ -4,6 +4,7 @@ import type { EarlierAttempt, ListCall, NodeRequest } from '../connection/node-r
 import type { Nodes } from '../connection/nodes.js';
 import { canShareWork } from '../connection/platform.js';
 import type { ValueMetadata } from '../connection/stream.js';
+import { mayHaveChanged } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
 import { isInterruption, OutcomeUnknown } from '../errors.js';
 import { CHANGE_PATH } from '../http-api.js';
@@ -17,7 +18,6 @@ const MAX_CHANGES = 512;
 
 /** The statuses that are final for a key. */
 const ANSWERED: readonly number[] = [200, 201, 404, 412];
-const UNKNOWN = 504;
 
 interface Result extends ValueMetadata {
   readonly status: number;
@@ -95,7 +95,7 @@ export class ChangeLists {
     const results = resultsIn(answer);
     return (request, at) => {
       const result = results[at];
-      if (!result || result.status === UNKNOWN)
+      if (!result || mayHaveChanged(result))
         return inDoubt(request, new Error(result?.error ?? 'the node gave no result for it'), answer.waitOut);
       if (!ANSWERED.includes(result.status)) return alone(request, at);
       const own = answerOf(result, answer);

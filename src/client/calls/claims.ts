@@ -1,6 +1,7 @@
 import { dataPath, jsonOf, tagOf, waitingMs } from '../arguments.js';
 import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
+import { inDoubt } from '../doubt.js';
 import { ReadEntry } from '../entry.js';
 import { OutcomeUnknown } from '../errors.js';
 import { whileMajority } from '../overrun.js';
@@ -72,6 +73,8 @@ export class Claimant {
   #text: string | undefined;
   /** Whether the key may have our value, although no attempt has returned the claim. */
   #mayHold = false;
+  /** Whether a write may have taken the lock, and no read has ruled that out. A plain 412 only sets `#mayHold`. */
+  #isInDoubt = false;
 
   constructor(context: ClaimContext, key: string, options: ClaimOptions & Caller) {
     dataPath(key);
@@ -87,7 +90,9 @@ export class Claimant {
   acquire(): Promise<Acquired | undefined> {
     const doubt = `'${this.#key}' may or may not have been written`;
     const overrun = { waitMs: this.#waitMs, signal: this.#options.signal, doubt, probe: probeOf(this.#key) };
-    return whileMajority(this.#context.nodes, overrun, (limited) => this.#acquire(limited));
+    return whileMajority(this.#context.nodes, overrun, (limited) => this.#acquire(limited)).catch((error: unknown) => {
+      throw this.#isInDoubt && !overrun.signal?.aborted ? inDoubt(doubt, error) : error;
+    });
   }
 
   /** Rejects when the signal aborts. If the attempt in flight then acquires the claim anyway, releases the claim. */
@@ -116,7 +121,8 @@ export class Claimant {
     // After an error, we may hold the claim. Only the same text then gets past the other waiters.
     this.#text ??= `${this.#start},"since":${Date.now()}}`;
     const turn = await this.#take(this.#text, isInLine, signal).catch((error: unknown) => {
-      this.#mayHold ||= error instanceof OutcomeUnknown;
+      this.#isInDoubt ||= error instanceof OutcomeUnknown;
+      this.#mayHold ||= this.#isInDoubt;
       throw error;
     });
     this.#text = undefined;
@@ -143,6 +149,7 @@ export class Claimant {
       const hasExpired = (own ?? written) !== undefined && there === undefined && performance.now() < endMs;
       own = this.#ownVersionIn(there);
       this.#mayHold = own !== undefined;
+      this.#isInDoubt = this.#mayHold;
       if (own === undefined && !hasExpired) return { holder: there && knownOf(there) };
     }
   }
@@ -152,6 +159,7 @@ export class Claimant {
     const ttl = askedTtl('ttl', this.#ttl, exactTtl && asked !== undefined);
     const call = { key, body: await values.encode(key, text), ttl, condition: IF_ABSENT, isLock: true, ...marks };
     const answer = await changes.ask(call);
+    this.#isInDoubt ||= answer.status !== 412 || answer.doubt !== undefined;
     // Any other 412 describes the value that is in the way.
     const doOthersWait = marks.isInLine && answer.status === 412 && !answer.facts.version;
     return doOthersWait ? OTHERS_WAIT : changes.resultOf(call, answer);

@@ -2,7 +2,8 @@ import type { RequestBody } from '../arguments.js';
 import { type Closers, DISPOSE } from '../closing.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
-import { isPassing, mayPassSoon } from '../errors.js';
+import { unconfirmedAfter } from '../doubt.js';
+import { isPassing, mayPassSoon, Unconfirmed } from '../errors.js';
 import { laterOn, onAbort, pause, stopwatch } from '../time.js';
 import type { Presence } from '../types.js';
 import { ROUND_MS, untilContact } from '../waiting.js';
@@ -18,6 +19,7 @@ type Limits = Pick<NodeRequest, 'signal' | 'timeoutMs'>;
 
 /** A value to keep, and the way to write it. */
 export interface Kept {
+  readonly key: string;
   body(): Promise<RequestBody>;
   /** Returns the TTL that the node granted, in seconds. */
   put(body: RequestBody, limits: Limits): Promise<number>;
@@ -35,6 +37,8 @@ export interface Kept {
 class Keeper {
   /** The TTL of the last write, in seconds. */
   ttl = 0;
+  /** Whether a failed write may have taken effect. */
+  mayBeStored = false;
   readonly #kept: Kept;
   readonly #stopped = new AbortController();
   #periodMs = 0;
@@ -74,6 +78,9 @@ class Keeper {
     this.#isWriting = true;
     try {
       this.#written(await this.#kept.put(body, { signal: this.#stopped.signal, timeoutMs }));
+    } catch (error) {
+      this.mayBeStored ||= error instanceof Unconfirmed;
+      throw error;
     } finally {
       this.#isWriting = false;
     }
@@ -130,7 +137,7 @@ export async function keep(
     await keeper.start(nodes);
   } catch (error) {
     stop();
-    throw error;
+    throw keeper.mayBeStored && !signal?.aborted ? unconfirmedAfter(kept.key, error) : error;
   }
   return {
     get ttl() {

@@ -1,8 +1,8 @@
 import { dataPath, type RequestBody } from '../arguments.js';
-import { unconfirmedAfter } from '../connection/faults.js';
 import { isUnconfirmed, type NodeRequest, withQuery } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import { AGAIN_MS } from '../connection/retry-policy.js';
+import { unconfirmedAfter } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
 import { ClientError, Unconfirmed } from '../errors.js';
 import { pause } from '../time.js';

@@ -1,3 +1,4 @@
+import { unconfirmedAfter } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
 import { isPassing, NotReachable, Refused, unreachable } from '../errors.js';
 import { OPERATIONS } from '../session-format.js';
@@ -5,15 +6,7 @@ import { orNothing, pause } from '../time.js';
 import { Attempt } from './attempt.js';
 import { type CallStep, type CallTerms, type Due, type In, nextCall, type Progress, startCall } from './call-state.js';
 import type { Deadline, Deadlines } from './deadlines.js';
-import {
-  type Failure,
-  finalError,
-  isOutage,
-  moreTelling,
-  refusedFailure,
-  unansweredFailure,
-  unconfirmedAfter,
-} from './faults.js';
+import { type Failure, finalError, isOutage, moreTelling, refusedFailure, unansweredFailure } from './faults.js';
 import type { Link } from './link.js';
 import type { MemberChecks } from './member-checks.js';
 import { type NodeRequest, waitMsOf } from './node-request.js';
@@ -50,6 +43,8 @@ export class Call {
   /** The most useful error from each node that has failed. */
   #errors: Map<string, Error> | undefined;
   #id: RequestId | undefined;
+  /** Whether an attempt has missed a deadline that wasn't a guess. A node may have stored a plain write by then. */
+  #hasOverrun = false;
   /** When the call started, or had its last event. The clock is too slow to read more often. */
   #nowMs = performance.now();
 
@@ -103,8 +98,9 @@ export class Call {
         }
       }
     } catch (error) {
-      const isUnconfirmed = step.state.call.outcome.kind === 'unconfirmed' && !signal?.aborted;
-      throw isUnconfirmed ? unconfirmedAfter(value?.key ?? '', error) : error;
+      const { kind, outcome } = step.state.call;
+      const mayBeStored = outcome.kind === 'unconfirmed' || (kind === 'put' && this.#hasOverrun);
+      throw mayBeStored && !signal?.aborted ? unconfirmedAfter(value?.key ?? '', error) : error;
     } finally {
       if (this.#id !== undefined) this.#nodes.ids.close(this.#id);
     }
@@ -169,6 +165,7 @@ export class Call {
     const link = this.#nodes.linkTo(turn.url);
     const attempt = this.#attemptFor(state, link);
     const pauses = pausesOf(call, link);
+    const { isGuessing } = this.#nodes.deadlines;
     let result: ClientAnswer | Failure;
     try {
       const reply = await (state.phase === 'sending' ? this.#send(state, link, attempt) : this.#check(state, attempt));
@@ -191,6 +188,7 @@ export class Call {
       const answer = this.#answered(call, link, attempt, result);
       return nextCall(state as In<'sending'>, { kind: 'answered', answer }, nowMs);
     }
+    this.#hasOverrun ||= result.fault === 'late' && !isGuessing;
     this.#errors ??= new Map();
     this.#errors.set(turn.url, moreTelling(this.#errors.get(turn.url), result.error));
     const { responses, isCutOff } = link.liveness;

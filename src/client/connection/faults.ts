@@ -12,7 +12,6 @@ import {
   OutcomeUnknown,
   Refused,
   stillBusy,
-  Unconfirmed,
   unreachable,
   wasSetAside,
 } from '../errors.js';
@@ -81,16 +80,6 @@ export function outweighsDoubt(error: Error): boolean {
 
 export function outcomeUnknown(call: NodeRequest, cause: Error): OutcomeUnknown {
   return new OutcomeUnknown(`${doubtAbout(call)}: ${cause.message}`, { cause });
-}
-
-/**
- * Returns the error for a plain write that a node may have stored before the call failed with `cause`. A final refusal,
- * such as a wrong token, stays as it is, because it applies to every attempt.
- */
-export function unconfirmedAfter(key: string, cause: unknown): unknown {
-  if (!isPassing(cause) || cause instanceof Unconfirmed) return cause;
-  const message = `the write of '${key}' is unconfirmed, but may still take effect: ${(cause as Error).message}`;
-  return new Unconfirmed(message, { cause });
 }
 
 function doubtAbout(call: NodeRequest): string {

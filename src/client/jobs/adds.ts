@@ -1,9 +1,11 @@
 import { checkOptions, delayText, taskId, wholeNumber } from '../arguments.js';
 import type { NodeRequest } from '../connection/node-request.js';
+import { reasonIn } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
 import {
   BadUsage,
   ClientError,
+  hasCode,
   isDenial,
   isPassing,
   OutcomeUnknown,
@@ -186,12 +188,12 @@ function allAdded(queue: string, results: (Added | FailedAdd)[]): Added[] {
   const cause = failures[0]?.error;
   if (cause === undefined) return results as Added[];
   const verb = failures.some(({ added }) => added === undefined) ? 'may not have been' : 'were not';
-  const message = `${failures.length} of ${results.length} tasks ${verb} added to '${queue}': ${cause.message}`;
+  const message = `${failures.length} of ${results.length} tasks ${verb} added to '${queue}': ${reasonIn(cause)}`;
   throw new TasksNotAdded(message, results, { cause });
 }
 
 function failed(id: unknown, error: unknown): FailedAdd {
-  const added = error instanceof OutcomeUnknown ? undefined : false;
+  const added = error instanceof OutcomeUnknown || hasCode(error, 'bad_response') ? undefined : false;
   return { id: typeof id === 'string' ? id : undefined, added, error: error as Error };
 }
 

@@ -2,6 +2,7 @@ import { sizeOf } from '../arguments.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import { canShareWork } from '../connection/platform.js';
+import { mayHaveChanged } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
 import { isInterruption, OutcomeUnknown, Refused } from '../errors.js';
 import { MAX_TASKS_PER_REQUEST } from '../http-api.js';
@@ -14,7 +15,6 @@ import { type ListedCall, type ListOperation, type Lists, queueRequest } from '.
 const MAX_LIST_BYTES = MAX_TASK_BYTES - 2048;
 /** The statuses that are final for a task. */
 const ANSWERED: readonly number[] = [200, 201, 409];
-const IN_DOUBT: readonly number[] = [500, 504];
 /** What a proxy may answer if it doesn't know the path of a list. */
 const PROXY_REFUSALS: readonly number[] = [400, 403, 404, 405];
 
@@ -125,7 +125,7 @@ export class Batches implements Lists {
       const json = results[at];
       const { status = 504, code, error = 'the node gave no result for it' } = json ?? {};
       if (ANSWERED.includes(status)) return { status, code, isCutOff, facts, bytes, json };
-      if (IN_DOUBT.includes(status))
+      if (mayHaveChanged({ status, code }))
         return this.#nodes.ask({ ...request, earlier: { cause: new Error(error), age, waitOut } });
       return this.#nodes.ask({ ...request, timeoutMs });
     };

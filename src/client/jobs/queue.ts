@@ -1,6 +1,7 @@
 import { queueName, taskId, waitingMs, wholeNumber } from '../arguments.js';
 import { listing } from '../calls/keys.js';
 import type { NodeRequest } from '../connection/node-request.js';
+import { inDoubt } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
 import { jsonIn } from '../json-answers.js';
 import { queryOf, randomId } from '../query.js';
@@ -102,7 +103,12 @@ export class TaskQueue implements Queue {
     let cleared = 0;
     let cursor: string | undefined;
     do {
-      const answer = await this.#change(queueRequest('CLEAR', this.name, queryOf({ cursor }), signal));
+      const request = queueRequest('CLEAR', this.name, queryOf({ cursor }), signal);
+      const answer = await this.#change(request).catch((error: unknown) => {
+        throw cleared > 0 && !signal?.aborted
+          ? inDoubt(`the queue '${this.name}' was only partly cleared`, error)
+          : error;
+      });
       const page = jsonIn<{ readonly cleared: number; readonly next_cursor?: string }>(answer, 'cleared');
       cleared += page.cleared;
       cursor = page.next_cursor;

@@ -1,4 +1,5 @@
 import { Lease } from '../calls/lease.js';
+import { inDoubt } from '../doubt.js';
 import type { ClientAnswer } from '../entry.js';
 import { Busy, OutcomeUnknown, outOfTime } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
@@ -77,9 +78,13 @@ function workerLeaseId(): string {
   return `${workerId}--${randomId()}`;
 }
 
+function doubtAbout(queue: string): string {
+  return `'take' on the queue '${queue}' may or may not have been applied`;
+}
+
 export function takeTask(context: QueueContext, terms: TakeTerms): Promise<Taken | undefined> {
   const probe = queueProbe(terms.queue);
-  const overrun = { ...terms, probe, doubt: `'take' on the queue '${terms.queue}' may or may not have been applied` };
+  const overrun = { ...terms, probe, doubt: doubtAbout(terms.queue) };
   return whileMajority(context.nodes, overrun, (signal) => new Take(context, { ...terms, signal }).run());
 }
 
@@ -130,7 +135,8 @@ export class Take {
   }
 
   async run(): Promise<Taken | undefined> {
-    const [{ nodes, polls, calls }, { queue, waitMs, signal, lease, isForWork }] = [this.#context, this.#terms];
+    const { nodes, polls } = this.#context;
+    const { queue, waitMs, signal, isForWork } = this.#terms;
     // If the wait ends without a slot, the take asks once, because only a node knows that nothing came.
     const hasSlot = waitMs > 0 && (polls.take(queue) ?? (await polls.waitAtMost(queue, waitMs, signal))) !== undefined;
     try {
@@ -139,16 +145,23 @@ export class Take {
       if (taken instanceof Busy) throw taken;
       return taken;
     } catch (error) {
-      const lacksMajority = signal.reason instanceof OutcomeUnknown;
-      const mayHaveTask = lacksMajority || this.#isInDoubt || this.#late > 0 || this.#isInDone;
-      const forMs = mayHaveTask && !isForWork ? nodes.timeoutMs + 1000 * (secondsIn(lease) ?? DEFAULT_LEASE_S) : 0;
-      const releasing = (mayHaveTask || signal.aborted) && calls.cleanUp(forMs, () => this.release());
-      // Release before rejecting, because the program may exit as soon as the call rejects. That needs a majority.
-      if (!lacksMajority) await releasing;
-      throw error;
+      await this.#cleanUp();
+      throw this.#isInDoubt && !signal.aborted ? inDoubt(doubtAbout(queue), error) : error;
     } finally {
       if (hasSlot) polls.release(queue);
     }
+  }
+
+  /** Gives back any task that a failed take got. */
+  async #cleanUp(): Promise<void> {
+    const { nodes, calls } = this.#context;
+    const { signal, lease, isForWork } = this.#terms;
+    const lacksMajority = signal.reason instanceof OutcomeUnknown;
+    const mayHaveTask = lacksMajority || this.#isInDoubt || this.#late > 0 || this.#isInDone;
+    const forMs = mayHaveTask && !isForWork ? nodes.timeoutMs + 1000 * (secondsIn(lease) ?? DEFAULT_LEASE_S) : 0;
+    const releasing = (mayHaveTask || signal.aborted) && calls.cleanUp(forMs, () => this.release());
+    // Release before rejecting, because the program may exit as soon as the call rejects. That needs a majority.
+    if (!lacksMajority) await releasing;
   }
 
   /** Returns `Busy` instead of throwing it, so that `Wait` doesn't retry. */
@@ -174,6 +187,7 @@ export class Take {
       throw error;
     });
     const { task, more = false } = jsonIn<TakeJson>(answer, 'task');
+    this.#isInDoubt = false;
     this.#hasMore = more;
     return task;
   }
