@@ -162,6 +162,11 @@ export class Client extends Reader implements Repram {
     return this.close();
   }
 
+  /** Not public: a command waits for this before it exits, so that it leaves no lock or task taken. */
+  async untilCleanedUp(): Promise<void> {
+    await Promise.all([this.#waits.untilCleanedUp(), this.#renewals.untilCleanedUp()]);
+  }
+
   async #close(): Promise<void> {
     // Writes finish first, because a claim may protect them.
     await this.#waits.closeAll();

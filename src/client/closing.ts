@@ -1,7 +1,7 @@
 import { checkOptions } from './arguments.js';
 import { canShareWork } from './connection/platform.js';
-import { BadUsage, mayPassSoon, withCode } from './errors.js';
-import { later, stopwatch, within } from './time.js';
+import { BadUsage, blocksUntil, mayPassSoon, withCode } from './errors.js';
+import { keepAlive, later, stopwatch, within } from './time.js';
 import { ROUND_MS } from './waiting.js';
 
 /** Some browsers and test runners lack these symbols. esbuild and Babel then compile `using` to the same fallbacks. */
@@ -16,6 +16,8 @@ export function clientClosed(): BadUsage {
 export class Closers {
   /** One entry for each running call or held lease. */
   readonly #closers = new Set<() => unknown>();
+  /** One entry for each lock or task that is being freed. */
+  readonly #cleanUps = new Set<Promise<unknown>>();
   #isClosed = false;
   /** Shared by the calls that have no signal of their own. */
   #closing: AbortController | undefined;
@@ -60,18 +62,43 @@ export class Closers {
   }
 
   /**
-   * Frees a lock or a task that a failed call may have taken. Resolves after the first try, which `closeAll` waits for.
+   * Frees a lock or a task that this client may still have. Resolves after the first try, which `closeAll` waits for.
    * Further tries outlast an outage for `forMs` or until the client is closed, but don't keep the process alive.
    *
    * @param free returns or throws its error
    */
   cleanUp(forMs: number, free: () => Promise<unknown>): Promise<void> {
+    const first = this.finish(this.#tryToFree(forMs, free));
+    this.trackCleanUp(first);
+    return first;
+  }
+
+  /** Like `cleanUp`, if the first try has already failed. */
+  cleanUpLater(forMs: number, free: () => Promise<unknown>): void {
+    if (forMs <= 0) return;
+    const paused = new Promise<void>((resolve) => later(ROUND_MS, resolve));
+    this.trackCleanUp(paused.then(() => (this.#isClosed ? undefined : this.#tryToFree(forMs - ROUND_MS, free))));
+  }
+
+  async #tryToFree(forMs: number, free: () => Promise<unknown>): Promise<void> {
     const age = stopwatch();
-    const attempt = async (): Promise<void> => {
-      const result = await free().catch((error: unknown) => error);
-      if (mayPassSoon(result) && age() < forMs) later(ROUND_MS, () => this.#isClosed || attempt());
-    };
-    return this.finish(attempt());
+    const result = await free().catch((error: unknown) => error);
+    const leftMs = forMs - age();
+    if (mayPassSoon(result) && !blocksUntil(result, performance.now() + leftMs)) this.cleanUpLater(leftMs, free);
+  }
+
+  /** Makes `untilCleanedUp` wait for work that frees a lock or a task. */
+  trackCleanUp(running: Promise<unknown>): void {
+    const forget = (): boolean => this.#cleanUps.delete(running);
+    this.#cleanUps.add(running);
+    running.then(forget, forget);
+  }
+
+  /** Keeps the process alive until every clean-up has succeeded or given up. */
+  async untilCleanedUp(): Promise<void> {
+    const letGo = keepAlive();
+    while (this.#cleanUps.size > 0) await Promise.allSettled(this.#cleanUps);
+    letGo();
   }
 
   async closeAll(): Promise<void> {

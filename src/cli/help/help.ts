@@ -159,7 +159,8 @@ Examples:
 
 Exits with the command's exit code, with 1 if another client holds the lock, and with 126 or 127 if the
 command can't be run. If the lock is lost, the command gets SIGTERM, then SIGKILL after 5 seconds, and
-the exit code is non-zero.
+the exit code is non-zero. If the nodes don't answer the release, claim waits until they do or the lock
+expires. A second signal ends that wait.
 
 A lock prevents overlapping runs, not repeated ones: the key is free again as soon as the command ends.
 To run a cron job on only one machine, use "put --if-absent" with a TTL below the period (see

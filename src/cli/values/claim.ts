@@ -9,7 +9,15 @@ import { EXIT, notFound } from '../errors.js';
 import { type CliIo, onEachSignal, SIGNAL_EXIT, type StopSignal, say } from '../io.js';
 import { sayLifetime } from './data-commands.js';
 import { describeHolder, ownName } from './holder.js';
-import { cannotRun, forwardSignals, pressOn, startCommand, superviseCommand } from './leased-command.js';
+import {
+  cannotRun,
+  explainWait,
+  forwardSignals,
+  pressOn,
+  QUIET_MS,
+  startCommand,
+  superviseCommand,
+} from './leased-command.js';
 
 export interface ClaimFlags extends Omit<ClientFlags, 'json'> {
   /** In seconds. */
@@ -18,9 +26,6 @@ export interface ClaimFlags extends Omit<ClientFlags, 'json'> {
   readonly wait?: number;
   readonly name?: string | false;
 }
-
-/** A shorter wait isn't worth a message, or the read that it takes. */
-const QUIET_MS = 1000;
 
 /** `claim`: runs a command while holding a lock, and returns the command's exit code. */
 export async function runClaim(
@@ -31,8 +36,18 @@ export async function runClaim(
 ): Promise<number> {
   const client = await clusterClient(io, flags, { isLasting: true });
   const waiting = new AbortController();
-  let pass = (signal: StopSignal): void => waiting.abort(SIGNAL_EXIT[signal]);
-  onEachSignal(io, (signal) => pass(signal));
+  let running: ChildProcess | undefined;
+  let exitCode: number | undefined;
+  // The first signal never exits at once, because that could leave the lock taken for its whole TTL.
+  onEachSignal(io, (signal) => {
+    if (running !== undefined) forward(io, running, signal);
+    else if (waiting.signal.aborted) io.exit(exitCode ?? SIGNAL_EXIT[signal]);
+    waiting.abort(signal);
+  });
+  const free = async (claim: Claim | undefined): Promise<void> => {
+    const freeing = Promise.resolve(claim?.release()).then(() => client.untilCleanedUp());
+    await explainWait(io, `the lock ${quoted(name)}`, freeing);
+  };
   const answered = new AbortController();
   if (wait === undefined || wait > QUIET_MS) void announceWait(io, client, name, answered.signal);
   const value = flags.name === false ? undefined : ownName();
@@ -42,16 +57,17 @@ export async function runClaim(
     .finally(() => answered.abort())
     .catch(async (error: unknown) => {
       if (waiting.signal.aborted) return undefined;
-      // The call may have taken the lock. `close` waits a few seconds for the client to free it, and a signal skips that.
-      pass = (signal) => io.exit(SIGNAL_EXIT[signal]);
+      // The call may have taken the lock. `close` waits only a few seconds for the client to free it, so --wait holds.
       await client.close();
       throw error;
     });
   if (waiting.signal.aborted) {
-    await claim?.release();
-    return waiting.signal.reason as number;
+    await free(claim);
+    return SIGNAL_EXIT[waiting.signal.reason as StopSignal];
   }
   if (claim === undefined) {
+    // An attempt without an answer may have taken the lock, before a repeat was refused.
+    await free(undefined);
     // Cron would mail the message from every machine that lost the race.
     if (wait === 0 && !io.stderr.isTty) return EXIT.failure;
     const after = wait ? ` after ${durationText(wait)}` : '';
@@ -59,15 +75,19 @@ export async function runClaim(
     throw notFound(`${quoted(name)} is still locked by ${holder}${after}; the command was not run`);
   }
   void sayLifetime(io, ttl, claim.ttl);
-  const code = await run(io, claim, command, (running) => {
-    // On Windows the command gets the terminal's signals directly, so there is nothing to forward.
-    if (HAS_SIGNALS) pass = (signal) => pressOn(io, running, signal);
-    else pass = () => undefined;
+  exitCode = await run(io, claim, command, (started) => {
+    running = started;
+    // A signal may have arrived while the command was starting.
+    if (waiting.signal.aborted) pressOn(io, started, waiting.signal.reason as StopSignal);
   });
-  // The release can hang on unresponsive nodes, so a signal exits immediately. The lock then expires on its own.
-  pass = () => io.exit(code);
-  await claim.release();
-  return code;
+  running = undefined;
+  await free(claim);
+  return exitCode;
+}
+
+/** On Windows the command gets the terminal's signals directly, so there is nothing to forward. */
+function forward(io: CliIo, command: ChildProcess, signal: StopSignal): void {
+  if (HAS_SIGNALS) pressOn(io, command, signal);
 }
 
 async function announceWait(io: CliIo, client: Repram, name: string, answered: AbortSignal): Promise<void> {

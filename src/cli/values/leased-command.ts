@@ -41,6 +41,20 @@ const FORWARDED: readonly NodeJS.Signals[] = HAS_SIGNALS
 const NO_PROGRAM = 127;
 const NOT_RUNNABLE = 126;
 
+/** A shorter wait isn't worth a message. */
+export const QUIET_MS = 1000;
+
+/**
+ * Waits for `freeing`, and says why if that takes long.
+ *
+ * @param what names the lock or the tasks
+ */
+export async function explainWait(io: CliIo, what: string, freeing: Promise<unknown>): Promise<void> {
+  const advice = 'to exit without that, repeat Ctrl-C or SIGTERM';
+  const timer = setTimeout(() => void say(io, `waiting for the nodes to free ${what}; ${advice}`), QUIET_MS);
+  await freeing.finally(() => clearTimeout(timer));
+}
+
 /** Starts a command without a shell. If that fails, says why and returns the exit code. */
 export async function startCommand(
   io: CliIo,

@@ -10,7 +10,7 @@ import { clusterClient } from '../cluster-client.js';
 import { EXIT, usageError } from '../errors.js';
 import { type CliIo, onEachSignal, SIGNAL_EXIT, say } from '../io.js';
 import { sayLifetime } from './data-commands.js';
-import { cannotRun, forwardSignals, superviseCommand } from './leased-command.js';
+import { cannotRun, explainWait, forwardSignals, superviseCommand } from './leased-command.js';
 import { startTaskCommand } from './task-command.js';
 
 const POSTPONE_MS = 10_000;
@@ -36,7 +36,7 @@ export async function runWork(io: CliIo, name: string, words: readonly string[],
   const both = flags.postponeOn?.find((code) => flags.setAsideOn?.includes(code));
   if (both !== undefined) throw usageError(`the exit code ${both} is in both --postpone-on and --set-aside-on`);
   const client = await clusterClient(io, flags, { isLasting: true });
-  return new CommandWorker(io, client.queue(name), words, flags).run();
+  return new CommandWorker(io, client.queue(name), words, flags).run(() => client.untilCleanedUp());
 }
 
 /** The message is stored as the task's error. The log shows only the summary, because it has the stderr already. */
@@ -75,7 +75,8 @@ class CommandWorker {
     this.#flags = flags;
   }
 
-  async run(): Promise<number> {
+  /** @param cleanUp waits until the client has given back the tasks that it may still have */
+  async run(cleanUp: () => Promise<void>): Promise<number> {
     const { concurrency, lease, retryDelay } = this.#flags;
     onEachSignal(this.#io, (signal) => this.#onSignal(SIGNAL_EXIT[signal]));
     const stopForwarding = forwardSignals(this.#io, this.#children);
@@ -92,7 +93,10 @@ class CommandWorker {
       await Promise.allSettled(this.#attempts.values());
       stopForwarding();
     }
-    return this.#exitCode ?? EXIT.ok;
+    // From here on, the next signal exits.
+    this.#exitCode ??= EXIT.ok;
+    await explainWait(this.#io, 'the tasks that this worker may still have', cleanUp());
+    return this.#exitCode;
   }
 
   #onSignal(code: number): void {

@@ -110,6 +110,7 @@ export class Claimant {
       return await unlessAborted(taking, signal);
     } catch (error) {
       const releasing = taking.then((taken) => taken?.hold().release());
+      closers.trackCleanUp(releasing);
       // Release before rejecting, because the program may exit as soon as the call rejects. That needs a majority.
       if (error instanceof OutcomeUnknown) void closers.finish(releasing);
       else await within(LEAVING_MS, undefined, (limited) => unlessAborted(releasing, limited)).catch(() => undefined);

@@ -243,16 +243,26 @@ export class HeldLease implements Claim {
     this.#end();
     // An aborted renewal may still have written a new version.
     await this.#renewal;
-    // Stop trying once the claim has expired.
-    for (let attempts = 1; this.leftMs > 0 && !stop?.aborted; attempts++) {
-      const result = await this.#ask(stop, (signal) => this.#leased.release(this.#version, signal)).catch(
-        (error: unknown) => error,
-      );
-      if (result === true || !(await this.#isThere().catch(() => true))) return;
-      if (attempts < RELEASES) continue;
+    for (let attempts = 1; !stop?.aborted; attempts++) {
+      const result = await this.#tryToRelease(stop);
+      if (result === true) return;
+      if (attempts < RELEASES || stop?.aborted) continue;
       // A program that closes its client shouldn't wait for a node that may never return.
-      if (!mayPassSoon(result) || closers.isClosed || performance.now() + AGAIN_MS >= endMs) return;
+      if (!mayPassSoon(result) || closers.isClosed) return;
+      if (performance.now() + AGAIN_MS >= endMs) break;
       await pause(AGAIN_MS, undefined);
     }
+    // The caller has waited long enough, but the lease may last much longer.
+    const release = async (): Promise<unknown> => (await this.#tryToRelease()) || this.#tryToRelease();
+    closers.cleanUpLater(this.leftMs, release);
+  }
+
+  /** Returns true if the lease is released, lost or expired, false if its version has changed, or else the error. */
+  async #tryToRelease(stop?: AbortSignal): Promise<unknown> {
+    if (this.leftMs <= 0) return true;
+    const result = await this.#ask(stop, (signal) => this.#leased.release(this.#version, signal)).catch(
+      (error: unknown) => error,
+    );
+    return result === true || !(await this.#isThere().catch(() => true)) || result;
   }
 }

@@ -63,7 +63,7 @@ export class Call {
     const [nodes, { signal, earlier, isGuarded }] = [this.#nodes, request];
     let route = routeOf(terms.urls);
     if (!nodes.cluster.isChosen) {
-      await nodes.cluster.choose(endMs - performance.now(), signal);
+      await nodes.cluster.choose(endMs - performance.now(), signal ?? request.lastTry);
       const first = nodes.linkTo(nodes.urls[0] as string);
       if (first.liveness.isCutOff) await nodes.moveToMajority(first.url, signal);
       route = sorted(route, nodes.urls);
@@ -177,7 +177,7 @@ export class Call {
       result = checked instanceof Error ? refusedFailure(checked) : checked;
     } catch (error) {
       if (attempt.deadline !== undefined && call.request.signal?.aborted) this.#rememberWrite(call, attempt.deadline);
-      call.request.signal?.throwIfAborted();
+      attempt.call.signal?.throwIfAborted();
       result = unansweredFailure(turn.url, error);
       this.#nodes.checks?.doubt();
     }
@@ -198,6 +198,9 @@ export class Call {
 
   /** Returns an error if the node is unhealthy or belongs to another cluster, or if it is cut off and another isn't. */
   async #check({ call, turn: { url }, needsHealth }: In<'checking'>, attempt: Attempt): Promise<Error | undefined> {
+    const { lastTry } = call.request;
+    // Until a change is sent, there is no attempt in flight to wait for.
+    if (lastTry !== undefined && call.outcome.kind === 'none') attempt.call = { ...call.request, signal: lastTry };
     const [nodes, link, { signal }] = [this.#nodes, this.#nodes.linkTo(url), attempt.call];
     const health = needsHealth || nodes.cluster.needsReport(link) ? await link.check(attempt) : undefined;
     if (health instanceof Error) return health;

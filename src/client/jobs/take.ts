@@ -6,7 +6,7 @@ import { jsonIn } from '../json-answers.js';
 import { whileMajority } from '../overrun.js';
 import { type Parameters, queryOf, randomId } from '../query.js';
 import { randomHex } from '../secrets.js';
-import { within } from '../time.js';
+import { TimeUp, within } from '../time.js';
 import { type AskedTtl, secondsIn } from '../ttls.js';
 import type { TaskContent } from '../types.js';
 import { AGAIN, Wait } from '../waiting.js';
@@ -158,10 +158,21 @@ export class Take {
     const { signal, lease, isForWork } = this.#terms;
     const lacksMajority = signal.reason instanceof OutcomeUnknown;
     const mayHaveTask = lacksMajority || this.#isInDoubt || this.#late > 0 || this.#isInDone;
-    const forMs = mayHaveTask && !isForWork ? nodes.timeoutMs + 1000 * (secondsIn(lease) ?? DEFAULT_LEASE_S) : 0;
-    const releasing = (mayHaveTask || signal.aborted) && calls.cleanUp(forMs, () => this.release());
+    if (!mayHaveTask && !signal.aborted) return;
+    const leaseMs = 1000 * (secondsIn(lease) ?? DEFAULT_LEASE_S);
+    const releasing = isForWork
+      ? calls.cleanUp(signal.aborted ? leaseMs : 0, () => this.#releaseAfterStop())
+      : calls.cleanUp(mayHaveTask ? nodes.timeoutMs + leaseMs : 0, () => this.release());
     // Release before rejecting, because the program may exit as soon as the call rejects. That needs a majority.
     if (!lacksMajority) await releasing;
+  }
+
+  /** Only a stall is worth waiting out. An idle worker that stops together with its node must not wait for that node. */
+  async #releaseAfterStop(): Promise<unknown> {
+    const { nodes, grace } = this.#context;
+    const result = await this.#sendRelease(grace?.signal.aborted ? undefined : grace?.signal);
+    const isStall = result instanceof TimeUp || result instanceof OutcomeUnknown;
+    return isStall && nodes.hasAnswered ? result : undefined;
   }
 
   /** Returns `Busy` instead of throwing it, so that `Wait` doesn't retry. */
@@ -215,14 +226,18 @@ export class Take {
   }
 
   /** Puts back any task that this take got. If that fails, resolves with the error, and the lease runs out instead. */
-  async release(): Promise<unknown> {
+  release(): Promise<unknown> {
+    return this.#sendRelease(this.#context.grace?.signal);
+  }
+
+  async #sendRelease(stop: AbortSignal | undefined): Promise<unknown> {
     this.#isReleased = true;
     if (this.#url === undefined) return undefined;
-    const { nodes, grace } = this.#context;
+    const { nodes } = this.#context;
     // Any node can return the task, but only the node that has the take can end its wait.
     const urls = [...new Set([this.#url, ...nodes.urls])];
     const query = queryOf({ lease_id: this.#leaseId });
-    return within(RELEASE_MS, grace?.signal, (signal) =>
+    return within(RELEASE_MS, stop, (signal) =>
       nodes.ask(queueRequest('RELEASE', this.#terms.queue, query, signal), urls),
     ).catch((error: unknown) => error);
   }

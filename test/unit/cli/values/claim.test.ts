@@ -15,6 +15,8 @@ beforeEach(async () => {
 });
 afterEach(() => rm(folder, { recursive: true }));
 
+const untilCleanedUp = async () => undefined;
+
 /** A client that grants every claim. */
 function giving() {
   const lost = new AbortController();
@@ -24,7 +26,7 @@ function giving() {
     asked.push([key, options]);
     return { key, ttl: 10, fence: 17, signal: lost.signal, release: released, [Symbol.asyncDispose]: released };
   };
-  return { client: { claim } as Partial<Repram>, lost, released, asked };
+  return { client: { claim, untilCleanedUp } as Partial<Repram>, lost, released, asked };
 }
 
 const node = (code: string, ...args: string[]): string[] => ['--', process.execPath, '-e', code, ...args];
@@ -57,7 +59,7 @@ describe('claim', () => {
   });
 
   test('does not run the command if another client holds the claim', async () => {
-    const client = { claim: async () => undefined } as unknown as Partial<Repram>;
+    const client = { untilCleanedUp, claim: async () => undefined } as unknown as Partial<Repram>;
     const ran = await run({ client }, 'claim', 'k', '--wait', '2s', ...node('process.exit(0)'));
     expect(ran).toMatchObject({
       code: 1,
@@ -69,7 +71,11 @@ describe('claim', () => {
     ['claim k --wait 0 true', 'still locked'],
     ['put k v --if-absent', 'already exists'],
   ])('the loser of %s says why only on a terminal', async (line, why) => {
-    const client = { claim: async () => undefined, create: async () => undefined } as unknown as Partial<Repram>;
+    const client = {
+      untilCleanedUp,
+      claim: async () => undefined,
+      create: async () => undefined,
+    } as unknown as Partial<Repram>;
     expect(await run({ client }, ...line.split(' '))).toMatchObject({ code: 1, stdout: '', stderr: '' });
     expect((await run({ client, tty: true }, ...line.split(' '))).stderr).toContain(why);
   });
@@ -150,7 +156,7 @@ describe('claim', () => {
     expect(released).toHaveBeenCalledOnce();
   });
 
-  test('exits on a signal if releasing the claim hangs', async () => {
+  test('exits only on a second signal if releasing the lock hangs', async () => {
     const { client, released } = giving();
     let leave = () => {};
     released.mockReturnValue(new Promise<undefined>((resolve) => (leave = () => resolve(undefined))));
@@ -158,18 +164,21 @@ describe('claim', () => {
     const ran = world.run('claim', 'k', ...node('process.exit(7)'));
     await expect.poll(() => released.mock.calls).toHaveLength(1);
     world.signal('SIGINT');
+    expect(world.exits).toEqual([]);
+    world.signal('SIGINT');
     expect(world.exits).toEqual([7]);
     leave();
     await ran;
   });
 
-  test('lets the client free a claim in doubt before it fails, unless a signal arrives', async () => {
+  test('lets the client free a claim in doubt before it fails, unless two signals arrive', async () => {
     let freed = () => {};
     const close = vi.fn(() => new Promise<void>((resolve) => (freed = resolve)));
     const claim = () => Promise.reject(new OutcomeUnknown('no majority'));
     const world = new FakeWorld({ client: { claim, close } });
     const ran = world.run('claim', 'k', '--wait', '1s', 'true');
     await expect.poll(() => close.mock.calls).toHaveLength(1);
+    world.signal('SIGINT');
     world.signal('SIGINT');
     expect([world.exits, world.stderr.bytes().length]).toEqual([[130], 0]);
     freed();
@@ -208,12 +217,23 @@ describe('claim', () => {
     expect(sent()).toEqual(['SIGTERM', 'SIGKILL']);
   });
 
+  test('passes on a signal that arrives while the command starts', async () => {
+    const { client, released } = giving();
+    const world = new FakeWorld({ client });
+    const claim = await (client as Repram).claim('k');
+    // The command's environment is the last thing that it needs.
+    const fence = { toString: () => `${world.signal('SIGTERM')}` };
+    client.claim = async () => ({ ...claim, fence: fence as unknown as number });
+    expect(await world.run('claim', 'k', ...node('setInterval(() => {}, 1000)'))).toMatchObject({ code: 143 });
+    expect(released).toHaveBeenCalledOnce();
+  });
+
   test('exits on a signal while waiting for the claim', async () => {
     const claim = vi.fn(
       (_key: string, { signal }: ClaimOptions) =>
         new Promise((_, reject) => signal?.addEventListener('abort', () => reject(signal.reason))),
     );
-    const world = new FakeWorld({ client: { claim } as unknown as Partial<Repram> });
+    const world = new FakeWorld({ client: { claim, untilCleanedUp } as unknown as Partial<Repram> });
     const ran = world.run('claim', 'k', ...node(''));
     await expect.poll(() => claim.mock.calls).toHaveLength(1);
     world.signal('SIGTERM');
