@@ -29,13 +29,10 @@ export function whileMajority<T, Signal extends AbortSignal | undefined>(
   call: (signal: Signal | AbortSignal) => Promise<T>,
 ): Promise<T> {
   if (waitMs === 0 || !Number.isFinite(waitMs)) return call(signal);
-  const endMs = performance.now() + waitMs;
   return within(Number.POSITIVE_INFINITY, signal, (limited, abort) => {
     const check = async (): Promise<void> => {
-      // The timer fires early if the wait lasts longer than a few weeks.
-      if (performance.now() >= endMs && (await nodes.lacksMajority({ ...probe, signal: limited })))
-        abort(gaveUp(doubt));
-      if (!limited.aborted) cancel = later(Math.max(0, endMs - performance.now()) + ROUND_MS, check);
+      if (await nodes.lacksMajority({ ...probe, signal: limited })) abort(gaveUp(doubt));
+      if (!limited.aborted) cancel = later(ROUND_MS, check);
     };
     let cancel = later(waitMs + ROUND_MS, check);
     return call(limited).finally(() => {

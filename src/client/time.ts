@@ -1,10 +1,8 @@
 import { durationText } from '../basics/duration.js';
+import { MAX_TIMER_MS, startLongTimer } from '../basics/long-timer.js';
 import type { Rng } from '../ports/ports.js';
 import type { QuestionClock } from '../ports/questions.js';
 import { isHidden, onResume, unchained } from './tab.js';
-
-/** Timer delays must fit in 31 bits. */
-const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /** A timer that is this many milliseconds late means that the process has stalled. */
 const STALL_MS = 10;
@@ -14,6 +12,10 @@ const MAX_GRACE_MS = 500;
 const MAX_GRACES = 5;
 
 function startTimer(ms: number, task: () => void, keepsAlive = true): () => void {
+  return startLongTimer(ms, task, (partMs, onEnd) => startShortTimer(partMs, onEnd, keepsAlive));
+}
+
+function startShortTimer(ms: number, task: () => void, keepsAlive: boolean): () => void {
   if (!isHidden()) return setTimer(ms, task, keepsAlive);
   const dueMs = performance.now() + ms;
   return unchained(() => setTimer(dueMs - performance.now(), task, keepsAlive));
@@ -23,7 +25,7 @@ function startTimer(ms: number, task: () => void, keepsAlive = true): () => void
 function setTimer(ms: number, task: () => void, keepsAlive: boolean): () => void {
   const clear = clearTimeout;
   // Node.js 24 prints a warning if a delay is negative.
-  const timer: unknown = setTimeout(task, Math.max(0, Math.min(ms, MAX_TIMER_MS)));
+  const timer: unknown = setTimeout(task, Math.max(0, ms));
   if (!keepsAlive) unref(timer);
   return () => clear(timer as number);
 }
@@ -143,8 +145,7 @@ export async function within<T>(
   const controller = new AbortController();
   const timeUp = () => controller.abort(noAnswerWithin(ms));
   const leftMs = sinceMs + ms - performance.now();
-  // Treat a delay too long for a timer as unlimited. Clamping it would cause a timeout after a few weeks.
-  const cancel = ms > MAX_TIMER_MS ? undefined : startTimeout(leftMs, timeUp);
+  const cancel = ms === Number.POSITIVE_INFINITY ? undefined : startTimeout(leftMs, timeUp);
   const forget = onAbort(signal, () => controller.abort(signal?.reason));
   try {
     return await task(controller.signal, (reason) => controller.abort(reason));

@@ -1,5 +1,6 @@
 import { getRandomValues } from 'node:crypto';
 import { uptime } from 'node:os';
+import { startLongTimer } from '../basics/long-timer.js';
 import type { Clock, Rng, Timer } from '../ports/ports.js';
 import { awakeMs, clearImmediate, clearTimeout, setImmediate, setTimeout, wallMs } from './real-time.js';
 
@@ -58,6 +59,11 @@ export function sleepAwareTime(
   };
 }
 
+function startTimer(ms: number, task: () => void): () => void {
+  const timer = setTimeout(task, ms).unref();
+  return () => clearTimeout(timer);
+}
+
 /** The real clock. Its timers don't keep the process alive; servers and sockets do. */
 export const systemClock: Clock = {
   nowMs: wallMs,
@@ -68,19 +74,17 @@ export const systemClock: Clock = {
       const immediate = setImmediate(fn);
       return { cancel: () => clearImmediate(immediate) };
     }
-    const timer = setTimeout(fn, ms);
-    timer.unref();
-    return { cancel: () => clearTimeout(timer) };
+    return { cancel: startLongTimer(ms, fn, startTimer) };
   },
   sleep(ms: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       if (signal?.aborted) return resolve();
       const wake = () => {
-        clearTimeout(timer);
+        cancel();
         signal?.removeEventListener('abort', wake);
         resolve();
       };
-      const timer = setTimeout(wake, ms).unref();
+      const cancel = startLongTimer(ms, wake, startTimer);
       signal?.addEventListener('abort', wake, { once: true });
     });
   },
