@@ -11,7 +11,7 @@ import { aboutList, type SourcePoller } from './sources.js';
  * expiry.
  */
 const MIN_PAUSE_MS = 5000;
-/** Maximum delay in milliseconds, just under the `setTimeout` limit of 2^31 - 1. */
+/** Even if its list lasts for years, a node looks for a newer one this often. */
 const MAX_PAUSE_MS: number = 24 * 24 * 60 * 60 * 1000;
 
 const RETRY = { baseMs: 30_000, capMs: 10 * 60 * 1000 } as const;
