@@ -44,7 +44,7 @@ export interface NodeConfig {
   readonly peers: readonly Seed[];
   /** Domains to look up more seeds in. At most 8. The port is used for DNS records that have no port of their own. */
   readonly seedDomains?: readonly HostPort[] | undefined;
-  /** Lets a new cluster decide without most of its seeds. A node that has lost its disk may then grant a held lock. */
+  /** Starts a new cluster without most of the seeds. A node that has lost its disk may then grant a held lock. */
   readonly startAlone?: boolean | undefined;
   readonly enclave: string;
   /** Nodes in the same zone can fail together. Empty or unset means no zone. */

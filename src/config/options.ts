@@ -192,7 +192,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
     },
     startAlone: {
       name: 'start-alone',
-      summary: 'Let a new cluster decide without most of its seeds, if they refuse connections',
+      summary: 'Start a new cluster without most of the seeds, if they refuse connections',
       type: yesNo,
       fallback: false,
     },

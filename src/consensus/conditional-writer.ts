@@ -2,7 +2,6 @@ import type { Entry } from '../basics/entry.js';
 import { hashOfBytes, hashOfText } from '../basics/hash.js';
 import { isReservedKey } from '../basics/reserved-keys.js';
 import { compareVersions, isDeletion, isLock, type Version } from '../basics/version.js';
-import { FOUNDING_ADVICE } from '../gossip/peers/voter-table.js';
 import { budgetsOf } from '../ports/budgets.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
 import { BUSY_VOTERS, type Recall } from '../replication/quorum-reader.js';
@@ -63,7 +62,7 @@ type ConditionalPorts = Pick<ClusterPorts, 'clock' | 'store' | 'budgets'>;
 
 interface ConditionalParts {
   readonly adopter: Pick<ListAdopter, 'blocked'>;
-  readonly changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'whyUnfounded' | 'cannotSave'>;
+  readonly changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'cannotSave'>;
   readonly decider: Decider;
   readonly registers: Pick<RegisterTable, 'unsharedBytes' | 'unsharedKeys'>;
 }
@@ -231,8 +230,7 @@ export class ConditionalWriter {
   }
 
   #noVoters(): UpdateFailure {
-    const [{ blocked }, { whyUnfounded }] = [this.#parts.adopter, this.#parts.changer];
-    if (whyUnfounded !== undefined) return undecided(`${whyUnfounded}; ${FOUNDING_ADVICE}`);
+    const { blocked } = this.#parts.adopter;
     if (blocked === undefined) return undecided('there are no voters yet');
     return { kind: 'undecided', why: `${blockedText(blocked)}; ${BEGIN_ADVICE}`, blockedMs: blocked.seconds * 1000 };
   }

@@ -34,7 +34,6 @@ import { entityTag, keyHash } from '../store/entry-facts.js';
 import { MemoryStore } from '../store/memory-store.js';
 import { buildTree } from '../tree/build.js';
 import type { LinkDialer } from '../tree/ports.js';
-import { countedSeeds } from './counted-seeds.js';
 
 export interface CorePorts extends OperationsPorts {
   readonly dial: DialPeer;
@@ -129,7 +128,7 @@ function buildDataPlane(
     },
     {
       seeds,
-      countedSeeds: config.startAlone ? undefined : () => countedSeeds(seeds),
+      startsAlone: config.startAlone,
       network: config.network,
       hasChosenId: config.nodeId !== undefined,
       // The system picks this node's port, so it isn't the restart of a node that others are looking for.

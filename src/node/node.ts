@@ -13,7 +13,7 @@ import { hasSeeds } from '../config/checks.js';
 import { impliedVariables, resolveOptions, valueSecretsOf } from '../config/embedded.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { NodeOptions } from '../config/node-options.js';
-import { whyNotReady } from '../gossip/state/node-state.js';
+import { passesReadyProbe } from '../gossip/state/node-state.js';
 import { systemNetwork } from '../host/address/local-network.js';
 import { type ChosenAddress, chooseAddress } from '../host/address/own-address.js';
 import { type DataDir, openDataDir } from '../host/data-dir/data-dir.js';
@@ -79,8 +79,8 @@ export interface RunningNode {
   readonly url: string;
   readonly port: number;
   /**
-   * Resolves when `/readyz` passes, so that every kind of call works. It has no timeout. Rejects if the node stops or is
-   * `refused` first. You don't have to await it.
+   * Resolves when `/readyz` passes. Every kind of call then works, unless a new cluster still waits for most of its seeds.
+   * It has no timeout. Rejects if the node stops or is `refused` first. You don't have to await it.
    */
   readonly ready: Promise<void>;
   /**
@@ -554,7 +554,7 @@ function run(config: NodeConfig, node: NodeParts, { tokensPollMs, detectsThaw = 
 
 function whenReady({ state, stop }: NodeParts, refused: Promise<RepramError>): Promise<void> {
   const ready = new Promise<void>((resolve, reject) => {
-    void state.until((now) => whyNotReady(now).length === 0).then(resolve);
+    void state.until(passesReadyProbe).then(resolve);
     void Promise.race([refused, stop.stopped]).then((error) => {
       reject(error ?? new RepramError('REQUEST_FAILED', 'the node is not ready, because it has stopped'));
     });

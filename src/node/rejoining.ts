@@ -4,10 +4,9 @@ import { type ClusterRecord, ifApplicable } from '../gossip/formation/memory.js'
 import type { Outlook } from '../operations/expiries.js';
 import type { WholeCore } from './core.js';
 
-/** Whether a saved record shows that the node has joined a cluster. A stand-in has only been waiting for its seeds. */
+/** Whether a saved record shows that the node has joined a cluster. */
 export function showsJoin({ cluster, network }: NodeConfig, saved: ClusterRecord | undefined): boolean {
-  const record = ifApplicable(saved, cluster, network);
-  return record !== undefined && (record.role !== 'stand-in' || record.members.length > 0);
+  return ifApplicable(saved, cluster, network) !== undefined;
 }
 
 const SPENT =

@@ -14,8 +14,6 @@ interface Name {
   /** Monotonic time of the last answer or failure. */
   resolvedMs: number | undefined;
   isResolving: boolean;
-  /** Whether the resolver has ever answered. */
-  isKnown?: boolean;
 }
 
 /**
@@ -49,12 +47,6 @@ export class SeedNames {
     return isIp(host) ? [host] : this.#nameOf(host).addresses;
   }
 
-  /** Returns a name's addresses without a lookup, or `undefined` if the resolver hasn't answered. */
-  knownAddressesOf(host: string): readonly string[] | undefined {
-    const name = this.#names.get(host);
-    return name?.isKnown ? name.addresses : undefined;
-  }
-
   areResolved(seeds: readonly HostPort[]): boolean {
     return seeds.every(({ host }) => isIp(host) || this.#nameOf(host).resolvedMs !== undefined);
   }
@@ -81,7 +73,6 @@ export class SeedNames {
     if (name.isResolving) return;
     name.isResolving = true;
     const found = await this.#resolve(host);
-    name.isKnown ||= found !== undefined;
     const addresses = [...new Set(found ?? name.addresses)].sort().slice(0, MAX_ADDRESSES_OF_A_NAME);
     // The first lookup only counts as a change if it finds several addresses. A name with a single address isn't
     // expanded, so the seed list stays the same.

@@ -117,11 +117,6 @@ export class Seeds implements ConfiguredSeeds {
     return distinctHostPorts(this.bySource().flatMap(({ seeds }) => seeds));
   }
 
-  /** Empty if the seed's name doesn't exist. `undefined` for an IP address, or if that is unknown. */
-  addressesOf(seed: Seed): readonly string[] | undefined {
-    return hasUrl(seed) ? undefined : this.#names?.knownAddressesOf(seed.host);
-  }
-
   bySource(): readonly SeedGroup[] {
     const given = [this.#configured, this.#invited].map((seeds) => ({ seeds: this.#expanded(seeds) }));
     const found = this.#sources.map((source) => ({

@@ -7,7 +7,7 @@ import { BEGIN_ADVICE, type Blocked, beginAdvice, blockedText } from '../consens
 import { STALLING_ADVICE } from '../gossip/peers/loop-lag.js';
 import { isUpstream, type Member, type MemberState } from '../gossip/peers/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
-import { type Counted, FOUNDING_ADVICE } from '../gossip/peers/voter-table.js';
+import type { Counted } from '../gossip/peers/voter-table.js';
 import { PREVIOUS_PROTOCOL } from '../wire/protocol.js';
 import type { ClusterForOperations } from './cluster-for-operations.js';
 import type { Outlook } from './expiries.js';
@@ -68,7 +68,6 @@ export interface Problems extends Outlook {
   readonly url?: string;
   readonly waiting?: string;
   readonly waiting_command?: string;
-  readonly unfounded?: string;
   readonly stalled?: string;
   readonly full?: boolean;
   readonly contents?: string;
@@ -117,8 +116,6 @@ export interface NodeFacts {
   readonly healing?: Healing;
   /** Set for the assessing node, if it hasn't joined. Its own copy is then no quorum. */
   readonly needsPeer?: true;
-  /** Set for the assessing node. See `VoterTable.whyUnfounded`. */
-  readonly whyUnfounded?: string;
   /** Set for the assessing node, if it knows a voter list. */
   readonly rules?: ListRules;
   /** What the node reported about itself. */
@@ -206,13 +203,12 @@ export function withVoters<Facts extends NodeFacts>(
     isMixed: voterTable.isMixed,
     copies: quorums.copies,
   };
-  const { rootsByList, whyUnfounded } = voterTable;
+  const { rootsByList } = voterTable;
   return nodes.map((node) => ({
     ...node,
     ...(rootsByList.includes(node.id) && { isRoot: true }),
     ...(ids.get(node.enclave)?.has(node.id) && { isVoter: true }),
     ...(node.isSelf && rules && { rules }),
-    ...(node.isSelf && whyUnfounded && { whyUnfounded }),
   }));
 }
 
@@ -243,7 +239,7 @@ export function withHealing<Facts extends NodeFacts>(
 export function assess(known: readonly NodeFacts[], replication: number, attachment?: ParentFacts): AdvisedAssessment {
   const nodes = relevantNodes(known, replication);
   const self = nodes.find(({ isSelf }) => isSelf);
-  const own = self && (ownProblem(self) ?? assessFounding(self, nodes));
+  const own = self && ownProblem(self);
   if (own !== undefined) return own;
   const link = attachment && assessAttachment(attachment, self);
   const problems = problemsOf(nodes);
@@ -455,20 +451,6 @@ function ownProblem({ id, state, answer }: NodeFacts): Assessment | undefined {
   return undefined;
 }
 
-/** The node with the lowest id picks the first voters. If it waits for seeds of its own, the others wait for it. */
-function assessFounding(self: NodeFacts, nodes: readonly NodeFacts[]): AdvisedAssessment | undefined {
-  if (self.whyUnfounded !== undefined) {
-    const detail = `${self.whyUnfounded}; writes return 202, and quorum reads and conditional writes fail${onDefaultCalls(self)}`;
-    const tip = { code: 'missing_seeds', message: FOUNDING_ADVICE, command: BEGIN };
-    return { state: 'no quorum', detail, ...advising([tip]), problem: 'majority lost' };
-  }
-  const waiting = reporting(nodes, 'unfounded').find(({ enclave }) => enclave === self.enclave);
-  if (waiting === undefined || self.rules !== undefined) return undefined;
-  const detail = `there are no voters yet, so conditional writes fail; ${waiting.id} reports: ${waiting.answer?.unfounded}`;
-  const tip = statusTip(waiting, 'missing_seeds', `the status of ${waiting.id} says what to do`);
-  return { state: 'degraded', detail, ...advising([tip]) };
-}
-
 function assessAttachment(
   { parent, isCutOff, objection, members = [] }: ParentFacts,
   self: NodeFacts | undefined,
@@ -491,11 +473,12 @@ function assessAttachment(
 /** Returns what delays or blocks a transient's calls, if anything. Only a member can act on it. */
 function assessVoting(parent: string, members: readonly NodeFacts[]): AdvisedAssessment | undefined {
   const stalling = reporting(members, 'lagging').filter(({ id }) => id === parent);
+  const waiting = reporting(members, 'waiting').filter(({ id }) => id === parent);
   const problems = [
     ...blockedClause(members),
+    ...clause(waiting, 'not ready', waiting[0]?.answer?.waiting),
     ...clause(stalling, STALLING),
     ...clause(members.filter(isUnable), UNABLE),
-    ...clause(reporting(members, 'unfounded'), 'waiting for seeds, so conditional writes fail'),
   ];
   if (problems.length === 0) return undefined;
   const blocked = mostBlocked(members)?.answer?.blocked;

@@ -5,7 +5,6 @@ import type { Formation } from '../gossip/formation/formation.js';
 import { countsForQuorum, isOurs, isUpstream, type Member } from '../gossip/peers/member.js';
 import type { Peers } from '../gossip/peers/peers.js';
 import { forwards, readQuorumSize } from '../gossip/peers/quorum.js';
-import { FOUNDING_ADVICE } from '../gossip/peers/voter-table.js';
 import { ceilingMs } from '../ports/backoff.js';
 import type { ClusterPorts } from '../ports/cluster-ports.js';
 import { shuffled } from '../ports/ports.js';
@@ -115,8 +114,6 @@ export class QuorumReader {
     if (!isSettled && mayBeAlone) await within(this.#ports.clock, settled, this.#parts.timeoutMs);
     const { voterTable } = this.#parts.peers;
     const search = voterTable.list === undefined ? await this.#parts.voting.changer.search() : 'found';
-    const { whyUnfounded } = voterTable;
-    if (whyUnfounded) return { kind: 'unreached', answered: 0, needed: 1, why: `${whyUnfounded}; ${FOUNDING_ADVICE}` };
     return search === 'unknown' ? NO_LIST : undefined;
   }
 

@@ -76,11 +76,6 @@ export class Quorums {
     return !voterTable.isMixed && this.#covers(voterTable.list?.voters.length ?? voterTable.electorate);
   }
 
-  /** Whether no write can get a quorum, because a new cluster lacks most of its seeds. A smaller quorum is spared. */
-  get lacksSeeds(): boolean {
-    return this.#peers.voterTable.whyUnfounded !== undefined && this.#covers(MIN_TOLERANT_VOTERS);
-  }
-
   /** Whether a majority of the voters is enough for a quorum read. */
   get readsAskVoters(): boolean {
     return this.#peers.voterTable.list !== undefined && this.writesNeedVoters;

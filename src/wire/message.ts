@@ -72,6 +72,11 @@ export interface NodeExtension {
   readonly seeking?: true;
   /** The node is looking for its cluster, and is waiting for the members recorded in its data directory. */
   readonly returning?: true;
+  /**
+   * No cluster may start with this node yet. Names the nodes that keep it waiting by hashes of their ids, separated by
+   * spaces. A node that lacks most of its own seeds names only itself.
+   */
+  readonly awaits?: string;
 }
 
 /** Distinguishes one cluster from another (`x.cluster_id`, `x.epoch`). */

@@ -86,6 +86,7 @@ export function readNodeExtension(fields: FieldReader): NodeExtension {
     ...fields.parsed('zone', (zone) => (isZone(zone) ? { zone } : {})),
     ...(fields.flag('seeking') && { seeking: true }),
     ...(fields.flag('returning') && { returning: true }),
+    ...(fields.has('awaits') && { awaits: fields.id('awaits') }),
   };
 }
 
@@ -171,6 +172,7 @@ export function nodeExtensionJson(extension: NodeExtension | undefined): JsonObj
     ...(extension.zone && { zone: extension.zone }),
     ...(seeking && { seeking }),
     ...(returning && { returning }),
+    ...(extension.awaits !== undefined && { awaits: extension.awaits }),
   };
 }
 

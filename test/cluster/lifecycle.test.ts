@@ -34,9 +34,11 @@ describe('lifecycle', () => {
     fresh();
     const port = await freePort();
     const early = await cluster.add('early', await freePort(), { REPRAM_PEERS: `127.0.0.1:${port}` }).start();
-    await eventually(async () => (await early.put('alone', 'x')) === 201, 'the node to start a new cluster');
+    await cluster.ready();
+    expect(await early.put('alone', 'x')).toBe(202);
     await cluster.add('late', port).start();
     await cluster.complete();
+    await eventually(async () => (await early.put('together', 'x')) === 201, 'the cluster to start');
   });
 
   it('a single node still accepts joins after its package is replaced on disk', async () => {

@@ -229,7 +229,7 @@ describe('replica channel', () => {
 });
 
 const nodeExtension = complete({
-  ...all('n', 'instance cluster zone'),
+  ...all('n', 'instance cluster zone awaits'),
   ...all(1, 'incarnation rootListS maxTtlSeconds majorityMs'),
   ...flags('learner canMigrate isNamed stalls seeking returning'),
   identity: { id: 'c', epoch: 1 },

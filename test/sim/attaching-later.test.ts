@@ -130,7 +130,27 @@ for (const secret of SECRETS) {
     await site.stop(first.laptop);
     const { laptop, servesNeighbour } = startLaptop(site, options);
     expect(await site.world.runUntil(servesNeighbour, 10_000)).toBe(false);
-    expect([laptop.core.state.now.cluster, laptop.isReady]).toEqual(['provisional', true]);
+    expect([laptop.core.state.now.cluster, isReady(laptop)]).toEqual(['seeking', true]);
+  });
+
+  test(`${name}, a second node that joins a waiting laptop doesn't open its port`, async () => {
+    const { site, block } = await startCluster(secret);
+    for (const seed of SEEDS) {
+      block(seed, LAPTOP);
+      block(seed, NEIGHBOUR);
+      block(NEIGHBOUR, seed);
+    }
+    refuseLaptop(site);
+    const started = startLaptop(site, { allowFrom: [at(NEIGHBOUR).host] });
+    const startSecond = () => site.start('second', NEIGHBOUR, { seeds: [LAPTOP] });
+    const second = startSecond();
+    expect(await site.world.runUntil(started.servesNeighbour, 30_000)).toBe(false);
+    await site.stop(second);
+    startSecond();
+    expect(await site.world.runUntil(started.servesNeighbour, 30_000)).toBe(false);
+    expect(started.laptop.peers).toEqual(['second']);
+    site.heal();
+    await expectNoLeak(site, started);
   });
 
   test.each([true, false])(`${name}, a member serves neighbours once it is ready (was alone: %s)`, async (wasAlone) => {
@@ -158,7 +178,7 @@ test('a node that waits for its former members serves no neighbour, even without
 });
 
 test.each([
-  ['is one of its seeds', [1, LAPTOP], () => undefined],
+  ['is its only seed', [LAPTOP], () => undefined],
   ['has no seeds', [], () => undefined],
   ['meets its seed', [1], (site) => site.start('seed', 1, { seeds: [2] })],
 ])('a first node serves other machines if it %s', async (_, seeds, act) => {
@@ -322,17 +342,18 @@ test('an upstream node can be the late seed of a node, and another can then join
   expect(await site.world.runUntil(() => laptop.peers.length === 2, 20_000)).toBe(true);
 });
 
-test("a node that made its voter list while its seed's name didn't exist still waits after a restart", async () => {
+test("a node waits while its seed's name doesn't exist, and after a restart", async () => {
   const site = new Site();
   site.world.network.names.set('seed.example', []);
   const options = { seeds: [{ host: 'seed.example', port: 8080 }], disk: new SimDisk() };
   const first = startLaptop(site, options);
-  expect(await site.world.runUntil(() => first.laptop.core.state.now.isVoter, 20_000)).toBe(true);
+  expect(await site.world.runUntil(() => first.laptop.core.state.now.isVoter, 20_000)).toBe(false);
+  expect([isReady(first.laptop), first.servesNeighbour()]).toEqual([true, false]);
   await site.stop(first.laptop);
   site.world.network.names.set('seed.example', [at(1).host]);
   const { laptop, servesNeighbour } = startLaptop(site, options);
   expect(await site.world.runUntil(servesNeighbour, 10_000)).toBe(false);
-  expect(laptop.isReady).toBe(true);
+  expect(isReady(laptop)).toBe(true);
 });
 
 test('a node that was once its only voter, and then attached, neither decides nor serves neighbours offline', async () => {

@@ -59,12 +59,6 @@ describe('a new cluster forms without an operator', () => {
     }
   });
 
-  test.each(['a', 'z'])('if one of two seeds is gone, and the other is named %s', async (id) => {
-    const nodes = [id, 'n3', 'n4'].map((name, at) => site.start(name, [1, 3, 4][at], { seeds: [1, 2] }));
-    await site.run(10);
-    expect(nodes.map(({ core }) => core.state.now.isVoter)).toEqual([true, true, true]);
-  });
-
   test('and without a warning, even if a seed starts the cluster while it is checking a joiner', async () => {
     const warnings = [];
     for (let seed = 1; seed <= 80; seed++) {
@@ -624,14 +618,14 @@ describe('a node without a data directory', () => {
     expect(again.get('k')).toBeDefined();
   });
 
-  test('has no quorum if no member knows its new address, and `next` says so', async () => {
+  test('starts no cluster if no member knows its new address, and `next` says so', async () => {
     const [first] = await site.startAll('n', ALL, () => ({ seeds: ALL }));
     await site.stop(first);
     const [moved] = await site.startAll('n', [1], () => ({ port: 9000, seeds: ALL.map((seed) => at(seed, 9000)) }));
     expect(await site.next(moved)).toEqual({
       ok: false,
       command: 'repram-node begin',
-      detail: expect.stringMatching(/^no quorum: a new cluster needs most of its seeds/),
+      detail: expect.stringMatching(/^not ready: .*a new cluster needs most of its seeds/),
     });
   });
 });

@@ -2,7 +2,8 @@ import { expect, test } from 'vitest';
 import { HELD_IF_ABSENT } from '../support/holds.js';
 import { counting } from './world/job-cluster.js';
 import { SimDisk } from './world/node.js';
-import { Site } from './world/site.js';
+import { at, isReady, Site } from './world/site.js';
+import { startUpstream } from './world/upstream-host.js';
 
 const LOCK = { key: 'lock', value: { bytes: Buffer.from('v'), ttlSeconds: 60 }, condition: HELD_IF_ABSENT };
 
@@ -18,28 +19,39 @@ test.each([
   [[1], [1, 2], '10.0.0.2:8080 is'],
   [[1], [1, 2, 3], '10.0.0.2:8080 and 10.0.0.3:8080 are'],
   [[1, 2], [1, 2, 3, 4, 5], '10.0.0.3:8080, 10.0.0.4:8080 and 10.0.0.5:8080 are'],
-])('new nodes %j of %j are ready, but decide nothing until one more starts', async (machines, seeds, missing) => {
-  const { site, nodes, claim } = await startSome(machines, seeds);
-  const why = expect.stringContaining(`${missing} missing`);
-  for (const node of nodes) {
-    const { cluster, jobs, state } = node.core;
-    expect([node.isReady, state.now.isCutOff, await site.put(node, 'k')]).toEqual([true, true, 202]);
-    expect(await claim(node)).toEqual({ kind: 'undecided', why });
-    expect(await site.result(cluster.calls.read('k'))).toMatchObject({ kind: 'unreached', why });
-    expect(await site.result(jobs.run(counting()))).toMatchObject({ why });
-    expect(await site.next(node)).toEqual({ ok: false, detail: why, command: 'repram-node begin' });
-  }
-  const last = site.start('last', machines.length + 1, { seeds });
-  await site.run(6);
-  expect([(await claim()).kind, nodes[0].core.state.now.isCutOff]).toEqual(['written', false]);
-  expect([await site.put(last, 'other'), last.get('k') !== undefined]).toEqual([201, true]);
-});
+])(
+  'new nodes %j of %j pass the probe, but start no cluster until one more starts',
+  async (machines, seeds, missing) => {
+    const { site, nodes, claim } = await startSome(machines, seeds);
+    const why = expect.stringContaining(`${missing} missing`);
+    for (const node of nodes) {
+      const { cluster, jobs, state } = node.core;
+      expect([isReady(node), state.now.cluster, await site.put(node, 'k')]).toEqual([true, 'seeking', 202]);
+      expect((await claim(node)).kind).toBe('undecided');
+      expect((await site.result(cluster.calls.read('k'))).kind).toBe('unreached');
+      expect((await site.result(jobs.run(counting()))).kind).toBe('undecided');
+      expect(await site.next(node)).toEqual({ ok: false, detail: why, command: 'repram-node begin' });
+    }
+    const last = site.start('last', machines.length + 1, { seeds });
+    await site.run(6);
+    expect([(await claim()).kind, nodes[0].core.state.now.isCutOff]).toEqual(['written', false]);
+    expect([await site.put(last, 'other'), last.get('k') !== undefined]).toEqual([201, true]);
+  },
+);
 
 test.each([[[1]], [[1, 2]]])('`begin` lets nodes %j go on', async (machines) => {
   const { site, nodes, claim } = await startSome(machines, [1, 2, 3, 4, 5]);
   expect(nodes.at(-1).begin()).toBe(true);
   await site.run(2);
   expect([(await claim()).kind, await site.put(nodes[0], 'k')]).toEqual(['written', 201]);
+});
+
+test("nodes that aren't seeds don't make up for a missing seed", async () => {
+  const { site, nodes, claim } = await startSome([1, 3, 4], [1, 2]);
+  expect(nodes.map((node) => node.core.state.now.cluster)).toEqual(['seeking', 'seeking', 'seeking']);
+  expect(nodes[1].begin()).toBe(true);
+  await site.run(6);
+  expect([site.clusters, (await claim()).kind]).toEqual([['n1 n3 n4'], 'written']);
 });
 
 test('one `begin` is enough for new nodes that wait for silent seeds', async () => {
@@ -74,7 +86,7 @@ test('`begin` beside a node that is rejoining its cluster creates no second vote
 
 test.each([
   ['no seeds', [], {}],
-  ['only loopback seeds', [{ host: '127.0.0.1', port: 8081 }], {}],
+  ['only itself as a seed', [1], {}],
   ['--start-alone', [1, 2, 3], { config: { startAlone: true } }],
 ])('a node with %s decides alone', async (_, seeds, options) => {
   const { claim } = await startSome([1], seeds, options);
@@ -90,11 +102,102 @@ test.each([
   await site.stop(nodes[0]);
   const restarted = site.start('n1', 1, { seeds, disk });
   await site.run(6);
-  expect([restarted.isReady, (await claim(restarted)).kind]).toEqual([true, kind]);
+  expect([isReady(restarted), (await claim(restarted)).kind]).toEqual([true, kind]);
 });
 
 test('a node that joins a running cluster needs no other seeds', async () => {
   const { site } = await startSome([1, 2], [1, 2]);
   const node = site.start('n3', 3, { seeds: [1, 7, 8, 9] });
   expect(await site.put(node, 'k')).toBe(201);
+});
+
+function ordersOf(items) {
+  if (items.length < 2) return [items];
+  return items.flatMap((item) => ordersOf(items.filter((each) => each !== item)).map((rest) => [item, ...rest]));
+}
+
+/** Starts the machines in this order. Each entry of `seedsOf` lists one machine's seeds. */
+async function startInOrder(order, seedsOf, pauseS, seed) {
+  const site = new Site(undefined, seed);
+  const nodes = [];
+  for (const machine of order) {
+    nodes.push(site.start(`n${machine}`, machine, { seeds: seedsOf[machine], config: { inbound: 'auto' } }));
+    await site.run(pauseS);
+    // A serial rollout starts the next node only then.
+    if (pauseS > 3) expect(await site.world.runUntil(() => nodes.every(isReady), 10_000), `${order}`).toBe(true);
+  }
+  return { site, nodes };
+}
+
+/** Every node votes on the same list, and no first list was ever replaced by a rival. */
+async function expectOneCluster(site, label) {
+  const { nodes } = site.world;
+  const listOf = (node) => node.core.cluster.voterTable.list;
+  const eras = new Set();
+  const haveAllVotes = () => {
+    for (const node of nodes) if (listOf(node)) eras.add(listOf(node).era.by);
+    return nodes.every((node) => node.isReady && listOf(node)?.voters.length === nodes.length);
+  };
+  expect([await site.world.runUntil(haveAllVotes, 20_000), eras.size], label).toEqual([true, 1]);
+  expect((await site.result(nodes[0].core.cluster.calls.change(LOCK))).kind, label).toBe('written');
+}
+
+const PAUSES_S = [0, 0.3, 4];
+
+test.each([
+  ['the same list', { 1: [1, 2, 3], 2: [1, 2, 3], 4: [1, 2, 3] }],
+  ['each other', { 1: [2, 3], 2: [1, 3], 3: [1, 2] }],
+  ['a ring', { 1: [2], 2: [3], 3: [4], 4: [1] }],
+  ['a chain', { 1: [], 2: [1], 3: [2] }],
+  ['a chain that ends in a pair', { 1: [2], 2: [1], 3: [2] }],
+  ['a star', { 1: [1], 2: [1], 3: [1] }],
+  ['lists with a dead seed', { 1: [2, 9], 2: [3, 9], 3: [1, 9] }],
+])('nodes whose seeds are %s form one cluster in every start order', async (_, seedsOf) => {
+  const machines = Object.keys(seedsOf).map(Number);
+  for (const [seed, order] of ordersOf(machines).entries()) {
+    for (const pauseS of PAUSES_S) {
+      const { site } = await startInOrder(order, seedsOf, pauseS, seed);
+      await expectOneCluster(site, `${order}, ${pauseS} s apart`);
+    }
+  }
+});
+
+test('a chain whose last seed is down starts no cluster in any order, until that seed starts', async () => {
+  const seedsOf = { 1: [9], 2: [1], 3: [2], 4: [3] };
+  for (const [seed, order] of ordersOf([1, 2, 3, 4]).entries()) {
+    for (const pauseS of PAUSES_S) {
+      const { site, nodes } = await startInOrder(order, seedsOf, pauseS, seed);
+      await site.run(5);
+      const states = nodes.map((node) => `${node.core.state.now.cluster} ${isReady(node)}`);
+      expect(states, `${order}, ${pauseS} s apart`).toEqual(nodes.map(() => 'seeking true'));
+      site.start('n9', 9);
+      await expectOneCluster(site, `${order}, ${pauseS} s apart`);
+    }
+  }
+});
+
+test('a node that lacks its seeds is named by the others, and they go on once it has stopped', async () => {
+  const site = new Site();
+  const stray = site.start('stray', 4, { seeds: [1, 8, 9, 10] });
+  site.start('n1', 1, { seeds: [1, 2, 3] });
+  await site.run(4);
+  const node = site.start('n2', 2, { seeds: [1, 2, 3] });
+  await site.run(6);
+  expect((await site.next(node)).detail).toContain('stray is still waiting');
+  await site.stop(stray);
+  await site.run(6);
+  expect(await site.put(node, 'k')).toBe(201);
+});
+
+test.each([
+  ['its only seed', [5], 'written'],
+  ['one of its two seeds', [5, 6], 'written'],
+  ['one of its three seeds', [5, 6, 7], 'undecided'],
+  ['not its seed', [6], 'undecided'],
+])('a node meets a later upstream node that is %s', async (_, seeds, kind) => {
+  const { site, nodes, claim } = await startSome([1], seeds);
+  startUpstream(site.world, { id: 'old', enclave: 'default', address: at(5), flavour: 'go', seeds: [at(1)] });
+  await site.run(10);
+  expect([nodes[0].peers, isReady(nodes[0]), (await claim()).kind]).toEqual([['old'], true, kind]);
+  expect(await site.put(nodes[0], 'k')).toBe(kind === 'written' ? 201 : 202);
 });

@@ -35,6 +35,6 @@ test.each([
   for (const node of others) {
     expect(isReady(node)).toBe(!isNeeded);
     const detail = expect.stringMatching(new RegExp(`n${size} at .*repram-node begin`));
-    if (isNeeded) expect(observe(node.core)).toMatchObject({ awaitsFormer: true, assessment: { detail } });
+    if (isNeeded) expect(observe(node.core)).toMatchObject({ awaitsAbsent: true, assessment: { detail } });
   }
 });

@@ -49,7 +49,7 @@ describe('if the answer that admits a node is lost', () => {
 
   test('a node that has started a provisional cluster still joins', async () => {
     const site = new Site();
-    const joiner = site.start('b3', 3, { seeds: [1] });
+    const joiner = site.start('b3', 3, { seeds: [1], config: { startAlone: true } });
     expect(await site.world.runUntil(() => joiner.core.state.now.cluster === 'provisional', 60_000)).toBe(true);
     // Refuse connections, so that no earlier attempt is still open.
     const { network } = site.world;

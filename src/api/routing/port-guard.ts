@@ -136,14 +136,14 @@ export class PortGuard {
   }
 
   /**
-   * Only seeds and former members can make a starting node attach. A stand-in waits for them, because its values will
-   * merge into their cluster. Otherwise a first check that never ends must not shut out the clients of a ready node.
+   * Only seeds and former members can make a starting node attach. Once it has settled, a first check that never ends must
+   * not shut out its clients.
    */
   get #mayAttach(): boolean {
     const { formation, state, cluster } = this.#core;
     if (cluster.addressWatch.isOnProbation) return true;
     if (!formation.reachability.isOpen || !(this.#hasSeeds || formation.remembered.length > 0)) return false;
-    if (state.now.cluster === 'provisional') return formation.isStandIn;
+    if (state.now.cluster === 'provisional') return false;
     return this.#settings.isProtected.peers || !isSettled(state.now.cluster);
   }
 

@@ -14,8 +14,8 @@ const LOOK_MS = 2000;
 const CALM_LOOK_MS = 20_000;
 /** How long a new node may be unready without a warning. Copying the data may take longer. */
 const START_MS = 60_000;
-/** The same, if it waits for the nodes in its data directory. Somebody may have to start them. */
-const RETURN_MS = 4000;
+/** The same, if it waits for its seeds or the nodes in its data directory. Somebody may have to start them. */
+const ABSENT_MS = 4000;
 /** The rate limit: `BURST` lines at once, and then one per `LINE_MS`. */
 const BURST = 5;
 const LINE_MS = 30_000;
@@ -37,8 +37,8 @@ export interface Observation {
   /** A stable name for each problem. The assessment's text can't be compared, because it contains countdowns. */
   readonly causes: readonly string[];
   readonly unready: readonly UnreadyReason[];
-  /** Whether the node waits for the nodes that its data directory remembers. */
-  readonly awaitsFormer?: boolean;
+  /** Whether the node waits for its seeds, or for the nodes that its data directory remembers. */
+  readonly awaitsAbsent?: boolean;
 }
 
 /** Assesses the cluster without asking another node. Each node logs its own problems, such as full storage. */
@@ -50,8 +50,9 @@ export function observe(core: Core): Observation {
   const unready = whyNotReady(core.state.now);
   const seen = { assessment, notices: noticesOf(core, view), unready };
   if (assessment.state === 'healthy') return { ...seen, causes: [] };
-  const doubt = core.state.now.cluster === 'returning' ? core.formation.doubt : undefined;
-  if (doubt !== undefined) return { ...seen, causes: [...unready, doubt], awaitsFormer: true };
+  const { cluster, awaitsSeeds } = core.state.now;
+  const doubt = cluster === 'returning' || awaitsSeeds ? core.formation.doubt : undefined;
+  if (doubt !== undefined) return { ...seen, causes: [...unready, doubt], awaitsAbsent: true };
   // These states hide the other nodes, so a change there would repeat the same line.
   const isAboutSelf = assessment.state !== 'degraded' && assessment.state !== 'no quorum';
   if (isAboutSelf) return { ...seen, causes: unready };
@@ -119,11 +120,11 @@ export class AssessmentLog {
     if (!isDifferent && state === 'healthy') this.#calmUntilMs = this.#ports.clock.monotonicMs() + CALM_LOOK_MS;
   }
 
-  #isNormalStart({ assessment, unready, awaitsFormer }: Observation): boolean {
+  #isNormalStart({ assessment, unready, awaitsAbsent }: Observation): boolean {
     if (unready.length === 0) return false;
     const isCopying = assessment.state === 'not ready' && unready.join() === 'catching-up';
     if (isCopying) this.#progressMs = this.#ports.clock.monotonicMs();
-    return this.#ports.clock.monotonicMs() - this.#progressMs < (awaitsFormer ? RETURN_MS : START_MS);
+    return this.#ports.clock.monotonicMs() - this.#progressMs < (awaitsAbsent ? ABSENT_MS : START_MS);
   }
 
   #warn(warnings: readonly Notice[]): void {

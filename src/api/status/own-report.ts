@@ -22,11 +22,6 @@ export const REPORT_FIELDS = {
     schema: ({ text }) => text,
     value: ({ core }) => waitingCommandOf(core),
   }),
-  unfounded: field({
-    description: 'Present while the node waits for its seeds before it picks the first voters.',
-    schema: ({ text }) => text,
-    value: ({ core }) => core.cluster.voterTable.whyUnfounded,
-  }),
   stalled: field({
     description: 'Present while transfers to or from a peer keep timing out.',
     schema: ({ text }) => text,

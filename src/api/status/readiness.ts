@@ -2,7 +2,7 @@ import { formatHostPort } from '../../basics/address.js';
 import { listed } from '../../basics/text.js';
 import type { ListChanger } from '../../consensus/list/list-changer.js';
 import { sightingText } from '../../gossip/formation/sightings.js';
-import { type UnreadyReason, whyNotReady } from '../../gossip/state/node-state.js';
+import { passesReadyProbe, type UnreadyReason, whyNotReady } from '../../gossip/state/node-state.js';
 import type { RepairStatus } from '../../replication/repair/anti-entropy.js';
 import type { CatchUpWait } from '../../replication/repair/catch-up.js';
 import { BRANCHES } from '../../wire/key-space.js';
@@ -19,6 +19,7 @@ export interface ReadinessCheck {
 }
 
 export interface ReadinessReport {
+  /** See `passesReadyProbe`. */
   readonly ready: boolean;
   readonly summary: string;
   /** One line per check, marked `[+]` if it passed and `[-]` if it failed. */
@@ -32,10 +33,11 @@ export function readinessOf(core: DataPlane): ReadinessReport {
   const reasons = whyNotReady(core.state.now);
   const own = ownChecks(core, reasons);
   const checks = reasons.includes('no-majority') ? [...own, NO_MAJORITY] : own;
-  const ready = reasons.length === 0;
+  const ready = passesReadyProbe(core.state.now);
   const summary = ready ? 'ready' : 'not ready';
   const lines = checks.map(({ ok, name, detail }) => `[${ok ? '+' : '-'}] ${name}: ${detail}`);
-  return { ready, summary, text: `${[...lines, summary].join('\n')}\n`, failed: failuresIn(checks) };
+  const verdict = ready && reasons.length > 0 ? 'ready for a rollout to start the missing seeds' : summary;
+  return { ready, summary, text: `${[...lines, verdict].join('\n')}\n`, failed: failuresIn(checks) };
 }
 
 type Reasons = readonly UnreadyReason[];

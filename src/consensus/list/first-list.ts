@@ -46,8 +46,8 @@ export class FirstList {
 
   /** Proposes the first list, unless a node with a lower id is responsible for it. */
   async propose(): Promise<Finding> {
-    const { self, members, voterTable } = this.#parts.peers;
-    if (this.lowerIds > 0 || members.ownCopies === 0 || voterTable.whyUnfounded !== undefined) return { kind: 'retry' };
+    const { self, members } = this.#parts.peers;
+    if (this.lowerIds > 0 || members.ownCopies === 0) return { kind: 'retry' };
     const waitMs = this.#firstWaitMs;
     if (waitMs > 0) return { kind: 'later', ms: waitMs };
     const era = { losses: 0, sinceMs: this.#parts.clock.clusterMs(), by: self.instance };
@@ -76,7 +76,7 @@ export class FirstList {
   }
 
   /**
-   * Starts a new era at the operator's request, if the list has no majority or waits for old claims, voters or seeds. The
+   * Starts a new era at the operator's request, if the list has no majority or waits for old claims or voters. The
    * operator guarantees that all claims have ended and all absent voters have stopped. Returns whether it did.
    */
   beginNow(): boolean {
@@ -95,7 +95,7 @@ export class FirstList {
     const [{ memory, hasFormerVoters, isSettled }, { voterTable, members }] = [this.#parts.adopter, this.#parts.peers];
     const waitsForPast = memory.leftMs > 0 || !hasFormerVoters;
     const waitsForDead = isSettled && !voterTable.isUnlisted && members.dead().length > 0;
-    return waitsForPast || waitsForDead || voterTable.whyUnfounded !== undefined;
+    return waitsForPast || waitsForDead;
   }
 
   get #waitsToGrant(): boolean {

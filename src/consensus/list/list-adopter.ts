@@ -169,8 +169,7 @@ export class ListAdopter implements VotersView, ElectorView {
   }
 
   get mayBegin(): boolean {
-    const { isUnlisted, whyUnfounded } = this.#peers.voterTable;
-    return isUnlisted && whyUnfounded === undefined && this.memory.leftMs === 0 && this.hasFormerVoters;
+    return this.#peers.voterTable.isUnlisted && this.memory.leftMs === 0 && this.hasFormerVoters;
   }
 
   /**

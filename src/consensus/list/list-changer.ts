@@ -94,11 +94,6 @@ export class ListChanger {
     return this.#adopter.areThere;
   }
 
-  /** See `VoterTable.whyUnfounded`. */
-  get whyUnfounded(): string | undefined {
-    return this.#parts.peers.voterTable.whyUnfounded;
-  }
-
   /** See `VoterStatus`, also for `report`. */
   get awaited(): readonly string[] {
     return this.#status.awaited;

@@ -50,7 +50,6 @@ export class VoterStatus {
 
   /** Whether this node is about to hear of a list, or its enclave is about to elect the first one. */
   get #isListDue(): boolean {
-    if (this.#parts.peers.voterTable.whyUnfounded !== undefined) return false;
     const isLate =
       this.#parts.clock.monotonicMs() - (this.#search.unlistedMs ?? Number.POSITIVE_INFINITY) >= PATIENCE_MS;
     const isAlone =

@@ -1,11 +1,4 @@
-import {
-  distinctHostPorts,
-  formatSeed,
-  type HostPort,
-  parseHostPort,
-  type Seed,
-  seedIsAt,
-} from '../../basics/address.js';
+import { distinctHostPorts, type HostPort, parseHostPort, type Seed, seedIsAt } from '../../basics/address.js';
 import { resolvable } from '../../basics/promises.js';
 import type { ClusterPorts } from '../../ports/cluster-ports.js';
 import { EventQueue } from '../../ports/event-queue.js';
@@ -35,7 +28,14 @@ import { Reachability } from './reachability.js';
 import { Roster, type RosterEntry } from './roster.js';
 import { type ConfiguredSeeds, SeedBook } from './seed-book.js';
 import { type ClusterSighting, Sightings } from './sightings.js';
-import { areMostSeedsHere, judgeStart, missingSeeds, type StartFacts, type StartVerdict } from './start-rule.js';
+import {
+  areMostSeedsHere,
+  awaitsText,
+  judgeStart,
+  type StartFacts,
+  type StartVerdict,
+  whoLacksSeeds,
+} from './start-rule.js';
 
 /**
  * How long a node that finds no cluster waits to be contacted. A running cluster retries its missing seeds every
@@ -59,8 +59,8 @@ const MAX_FORMER = 16;
 /** The settings that a starting node needs to find its cluster. */
 export interface FormationStart {
   readonly seeds: ConfiguredSeeds;
-  /** Returns the seeds of which a new cluster needs most before it decides anything. By default, it needs none. */
-  readonly countedSeeds?: (() => readonly Seed[]) | undefined;
+  /** Whether the operator set `--start-alone`. */
+  readonly startsAlone?: boolean | undefined;
   readonly network?: string;
   /** Whether the operator set `--node-id`. */
   readonly hasChosenId?: boolean;
@@ -105,11 +105,6 @@ export class Formation {
   readonly isFirstRun: boolean;
   /** Reports whether this node has a parent. The attachment tree sets this callback. */
   attachment: () => Attachment | undefined = () => undefined;
-  /**
-   * Set if this node isn't one of its seeds, and has started a cluster by itself because it found none. Its seeds may run
-   * a cluster that it can't see yet. Cleared once a peer has reached it.
-   */
-  isStandIn = false;
   readonly #ports: ClusterPorts;
   readonly #peers: Peers;
   readonly #start: FormationStart;
@@ -157,12 +152,13 @@ export class Formation {
     this.reachability = new Reachability(ports, peers, {
       isChecked: start?.checksReachability === true,
       isElsewhere: (host) => addresses?.isElsewhere(host) === true,
+      hasMetSeed: () => this.isSettled || this.places.some((place) => this.book.stateOf(place) === 'met'),
       onUndialable: () => this.undialable(),
     });
     this.addressCheck = new AddressCheck(ports, peers, this.reachability, addresses);
     if (start === undefined) this.#step('arrived');
     if (start === undefined) this.#settled.resolve();
-    else self.seeking = true;
+    else this.#seek();
     this.#hadSeeds = this.hasSeeds;
     // All-new seeds take precedence over the saved cluster, because the operator may be moving this machine to another
     // cluster.
@@ -204,7 +200,7 @@ export class Formation {
 
   /**
    * Whether this node must admit unknown nodes although it may still attach. A seed is there to be joined, and a starting
-   * node that a peer has reached may need joiners to start its enclave.
+   * node that a seed has reached may need joiners to start its enclave.
    */
   get needsJoiners(): boolean {
     return this.#isOwnSeed || (!this.isSettled && !this.reachability.isOpen);
@@ -309,6 +305,11 @@ export class Formation {
     return !this.#mayLackOthers && !this.book.isTurnedAway;
   }
 
+  /** Whether no cluster may start here yet. Copies on other starting nodes then make no quorum. */
+  get lacksSeeds(): boolean {
+    return isStarting(this.#now) && whoLacksSeeds(this.#startFacts).length > 0;
+  }
+
   /**
    * Returns a promise if a write or quorum read must wait for this node to find its peers. Otherwise its quorum could
    * leave out nodes that are already running.
@@ -324,7 +325,6 @@ export class Formation {
   /** Re-evaluates the state. Called after each round of requests to the seeds. */
   look(): void {
     if (isStarting(this.#now)) this.#reviewStart();
-    this.isStandIn &&= this.reachability.isOpen && !this.#isOwnSeed;
     this.#reviewMembers();
     if (this.#state === 'member' || this.#state === 'minority') this.#roster.prune();
     const { tombstones } = this.#peers.members;
@@ -335,13 +335,10 @@ export class Formation {
 
   /** Starts a new cluster or enclave at the operator's request. Returns false if this node has settled or can't vote. */
   begin(): boolean {
-    const { members, voterTable } = this.#peers;
-    this.isStandIn = false;
+    const { members } = this.#peers;
     if (!isStarting(this.#now) || members.isNonVoting) return false;
     const hasSettledPeer = members.live().some((member) => member.verified && !member.extension?.seeking);
     this.#startOwn(hasSettledPeer ? 'an enclave' : 'a cluster');
-    const isNew = ({ extension }: Member) => extension?.seeking && !extension.returning && !extension.identity?.id;
-    if (members.enclavePeers().every(isNew)) voterTable.skipSearch();
     return true;
   }
 
@@ -493,35 +490,34 @@ export class Formation {
     if (live.length > 0 && areAllStarting) this.#handle('came-first');
     const verdict = this.#judgeStart();
     if (verdict?.kind === 'arrived') this.#handle('arrived');
-    if (verdict?.kind !== 'start') return;
-    // A saved voter list shows that this cluster is meant to run. But if no seed counts, a stand-in makes a list too.
-    const isMeantToRun = this.#peers.voterTable.list !== undefined && this.#record?.role === undefined;
-    const counted = this.#start.countedSeeds?.();
-    this.isStandIn = counted !== undefined && (counted.length === 0 || !isMeantToRun);
-    this.#startOwn(verdict.what);
+    if (verdict?.kind === 'start') this.#startOwn(verdict.what);
+    if (verdict?.kind === 'wait') this.#reportWait(verdict.isForSeeds === true);
   }
 
-  /** A node that has had a voter list has run with these seeds before, or has found its cluster. */
-  #reviewSeeds(): void {
-    const { members, voterTable } = this.#peers;
-    const isNew = this.#isInCluster && voterTable.list === undefined && !members.isNonVoting;
-    const counted = (isNew && !this.#now.history.hasMetMostSeeds ? this.#start.countedSeeds?.() : undefined) ?? [];
-    const missing = missingSeeds(counted, this.book, members);
-    if (counted.length > 0 && missing.length === 0) this.#handle('met-most-seeds');
-    voterTable.setMissingSeeds(missing.map(formatSeed));
+  /** Tells the other starting nodes whom this node waits for, so that they start no cluster with it either. */
+  #reportWait(awaitsSeeds: boolean): void {
+    const { self, state } = this.#peers;
+    state.apply({ kind: 'seeds', awaitsSeeds });
+    const awaits = awaitsText(whoLacksSeeds(this.#startFacts));
+    if (awaits === self.awaits) return;
+    self.awaits = awaits;
+    this.actions.add('announce');
   }
 
   #reviewMembers(): void {
-    this.#reviewSeeds();
+    this.reachability.review();
     if (this.#state === 'provisional' && this.#isConfirmed) this.#handle('confirmed');
     this.#handle(this.#roster.hasMajority ? 'majority-regained' : 'majority-lost');
   }
 
   #judgeStart(): StartVerdict | undefined {
-    if (!isStarting(this.#now)) return undefined;
+    return isStarting(this.#now) ? judgeStart(this.#startFacts) : undefined;
+  }
+
+  get #startFacts(): StartFacts {
     const { self, members, voterTable } = this.#peers;
     const record = this.#record;
-    return judgeStart({
+    return {
       ...{ self, voterTable, seeds: this.#start.seeds, book: this.book, quorum: this.#quorum },
       members: { live: () => this.#deciders },
       remembered: record && { ...record, members: record.members.filter((entry) => members.roots.decides(entry)) },
@@ -529,11 +525,12 @@ export class Formation {
       isRoot: members.roots.includesSelf,
       hasListened: this.isFirstRun || this.#ageMs >= LISTEN_MS,
       isCalled: this.#ports.clock.monotonicMs() - this.#calledMs < LISTEN_MS,
-      cameFirst: this.#now.cameFirst,
+      cameFirst: isStarting(this.#now) && this.#now.cameFirst,
       hasMetCluster: this.#now.hasMetCluster,
       wasReached: this.reachability.wasReached,
       loopbackTrap: this.#start.loopbackTrap,
-    });
+      startsAlone: this.#start.startsAlone === true,
+    };
   }
 
   /** The live members that count when this node looks for its cluster. */
@@ -552,8 +549,9 @@ export class Formation {
     const { self, identity } = this.#peers;
     self.seeking = undefined;
     self.returning = undefined;
+    self.awaits = undefined;
     self.isIdTaken = false;
-    this.#reviewSeeds();
+    this.reachability.review();
     this.#settled.resolve();
     if (this.#state === 'transient') return;
     if (identity.id === '') identity.take({ id: this.#oldestInstance, epoch: 0 });
@@ -561,8 +559,14 @@ export class Formation {
     this.#save();
   }
 
+  #seek(): void {
+    const { self } = this.#peers;
+    self.seeking = true;
+    self.awaits = this.#start.seeds.areConfigured && !this.#start.startsAlone ? awaitsText([self.id]) : undefined;
+  }
+
   #rejoin(): void {
-    this.#peers.self.seeking = true;
+    this.#seek();
     this.reachability.recover();
     this.#holdRequests();
   }
@@ -624,8 +628,7 @@ export class Formation {
 
   /** Saves the cluster record, except during shutdown, when all other members may be leaving too. */
   #save(): void {
-    if (this.#isInCluster && !this.#peers.state.now.isDraining)
-      this.#memory.save(() => this.#roster.entries, this.isStandIn ? 'stand-in' : undefined);
+    if (this.#isInCluster && !this.#peers.state.now.isDraining) this.#memory.save(() => this.#roster.entries);
   }
 
   #holdRequests(): void {
@@ -640,9 +643,10 @@ export class Formation {
 
   /**
    * Members that recently shut down. This node keeps contacting them, because they may restart with wrong seeds or
-   * none.
+   * none. A starting node has no cluster to lead them back to.
    */
   get #recentlyLeft(): readonly Member[] {
+    if (!this.isSettled) return [];
     const sinceMs = this.#ports.clock.monotonicMs() - RETURN_MS;
     return [...this.#peers.members.all()].filter((member) => member.state === 'left' && member.sinceMs > sinceMs);
   }

@@ -17,7 +17,7 @@ export interface ClusterRecord {
   readonly enclave: string;
   /** The other members. This node isn't listed. */
   readonly members: readonly RosterEntry[];
-  /** Set unless the node was an ordinary member. A saved voter list then doesn't show that it may serve neighbours. */
+  /** Set unless the node was an ordinary member. Only 0.10.0 writes `stand-in`. */
   readonly role?: 'stand-in' | 'attached' | undefined;
   /** This manager's group, if it has been complete. */
   readonly completeGroup?: string | undefined;
@@ -32,12 +32,16 @@ export interface ClusterFile {
 
 type RememberedSettings = Pick<ClusterRecord, 'network' | 'seeds'>;
 
-/** Returns a saved record, unless the cluster name or the network has changed since. */
+/**
+ * Returns a saved record, unless the cluster name or the network has changed since. A lone stand-in of 0.10.0 has only
+ * waited for its seeds, so it has no cluster to resume.
+ */
 export function ifApplicable(
   record: ClusterRecord | undefined,
   name: string | undefined,
   network: string,
 ): ClusterRecord | undefined {
+  if (record?.role === 'stand-in' && record.members.length === 0) return undefined;
   const isRenamed = record?.name !== undefined && name !== undefined && record.name !== name;
   return isRenamed || record?.network !== network ? undefined : record;
 }
@@ -83,7 +87,7 @@ export class ClusterMemory {
   }
 
   /** Writes the record if it has changed, or if the last write failed. */
-  save(members: () => readonly RosterEntry[], role?: ClusterRecord['role']): void {
+  save(members: () => readonly RosterEntry[], role?: 'attached'): void {
     const { identity, cluster: name, enclave } = this.#self;
     if (this.#file === undefined || identity.id === '') return;
     this.#next = {

@@ -38,6 +38,8 @@ export interface ReachabilityOptions {
   readonly isChecked: boolean;
   /** Whether a host is on another machine. */
   readonly isElsewhere: (host: string) => boolean;
+  /** Whether this node has met a seed or a former member, or needs neither any more. */
+  readonly hasMetSeed: () => boolean;
   /** Called whenever this node turns out to be unfit to be a member. */
   readonly onUndialable: () => void;
 }
@@ -117,7 +119,7 @@ export class Reachability {
   /** @param isTested true if a seed has connected back to this node, false if it assumes that this node is reachable */
   dialled(isTested: boolean): void {
     if (isTested) this.reached(undefined);
-    else if (this.isOpen) this.#conclude('dialable');
+    if (this.isOpen) this.#conclude('dialable');
   }
 
   /** Called when a peer has reached this node at its address. `from` is that peer's host, if it is known. */
@@ -126,7 +128,12 @@ export class Reachability {
     this.#reachedMs = this.#clock.monotonicMs();
     if (this.#reachedFrom !== 'elsewhere')
       this.#reachedFrom = from !== undefined && this.#options.isElsewhere(from) ? 'elsewhere' : 'here';
-    if (this.isOpen) this.#conclude('dialable');
+    this.review();
+  }
+
+  /** Ends the first check if possible. A node that has joined this one doesn't prove that the seeds can dial it too. */
+  review(): void {
+    if (this.isOpen && this.wasReached && this.#options.hasMetSeed()) this.#conclude('dialable');
   }
 
   /**
@@ -134,7 +141,15 @@ export class Reachability {
    * messages may be meant for a previous process, which listened on the same port but had another `--address`.
    */
   heard(message: Message): void {
-    if (message.type === 'PING' && this.#isToOwnAddress(message)) this.reached(message.nodeInfo?.address);
+    if (message.type !== 'PING' || !this.#isToOwnAddress(message)) return;
+    this.reached(message.nodeInfo?.address);
+    if (this.isOpen && this.#isFromSeedOrCluster(message)) this.#conclude('dialable');
+  }
+
+  /** A dial-back has no `nodeInfo`. If its sender isn't a member, it is a seed that this node has asked to join. */
+  #isFromSeedOrCluster({ from, nodeInfo, dialed }: PingMessage): boolean {
+    if (nodeInfo === undefined) return dialed !== undefined && this.#peers.members.get(from) === undefined;
+    return nodeInfo.extension !== undefined && !nodeInfo.extension.seeking;
   }
 
   #isToOwnAddress({ dialed }: PingMessage): boolean {

@@ -1,7 +1,9 @@
 import { formatHostPort, formatSeed, type Seed, sameHostPort } from '../../basics/address.js';
+import { hashOfText } from '../../basics/hash.js';
 import { holdsForMajority } from '../../basics/majority.js';
+import { listed } from '../../basics/text.js';
 import { electorsOf, isNamed } from '../../wire/voter-list.js';
-import type { Member } from '../peers/member.js';
+import { isOurs, type Member } from '../peers/member.js';
 import type { MemberTable } from '../peers/member-table.js';
 import type { Self } from '../peers/self.js';
 import { isAlive, type VoterTable } from '../peers/voter-table.js';
@@ -43,21 +45,28 @@ export interface StartFacts {
    * then proves nothing. `reason` is missing while their names are being resolved.
    */
   readonly loopbackTrap?: (() => { readonly reason?: string } | undefined) | undefined;
+  /** Whether the operator lets this node start a cluster without most of the seeds. */
+  readonly startsAlone?: boolean;
 }
 
 type Book = StartFacts['book'];
 type Members = StartFacts['members'];
 type Started = 'a cluster' | 'an enclave';
 
-/** A `wait` verdict omits `reason` if a decision is expected shortly. */
+/**
+ * A `wait` verdict omits `reason` if a decision is expected shortly. It has `isForSeeds` if nothing suggests that a cluster
+ * exists, and only more seeds have to start.
+ */
 export type StartVerdict =
   | { readonly kind: 'arrived' }
   | { readonly kind: 'start'; readonly what: Started }
-  | { readonly kind: 'wait'; readonly reason?: string; readonly command?: string };
+  | { readonly kind: 'wait'; readonly reason?: string; readonly command?: string; readonly isForSeeds?: boolean };
 
 const WAIT: StartVerdict = { kind: 'wait' };
 const START_CLUSTER: StartVerdict = { kind: 'start', what: 'a cluster' };
 const MAX_NAMED = 3;
+/** Maximum number of nodes in `NodeExtension.awaits`. */
+const MAX_AWAITED = 8;
 
 /**
  * Decides whether a node has found its cluster, may start a new one, or must wait. It never guesses. A rollout stops
@@ -68,7 +77,9 @@ export function judgeStart(facts: StartFacts): StartVerdict {
   const objector = facts.book.objectorToId;
   if (objector !== undefined) return refused(facts, objector);
   const live = members.live();
-  const settled = live.filter(({ verified, extension }) => verified && extension?.seeking !== true);
+  const lacking = whoLacksSeeds(facts);
+  // An upstream node doesn't say whether it has found a cluster, so it can't make up for missing seeds.
+  const settled = lacking.length === 0 ? live.filter(isSettledMember) : [];
   if (settled.some(({ enclave }) => enclave === self.enclave)) {
     // Wait if the cluster identity is still unknown and some member has yet to answer. That member may know the
     // identity, which upstream nodes don't pass on.
@@ -77,10 +88,59 @@ export function judgeStart(facts: StartFacts): StartVerdict {
   }
   if (facts.isNonVoting) return awaitRoots(facts);
   const verdict = settled.length > 0 ? judgeEnclave(facts, settled) : judgeCluster(facts);
-  if (verdict.kind !== 'start') return verdict;
+  return verdict.kind === 'start' ? (objectionToStart(facts, lacking) ?? verdict) : verdict;
+}
+
+function objectionToStart(facts: StartFacts, lacking: readonly string[]): StartVerdict | undefined {
+  const live = facts.members.live();
   const trap = live.length === 0 ? facts.loopbackTrap?.() : undefined;
   if (trap !== undefined) return trap.reason === undefined ? WAIT : orBegin('a cluster', trap.reason);
-  return leavesItToSeeds(facts) || live.some(({ verified }) => !verified) ? WAIT : verdict;
+  if (lacking.length > 0) return awaitSeeds(facts, lacking);
+  return leavesItToSeeds(facts) || live.some(({ verified }) => !verified) ? WAIT : undefined;
+}
+
+function isSettledMember({ verified, extension }: Member): boolean {
+  return verified && extension?.seeking !== true;
+}
+
+/**
+ * Returns the ids of the nodes that keep a new cluster from starting here. Each founding node must have met most of its own
+ * seeds, counting itself, because a seed that refuses connections may run a cluster behind a firewall or a dead tunnel.
+ *
+ * Say C's seed is B, B's seed is A, and A's seed is down. A names itself in `awaits`, and B names A. So C waits too, even
+ * before it has heard of A. Once it knows A, only A's own word counts. Otherwise a ring of seeds would wait forever.
+ */
+export function whoLacksSeeds({ self, members, voterTable, seeds, book, startsAlone }: StartFacts): readonly string[] {
+  const live = members.live();
+  const hasCluster = voterTable.list !== undefined || live.some((member) => isOurs(member) && isSettledMember(member));
+  if (startsAlone || hasCluster) return [];
+  const { here, unmet } = countSeeds(seeds.current(), book, members);
+  if (!seeds.areComplete || here + 1 <= unmet.length) return [self.id];
+  const known = new Set([self, ...live].map(({ id }) => tagOf(id)));
+  const isWaiting = ({ id, extension }: Member): boolean =>
+    extension?.awaits?.split(' ').some((tag) => tag === tagOf(id) || !known.has(tag)) === true;
+  return live.filter(isWaiting).map(({ id }) => id);
+}
+
+/** Returns the value of `NodeExtension.awaits` that names these nodes. */
+export function awaitsText(ids: readonly string[]): string | undefined {
+  return ids.length === 0 ? undefined : ids.slice(0, MAX_AWAITED).map(tagOf).join(' ');
+}
+
+function tagOf(id: string): string {
+  return hashOfText(id).toString(16);
+}
+
+function awaitSeeds({ self, members, seeds, book, hasListened }: StartFacts, lacking: readonly string[]): StartVerdict {
+  const { unmet } = countSeeds(seeds.current(), book, members);
+  const are = (names: readonly string[]): string => `${listed(names)} ${names.length === 1 ? 'is' : 'are'}`;
+  const why = lacking.includes(self.id)
+    ? `a new cluster needs most of its seeds, but ${are(unmet.map(formatSeed))} missing. Start the missing seeds, or check the firewall`
+    : `a new cluster needs most of each node's seeds, but ${are(lacking)} still waiting. Ask there for the status`;
+  const command = 'repram-node begin';
+  const reason = `${why}. Run "${command}" only if no cluster runs there, or a lock can be granted twice`;
+  const isForSeeds = hasListened && unmet.every((seed) => book.stateOf(seed) === 'vacant');
+  return { kind: 'wait', reason, command, isForSeeds };
 }
 
 /** If its seeds can't dial this node, they could never join a cluster that it starts. So one of them must start it. */
@@ -196,18 +256,6 @@ function awaitedMembers({ self, members, book }: StartFacts, remembered: Cluster
   return [{ id: self.id, address: formatHostPort(self.address), isBack: true }, ...others];
 }
 
-/**
- * Returns the seeds that haven't admitted this node, unless this node and the other seeds outnumber them.
- *
- * A member that isn't a seed counts itself. A seed counts one such member too, so that nodes with the same seeds agree.
- */
-export function missingSeeds(seeds: readonly Seed[], book: Book, members: Members): readonly Seed[] {
-  const { here, unmet } = countSeeds(seeds, book, members);
-  const isSeed = seeds.some((seed) => book.stateOf(seed) === 'itself');
-  const others = isSeed ? Math.min(here + 1, members.live().length) : here;
-  return others + 1 > unmet.length ? [] : unmet;
-}
-
 function countSeeds(seeds: readonly Seed[], book: Book, members: Members): { here: number; unmet: readonly Seed[] } {
   const others = book.onePerMachine(seeds).filter((seed) => book.stateOf(seed) !== 'itself');
   const unmet = others.filter((seed) => book.stateOf(seed) !== 'met');
@@ -216,11 +264,12 @@ function countSeeds(seeds: readonly Seed[], book: Book, members: Members): { her
 }
 
 /**
- * Decides from the seeds' answers whether to start a cluster. It starts in two cases:
+ * Decides from the seeds' answers whether to start a cluster. There is no sign of another in two cases:
  *
  * - Most seeds are running and looking for a cluster.
- * - Every seed either refuses connections or is also looking for a cluster. A firewall refuses connections too, so
- *   such a cluster decides nothing while it has `missingSeeds`. But it gets ready, because a rollout may wait for that.
+ * - Every seed either refuses connections or is also looking for a cluster.
+ *
+ * `judgeStart` then checks `whoLacksSeeds`, so the second case alone is enough only with `--start-alone`.
  */
 function judgeSeeds({ members, seeds, book, remembered, hasListened, isCalled }: StartFacts): StartVerdict {
   const { here, unmet } = countSeeds(seeds.current(), book, members);

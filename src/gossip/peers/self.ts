@@ -43,6 +43,7 @@ export interface Self {
   /** A copy of `Formation`'s state, for sending to peers. Local code should query `Formation` instead. */
   seeking?: true | undefined;
   returning?: true | undefined;
+  awaits?: string | undefined;
   /** This node is still starting, and a seed has said that a running node has its id. Only `Formation` may set it. */
   isIdTaken?: boolean;
   /**
@@ -166,6 +167,7 @@ function selfExtension(self: Self): NodeExtension {
     ...(self.zone && { zone: self.zone }),
     ...(seeking && { seeking }),
     ...(returning && { returning }),
+    ...(self.awaits !== undefined && { awaits: self.awaits }),
   };
 }
 

@@ -1,7 +1,6 @@
 import { formatHostPort, parseHostPort } from '../../basics/address.js';
 import { groupBy } from '../../basics/group-by.js';
 import { holdsForMajority, type Majority, overlapOf } from '../../basics/majority.js';
-import { listed } from '../../basics/text.js';
 import { EventQueue } from '../../ports/event-queue.js';
 import type { Log } from '../../ports/ports.js';
 import { PREVIOUS_PROTOCOL } from '../../wire/protocol.js';
@@ -18,10 +17,6 @@ import {
 } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { Self } from './self.js';
-
-/** Follows `VoterTable.whyUnfounded`. */
-export const FOUNDING_ADVICE =
-  'start the missing seeds, or check the firewall. Run "repram-node begin" only if no cluster runs there, or a lock can be granted twice';
 
 /** A node that counts towards a majority: this node, a member, or `undefined` if the member table doesn't have it. */
 export type Counted = 'self' | Member | undefined;
@@ -48,7 +43,7 @@ interface Counts {
  * enclave. An upstream node is a replica without a vote, so it is part of no majority.
  */
 export class VoterTable {
-  /** Fires after the list has changed, or has turned out not to exist, or other seeds are missing. */
+  /** Fires after the list has changed, or has turned out not to exist. */
   readonly changes: EventQueue<void>;
   /** Emits a member that seems to know another list than this node, or `undefined` if any member may. */
   readonly doubts: EventQueue<Member | undefined>;
@@ -59,7 +54,6 @@ export class VoterTable {
   #list: VoterList | undefined;
   #earlier: readonly string[] = [];
   #replaced: readonly string[] = [];
-  #missingSeeds: readonly string[] = [];
   #hasSearched = false;
   #witness: Witness;
   #counts: Counts | undefined;
@@ -98,37 +92,11 @@ export class VoterTable {
     return this.#list === undefined && this.#hasSearched;
   }
 
-  /**
-   * Set while a new cluster lacks most of its seeds. Those may run a cluster behind a firewall, so this one has no
-   * majority. The text says so.
-   */
-  get whyUnfounded(): string | undefined {
-    const seeds = this.#missingSeeds;
-    if (seeds.length === 0 || this.#list !== undefined) return undefined;
-    // A node that has just joined is about to hear of the list.
-    if (!this.#hasSearched && this.#members.otherReplicas > 0) return undefined;
-    return `a new cluster needs most of its seeds, but ${listed(seeds)} ${seeds.length === 1 ? 'is' : 'are'} missing`;
-  }
-
-  setMissingSeeds(seeds: readonly string[]): void {
-    if (seeds.join() === this.#missingSeeds.join()) return;
-    this.#missingSeeds = seeds;
-    this.changes.add();
-  }
-
   /** Called when every member that could know a list has said that it knows none. */
   foundNone(): void {
     if (this.#hasSearched) return;
     this.#hasSearched = true;
     this.changes.add();
-  }
-
-  /**
-   * Called when an operator has started this cluster among nodes that all are new. If seeds are missing, `whyUnfounded`
-   * then says so at once, and the same command overrides that too.
-   */
-  skipSearch(): void {
-    if (this.#missingSeeds.length > 0) this.foundNone();
   }
 
   /** This process and its list, as named in its ACKs and answers. */
@@ -353,7 +321,6 @@ export class VoterTable {
   }
 
   majorityIn(enclave: string): Majority {
-    if (enclave === this.#self.enclave && this.whyUnfounded !== undefined) return 'lost';
     const { majorities } = this.#counted;
     let majority = majorities.get(enclave);
     if (majority === undefined) {

@@ -43,7 +43,6 @@ interface Transient {
 /** These facts outlast a change of state, and can have either value in every state. */
 interface History {
   readonly hasMetEnclave: boolean;
-  readonly hasMetMostSeeds: boolean;
   /** It has switched clusters, and no member has answered at its own address since. */
   readonly hasJustSwitched: boolean;
 }
@@ -56,7 +55,7 @@ export const FIRST_BELONGING: Belonging = {
   name: 'seeking',
   hasMetCluster: false,
   cameFirst: false,
-  history: { hasMetEnclave: false, hasMetMostSeeds: false, hasJustSwitched: false },
+  history: { hasMetEnclave: false, hasJustSwitched: false },
 };
 
 export type FormationEvent =
@@ -75,7 +74,6 @@ export type FormationEvent =
   | 'admitted' // A running cluster admitted it, as a member or an attached node.
   | 'came-first' // All its peers are starting too.
   | 'met-seeker' // It met a replica that is still starting.
-  | 'met-most-seeds'
   | 'verified'; // A member answered at its own address.
 
 /**
@@ -132,7 +130,6 @@ const TABLE: Readonly<Record<FormationState, Transitions>> = {
 const RECORDED: Readonly<Partial<Record<FormationEvent, Partial<History>>>> = {
   'found-enclave': { hasMetEnclave: true },
   'met-seeker': { hasMetEnclave: true },
-  'met-most-seeds': { hasMetMostSeeds: true },
   switched: { hasJustSwitched: true },
   verified: { hasJustSwitched: false },
 };

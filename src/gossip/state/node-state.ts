@@ -32,6 +32,8 @@ export interface NodeState {
 
   // Its cluster.
   readonly cluster: FormationState;
+  /** It has found no sign of a cluster, and only waits for more seeds to start. */
+  readonly awaitsSeeds: boolean;
   /** With a `broken` address, it needs an operator or a new address. If it is `unreachable`, it also misses writes. */
   readonly address: 'works' | 'broken' | 'unreachable';
 
@@ -118,6 +120,12 @@ export function whyNotReady(state: NodeState): readonly UnreadyReason[] {
     awaitsFirstMajority(state) && 'no-majority',
   ];
   return reasons.filter((reason) => reason !== false);
+}
+
+/** Does `/readyz` pass? A rollout may start the missing seeds only after it does, so a wait for them doesn't fail it. */
+export function passesReadyProbe(state: NodeState): boolean {
+  if (state.awaitsSeeds) return whyNotServing(state) === undefined && state.address === 'works';
+  return whyNotReady(state).length === 0;
 }
 
 /**

@@ -11,6 +11,7 @@ export const STARTING_NODE: NodeState = {
   isLearner: false,
   isNonVoting: false,
   cluster: 'seeking',
+  awaitsSeeds: false,
   address: 'works',
   majority: 'held',
   isCutOff: false,
@@ -38,6 +39,7 @@ export type StateEvent =
   | { readonly kind: 'formation'; readonly event: FormationEvent } // Formation
   | { readonly kind: 'caught-up' } // CatchUp, Transient
   | Report<'role', 'isLearner' | 'isNonVoting'> // MemberTable
+  | Report<'seeds', 'awaitsSeeds'> // Formation
   | Report<'address', 'address'> // AddressWatch
   | Report<'room', 'lacksRoom'> // Repair
   | Report<'missed-writes', 'hasMissedWrites'> // MissedWrites
@@ -87,9 +89,18 @@ function changesOf(state: NodeState, event: StateEvent): Partial<NodeState> {
 function afterFormation(state: NodeState, event: FormationEvent): Partial<NodeState> {
   const { to: cluster, action } = formationTransition(state.cluster, event);
   switch (action) {
+    case 'settle':
+      return { cluster, awaitsSeeds: false };
     case 'attach':
       // Whatever it lacked as a member, it lacks until it has copied from a parent.
-      return { cluster, role: 'attached', majority: 'lost', isCutOff: true, hasMissedWrites: !maySayAbsent(state) };
+      return {
+        cluster,
+        awaitsSeeds: false,
+        role: 'attached',
+        majority: 'lost',
+        isCutOff: true,
+        hasMissedWrites: !maySayAbsent(state),
+      };
     case 'rejoin':
       return { cluster, role: 'member', parent: undefined, hasCaughtUp: false };
     case 'catch-up':

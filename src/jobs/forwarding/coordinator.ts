@@ -1,7 +1,6 @@
 import { majorityOf } from '../../basics/majority.js';
 import { isReservedKey } from '../../basics/reserved-keys.js';
 import type { RunningVoter } from '../../gossip/peers/latency.js';
-import { FOUNDING_ADVICE } from '../../gossip/peers/voter-table.js';
 import { whyBehind, whyNotServing } from '../../gossip/state/node-state.js';
 import { within } from '../../ports/timers.js';
 import type { HeldKey } from '../../wire/requests.js';
@@ -96,8 +95,6 @@ export class Coordinator {
   #objectionTo({ kind }: JobCall): string | undefined {
     const state = this.#parts.cluster.state.now;
     if (whyNotServing(state) !== undefined) return 'the node is leaving the cluster';
-    const { whyUnfounded } = this.#parts.cluster.voterTable;
-    if (whyUnfounded !== undefined) return `${whyUnfounded}; ${FOUNDING_ADVICE}`;
     const why = whyBehind(state);
     if (why === 'no-majority') return 'no majority of the voters is answering';
     return why === 'catching-up' && READS_INDEX.has(kind) ? 'the node is still catching up' : undefined;

@@ -128,7 +128,6 @@ export class PendingWrite implements AckWaiter {
         replication,
         this.#unable.length,
       );
-    if (this.#context.quorums.lacksSeeds) return false;
     const { voterTable } = this.#context.peers;
     let copies = 0;
     for (const holder of this.#holders) if (this.#counts(holder)) copies++;
@@ -140,7 +139,6 @@ export class PendingWrite implements AckWaiter {
   get isPossible(): boolean {
     if (this.#terms.enclave !== undefined) return true;
     const { peers, quorums } = this.#context;
-    if (quorums.lacksSeeds) return false;
     const { list, hasVoters } = peers.voterTable;
     const needsVoters = list !== undefined && quorums.writesNeedVoters;
     if (this.#lost.length === 0)

@@ -30,7 +30,7 @@ export interface ReplicatorParts extends WriteContext {
   readonly spreader: Spreader;
   readonly upstream: Pick<UpstreamNodes, 'sendToEnclave'>;
   /** Decides whether this node's own copy may count as a quorum. */
-  readonly formation: Pick<Formation, 'mayBeAlone' | 'arrival'>;
+  readonly formation: Pick<Formation, 'mayBeAlone' | 'lacksSeeds' | 'arrival'>;
 }
 
 /** Called once, possibly synchronously. */
@@ -93,7 +93,7 @@ export class Replicator {
     const { copies, newcomers } = this.#enclave;
     const onSettled = (reached: boolean): void => {
       this.#pending.delete(deadline);
-      done(reached ? 'quorum' : 'pending', waiter);
+      done(reached && !formation.lacksSeeds ? 'quorum' : 'pending', waiter);
     };
     const waiter: PendingWrite = new PendingWrite(
       this.#parts,

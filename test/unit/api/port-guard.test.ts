@@ -76,7 +76,7 @@ it('makes neighbours retry while a node with a secret may still attach', async (
   expect(await isLetIn('192.168.1.9', '/v1/session')).toBe(true);
 });
 
-it('serves neighbours from a cluster that is no stand-in, until it meets the real one', async () => {
+it('serves neighbours from a cluster that it has started, until it meets the real one', async () => {
   start(JOINER);
   reachability.isOpen = true;
   state.apply({ kind: 'formation', event: 'started' });

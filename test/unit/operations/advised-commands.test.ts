@@ -40,15 +40,14 @@ test.each([
   expect(tips.map((tip) => commandLine(tip.command ?? '', tip.url))).toEqual([`repram-node ${command}`]);
 });
 
-test('is not healthy while there are no voters, because another node waits for its own seeds', () => {
+test('an attached node is not healthy while its parent waits for seeds', () => {
   const place = { enclave: 'east', state: 'alive' } as const;
   const self = { id: 'b', isSelf: true, ...place };
-  const lowest = { id: 'a', isSelf: false, ...place, answer: { url: 'a:1', unfounded: 'x and y are missing' } };
-  expect(assess([self, lowest], 3)).toMatchObject({
+  const members = [{ id: 'a', isSelf: false, ...place, answer: { url: 'a:1', waiting: 'x and y are missing' } }];
+  expect(assess([self], 3, { parent: 'a', isCutOff: false, members })).toMatchObject({
     state: 'degraded',
-    detail: expect.stringMatching(/no voters.*a reports: x and y are missing/),
+    detail: 'a is not ready (x and y are missing)',
     tips: [{ command: 'repram-node status', url: 'a:1' }],
   });
-  expect(assess([self], 3, { parent: 'a', isCutOff: false, members: [lowest] }).state).toBe('degraded');
-  expect(assess([self, { ...lowest, enclave: 'west' }], 3).state).toBe('healthy');
+  expect(assess([self], 3, { parent: 'c', isCutOff: false, members }).state).toBe('healthy');
 });

@@ -41,6 +41,7 @@ export const staleRefusal: Scenario = {
     const first = await cluster.add(idOf(0), stage.places[0] as NodeLocation, {
       ...named,
       REPRAM_PEERS: seed.endpoint,
+      REPRAM_START_ALONE: 'true',
     });
     await expectWaiting(first, /another cluster/);
     await cluster.stop(seed);

@@ -90,7 +90,7 @@ test('warns early if the node waits for its former peers', async () => {
     causes: [],
     notices: [],
     unready: ['no-cluster'],
-    awaitsFormer: true,
+    awaitsAbsent: true,
   })).start();
   await clock.run(7000);
   expect(log.lines).toMatchObject([{ level: 'warn', message: expect.stringContaining('n3') }]);

@@ -25,7 +25,12 @@ describe('the reachability check', () => {
       ...{ clock: new ClusterClock(clock), log: new RecordingLog(), metrics: new ReadableMetrics() },
       ...{ rng: new SeededRng(1), transport: new ScriptedTransport(clock) },
     };
-    const options = { isChecked: true, isElsewhere: () => false, onUndialable: () => void told++ };
+    const options = {
+      isChecked: true,
+      isElsewhere: () => false,
+      hasMetSeed: () => true,
+      onUndialable: () => void told++,
+    };
     check = new Reachability(ports, new Peers(ports, SELF), options);
   });
 

@@ -2,8 +2,10 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { LISTEN_MS } from '../../../../src/gossip/formation/formation.js';
 import type { ClusterRecord } from '../../../../src/gossip/formation/memory.js';
 import type { SeedFinding } from '../../../../src/gossip/formation/seed-book.js';
+import { awaitsText } from '../../../../src/gossip/formation/start-rule.js';
+import { passesReadyProbe } from '../../../../src/gossip/state/node-state.js';
 import type { NodeInfo } from '../../../../src/wire/message.js';
-import { ClusterBench, IDENTITY, infoOf } from '../../../support/cluster-bench.js';
+import { ClusterBench, IDENTITY, infoOf, SELF } from '../../../support/cluster-bench.js';
 import {
   entryOf,
   FakeClusterFile,
@@ -107,7 +109,6 @@ describe('a node that remembers no cluster', () => {
   test.each<[string, SeedFindings]>([
     ['it has no seeds', {}],
     ['its only seed is itself', { self: 'itself' }],
-    ['no process listens at any seed', { self: 'itself', a: 'vacant', b: 'vacant' }],
   ])('starts a new cluster after waiting to be contacted if %s', async (_, known) => {
     seedsAre(known);
     await bench.clock.run(LISTEN_MS - 1);
@@ -115,6 +116,28 @@ describe('a node that remembers no cluster', () => {
     await bench.clock.run(1);
     expect([settles(), bench.cluster.state.now.cluster]).toEqual([true, 'provisional']);
     expect(bench.log.messages('info')).toEqual(['starting a cluster']);
+  });
+
+  test('waits if no process listens at most seeds, but passes the probe until one falls silent', async () => {
+    seedsAre({ self: 'itself', a: 'vacant', b: 'vacant' });
+    const passes = (): boolean => passesReadyProbe(bench.cluster.state.now);
+    expect([settles(), passes()]).toEqual([false, false]);
+    expect([await everSettles(), passes()]).toEqual([false, true]);
+    expect(doubt()).toMatch(/^a new cluster needs most of its seeds, but a.test:8080 and b.test:8080 are missing/);
+    seedsAre({ self: 'itself', a: 'vacant', b: 'silent' });
+    expect([settles(), passes()]).toEqual([false, false]);
+  });
+
+  test.each([
+    ['lacks its own seeds', 'a', false],
+    ['waits for a node that this one has not met', 'unknown', false],
+    ['waits for a node that has its seeds by now', 'b', true],
+  ])('has met all its seeds, and one of them %s', async (_, id, starts) => {
+    const awaits = awaitsText([id]);
+    seedsAre({ a: 'met', b: 'met' });
+    await meets(infoOf('a', { extension: { incarnation: 1, instance: 'a', seeking: true, awaits } }), newcomer('b'));
+    expect(await everSettles()).toBe(starts);
+    expect(SELF.awaits).toBe(awaitsText(starts ? [] : ['a']));
   });
 
   test('starts a new cluster immediately if all its seeds are also looking for one', async () => {

@@ -25,7 +25,6 @@ const FORMATION_EVENTS = Object.keys({
   admitted: 0,
   'came-first': 0,
   'met-seeker': 0,
-  'met-most-seeds': 0,
   verified: 0,
 } satisfies Record<FormationEvent, 0>) as FormationEvent[];
 
@@ -101,7 +100,7 @@ test.each([
   ['started switched', 'member hasMetCluster hasJustSwitched', 'settle catch-up'],
   ['started switched verified', 'member hasMetCluster', 'settle catch-up'],
   ['switched arrived majority-lost', 'minority hasMetCluster hasJustSwitched', 'settle'],
-  ['started met-most-seeds undialable dialable', 'seeking hasMetCluster hasMetMostSeeds', 'settle attach rejoin'],
+  ['started undialable dialable', 'seeking hasMetCluster', 'settle attach rejoin'],
 ])('the events "%s" lead to %s', (events, state, actions) => {
   let now = FIRST_BELONGING;
   const taken: string[] = [];
